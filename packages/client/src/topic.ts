@@ -29,8 +29,8 @@ export interface TopicSerdes<K, V> {
  * Defines a typed topic. It does not create the topic on the broker.
  *     const orders = topic('orders', { key: string(), value: json<Order>() });
  *
- * Set `tombstones: true` to allow null values. Without it, sending null fails, and reading null throws
- * DESERIALIZATION_FAILED. For an optional key, use `nullable(string())`.
+ * If you pass a `value` serde, set `tombstones: true` to allow null values. Otherwise, reading a null value
+ * throws DESERIALIZATION_FAILED. For an optional key, use `nullable(string())`.
  */
 export function topic<const Name extends string, K = Uint8Array | null, V = Uint8Array | null>(
   name: Name,

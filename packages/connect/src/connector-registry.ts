@@ -86,8 +86,8 @@ function isPath(name: string): boolean {
 }
 
 /**
- * Whether `name` selects `className`. Kafka Connect also accepts org.example.BookSinkConnector as
- * BookSinkConnector and as BookSink.
+ * Whether `name` selects `className`. As in Kafka Connect, the names BookSinkConnector and BookSink both
+ * select org.example.BookSinkConnector.
  */
 function isAlias(name: string, className: string): boolean {
   const simple = className.slice(className.lastIndexOf('.') + 1);

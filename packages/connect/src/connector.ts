@@ -272,9 +272,9 @@ export class RetriableError extends Error {
 }
 
 /**
- * The destination can never store this record without changing it. The record is handled according to
- * errors.tolerance. If `SinkWriter.write` throws this, the runtime bisects the batch to find the record.
- * Corresponds to Kafka Connect's DataException.
+ * The destination can never store this record as it is. The record is handled according to errors.tolerance.
+ * If `SinkWriter.write` throws this, the runtime bisects the batch to find the record. Corresponds to Kafka
+ * Connect's DataException.
  */
 export class RecordError extends Error {
   override readonly name: string = 'RecordError';

@@ -41,9 +41,10 @@ const CONVERTER = /^(?:key|value)\.converter(?=$|\.)/;
 
 /**
  * Returns the name of a config that differs between `before` and `after` and that determines where a secret
- * is sent. For a converter's secret, only that converter's configs are compared.
+ * is sent. Returns undefined if there is none. For a converter's secret, only that converter's configs are
+ * compared.
  *
- * @param secret the name of the config that holds the secret
+ * @param secretName the name of the config that holds the secret
  */
 export function changedDestination(secret: string, before: RawConfig, after: RawConfig): string | undefined {
   const scope = CONVERTER.exec(secret)?.[0];

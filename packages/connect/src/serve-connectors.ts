@@ -44,12 +44,15 @@ export interface ServeOptions {
    */
   readonly allowAnonymous?: boolean;
   /**
-   * Names accepted in the Host header, besides IP addresses, localhost, the machine's name and `advertised`.
+   * Additional host names that are accepted in the Host header. IP addresses, localhost, the machine's name
+   * and `advertised` are always accepted.
    */
   readonly allowedHosts?: readonly string[];
   /** The local paths, environment variables and secret files that connectors may use. Default: none. */
   readonly allow?: Allowlists;
-  /** Files that `allow.paths` must not expose, such as plugins and private keys. */
+  /**
+   * Files that connectors cannot access even if `allow.paths` covers them, such as plugins and private keys.
+   */
   readonly protectedPaths?: readonly string[];
   /** The host:port at which other workers reach this one. Default: the listen address. */
   readonly advertised?: string;

@@ -1,5 +1,5 @@
-// Converts the client's errors to the KafkaJS errors that applications check for. The original error is the
-// `cause`.
+// Converts the client's errors to the KafkaJS errors that applications check for. The original error is kept
+// in the `cause` chain.
 //
 //   non-retriable broker error   KafkaJSProtocolError
 //   retries exhausted            KafkaJSNumberOfRetriesExceeded, cause KafkaJSProtocolError
@@ -56,7 +56,7 @@ export function asKafkaJSError(error: unknown): unknown {
   }
 }
 
-/** Returns the system error code, such as `ENOTFOUND`, at the root of the cause chain. */
+/** Returns the system error code, such as `ENOTFOUND`, of the first cause that is not a KafkaError. */
 function findSystemCode(error: KafkaError): string | undefined {
   let cause: unknown = error;
   while (cause instanceof KafkaError) ({ cause } = cause);
@@ -64,7 +64,10 @@ function findSystemCode(error: KafkaError): string | undefined {
   return typeof code === 'string' ? code : undefined;
 }
 
-/** Converts the error of a call whose retries are exhausted. */
+/**
+ * Converts the error of a call that will not be retried again. A retriable broker, connection or timeout
+ * error is wrapped in KafkaJSNumberOfRetriesExceeded.
+ */
 export function asFinalError(error: unknown, retries: number, retryTime: number): unknown {
   if (!(error instanceof KafkaError)) return error;
   const converted = asKafkaJSError(error);

@@ -56,6 +56,7 @@ export class Instrumentation {
     };
   }
 
+  /** Whether the event has at least one listener. */
   has(name: string): boolean {
     return (this.#listeners.get(name)?.size ?? 0) > 0;
   }

@@ -117,7 +117,8 @@ export async function toConnectOptions(
     clientId: config.clientId ?? 'kafkajs',
     connectTimeout: timeout,
     requestTimeout: requestTimeout(config),
-    // KafkaJS stops connecting to a broker once all retries have failed.
+    // Stop trying an advertised address that has never worked after the time that KafkaJS would spend on all
+    // its retries.
     advertisedTimeout: totalRetryTimeMs(retry, connectionTimeout),
     retryBackoff: { initial: Math.min(backoff.initial, 100), max: backoff.max },
     reconnectBackoff: backoff,

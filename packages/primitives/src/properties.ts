@@ -2,9 +2,11 @@
 // files.
 //
 //   # comment        ! comment            key = value     key: value     key value
-//   listeners = PLAINTEXT://:9092,\       a trailing backslash continues the line, without leading whitespace
+//   listeners = PLAINTEXT://:9092,\
 //       PLAINTEXT://:9093
 //   path = C:\\data    tab = \t    umlaut = \u00e4    key\ with\ spaces = 1
+//
+// A trailing backslash continues the entry on the next line, whose leading whitespace is dropped.
 //
 // Invariants: the parser never throws. The only error that it reports is a malformed unicode escape.
 

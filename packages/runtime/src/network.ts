@@ -27,8 +27,8 @@ export interface ConnectionHandler {
 
 export interface Connection {
   /**
-   * The peer's TLS identity, on a TLS listener. It is set once the handshake has completed. No data is
-   * delivered before then.
+   * The peer's TLS identity, if the connection uses TLS. It is set once the handshake has completed. No data
+   * is delivered before then.
    */
   readonly tlsPeer?: TlsPeer | undefined;
   readonly remote: Address;
@@ -59,7 +59,10 @@ export interface Address {
 }
 
 export interface TlsPeer {
-  /** The verified certificate of the peer in DER format. Undefined if the peer presented none. */
+  /**
+   * The verified client certificate in DER format. Undefined if the client presented none, and always
+   * undefined for an outgoing connection.
+   */
   readonly certificate: Uint8Array | undefined;
   /**
    * Returns keying material (RFC 5705) that only the two ends of this connection know. A signature over this

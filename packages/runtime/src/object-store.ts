@@ -50,14 +50,15 @@ export interface ObjectRange {
 
 export interface PutOptions {
   /**
-   * If true, `put` fails with EXISTS when the key already exists. This also happens if the object comes from
-   * the caller's own earlier write, which it had abandoned.
+   * If true, `put` fails with EXISTS when the key already exists. The existing object can be the caller's
+   * own, from an earlier write that seemed to fail.
    */
   readonly ifAbsent?: boolean;
 }
 
 export interface StoredObject {
   readonly key: string;
+  /** The size of the object in bytes. */
   readonly bytes: number;
 }
 

@@ -20,8 +20,8 @@ import { defineApi } from './define-api.ts';
 const SOFTWARE_PATTERN = /^[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?$/;
 const CLIENT_SOFTWARE_VERSION = 3;
 /**
- * Clients that send an ApiVersions version below this one fail if a feature's minimum level is 0
- * (KAFKA-17011).
+ * Clients that use an ApiVersions version below this one fail if the response lists a feature whose minimum
+ * level is 0 (KAFKA-17011).
  */
 const FEATURE_LEVEL_ZERO_VERSION = 4;
 
@@ -39,9 +39,9 @@ const ADVERTISED_VERSION_OVERRIDES: ReadonlyMap<
 ]);
 
 /**
- * The telemetry APIs. They are advertised only while a client metrics subscription exists (Kafka advertises
- * them only if a metrics plugin is configured). Otherwise every client would call them, and librdkafka would
- * log "client instance id changed".
+ * The telemetry APIs. They are advertised only while a client metrics subscription exists. If they were
+ * always advertised, every client would call them, and librdkafka would log "client instance id changed".
+ * Kafka advertises them only if a metrics plugin is configured.
  */
 const TELEMETRY_APIS: ReadonlySet<number> = new Set([ApiKey.GetTelemetrySubscriptions, ApiKey.PushTelemetry]);
 

@@ -239,8 +239,8 @@ function* splitIntoChunks(
   elements: Elements,
 ): Generator<Struct, void> {
   /**
-   * The path to the arrays being filled: `open[0]` is the current chunk, `open[1]` is its last element, and
-   * so on.
+   * The path to the arrays being filled: `openPath[0]` is the current chunk, `openPath[1]` is its last
+   * element, and so on.
    */
   let openPath: Struct[] = [withoutChildren(request, 0)];
   let count = 0;
@@ -278,7 +278,7 @@ function* splitIntoChunks(
 /** Merges the chunks' responses, combining entries with the same key. */
 class ResponseMerger {
   readonly #levels: readonly ChunkLevel[];
-  /** Maps each response array, except those of the last level, to its elements by key. */
+  /** For each response array above the last level, a map from key to element. */
   readonly #index = new WeakMap<object, Map<unknown, Struct>>();
   /** The merged response. Its top-level fields come from the last chunk. */
   response: Struct | undefined;

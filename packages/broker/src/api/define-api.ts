@@ -61,8 +61,8 @@ export interface Api<Request, Response> extends ApiHandler<Request, Response> {
    */
   readonly guard?: Guard<Request, Response>;
   /**
-   * Derives the audit entries, and is required for an API that changes state. It runs only if an authorizer
-   * is configured. Denials are audited separately, by the guard.
+   * Derives the audit entries for an API that changes state. It runs only if an authorizer is configured.
+   * Denials are audited separately, by the guard.
    */
   readonly audit?: AuditExtractor<Request, Response>;
   /** How to split a large request into chunks. The guard and the handler run once per chunk. */

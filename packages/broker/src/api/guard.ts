@@ -213,7 +213,9 @@ export function requireClusterOperation<Request, Response>(
   return (acl, request) => (acl.allowsCluster(operation) ? { allowed: request } : { denied: deny(request) });
 }
 
-/** The error message for describing a group that uses a topic which the client may not describe. */
+/**
+ * The error message returned when a client describes a group, but may not describe one of the group's topics.
+ */
 export const GROUP_TOPICS_DENIED_MESSAGE =
   'The group has described topic(s) that the client is not authorized to describe.';
 

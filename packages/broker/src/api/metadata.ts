@@ -106,7 +106,10 @@ function isTopicRequestAllowed(
   return !wouldCreate || acl.allowsCluster(AclOperation.CREATE) || acl.allowsTopic(AclOperation.CREATE, name);
 }
 
-/** From this version, an empty list means no topics. Before, it meant all topics. */
+/**
+ * From this version, an empty topic list means no topics, and only null means all topics. In version 0, an
+ * empty list means all topics.
+ */
 const NULL_MEANS_ALL_VERSION = 1;
 
 export const metadata = defineApi<MetadataRequest, MetadataResponse>({

@@ -2,8 +2,9 @@
 //
 // Static configs are resolved once, at startup. Dynamic configs are stored in the metadata with their
 // placeholders unresolved, and each broker resolves them from its own environment and files.
+//
 // Invariants:
-// - The text of a placeholder is never used as a value.
+// - A placeholder that cannot be resolved is never used as a literal value.
 // - Only the static config declares providers, so a client cannot bypass their allowlists.
 // - No error message contains a resolved value.
 import {

@@ -1,9 +1,11 @@
 // Parses the broker's listeners: their bind addresses, advertised addresses and security protocols.
 //
-//     listeners                        CLIENTS://:9092,INSIDE://:9093      controller listeners are ignored
-//     advertised.listeners             CLIENTS://broker.example:9092       the address that clients receive
-//     listener.security.protocol.map   CLIENTS:SASL_SSL,INSIDE:PLAINTEXT   a protocol name maps to itself
-//     listener.name.clients.…          overrides a config for one listener
+// - `listeners` has the bind addresses, such as `CLIENTS://:9092,INSIDE://:9093`. Controller listeners are
+//   ignored.
+// - `advertised.listeners` has the addresses that clients receive, such as `CLIENTS://broker.example:9092`.
+// - `listener.security.protocol.map` has the protocols, such as `CLIENTS:SASL_SSL,INSIDE:PLAINTEXT`. A
+//   listener that is named after a protocol needs no entry.
+// - A prefix such as `listener.name.clients.` overrides a config for one listener.
 import type { ConfigKey } from './config-definition.ts';
 import type { ConfigValues } from './config-lookup.ts';
 import { GENERAL_CONFIGS, NODE_CONFIGS } from './definitions/broker-configs.ts';

@@ -33,7 +33,7 @@ export function newUuid(random: Random): string {
 type ClusterCreated = Extract<MetadataChange, { kind: 'cluster-created' }>;
 
 /**
- * Returns the change that creates the cluster, or nothing if the cluster already exists.
+ * Returns the change that creates the cluster, or an empty array if the cluster already exists.
  * @throws MetadataError `UNFINISHED` if there are topics but no cluster id, which means that a migration is
  *   incomplete
  */

@@ -54,8 +54,8 @@ export function metadataFullError(): MetadataError {
 
 export interface Proposal {
   /**
-   * Returns the changes for `image`. If the caller's callback throws, this rejects the proposal and returns
-   * undefined. It is called again if another write commits first.
+   * Returns the changes for `image`. If the caller's callback throws, rejects the proposal and returns
+   * undefined. The store calls this method again if another write commits first.
    */
   decide(image: MetadataImage): readonly MetadataChange[] | undefined;
   /** Completes the proposal after its latest changes have become durable. */

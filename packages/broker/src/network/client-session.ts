@@ -199,8 +199,9 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
   }
 
   /**
-   * The user name that ACLs and quotas apply to. It is computed on first use rather than on connect, because
-   * a broker in this process might register its end of the connection only just before its first request.
+   * The user name that ACLs and quotas apply to. It is computed on first use rather than on connect. If
+   * another broker in this process opened the connection, that broker may not add it to
+   * `inProcessConnections` until just before its first request.
    */
   get principal(): string {
     this.#isInProcess ??= this.#context.inProcessConnections.has(this.#connection);
@@ -385,7 +386,10 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
     this.#pipeline.receive({ frame, memory });
   }
 
-  /** Counts the connection against its principal. Calls `fail` and returns false if that fails. */
+  /**
+   * Counts the connection against its principal's connection limit. If the limit is reached or the principal
+   * cannot be determined, calls `fail` and returns false.
+   */
   #assignPrincipal(fail: Fail): boolean {
     try {
       const user = this.principal;

@@ -93,7 +93,10 @@ export class ConnectionLimits {
     adjustCount(this.#byListener, listener, -1);
   }
 
-  /** Counts a connection against its principal. If that would exceed the limit, returns the limit instead. */
+  /**
+   * Counts a connection against its principal and returns undefined. If that would exceed the limit, counts
+   * nothing and returns a description of the limit.
+   */
   addUserConnection(user: string): string | undefined {
     const { maxConnectionsPerUser } = this.#config();
     const isAuthenticatedUser = user !== ANONYMOUS && user !== BROKER_PRINCIPAL;

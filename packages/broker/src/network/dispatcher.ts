@@ -87,7 +87,7 @@ async function decodeIncrementally(
   owner: object,
 ): Promise<TimedResult<unknown>> {
   const incremental = await INCREMENTAL_CODECS[codec.apiKey]?.();
-  // An API without arrays has no incremental codec. Use its normal codec, which rejects the oversized input.
+  // An API without arrays has no incremental codec, so use its normal codec.
   if (incremental?.readRequest === undefined) return { result: codec.decode(reader, version), workedMs: 0 };
   try {
     return await runTimeSliced(incremental.readRequest(reader, version), broker, owner);
@@ -245,8 +245,9 @@ export class RunningRequest implements RequestContext {
   }
 
   /**
-   * Records the remaining processing time after the response has been encoded. That time can throttle only
-   * the client's next request. Requests without a response are exempt, as in Kafka.
+   * Records the processing time that was not yet counted when the response was encoded. That time can
+   * throttle only the client's next request. As in Kafka, requests without a response do not count towards
+   * the quota.
    */
   finishWork(): void {
     if (this.#quotas === undefined || !this.#quotaChecked) return;

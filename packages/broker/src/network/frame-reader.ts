@@ -1,13 +1,16 @@
 // Splits a connection's byte stream into frames. Each frame is an int32 length followed by that many bytes.
+//
 //   stream:  [len][ frame ..... ][len][ frame ][len][ fra     <- chunks end anywhere
+//
 // A chunk is the data of one socket read. The network layer reuses the memory of its chunks, so each frame is
 // copied once into its own buffer. Record batches are later kept as views of that buffer. For a large frame
 // only the start is copied, and the network layer reads the rest directly into `receiveBuffer`.
 //
-// Only Produce requests use pooled buffers (storage/buffer-pool.ts), because the broker tracks the lifetime
-// of no other request's buffer. A large frame's full buffer is allocated only after its first 2 MB have
-// arrived, so a client cannot force an allocation just by announcing a size.
-// Invariants: frames are delivered complete and in order, each in a buffer that nothing else uses.
+// Only Produce requests use pooled buffers (storage/buffer-pool.ts). For other requests, the broker does not
+// track when the buffer is no longer used. A large frame's full buffer is allocated only after its first 2 MB
+// have arrived, so a client cannot force an allocation just by announcing a size.
+//
+// Invariant: frames are delivered complete and in order, each in a buffer that nothing else uses.
 import { ApiKey } from '@moldau/protocol';
 import type { BufferPool, PoolAllocation } from '../storage/buffer-pool.ts';
 

@@ -1,10 +1,14 @@
 // Limits how many large requests are processed concurrently.
 //
-// A decoded array element takes up to 1 KB of heap. That is many times its wire size, which is all that
-// connection-memory-pools.ts accounts for. A dozen requests with 100,000 elements each would need 500 MB.
-//   up to 5,000 elements    unlimited (`MAX_SYNC_ELEMENTS`)
-//   up to 20,000            three at a time
-//   more                    one at a time
+// A decoded array element takes up to 1 KB of heap, which is many times its wire size.
+// connection-memory-pools.ts accounts only for the wire size. A dozen requests with 100,000 elements each
+// would need 500 MB.
+//
+//   array elements                      concurrent requests
+//   up to 5,000 (`MAX_SYNC_ELEMENTS`)   unlimited
+//   up to 20,000                        three
+//   more                                one
+//
 // A large request waits for a permit before it is decoded. Waiting requests are served round-robin by
 // connection.
 //

@@ -45,7 +45,7 @@ export class ResponseWindow {
   }
 }
 
-/** A connection's next request waits while it has more unsent response bytes than this. */
+/** While a connection has more unsent response bytes than this, its next request does not start. */
 const MAX_UNSENT_BYTES = 1024 * 1024;
 
 export class UnsentResponses {

@@ -11,8 +11,8 @@ import type { Logger } from './logger.ts';
 
 const PERIOD_MS = 60_000;
 /**
- * The maximum number of distinct rate-limited events that are tracked. Further events are not logged
- * individually. Their number is reported in the `others` field of a later entry.
+ * The maximum number of distinct rate-limited events that are tracked. A further event is logged only if a
+ * tracked one can be evicted. Otherwise it is counted in the `others` field of a later entry.
  */
 export const MAX_TRACKED_EVENTS = 1000;
 /** Limits on the entries per request and on the length of a name. */

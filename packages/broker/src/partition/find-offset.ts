@@ -122,7 +122,7 @@ async function findLargest(partition: Partition, context: SearchContext): Promis
   const first = await partition.log.findMaxTimestamp();
   const found = await search(first);
   if (first === undefined || first.baseOffset >= start) return found;
-  // The log starts inside this batch, so its max timestamp may belong to a deleted record.
+  // The log start offset is inside this batch, so the batch's max timestamp may belong to a deleted record.
   const later = await search(await partition.log.findMaxTimestamp(batchNextOffset(first.bytes, 0)));
   return later.timestamp > found.timestamp ? later : found;
 }

@@ -193,7 +193,8 @@ export class BatchRecordValidator implements RecordRules {
     this.maxAllowedTimestamp = usesCreateTime
       ? nowMs + config.messageTimestampAfterMaxMs
       : Number.POSITIVE_INFINITY;
-    // As in Kafka, only max.message.bytes limits an uncompressed batch.
+    // As in Kafka, records in an uncompressed batch have no size limit of their own. Only `max.message.bytes`
+    // applies.
     this.maxRecordBytes = batchCodecId(batch, 0) === 0 ? 2 ** 31 - 1 : config.maxDecompressedMessageBytes;
     this.#scanner = new RecordValidator(batch, 0, this);
   }

@@ -1,19 +1,17 @@
 // Tracks a partition's transactions that have no durable marker yet. They determine the last stable offset.
-//
 //   begin -----> open ---- marker appended ----> ended ---- marker durable ----> removed
 //                 ^                                |
 //                 +------ marker discarded --------+
-//
 //   ordered by first offset:   [ended 10][open 14][ended 15][open 20]
 //                               ^ first unstable offset: read_committed stops here
-//
 // The cost of an operation barely depends on the number of producers. New transactions are appended to the
 // array, because offsets only grow. A transaction is completed once its marker is durable. Its entry is
 // removed lazily, when it reaches the head of the array or when half of the entries are completed.
 //
 // Invariants:
 // - A transaction is unstable until its marker is durable.
-// - A discard leaves no trace. A transaction whose first batch is discarded is removed.
+// - When the log discards a batch, the batch's effect is undone completely. A transaction whose first batch
+//   is discarded is removed.
 import assert from 'node:assert';
 
 interface Transaction {

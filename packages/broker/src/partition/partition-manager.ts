@@ -29,11 +29,10 @@ import type { ProducerMemory } from './producer-state-manager.ts';
 
 // FollowerPartitions holds read-only views of partitions that other processes lead, for clients that fetch
 // from the nearest broker (KIP-392).
-//
 // A partition is opened on the first fetch and then polled for new records. It is closed when it has been
 // idle for a while or can no longer catch up.
 //
-// Invariant: the database is not polled while there are no readers.
+// Invariant: PostgreSQL is not polled while no follower partition is open.
 
 /** The polling interval, which bounds how far a follower lags behind the leader. */
 const CATCH_UP_INTERVAL_MS = 20;
@@ -68,8 +67,8 @@ export class FollowerPartitions {
   }
 
   /**
-   * Returns the partition, and starts opening it on first use. Returns undefined while the partition is being
-   * opened or if opening failed. The client then retries its fetch.
+   * Returns the partition, and starts opening it on first use. Returns undefined until the partition is open,
+   * and the client then retries its fetch. If opening fails, the next call retries.
    */
   get({ id: topicId, name }: TopicImage, index: number): Partition | undefined {
     const key = `${index} ${topicId}`;
@@ -201,7 +200,8 @@ export class PartitionManager {
 
   /**
    * Removes stored logs that are not in the image, opens all partitions and subscribes to metadata changes.
-   * With the cluster engine, an unreadable partition is retried in the background and does not block startup.
+   * With the cluster engine, a partition that cannot be read does not block startup. Opening it is retried in
+   * the background.
    */
   async start(): Promise<void> {
     const { metadata, logs, shared } = this.#options;
@@ -417,7 +417,7 @@ export class PartitionManager {
 const isUnreadable = (error: unknown): boolean =>
   error instanceof LogError && (error.code === 'IO' || error.code === 'CORRUPT');
 
-/** Releases the memory charged for the partition's producers. */
+/** Clears the partition's producer state, so that it no longer counts against the ProducerMemory limit. */
 function releaseProducers({ producers, verifications }: Partition): void {
   producers.clear();
   verifications.release();

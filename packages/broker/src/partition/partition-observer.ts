@@ -1,9 +1,9 @@
 // Receives the log's events for one partition and maintains its high watermark, producer state and pending
 // appends.
 //
-//   recovery     restore --> replay ... --> attach     rebuilds the state that the appends produced
-//   afterwards   durable, discarded, startMoved        on a follower, replay also continues
-//
+// During recovery, `restore` loads a producer snapshot and `replay` applies each later batch. `attach` ends
+// recovery. After that, the log calls `durable`, `discarded` and `startMoved`. On a follower, it also
+// continues to call `replay`.
 // Invariants:
 // - The high watermark is the durable end offset, so every record that a consumer has seen survives a power
 //   failure.
@@ -43,7 +43,10 @@ class PendingAppends {
   /** The appends, oldest first. Entries before `#start` have completed. */
   #appends: PendingAppend[] = [];
   #start = 0;
-  /** Duplicate batches whose original batch is not yet durable, in any order. */
+  /**
+   * Entries that wait for an earlier append to become durable, in any order. They come from duplicate batches
+   * and from `Partition.drain`.
+   */
   #duplicates: PendingAppend[] = [];
 
   add(append: PendingAppend): void {

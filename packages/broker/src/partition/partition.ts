@@ -176,8 +176,9 @@ export class Partition {
   }
 
   /**
-   * Appends a batch built by one of this broker's coordinators. The only validation is the producer epoch
-   * check for transactional batches, which carry offset commits and have no sequence.
+   * Appends a batch built by one of this broker's coordinators. The batch is not validated, except that the
+   * producer epoch of a transactional batch is checked. Such a batch carries offset commits and has no
+   * sequence.
    */
   appendFromCoordinator(
     records: Uint8Array,
@@ -237,8 +238,8 @@ export class Partition {
 
   /**
    * Reports a rejection that is based on the producer state, but first confirms that this broker is still the
-   * leader. A stale leader's error would make the client bump its epoch and resend batches that the new
-   * leader has stored.
+   * leader. A former leader's producer state can be outdated. Its error would make the client bump its epoch
+   * and resend batches that the new leader has already stored.
    */
   #reject(outcome: AppendResult, done: (outcome: AppendResult) => void): void {
     const confirmed = this.log.confirmLeadership?.();

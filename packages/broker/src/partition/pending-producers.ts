@@ -3,11 +3,9 @@
 //
 // Each partition has one list of each kind. A list evicts its oldest entry to add a new one when:
 // - the list has reached the per-partition limit; or
-// - the limit for all lists is reached and this list is at least of average size. One client therefore cannot
-//   evict the entries of others.
-//
+// - the limit for all lists is reached and this list is at least of average size. A client that floods one
+//   partition therefore cannot evict entries in other partitions.
 // After an eviction, the partition treats the producer like any unknown producer.
-//
 // Invariant: the counts equal the actual sizes of the lists.
 
 /** Maximum number of entries in one list. */
@@ -44,12 +42,10 @@ export class PendingProducerLimit {
   }
 }
 
-// RejectedSequences remembers the first sequence of an unknown producer whose batch was rejected or
-// discarded, for example on a full disk.
-//
+// RejectedSequences remembers the sequence of an unknown producer's batch that the log rejected or discarded,
+// for example on a full disk. A producer is unknown if the partition has no state for it.
 // An unknown producer may start at any sequence. If the rejected sequence were not remembered, a later
 // in-flight batch could be appended before the retry of the first batch. The first batch would then be lost.
-//
 // Invariant: memory is bounded. After an eviction, the producer is treated like any unknown producer.
 
 interface RejectedSequence {

@@ -61,8 +61,8 @@ function producerBytes(entry: ProducerStateEntry | undefined): number {
 /** The number of entries examined in one scan. */
 const SCAN_SLICE_ENTRIES = 1024;
 /**
- * One in SAMPLE_INTERVAL scanned entries is sampled, and the latest SAMPLE_COUNT samples are retained. The
- * samples therefore represent about as many entries as fit within the memory limit.
+ * One in SAMPLE_INTERVAL scanned entries is sampled, and the latest SAMPLE_COUNT samples are retained.
+ * Together, the samples cover about as many entries as fit within the memory limit.
  */
 const SAMPLE_INTERVAL = 32;
 const SAMPLE_COUNT = 2048;
@@ -75,7 +75,10 @@ const SCAN_INTERVAL_BYTES = 8192;
 type ScannedEntry = readonly [state: ProducerStateManager, producerId: number, entry: ProducerStateEntry];
 
 export class ProducerMemory {
-  /** Limits the entries of producers that have not appended yet to one sixteenth of the memory. */
+  /**
+   * The limit on entries for producers that have not appended yet. Those entries get one sixteenth of
+   * `maxBytes`.
+   */
   readonly pendingLimit: PendingProducerLimit;
   readonly #clock: Clock;
   /** Eviction starts at this size, which is early enough to scan all entries before the limit is reached. */
@@ -206,7 +209,6 @@ export function readSequencedBatch(bytes: Uint8Array, position: number): Sequenc
 }
 
 // Validates batches and markers against a producer's state, as Kafka does (KIP-98, KIP-360, KIP-890).
-//
 //   batch    older epoch                              INVALID_PRODUCER_EPOCH
 //            duplicate (same epoch and sequences)     the original's result
 //            not the next sequence                    OUT_OF_ORDER_SEQUENCE_NUMBER
@@ -214,8 +216,8 @@ export function readSequencedBatch(bytes: Uint8Array, position: number): Sequenc
 //   marker   older epoch (version 2: not newer)       INVALID_PRODUCER_EPOCH
 //            older coordinator epoch                  TRANSACTION_COORDINATOR_FENCED
 //
-// A new epoch starts at sequence 0. An unknown producer may start at any sequence.
-//
+// A marker of transaction version 2 that ends an open transaction must have a newer epoch than the producer's
+// entry. A new epoch starts at sequence 0. An unknown producer may start at any sequence.
 // Invariants: a rejection changes no state, and a batch is never accepted after a sequence gap.
 
 export interface Rejection {
@@ -240,11 +242,11 @@ const EPOCH_BUMPING_VERSION = 2;
 /** The state of a producer between the coordinator's verification of its transaction and its first append. */
 export interface Verification {
   /**
-   * The lowest sequence that was submitted or rejected. The batch with this sequence must be appended before
-   * any batch with a higher sequence.
+   * The lowest sequence that the producer has sent but that is not appended yet. The batch with this sequence
+   * must be appended before any batch with a higher sequence.
    */
   readonly lowestSequence: number;
-  /** True if the transaction uses version 2. */
+  /** True for transaction version 2, in which each transaction has a new producer epoch. */
   readonly bumpsEpochs: boolean;
 }
 

@@ -36,7 +36,9 @@ export const TRANSACTION_ENDED_MESSAGE =
   'The transaction ended in this partition after it was verified and before the batch was appended.';
 const NEVER_VERIFIED: Verified = () => false;
 
-/** Connects a batch to its transaction coordinator. */
+/**
+ * The operations that verifying one batch needs, such as sending a request to the transaction coordinator.
+ */
 export interface TransactionGate {
   /**
    * Sends the verification request. Resolves with NONE, or with the error to return to the producer. Never
@@ -142,8 +144,8 @@ export class TransactionVerifications {
   }
 
   /**
-   * Resends the verification request for all queued batches. Handles the case that the previous transaction's
-   * marker arrived during the backoff.
+   * Resends the verification request for all queued batches. If the previous transaction's marker invalidated
+   * the entry during the backoff, a new entry replaces it.
    */
   #retry(before: ProducerVerification, first: UnverifiedBatch): void {
     let verification = before;

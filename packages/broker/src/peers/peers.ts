@@ -26,9 +26,10 @@ export interface Peers {
 }
 
 /**
- * After any of these errors, the request may or may not have been executed.
+ * The reason why a request failed. After any of these errors, the request may or may not have been executed.
  * - `UNKNOWN_BROKER`: the broker is not, or is no longer, in the metadata.
- * - `UNREACHABLE`: connecting failed, or the connection closed before the response.
+ * - `UNREACHABLE`: any other failure. For example, connecting failed, or the connection closed before the
+ *   response.
  * - `TIMED_OUT`: no response arrived within the request timeout.
  * - `CLOSED`: this broker is shutting down.
  */

@@ -237,7 +237,7 @@ function createListenerContexts(broker: BrokerContext, network: NetworkContext):
     failureDelayMs: () => broker.config.connectionFailedAuthenticationDelayMs,
     tokenKey: broker.staticConfig.tokens.secretKey,
   };
-  // As in Kafka, dynamic SASL configs take effect when a listener starts.
+  // As in Kafka, dynamic SASL configs are read only when a listener starts.
   const dynamicSaslByListener = new Map(broker.config.listeners.map(({ name, sasl }) => [name, sasl]));
   return broker.staticConfig.listeners.map(({ name, sasl }) => ({
     name,

@@ -21,8 +21,8 @@ export interface AdmissionOptions {
   readonly random: Random;
   readonly logger: Logger;
   /**
-   * How often the owner advances the generation, in ms. The generation is a counter that is stored in both
-   * the database and the bucket. Comparing the two values reveals an outdated database.
+   * How often the bucket's generation is incremented, in ms. The generation is a counter that is stored in
+   * both the database and the bucket. Comparing the two values reveals an outdated database.
    */
   readonly intervalMs: number;
   readonly readOnly: boolean;

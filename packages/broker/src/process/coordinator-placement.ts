@@ -1,6 +1,6 @@
-// Notifies the coordinators when they gain or lose a partition. The leader of a partition of
-// `__consumer_offsets`, `__transaction_state` or `__share_group_state` is the coordinator for the keys that
-// hash to it.
+// Notifies the coordinators when they gain or lose a partition. This applies to `__consumer_offsets`,
+// `__transaction_state` and `__share_group_state`. The leader of each partition is the coordinator for the
+// keys that hash to that partition.
 import { sleep } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
 import {

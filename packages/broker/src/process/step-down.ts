@@ -5,8 +5,9 @@
 // process therefore polls the other brokers while PostgreSQL is unreachable. If another broker reports that
 // this process has been removed, this process closes all connections and rejects new ones until it has
 // rejoined.
-// Without such a report, the process keeps serving. If the database is down for all processes, no failover
-// can have happened.
+//
+// Without such a report, the process keeps serving. The database may be down for all processes, and then no
+// failover can have happened.
 import type { Clock, Timer } from '@moldau/runtime';
 import type { Broker } from './broker.ts';
 import type { Logger } from '../observability/logger.ts';

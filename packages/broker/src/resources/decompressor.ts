@@ -17,7 +17,7 @@ import {
 } from '@moldau/protocol/compression';
 import { FairSemaphore } from './fair-semaphore.ts';
 
-/** Decompression is limited to two of the thread pool's four threads. */
+/** Decompression is limited to two of the libuv thread pool's four threads. */
 const MAX_CONCURRENT_DECOMPRESSIONS = 2;
 /**
  * Data is decompressed on the event loop if both its compressed and decompressed sizes are within this limit.

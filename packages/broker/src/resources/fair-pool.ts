@@ -130,8 +130,9 @@ export class FairPool<Item> {
   }
 
   /**
-   * The least recently used item of the dominant holder, or of the whole pool if no holder dominates.
-   * Undefined if the pool is empty. Use this for caches that must admit every new entry.
+   * The item to evict from a cache that must admit every new entry. If a top-level holder exceeds
+   * DOMINANT_SHARE, the item is the largest holder's `victim`. Otherwise it is the least recently used item
+   * of the whole pool. Undefined if the pool is empty.
    */
   get cacheVictim(): Item | undefined {
     const largest = this.#root.largestChild;

@@ -89,9 +89,10 @@ export function maxResidentBytes(config: MemoryConfig): number {
 }
 
 /**
- * Returns the limits on persistent coordinator state, across all brokers and partitions of the process. The
- * limits depend on the heap size, because all of that state is loaded at startup. Groups and their committed
- * offsets get 1/8 of the heap, and transactional IDs get 1/16.
+ * Returns the limits on persistent coordinator state, in bytes, across all brokers and partitions of the
+ * process. The limits depend on the heap size, because all of that state is loaded at startup. Groups and
+ * their committed offsets get 1/8 of the heap, and transactional IDs get 1/16. The share coordinator also
+ * uses `transactions` as its limit.
  */
 export function coordinatorStateLimits(heapBytes: number = getHeapStatistics().heap_size_limit): {
   readonly offsets: number;

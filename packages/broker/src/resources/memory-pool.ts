@@ -2,12 +2,10 @@
 // categories).
 //
 // Reservations succeed immediately while the pool has capacity. When the pool is full, reservations wait in
-// FIFO order. While any reservation is waiting, a check runs every 250 ms and evicts clients that have
-// neither sent nor read data for a second. The client with the largest product of reserved bytes and stall
-// time is evicted first.
-//
+// FIFO order. While any reservation is waiting or the pool is over its limit, a check runs every 250 ms and
+// evicts clients that have sent or read almost no data for a second. The client with the largest product of
+// reserved bytes and stall time is evicted first.
 // A slow client is never evicted while the pool has capacity, or while the client is waiting for the broker.
-//
 // Invariants:
 // - Reserved bytes are released exactly once.
 // - A waiting reservation is granted exactly once, unless it is cancelled.

@@ -26,7 +26,7 @@ export function validUntilMs(image: MetadataImage, credential: StoredCredential)
 }
 
 /**
- * Whether an authentication that started with `credential` is still allowed to complete. It is not if the
+ * Returns true if an authentication that started with `credential` may still complete. Returns false if the
  * credential has since been deleted, has expired or has a new password.
  */
 export function canAuthenticate(image: MetadataImage, credential: StoredCredential, nowMs: number): boolean {

@@ -172,8 +172,8 @@ export interface DescribedUser extends Outcome {
 }
 
 /**
- * Describes the given users in order, or all users if none are given. The response must expose only
- * mechanisms and iteration counts.
+ * Describes the given users in order, or all users if none are given. The caller must send only each
+ * credential's mechanism and iteration count to the client.
  */
 export function describeCredentials(
   image: MetadataImage,

@@ -1,12 +1,12 @@
 // Writes the records that a share group has archived to the group's dead-letter topic (KIP-1191, Kafka 4.4).
 // Each dead letter has context headers (`__dlq.errors.*`) that identify the source record and the reason.
-//
 //   rejected or delivery limit reached --> copy from the log (optional) --> produce --> store as archived
 //
 // Invariants:
-// - A record is stored as archived only after its dead letter has been written. A crash in between causes a
+// - The dead letter is written before the record is stored as archived. A crash in between causes a
 //   duplicate, never a loss.
-// - Retries are limited. If they all fail, the loss is reported and the record is archived anyway.
+// - Retries are limited. If they all fail, `onLost` is called and the record is archived without a dead
+//   letter.
 import { backoff, sleep } from '@moldau/primitives';
 import { CompressionError } from '@moldau/protocol/compression';
 import { ErrorCode, errorName } from '@moldau/protocol';
@@ -67,7 +67,7 @@ export class DeadLetterWriter {
     this.#options = options;
   }
 
-  /** Resolves when the dead letters are written or their loss has been reported. */
+  /** Resolves once the dead letters are written, or once the failure has been reported through `onLost`. */
   async write(id: SharePartitionId, source: Partition, archived: readonly ArchivedRange[]): Promise<void> {
     const topic = await this.#options.findTopic(id.groupId, source.id.topic);
     if (topic === undefined) return;

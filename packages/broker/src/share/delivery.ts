@@ -49,7 +49,7 @@ export interface Acquisition {
 
 /** A group's current `group.share.*` limits. */
 export interface DeliveryLimits {
-  /** Once this many records are in flight, no new records are acquired. */
+  /** Once this many records are in flight, only records that are already in flight can be acquired. */
   readonly maxRecordLocks: number;
   /** A record is archived after this many deliveries. */
   readonly deliveryCountLimit: number;

@@ -259,7 +259,7 @@ export class InFlightRecords {
     return this.#start;
   }
 
-  /** The first offset that has never been acquired. */
+  /** The offset after the last tracked record. No record at or after this offset has been acquired. */
   get endOffset(): number {
     const { last } = this.#spans;
     return last === undefined ? this.#start : last.lastOffset + 1;
@@ -283,14 +283,17 @@ export class InFlightRecords {
     return this.#spans.count(({ change, state }) => (change?.to ?? state) === 'done');
   }
 
-  /** Returns the next offset to deliver, or undefined if the in-flight limit has been reached. */
+  /**
+   * Returns the next offset to deliver. Returns undefined if no tracked record is available and the in-flight
+   * limit has been reached.
+   */
   nextOffset({ maxRecordLocks }: DeliveryLimits): number | undefined {
     const next = this.#spans.find(isAvailable);
     if (next !== undefined) return next.firstOffset;
     return this.inFlight < maxRecordLocks ? this.endOffset : undefined;
   }
 
-  /** When the next acquisition lock expires. */
+  /** When the next acquisition lock expires, or Infinity if no lock can expire. */
   get nextExpiryMs(): number {
     let earliest = Infinity;
     for (const { state, change, lockedUntilMs } of this.#spans.all())
@@ -388,8 +391,8 @@ export class InFlightRecords {
   }
 
   /**
-   * Releases the records of a member that has left. The delivery still counts towards the limit, because one
-   * of the records might have crashed the member.
+   * Releases the records of a member that has left. The delivery still counts towards the delivery count
+   * limit, because one of the records might have crashed the member.
    */
   release(memberId: string, writeId: number, limits: DeliveryLimits): StateChange {
     const changes = new StateChangeBuilder(writeId, limits);

@@ -1,16 +1,14 @@
 // One share group's view of a partition, held by the partition leader. Tracks acquired records, persists
 // state changes and wakes waiting fetches.
-//
 //   fetch --> nextOffset --> read the log --> acquire            not persisted
 //   acknowledge, release, lock expiry --> InFlightRecords --> write to the share coordinator
 //                                               ^                  |
 //                                               +-- completeWrite -+--> respond, wake fetches
-//
 // Only one write is in flight at a time. Changes made during a write go into the next write.
 //
 // Invariants:
 // - An acknowledgement succeeds only after it is persisted.
-// - After a leader change or an offset reset, nothing more is written. `closed` becomes true and the next
+// - After a leader change or an offset reset, `closed` becomes true and no new writes are queued. The next
 //   request reloads the state.
 // - Only one waiting fetch is woken at a time. When that fetch is done, it wakes the next one. This avoids a
 //   thundering herd.

@@ -43,7 +43,10 @@ export class ShareSession {
   epoch = 1;
   /** True once the session has been closed, replaced or evicted, or its connection has closed. */
   ended = false;
-  /** Set when the session ends. Resolves once the member's records have been released. */
+  /**
+   * Set when the session ends, unless a new session replaced it. Resolves once the member's records have been
+   * released.
+   */
   released: Promise<void> | undefined;
   /** The client (principal, host and connection) that the session counts against when limits are enforced. */
   holder: HolderPath = [];
@@ -143,8 +146,8 @@ export class ShareSessionCache {
 
   /**
    * Evicts another session so that `session` can add a partition. Evicting a whole session to gain one
-   * partition is costly, so the victim's client must hold more than twice as many partitions as the
-   * requester.
+   * partition is costly, so the evicted session's client must hold more than twice as many partitions as the
+   * client of `session`.
    */
   #evictFor(session: ShareSession): boolean {
     const exceeds = (other: number, current: number): boolean => other > 2 * (current + 1);

@@ -14,8 +14,8 @@ export interface AbortedTransaction {
 }
 
 /**
- * Collects the aborted transactions that have records in the offset range [fromOffset, upToOffset). Visit the
- * entries in the order of their markers.
+ * Collects the aborted transactions that have records in the offset range [fromOffset, upToOffset). The
+ * caller must pass the entries to `visit` in the order of their markers.
  */
 export class AbortedTransactionSearch {
   readonly found: AbortedTransaction[] = [];
@@ -30,8 +30,8 @@ export class AbortedTransactionSearch {
   }
 
   /**
-   * Adds the entry to `found` if it overlaps the range. Returns false if the search is complete after this
-   * entry.
+   * Adds the entry to `found` if it overlaps the range. The entry's marker must be at or after `fromOffset`.
+   * Returns false if the search is complete after this entry.
    */
   visit(entry: AbortedTransaction): boolean {
     if (entry.firstOffset < this.#upToOffset) this.found.push(entry);

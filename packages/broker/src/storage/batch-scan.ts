@@ -122,7 +122,8 @@ const RESYNC_BLOCK_BYTES = 1024 * 1024;
 
 /**
  * Finds where a scan can resume after a corrupt region. Returns the position of the first valid batch at or
- * after `from`, or undefined if there is none within `RESYNC_BYTES`.
+ * after `from` whose base offset is at least `minOffset`. Returns undefined if there is none within
+ * `RESYNC_BYTES`.
  */
 export async function findNextValidBatch(
   file: DiskFile,

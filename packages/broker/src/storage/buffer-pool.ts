@@ -9,12 +9,15 @@ import assert from 'node:assert';
 
 // A PooledBuffer is a reference-counted buffer that holds record batches. It returns to its pool after the
 // last release.
+//
 // Without pooling, allocating a buffer per request would be the largest cost on a busy broker. The kernel
 // zeroes every new page, and the garbage collector frees the memory late.
 //
-//   +1  request received            -1  response sent
-//   +1  batch appended to a log     -1  batch evicted from the log's in-memory tail
-//   +1  batch read by a fetch       -1  response sent
+// These users hold a reference:
+// - a produce request, until its response is sent;
+// - a log, until the batch is evicted from the log's in-memory tail;
+// - a fetch that read the batch, until its response is sent.
+//
 // Invariants:
 // - Code that stores or passes on a view of the buffer holds a reference.
 // - Each reference is released once, after its last use. A missed release is harmless, because the buffer is

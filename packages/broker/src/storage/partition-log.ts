@@ -109,7 +109,10 @@ export interface ProducerLastRecord {
 }
 
 export interface CompactionResult {
-  /** False if there was nothing to compact, or if the log was closed or removed during compaction. */
+  /**
+   * False if there was nothing to compact, or if the compaction was aborted, for example because the log was
+   * closed or removed.
+   */
   readonly compacted: boolean;
   /** All offsets below this have been compacted. */
   readonly cleanedTo: number;
@@ -135,8 +138,8 @@ export interface LogObserver {
   /** Returns the position of the producer's last batch, or undefined if the producer is not active. */
   lastRecordForProducer(producerId: number): ProducerLastRecord | undefined;
   /**
-   * Returns the producer state to store in `<offset>.snapshot`. Called before a new segment starts at
-   * `offset`, the log end offset.
+   * Returns the producer state at `offset`, the log end offset, or undefined if the state is empty. The log
+   * stores it as a snapshot. Called, for example, before a new segment starts and at checkpoints.
    */
   takeSnapshot(offset: number): Uint8Array | undefined;
   /**
@@ -184,7 +187,7 @@ export interface PartitionLog {
   /**
    * Reads complete batches, starting with the batch that contains `offset`. Returns synchronously if they are
    * in memory. `offset` must be between `startOffset` and `durableEndOffset`.
-   * @throws LogError `CORRUPT` or `IO`, either synchronously or as a rejection
+   * @throws LogError `CORRUPT`, `DAMAGED` or `IO`, either synchronously or as a rejection
    */
   read(offset: number, limits: ReadLimits): LogSlice | Promise<LogSlice>;
   /**
@@ -204,8 +207,9 @@ export interface PartitionLog {
    */
   findMaxTimestamp(fromOffset?: number): Promise<FoundBatch | undefined>;
   /**
-   * Returns the largest leader epoch at or below `epoch` and its end offset (OffsetForLeaderEpoch, KIP-101),
-   * or undefined if there is no such epoch.
+   * Returns the largest leader epoch at or below `epoch` and its end offset (OffsetForLeaderEpoch, KIP-101).
+   * An epoch older than all known epochs ends where the first known epoch starts. Returns undefined if
+   * `epoch` is negative or newer than `latestEpoch`, or if the log has no epochs.
    */
   endOffsetForEpoch(epoch: number): { readonly epoch: number; readonly endOffset: number } | undefined;
   /** The epoch of the last batch, or undefined for an empty log. */
@@ -237,7 +241,8 @@ export interface PartitionLog {
   /**
    * Compacts all eligible records, regardless of the dirty ratio. Only one compaction of a log runs at a
    * time.
-   * @throws LogError `CORRUPT` or `IO` (the log is unchanged), or `FAILED` (the engine has stopped)
+   * @throws LogError `CORRUPT`, `IO` or `NO_SPACE` (the log is unchanged or partially compacted), or `FAILED`
+   *   (the engine has stopped)
    */
   compact(nowMs: number): Promise<CompactionResult>;
   /** Replaces the config. It takes effect at the next append or retention check. */

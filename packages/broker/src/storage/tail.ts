@@ -153,8 +153,8 @@ export function readTail(tail: Tail, from: number, limits: ReadLimits): LogSlice
   return { buffers, byteLength, memory };
 }
 
-// The memory budget shared by the tails of all partitions. Tracks usage, evicts batches and signals
-// backpressure.
+// TailMemory is the memory budget that the tails of all partitions share. It tracks usage, evicts batches and
+// signals backpressure.
 //
 //   commits, oldest first:   [p1: 3 batches][p2: 1][p1: 2] ... [p7: 4]
 //                             ^ evicted first, once written     ^ caught-up consumers read here
@@ -253,7 +253,10 @@ export class TailMemory<Owner extends TailOwner> {
     this.#updatePressure();
   }
 
-  /** Records that a removed partition has dropped its batches. */
+  /**
+   * Records that a tail has dropped `held` bytes, of which `unwritten` were not yet in a segment. This
+   * happens, for example, when a partition is removed or compacted.
+   */
   released(held: number, unwritten: number): void {
     this.#held -= held;
     this.#unwritten -= unwritten;

@@ -11,7 +11,7 @@ import { connectionChannel, type ConnectionMessage } from '@moldau/client/diagno
 import { explainError, isRetriable } from './command-failure.ts';
 
 /**
- * How long after the command starts failures are ignored, in ms. The brokers might be starting at the same
+ * Failures are ignored for this many ms after the command starts. The brokers might be starting at the same
  * time.
  */
 export const GRACE_PERIOD_MS = 1000;

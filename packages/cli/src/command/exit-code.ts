@@ -14,8 +14,8 @@ export const EXIT = {
   /** No broker was reachable, or authentication failed. */
   unreachable: 5,
   /**
-   * A requested comparison failed: `topics apply --exit-code` found changes to make, or `groups lag --max`
-   * found too much lag.
+   * A requested check failed: `topics apply --exit-code` found changes to make, or `groups lag --max` found
+   * too much lag.
    */
   different: 6,
   /** Interrupted by Ctrl-C (128 + SIGINT, by shell convention). */

@@ -65,7 +65,8 @@ function parseWords(program: Command, words: readonly string[]): ParsedWords {
       pendingOption = undefined;
       continue;
     }
-    // bash splits `--output=json` into three words: `--output`, `=` and `json`.
+    // An option that takes a value consumes the next word. bash splits `--output=json` into `--output`, `=`
+    // and `json`, which is why a `=` is skipped above.
     if (word.startsWith('-')) {
       const option = command.options.find(({ short, long }) => short === word || long === word);
       if (option !== undefined && (option.required || option.optional)) pendingOption = option;

@@ -1,4 +1,4 @@
-// `moldau connect apply shop.yaml`: creates or updates the connectors of a file on a running worker.
+// `moldau connect apply shop.yaml`: creates or updates connectors on a running worker, as defined in a file.
 
 import type { Command } from 'commander';
 import { commandAction } from '../command/client-command.ts';

@@ -1,4 +1,4 @@
-// `moldau connect run shop.yaml`: runs the connectors of a file in this process until Ctrl-C.
+// `moldau connect run shop.yaml`: runs the connectors defined in a file, in this process, until Ctrl-C.
 
 import { dirname, resolve } from 'node:path';
 import type { Command } from 'commander';

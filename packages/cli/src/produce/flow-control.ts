@@ -11,7 +11,7 @@ export class RateLimiter {
     this.#started = now;
   }
 
-  /** Returns the time in ms until the next record is due, or 0 if it is due now. */
+  /** Counts one more record. Returns the time in ms until that record is due, or 0 if it is due now. */
   next(now: number): number {
     const due = this.#started + (this.#count++ * 1000) / this.#perSecond;
     return Math.max(0, due - now);

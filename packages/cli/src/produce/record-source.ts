@@ -5,7 +5,7 @@
 //                                      describeLine(lineNumber) ──> "orders.txt, line 7", for messages
 //
 // Invariants:
-// - No promise or string is allocated per line.
+// - No promise is allocated per line. Only JSON lines are decoded to strings.
 // - A line is parsed only after all earlier lines have been sent.
 
 import { createReadStream, type Stats, statSync } from 'node:fs';

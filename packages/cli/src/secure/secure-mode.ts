@@ -181,7 +181,10 @@ const unknownAdminMessage = ({ path }: SecurityDirectory): string =>
   `In a cluster, copy ca.pem, ca.key and admin.password there from the security directory of another broker, so that all brokers share one CA. ` +
   `Otherwise, write the password to ${path}/admin.password. Then restart the broker.`;
 
-/** Renews the certificate periodically. The broker reloads it when the file changes. */
+/**
+ * Periodically renews the broker certificate if it is near expiry. The broker reloads it when the file
+ * changes.
+ */
 function scheduleRenewal(
   directory: SecurityDirectory,
   hosts: readonly string[],

@@ -2,7 +2,7 @@
 //
 //   <data>/security/ca.pem, ca.key    the CA, valid for ten years
 //                   broker.pem        the broker's key and certificate, valid for 90 days
-//                   admin.password    for people and tools; the broker stores only a hash
+//                   admin.password    the admin's password, for clients (the broker stores only a hash)
 //                   ...               ready-to-use client configs (secure-mode.ts)
 //
 // The broker renews its certificate 30 days before it expires.

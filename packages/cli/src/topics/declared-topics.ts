@@ -17,7 +17,10 @@ import { usageFailure } from '../command/command-failure.ts';
 
 const TOPIC_FIELDS = ['partitions', 'replicationFactor', 'configs', 'removeOtherConfigs', 'absent'];
 
-/** @throws CommandFailure that names the invalid field */
+/**
+ * Parses the text of a topics file. `file` is the name to use in error messages.
+ * @throws CommandFailure if the text is invalid
+ */
 export function parseDeclaredTopics(text: string, file: string): readonly DeclaredTopic[] {
   const declared: DeclaredTopic[] = [];
   const documents = parseAllDocuments(text);

@@ -1,5 +1,5 @@
-// Identifies offline partitions. Commands skip them, because the client would retry their errors until it
-// times out.
+// Identifies offline partitions. Commands skip them, because the client would retry requests for them until
+// it times out.
 
 interface PartitionState {
   readonly leader: number;

@@ -19,8 +19,8 @@ export function globToRegExp(text: string): RegExp {
 }
 
 /**
- * Returns the literal names plus the topics that match the patterns. A pattern matches internal topics only
- * if it starts with `__`.
+ * Returns the arguments that are plain topic names, plus the topics that match the pattern arguments.
+ * Internal topics match only patterns that start with `__`.
  * @throws CommandFailure if a pattern matches nothing
  */
 export async function resolveTopics(

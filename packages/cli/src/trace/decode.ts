@@ -42,8 +42,8 @@ export function loadCodecs(apiKey: number): Promise<ApiMessages | undefined> {
 }
 
 /**
- * Decodes a request frame, given without its length prefix. Returns undefined if the frame has no valid
- * header, as is the case for the raw SASL tokens that follow SaslHandshake v0.
+ * Decodes a request frame, given without its length prefix. Returns undefined if the frame is too short or
+ * has an unknown API key, as is the case for the raw SASL tokens that follow SaslHandshake v0.
  */
 export async function decodeRequest(frame: Uint8Array): Promise<DecodedMessage | undefined> {
   if (frame.length < 8) return undefined;

@@ -119,7 +119,10 @@ async function findOpenTransaction(
   );
 }
 
-/** @throws CommandFailure if a coordinator knows the transaction and will complete it */
+/**
+ * Checks that no coordinator knows the producer's transaction in this partition.
+ * @throws CommandFailure if a coordinator knows the transaction and will complete it
+ */
 async function assertHanging(
   context: CommandContext,
   { transactions }: Admin,

@@ -48,9 +48,10 @@ import type {
  *
  *     await kafka.admin.topics.create({ topic: 'orders', partitions: 12 });
  *     const lag = await kafka.admin.groups.lag('billing');
- * A method that receives a single item returns its value or throws a KafkaError. With an array, it returns
- * `Results`, which holds a value or an error for each item. Use `orThrow()` to require that all items
- * succeed. If the entire call fails, the method throws in both forms.
+ *
+ * Called with a single item, a method returns the item's value or throws a KafkaError. Called with an array,
+ * it returns `Results`, which holds a value or an error for each item. Use `orThrow()` to require that all
+ * items succeed. If the entire call fails, the method throws in both forms.
  *
  * Every method accepts `{ signal, timeout }`. The timeout is in milliseconds and defaults to 60,000. Until it
  * expires, the client retries after a change of leader, coordinator or controller, a lost connection, or a

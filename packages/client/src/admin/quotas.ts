@@ -37,8 +37,8 @@ type QuotaValues = Readonly<Record<string, number>>;
 interface QuotaFilter {
   /**
    * The user to match: a name, null for the default user, or `{ any: true }` for every user. `client-id` and
-   * `ip` work the same way. An omitted field matches anything. With `strict`, an omitted field matches only
-   * entities that do not have it.
+   * `ip` work the same way. An omitted field matches anything, unless `strict` is set. With `strict`, an
+   * entity is excluded if it has a field that the filter omits.
    */
   readonly user?: string | null | { readonly any: true };
   readonly 'client-id'?: string | null | { readonly any: true };

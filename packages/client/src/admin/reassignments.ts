@@ -40,8 +40,8 @@ export interface Reassignment {
 
 export interface AlterReassignmentsOptions extends CallOptions {
   /**
-   * Whether the replication factor is allowed to change. Defaults to true. False requires Kafka 4.1
-   * (KIP-860).
+   * Whether the replication factor is allowed to change. Defaults to true. Setting it to false requires Kafka
+   * 4.1 (KIP-860).
    */
   readonly allowReplicationFactorChange?: boolean;
 }
@@ -180,8 +180,8 @@ const ELECTION_TYPE_MIN_VERSION = 1;
 const electLeadersApi = { request: electLeadersRequest, response: electLeadersResponse };
 
 /**
- * Elects leaders for the given partitions, or for all that need an election. Partitions that need none are
- * omitted from the results.
+ * Elects leaders for the given partitions, or for all partitions that need an election. Partitions that do
+ * not need one are omitted from the results.
  *
  * Per-partition errors: PREFERRED_LEADER_NOT_AVAILABLE, ELIGIBLE_LEADERS_NOT_AVAILABLE,
  * UNKNOWN_TOPIC_OR_PARTITION, CLUSTER_AUTHORIZATION_FAILED.

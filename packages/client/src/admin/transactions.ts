@@ -52,8 +52,8 @@ export interface FencedProducer {
 
 const initProducerIdApi = { request: initProducerIdRequest, response: initProducerIdResponse };
 /**
- * The transaction timeout that fencing registers for the ID. It applies until the next producer sets a
- * timeout, and matches the Java client's default.
+ * The transaction timeout to send in InitProducerId when fencing. It matches the Java client's default, and
+ * applies until the next producer with this transactional ID sets its own.
  */
 const TRANSACTION_TIMEOUT_MS = 60_000;
 /** The highest stable version of InitProducerId. */
@@ -211,9 +211,9 @@ export type TransactionToAbort = TopicPartition &
 const writeTxnMarkersApi = { request: writeTxnMarkersRequest, response: writeTxnMarkersResponse };
 
 /**
- * Aborts a hanging transaction with WriteTxnMarkers (KIP-664). This is a last resort. If the coordinator
- * still knows the transaction, the coordinator aborts it on timeout, or when a new producer uses the
- * transactional ID.
+ * Aborts a hanging transaction with WriteTxnMarkers (KIP-664). Use this only as a last resort. It is not
+ * needed for a transaction that the coordinator still knows, because the coordinator aborts such a
+ * transaction on timeout, or when a new producer uses the transactional ID.
  *
  * @throws KafkaError INVALID_ARGUMENT (no transaction starts at that offset), INVALID_PRODUCER_EPOCH,
  *   TRANSACTION_COORDINATOR_FENCED or CLUSTER_AUTHORIZATION_FAILED
@@ -480,7 +480,8 @@ export async function findHanging(
     listed.map(({ transactionalId }) => transactionalId),
     call,
   );
-  // Only TRANSACTIONAL_ID_NOT_FOUND proves that the coordinator no longer tracks a transaction.
+  // TRANSACTIONAL_ID_NOT_FOUND means that the coordinator no longer tracks the transaction. Any other error
+  // leaves it unknown whether the transaction is hanging, so the call fails.
   const failure = described.errors.find(
     ({ errorCode }) => errorCode !== ErrorCode.TRANSACTIONAL_ID_NOT_FOUND,
   );

@@ -235,7 +235,9 @@ export class BrokerPool {
   readonly #options: BrokerPoolOptions;
   readonly #known = new Map<number, KnownBroker>();
   readonly #bootstrap: KnownBroker[];
-  /** Brokers that are no longer in the metadata but still have open connections. */
+  /**
+   * Brokers that were removed from the metadata or changed their address, but still have open connections.
+   */
   readonly #retired = new Set<KnownBroker>();
   /** Connected `main` links. */
   readonly #ready = new Set<BrokerLink>();
@@ -498,7 +500,7 @@ export class BrokerPool {
     return best;
   }
 
-  /** Starts connecting to one more broker, on behalf of the queued requests that any broker can serve. */
+  /** Starts connecting to one more broker if requests for "any broker" are still queued. */
   #connectToAny(): void {
     this.#waitingForAny = this.#waitingForAny.filter((request) => !request.settled);
     if (this.#waitingForAny.length === 0 || this.#closed) return;

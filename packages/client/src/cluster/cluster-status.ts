@@ -14,7 +14,7 @@ export interface BrokerStatus {
   readonly state: LinkState;
   /** Number of open connections, including those for fetches and group requests. */
   readonly connections: number;
-  /** Number of requests awaiting a response. */
+  /** Number of requests that are queued or in flight on the broker's open connections. */
   readonly inFlight: number;
   /** The error of the last connection attempt, or undefined if it succeeded. */
   readonly lastError: KafkaError | undefined;

@@ -45,8 +45,8 @@ export interface RequestOptions {
   readonly minVersion?: number;
   readonly maxVersion?: number;
   /**
-   * Set if the broker sends no response (Produce with acks=0). The request resolves to undefined once
-   * written.
+   * Set this if the broker does not respond to the request (Produce with acks=0). The request then resolves
+   * as soon as it is written, with an undefined `message`.
    */
   readonly noResponse?: boolean;
   /**
@@ -64,9 +64,9 @@ export interface RequestOptions {
    */
   readonly connectionKey?: 'main' | 'group' | DedicatedConnectionKey;
   /**
-   * Closes the connection if the request times out or is aborted after it was submitted. Responses arrive in
-   * order, so the missing response would block later requests. The connection might also be dead. Default:
-   * false.
+   * Closes the connection if the request times out or is aborted after it was handed to the connection.
+   * Responses arrive in order, so the missing response would block later requests. The connection might also
+   * be dead. Default: false.
    */
   readonly disconnectOnTimeout?: boolean;
 }

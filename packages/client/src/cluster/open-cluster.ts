@@ -83,6 +83,7 @@ class ConnectedCluster implements OpenCluster {
   readonly #listeners = new Set<(image: ClusterImage) => void>();
   readonly #router: RequestRouter;
   readonly #topics: TopicLookup;
+  /** The ApiVersions response with the highest features epoch seen so far. `feature()` reads from it. */
   #features: BrokerVersions | undefined;
 
   constructor(config: ClusterConfig, options: ClusterOptions) {

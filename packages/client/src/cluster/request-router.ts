@@ -197,7 +197,7 @@ export class RequestRouter {
     this.resume(request);
   }
 
-  /** Routes the request using the current metadata. */
+  /** Routes or reroutes the request using the current metadata. */
   resume(request: PendingRequest): void {
     const route = this.#routes.get(request);
     if (request.settled || route === undefined) return;

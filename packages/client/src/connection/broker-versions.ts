@@ -41,8 +41,8 @@ const API_RELEASES: Readonly<Record<string, string>> = {
 };
 
 /**
- * The first Kafka release that supports a given API version. An API version is listed only if it is the
- * minimum for some client method.
+ * The first Kafka release that supports a given API version. Only versions that some client method requires
+ * as its minimum are listed.
  */
 const API_VERSION_RELEASES: Readonly<Record<string, string>> = {
   'JoinGroup 5': '2.3',

@@ -59,7 +59,10 @@ export class PendingRequest {
   /** Whether a timeout or abort also closes the connection. */
   readonly disconnectOnTimeout: boolean;
   settled = false;
-  /** The error of the last connection attempt. */
+  /**
+   * The last error that kept the request from being sent, such as a failed connection attempt. A timeout
+   * reports it as the cause.
+   */
   failure: KafkaError | undefined;
 
   // The remaining public fields are set by the connection that sends the request.
@@ -67,7 +70,7 @@ export class PendingRequest {
   correlationId = 0;
   version = 0;
   sentAt = 0;
-  /** Time in ms that the connection waits for the response once this is the oldest request. */
+  /** How long, in ms, the connection waits for the response once this request is the oldest in flight. */
   responseTimeout = 0;
 
   readonly #resolve: (response: never) => void;

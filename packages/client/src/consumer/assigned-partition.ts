@@ -52,8 +52,8 @@ export class OwnedPosition implements OwnedPartition {
 }
 
 /**
- * For an invalidated handle, returns true if the cause was a position change and false if it was a
- * revocation.
+ * Returns true if the handle was invalidated by a position change (a seek or reset). Returns false if it is
+ * still valid or its partition was revoked.
  */
 export function hasMoved({ signal }: OwnedPartition): boolean {
   return signal.reason instanceof KafkaError && signal.reason.code === 'POSITION_MOVED';
@@ -137,14 +137,14 @@ export class AssignedPartition {
   preferredReplica = -1;
   preferredUntil = 0;
   /**
-   * Whether the application reads this partition slowly. Set if a fetch waited in vain for the buffer to
-   * drain. Later fetches do not wait for this partition.
+   * Whether the application reads this partition slowly. Set if the fetcher delayed a fetch to let this
+   * buffer drain, and it did not drain in time. Later fetches are not delayed for this partition.
    */
   slow = false;
   readonly #controller = new AbortController();
   readonly #beforeSeek: (partition: AssignedPartition) => void;
   #owned: OwnedPosition;
-  /** Marks the records before `nextOffset` as processed. */
+  /** The first unprocessed offset, or -1 if unknown. */
   #processed = -1;
   #delivered = -1;
   #committed = -1;
@@ -163,7 +163,10 @@ export class AssignedPartition {
     this.#owned = new OwnedPosition(this);
   }
 
-  /** The handle through which processors access the partition. A seek or reset replaces it. */
+  /**
+   * The handle through which processors access the partition. A seek or reset replaces it if any record was
+   * delivered through it.
+   */
   get owned(): OwnedPosition {
     return this.#owned;
   }
@@ -212,8 +215,9 @@ export class AssignedPartition {
   }
 
   /**
-   * Moves the position to `offset` and discards buffered and delivered records.
-   * @param committed whether `offset` is the group's committed offset
+   * Moves the position to `offset`. Buffered records are discarded, and records delivered so far can no
+   * longer be marked as processed.
+   * @param isCommitted whether `offset` is the group's committed offset
    */
   startAt(offset: number, offsetEpoch: number, committed: boolean): void {
     this.#invalidatePosition();
@@ -348,6 +352,7 @@ export class AssignedPartition {
     return next;
   }
 
+  /** Marks the records before `nextOffset` as processed. */
   done(nextOffset: number): void {
     if (this.closed || nextOffset <= this.#processed) return;
     // Once all delivered records are processed, the transaction markers that follow them count as processed
@@ -380,7 +385,10 @@ export class AssignedPartition {
     this.buffer.reset(this.buffer.position);
   }
 
-  /** Invalidates the delivered records and aborts the signal of their `owned` handle. */
+  /**
+   * Increments `positionVersion`, so that in-flight fetches are ignored. If any record was delivered through
+   * the `owned` handle, also invalidates that handle and creates a new one.
+   */
   #invalidatePosition(): void {
     const previous = this.#owned;
     if (previous.hasDelivered) this.#beforeSeek(this);

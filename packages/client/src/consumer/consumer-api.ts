@@ -120,8 +120,8 @@ export interface Consumer<R extends ConsumerRecord = ConsumerRecord>
    */
   position(partition: TopicPartition): number | undefined;
   /**
-   * Moves the position to an offset, `earliest`, `latest` or a timestamp. Buffered records are discarded, and
-   * records already delivered are no longer committed.
+   * Moves the position to an offset, `earliest`, `latest` or a timestamp. Buffered records are discarded.
+   * Later commits do not include the offsets of records delivered before the seek.
    *
    * @throws KafkaError INVALID_STATE if the partition is not assigned
    */

@@ -158,11 +158,7 @@ export class ConsumerCore {
     this.#wake();
   }
 
-  /**
-   * Creates the `Delivery` for a loop over all partitions, or over the partition `only`.
-   *
-   * @throws KafkaError INVALID_STATE if another reader is active
-   */
+  /** Creates and registers the `Delivery` for a loop over all partitions, or over the partition `only`. */
   deliver(only: AssignedPartition | undefined): Delivery {
     const delivery = new Delivery(this.source, only);
     this.deliveries.add(delivery);
@@ -243,7 +239,8 @@ export class ConsumerCore {
     await waitAtMost(clock, remaining(1), fetcherClosed);
     this.#stopListening();
     this.assignments.clear('the consumer was closed');
-    // Ignore non-retriable errors. A fenced member has nothing to commit and no group to leave.
+    // Report only retriable errors. A non-retriable error such as fencing means that the member has nothing
+    // to commit and no group to leave.
     if (failure instanceof KafkaError && failure.retriable) throw failure;
   }
 

@@ -44,8 +44,8 @@ export interface StatusInputs {
 }
 
 /**
- * The number of consecutive failures after which a partition counts as stalled. A single timeout is also
- * enough.
+ * The number of consecutive failures after which a partition counts as stalled. A partition whose last error
+ * is TIMED_OUT counts as stalled immediately.
  */
 const STALL_THRESHOLD = 3;
 /**

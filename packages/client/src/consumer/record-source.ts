@@ -79,8 +79,8 @@ export interface RecordSource<R = ConsumerRecord> {
    */
   raw(record: R): RawRecord;
   /**
-   * Marks all records before `nextOffset` as processed, so that they can be committed. Like the methods
-   * below, it does nothing once `partition.signal` is aborted.
+   * Marks all records before `nextOffset` as processed, so that they can be committed. This method, `hold()`,
+   * `release()`, `redeliver()` and `rewind()` do nothing once `partition.signal` is aborted.
    */
   done(partition: OwnedPartition, nextOffset: number): void;
   /** Applies backpressure. `poll()` skips the partition until `release()` or a position change. */

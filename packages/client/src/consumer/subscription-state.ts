@@ -138,8 +138,8 @@ export interface SubscriptionStateHooks {
   /** Called when the partition's topic was deleted and recreated, which invalidates its position. */
   onTopicRecreated(partition: AssignedPartition): void;
   /**
-   * Makes the application's read loops (`for await`) give back this partition's records that they have polled
-   * but not yet delivered.
+   * Takes back the records of this partition that a `for await` loop has polled but not yet delivered to the
+   * application.
    */
   interrupt(partition: AssignedPartition): void;
   /** Resolves when no record of these partitions is being processed. */
@@ -283,7 +283,7 @@ export class SubscriptionState {
       this.#hooks.interrupt(partition);
       const { topic, partition: partitionIndex } = partition;
       partition.close(clientError('INVALID_STATE', reason, { topic, partition: partitionIndex }));
-      // The partition may have been reassigned in the meantime as a new object.
+      // If the partition was assigned again in the meantime, the map holds a new object, which must stay.
       if (this.partitions.get(partition.key) === partition) this.partitions.delete(partition.key);
     }
     if (partitions.length > 0) this.#hooks.onChanged();

@@ -3,8 +3,8 @@
 // After a topic is deleted, the watcher polls after 250 ms, 500 ms, 1 s and so on up to the normal interval,
 // because the topic may be recreated immediately.
 //
-// Invariants: for its whole lifetime, the consumer detects that a topic was recreated, regardless of which
-// member owned the topic's partitions.
+// Invariants: the consumer detects the recreation of a subscribed topic, even if another member owned the
+// topic's partitions at the time.
 
 import { isZeroUuid, uuidEquals } from '@moldau/protocol';
 import type { Timer } from '@moldau/runtime';
@@ -49,8 +49,8 @@ export class TopicWatcher {
   }
 
   /**
-   * Starts polling. If the subscription has no patterns, its topics are reported synchronously. Otherwise the
-   * member would join the group with no topics and then cause a second rebalance.
+   * Starts polling. If the subscription has no patterns, `onResolved` is called synchronously. This keeps the
+   * member from joining the group with no topics and then causing a second rebalance.
    */
   start(): void {
     const { cluster, subscription } = this.#options;

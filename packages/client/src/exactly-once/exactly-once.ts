@@ -221,8 +221,8 @@ class OpenBatch<R extends ConsumerRecord> {
   }
 
   /**
-   * Whether a partition of the batch is being revoked or is lost. If so, no further transaction must start
-   * for this batch.
+   * Whether a partition of the batch is being revoked, was lost or has changed its position. If so, the loop
+   * must not start another transaction for this batch.
    */
   get interrupted(): boolean {
     return this.has(this.#revoked) || this.#ranges.some(({ partition }) => partition.signal.aborted);
@@ -332,10 +332,7 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
   #transactionAbort: AbortController | undefined;
   /** Resolves when the current batch has ended. */
   #batchEnded: Promise<void> = Promise.resolve();
-  /**
-   * Failure counts since the last commit, in this order: handler failures, transient errors and other
-   * failures.
-   */
+  /** Numbers of failures since the last commit, by cause. */
   #attempts = 0;
   #transientFailures = 0;
   #failures = 0;

@@ -18,7 +18,7 @@
 //
 // Invariants:
 // - Sequences follow record order without gaps.
-// - A sequence that the broker might have seen is never reused for other records.
+// - A sequence that the broker might have stored is never reused for other records.
 // - Batches of two epochs are never in flight together.
 // - The first batch of a producer id is sent alone. A broker accepts any sequence from an unknown id, so the
 //   second batch could overtake the first if the first failed transiently.
@@ -119,8 +119,8 @@ export class PartitionQueue {
   }
 
   /**
-   * Returns the batch that can be sent now, or the time to wait for. The batch is not necessarily closed or
-   * compressed yet. `markInFlight()` assigns its sequence.
+   * Returns the batch that can be sent now, or the earliest time at which to try again. The batch is not
+   * necessarily closed or compressed yet. `markInFlight()` assigns its sequence.
    */
   pick(conditions: PickConditions): PickResult {
     const first = this.unacked[0];
@@ -148,7 +148,7 @@ export class PartitionQueue {
 
   /**
    * Assigns a sequence to the picked batch and marks it as in flight. Returns false if batches of an earlier
-   * epoch must finish first.
+   * epoch must finish first, or if the producer has no id yet.
    */
   markInFlight(batch: ProducerBatch, identity: ProducerIdentity): boolean {
     const current = identity.current;
@@ -189,8 +189,8 @@ export class PartitionQueue {
   }
 
   /**
-   * Removes an acknowledged batch. Returns `broken` if a later batch has already failed, so that the sequence
-   * cannot continue.
+   * Removes an acknowledged batch. Returns `broken` if a later batch has already failed with an unknown
+   * outcome and no unacknowledged batch remains. The next sequence that the broker expects is then unknown.
    */
   acknowledged(batch: ProducerBatch): 'continues' | 'broken' {
     this.#remove(batch);
@@ -268,8 +268,9 @@ export class PartitionQueue {
   }
 
   /**
-   * Removes a failed batch. Its sequence is reused only if no broker can have seen it and no batch follows.
-   * If the result is `broken`, the caller must call `restart()`.
+   * Removes a failed batch. Its sequence is reused only if the batch is certainly not stored, was sent at
+   * most once and is the last one with a sequence. If the result is `broken`, the caller must call
+   * `restart()`.
    */
   abandon(batch: ProducerBatch, mayBeStored: boolean): 'continues' | 'unresolved' | 'broken' {
     if (!batch.hasSequence) {

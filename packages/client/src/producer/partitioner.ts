@@ -96,7 +96,10 @@ export class StickyPartitioner {
     this.#bytes = 0;
   }
 
-  /** Chooses from the non-empty `candidates`, weighted by queue length. */
+  /**
+   * Chooses one of `candidates` at random, favouring partitions with shorter queues. `candidates` must not be
+   * empty.
+   */
   choose(candidates: readonly number[], queueLength: (partition: number) => number): number {
     let longest = 0;
     let shortest = Infinity;

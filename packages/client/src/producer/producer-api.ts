@@ -102,7 +102,7 @@ export class UnacknowledgedRecords extends KafkaError {
   override readonly name = 'UnacknowledgedRecords';
   readonly topics: readonly UnacknowledgedTopic[];
 
-  /** @param unreachable the connection error, if any */
+  /** @param connectionError why no broker could be reached, if that was the case */
   constructor(topics: readonly UnacknowledgedTopic[], timeout: number, unreachable: KafkaError | undefined) {
     const count = topics.reduce((sum, { records }) => sum + records, 0);
     const summary = topics

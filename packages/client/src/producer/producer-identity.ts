@@ -57,8 +57,8 @@ export interface ProducerIdentity {
   /** Called when a batch is acknowledged. */
   acknowledged(topic: string, partition: number): void;
   /**
-   * Called when a batch fails permanently. `mayBeStored` is true if the outcome is unknown. A transactional
-   * producer must then abort and needs a new epoch.
+   * Called when a batch fails permanently. `mayBeStored` is true if the outcome is unknown. After any such
+   * failure, a transactional producer must abort and needs a new epoch.
    */
   failed(topic: string, partition: number, error: KafkaError, mayBeStored: boolean): void;
   /**

@@ -2,8 +2,8 @@
 //
 // Invariants:
 // - Unacknowledged records never exceed the producer's buffer memory.
-// - `sendMany()` yields to the event loop at least every YIELD_AFTER_BYTES, so that responses and other work
-//   are processed.
+// - For a synchronous iterable, `sendMany()` yields to the event loop after every YIELD_AFTER_BYTES bytes, so
+//   that responses and other work are processed.
 
 import type { Clock } from '@moldau/runtime';
 import { withoutHint } from '../connection/connection-errors.ts';

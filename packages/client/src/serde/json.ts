@@ -142,7 +142,8 @@ const MAX_DEPTH = 1000;
 
 /** @throws RangeError if parsing the text would exceed MAX_VALUES or MAX_DEPTH */
 export function checkJsonLimits(text: string): void {
-  // Every value and every level takes at least two characters, so ordinary records need no scan.
+  // Each value and each nesting level takes at least two characters, so a short text cannot exceed the limits
+  // and needs no scan.
   if (text.length <= 2 * MAX_DEPTH) return;
   if (text.length <= 2 * MAX_VALUES && count(text, '[') + count(text, '{') <= MAX_DEPTH) return;
   let [depth, values, inString] = [0, 0, false];

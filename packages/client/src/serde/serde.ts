@@ -55,8 +55,8 @@ export interface CustomSerde<T> {
 }
 
 /**
- * Creates a serde for non-null values. Use `nullable()` or `tombstones: true` to allow null. Null is never
- * passed to your `serialize()` or `deserialize()`.
+ * Creates a serde for non-null values. Your `deserialize()` never receives null. To allow null, use
+ * `nullable()` or `tombstones: true`, which handle null without calling your functions.
  */
 export function custom<T>(definition: CustomSerde<T>): Serde<T> {
   const { name } = definition;

@@ -177,8 +177,9 @@ export interface ShareConsumer<T extends AnyTopic | string = AnyTopic | string>
    */
   batches(): AsyncIterableIterator<readonly ShareRecordsOf<T>[], undefined>;
   /**
-   * Sends all pending acknowledgements now and resolves with their results. With implicit acknowledgement,
-   * the current record is included only if `accept()` was called.
+   * Sends all pending acknowledgements now and resolves with their results. Even with implicit
+   * acknowledgement, this call does not accept the current record. Call `accept()` on the record first to
+   * include it.
    */
   commit(): Promise<readonly AcknowledgeResult[]>;
   /**

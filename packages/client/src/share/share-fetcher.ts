@@ -183,8 +183,8 @@ export class ShareFetcher {
   }
 
   /**
-   * Called after the application polled records. Fetches more once at most half of `maxRecords` are
-   * undelivered. This method runs for every record, so it must be cheap.
+   * Called after the application polled records. Starts the next fetch when the number of undelivered records
+   * is down to half of `maxRecords`. This method runs for every record, so it must be cheap.
    */
   onPolled(): void {
     if (this.#held.undelivered * 2 <= this.#config.maxRecords) this.sendRequests();
@@ -273,7 +273,7 @@ export class ShareFetcher {
 
   /**
    * Returns how many records to request from each broker. Returns 0 while more than half of `maxRecords` are
-   * undelivered, because the acquisition locks of buffered records are already running.
+   * undelivered, because the acquisition locks of further records could expire while they wait in the buffer.
    */
   #capacity(now: number, brokers: number): number {
     const { maxRecords } = this.#config;

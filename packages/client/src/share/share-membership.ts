@@ -173,6 +173,7 @@ export class ShareMembership {
     });
   }
 
+  /** Records a failed heartbeat. Returns the backoff in ms. */
   #retryDelay(error: KafkaError): number {
     this.#failure = error;
     this.#failures++;

@@ -179,8 +179,8 @@ class ParquetEncoder implements FileEncoder {
     if (mode === 'end') void this.#writer.finish();
     const output = this.#output;
     const bytes = output.getBytes();
-    // The writer tracks file positions in `offset`, so the buffer can be replaced, which releases the old
-    // buffer's memory.
+    // Replace the buffer to release its memory. This is safe, because the ByteWriter tracks the file position
+    // separately, in `offset`.
     output.buffer = new ArrayBuffer(0);
     output.view = new DataView(output.buffer);
     output.index = 0;

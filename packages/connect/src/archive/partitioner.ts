@@ -6,7 +6,7 @@
 //
 // Invariants:
 // - Each value from a record becomes exactly one path segment, which is never `.` or `..`.
-// - Different values get different segments.
+// - Values with different text get different segments. A null or missing value has the text `null`.
 // - A value that cannot be a segment causes a DataError. It is never truncated.
 
 import type { SinkRecord } from '../connector.ts';

@@ -123,7 +123,7 @@ export function createTransport(
   let secure: Promise<http.Agent> | undefined;
   return async (url, init) => {
     if (new URL(url).protocol === 'http:') return send(http, plain, url, init);
-    // The timeout of an agent also limits a proxy's response to CONNECT.
+    // The agent's `timeout` also limits the wait for a proxy's response to CONNECT.
     secure ??= loadContext(prefixes.tls, tls).then(
       (secureContext) => new https.Agent({ ...options, secureContext }),
     );

@@ -73,6 +73,9 @@ function createCollector(options: CollectorOptions): Server {
     else countByAddress.set(address, count);
   };
 
+  /**
+   * Registers a request as active. Returns the HTTP status if the request is rejected, otherwise undefined.
+   */
   const admit = (request: IncomingMessage): 429 | 503 | undefined => {
     const address = clientAddress(request, options.addressHeader);
     if (!limiter.tryAcquire(address) || (countByAddress.get(address) ?? 0) >= maxPerAddress) return 429;

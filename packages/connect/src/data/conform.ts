@@ -208,8 +208,8 @@ function convert(schema: DataSchema, value: unknown, mode: Mode): unknown {
       mode.budget.reserveText(decimal.digits.length);
       return decimal;
     }
-    // A temporal value in a string field is not parsed, because Debezium also sends "infinity" and UTC
-    // offsets.
+    // If the schema's type is string, temporal text is kept unparsed, because Debezium also sends "infinity"
+    // and UTC offsets.
     if (getTemporalType(schema) !== undefined && !(schema.type === 'string' && typeof value === 'string'))
       return conformTemporal(schema, value);
   }

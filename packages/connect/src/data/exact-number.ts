@@ -131,7 +131,7 @@ export function toDouble(value: unknown): number {
 export function shortestFloat32(value: number): number {
   const float = Math.fround(value);
   if (float === 0 || !Number.isFinite(float)) return float;
-  // Java prints at least two digits, which matters only for subnormal values.
+  // Start at two digits, because Java never prints fewer. That changes the result only for subnormal values.
   for (let digits = 2; digits <= 9; digits++) {
     const short = Number(float.toPrecision(digits));
     if (Math.fround(short) === float) return short;
@@ -201,7 +201,7 @@ export function checkScale(scale: number): number {
  * @throws DataError if the input is empty or too long
  */
 export function bigIntFromBytes(bytes: Uint8Array): bigint {
-  // One byte holds more than two decimal digits, so a longer input would exceed MAX_DIGITS.
+  // One byte holds more than two decimal digits, so more than MAX_DIGITS / 2 bytes would exceed MAX_DIGITS.
   if (bytes.length === 0 || bytes.length > MAX_DIGITS / 2)
     throw new DataError(`A decimal must have 1 to ${MAX_DIGITS / 2} bytes, but has ${bytes.length}.`);
   return BigInt.asIntN(bytes.length * 8, BigInt(`0x${Buffer.from(bytes).toString('hex')}`));

@@ -143,7 +143,7 @@ const LETTERS: Readonly<Record<string, PatternField>> = {
   S: {
     write: (time, count) => padded(time.getUTCMilliseconds(), count),
     read(text, into) {
-      // Java would read the microseconds in `12:00:00.123456` as milliseconds, and add two minutes.
+      // Java would read the fraction in `12:00:00.123456` as 123,456 ms, which adds two minutes to the time.
       if (Number(text) > 999) throw mismatch('at most 999 milliseconds', text);
       into.ms = Number(text);
     },

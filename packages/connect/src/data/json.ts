@@ -38,7 +38,7 @@ const LOSSLESS = {
 /**
  * Like JSON.parse, but a number that would not print as the same text becomes an ExactNumber.
  *
- * @throws DataError if the text is not JSON or exceeds a limit of limits.ts
+ * @throws DataError if the text is not JSON, or exceeds one of the limits in limits.ts
  */
 export function parseJson(text: string): unknown {
   const nativeIsExact = scan(text);

@@ -13,8 +13,8 @@ export const MAX_VALUES = 1_000_000;
 export const MAX_DIGITS = 1000;
 
 /**
- * The number of decoded values that every record is allowed, however small it is. Some values take no bytes,
- * such as Avro nulls and absent Protobuf fields.
+ * The minimum budget of decoded values for a record, regardless of its encoded size. Some values take no
+ * bytes, such as Avro nulls and absent Protobuf fields.
  */
 const BASE_VALUES = 4096;
 const VALUES_PER_BYTE = 32;

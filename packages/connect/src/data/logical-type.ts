@@ -140,7 +140,9 @@ export function isDecimal({ name, type }: DataSchema): boolean {
   return name === DECIMAL && type === 'bytes';
 }
 
-/** Returns whether the schema is Kafka Connect's Date, Time or Timestamp, whose values are Dates. */
+/**
+ * Returns whether the schema is Kafka Connect's Date, Time or Timestamp. Their values are JavaScript Dates.
+ */
 export function isTime({ name, type }: DataSchema): boolean {
   return name === TIMESTAMP ? type === 'int64' : (name === DATE || name === TIME) && type === 'int32';
 }

@@ -1,7 +1,7 @@
 // The route table of Kafka Connect's REST API.
 //
-// A route with `leader: true` is handled only by the leader of the worker group. Other workers forward such
-// requests to the leader.
+// A route with `leaderOnly: true` is handled only by the leader of the worker group. Other workers forward
+// such requests to the leader.
 
 import type { RawConfig } from '../config/parse-config.ts';
 import { isObject, toDisplayText } from '../data/json.ts';

@@ -56,8 +56,8 @@ const TOO_LARGE: ReadonlySet<string> = new Set([
 const MAX_MESSAGE_LENGTH = 2000;
 const MAX_STACK_LENGTH = 4000;
 /**
- * The maximum number of original headers. The client and the broker allow 65,536 headers, and the
- * `__connect.errors.*` headers need some of those.
+ * The maximum number of original headers that a dead letter can keep. If a record has more, all are dropped.
+ * The client and the broker allow 65,536 headers, and the `__connect.errors.*` headers need some of those.
  */
 const MAX_HEADERS = 65_500;
 
@@ -219,7 +219,8 @@ function nextAlterations(current: Alterations, record: RawRecord, error: unknown
   const { code } = error;
   if (code === 'INVALID_TIMESTAMP' || code === 'INVALID_ARGUMENT')
     return current.dropTimestamp ? undefined : { ...current, dropTimestamp: true };
-  // A compacted topic requires a key. INVALID_RECORD can also mean too many headers.
+  // INVALID_RECORD can mean that a compacted topic requires a key, so add a key first. It can also mean too
+  // many headers, which the truncation below fixes.
   if (code === 'INVALID_RECORD' && record.key === null && !current.addKey)
     return { ...current, addKey: true };
   if ((!TOO_LARGE.has(code) && code !== 'INVALID_RECORD') || current.maxBytes === 0) return undefined;

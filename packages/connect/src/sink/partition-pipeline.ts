@@ -83,7 +83,7 @@ export class PartitionPipeline {
    * Delivers one batch. The first call opens the writer.
    *
    * @param next the offset after the batch
-   * @param convert converts the records at or after the offset that it is passed
+   * @param convert converts the batch's records, starting at offset `from`
    * @param raw returns the original bytes of a record, for its dead letter
    */
   async write(

@@ -339,8 +339,8 @@ export class SinkTask {
   }
 
   /**
-   * Returns whether to log a warning now, and if so restarts the log interval. This rate-limits warnings
-   * across retries and partitions.
+   * Rate-limits warnings across retries and partitions. Returns true and restarts the log interval if the
+   * caller may log a warning now.
    */
   #shouldWarn(isNewError: boolean): boolean {
     const now = this.#options.kafka.cluster.clock.monotonic();
@@ -402,7 +402,7 @@ export class SinkTask {
   }
 
   async #commit(pipelines: readonly PartitionPipeline[], signal?: AbortSignal): Promise<void> {
-    // Exclude revoked partitions, because one of them would fail the entire commit.
+    // Exclude revoked partitions, because a single revoked partition would fail the entire commit.
     const advanced = pipelines.filter(
       ({ partition, durable, committed }) => !partition.signal.aborted && durable > committed,
     );

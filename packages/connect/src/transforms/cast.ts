@@ -27,7 +27,7 @@ const FLOAT = /^[+-]?(?:(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?[fFdD]?|NaN|Infi
 export function castValue(value: unknown, schema: DataSchema | undefined, to: CastType): unknown {
   if (value === null || value === undefined) return null;
   const result = castScalar(value, schema, to);
-  // Without a schema, an integral float is recognizable as a float only if it is written as `10.0`.
+  // Without a schema, a whole number must be written as `10.0`, or it would be mistaken for an integer.
   const isSchemalessFloat =
     schema === undefined && (to === 'float' || to === 'double') && Number.isFinite(result);
   return isSchemalessFloat ? toPayload({ type: to }, result) : result;

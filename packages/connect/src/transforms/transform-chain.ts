@@ -225,8 +225,8 @@ function planStep(
     return (record) => record;
   }
   const initialErrorCount = errors.length;
-  // For Kafka's own transforms, our ConfigDef lists every config that Kafka has, as kafka-transforms.test.ts
-  // verifies. Only third-party transforms have a `className`.
+  // A transform without a `className` is one of Kafka's own. Its ConfigDef is complete: it lists every config
+  // that Kafka supports, as kafka-transforms.test.ts verifies.
   const complete = found.className === undefined;
   const section = { ...found, complete, configDef: { ...found.configDef, ...COMMON_TRANSFORM_CONFIG_DEF } };
   const config = parseConfigSection(prefix, section, raw, options, errors);

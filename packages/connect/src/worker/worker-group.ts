@@ -85,7 +85,7 @@ export class WorkerGroup {
           if (topic === this.#options.offsets) this.#slots.add(partition);
           else this.#isLeader = true;
       },
-      // The protocol is eager, so all partitions are revoked.
+      // The rebalance protocol is eager, so every rebalance revokes all partitions.
       revoke: async () => {
         await this.#options.stopSources();
         this.#clearAssignment();

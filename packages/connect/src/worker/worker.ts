@@ -281,8 +281,8 @@ export class ConnectWorker {
   }
 
   /**
-   * Writes a record, unless a write for the same key is in flight. After each write, `#reconcile` checks
-   * whether another write is needed.
+   * Writes a record, unless a write for the same key is in flight. After a successful write, `#reconcile`
+   * checks whether another write is needed.
    */
   async #write(topic: CompactedTopic, record: TopicEntry): Promise<void> {
     const name = `${topic.topic} ${record[0]}`;

@@ -118,7 +118,8 @@ class Subscriptions {
   readonly #subscribed: { readonly topic: string | RegExp; readonly fromBeginning: boolean }[] = [];
 
   /**
-   * Adds a subscription, and returns its topic names without the regular expressions.
+   * Adds a subscription, and returns the topics that it names literally. Regular expressions are not
+   * returned.
    *
    * @throws KafkaJSNonRetriableError if the subscription is invalid
    */
@@ -154,7 +155,7 @@ class Subscriptions {
     return this.#subscribed.every(({ fromBeginning }) => fromBeginning === first) ? first : undefined;
   }
 
-  /** Returns `fromBeginning` of the latest subscription that matches the topic. */
+  /** Returns the `fromBeginning` value of the most recent subscription that matches the topic. */
   startsAtBeginning(name: string): boolean {
     const last = this.#subscribed.findLast(({ topic }) =>
       typeof topic === 'string'

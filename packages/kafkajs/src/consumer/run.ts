@@ -92,7 +92,10 @@ export interface ConsumerRunDeps {
   readonly clock: Clock;
   readonly clientId: string;
   readonly groupId: string;
-  /** The KafkaJS consumer that this run belongs to. Handlers run in its handler scope. */
+  /**
+   * The KafkaJS consumer that this run belongs to. It is passed to `runInHandlerScope`, so that the consumer
+   * can detect calls from its own handlers.
+   */
   readonly owner: object;
   readonly logger: Logger;
   readonly instrumentation: Instrumentation;

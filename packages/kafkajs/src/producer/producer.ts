@@ -243,8 +243,8 @@ class KafkaJSProducer {
   }
 
   async disconnect(): Promise<void> {
-    // A recent send might still be fetching metadata. Its messages have then not reached the client producer
-    // yet.
+    // Wait for sends that are still fetching metadata, because their messages have not reached the client
+    // producer yet.
     await this.#waitForPendingSends();
     this.#producers.clear();
     this.#transactional = undefined;

@@ -37,9 +37,15 @@ export interface Codec {
    * @throws CompressionError
    */
   decompress(bytes: Uint8Array, maxSize: number): Uint8Array;
-  /** Like `compress`, but runs off the event loop. `bytes` must not change until the promise resolves. */
+  /**
+   * Like `compress`, but runs off the event loop unless the codec has fallen back to JavaScript. `bytes` must
+   * not change until the promise resolves.
+   */
   compressAsync(bytes: Uint8Array, level?: number): Promise<Uint8Array>;
-  /** Like `decompress`, but runs off the event loop. Rejects with CompressionError. */
+  /**
+   * Like `decompress`, but does not block the event loop for long. It either runs in the thread pool or
+   * yields between chunks. Rejects with CompressionError.
+   */
   decompressAsync(bytes: Uint8Array, maxSize: number): Promise<Uint8Array>;
   /**
    * Decompresses in chunks, without holding the full output in memory. A chunk is valid only until the next

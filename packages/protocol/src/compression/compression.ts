@@ -53,8 +53,8 @@ export function decompress(
 }
 
 /**
- * Like `compress`, but runs off the event loop, which pays off above about 100 KB. `bytes` must not change
- * until the promise resolves.
+ * Like `compress`, but runs off the event loop unless the codec has fallen back to JavaScript. It is worth
+ * using for inputs above about 100 KB. `bytes` must not change until the promise resolves.
  */
 export async function compressAsync(
   codec: CodecName,
@@ -64,7 +64,7 @@ export async function compressAsync(
   return codec === 'none' ? bytes : await getCodec(codec).compressAsync(bytes, level);
 }
 
-/** Like `decompress`, but runs off the event loop. */
+/** Like `decompress`, but does not block the event loop for long. */
 export async function decompressAsync(
   codec: CodecName | number,
   bytes: Uint8Array,

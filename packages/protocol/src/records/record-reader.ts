@@ -139,7 +139,8 @@ export class RecordCursor {
     if (size < 0 || size > this.#end - this.#at) throw this.#error(`invalid record size ${size}`);
     const end = this.#at + size;
     this.#recordEnd = end;
-    // Skip the attributes byte. No bits are defined, and Kafka ignores it too.
+    // The record starts with an attributes byte. Skip it, because no bits are defined and Kafka ignores it
+    // too.
     if (size === 0) throw this.#error('invalid record size 0');
     this.#at++;
     const timestamp = this.#baseTimestamp + this.#varlong(end);
@@ -287,7 +288,9 @@ export function openBatch(bytes: Uint8Array, at = 0, options: ReadOptions = {}):
   return new RecordCursor(bytes, at, records, 0, records.length);
 }
 
-/** Like `openBatch`, but decompresses off the event loop. Rejects with CompressionError. */
+/**
+ * Like `openBatch`, but decompression does not block the event loop for long. Rejects with CompressionError.
+ */
 export async function openBatchAsync(
   bytes: Uint8Array,
   at = 0,

@@ -55,8 +55,8 @@ const HEADER_VALUE = 8;
 const RECORD_END = 9;
 
 /**
- * The header count from which a record counts towards MAX_BATCH_HEADERS. Only records with fewer headers can
- * take the fast path.
+ * A record with at least this many headers counts towards MAX_BATCH_HEADERS. Such a record never takes the
+ * fast path.
  */
 const MANY_HEADERS = 64;
 /**
@@ -100,7 +100,7 @@ export class RecordValidator {
   #recordsRead = 0;
   #batchHeaderCount = 0;
 
-  // The slow path state, for a record that spans chunks.
+  // The state of the record that the slow path is parsing. It is kept between chunks.
   #state = SIZE;
   /** The remaining bytes of the current key or value. */
   #bytesToSkip = 0;

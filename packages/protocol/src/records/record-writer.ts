@@ -169,7 +169,7 @@ export class BatchBuilder {
     return this.#compressedBatch(codec, compress(codec, this.#records(), this.#options.level));
   }
 
-  /** Like `build`, but compresses off the event loop. */
+  /** Like `build`, but compresses with `compressAsync`, which normally runs off the event loop. */
   async buildAsync(): Promise<Uint8Array> {
     const codec = this.#finish();
     if (codec === 'none') return this.#withHeader(codec, this.#bytes, this.#end);

@@ -80,8 +80,8 @@ const BINDING_BYTES = 32;
 /** The fatal TLS alert "unexpected message". */
 const UNEXPECTED_MESSAGE_ALERT = Buffer.from([21, 3, 3, 0, 2, 2, 10]);
 /**
- * The number of TLS key updates that every connection is allowed. It gets one more per BYTES_PER_KEY_UPDATE
- * of traffic. Legitimate clients update their keys only once every few gigabytes.
+ * The number of TLS key updates that every connection is allowed. The allowance grows by one for every
+ * BYTES_PER_KEY_UPDATE bytes of traffic. Legitimate clients update their keys only once every few gigabytes.
  */
 const BASE_KEY_UPDATES = 100;
 const BYTES_PER_KEY_UPDATE = 16 * 1024;

@@ -48,8 +48,8 @@ export class SimulatedClock implements Clock {
   }
 
   setTimer(delayMs: number, callback: () => void): Timer {
-    // Wait at least 1 microsecond. Otherwise a deadline that is only a rounding error away would cause an
-    // infinite loop.
+    // Round a positive delay up to at least 1 microsecond. Otherwise a deadline that is only a rounding error
+    // away would cause an infinite loop.
     const delay = delayMs > 0 ? Math.max(1, Math.round(delayMs * MICROS_PER_MS)) : 0;
     const timer = new SimulatedTimer(this.#elapsedMicros + delay, this.#nextSequence++, callback);
     this.#timers.push(timer);

@@ -318,7 +318,8 @@ export class SimulatedConnection implements Connection {
     }
     this.#ending = true;
     this.#outgoing.end();
-    // Discard data that arrived while the connection was paused.
+    // Drain the data that arrived while the connection was paused. `#receive` discards it, because this end
+    // is closing.
     this.#wire.soon(() => this.#peer.#outgoing.deliver());
     if (this.unsentBytes === 0) {
       this.#wire.soon(() => this.#finish(undefined));

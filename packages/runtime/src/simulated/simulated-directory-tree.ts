@@ -1,7 +1,8 @@
 // The directory tree of a simulated disk. It tracks both the current entries and the durable entries.
 //
 // Each creation, rename or removal is one operation on one or two entries. `syncDirectory` makes the
-// operations of that directory durable. A rename between directories belongs to the target directory.
+// operations of that directory durable. A rename between directories becomes durable when the target
+// directory is synced.
 //
 // After a power loss, any subset of the unsynced operations can survive. ext4 and XFS would keep only the
 // oldest operations, in order. But btrfs and others reorder operations, and POSIX allows that.

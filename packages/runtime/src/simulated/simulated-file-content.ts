@@ -138,8 +138,8 @@ export class SimulatedFileContent {
   #durableSize = 0;
   #pending: Change[] = [];
   /**
-   * The sectors that `syncLatestWrite` made durable ahead of older pending changes, each with the sequence
-   * number of the write that it synced. Older changes must not overwrite such a sector.
+   * Maps each sector that `syncLatestWrite` made durable to the sequence number of the synced write. Older
+   * changes that are still pending must not overwrite such a sector.
    */
   readonly #durableSequenceBySector = new Map<number, number>();
   #sequence = 0;

@@ -3,8 +3,8 @@
 //
 //   put ---latency---> object is stored ---latency---> resolved        (likewise for get, list and remove)
 //
-// Faults can be scheduled or occur at a given rate (`faults`). For the first three, the caller gets the error
-// code UNAVAILABLE.
+// Faults can be scheduled or occur at a given rate (`faults`). FAILED, LOST and LATE all reach the caller as
+// the error code UNAVAILABLE.
 // - FAILED: the request has no effect and fails quickly.
 // - LOST: the request takes effect, but the response is lost and the caller times out.
 // - LATE: the caller times out, and the request takes effect up to a minute later. A late `put` can recreate

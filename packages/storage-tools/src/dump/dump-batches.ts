@@ -305,7 +305,10 @@ class WalDump {
     return isStale ? undefined : header;
   }
 
-  /** Reports the invalid frame at `position`. Returns the position of the next valid frame, if any. */
+  /**
+   * Searches for the next valid frame after the invalid one at `position`. If there is one, reports a
+   * corruption and returns the valid frame's position. Otherwise reports the end of the file's content.
+   */
   async #resynchronize(position: number): Promise<number | undefined> {
     for (let at = position + WAL_ALIGNMENT; at < this.#size; at += WAL_ALIGNMENT) {
       if ((await this.#readHeader(at)) === undefined) continue;

@@ -70,7 +70,7 @@ const CONTROLLER_ENDPOINTS = 2;
 export const describeCluster = defineApi<DescribeClusterRequest, DescribeClusterResponse>({
   request: describeClusterRequest,
   response: describeClusterResponse,
-  /** Any client may list the brokers. Only the authorized operations are filtered. */
+  /** Any client may list the brokers. The guard only filters the response's `clusterAuthorizedOperations`. */
   guard: (acl, request) => ({
     allowed: request,
     finish(response) {

@@ -89,8 +89,8 @@ export const describeConfigs = defineApi<DescribeConfigsRequest, DescribeConfigs
       derivedConfigs: getDerivedConfigs(broker),
     };
     const results = new Map<string, DescribeConfigsResult>();
-    // The response size is limited, because a few request bytes, such as a group name, produce kilobytes of
-    // response.
+    // The response size is limited, because a resource that takes a few bytes in the request, such as a group
+    // name, can add kilobytes to the response.
     let remainingBytes = config.maxDescribedConfigBytes;
     for (const { resourceType, resourceName, configurationKeys } of request.resources) {
       await scheduler.yieldIfNeeded(connection);

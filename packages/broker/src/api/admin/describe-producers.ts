@@ -66,8 +66,8 @@ export const describeProducers = defineApi<DescribeProducersRequest, DescribePro
 });
 
 /**
- * Forwards the request for the partitions of which this broker is a follower. Replaces their
- * NOT_LEADER_OR_FOLLOWER errors with the leaders' responses.
+ * Asks the leaders about the partitions that this broker follows. Overwrites the NOT_LEADER_OR_FOLLOWER
+ * errors in `partitions` with the leaders' responses.
  */
 async function completeFromLeaders(
   { brokerId, metadata, peers }: BrokerContext,

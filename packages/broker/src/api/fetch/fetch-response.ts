@@ -56,7 +56,7 @@ function hasChanged(read: TargetRead): boolean {
   );
 }
 
-/** Records in the session what the response reported to the client. */
+/** Updates the session with the offsets and errors that the response reported to the client. */
 export function recordResponseInSession(pass: FetchPass, session: FetchSession, incremental: boolean): void {
   // `recordReported` may move a partition to the back of the session's read order. That does not affect
   // `hasChanged` for the other partitions.

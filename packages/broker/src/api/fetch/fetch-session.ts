@@ -148,7 +148,10 @@ export class FetchSessionCache {
     this.#detach(session);
   }
 
-  /** Creates a session, or returns undefined if the cache is full. */
+  /**
+   * Creates a session. Returns undefined if the session would be too large, or if the cache is full and no
+   * session may be evicted.
+   */
   create(
     usesTopicIds: boolean,
     targets: FetchTargets,

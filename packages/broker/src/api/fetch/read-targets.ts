@@ -57,8 +57,8 @@ export interface FetchLimits {
   /** The client's rack (KIP-392), or an empty string. */
   readonly rack: string;
   /**
-   * Returns true if the client may read the topic. Called on every fetch, because ACLs can change during a
-   * session.
+   * Returns true if the client may read the topic, and audits the denial otherwise. Called on every fetch,
+   * because ACLs can change during a session.
    */
   isReadAuthorized(topic: string): boolean;
   /** Called periodically while reading many partitions. */
@@ -83,7 +83,10 @@ export interface TargetRead {
 export interface FetchPass {
   readonly reads: readonly TargetRead[];
   readonly byteLength: number;
-  /** True if the response must be sent without waiting: there is an error, a divergence or a redirect. */
+  /**
+   * True if the response must be sent without waiting, because a partition has an error, a diverging epoch or
+   * a preferred read replica.
+   */
   readonly urgent: boolean;
   /** True if more data is available than the response limit allows. */
   readonly full: boolean;

@@ -150,8 +150,9 @@ export const produce = defineApi<ProduceRequest, ProduceResponse>({
 });
 
 /**
- * Maps each connection whose Produce requests are still being appended to the promise of the most recent one.
- * The connection's next Produce request waits for that promise, to preserve order.
+ * For each connection with unfinished Produce requests, a promise that settles once the latest request has
+ * passed all its batches to their partitions. The connection's next Produce request waits for that promise,
+ * to preserve order.
  */
 const appending = new WeakMap<object, Promise<void>>();
 
@@ -246,8 +247,8 @@ function appendToPartition(
   if (broker.logs.readOnly === true)
     return reject(ErrorCode.POLICY_VIOLATION, 'The broker runs with --read-only and accepts no records.');
   const { partition, image } = resolved;
-  // Only the replica count matters. Replicas share storage, so durability does not depend on which brokers
-  // are up.
+  // Compare min.insync.replicas with the number of replicas, not with the size of the ISR. Replicas share
+  // storage, so durability does not depend on which brokers are up.
   if (request.acks === ALL_REPLICAS && image.replicas.length < partition.config.minInsyncReplicas) {
     return reject(
       ErrorCode.NOT_ENOUGH_REPLICAS,

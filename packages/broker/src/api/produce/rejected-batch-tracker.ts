@@ -8,9 +8,10 @@
 // - If the partition does not know the producer yet, R2 is accepted and R1 is lost.
 //
 // Repeating R1's error makes every client resend all three batches in order.
+//
 // Invariants:
 // - Only retriable errors are repeated.
-// - A batch sent after the client received R1's error is delayed only briefly.
+// - An error is repeated for at most IN_FLIGHT_WINDOW_MS, and never for the retry of the failed batch itself.
 import { isRetriable, type ErrorCode } from '@moldau/protocol';
 import {
   RECORD_BATCH_OVERHEAD,
@@ -62,7 +63,7 @@ export function readBatchIdentity(records: Uint8Array): BatchIdentity | undefine
 export class RejectedBatchTracker {
   readonly #byConnection = new WeakMap<object, Map<string, RejectedBatch>>();
 
-  /** Records that `batch` failed with `error`. */
+  /** Remembers that `batch` failed with `error`, if the error is retriable. */
   record(connection: object, partition: string, batch: BatchIdentity, error: ErrorCode, nowMs: number): void {
     if (!isRetriable(error) || partition.length > MAX_NAME_LENGTH) return;
     let byPartition = this.#byConnection.get(connection);
@@ -79,7 +80,10 @@ export class RejectedBatchTracker {
     });
   }
 
-  /** Returns the error to repeat for this batch, or undefined if the batch may be appended. */
+  /**
+   * Returns the error to repeat for this batch, and counts the repetition. If the batch may be appended,
+   * forgets the earlier error and returns undefined.
+   */
   errorToRepeat(
     connection: object,
     partition: string,

@@ -93,6 +93,7 @@ export interface AcquireLimits {
   readonly maxBytes: number;
   readonly maxRecords: number;
   readonly batchSize: number;
+  /** If true, no more than `maxRecords` records are acquired, even if that splits a batch. */
   readonly strict: boolean;
 }
 

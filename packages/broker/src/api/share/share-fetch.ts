@@ -30,7 +30,7 @@ import {
   resolveShareSession,
 } from './share-session-request.ts';
 
-/** The `shareAcquireMode` value with which a fetch never acquires more than `maxRecords` records. */
+/** The `shareAcquireMode` value that makes `maxRecords` a strict limit. */
 const RECORD_LIMIT = 1;
 
 export const shareFetch = defineApi<ShareFetchRequest, ShareFetchResponse>({

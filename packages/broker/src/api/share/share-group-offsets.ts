@@ -53,7 +53,7 @@ const describeShareGroupOffsetsGuard: Guard<
           acl.allowsTopic(AclOperation.DESCRIBE, topicName),
         );
         group.topics = visible;
-        // If the request named no topics, omit the denied ones instead of revealing them.
+        // If the request asked for all topics, omit the denied ones so that their names are not revealed.
         if (requested === undefined) continue;
         for (const { topicName, partitions } of hidden)
           group.topics.push({

@@ -168,7 +168,10 @@ const canDescribeTransaction = (acl: RequestAuthorizer, id: string): boolean =>
 export const describeTransactions = defineApi<DescribeTransactionsRequest, DescribeTransactionsResponse>({
   request: describeTransactionsRequest,
   response: describeTransactionsResponse,
-  /** Omits topics that the client may not describe. */
+  /**
+   * Requires DESCRIBE on each transactional ID. Also removes from the response the topics that the client may
+   * not describe.
+   */
   guard(acl, request) {
     const { allowed, denied } = splitByAccess(request.transactionalIds, (id) =>
       canDescribeTransaction(acl, id),

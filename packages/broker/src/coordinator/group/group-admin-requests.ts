@@ -86,7 +86,7 @@ export function deleteGroups(
  */
 const DESCRIBE_NOT_FOUND_VERSION = 6;
 const CLASSIC_TYPE = 'classic';
-/** Each of the following names is used as both the group type and the protocol type. */
+/** For share, streams and consumer groups, the group type and the protocol type have the same name. */
 const SHARE_TYPE = 'share';
 const STREAMS_TYPE = 'streams';
 const CONSUMER_TYPE = 'consumer';

@@ -22,7 +22,7 @@ import {
 /** The coordinator's config for consumer groups. */
 export interface ConsumerCoordinatorConfig extends ConsumerBrokerConfig {
   readonly assignors: readonly AssignorName[];
-  /** Returns a group's current config, including its `GROUP` config overrides. */
+  /** Returns a group's current config, including the overrides that are set for that group. */
   forGroup(groupId: string): ConsumerGroupConfig;
 }
 
@@ -53,7 +53,7 @@ export interface GroupCoordinatorConfig {
    * joins.
    */
   readonly initialRebalanceDelayMs: number;
-  /** `group.max.size`: maximum number of members per group. */
+  /** `group.max.size`: maximum number of members of a classic group. */
   readonly maxGroupSize: number;
   /** `offset.metadata.max.bytes`: maximum length of offset metadata, in UTF-16 code units as in Kafka. */
   readonly offsetMetadataMaxBytes: number;
@@ -70,8 +70,8 @@ export interface GroupCoordinatorConfig {
   /** Maximum number of issued but unused member IDs per group. */
   readonly maxPendingMembers: number;
   /**
-   * Memory limit for the members of all groups, in bytes. Above the limit, a member is accepted only if it
-   * uses no more than its fair share of that limit.
+   * Memory limit for the members of all groups, in bytes. Above the limit, a new member is accepted only if
+   * it needs no more than the limit divided by the number of members. See member-memory.ts.
    */
   readonly maxMembersBytes: number;
   /**

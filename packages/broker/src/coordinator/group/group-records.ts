@@ -84,8 +84,8 @@ export const groupMetadataRecord = (group: ClassicGroup): CoordinatorRecord => (
 });
 
 /**
- * Encodes a group that still needs a rebalance after a restart. Such a record has members but no leader, a
- * combination that Kafka never writes.
+ * Encodes a rebalancing group, so that the rebalance resumes after a restart. The record marks this state by
+ * having members but no leader, a combination that Kafka never writes.
  */
 export const rebalancingGroupRecord = (group: ClassicGroup): CoordinatorRecord =>
   groupMetadataRecord({

@@ -82,8 +82,9 @@ export function classicGroupMemory(group: ClassicGroup | undefined): MemberMemor
 export interface MemoryGrowth {
   readonly bytes: number;
   /**
-   * The group's memory per member after the change, or the added bytes if that is more. It is compared with
-   * the fair share. Using the group's total prevents a member from exceeding its share in many small steps.
+   * The value that is compared with the fair share: the group's memory per member after the change, or the
+   * added bytes if that is more. It includes the memory already in use, so that a member cannot exceed its
+   * share in many small steps.
    */
   readonly bytesPerMember: number;
   /** True if the change adds a member. */

@@ -61,7 +61,10 @@ export class MemberTimers {
     return this.#deadlines.get(groupId)?.has(`${kind} ${memberId}`) ?? false;
   }
 
-  /** Returns up to MAX_EXPIRED_PER_BATCH expired timers. The rest become due again after `reschedule`. */
+  /**
+   * Returns up to MAX_EXPIRED_PER_BATCH expired timers, and remembers them so that `reschedule` can drop
+   * them. Any other expired timers become due again after `reschedule`.
+   */
   expired(groupId: string, nowMs: number): { readonly memberId: string; readonly kind: TimerKind }[] {
     const due = [...(this.#deadlines.get(groupId) ?? [])].filter(([, atMs]) => atMs <= nowMs);
     const keys = due.slice(0, MAX_EXPIRED_PER_BATCH).map(([key]) => key);

@@ -1,5 +1,6 @@
 // The state, serialization and storage that share groups (KIP-932) and streams groups (KIP-1071) have in
-// common. "Modern group" means either of these types. A group is an immutable value.
+// common. A group is an immutable value. Consumer groups (KIP-848) also count as modern groups, but have
+// their own implementation in `consumer/`.
 import { type Codec, Reader } from '@moldau/protocol';
 import type { CoordinatorRecord } from '../runtime/coordinator-log.ts';
 import { type UndoLog, UndoMap } from '../runtime/undo-log.ts';
@@ -20,7 +21,10 @@ export interface ModernGroup<Member> {
   /** Hash of the metadata of the group's topics, as of `groupEpoch`. */
   readonly metadataHash: bigint;
   readonly assignmentEpoch: number;
-  /** When the target assignment was computed, in milliseconds since the Unix epoch. 0 if never. */
+  /**
+   * When the target assignment was computed, in milliseconds since the Unix epoch. 0 for a new or emptied
+   * group, whose next assignment does not wait for the assignment interval.
+   */
   readonly assignedAtMs: number;
   readonly members: ReadonlyMap<string, Member>;
   /** The target assignment of each member. */

@@ -23,7 +23,7 @@ export interface TopicCatalog {
   hash(name: string): bigint | undefined;
 }
 
-/** A partition in a request, in any version of OffsetCommit and TxnOffsetCommit. */
+/** One partition of an OffsetCommit or TxnOffsetCommit request, with the fields that all versions share. */
 export interface RequestedCommit {
   readonly partitionIndex: number;
   readonly committedOffset: number;

@@ -33,7 +33,8 @@ export interface LogVisitor {
   /**
    * Called for each record. The record's buffers may be reused after the call, so copy anything that you
    * keep.
-   * @param producer set if the record is part of a transaction, which a later `marker` call may end
+   * @param producer set if the record is part of a transaction. `marker` is called later if the log also
+   *   contains the end of that transaction.
    */
   record(
     record: CoordinatorRecord,

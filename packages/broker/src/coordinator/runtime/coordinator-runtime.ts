@@ -65,8 +65,8 @@ function splitIntoBatches(
 }
 
 /**
- * Holds requests for a limited time while the coordinator loads its state. Most clients retry only a few
- * times, within about 300 ms, before they report an error to the application.
+ * Holds requests for a limited time while the coordinator loads its state. Failing them at once would reach
+ * the application, because most clients retry only a few times, within about 300 ms.
  */
 export class DeferredRequests {
   readonly #max: number;
@@ -127,7 +127,10 @@ export interface DecisionContext {
   /** Monotonic time in milliseconds, for deadlines. */
   readonly monotonicMs: number;
   readonly random: Random;
-  /** The ID of the request being handled. For a timeout or a leader change, no request waits on this ID. */
+  /**
+   * The ID of the request being handled. If a timeout or a leader change triggered the decision, no request
+   * has this ID.
+   */
   readonly reply: ReplyId;
 }
 
@@ -141,7 +144,10 @@ export interface Decision<Change> {
   readonly changes: readonly Change[];
   /** Responses to this request and to earlier pending ones. A request without a reply stays pending. */
   readonly replies: readonly Reply[];
-  /** Side effects, such as sending markers. Passed to `onEffect` once all earlier appends are durable. */
+  /**
+   * Side effects, such as sending markers. Passed to `onEffect` once this decision's records and all earlier
+   * appends are durable.
+   */
   readonly effects?: readonly unknown[];
   /** Set if the records are part of this producer's open transaction. */
   readonly producer?: TransactionalProducer;
@@ -201,11 +207,14 @@ export interface CoordinatorRuntimeOptions {
   readonly random: Random;
   /** Maximum number of pending requests, including those that wait for other group members. */
   readonly maxPendingRequests: number;
-  /** Delay before retrying a deadline whose records could not be written. */
+  /** How long to wait before calling `expire` again after a write has failed. */
   readonly retryDelayMs: number;
   /** How long requests wait for loading to finish before they fail with LOADING. Default 0. */
   readonly loadWaitMs?: number;
-  /** Called for failures that belong to no request, such as a failed write for a timeout. */
+  /**
+   * Called for failures that belong to no request, for example when the records from `expire` cannot be
+   * written.
+   */
   readonly onError: (error: unknown) => void;
   /** Runs a side effect once its decision is durable. Must not throw. May submit new requests. */
   readonly onEffect?: (effect: unknown) => void;
@@ -324,7 +333,8 @@ export class CoordinatorRuntime<Change, State extends CoordinatorState<Change>> 
   /**
    * Runs `decide` on the latest state.
    * @returns the response, once the state it depends on is durable
-   * @throws CoordinatorError (as a rejection), in which case the request has had no effect
+   * @throws CoordinatorError (as a rejection). The request has then had no effect, unless its decision has
+   *   `parts` or is `splittable` and was written in part.
    */
   request<Response>(decide: (state: State, context: DecisionContext) => Decision<Change>): Promise<Response> {
     const deferred = this.#deferred.hold(() => this.request<Response>(decide));

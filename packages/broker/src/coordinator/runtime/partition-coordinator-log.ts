@@ -163,9 +163,9 @@ function visitMarker(bytes: Uint8Array, position: number, from: number, visitor:
 }
 
 /**
- * A CoordinatorLog whose partition is still being opened. With it, the coordinator can hold requests as soon
- * as the metadata names this broker as leader, as it does during loading. Without it, those requests would
- * fail with NOT_COORDINATOR, which some clients retry only three times.
+ * A CoordinatorLog whose partition is still being opened. It lets the coordinator start loading, and
+ * therefore hold requests, as soon as the metadata names this broker as leader. Otherwise those requests
+ * would fail with NOT_COORDINATOR, which some clients retry only three times.
  */
 export class OpeningCoordinatorLog implements CoordinatorLog {
   readonly #opened: Promise<CoordinatorLog>;

@@ -1,14 +1,15 @@
 // The state machine of one `__share_group_state` partition, run by CoordinatorRuntime. It holds the delivery
 // state of the share partitions whose keys hash to that partition. Partition leaders write the state, and the
 // group coordinator initializes and deletes it.
+//
 //   initialize (snapshot) --> write (update, periodically a snapshot) ... --> delete (tombstone)
 //
 // Invariants:
 // - A replaced leader cannot write. Every write carries a leader epoch, and the stored epoch is raised when a
 //   new leader reads the state.
 // - A write with an older `stateEpoch` cannot overwrite a reinitialized partition.
-// - The records from the oldest live snapshot onwards contain the complete state. Earlier records are pruned
-//   periodically.
+// - A share partition's state is its latest snapshot plus the updates after it. Records that precede the
+//   latest snapshot of every share partition are pruned periodically.
 import { ErrorCode } from '@moldau/protocol';
 import type { CoordinatorRecord } from '../runtime/coordinator-log.ts';
 import {
@@ -40,8 +41,8 @@ export interface ShareCoordinatorConfig {
   /** How often to delete obsolete records (`share.coordinator.state.topic.prune.interval.ms`). */
   readonly pruneIntervalMs: number;
   /**
-   * How far a snapshot can fall behind the log end, in records, before it is rewritten. The effective limit
-   * is this value plus the number of share partitions. Rewriting a snapshot lets older records be deleted.
+   * How many records a share partition's latest snapshot may lag behind the log end before a new one is
+   * written, so that older records can be deleted. The number of share partitions is added to this limit.
    */
   readonly maxSnapshotLag: number;
   /** Memory limit for the state of all share partitions. Above it, no new partition is initialized. */
@@ -171,8 +172,9 @@ export class ShareCoordinatorShard implements CoordinatorState<ShareChange> {
   }
 
   /**
-   * Prunes the log up to the oldest snapshot. Also rewrites old snapshots, so that an idle group does not
-   * block pruning, and deletes the state of deleted partitions.
+   * Deletes the records that precede the latest snapshot of every share partition. Also replaces snapshots
+   * that lag too far behind, so that an idle group does not block pruning, and deletes the state of deleted
+   * partitions.
    */
   expire(context: DecisionContext): ShareDecision {
     const changes = [this.#nextPrune(context)];

@@ -1,7 +1,7 @@
 // The entry point of the share coordinator (KIP-932). Partition leaders use it to persist the delivery state
 // of their share partitions.
 //
-//   Initialize-, Read-, Write-, DeleteShareGroupState, ReadShareGroupStateSummary
+//   {Initialize,Read,Write,Delete}ShareGroupState, ReadShareGroupStateSummary
 //       --> ShareShards            routes each partition of the request to a `__share_group_state` partition
 //       --> CoordinatorRuntime     calls a decision function, appends the resulting records, applies them in
 //                                  memory, and responds once the append is durable

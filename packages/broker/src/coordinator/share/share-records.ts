@@ -5,7 +5,8 @@
 //   1      ShareUpdateKey                     ShareUpdateValue: an incremental change
 //
 // A snapshot tombstone deletes the partition's state. Updates build on each other, so the topic is never
-// compacted. Instead, records before the oldest live snapshot are deleted.
+// compacted. Instead, the coordinator deletes the records that precede the latest snapshot of every share
+// partition.
 import { type Codec, Reader, uuidFromString, uuidToString } from '@moldau/protocol';
 import {
   newShareSnapshotValue,
@@ -96,7 +97,7 @@ const encodeKey = <Key>(codec: Codec<Key>, type: number, { topicId, ...id }: Sha
   encode(codec, type, VERSION, { ...id, topicId: uuidFromString(topicId) } as Key);
 
 /**
- * Decodes a record. Returns undefined for an unknown record type.
+ * Decodes a record. Returns undefined for an unknown record type and for the tombstone of an update.
  * @throws DecodeError if the record is malformed
  */
 export function readShareRecord({ key, value }: CoordinatorRecord): ShareRecord | undefined {

@@ -40,8 +40,8 @@ const canCoalesce = (last: StateBatch, next: StateBatch): boolean =>
   last.deliveryCount === next.deliveryCount;
 
 /**
- * Sorts batches by offset. Where two overlap, the one that comes later in `batches` takes precedence. Uses
- * merge sort to avoid quadratic time.
+ * Returns the batches sorted by offset and without overlaps. Where two overlap, the one that comes later in
+ * `batches` takes precedence. Uses merge sort to avoid quadratic time.
  */
 function flatten(batches: readonly StateBatch[]): readonly StateBatch[] {
   if (batches.length <= 1) return batches;

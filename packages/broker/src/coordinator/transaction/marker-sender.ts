@@ -31,7 +31,7 @@ import type { TransactionMetadata } from './transaction-metadata.ts';
 /** Maximum number of partitions in one request. The remaining transactions wait for the next request. */
 const MAX_PARTITIONS_PER_REQUEST = 10_000;
 const RETRY_BACKOFF = { initial: 20, max: 1_000 };
-/** The number of failed attempts to write a marker between two calls to `onDelay`. */
+/** `onDelay` is called each time this many further attempts to write a marker have failed. */
 const ATTEMPTS_PER_WARNING = 30;
 
 /** The result of a partition leader lookup. */

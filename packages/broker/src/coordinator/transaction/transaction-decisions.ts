@@ -1,8 +1,8 @@
 // The logic of InitProducerId, AddPartitionsToTxn, transaction completion and the describe and list APIs.
 // Each function reads the state and returns a decision: the records to append and the response to send.
 //
-// InitProducerId with a transactional ID returns a producer ID and epoch. It fences the previous producer of
-// that ID and aborts its open transaction.
+// InitProducerId with a transactional ID returns a producer ID and epoch. It fences the previous producer
+// that used this transactional ID and aborts that producer's open transaction.
 import type { ErrorName } from '@moldau/protocol';
 import { type DecisionContext, respondWith } from '../runtime/coordinator-runtime.ts';
 import type { TransactionCoordinatorConfig } from './transaction-coordinator-config.ts';
@@ -68,8 +68,8 @@ export function initProducerId(
     return respondWith(context, withoutProducer('PRODUCER_FENCED'));
   if (isPrepared(existing.status)) return respondWith(context, withoutProducer('CONCURRENT_TRANSACTIONS'));
   if (existing.status === 'Ongoing') {
-    // Abort the open transaction by bumping the epoch. No producer receives that epoch: the client retries
-    // and gets the next one.
+    // Abort the open transaction and bump the epoch. No producer receives the bumped epoch. The request is
+    // retried after the abort and gets the epoch after it.
     const aborted = fenceProducer(state, existing, context.nowMs);
     return aborted === undefined
       ? respondWith(context, NEEDS_PRODUCER_ID)
@@ -89,8 +89,8 @@ export function initProducerId(
 }
 
 /**
- * Whether the request's producer ID is the current one, or is the previous one and has an exhausted epoch.
- * Any producer ID is accepted if no epoch has been issued yet.
+ * Whether InitProducerId accepts the request's producer ID. It accepts the current ID, and also the previous
+ * ID if the request's epoch is exhausted. It accepts any ID if no epoch has been issued yet.
  */
 function isValidProducerId(
   existing: TransactionMetadata,

@@ -31,17 +31,18 @@ export function withPartitions(
   return all;
 }
 
-// The states of a transaction, with Kafka's names and numbers:
+// The states of a transaction. Their names and their positions in the array match Kafka's names and state
+// IDs.
 //
 //   (none), Empty, Complete*     --InitProducerId-------------------->  Empty
 //   Empty, Ongoing, Complete*    --AddPartitionsToTxn---------------->  Ongoing
 //   Ongoing                      --EndTxn (commit)------------------->  PrepareCommit
 //   Ongoing                      --EndTxn (abort), timeout, fencing-->  PrepareAbort
-//   Empty, Complete*             --EndTxn (abort), version 2 only---->  PrepareAbort
+//   Empty, Complete*             --EndTxn (abort), v5 and later------>  PrepareAbort
 //   PrepareCommit, PrepareAbort  --all markers durable--------------->  CompleteCommit, CompleteAbort
 //
-// Dead and PrepareEpochFence are transient states in Kafka. Moldau never enters them, because it expires and
-// fences in one step. They are still valid ListTransactions filters.
+// Dead and PrepareEpochFence are transient states in Kafka. Moldau never enters them, because it needs only
+// one step to expire an ID or to fence a producer. They are still valid ListTransactions filters.
 
 export const TRANSACTION_STATUSES = [
   'Empty',
@@ -92,7 +93,10 @@ export interface TransactionMetadata {
    * the ID.
    */
   readonly previousProducerId: number;
-  /** The producer ID to switch to when a prepared transaction completes with an exhausted epoch, else -1. */
+  /**
+   * If the epoch is exhausted, the producer ID to switch to when the prepared transaction completes.
+   * Otherwise -1.
+   */
   readonly nextProducerId: number;
   /** The producer's current epoch, or -1 before the first InitProducerId. */
   readonly producerEpoch: number;
@@ -182,9 +186,9 @@ const withoutTransaction = (timeoutMs: number): Partial<TransactionMetadata> => 
 });
 
 /**
- * Bumps the epoch for InitProducerId, which fences all earlier producers of the ID.
+ * Bumps the epoch for InitProducerId, which fences all earlier producers with this transactional ID.
  * @param expectedEpoch the epoch of a producer that is recovering from an error (KIP-360)
- * @returns undefined if another producer now owns the ID
+ * @returns undefined if another producer now owns the transactional ID
  */
 export function incrementProducerEpoch(
   transaction: TransactionMetadata,

@@ -59,9 +59,7 @@ export class CompletionWaiters {
     });
   }
 
-  /**
-   * Wakes the ID's waiters, because its transaction has completed or this broker no longer coordinates it.
-   */
+  /** Wakes the requests that are waiting for the ID's transaction to complete. */
   notifyCompleted(transactionalId: string): void {
     const waiting = this.#waiting.get(transactionalId);
     if (waiting === undefined) return;
@@ -157,7 +155,7 @@ export class TransactionShards {
   async #evict(): Promise<void> {
     this.#isEvicting = true;
     const { clock, config, onError } = this.#options;
-    // Defer, because the caller is still evaluating a request and the state must not change under it.
+    // Defer, because the caller is still evaluating a request and the state must not change meanwhile.
     await new Promise<void>((resolve) => clock.defer(resolve));
     const targetBytes = (config.maxStoredBytes * EVICTION_TARGET) / this.#shards.size;
     try {
@@ -202,8 +200,8 @@ export class TransactionShards {
       if (!isTooEarly(response)) return response;
       const remainingMs = untilMs - clock.monotonic();
       if (remainingMs <= 0) return response;
-      // Check before waiting, because the transaction can complete while the runtime delays the response
-      // until earlier records are durable.
+      // Wait only if the transaction is still prepared. It may have completed while the runtime was holding
+      // the response until earlier records became durable.
       if (
         this.#isCompleting(transactionalId) &&
         !(await this.#completions.waitForCompletion(transactionalId, remainingMs))

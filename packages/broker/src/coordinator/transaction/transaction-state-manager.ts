@@ -6,7 +6,7 @@
 // - Only `apply` changes persisted state. Only `applyChange` changes in-memory state (deadlines and the last
 //   producer epoch).
 // - PrepareCommit and PrepareAbort are followed only by the matching Complete state.
-// - A shard asks exactly once for the markers of a prepared transaction to be sent. It does so when the
+// - A shard emits exactly one `MarkersNeeded` effect for each prepared transaction. It does so when the
 //   Prepare record becomes durable, or after loading that record.
 import { PriorityQueue } from '@moldau/primitives';
 import type { ErrorName } from '@moldau/protocol';
@@ -103,8 +103,7 @@ export interface ProducerResult {
 }
 
 /**
- * An internal response for the case that no producer ID is available. The caller reserves more IDs and
- * retries.
+ * An internal response that means that no producer ID is available. The caller reserves more IDs and retries.
  */
 export const NEEDS_PRODUCER_ID: unique symbol = Symbol('needs producer ID');
 
@@ -365,8 +364,9 @@ export class TransactionStateManager implements CoordinatorState<TransactionChan
   }
 
   /**
-   * Whether there is enough memory for the transaction to grow to `next`. Once the headroom above
-   * `maxStoredBytes` is used up, a transaction is allowed to grow only up to the average size.
+   * Whether there is enough memory for the transaction to grow to `next`. Above `maxStoredBytes` times
+   * PARTITION_HEADROOM_FACTOR, a transaction may grow only up to the average size of this shard's
+   * transactions.
    */
   hasMemoryFor(next: TransactionMetadata): boolean {
     const bytes = transactionBytes(next);

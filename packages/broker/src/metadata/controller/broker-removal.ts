@@ -13,7 +13,7 @@ import { applyChanges } from '../image/apply-change.ts';
 import type { MetadataChange } from '../image/change.ts';
 import type { MetadataImage } from '../image/image.ts';
 
-/** Brokers that are in a replica list and not running. */
+/** Returns the IDs of the brokers that are in a replica list but are not running. */
 export function absentReplicas(image: MetadataImage): Set<number> {
   const absent = new Set<number>();
   for (const { partitions } of image.topics.values())
@@ -49,7 +49,7 @@ export function replaceReplicas(image: MetadataImage, departed: ReadonlySet<numb
         const substitute = substituteFor(replicas);
         if (substitute === undefined) break;
         addLoad(substitute);
-        // Appending keeps the substitute from becoming the preferred leader.
+        // Put the substitute last, so that it does not displace the preferred leader.
         replicas = [...replicas.filter((id) => id !== gone), substitute];
       }
       if (replicas === before.replicas) continue;

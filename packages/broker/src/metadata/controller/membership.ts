@@ -87,7 +87,9 @@ class LeaderBalancer {
       : maxBy(ids, (id) => -this.#getLoad(id));
   }
 
-  /** Updates `assignments` in place so that each broker in `newcomers` reaches the target count. */
+  /**
+   * Updates `assignments` in place so that each broker in `newcomers` leads the target count of partitions.
+   */
   rebalance(newcomers: readonly number[], assignments: readonly LeaderAssignment[]): void {
     const transfers = this.#transfers(newcomers);
     if (transfers.takes.size === 0) return;
@@ -138,8 +140,7 @@ class LeaderBalancer {
 
   /**
    * Returns the replica list with `next` as the preferred leader. If `next` is not a replica yet, it replaces
-   * an existing replica. That replica is an absent broker if there is one, else a broker in the same rack,
-   * else the previous leader.
+   * the first of these that exists: an absent broker, a broker in the same rack, the previous leader.
    */
   #withLeader({ replicas, leader }: LeaderAssignment, next: number): readonly number[] {
     if (replicas.includes(next)) return withPreferredLeader(replicas, next);

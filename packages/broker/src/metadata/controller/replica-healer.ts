@@ -47,8 +47,8 @@ export class ReplicaHealer {
     const dueAtMs = clock.monotonic() + delayMs;
     const absent = [...absentReplicas(metadata.image)];
     this.#dueAtMs = new Map(absent.map((id) => [id, this.#dueAtMs.get(id) ?? dueAtMs]));
-    // Include brokers whose delay has already passed, because a broker that has just joined can be the
-    // substitute that was missing earlier.
+    // Retry overdue brokers too. An earlier run may have found no broker to move their replicas to, and one
+    // may have joined since.
     this.#scheduleAt(Math.min(...this.#dueAtMs.values()));
   }
 

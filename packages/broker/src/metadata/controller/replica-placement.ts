@@ -3,9 +3,11 @@
 //
 //   partition   0       1       2       3       4
 //   replicas    0 1 2   1 2 0   2 0 1   0 2 1   1 0 2
+//
 // Leaders are assigned round-robin, starting with the broker that leads the fewest partitions, which balances
-// leadership across all topics. Followers are also assigned round-robin, with a shift in each round, so that
-// a failed broker's partitions spread over all the others.
+// leadership across all topics. Followers are also assigned round-robin. Their order shifts by one each time
+// every broker has received a partition, so that a failed broker's partitions spread over all the others.
+//
 // With `broker.rack`, brokers are ordered so that racks alternate, and each follower comes from the rack with
 // the fewest replicas so far. If the replication factor equals the number of racks, each rack gets one
 // replica.
@@ -15,7 +17,7 @@ import type { BrokerImage, MetadataImage, PartitionImage } from '../image/image.
 
 /** Places the partitions of one request. Each placement takes the earlier ones into account. */
 export class ReplicaPlacer {
-  /** The number of live brokers. */
+  /** The live brokers, in the order of `interleaveRacks`. */
   readonly #brokers: readonly BrokerImage[];
   /** Partition counts by preferred leader. */
   readonly #leaderCounts: Map<number, number>;

@@ -19,9 +19,9 @@ export const TRANSACTION_VERSION = 'transaction.version';
 export const GROUP_VERSION = 'group.version';
 
 /**
- * Level 1 enables share groups (KIP-932). In Kafka, level 2 adds dead-letter queues (KIP-1191). Moldau
- * enables dead-letter queues at level 1 already, because its earlier releases did. Otherwise an upgraded
- * cluster would silently drop dead letters.
+ * Level 1 enables share groups (KIP-932). In Kafka, level 2 adds dead-letter queues (KIP-1191). In Moldau,
+ * level 1 enables them too, as it did in earlier Moldau releases. Otherwise an upgraded cluster would
+ * silently stop writing to its dead-letter queues.
  */
 export const SHARE_VERSION = 'share.version';
 

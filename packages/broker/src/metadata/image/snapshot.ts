@@ -21,8 +21,8 @@ import type {
   TopicImage,
 } from './image.ts';
 
-// Lazy JSON encoding, one element at a time, so that the writer of a large document can yield to the event
-// loop.
+// Encodes JSON lazily, one element at a time, so that the caller can yield to the event loop while it writes
+// a large document.
 
 /** Fragments that form valid JSON when concatenated. */
 type JsonFragments = Iterable<string>;

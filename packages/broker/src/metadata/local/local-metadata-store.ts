@@ -58,13 +58,13 @@ export interface LocalMetadataStoreOptions {
   /** Called once if changes can no longer be made durable. The process should exit and recover. */
   readonly onFatal?: (error: Error) => void;
   /**
-   * The minimum size in bytes of the changes between two snapshots. A new snapshot is written only once the
-   * changes are also as large as the last snapshot. Default: 1 MiB.
+   * A new snapshot is written once the changes since the last snapshot reach both this many bytes and the
+   * size of that snapshot. Default: 1 MiB.
    */
   readonly snapshotAfterBytes?: number;
   /**
-   * The size beyond which clients cannot add metadata. All metadata is held in memory and read at startup.
-   * Default: 64 MiB.
+   * The size limit of the metadata file, in bytes. Above it, clients cannot add metadata. The limit exists
+   * because all metadata is held in memory and read at startup. Default: 64 MiB.
    */
   readonly maxBytes?: number;
 }
@@ -252,7 +252,7 @@ class LocalMetadataStore implements MetadataStore {
       throw new SyncFailure(error);
     }
     this.#end += frame.length;
-    // Write a mark frame, which records that the previous frame is durable. It only helps recovery
+    // Write a `mark` frame, which records that the frame just written is durable. Recovery uses it only to
     // distinguish a corrupt frame from a torn write, so it is not synced and a failure is harmless.
     await this.#file
       .write([encodeFrame('mark', version, new Uint8Array())], this.#end)

@@ -124,8 +124,8 @@ function readHeaderAndSnapshot(
 }
 
 /**
- * Applies the frames starting at `from` to `draft`. Returns the start and end of the last valid frame, and
- * the end of the mark after that frame, if there is one.
+ * Applies the frames starting at `from` to `draft`. Returns the start and end of the last valid frame of
+ * changes. If a mark follows that frame, also returns the end of the mark.
  */
 function readChanges(
   bytes: Buffer,

@@ -204,7 +204,7 @@ export class ClusterMember implements Cluster {
   }
 
   /**
-   * Registers a session, which replaces the session of the previous process with this data directory.
+   * Registers a session. It replaces the session of any previous process that used this data directory.
    * @throws ClusterError, DatabaseError, MetadataError (rejects)
    */
   async begin(): Promise<void> {
@@ -516,7 +516,7 @@ export class ClusterMember implements Cluster {
     }
   }
 
-  /** Returns the changes that replace the brokers with these `ids` by `brokers`. */
+  /** Returns the changes that remove the brokers listed in `ids` from the metadata and add `brokers`. */
   #withBrokers(
     image: MetadataImage,
     ids: readonly number[],

@@ -38,9 +38,10 @@ export interface ClusterOptions {
   /** The first broker id, if configured. Otherwise the cluster assigns the ids. */
   readonly brokerIds?: number | undefined;
   /**
-   * The generation number of the last disaster recovery (`moldau cluster takeover`). A data directory
-   * normally records what it has seen in the database, so that lost commits can be detected. That record is
-   * ignored if it predates this generation. Default: 0.
+   * The generation number of the last disaster recovery (`moldau cluster takeover`). Default: 0.
+   *
+   * To detect lost commits, the process compares the database with the state that it last saved in its data
+   * directory. It skips this check if that state was saved before this takeover.
    */
   readonly takeover?: number;
   /**
@@ -80,8 +81,8 @@ export interface Cluster {
   /** Immediately moves all leadership to other brokers and leaves the cluster. */
   leave(): Promise<void>;
   /**
-   * Stops renewing the lease and releases resources. Without a prior `leave`, other processes notice only
-   * when the lease expires.
+   * Stops renewing the lease and releases resources. Without a prior `leave`, this process's partitions fail
+   * over only when its lease expires.
    */
   close(): Promise<void>;
   /**

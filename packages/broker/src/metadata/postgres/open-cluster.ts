@@ -76,9 +76,9 @@ class IdentityFile {
 }
 
 /**
- * How often the lease renewal count is saved, in ms. The saved count cannot reveal the restore of a backup
- * that was taken after the last save. The ownership check on the object storage bucket detects that case
- * instead.
+ * How often the lease renewal count is saved, in ms. If PostgreSQL is restored from a backup that is newer
+ * than the last save, the saved count does not reveal the lost commits. The ownership check on the object
+ * storage bucket detects that case instead.
  */
 const SAVE_LEASE_INTERVAL_MS = 30_000;
 
@@ -129,7 +129,7 @@ export async function openCluster(options: ClusterOptions): Promise<Cluster> {
 async function checkHistory(database: Database, { seen, session }: ClusterIdentity): Promise<void> {
   if (!(await containsPosition(database, seen)))
     throw lostHistoryError(database.name, `version ${seen.version} of the metadata`);
-  // Check the lease too. Records may have been written since a backup even if the metadata has not changed.
+  // Check the lease renewal count too. A restored backup can lack records even if its metadata is current.
   if (await wasRolledBack(database, session)) throw lostHistoryError(database.name, 'the last lease');
 }
 

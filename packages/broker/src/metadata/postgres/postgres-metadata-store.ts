@@ -90,8 +90,8 @@ export interface PostgresMetadataStoreOptions {
   /** Called once if this process can no longer follow the metadata. */
   readonly onFatal: (reason: Error) => void;
   /**
-   * The minimum size in bytes of the changes between two snapshots. A new snapshot is written only once the
-   * changes are also larger than the last snapshot. Default: 1 MiB.
+   * A new snapshot is written once the changes since the last snapshot exceed both this many bytes and the
+   * size of that snapshot. Default: 1 MiB.
    */
   readonly snapshotAfterBytes?: number;
   /** The size beyond which clients cannot add metadata. Default: 64 MiB. */
@@ -113,7 +113,7 @@ interface QueuedProposal extends Proposal {
 interface PendingAppend {
   readonly id: string;
   /**
-   * - `new`: no attempt has ended without a response.
+   * - `new`: every attempt so far, if any, has a known outcome.
    * - `sent`: an attempt got no response, so the append may have been committed.
    * - `committed`: the append was found in the chain.
    * - `unknown`: the chain was read from a snapshot, which cannot show whether the append was committed.
@@ -243,7 +243,8 @@ export class PostgresMetadataStore implements MetadataStore {
   }
 
   /**
-   * Takes the queued proposals up to the first conditional one. A conditional proposal forms its own group.
+   * Takes the queued proposals that precede the first one with a `Condition`. A proposal with a condition is
+   * committed in a group of its own.
    */
   #nextGroup(): readonly QueuedProposal[] {
     const conditional = this.#queue.findIndex(({ condition }) => condition !== undefined);
@@ -363,8 +364,8 @@ export class PostgresMetadataStore implements MetadataStore {
   }
 
   /**
-   * Handles the case that the changes after our position are missing. If a snapshot has replaced them, this
-   * loads the snapshot. Otherwise the history has diverged, which is fatal.
+   * Called if the stored changes do not continue from the image's position. If a snapshot has replaced the
+   * missing changes, loads that snapshot. Otherwise the history has diverged, which is fatal.
    */
   async #catchUpFromSnapshot(
     end: ChainPosition,

@@ -117,8 +117,8 @@ export interface ClientTelemetryOptions {
   /** Returns the current subscriptions. The same array is returned until one changes. */
   readonly subscriptions: () => readonly ClientMetricsSubscription[];
   /**
-   * The push interval for clients that match no subscription. It is also the upper bound for all other
-   * clients.
+   * The push interval for clients that match no subscription. A subscription can shorten the interval but not
+   * lengthen it.
    */
   readonly defaultIntervalMs: number;
   readonly decompression: Decompressor;
@@ -133,7 +133,7 @@ export interface PushedMetrics {
   readonly metrics: Uint8Array;
 }
 
-/** A client instance and the subscriptions that it was computed from. */
+/** A client instance and the subscriptions from which its merged subscription was computed. */
 interface InstanceEntry {
   readonly instance: ClientInstance;
   readonly subscriptions: readonly ClientMetricsSubscription[];

@@ -54,7 +54,7 @@ const IMPLIES_DESCRIBE_CONFIGS: ReadonlySet<number> = new Set([
 /** An authorization result and its reason. */
 export interface AuthorizationDecision {
   readonly allowed: boolean;
-  /** The ACL that determined the result. If no single ACL did, a string that names the cause. */
+  /** The ACL that determined the result, or a string that names the cause if no single ACL determined it. */
   readonly reason: AclBinding | 'super-user' | 'no-acl-found' | 'no-allow-acl';
 }
 

@@ -79,7 +79,8 @@ export function findGrantors(
   const candidates = [...image.acls.values()]
     .filter((acl) => matchesFilter(filter, acl))
     .map(({ principal, host }) => ({ principal: principal.replace(/^User:/, ''), clientHost: host }));
-  // The wildcard entry represents clients that are allowed only because of allow.everyone.if.no.acl.found.
+  // The added `*` principal represents clients that are allowed only because of
+  // allow.everyone.if.no.acl.found.
   return [...candidates, { principal: '*', clientHost: '*' }].filter((client) =>
     access.isAllowed(client, AclOperation.ALTER_CONFIGS, ResourceType.GROUP, groupId),
   );

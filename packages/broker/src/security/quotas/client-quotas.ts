@@ -59,7 +59,10 @@ export class ClientQuotas {
     this.#connections = new TrackedClients(maxBytesPerType);
   }
 
-  /** True if any quota is defined. */
+  /**
+   * True if any quota is defined. Reading this property also reloads the limits if they have changed, so read
+   * it before calling the other methods.
+   */
   get active(): boolean {
     const { clientQuotas } = this.#image();
     if (clientQuotas !== this.#quotas) this.#refresh(clientQuotas);
@@ -84,8 +87,8 @@ export class ClientQuotas {
 
   /**
    * Records a fetch response and returns the throttle time in ms. The first fetch after an idle period is
-   * never throttled, because the client could otherwise never read a batch larger than `maxFetchBytes`. The
-   * client's next fetch is throttled instead.
+   * never throttled, because the client could otherwise never read a batch larger than `maxFetchBytes`. That
+   * fetch still counts, so the client's next fetch can be throttled.
    */
   recordFetch(client: QuotaClient, bytes: number, nowMs: number): number {
     const quota = this.#limits.find(CONSUMER_BYTE_RATE, client);

@@ -30,7 +30,7 @@ export class MutationQuotas {
   /**
    * @param windows `controller.quota.window.num` and `controller.quota.window.size.seconds`, which determine
    *   the burst size
-   * @param bucketsBytes the memory limit for the buckets
+   * @param maxBytes the memory limit for the buckets
    */
   constructor(image: () => MetadataImage, windows: QuotaWindows, clock: Clock, bucketsBytes: number) {
     this.#buckets = new TrackedClients(bucketsBytes);
@@ -81,7 +81,7 @@ export class MutationQuota {
   }
 
   /**
-   * Refunds the tokens that an earlier attempt to process the request took. Call this before each attempt.
+   * Refunds any tokens taken by an earlier attempt to process this request. Call this before each attempt.
    */
   begin(): void {
     if (this.#taken > 0) this.#take(-this.#taken);

@@ -1,6 +1,5 @@
 // Resolves the quota that applies to a client, and which clients share it. The most specific quota wins, in
 // Kafka's order:
-//
 //   quota defined for                     shared by connections with the same
 //   1. user and client ID                 user and client ID
 //   2. user and default client ID         user and client ID
@@ -11,7 +10,7 @@
 //   7. client ID                          client ID
 //   8. default client ID                  client ID
 //
-// Only user quotas apply to a connection without a client ID.
+// For a connection without a client ID, only rows 3 and 6 apply.
 import { isIPv4 } from 'node:net';
 import type { QuotaEntity } from '../../metadata/image/client-quota-entity.ts';
 import type { MetadataImage } from '../../metadata/image/image.ts';

@@ -20,7 +20,7 @@ import { scramExchange, type ScramHash } from './scram.ts';
 const NONCE_BYTES = 24;
 /**
  * An unknown user gets a fake SCRAM credential, to hide that the user does not exist. Its salt length and
- * iteration count are copied from one of the first `MODEL_USERS` real users.
+ * iteration count are copied from one of the first `SAMPLED_USERS` real users.
  */
 const MODEL_USERS = 32;
 

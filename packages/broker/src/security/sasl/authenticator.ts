@@ -80,8 +80,9 @@ export class SaslAuthenticator {
 
   /**
    * Returns when the credential stops being valid, in ms since the Unix epoch. See `validUntilMs`.
-   * @param image the metadata to check against, by default the current image. Pass the image that a metadata
-   *   change is computed from to make the check atomic with that change.
+   *
+   * @param image the metadata to check against. Default: the current image. While computing a metadata
+   *   change, pass the image that the change is based on, so that the check and the change are atomic.
    */
   credentialValidUntilMs(image?: MetadataImage): number {
     if (this.#credential === undefined) return Infinity;

@@ -46,14 +46,17 @@ export function plainExchange(check: CheckPassword): SaslExchange {
 }
 
 // The code below verifies PLAIN passwords against the users in `sasl.jaas.config`. If that config defines no
-// users, it verifies them against the stored SCRAM credentials.
+// users, passwords are verified against the stored SCRAM credentials.
+//
 // Checking a SCRAM credential is deliberately expensive. The check runs on the thread pool, which disk I/O
 // also needs, so only one password is checked at a time. Waiting checks are served round-robin by client
 // address, so an attacker delays only itself.
+//
 // A verified password is cached as an HMAC under a random per-process key. Later attempts with the same
 // password, including those already waiting, skip the expensive check.
+//
 // Invariants:
-// - Rejecting an unknown user takes as long as rejecting a known user with a wrong password.
+// - The password of an unknown user is hashed too, so the rejection is not noticeably fast.
 // - A password change takes effect immediately.
 
 /** The maximum number of waiting password checks per client address. Further attempts fail immediately. */

@@ -122,7 +122,8 @@ function onHandshake(
   { mechanisms }: EnabledMechanisms,
   { monotonicMs }: SaslTime,
 ): SaslTransition {
-  // Other brokers authenticate even on listeners that do not require SASL.
+  // Other brokers authenticate even on listeners that do not require SASL. Treat their handshake as a first
+  // authentication, not as a reauthentication.
   const current =
     state.phase === 'authenticated' && !(state === SASL_NOT_REQUIRED && mechanism === PEER_MECHANISM)
       ? state

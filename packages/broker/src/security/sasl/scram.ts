@@ -35,10 +35,7 @@ const CLIENT_FINAL = new RegExp(
 );
 /** The GS2 header, which must not request channel binding. */
 const GS2_HEADER = /^n,(?:a=[^,]+)?,$/;
-/**
- * The iteration count and salt length of a fake credential when there is no real user to copy them from. They
- * match the defaults of Moldau's own tools.
- */
+/** The iteration count and salt length of a fake credential when there is no real user to copy them from. */
 const DEFAULT_ITERATIONS = 4096;
 const DEFAULT_SALT_BYTES = 20;
 

@@ -27,8 +27,8 @@ export interface Certificates {
 }
 
 /**
- * The default cipher list. It puts AES-128 first, although clients prefer AES-256. AES-128 is strong enough
- * and uses less CPU, which matters for a client JVM that has just started.
+ * The default cipher list. It puts AES-128 first, which overrides the clients' preference for AES-256.
+ * AES-128 is strong enough and uses less CPU, which matters for a client JVM that has just started.
  */
 const DEFAULT_CIPHERS = `TLS_AES_128_GCM_SHA256:${constants.defaultCipherList}`;
 

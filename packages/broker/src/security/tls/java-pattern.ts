@@ -1,12 +1,13 @@
 // Translates a java.util.regex pattern into a JavaScript RegExp with the same meaning.
-//
 // The patterns come from principal mapping rules, which determine a client's identity. A pattern must
 // therefore match exactly the same names as it does in Kafka. RE2, which is used for patterns from clients,
 // is not suitable because it has no lookaround. A backtracking engine is acceptable here, because the
 // operator writes these patterns.
 //
-// Invariants: a construct is translated exactly or rejected. Backreferences, flags other than `i` and `s`,
-// and Unicode scripts and blocks are rejected. Capturing group N is named `gN` in the result.
+// Invariants:
+// - Each construct is either translated exactly or rejected. The rejected constructs include backreferences,
+//   Unicode scripts, Unicode blocks, and all flags except `i` and `s`.
+// - Capturing group N is named `gN` in the result.
 
 export interface JavaPattern {
   /** The source of the JavaScript RegExp. It must be compiled with the `u` flag. */

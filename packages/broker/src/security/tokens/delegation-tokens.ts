@@ -1,10 +1,9 @@
 // Computes the metadata changes that create, renew and expire delegation tokens (KIP-48). Error codes are
 // Kafka's.
 //
-//   created --renewed, up to `maxMs`--> ... --not renewed in time, or expired by request--> expired
-//
+// A token can be renewed until it reaches its maximum lifetime (`maxMs`). It expires if it is not renewed in
+// time, or if a client asks to expire it.
 // An expired token is invalid immediately. It is removed from the metadata when the next token is created.
-//
 // Invariants:
 // - An administrator can shorten the lifetime of another user's token, but can never extend it.
 // - A small number of principals cannot use up the cluster's token capacity.
@@ -23,7 +22,7 @@ const MAX_SLOTS = 10_000;
 export const MAX_SLOTS_PER_REQUESTER = 1000;
 /**
  * The last `RESERVED_SLOTS` free slots are reserved for requesters that hold few slots. Valid tokens cannot
- * be evicted, so a few requesters could otherwise lock out all others.
+ * be evicted, so without this reserve a few requesters could prevent all others from creating tokens.
  */
 const RESERVED_SLOTS = 2000;
 const MAX_RESERVED_SLOTS_PER_REQUESTER = 5;

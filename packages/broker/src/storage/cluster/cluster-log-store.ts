@@ -169,7 +169,7 @@ export interface ClusterLogTables {
   readonly database?: Database;
   /**
    * Resolves to true if every broker can read checksums that incorporate the object ID (see
-   * bound-checksum.ts).
+   * bound-checksum.ts). In that case, the call also prevents brokers of older releases from starting.
    */
   readonly supportsIdChecksums?: (() => Promise<boolean>) | undefined;
   close?(): void;
@@ -354,8 +354,8 @@ export class ClusterLogStore implements SharedLogStore {
   }
 
   /**
-   * Returns an empty list. The caller uses the list to find leftover logs of deleted partitions, but in this
-   * engine the metadata already tracks those.
+   * Returns an empty list. The caller uses the list to remove leftover logs of deleted partitions. In this
+   * engine, the garbage collector removes them.
    */
   async listPartitions(): Promise<readonly PartitionId[]> {
     return [];

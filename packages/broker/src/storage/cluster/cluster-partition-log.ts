@@ -382,7 +382,9 @@ export class ClusterPartitionLog
     return this.#pendingStartOffset;
   }
 
-  /** The first offset in the in-memory tail. */
+  /**
+   * The first offset in the in-memory tail. Earlier offsets must be read from PostgreSQL or object storage.
+   */
   get storedEnd(): number {
     const { tail } = this;
     return tail.evicted < tail.end ? tail.at(tail.evicted).baseOffset : this.durableEndOffset;
@@ -431,8 +433,8 @@ export class ClusterPartitionLog
   }
 
   /**
-   * Deletes rows below the start offset. A background merge of small rows can recreate such a row if the
-   * merge runs while the start offset is advancing.
+   * Deletes rows below the start offset. Such a row can exist if a background merge of small rows ran while
+   * the start offset was advancing.
    */
   async #deleteRowsBeforeStart(): Promise<void> {
     if (!this.#startMoved) return;
@@ -442,8 +444,8 @@ export class ClusterPartitionLog
   }
 
   /**
-   * Advances the start offset in PostgreSQL. Retries until the outcome is known. Otherwise the records could
-   * be deleted without this log knowing, and consumers would find a gap after the start offset.
+   * Advances the start offset in PostgreSQL. Retries until the outcome is known, because a failed call may
+   * still have deleted the records. If this log then kept its old start offset, consumers would find a gap.
    */
   async #moveStart(offset: number): Promise<MoveStartResult | undefined> {
     const { sequencer, database, snapshots, commit } = this.#context;

@@ -45,8 +45,8 @@ export interface ClusterLogConfig extends TailLimits {
   /** The number of object IDs to reserve in PostgreSQL at a time. */
   readonly reservedObjects: number;
   /**
-   * How long a reserved object ID stays usable. The garbage collector removes reservations that are much
-   * older than this.
+   * How long a reserved object ID stays usable. The garbage collector removes unused reservations after
+   * `intentMs`, which must be much longer.
    */
   readonly reservationMs: number;
   /** The initial backoff after a PostgreSQL or object storage failure. It doubles up to `maxRetryMs`. */
@@ -82,7 +82,7 @@ export interface ClusterLogConfig extends TailLimits {
   /** The average interval between garbage collection runs in each process. */
   readonly gcIntervalMs: number;
   /**
-   * An object whose ID was reserved, but which no commit has referenced within this time, is marked for
+   * If no commit references an object within this time after its ID was reserved, the object is marked for
    * deletion.
    */
   readonly intentMs: number;

@@ -97,7 +97,8 @@ export class FollowedPartitionLog implements PartitionLog, StoredLog {
       const chunk = cached ?? (await cache.load(this, this.endOffset));
       if (chunk === undefined) break;
       for (const [i, at] of chunk.starts.entries()) {
-        // Batches at or after `nextOffset` might not be confirmed as durable yet.
+        // Skip batches that were already replayed. Also skip those at or after `nextOffset`, which might not
+        // be confirmed as durable yet.
         if (chunk.baseOffsets[i]! < this.endOffset || chunk.baseOffsets[i]! >= nextOffset) continue;
         this.epochs.assign(batchLeaderEpoch(chunk.bytes, at), batchBaseOffset(chunk.bytes, at));
         this.#observer.replay(chunk.bytes, at);

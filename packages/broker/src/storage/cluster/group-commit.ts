@@ -92,7 +92,10 @@ export class UploadPacer {
   readonly #clock: Clock;
   readonly #config: UploadPacerConfig;
   #inFlight = 0;
-  /** When the last upload finished, or when the first in-flight upload started. */
+  /**
+   * When the last upload finished. If an upload starts while no other is in flight, this is reset to its
+   * start time.
+   */
   #lastProgressMs = -Infinity;
   #nextCheckMs = 0;
   /** The number of pending bytes at the last check. */
@@ -237,7 +240,8 @@ export class GroupCommit {
       this.#running = false;
       this.#wake();
     }
-    // Batches that wait for an upload are reconsidered when an upload finishes or the upload timer fires.
+    // Batches that are still waiting to be uploaded need no rerun here. A run is scheduled for them when an
+    // upload finishes or the upload timer fires.
     if (this.#rerun) this.schedule();
     this.#rerun = false;
   }
@@ -327,7 +331,10 @@ export class GroupCommit {
     return sections;
   }
 
-  /** Retries until each section is committed, fenced or requeued for another upload. */
+  /**
+   * Commits the sections, and retries until each one is committed, discarded because its log was fenced, or
+   * requeued for another upload.
+   */
   async #commit(inline: readonly Section[], uploads: readonly Upload[]): Promise<void> {
     const { sequencer, database } = this.#deps;
     let finished = uploads;
@@ -365,7 +372,7 @@ export class GroupCommit {
   }
 
   /**
-   * Determines definitively whether these sections were committed.
+   * Takes new claims to learn whether these sections were committed, and notifies their logs of the result.
    * @throws DatabaseError, after which the caller retries
    */
   async #resolveOutcome(sections: ReadonlySet<Section>): Promise<void> {

@@ -12,8 +12,8 @@ import type { ClusterLogConfig } from './config.ts';
 import type { StoredBatches, StoredChunk } from './stored-batches.ts';
 
 /**
- * Smaller chunks count as this size towards the cache limit. This bounds the number of chunks: following a
- * partition that another broker leads adds up to 50 small chunks a second.
+ * Smaller chunks count as this size towards the cache limit, which bounds the number of chunks. Without this
+ * minimum they could pile up, because follower fetching adds up to 50 small chunks per partition and second.
  */
 const MIN_CHUNK_WEIGHT = 4 * 1024;
 

@@ -1,13 +1,11 @@
 // Periodically saves a snapshot of each partition's producer state and leader epochs in PostgreSQL. The next
 // leader then has to replay only seconds of the log, rather than hours.
-//
 // A snapshot is taken at the log end offset once enough bytes have been appended or enough time has passed.
 // One SQL statement saves the snapshots of many partitions.
 //
 // Invariants:
 // - A snapshot is saved only after all batches below its offset are committed.
-// - A periodic snapshot is taken only if the batches appended since the previous snapshot total at least that
-//   snapshot's size.
+// - A periodic snapshot is taken only once the log has grown by at least the size of the previous snapshot.
 import type { Clock, Timer } from '@moldau/runtime';
 
 import type { LeaderEpochCache } from '../leader-epoch-cache.ts';

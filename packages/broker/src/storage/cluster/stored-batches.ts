@@ -120,8 +120,9 @@ export class ObjectBlockCache {
 /** The maximum number of rows per query. */
 const MAX_ROWS = 1000;
 /**
- * The maximum number of rows read concurrently. The number is also limited to a quarter of the block cache's
- * capacity, so that one read does not evict blocks that reads of other partitions are likely to need.
+ * The maximum number of rows read concurrently. The number is also limited to a quarter of the number of
+ * blocks that the block cache can hold. One read then does not evict the blocks that reads of other
+ * partitions are likely to need.
  */
 const MAX_ROWS_PER_READ = 32;
 

@@ -78,8 +78,9 @@ export async function loadRecords(bytes: Uint8Array, at: number): Promise<Record
   // An empty batch may specify a codec but has nothing to decompress.
   if (codec === 0 || batchRecordCount(bytes, at) === 0) return { bytes, at: start, end };
   const stored = bytes.subarray(start, end);
-  // The compressed size does not predict the decompressed size, so try the synchronous path first. Only one
-  // log is compacted at a time, so the fallback occupies at most one thread.
+  // The compressed size does not predict the decompressed size, so always try `decompressSmall` first. It
+  // returns undefined if the batch is too large. Only one log is compacted at a time, so `decompressAsync`
+  // occupies at most one thread.
   const records = decompressSmall(codec, stored) ?? (await decompressAsync(codec, stored));
   return { bytes: records, at: 0, end: records.length };
 }

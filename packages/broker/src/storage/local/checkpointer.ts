@@ -97,7 +97,10 @@ export class Checkpointer {
     return this.changed ? this.awaitCheckpoint(undefined) : Promise.resolve();
   }
 
-  /** Call after each commit. */
+  /**
+   * Starts a flush or a checkpoint if one is due. Call this after each commit, when a WAL file is sealed, and
+   * when a commit waits for a free WAL file.
+   */
   committed(): void {
     if (this.#stopped) return;
     const { config, wal, commit } = this.#deps;

@@ -41,7 +41,8 @@ export class DiskState {
   /** Classifies a failed write or fsync and updates the state. Returns the error to pass to waiters. */
   writeFailed(error: unknown): LogError {
     if (this.#writeError?.code === 'FAILED') return this.#writeError;
-    // Corruption takes only the affected partition offline.
+    // These errors do not change the disk state. DAMAGED (corruption) takes only the affected partition
+    // offline.
     if (error instanceof LogError && (error.code === 'NO_SPACE' || error.code === 'DAMAGED')) return error;
     if (error instanceof DiskError && error.code === 'NO_SPACE') return this.#enterFullState(error);
     const writeError = new LogError(
@@ -111,7 +112,7 @@ export class DiskState {
 // full.
 //
 // Invariant: if the reserve file is missing and the disk is nearly full, appends are rejected (see
-// `isMissingOnFullDisk`). Recovery therefore never needs more space than is available.
+// `checkMissingOnFullDisk`). Recovery therefore never needs more space than is available.
 
 /**
  * The delay before the reserve is created, so that the allocation does not compete with startup or with the
@@ -150,7 +151,10 @@ export class SpaceReserve {
     for (const path of [this.#path, this.#tempPath]) await this.#disk.remove(path);
   }
 
-  /** Call after recovery. Returns true if there is no reserve and too little space to create one. */
+  /**
+   * Call after recovery. Records whether the reserve file exists. Returns true if it is missing and there is
+   * too little space to create it.
+   */
   async isMissingOnFullDisk(): Promise<boolean> {
     this.#reserved = await this.#disk.exists(this.#path);
     return (
@@ -175,7 +179,8 @@ export class SpaceReserve {
     if (this.#closed) return;
     this.#timer = this.#clock.setTimer(afterMs, () => {
       this.#growing = this.#grow(size).catch(async () => {
-        // The disk is full or failing. Free the space for records, and retry after the next commit.
+        // The disk is full or failing. Delete the partial reserve file, so that records can use its space.
+        // The next commit starts a new attempt.
         await this.#disk.remove(this.#tempPath).catch(() => {});
         this.#reserved = false;
       });

@@ -9,7 +9,7 @@
 //
 // Invariants:
 // - Only one store uses a directory. The caller holds the directory's lock.
-// - Nothing is written before the first append.
+// - Opening a new store creates its directory, but no files.
 // - After a failed write or fsync, the store rejects all appends.
 import { type Clock, type Disk, expiryNow, makeDurableDirectory, type Timer } from '@moldau/runtime';
 import { type CleanerConfig, Compactor, DEFAULT_CLEANER_CONFIG } from '../compaction/compactor.ts';

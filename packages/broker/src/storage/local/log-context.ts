@@ -29,7 +29,10 @@ export interface LogContext {
   readonly logger: StorageLogger | undefined;
   /** Returns the current log cleaner config. */
   cleaner(): CleanerConfig;
-  /** Returns an error if appends must be rejected because the disk is full or the engine has failed. */
+  /**
+   * Returns an error if appends must be rejected: the disk is full, the engine has failed, or too many bytes
+   * are waiting to be written.
+   */
   appendError(): LogError | undefined;
   /** Records that the partition has data that is not yet part of a checkpoint. */
   markDirty(log: CheckpointMember): void;

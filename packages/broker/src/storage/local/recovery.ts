@@ -223,8 +223,9 @@ async function writeCarryOverFrame(
   { sequence, epoch, fileNumber }: { sequence: number; epoch: number; fileNumber: number },
 ): Promise<WalFile> {
   const frame = new FrameWriter();
-  // The new frame does not confirm any earlier frame as durable. If the process crashes before the next
-  // checkpoint, recovery must be able to truncate the same torn write again.
+  // Pass 0 as the durable sequence number, so that the new frame does not confirm any earlier frame as
+  // durable. If the process crashes before the next checkpoint, recovery must be able to truncate the same
+  // torn write again.
   frame.begin(sequence, 0, epoch);
   for (const log of logs) {
     frame.batches(log);

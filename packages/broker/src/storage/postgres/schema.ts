@@ -121,8 +121,9 @@ export interface Migration {
 }
 
 /**
- * The schema version that added health requests and a new kind of checksum. The new checksum depends on the
- * ID of the object that holds the data, and older processes cannot verify it.
+ * The schema version that added two things:
+ * - Health requests, with which `moldau cluster status` asks each broker to test its storage.
+ * - A checksum that depends on the ID of the object that holds the data. Older processes cannot verify it.
  */
 export const HEALTH_VERSION = 9;
 

@@ -116,7 +116,10 @@ export class JumpGuard implements Clock {
     this.#warn(cause);
   }
 
-  /** Handles a backward step of the clock by `backMs`, which cancels the newest holds. */
+  /**
+   * Handles a backward step of the clock by `backMs`. The step is subtracted from the holds, newest first. A
+   * hold whose lag falls to `thresholdMs` or less is canceled.
+   */
   #cancel(backMs: number): void {
     if (this.#holds.length === 0) {
       this.#logger.warn(

@@ -183,8 +183,9 @@ function assertNoSensitiveConfigs(
 }
 
 /**
- * Applies one operation as a broker would.
+ * Applies one config operation to `values`, as a broker would.
  *
+ * @param values the resource's config overrides, by name
  * @param inherited the effective value if the resource does not override the config. APPEND and SUBTRACT
  *   start from this value.
  */

@@ -1,5 +1,5 @@
-// Config resources and DescribeConfigs, which returns each config with the source of its value (KIP-226,
-// KIP-569).
+// Defines the config resource types and implements DescribeConfigs, which returns each config with the source
+// of its value (KIP-226, KIP-569).
 
 import { ErrorCode } from '@moldau/protocol';
 import {
@@ -79,7 +79,7 @@ export function formatResource({ type, name }: ConfigResource): string {
   return `${type} ${name}`;
 }
 
-/** The level at which a config value is set. */
+/** Where a config value comes from, for example a topic override or the broker's static config. */
 type ConfigSource = (typeof SOURCES)[number];
 /** The config sources, indexed by their protocol value. */
 const SOURCES = [
@@ -120,7 +120,8 @@ export interface ConfigEntry {
   /** The data type. `unknown` before Kafka 2.6. */
   readonly type: ConfigType;
   /**
-   * Every level that sets this config, in order of precedence. Empty unless requested with `synonyms: true`.
+   * The value from every source that sets this config, in order of precedence. Empty unless requested with
+   * `synonyms: true`.
    */
   readonly synonyms: readonly {
     readonly name: string;

@@ -30,8 +30,8 @@ export class Deadline {
 }
 
 /**
- * Returns the options for the steps of a multi-step call. Their `timeout` is always the time that remains for
- * the entire call.
+ * Returns call options for an operation that consists of several admin calls. Each read of their `timeout`
+ * gives the time that remains for the entire operation.
  */
 export function withSharedDeadline(clock: Clock, call: CallOptions): CallOptions {
   const deadline = new Deadline(clock, call);

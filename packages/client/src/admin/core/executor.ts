@@ -212,7 +212,7 @@ function notSentError(description: string): KafkaError {
   });
 }
 
-/** Whether the error is a temporary failure to reach a broker. */
+/** Whether the error is retriable and was not caused by closing the client or aborting the call. */
 function isTransient(error: KafkaError): boolean {
   return error.retriable && error.code !== 'CLOSED' && error.code !== 'ABORTED';
 }
@@ -261,7 +261,7 @@ function toItemResult<Item, Value>(
 }
 
 /**
- * Removes the internal request object that Kafka prints in its authorization errors, for example in:
+ * Removes the dump of the internal request object from Kafka's authorization errors, which look like this:
  *
  *     Request Request(processor=1, …) needs DESCRIBE permission.
  */

@@ -50,8 +50,8 @@ export interface CommittedOffsetsOptions extends CallOptions {
   /** The partitions to return. Defaults to all partitions with a committed offset. */
   readonly partitions?: readonly TopicPartition[];
   /**
-   * Waits for pending transactional offset commits, if the broker supports it (KIP-447). Defaults to false,
-   * which returns the last stable commits.
+   * If true, waits for pending transactional offset commits, provided that the broker supports it (KIP-447).
+   * If false (the default), pending commits are ignored and the last completed commits are returned.
    */
   readonly requireStable?: boolean;
 }
@@ -163,8 +163,8 @@ function toOffsetsOutcome(
   const offsets: CommittedOffset[] = [];
   for (const { name, partitions } of topics) {
     for (const partition of partitions) {
-      // If a partition has a pending transactional commit, the fetch is retried for the entire group.
-      // Partitions whose topic is deleted or not authorized are skipped.
+      // If a partition has a pending transactional commit, the fetch is retried for the entire group. A
+      // partition is skipped if its topic was deleted or the caller is not authorized to access it.
       if (partition.errorCode === ErrorCode.UNSTABLE_OFFSET_COMMIT) return { errorCode: partition.errorCode };
       if (partition.errorCode !== 0 || partition.committedOffset < 0) continue;
       offsets.push({
@@ -198,8 +198,8 @@ const GROUP_NOT_EMPTY_HINT =
   'Offsets can be set only while the group has no members. Stop its consumers first.';
 
 /**
- * The errors that a non-member gets while the group has members. Older brokers return REBALANCE_IN_PROGRESS
- * while members are joining.
+ * The errors that OffsetCommit returns to a non-member while the group has members. Older brokers return
+ * REBALANCE_IN_PROGRESS while members are joining.
  */
 const GROUP_NOT_EMPTY_CODES: ReadonlySet<number | undefined> = new Set([
   ErrorCode.UNKNOWN_MEMBER_ID,

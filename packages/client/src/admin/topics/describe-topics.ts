@@ -168,7 +168,7 @@ function advanceCursor(
   return next;
 }
 
-/** Merges one page into `found`. A topic can span several pages. */
+/** Merges one topic from a response page into `found`. A topic's partitions can span several pages. */
 function addPage(
   context: AdminContext,
   found: Map<string, Outcome<TopicDescription>>,
@@ -230,7 +230,7 @@ async function fetchMetadata(
     includeTopicAuthorizedOperations,
   });
   // Before version 4, a Metadata request cannot disable topic auto-creation. Requiring version 4 is safe,
-  // because all brokers since Kafka 2.1 support version 7.
+  // because all brokers since Kafka 2.1 support it.
   const minVersion = includeTopicAuthorizedOperations ? METADATA_OPERATIONS_MIN_VERSION : 4;
   return (await context.request(target, metadataApi, message, { minVersion, ...request })).message.topics;
 }

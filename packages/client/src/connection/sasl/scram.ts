@@ -105,7 +105,8 @@ export class SaltedPasswordCache {
     const key = `${hash} ${iterations} ${salt.toString('base64')}`;
     let salted = this.#known.get(key);
     if (salted === undefined) {
-      // One user needs only a few entries. The limit guards against a malicious broker.
+      // One user needs only a few entries. The limit stops a malicious broker from growing the cache with new
+      // salts.
       if (this.#known.size >= 16) this.#known.clear();
       salted = promisify(crypto().pbkdf2)(password, salt, iterations, hash === 'sha256' ? 32 : 64, hash);
       this.#known.set(key, salted);

@@ -241,8 +241,8 @@ export class BufferedSource implements RecordSource {
         if (error instanceof DeserializationError && this.#hooks.shouldSkip(error)) {
           const hadUnprocessed = partition.hasUnprocessed;
           const next = partition.skip(error);
-          // If earlier records are still being processed, the skipped record is marked done together with
-          // later records.
+          // If earlier records are still being processed, the skipped record cannot be marked as processed
+          // yet. A later `done()` call covers it.
           if (next !== undefined && !hadUnprocessed) partition.done(next);
           if (next !== undefined) continue;
         }

@@ -42,7 +42,9 @@ export function scanCompleteBatches(bytes: Uint8Array): CompleteBatches {
   return { end: at, nextOffset, leaderEpoch };
 }
 
-/** Counts records by batch header, excluding control batches. Stops at an invalid batch length. */
+/**
+ * Sums the record counts in the batch headers, excluding control batches. Stops at an invalid batch length.
+ */
 export function countRecords(bytes: Uint8Array): number {
   let count = 0;
   let size = 0;

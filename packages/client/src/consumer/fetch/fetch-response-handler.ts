@@ -239,8 +239,8 @@ export class FetchResponseHandler {
           all.length * 2,
           1024 * 1024,
         );
-      // The full batch size was already requested, and the batch is still truncated. Back off to avoid a busy
-      // loop.
+      // If the full batch size was already requested and the batch is still truncated, back off to avoid a
+      // busy loop.
       if (partition.oversizedBatchBytes === previousSize)
         this.#backOff(partition, toFetchError(partition, ErrorCode.CORRUPT_MESSAGE, undefined));
       return;

@@ -44,8 +44,8 @@ export class FetchedRecord<Name extends string = string, K = unknown, V = unknow
   }
 }
 
-// Decoded headers are cached only if the record has at most this many. An empty header takes about a hundred
-// times more memory when decoded.
+// Decoded headers are cached only if the record has at most this many, because a decoded header can take
+// about a hundred times as much memory as its encoded form.
 
 const MAX_CACHED_HEADERS = 128;
 

@@ -177,7 +177,10 @@ export class Fetcher {
     this.#arm(next, now);
   }
 
-  /** Sends a fetch to the broker if possible. Returns the time of the next check. */
+  /**
+   * Sends a fetch to the broker if possible. Returns the monotonic time at which to try again, or Infinity if
+   * no timer is needed.
+   */
   #maybeFetch(broker: number, plan: BrokerPlan, now: number): number {
     let state = this.#brokerStates.get(broker);
     if (state === undefined) {

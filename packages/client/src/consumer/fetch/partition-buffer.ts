@@ -62,7 +62,10 @@ export class AbortedTransactions {
     this.#sorted = aborted.toSorted((a, b) => a.firstOffset - b.firstOffset);
   }
 
-  /** Returns whether this transactional batch was aborted. */
+  /**
+   * Returns whether this transactional batch was aborted. It also advances the filter to `lastOffset`, so
+   * calls must be in offset order.
+   */
   isAborted(producerId: number, lastOffset: number): boolean {
     this.#openUpTo(lastOffset);
     return this.#open.has(producerId);
@@ -299,7 +302,7 @@ export class PartitionBuffer {
   readonly #options: PartitionBufferOptions;
   readonly #opener: BatchOpener;
   /**
-   * The buffered chunks, in offset order. Those before index `#reading` are fully read but not yet processed.
+   * The buffered chunks, in offset order. Those before `#readingIndex` are fully read but not yet processed.
    */
   #chunks: FetchedChunk[] = [];
   #reading = 0;
@@ -570,6 +573,10 @@ export class PartitionBuffer {
     this.#unreadBytes -= size;
   }
 
+  /**
+   * Returns whether the batch has no records to deliver. It also passes the batch to the filter for aborted
+   * transactions, so calls must be in offset order.
+   */
   #shouldSkip(chunk: FetchedChunk, at: number): boolean {
     const { bytes, aborted } = chunk;
     const last = batchLastOffset(bytes, at);

@@ -65,7 +65,8 @@ async function chooseProtocol(cluster: Cluster, groupId: string): Promise<'class
   if (group === undefined) return 'consumer';
   if (isCoordinatorMoved(group.errorCode)) cluster.invalidateCoordinator('group', groupId);
   if (isRetriableGroupError(group.errorCode)) throw groupError(group.errorCode, groupId, { retriable: true });
-  // A group that DescribeGroups does not know is new or uses KIP-848. Any other error surfaces when joining.
+  // If DescribeGroups does not find the group, the group is new or uses KIP-848. Other errors are ignored
+  // here, because they surface when the member joins.
   return group.errorCode === ErrorCode.NONE && group.members.length > 0 ? 'classic' : 'consumer';
 }
 
@@ -202,7 +203,7 @@ class GroupMembership implements Membership {
       this.#handler?.changed({ state: 'failed', error });
       return;
     }
-    // Report a timeout immediately, because the member has already waited a long time.
+    // After a timeout, report `stalled` immediately, because the member has already waited a long time.
     if (failures >= STALL_THRESHOLD || error.code === 'TIMED_OUT') {
       this.#handler?.changed({
         state: 'stalled',

@@ -237,9 +237,10 @@ export interface OffsetStore {
 }
 
 /**
- * How long a commit or an offset fetch is retried. Equals the default of Java's `default.api.timeout.ms`, and
- * is long enough for a coordinator failover regardless of `requestTimeout`. Callers can stop earlier with a
- * signal.
+ * How long a commit is retried. For an offset fetch, the limit applies only to unknown topics.
+ *
+ * The value equals the default of Java's `default.api.timeout.ms`. It is long enough for a coordinator
+ * failover, regardless of `requestTimeout`. Callers can stop earlier with a signal.
  */
 const API_TIMEOUT_MS = 60_000;
 
@@ -455,7 +456,7 @@ export class GroupOffsets implements OffsetStore {
 
   /**
    * Checks that no topic was recreated between attempts, because the offsets would not apply to the new
-   * topic.
+   * topic. Stores the first id of each topic in `originalIds`.
    *
    * @throws KafkaError UNKNOWN_TOPIC_ID if a topic was recreated
    */

@@ -16,7 +16,10 @@ import { PartitionSet, partitionKey } from './partition-set.ts';
 
 export type OwnershipEffect =
   | { readonly type: 'assigned'; readonly partitions: readonly TopicPartition[] }
-  /** Asks the consumer to release partitions. Call `revoked(revocation)` when the revocation is complete. */
+  /**
+   * Asks the consumer to release partitions. When the consumer has released them, pass the id in `revocation`
+   * to `completeRevocation()`.
+   */
   | {
       readonly type: 'revoke';
       readonly revocation: number;
@@ -76,7 +79,7 @@ export class Ownership {
     return [{ type: 'revoke', revocation: id, partitions, deadline }];
   }
 
-  /** Completes a revocation. Returns false if it is no longer the current one. */
+  /** Completes the revocation with this id. Returns false if it is no longer the current one. */
   revoked(revocation: number): boolean {
     if (this.#revocation?.id !== revocation) return false;
     this.#remove(this.#revocation.partitions);

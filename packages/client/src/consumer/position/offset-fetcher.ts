@@ -139,7 +139,7 @@ export interface OffsetFetcherOptions {
 }
 
 export interface PositionEvents {
-  /** Called after each lookup, because partitions might now have a position. */
+  /** Called after each lookup, even a failed one. Some partitions might now have a position. */
   onPositionsFound(): void;
   /** Called on a fatal error. */
   onFatalError(error: KafkaError): void;
@@ -288,10 +288,10 @@ export class OffsetFetcher {
         return;
       }
       const { topic, partition: partitionIndex, positionVersion } = partition;
-      // For an out-of-range position (`lost`), look up the log start first, to learn whether the position is
-      // below or above the log. For a timestamp, look up the log end first, as the fallback if no record
-      // matches. Looking up the log end after the timestamp would skip records that were produced between the
-      // two lookups.
+      // For an out-of-range position, look up the log start first, to learn whether the position is below or
+      // above the log. For a timestamp, look up the log end first, as the fallback if no record matches.
+      // Looking up the log end after the timestamp would skip records that were produced between the two
+      // lookups.
       const firstLookup =
         outOfRangeOffset !== undefined
           ? 'earliest'

@@ -21,7 +21,7 @@
 // - A partition's `done` offset never passes an unfinished record.
 // - Two records of one queue never run concurrently, except with order `none`.
 // - At most `concurrency` tasks run at a time.
-// - Every polled record starts unless its partition is revoked.
+// - Every polled record is processed, unless `stopPartition()` drops it first.
 
 import assert from 'node:assert/strict';
 import { Fifo } from '@moldau/primitives';
@@ -166,7 +166,7 @@ export class PartitionTasks<R> {
   readonly queues = new Map<string, OrderedQueue<R>>();
   /** Tasks that have started and not ended. */
   readonly tasks = new Set<Task<R>>();
-  /** Whether the partition is being revoked. No new task starts. */
+  /** Set by `stopPartition()`. No new task starts. */
   revoking = false;
   /**
    * Whether the position has changed. Running tasks keep their slot and queue, but their results are ignored.
@@ -225,7 +225,8 @@ export class TaskScheduler<R> {
   readonly #traits: RecordTraits<R>;
   readonly #partitions = new Map<OwnedPartition, PartitionTasks<R>>();
   /**
-   * Revoked or lost partitions. A poll in progress can still return their records, which are then ignored.
+   * Partitions that were stopped or removed. A poll in progress can still return their records, which are
+   * then ignored.
    */
   readonly #closed = new WeakSet<OwnedPartition>();
   /** Queues with a task to start, in round-robin order. */
@@ -303,7 +304,7 @@ export class TaskScheduler<R> {
     return effects;
   }
 
-  /** Adds polled records. Records of a revoked partition are ignored. */
+  /** Adds polled records. Records of a stopped partition are ignored. */
   add(polled: FetchedRecords<R>): void {
     const owned = polled.partition;
     if (this.#stopped || this.#closed.has(owned) || owned.signal.aborted) return;
@@ -379,8 +380,9 @@ export class TaskScheduler<R> {
   }
 
   /**
-   * Starts no more tasks for the partition. Running tasks are allowed to finish, and their offsets are then
-   * committable.
+   * Starts no more tasks for the partition and drops its queued records. Running tasks are allowed to finish,
+   * and their offsets are then committable. Called on a revocation, a position change, an abandoned task and
+   * shutdown.
    */
   revoke(owned: OwnedPartition): void {
     this.#closed.add(owned);
@@ -514,7 +516,10 @@ export class TaskScheduler<R> {
     return this.#outdatedTasks(partition.partition).some(({ queue }) => queue.id === id);
   }
 
-  /** Unblocks the queue that replaced the queue of an outdated task. */
+  /**
+   * Called when a task from before a position change ends. Unblocks the new position's queue that has the
+   * same id as the task's queue.
+   */
   #unblockSuccessor(outdatedQueue: OrderedQueue<R>): void {
     for (const [owned, partition] of this.#partitions) {
       const queue = isSamePartition(owned, outdatedQueue.partition.partition)

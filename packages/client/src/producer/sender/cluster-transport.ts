@@ -2,8 +2,9 @@
 //
 // Invariants:
 // - Every batch gets exactly one outcome.
-// - A batch that was reported as not stored is never sent.
-// - With `acks: 0`, a written batch counts as stored.
+// - Once the producer has reported to the application that a batch definitely failed (for example, it
+//   expired), the batch is never sent.
+// - With `acks: 0`, a batch counts as stored once it is written to the socket.
 
 import { isZeroUuid, uuidEquals, uuidToString, ZERO_UUID } from '@moldau/protocol';
 import {
@@ -72,8 +73,9 @@ export class ClusterTransport implements ProduceTransport {
     if (acks === 0) for (const { batch } of outgoing) batch.bufferPinned = true;
     let unsent = true;
     const buildRequest = (): ProduceRequest => {
-      // If a batch was reported as not stored while the request waited for a connection, the request must not
-      // be sent. The other batches are retried.
+      // A batch can expire while the request waits for a connection. The producer has then reported to the
+      // application that the batch is not stored, so the request must not be sent. The other batches are
+      // retried.
       if (outgoing.some(({ batch }) => batch.settled && !batch.uncertain)) throw expiredBeforeSendError();
       unsent = false;
       for (const { batch } of outgoing) batch.written = true;

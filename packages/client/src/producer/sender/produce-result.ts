@@ -31,8 +31,8 @@ export interface BatchResponse {
 }
 
 /**
- * The broker's response, or the error that prevented a response (`lost`). `unsent` means that the request was
- * never written.
+ * The broker's response, or the error of a request that got no usable response. `unsent` means that the
+ * request was never written to a connection.
  */
 export type BatchOutcome = BatchResponse | { readonly lost: KafkaError; readonly unsent: boolean };
 

@@ -52,7 +52,7 @@ import {
 // - If a failed batch may have been stored, the response to the next batch shows whether it was. Success
 //   means that it was stored. OUT_OF_ORDER_SEQUENCE_NUMBER means that it was not.
 //
-// Invariants: a batch that the broker may already have written is never resent with a different sequence
+// Invariants: a batch that the broker may already have stored is never resent with a different sequence
 // number.
 
 export interface BatchOutcomeDeps {
@@ -93,7 +93,7 @@ export class BatchOutcomeHandler {
 
   /**
    * Fails a batch whose delivery timeout has passed. The batch stays in its queue while it is in flight. The
-   * batch is still retried if the broker might have written it and later batches depend on its sequence.
+   * batch is still retried if the broker might have stored it and later batches depend on its sequence.
    */
   expire(queue: PartitionQueue, batch: ProducerBatch, error: KafkaError): void {
     const possiblyStored = batch.possiblyStored;
@@ -194,12 +194,11 @@ export class BatchOutcomeHandler {
   }
 
   /**
-   * Handles a rejected sequence for a batch that the broker may already have written. After a crash, Kafka
-   * remembers only each producer's last batch. If the broker accepts a later sequence, this batch was
-   * written.
+   * Handles a rejected sequence for a batch that the broker may already have stored. After a crash, Kafka
+   * remembers only each producer's last batch. If the broker accepts a later sequence, this batch was stored.
    *
-   * Returns true if the batch was completed, a retry was scheduled, or the next batch will be sent first to
-   * find out whether this one was written. Returns false if the caller must resequence the batch.
+   * Returns false if the caller must resequence the batch. Otherwise this method has completed the batch,
+   * scheduled a retry, or arranged for the next batch to be sent first as a probe.
    */
   #probeIfStored(queue: PartitionQueue, batch: ProducerBatch, error: KafkaError): boolean {
     if (queue.hasLaterAck(batch)) {

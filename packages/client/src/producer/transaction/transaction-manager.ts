@@ -167,7 +167,7 @@ export class TransactionManager implements ProducerIdentity {
     if (this.#state.phase !== 'idle') throw this.#state.error ?? this.#notOpenError();
   }
 
-  /** Resolves when the commit in progress has completed. */
+  /** Resolves when the commit in progress has succeeded or failed. */
   committed(): Promise<void> {
     return this.#waitUntil(() => this.#state.phase !== 'committing');
   }

@@ -160,7 +160,7 @@ export class TransactionState {
   /** Starts the abort. No more batches are sent, and EndTxn follows after `drained()`. */
   abort(): void {
     if (this.#phase === 'fatal' || this.#phase === 'idle' || this.#phase === 'aborting') return;
-    // Without an id, the transaction never started on the coordinator.
+    // In phase `starting`, the coordinator does not know of the transaction, so there is nothing to abort.
     if (this.#phase === 'starting') {
       this.#phase = this.#id === undefined ? 'new' : 'idle';
       return;
@@ -206,7 +206,8 @@ export class TransactionState {
   handleResponse(request: TransactionRequest, outcome: TransactionOutcome, id?: IdAndEpoch): void {
     if (this.#phase === 'fatal') return;
     if (outcome.kind === 'fatal') {
-      // The coordinator never saw the transaction, which is as good as an abort.
+      // If the coordinator never saw the transaction, it rejects the abort with INVALID_TXN_STATE. The abort
+      // then counts as complete.
       const neverStarted = request.kind === 'end' && !request.committed && this.#started === 'maybe';
       if (neverStarted && outcome.error.code === 'INVALID_TXN_STATE') this.#complete();
       else this.#transitionToFatal(outcome.error);

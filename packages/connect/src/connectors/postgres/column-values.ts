@@ -372,7 +372,8 @@ function encodeScalar(
     case 'json':
     case 'jsonb':
       if (typeof value !== 'string' || schema?.type === 'json') return stringifyJson(value, schema);
-      // A string holds a JSON document, as in the JDBC sinks. It must not be encoded a second time.
+      // As in the JDBC sinks, a string value is taken to be JSON text. Validate it, but do not encode it
+      // again.
       parseJson(value);
       return checkText(value);
     case 'date':
@@ -399,7 +400,7 @@ function encodeScalar(
 
 /**
  * Converts a value to a number. A temporal value becomes its number of time units, such as days or
- * microseconds, for the bigint columns that the JDBC sinks create for Debezium.
+ * microseconds. The JDBC sinks store Debezium's temporal values that way, in bigint columns.
  */
 function toNumber(value: unknown, schema: DataSchema | undefined): Numeric {
   if (getLogicalType(schema)?.kind === 'decimal') return decimalValue(schema!, value);

@@ -60,7 +60,7 @@ const DRIVER_TUNING = new Set([
   'rewritebatchedinserts',
   'sendbuffersize',
   'tcpnodelay',
-  // The sink always sends strings as the column's type, which is what `stringtype=unspecified` requests.
+  // The sink always casts strings to the column's type, which is what `stringtype=unspecified` requests.
   'stringtype',
   // These belong to MySQL's driver. pgjdbc ignores them, and they are often left over in copied URLs.
   'autoreconnect',

@@ -216,8 +216,8 @@ class PostgresWriter implements PartitionWriter {
           throw new ConnectorFailure(`The table ${table} does not exist. ${creationHint}`);
         plans.set(table, plan);
       }
-      // A table that does not exist has no rows to delete, and a delete lacks the columns needed to create
-      // the table.
+      // Skip a delete or truncate if the table does not exist. There are no rows to remove, and the change
+      // lacks the columns needed to create the table.
       if (action !== 'write' && plan.existing === undefined) continue;
       try {
         rows.push({ pending, row: plan.encode(pending.change) });
@@ -286,7 +286,8 @@ class PostgresWriter implements PartitionWriter {
         const stale = DEFINITION_CHANGED.has(sqlState((error as Error).cause) ?? '');
         if (!stale && !(error instanceof RecordError)) throw error;
         await query('rollback to part; release part');
-        // A faulty trigger raises the same SQLSTATEs. Retry only if the table definition really changed.
+        // A faulty trigger can also raise the SQLSTATEs in DEFINITION_CHANGED. Retry only if the table
+        // definition really changed.
         if (stale && !isDeepStrictEqual(await readTable(query, table), existing))
           throw definitionChanged(table);
         throw error;
@@ -334,7 +335,7 @@ function requireRecordError(error: unknown): Error {
   throw error;
 }
 
-// The code that both PostgreSQL sinks share: their common configs, and opening the sink.
+// The rest of this file defines the configs that both PostgreSQL sinks share, and opens the sink.
 
 export const COMMON_CONFIG_DEF = {
   'connection.url': readablePath(

@@ -4,8 +4,8 @@
 // Invariants:
 // - New columns are planned only after all values of a change are encoded, so a record that is rejected here
 //   does not alter the table.
-// - A row has every field of its change, except a null field that has neither a schema nor an existing
-//   column.
+// - A row has every field of its change. The exception is a null field that has neither a schema nor an
+//   existing column.
 
 import { RecordError } from '../../connector.ts';
 import { DataError } from '../../data/data-error.ts';
@@ -43,7 +43,10 @@ const SYSTEM_COLUMNS = new Set(['tableoid', 'xmin', 'cmin', 'xmax', 'cmax', 'cti
 export class TablePlan {
   /** The columns to add, or to create the table with. */
   readonly added = new Map<string, Column>();
-  /** The primary key of a table that must be created. Undefined until a row needs the table. */
+  /**
+   * The primary key of the table to create. Undefined if the table exists, or if no row has been encoded for
+   * it yet.
+   */
   primaryKey: readonly string[] | undefined;
   /** The table's definition in the catalog. Undefined if the table does not exist. */
   readonly existing: TableDefinition | undefined;
@@ -182,7 +185,8 @@ export function writeStatement(
 ): Statement | undefined {
   const { action, columns, keyCount } = rows[0]!;
   const table = quoteTable(rows[0]!.table);
-  // TRUNCATE needs an exclusive lock, and would deadlock with the transactions of other partitions.
+  // Use DELETE, because TRUNCATE needs an exclusive lock and would deadlock with the transactions of other
+  // partitions.
   if (action === 'truncate') return { text: `delete from ${table}`, values: [] };
   if (columns.length === 0)
     return { text: `insert into ${table} select from generate_series(1, $1::int)`, values: [rows.length] };

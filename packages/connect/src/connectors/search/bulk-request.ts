@@ -31,7 +31,7 @@ export interface BulkOptions {
    * Returns the source of a topic's document ids:
    * - `key`: the record's key.
    * - `offset`: the record's topic, partition and offset.
-   * - `generated`: the search engine.
+   * - `generated`: the search engine generates them.
    */
   readonly ids: (topic: string) => 'key' | 'offset' | 'generated';
   /** How to handle a null key if ids come from keys. */

@@ -1,12 +1,12 @@
 // Encodes record values as documents for an index mapping, and finds the fields that the mapping lacks.
 //
 // The search engine keeps a document's JSON text in `_source` and indexes a converted copy of each field. By
-// default it truncates 0.99 to 0 in an integer field, and maps the first fraction that it sees as a 32-bit
-// float.
+// default it truncates 0.99 to 0 in an integer field, and maps a new field with a fractional value as a
+// 32-bit float.
 //
 // Invariants:
 // - `_source` keeps every digit of a number.
-// - A fraction never reaches an integer field.
+// - A number with a fractional part is never written to an integer field.
 // - The sink maps a field only if default dynamic mapping would otherwise apply, so templates keep their
 //   effect.
 
@@ -126,8 +126,8 @@ export function mappingUpdate(documents: readonly EncodedDocument[]): MappingNod
 }
 
 /**
- * Records a new field. The field's first value decides its type, except that a later fraction widens an
- * integer type.
+ * Records a new field. The field's first value decides its type, except that a later fractional value widens
+ * an integer type.
  */
 function addField(fields: Map<string, NewField>, path: string, field: NewField): void {
   const known = fields.get(path);

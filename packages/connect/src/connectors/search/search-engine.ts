@@ -117,7 +117,8 @@ export interface CatalogOptions {
   /** An index template as JSON text. */
   readonly template: string | undefined;
   /**
-   * The kind of resource to create for a name that does not exist. With `nothing`, the task fails instead.
+   * The kind of resource to create if the target index or data stream does not exist. With `nothing`, the
+   * task fails instead.
    */
   readonly creates: 'index' | 'stream' | 'nothing';
 }
@@ -173,7 +174,8 @@ export class IndexCatalog {
       });
       return status < 300;
     } catch (error) {
-      // Some field names crash the mapping parser.
+      // Some field names crash the search engine's mapping parser. Treat the resulting status 500 as a
+      // rejection.
       if (error instanceof RetriableError && / responded with 500: /.test(error.message)) return false;
       throw error;
     }

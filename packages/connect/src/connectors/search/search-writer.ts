@@ -162,9 +162,10 @@ export class SearchWriter implements SinkWriter {
   async #store(items: readonly BulkItem[], reject: RejectHandler, signal: AbortSignal): Promise<void> {
     const results = await this.#send(items, signal);
     const failures: (readonly [RejectionReason, SinkRecord, Error])[] = [];
-    // The version is the record's offset, and offsets of different partitions are not comparable. So a higher
-    // version does not prove that the stored document is newer. If the conflict comes from a replay, the
-    // newer record is replayed too and restores the document.
+    // The conflicting items to resend with the stored version, by document id. The version is the record's
+    // offset, and offsets of different partitions are not comparable. So a higher version does not prove that
+    // the stored document is newer. Overwriting is also safe during a replay, because the newer record is
+    // replayed too and restores the document.
     const overwrites = new Map<string | undefined, BulkItem>();
     for (const [position, result] of results.entries()) {
       const item = items[position]!;

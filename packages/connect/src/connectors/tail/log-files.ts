@@ -43,7 +43,7 @@ export interface LogLocations {
    * followed to any location.
    */
   readonly roots: readonly string[] | undefined;
-  /** The worker's allowlist. Undefined allows every path. */
+  /** The paths that the worker allows (`--allow-path`). If undefined, every path is allowed. */
   readonly allowedPaths: readonly string[] | undefined;
 }
 

@@ -128,8 +128,8 @@ export class FollowedLog {
   }
 
   /**
-   * Step 2: opens a file that has appeared at the path. If the file was rotated from one of `logs`, reading
-   * resumes at that log's position.
+   * Step 2: opens a file that has appeared at the path. If it is a rotated file of one of `logs`, reading
+   * resumes at the position that was reached in it.
    */
   async openNewFile(logs: readonly FollowedLog[]): Promise<void> {
     if (this.#current !== undefined) return;

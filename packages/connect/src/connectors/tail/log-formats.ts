@@ -134,8 +134,8 @@ const ESCAPES: Readonly<Record<string, string>> = { b: '\b', n: '\n', r: '\r', t
  * nothing is lost.
  */
 function unescape(text: string): string {
-  // The repetition limit keeps the regular expression's stack small. The limit is a multiple of every UTF-8
-  // sequence length.
+  // The repetition limit keeps the regular expression's stack small. The limit is divisible by 2, 3 and 4, so
+  // it does not split a character in a run of UTF-8 sequences of equal length.
   return text.replaceAll(/\\(["\\bnrtv])|(?:\\x[0-9a-fA-F]{2}){1,12000}/g, (escape, letter?: string) => {
     if (letter !== undefined) return ESCAPES[letter] ?? letter;
     try {

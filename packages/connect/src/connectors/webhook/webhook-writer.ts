@@ -190,8 +190,8 @@ class DeliveryError extends RecordError {
 }
 
 /**
- * The retry limit for a status that indicates a record error but is listed in `retry.on.status.codes`. It
- * applies if `max.retries` is not set, and equals Confluent's default.
+ * The retry limit for a status that is normally permanent, such as 404, but is listed in
+ * `retry.on.status.codes`. It applies if `max.retries` is not set, and equals Confluent's default.
  */
 const DEFAULT_RECORD_RETRIES = 10;
 

@@ -20,8 +20,8 @@ import {
 import { WebhookRequests, WebhookWriter } from './webhook-writer.ts';
 
 /**
- * The lower bound for the number of records that one write() call is allowed to take, even if each request
- * holds fewer. Offsets are committed between write() calls.
+ * One write() call can take at least this many records, even if each request holds fewer. Offsets are
+ * committed between write() calls.
  */
 const MIN_RECORDS_PER_WRITE = 100;
 

@@ -2,7 +2,8 @@
 // schema can differ from the value's own schema (`source`), for example in the unit of a timestamp.
 //
 // Invariants:
-// - A numeric time value is converted to the target's unit, never copied into another unit unchanged.
+// - If the source and the target use different time units, a numeric time value is converted to the target's
+//   unit.
 // - No field of the value is dropped.
 
 import { conform, getDefault, fromBase64, isFieldHolder, mapItems } from '../../data/conform.ts';

@@ -203,7 +203,9 @@ export interface AvroOptions {
   readonly qualifiedUnionFields?: boolean;
   /** Whether generated schemas have `connect.*` attributes. Default: true. */
   readonly metadata?: boolean;
-  /** Whether null is written as the default of the value's own schema. Default: false. */
+  /**
+   * Whether null is replaced by the default in the value's own schema before it is written. Default: false.
+   */
   readonly replaceNull?: boolean;
 }
 

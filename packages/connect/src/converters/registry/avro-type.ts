@@ -247,8 +247,8 @@ function scalar(kind: keyof typeof PRIMITIVES, attributes: Attributes): AvroScal
   if (type === 'bytes' && logicalType === 'decimal') {
     const digits =
       Number.isSafeInteger(precision) && (precision as number) > 0 ? (precision as number) : undefined;
-    // Confluent's converter writes precision 64 if the Connect schema has no precision. `connect.parameters`
-    // therefore takes priority over the Avro attributes.
+    // Confluent's converter writes precision 64 if the Connect schema has no precision. So that this value is
+    // not taken for a declared precision, `connect.parameters` takes priority over the Avro attributes.
     const hasConnectParameters =
       declared.name === DECIMAL && declared.parameters?.['scale'] === String(scale);
     const schema = hasConnectParameters

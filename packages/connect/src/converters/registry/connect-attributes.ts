@@ -17,7 +17,9 @@ export function connectAttributes(attributes: Readonly<Record<string, unknown>>)
   };
 }
 
-/** The inverse of connectAttributes(). Absent attributes are undefined, so JSON.stringify() omits them. */
+/**
+ * The inverse of readConnectAttributes(). Absent attributes are undefined, so JSON.stringify() omits them.
+ */
 export function toConnectAttributes({ name, version, parameters }: Metadata): Record<string, unknown> {
   return { 'connect.version': version, 'connect.parameters': parameters, 'connect.name': name };
 }

@@ -342,13 +342,15 @@ function lazyValidator({
         newValidator.addSchema(JSON.parse(reference.text) as Schema, reference.name);
       validator = newValidator;
     }
-    // The validator uses `in`, which would find inherited properties such as `constructor`.
+    // Remove the prototypes, because the validator uses the `in` operator, which would find inherited
+    // properties such as `constructor`.
     const instance: unknown = JSON.parse(json, (_, item: unknown): unknown =>
       isPlainObject(item) ? Object.setPrototypeOf(item, null) : item,
     );
     const error = validator.validate(instance).errors.at(-1);
     if (error === undefined) return undefined;
-    // NaN and the infinities are encoded as strings, so the validator's message would name the wrong type.
+    // NaN and the infinities are encoded as strings, so the validator reports them as strings. Add a hint
+    // that names the real cause.
     const found = error.keyword === 'type' ? valueAt(instance, error.instanceLocation) : undefined;
     const hint = NON_FINITE.has(found) ? ` A JSON number cannot be ${found as string}.` : '';
     return `${error.instanceLocation}: ${error.error}${hint}`;

@@ -55,7 +55,9 @@ export interface ProtobufOptions {
    * true.
    */
   readonly flattenUnions?: boolean;
-  /** Whether null is written as the default of the value's own schema. Default: false. */
+  /**
+   * Whether null is replaced by the default in the value's own schema before it is written. Default: false.
+   */
   readonly replaceNull?: boolean;
 }
 
@@ -442,7 +444,8 @@ class Encoder {
 
 function adaptWellKnown(value: unknown, source: DataSchema | undefined, target: DataSchema): unknown {
   if (target.type === 'json') return toPayload(source, value, READABLE);
-  // A decimal without a declared scale accepts a number unchanged.
+  // A struct target is a VariableScaleDecimal. Its encode() also accepts a plain number, so the value needs
+  // no adaptation.
   if (target.type === 'struct' && (source?.type !== 'struct' || value === null)) return value;
   return adaptScalar(value, source, target);
 }

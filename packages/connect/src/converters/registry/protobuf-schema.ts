@@ -150,8 +150,8 @@ function parse(source: string, root: protobuf.Root): protobuf.IParserResult {
 }
 
 // The rest of this file generates a proto3 file for a struct schema. Fields are numbered in order, so a
-// schema change is compatible only if it adds fields at the end. Types that Protobuf lacks are described in
-// `confluent.field_meta` options.
+// schema change is compatible only if it adds fields at the end. If Protobuf has no equivalent of a field's
+// type, a `confluent.field_meta` option records the original type.
 
 const SCALARS: Readonly<Partial<Record<SchemaType, string>>> = {
   int8: 'int32',

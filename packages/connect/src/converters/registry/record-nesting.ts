@@ -2,10 +2,10 @@
 // Those formats allow recursive types and types whose expansion is exponential, but a DataSchema is a finite
 // tree.
 //
-// A typed record becomes a struct, and an untyped record becomes a `json` value. A record is untyped if it is
-// nested in a record of its own type, or if expanding the schema to its depth would exceed MAX_SCHEMA_FIELDS.
+// A record that is expanded into a struct is called "typed". Any other record is "untyped" and becomes a
+// `json` value. A record is untyped if it is nested in a record of its own type, or if it is nested deeper
+// than `typedDepth`. expandSchema() lowers `typedDepth` until the schema fits in MAX_SCHEMA_FIELDS.
 // Everything inside an untyped record is untyped too.
-//
 // Invariant: the schema builder and the decoder apply the same rule, so values always match the schema.
 
 import { DataError } from '../../data/data-error.ts';

@@ -78,7 +78,7 @@ export class RegistryConverter implements Converter {
       );
     const id = new DataView(bytes.buffer, bytes.byteOffset).getUint32(1);
     // Schema ids are positive int32s. For a larger id, a registry returns the same error as for a wrong URL,
-    // and that error would fail the task. Reject only the record instead.
+    // and that error would fail the task. Check the id here, so that only the record is rejected.
     if (id >= 2 ** 31) throw new DataError(`The record has the invalid schema id ${id}.`);
     const codec = this.#readers.get(id, async () => this.#createCodec(await this.#registry.schema(id)));
     const body = bytes.subarray(HEADER_BYTES);

@@ -110,6 +110,7 @@ export class GroupMembers {
     return new GroupMembers(base, new Map(), base.size, countMembers(base.values()));
   }
 
+  /** The number of members with a pending JoinGroup. */
   get awaitingJoin(): number {
     return this.#counts.awaitingJoin;
   }

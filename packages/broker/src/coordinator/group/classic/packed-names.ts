@@ -6,7 +6,7 @@
 //   #text   ordersparcelspayments     sorted
 //   #ends         6      13      21
 
-/** Size of one entry of `#ends`. */
+/** The size of one entry of `#ends`, in bytes. */
 const NAME_BYTES = 8;
 
 export class PackedNames {

@@ -145,8 +145,8 @@ function balanceTopic(topicId: string, topicSubscribers: readonly MemberLoad[], 
 
 /**
  * Computes each subscriber's quota: the number of the topic's partitions that it should own. If the
- * partitions do not divide evenly, the remainder goes first to subscribers that already own more than their
- * quota.
+ * partitions do not divide evenly, the remainder goes first to subscribers that would otherwise have to give
+ * up a partition.
  */
 function computeQuotas(topicId: string, topicSubscribers: readonly MemberLoad[], total: number): number[] {
   const owned = topicSubscribers.map((memberLoad) => memberLoad.byTopic.get(topicId)?.size ?? 0);

@@ -51,9 +51,9 @@ export function decideConsumerHeartbeat(
 }
 
 /**
- * Returns the heartbeat interval for the response. If another member's session will expire before this
- * member's next heartbeat, that member is unresponsive. The interval is then shortened, with jitter, so that
- * the remaining members receive its partitions right after its session expires.
+ * Returns the heartbeat interval for the response. The interval is shortened, with jitter, if the session of
+ * another member is due to expire before the next heartbeat. That other member is probably unresponsive, and
+ * an earlier heartbeat lets the remaining members take over its partitions right after the expiry.
  */
 function nextHeartbeatIntervalMs(
   { consumerGroups }: GroupMetadataManager,
@@ -115,6 +115,7 @@ export function decideClassicJoin(
   return toConsumerDecision(transition, { version, groupEpoch: transition.epochs.groupEpoch });
 }
 
+/** Handles a classic SyncGroup for a consumer group. */
 export function decideClassicSync(
   state: GroupMetadataManager,
   context: DecisionContext,
@@ -126,6 +127,7 @@ export function decideClassicSync(
   return toConsumerDecision(transition);
 }
 
+/** Handles a classic Heartbeat for a consumer group. */
 export function decideClassicHeartbeat(
   state: GroupMetadataManager,
   context: DecisionContext,

@@ -1,9 +1,10 @@
 // The state of a consumer group (KIP-848). The coordinator computes the assignment and delivers it in
 // heartbeat responses.
 //
-//   membership, a subscription or topic metadata changes   -> group epoch + 1
-//   the coordinator computes a new target assignment       -> assignment epoch = group epoch
-//   a member has revoked what its target excludes          -> member epoch = assignment epoch
+// - The group epoch increases when the membership, a subscription or topic metadata changes.
+// - The assignment epoch is set to the group epoch when the coordinator computes a new target assignment.
+// - A member's epoch is set to the assignment epoch once it has revoked the partitions that are not in its
+//   target.
 //
 //   Empty         no members
 //   Assigning     the target assignment is older than the group epoch
@@ -36,7 +37,10 @@ export interface GroupEpochs {
   /** Hash of the subscribed topics' metadata, as of `groupEpoch`. */
   readonly metadataHash: bigint;
   readonly assignmentEpoch: number;
-  /** When the target assignment was computed, in milliseconds since the Unix epoch. 0 if never. */
+  /**
+   * When the target assignment was computed, in milliseconds since the Unix epoch. 0 for a new, emptied or
+   * upgraded group, whose next assignment does not wait for the assignment interval.
+   */
   readonly assignedAtMs: number;
   /**
    * True if the log contains the obsolete partition metadata record that Kafka wrote before version 4.1. That

@@ -372,8 +372,8 @@ function* failPendingRequests(classic: ClassicGroup): Generator<Reply> {
  * Returns the transition that creates the classic group, or undefined if the group must remain a consumer
  * group.
  *
- * @param removed the IDs of the members that are leaving. Empty if the cause of the downgrade is a classic
- *   member that replaces a static member.
+ * @param removed the IDs of the members that are leaving. It is empty when called for a classic JoinGroup, in
+ *   which a static member may have replaced the last consumer-protocol member.
  */
 export function downgrade(
   transition: ConsumerGroupTransition,

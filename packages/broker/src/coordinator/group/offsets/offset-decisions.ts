@@ -1,8 +1,9 @@
-// Commits, fetches and deletes a group's offsets. These functions do not modify state. A write returns a
-// `GroupDecision`: the records to append and the responses to send.
+// Commits, fetches and deletes a group's offsets. These functions do not modify state. Those that commit or
+// delete return a `GroupDecision`: the records to append and the responses to send.
 //
-// A member may commit only in its current generation. A commit with generation -1, from an administrator or a
-// consumer with manual assignment, is allowed only while the group is empty.
+// A member of a classic group may commit only in its current generation. For consumer and streams groups, see
+// offset-group.ts. An OffsetCommit with generation -1, from an administrator or a consumer with manual
+// assignment, is allowed only while the group is empty.
 import type { ErrorName } from '@moldau/protocol';
 import type { CoordinatorRecord, TransactionalProducer } from '../../runtime/coordinator-log.ts';
 import { type DecisionContext, respondWith } from '../../runtime/coordinator-runtime.ts';
@@ -282,8 +283,8 @@ const ifCurrentTopic = (
 ): OffsetAndMetadata | undefined =>
   offset?.topicId !== undefined && topicId !== undefined && offset.topicId !== topicId ? undefined : offset;
 
-// Offset deletion. OffsetDelete removes the offsets of topics that the group does not subscribe to. Deleting
-// a topic removes its offsets from all groups.
+// Offset deletion. OffsetDelete removes the requested offsets, unless the group subscribes to their topic.
+// Deleting a topic removes its offsets from all groups.
 
 export interface DeleteTopic {
   readonly topic: string;

@@ -1,14 +1,15 @@
-// Expires committed offsets that have been unused for `offsets.retention.minutes` (KIP-211). The start of the
-// retention period depends on the group:
+// Expires committed offsets after `offsets.retention.minutes` (KIP-211). The start of the retention period
+// depends on the group:
 //
 //   classic, Empty                    when the group became empty
 //   classic, never had members        the commit time
 //   classic, Stable, type "consumer"  the commit time, for unsubscribed topics only
 //   consumer or streams group         the commit time, for unsubscribed topics only
 //   any other                         offsets do not expire
-// An offset does not expire while a transaction has a pending offset for its partition. An offset with an
-// explicit expiry (clients before 2.1) expires at that time. An empty group is deleted with its last offset,
-// unless it has pending offsets.
+//
+// An offset does not expire while a transaction has a pending offset for its partition. In a classic group,
+// an explicit expiry time (from clients before 2.1) replaces the retention period. An empty group is deleted
+// with its last offset, unless it has pending offsets.
 import type { CoordinatorRecord } from '../../runtime/coordinator-log.ts';
 import { type ClassicGroup, CONSUMER_PROTOCOL_TYPE, isSubscribedTo } from '../classic/classic-group.ts';
 import type { GroupCoordinatorConfig } from '../group-coordinator-config.ts';

@@ -30,8 +30,9 @@ export class TransactionalOffsets {
   /** The open transactions, by producer ID. */
   readonly #open: UndoMap<number, OpenTransaction>;
   /**
-   * Group ID -> ID of a producer with pending offsets -> the group ID again. Storing the group ID lets all
-   * producers share one copy of a potentially long string.
+   * For each group ID, the producers that have pending offsets for the group. The inner map's keys are
+   * producer IDs. Its values are the group ID, so that all producers share one copy of this potentially long
+   * string.
    */
   readonly #producers: UndoMap<string, UndoMap<number, string>>;
 

@@ -119,8 +119,8 @@ async function commit(
 }
 
 /**
- * Commits if `mayCommit` returns true for the latest state. Otherwise the transaction has ended in the
- * meantime, and the result is undefined.
+ * Commits the offsets if `mayCommit` returns true for the latest state. Resolves to undefined if it returns
+ * false, which means that the transaction has ended in the meantime.
  */
 const commitIf = (
   shards: GroupShards,

@@ -19,7 +19,7 @@ export interface ShareStateSummary {
   /** The share partition's start offset, or -1 if the group has not fetched from the partition yet. */
   readonly startOffset: number;
   readonly leaderEpoch: number;
-  /** The number of records at or after `startOffset` whose delivery is complete. */
+  /** The number of records at or after `startOffset` whose delivery is complete, or -1 if unknown. */
   readonly deliveryCompleteCount: number;
 }
 

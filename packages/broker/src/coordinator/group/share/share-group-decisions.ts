@@ -182,8 +182,8 @@ export function expireShareMembers(
 }
 
 /**
- * Marks the given topics of an empty group as being deleted. If `topicIds` is undefined, marks all of the
- * group's topics. Responds with the affected partitions or an error.
+ * Starts deleting an empty group's share state for the given topics, or for all of its topics if `topicIds`
+ * is undefined. Responds with the affected partitions or an error.
  */
 export function decideDeleteStateStart(
   state: GroupStateView,

@@ -304,8 +304,8 @@ async function describePartition(
     persister.getEndOffset(id.topicId, id.partition),
   ]);
   // Kafka stores no start offset before the first acknowledgement, and reports -1. Moldau stores the start
-  // offset at the first fetch, so that a restart skips no records. To match Kafka, it still reports -1 before
-  // the first acknowledgement, unless there is lag that an operator should see.
+  // offset at the first fetch, so that a restart skips no records. To match Kafka, Moldau also reports -1
+  // before the first acknowledgement. The exception is a partition with lag, which an operator needs to see.
   const hidesStartOffset = deliveryCompleteCount < 0 && end !== undefined && end <= startOffset;
   const isLagKnown = end !== undefined && startOffset >= 0 && !hidesStartOffset;
   return newDescribeShareGroupOffsetsResponsePartition({

@@ -258,7 +258,7 @@ const fromTopicInfos = (topics: readonly TopicPartitionsInfo[]): ShareTopics =>
 /** The coordinator's `group.share.*` config. */
 export interface ShareGroupCoordinatorConfig {
   readonly maxSize: number;
-  /** Returns a group's current config, including its `GROUP` config overrides. */
+  /** Returns a group's current config, including the overrides from its `GROUP` config resource. */
   forGroup(groupId: string): {
     readonly sessionTimeoutMs: number;
     readonly heartbeatIntervalMs: number;
@@ -288,7 +288,9 @@ export const newShareGroupStore = (undo: UndoLog): ShareGroupStore =>
     return bytes;
   });
 
-/** Returns a function that creates the timers of a loaded or restored member. */
+/**
+ * Returns a function that creates a member's timers after the state was loaded from the log or rolled back.
+ */
 export const shareMemberTimers =
   (config: ShareGroupCoordinatorConfig) =>
   (groupId: string, { memberId }: ShareMember): readonly TimerStart[] => [

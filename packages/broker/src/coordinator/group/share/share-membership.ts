@@ -10,8 +10,9 @@ import type { ShareGroup, ShareMember, ShareTopics } from './share-group.ts';
 
 // The `simple` assignor for share groups, as in Kafka.
 //
-// Every partition gets the same number of members, which is more than one if there are more members than
-// partitions. Members get equal numbers of partitions and keep existing assignments where possible.
+// The assignor aims to give every partition the same number of members and every member the same number of
+// partitions. Members share a partition if there are more members than partitions. They keep their existing
+// assignments where possible.
 
 export interface ShareSubscriber {
   readonly memberId: string;
@@ -69,7 +70,8 @@ export function assignShares(
     return leastLoaded !== undefined;
   };
   for (const load of loads) while (load.memberCount < membersPerPartition && assignToLeastLoaded(load));
-  // A member may still have no partition, because the other members kept them all or subscriptions differ.
+  // A member may still have no partition, because the other members kept all partitions or because
+  // subscriptions differ.
   for (const member of members.filter((candidate) => assignedCount(candidate) === 0)) {
     let leastLoaded: PartitionLoad | undefined;
     for (const load of loads)
@@ -110,8 +112,9 @@ export interface ShareGroupUpdate {
 }
 
 /**
- * The topic metadata version at which each group was last found up to date. With this cache, a heartbeat that
- * changes nothing does not have to scan all members of the group.
+ * For each group, the `TopicCatalog.version` at which it last needed no new assignment and no partition
+ * initialization. With this cache, a heartbeat that changes nothing does not have to scan all members of the
+ * group.
  */
 const UP_TO_DATE_VERSIONS = new WeakMap<ShareGroup, object>();
 

@@ -90,8 +90,9 @@ function resolveRepartitionTopics(
 
 /**
  * Derives the partition counts of repartition sink topics from each subtopology's inputs. Kafka loops over
- * all subtopologies repeatedly and resolves each as soon as one of its inputs is known. A priority queue
- * reproduces that order but visits each subtopology once, which avoids quadratic time.
+ * all subtopologies repeatedly and resolves a subtopology as soon as the partition count of one of its inputs
+ * is known. This function reproduces that order with a priority queue and visits each subtopology once, which
+ * avoids quadratic time.
  */
 function resolveSinks(
   subtopologies: Topology['subtopologies'],
@@ -134,7 +135,7 @@ function resolveSinks(
 /**
  * Returns the partition count that the co-partitioned topics must share, or a status if their counts
  * conflict.
- * @param isFixed for each repartition topic, whether the application sets its partition count
+ * @param isFixedByTopic for each repartition topic, whether the application sets its partition count
  */
 function enforceCopartitioning(
   topics: readonly string[],

@@ -273,7 +273,8 @@ export function expireStreamsTimers(
   }
   const removed = expired.flatMap(({ memberId, kind }) => {
     const member = before.members.get(memberId);
-    // A static member that has left temporarily has already released the tasks that it was revoking.
+    // When a static member leaves temporarily, it releases the tasks that it was revoking. Its revocation
+    // timeout then no longer applies.
     const isRevoking =
       member?.state === 'UNREVOKED' && member.memberEpoch !== LEAVE_GROUP_STATIC_MEMBER_EPOCH;
     return member !== undefined && (kind === 'session' || isRevoking) ? [memberId] : [];

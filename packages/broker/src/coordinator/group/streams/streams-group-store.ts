@@ -259,7 +259,7 @@ export interface StreamsCoordinatorConfig {
   readonly maxSize: number;
   /** Whether `group.streams.topology.description.plugin.class` is set. */
   readonly storesDescriptions: boolean;
-  /** Returns a group's current config, including its `GROUP` config overrides. */
+  /** Returns a group's current config, including the overrides from its `GROUP` config resource. */
   forGroup(groupId: string): StreamsGroupConfig;
 }
 
@@ -338,7 +338,9 @@ function countObjects({ subtopologies }: Topology): number {
   return objects;
 }
 
-/** Returns a function that creates the timers of a loaded or restored member. */
+/**
+ * Returns a function that creates a member's timers after the state was loaded from the log or rolled back.
+ */
 export const streamsMemberTimers =
   (config: StreamsCoordinatorConfig) =>
   (groupId: string, { memberId, state, rebalanceTimeoutMs }: StreamsMember): readonly TimerStart[] => [

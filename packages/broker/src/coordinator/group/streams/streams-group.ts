@@ -1,14 +1,20 @@
 // The immutable state of a streams group (KIP-1071): the instances of one Kafka Streams application, their
 // tasks and the application's topology.
 //
+// Epochs:
+//
 //   membership, member metadata or topic metadata changes   -> group epoch + 1
 //   the coordinator computes a new target assignment        -> assignment epoch = group epoch
 //   a member has revoked the tasks outside its target       -> member epoch = assignment epoch
+//
+// Group states:
+//
 //   Empty         no members
 //   NotReady      topics of the topology are missing or have the wrong partition count
 //   Assigning     the target assignment is older than the group epoch
 //   Reconciling   some member has not reached its target
 //   Stable        all members have reached their targets
+//
 // Invariants:
 // - A task is active in at most one process.
 // - No process has the same task in two roles.

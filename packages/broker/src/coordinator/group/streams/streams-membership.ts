@@ -99,8 +99,8 @@ function withRejoinedInstance(
 
 /** Marks a member as temporarily absent. The tasks that it was revoking are released. */
 export function withAbsentMember(group: StreamsGroup, member: StreamsMember): StreamsGroup {
-  // The member that rejoins with this instance ID starts at epoch 0 and must be able to commit offsets for
-  // these tasks.
+  // Reset the tasks' assignment epochs. The member that rejoins with this instance ID starts at epoch 0 and
+  // must be able to commit offsets for these tasks.
   const assigned = resetAssignmentEpochs(member.assigned);
   const absent = {
     ...member,
@@ -177,9 +177,12 @@ function reconcileTasks(
 }
 
 /**
- * Returns a predicate that checks whether `self` must wait for a task to be released. A member waits for an
- * active task that is active on another member, and for any task that its process holds in any role. A task
- * that is assigned to the member itself can change roles without waiting.
+ * Returns a predicate that checks whether `self` must wait for a task to be released.
+ * - An active task is taken while it is active on another member.
+ * - A task in any role is taken while another member of the same process holds it, or while `self` is
+ *   revoking it.
+ *
+ * A task that is assigned to `self` can change roles without waiting.
  */
 function createIsTaken(
   { members }: StreamsGroup,
@@ -454,7 +457,10 @@ function updatedMember(before: StreamsMember, request: StreamsHeartbeat): Stream
   return isDeepStrictEqual(before, updated) ? before : updated;
 }
 
-/** Stores the member and bumps the group epoch if anything that affects the assignment has changed. */
+/**
+ * If anything that affects the assignment has changed, stores the member and bumps the group epoch. Otherwise
+ * returns the group unchanged.
+ */
 function maybeBumpEpoch(
   group: StreamsGroup,
   member: StreamsMember,

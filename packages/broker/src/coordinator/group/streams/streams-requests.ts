@@ -54,8 +54,8 @@ import { decideDescriptionUpdate, describedTopologyFields } from './topology-des
 // Kafka's.
 
 /**
- * Maximum combined number of subtopologies and topics in a topology. Kafka's only limit is the record size,
- * which allows about 50,000. Validating that many would block the event loop.
+ * Maximum combined number of subtopologies and topics in a topology. Kafka limits only the size of the
+ * topology record, which allows about 50,000 of them. Validating that many would block the event loop.
  */
 const MAX_TOPOLOGY_ELEMENTS = 10_000;
 

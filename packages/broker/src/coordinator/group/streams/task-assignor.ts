@@ -13,7 +13,7 @@ import { readTaskKey, taskKey, type TaskOffset, type TaskRole } from './streams-
 
 // Tracks the load of members and processes during task assignment. Load is balanced first across processes,
 // because a process's members share disk and memory, and then across members. A group can have thousands of
-// both, so min-heaps are used to find the least loaded process and member.
+// processes and members, so min-heaps are used to find the least loaded ones.
 
 /**
  * A task and its assignment state. The state is stored here and not in separate maps, because there may be
@@ -21,7 +21,7 @@ import { readTaskKey, taskKey, type TaskOffset, type TaskRole } from './streams-
  */
 interface Task {
   readonly subtopologyId: string;
-  /** The subtopology's index in ID order. */
+  /** The subtopology's position when the subtopologies are sorted by ID. */
   readonly rank: number;
   readonly partition: number;
   /** The subtopology's `taskKey` for each role. */
@@ -168,7 +168,10 @@ export function assignTasks(
   return workers.targets();
 }
 
-/** Creates the tasks, keyed by sorted subtopology ID and indexed by partition. */
+/**
+ * Creates the tasks of each subtopology. The map is sorted by subtopology ID, and each array is indexed by
+ * partition.
+ */
 function createTasks(subtopologies: ReadonlyMap<string, Subtopology>): ReadonlyMap<string, readonly Task[]> {
   const ids = [...subtopologies.keys()].toSorted();
   return new Map(

@@ -124,8 +124,8 @@ export interface CompactableRows extends OwnedPartition {
   readonly firstOffset: number;
   readonly openedMs: number;
   /**
-   * The end of the range that can be compacted. Later offsets either belong to an open transaction or come
-   * after one, or are not yet covered by a producer snapshot.
+   * The offset up to which the log can be compacted. It is neither beyond the last stable offset nor beyond
+   * the latest saved producer snapshot.
    */
   readonly compactableEnd: number;
   readonly aborted: AbortedTransactions;
@@ -144,9 +144,9 @@ const MAX_SPANS = 100_000;
  */
 const MAX_GROWTH = 8;
 /**
- * The maximum number of attempts per compaction. The background merge of small rows can replace rows while
- * they are being compacted. Both jobs run on timers, so without immediate retries they could collide every
- * time.
+ * The maximum number of attempts per compaction. An attempt fails if the background merge of small rows
+ * replaces rows while they are being compacted. Both jobs run on timers, so without immediate retries they
+ * could collide every time.
  */
 const ATTEMPTS = 3;
 
@@ -279,9 +279,8 @@ class RowCompaction {
   }
 
   /**
-   * Builds the key map from as many complete rows as fit. A partly mapped row cannot be used, because a row
-   * is marked clean or dirty as a whole. Its tombstones could then be removed before the records that they
-   * delete.
+   * Builds the key map from as many complete rows as fit. A row is marked clean or dirty as a whole. If a
+   * partly mapped row were marked clean, its tombstones could be removed before the records that they delete.
    * @throws LogError `NO_SPACE`
    */
   async #buildKeyMap(

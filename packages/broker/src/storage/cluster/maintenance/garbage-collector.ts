@@ -90,8 +90,9 @@ export class GarbageCollector {
     const limits = { ...config, graceMs: Math.max(config.graceMs, deletion.graceMs()) };
     while (!this.#stopped) {
       // A forward jump of PostgreSQL's clock must not shorten the grace period. We therefore also pass this
-      // process's own time (`expiryNow`), which ignores such jumps. Extending the period by the size of the
-      // jump would not be enough, because the query can see a jump before this process does.
+      // process's own time (`expiryNow`), which ignores such jumps. Adding the size of a detected jump to the
+      // grace period would not be enough, because the query can run before this process has detected the
+      // jump.
       const candidates = await maintenance.listDeletable(limits, expiryNow(clock));
       const authorized = candidates.length === 0 ? [] : await deletion.authorize(candidates);
       if (authorized.length === 0) return;

@@ -101,7 +101,10 @@ export type ReplaceOutcome = 'done' | 'lost';
 export interface GcLimits {
   /** An object that is still uncommitted this long after its reservation is marked for deletion. */
   readonly intentMs: number;
-  /** The minimum age before an unreferenced object is marked, and before a marked object is deleted. */
+  /**
+   * The grace period, which applies twice. An unreferenced object is marked for deletion no sooner than this
+   * long after its commit. It is deleted no sooner than this long after it was marked.
+   */
   readonly graceMs: number;
   /**
    * The delay after which a deleted object is deleted a second time, in case a late upload has recreated it.

@@ -75,8 +75,8 @@ function fittingFrom(rows: Rows, from: number, { mergedMaxBytes }: MergeLimits):
 
 /**
  * Chooses the rows to merge from a sequence that will never grow to `mergeMinRows` rows. Large rows are not
- * merged. The small rows before the first large row are merged if they hold too many inline bytes, or if the
- * partition is idle.
+ * merged. The small rows before the first large row are merged if they hold more than `mergedInlineMaxBytes`
+ * inline, or if the partition is idle and there are at least IDLE_MIN_ROWS of them.
  */
 function chooseFromShortRun(
   rows: Rows,
@@ -220,7 +220,10 @@ export interface MergerDeps {
 }
 
 const PARTITIONS_PER_QUERY = 100;
-/** Limits the rounds per group of partitions, so that busy partitions cannot starve the others. */
+/**
+ * Limits the merge rounds for each group of PARTITIONS_PER_QUERY partitions, so that busy partitions cannot
+ * starve the others.
+ */
 const MAX_ROUNDS = 100;
 /**
  * A partition counts as idle only if at least this many bytes were committed since its last idle merge.
@@ -346,8 +349,9 @@ export class Merger {
   }
 
   /**
-   * Merges the runs, skipping those that contain a missing or corrupt row. If such a run blocked its
-   * partition, all later inline rows would pile up in PostgreSQL.
+   * Merges each MergeRun, except those that contain a missing or corrupt row. Such rows are skipped from then
+   * on. Otherwise they would block all later merges of the partition, and its inline rows would pile up in
+   * PostgreSQL.
    */
   async #mergeIntactRuns(runs: readonly MergeRun[]): Promise<void> {
     if (this.#stopped) return;

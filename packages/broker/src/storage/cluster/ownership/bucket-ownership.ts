@@ -52,9 +52,9 @@ const PROBATION_INTERVALS = 3;
 const ADVANCE_ATTEMPTS = 20;
 const BLOCK_ATTEMPTS = 5;
 /**
- * A generation's object can list the log end offsets of all partitions. To limit its size, a cluster with
- * more partitions than this lists them only in some generations. The average then stays at about this many
- * offsets per generation.
+ * A generation's object can list the log end offsets of all partitions. A cluster with more partitions than
+ * this lists them only in some generations, so that the bucket receives about this many offsets per
+ * generation on average.
  */
 const ENDS_PER_GENERATION = 5000;
 const MAX_ENDS_GAP = 32;
@@ -384,10 +384,11 @@ export class BucketOwnership {
   }
 
   /**
-   * Returns true if this server instance is allowed to advance. A physical copy of the database looks the
-   * same as the original does after a restart or failover. The only difference is that, for a copy, the
-   * original can still be advancing the head. A broker on a new server instance therefore watches the bucket
-   * first.
+   * Starts or continues the probation, and returns true if this server instance is allowed to advance.
+   *
+   * A physical copy of the database looks like the original after a restart or failover. But if the database
+   * is a copy, the original may still be advancing the head. A broker on a new server instance therefore
+   * watches the head first.
    */
   async #hasPassedProbation(state: OwnershipState, head: Generation): Promise<boolean> {
     const { tables, clock, logger } = this.#options;

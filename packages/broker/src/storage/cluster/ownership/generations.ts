@@ -40,8 +40,8 @@ export interface Generation {
   readonly preparedAtMs?: number | undefined;
   /**
    * The previous generation's `preparedAtMs`. Set only in the first generation after PostgreSQL restarted,
-   * failed over or was copied. Deletion marks set since that time cannot be trusted, because a copy might
-   * have set them while the original database still owned the bucket.
+   * failed over or was copied. Objects that were marked for deletion since that time may still be in use,
+   * because a copy of the database might have marked them while the original still owned the bucket.
    */
   readonly unownedSinceMs?: number | undefined;
   /**

@@ -43,7 +43,7 @@ export interface OwnershipState {
   readonly token: string;
   /** The token for `generation + 1`, if an advance has begun. */
   readonly nextToken: string | null;
-  /** The generation written by the last takeover, or 0. */
+  /** The number of the generation that the last takeover wrote, or 0 if there has been no takeover. */
   readonly takeover: number;
   readonly blocked: BlockReason | null;
   /** The PostgreSQL server that returned this state. */
@@ -92,8 +92,8 @@ export interface OwnershipTables {
     candidates: readonly string[],
   ): Promise<PreparedAdvance | undefined>;
   /**
-   * Moves from `generation - 1` to `generation`, if the next token is `token`.
-   *
+   * Advances the database's generation from `generation - 1` to `generation`, if `token` is the token that
+   * `prepare` stored.
    * @param unownedSinceMs if set, the grace period restarts for all objects that were marked for deletion
    *   since that time
    */

@@ -68,7 +68,10 @@ const CONFIRM: Statement = {
       and state = 'doomed' and since >= to_timestamp($3::float8 / 1000)`,
 };
 
-/** $1 takeover, $2 instance, $3 reason, $4 to $8 the columns of acknowledged_ends. */
+/**
+ * $1 generation of the last takeover, $2 server instance, $3 reason, $4 to $8 the columns of
+ * acknowledged_ends.
+ */
 const BLOCK: Statement = {
   name: '',
   text: `

@@ -1,22 +1,23 @@
 // Commits the batches of one broker process to PostgreSQL. In PostgreSQL, each process is a "writer" with one
 // fencing token. Each partition also has a claim, which is a counter. Incrementing the claim invalidates
 // earlier commit attempts for that partition.
+//
 // The sequencer caches the leader epoch, claim and end offset of the partitions that the process leads, and
-// checks commits against that cache. PostgreSQL checks only the writer's fencing token, so committing 1,000
-// partitions costs little more than committing 10.
-//   commit -> matches the cache? -- no --> rejected
-//                 | yes
-//                 v
-//             token is current? -- yes --> written to the journal, token + 1
-//                 | no, or no response
-//                 v
-//             all commits are rejected until `claim` refreshes the cache
+// checks each commit against that cache:
+// - If a partition does not match the cache, its part of the commit is rejected.
+// - PostgreSQL checks only the writer's fencing token, so committing 1,000 partitions costs little more than
+//   committing 10. If the token is current, PostgreSQL writes the commit to the journal and increments the
+//   token.
+// - If the token is stale or the response is lost, all commits are rejected until `claim` refreshes the
+//   cache.
+//
 // The journal is a table with one entry per commit. Its entries are materialized, that is, moved into
 // per-partition rows of `batches`. This happens periodically, and before a read that needs the entries.
+//
 // Invariants:
-// - Any change to a partition that this process leads advances the process's fencing token in the same
-//   transaction. The cache is therefore valid as long as commits succeed.
-// - A response that is older than the last `claim` call is never cached.
+// - A transaction that changes a partition's writer or leader epoch, or deletes the partition, also advances
+//   the writer's fencing token. The cache is therefore valid as long as commits succeed.
+// - Partition state that was read before the last `claim` call is never cached.
 import type { AbortedTransaction } from '../../aborted-transaction.ts';
 import { DatabaseError } from '../../postgres/database.ts';
 import { DEFAULT_CLUSTER_LOG_CONFIG } from '../config.ts';

@@ -33,6 +33,7 @@ export interface JournalEntry extends JournalCommit {
   readonly bytes: Uint8Array;
 }
 
+/** Encodes the rows of one commit, for the `entries` column of the journal. */
 export function encodeEntries(rows: readonly CommitRow[], objects: readonly string[]): Buffer {
   const objectIndexes = new Map(objects.map((object, i) => [object, i + 1]));
   const bytes = Buffer.allocUnsafe(rows.length * ENTRY_BYTES);

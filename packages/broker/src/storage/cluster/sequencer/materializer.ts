@@ -27,8 +27,8 @@ import {
 import type { SequencerTables } from './sequencer-tables.ts';
 
 /**
- * A fixed size that each row adds to the total of unmaterialized bytes, on top of its inline bytes. A row in
- * object storage counts for more, because it cannot be combined with other rows.
+ * The bytes that each row counts towards `materializeBytes`, in addition to its inline bytes. A row in object
+ * storage counts for more, because it cannot be combined with other rows.
  */
 const INLINE_ROW_OVERHEAD = 100;
 const OBJECT_ROW_OVERHEAD = 1000;
@@ -218,8 +218,8 @@ export class JournalMaterializer {
   }
 
   /**
-   * Applies the materialization in PostgreSQL. Returns false, with nothing changed, if the entries or the new
-   * object have changed concurrently.
+   * Applies the materialization in PostgreSQL. Returns false, with nothing changed, if some of the entries
+   * were already materialized or if the new object was marked for deletion.
    */
   async #apply(materialization: Materialization): Promise<boolean> {
     const outcome = await this.#tables.materialize(materialization);

@@ -88,7 +88,7 @@ export interface Sequencer {
   moveStart(partition: OwnedPartition, offset: number): Promise<MoveStartResult | undefined>;
 }
 
-/** The offset range of a row. The rows of a partition are contiguous. */
+/** The offset range, max timestamp and size in bytes of a row. The rows of a partition are contiguous. */
 interface Extent {
   readonly baseOffset: number;
   readonly nextOffset: number;

@@ -161,7 +161,9 @@ export const RESERVE: Statement = {
   text: `insert into objects (id) select unnest($1::uuid[]) on conflict do nothing`,
 };
 
-/** $1 writer, $2 fencing token, $3 object IDs, $4 encoded journal entries, $5 inline bytes. */
+/**
+ * $1 writer, $2 fencing token, $3 object IDs, $4 the commit's rows (see `encodeEntries`), $5 inline bytes.
+ */
 export const COMMIT: Statement = {
   name: 'log_commit',
   limitMs: COMMIT_TIMEOUT_MS,

@@ -370,7 +370,7 @@ class LogCompaction {
    */
   async #checkpointSealedSegments(endOffset: number): Promise<number> {
     const log = this.#log;
-    // This segment will have a file once all currently durable batches are flushed.
+    // The checkpoint flushes all batches that are durable now, so it covers every segment before `newest`.
     const newest = log.segments.find(log.durableEndOffset - 1);
     log.compaction.allowGapsBelow(endOffset);
     await log.aborted.ensureReconciled();

@@ -4,10 +4,10 @@
 //   markers:  ... files only ... | ... files and memory ... | ... memory only ...
 //                            recentFrom                   stored
 //
-// Opening a log replays the batches after the latest producer snapshot. Entries are made durable before that
-// snapshot is, so the replay rebuilds any missing entries. On first use, the files are reconciled with the
-// replay. This truncates the entries at or after the offset where the replay started, because the replay has
-// recreated all valid entries in that range.
+// The entries below a producer snapshot's offset are made durable before the snapshot is written. Opening a
+// log replays the batches after the latest snapshot, which recreates all later entries in memory. On first
+// use, the files are reconciled with the replay: the entries that the replay has recreated are truncated from
+// the files.
 //
 // Invariants:
 // - Every abort marker that is visible to consumers has an entry.
@@ -89,7 +89,7 @@ export class AbortedTransactions {
   #stored = 0;
   /** The newest segment that has an index, with its entry count. */
   #newest: AbortedMark | undefined;
-  /** The value of `#newest` at the last checkpoint. */
+  /** The value of `#newest` in the checkpoint from which the log was opened. */
   readonly #expected: AbortedMark | undefined;
   /**
    * The offset of the checkpoint's producer snapshot. Index entries below this offset are durable. If a newer
@@ -278,7 +278,7 @@ export class AbortedTransactions {
 
   /**
    * Reconciles one segment's index and returns its new entry count.
-   * @param expected the entry count of the index at the last checkpoint
+   * @param expected the entry count of the index in the checkpoint from which the log was opened
    */
   async #reconcileSegment(segment: Segment, expected: number): Promise<number> {
     const from = this.#replayedFrom;

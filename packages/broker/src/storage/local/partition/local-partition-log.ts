@@ -38,7 +38,9 @@ import { dropSegments, findRetentionStart, hasSegmentBelowStart } from './retent
 
 const MAX_RELATIVE_OFFSET = 0x7fffffff;
 
-/** The number of segments from which a log no longer rolls segments smaller than `SMALL_SEGMENT_BYTES`. */
+/**
+ * A log with at least this many segments does not roll a segment that is smaller than `SMALL_SEGMENT_BYTES`.
+ */
 export const MANY_SEGMENTS = 1000;
 /** The minimum segment size in a log with many segments. */
 const SMALL_SEGMENT_BYTES = 64 * 1024;
@@ -259,8 +261,8 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
         `Cannot delete records of ${directory} before offset ${offset}: the log end offset is ${durableEndOffset}.`,
       );
     await this.#moveStart(offset);
-    // The error can be ignored here. The log store has already been notified, and the next retention check
-    // retries the deletion.
+    // The error can be ignored here. `#dropBelowStart` reports disk errors to the log store, and the next
+    // retention check retries the deletion.
     this.#dropBelowStart().catch(() => {});
   }
 

@@ -110,7 +110,8 @@ async function readKnownSegments(
       throw error;
     }
   }
-  // Compaction may leave a gap at the end of a segment, and the next batch may not be flushed yet.
+  // No segment has a batch at or after `offset`, so continue in the tail. This happens if compaction left a
+  // gap at the end of a segment and the next batch is not flushed yet.
   if (log.closed) return EMPTY_SLICE;
   if (log.tail.evicted !== evicted) return undefined;
   return evicted === log.tail.end ? EMPTY_SLICE : readTail(log.tail, evicted, limits);

@@ -10,7 +10,10 @@
 import type { LogState } from './log-state.ts';
 import type { Segment } from '../segment/segment.ts';
 
-/** Returns the start offset that retention allows, or 0 if nothing can be deleted. */
+/**
+ * Returns the start offset that retention allows, or 0 if nothing can be deleted. Rolls the active segment if
+ * it can be deleted too.
+ */
 export async function findRetentionStart(log: LogState, nowMs: number): Promise<number> {
   await log.segments.load();
   return log.config.deletes ? Math.max(await startBySize(log), await startByTime(log, nowMs)) : 0;
@@ -57,7 +60,7 @@ async function selectDeletableSegments(
   for (const segment of log.segments.known) {
     const size = segment.planned.size;
     const next = log.segments.after(segment);
-    // A segment emptied by compaction is deleted with its predecessors.
+    // A segment that compaction has emptied is always deletable. An empty active segment is not.
     if (size === 0 ? next === undefined : !(await isDeletable(segment))) break;
     const end = next?.baseOffset ?? log.endOffset;
     // Delete only data that is durable and that `isDeletable` has seen. The active segment may have grown

@@ -26,8 +26,8 @@ export class SegmentList {
   #loading: Promise<void> | undefined;
 
   /**
-   * The end offset at the last checkpoint. Segment files that start at or after it and are not in this list
-   * are left over from a crash.
+   * The end offset in the checkpoint from which the log was opened. Segment files that start at or after it
+   * and are not in this list are left over from a crash.
    */
   readonly #checkpointEnd: number;
   /** Segments that start below this offset may have offset gaps. */

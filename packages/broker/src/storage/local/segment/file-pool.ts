@@ -189,7 +189,10 @@ export class PooledFile {
     }
   }
 
-  /** Syncs the file if it is dirty and closes it, to free its slot. Never rejects. */
+  /**
+   * Frees the file's slot in the background: syncs the file if it is dirty, then closes it. If that sync
+   * fails, the next `sync` throws the error.
+   */
   evict(): void {
     const evicting = this.#syncAndClose().finally(() => {
       if (this.#evicting === evicting) this.#evicting = undefined;

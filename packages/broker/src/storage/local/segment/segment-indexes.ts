@@ -91,8 +91,8 @@ export class SegmentIndexes {
   }
 
   /**
-   * Writes the new entries to the files once there are `INDEX_WRITE_ENTRIES` of them, or unconditionally if
-   * `finished` is true.
+   * Writes the new entries to the files once there are `INDEX_WRITE_ENTRIES` of them. If `force` is true,
+   * adds the largest timestamp to the time index and writes the entries regardless of their number.
    */
   async write(finished: boolean): Promise<void> {
     const offsetIndex = this.#offsets;

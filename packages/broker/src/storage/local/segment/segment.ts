@@ -50,7 +50,7 @@ export class Segment {
   entryDurable: boolean;
   /** True if the segment might have been compacted, in which case offset gaps are valid. */
   compacted = false;
-  /** True once retention or compaction has removed the segment from the log. */
+  /** True once retention has removed the segment from the log. Compaction sets `replaced` instead. */
   deleted = false;
   /** True if compaction has moved the surviving records to another segment. */
   replaced = false;

@@ -136,7 +136,7 @@ export class WalFiles {
     ) {
       const next = this.#prepare(this.#config.walFileBytes);
       this.#next = next;
-      // The commit that needs the file will retry and report the error.
+      // Ignore a failure here. The commit that needs the file prepares it again and reports the error.
       next.catch(() => {
         if (this.#next === next) this.#next = undefined;
       });
@@ -197,8 +197,9 @@ export class WalFiles {
   }
 
   /**
-   * Creates the WAL directory when the first commit or checkpoint needs it. This also syncs the directory
-   * entries that the previous process left behind, most importantly the entry of the checkpoint file.
+   * Creates the WAL directory when the first commit or checkpoint needs it. Also syncs the parent
+   * directories, because the previous process may have left unsynced entries there, most importantly the
+   * entry of the checkpoint file.
    */
   ensureDirectory(): Promise<void> {
     this.#directoryCreated ??= makeDurableDirectory(this.#disk, this.#directory).catch((error: unknown) => {

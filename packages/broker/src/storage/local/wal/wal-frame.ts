@@ -145,7 +145,7 @@ export class FrameWriter {
 
   /**
    * Starts a section for batches that are written directly to a segment instead of the WAL. Call
-   * `batchInSegment` for each batch.
+   * `addBatchEntry` for each batch.
    */
   segmentBatches(partition: WalPartition, segmentBase: number, position: number): void {
     this.#section(KIND_SEGMENT, partition);
@@ -161,6 +161,7 @@ export class FrameWriter {
     this.#bodyBytes += batch.bytes.length;
   }
 
+  /** Adds the batch's entry to the current section, without adding its bytes to the body. */
   batchInSegment(batch: AppendedBatch, beginsSegment: boolean): void {
     this.#ensureCapacity(BATCH_ENTRY_BYTES);
     const header = this.#header;

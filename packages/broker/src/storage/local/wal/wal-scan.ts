@@ -52,8 +52,7 @@ const COPY_BYTES = 1024 * 1024;
  * Copies a corrupt file to `quarantine/<directory>-<name>` in the store's directory, so that a later repair
  * cannot destroy the evidence. An existing copy is kept.
  *
- * Returns the path of the copy. If copying fails, returns the original path with a note, so that the
- * corruption is still reported.
+ * Returns a sentence for the corruption error, which says where the copy is or why copying failed.
  */
 async function quarantine(disk: Disk, storeDirectory: string, path: string): Promise<string> {
   const directory = `${storeDirectory}/quarantine`;
@@ -89,7 +88,7 @@ export interface ScannedFrame {
   readonly header: FrameHeader;
   /** The concatenated batches. The scan does not reuse this buffer. */
   readonly body: Uint8Array;
-  /** Maps the numbers by which the frame refers to partitions to their IDs. */
+  /** The partition ID for each `walNumber` in the frame. */
   readonly partitions: ReadonlyMap<number, PartitionId>;
 }
 
@@ -247,7 +246,7 @@ class WalScan {
     return this.#failure !== undefined;
   }
 
-  /** Passes the frames of one file to `onFrame`. Returns the position of the first invalid frame. */
+  /** Passes the frames of one file to `onFrame`. Returns the position after the file's last valid frame. */
   async #scanFile(file: ScannedFile): Promise<number> {
     const partitions = new Map<number, PartitionId>();
     let position = 0;

@@ -38,9 +38,9 @@ export interface Assignor {
    */
   readonly cooperative: boolean;
   /**
-   * Set if, with this assignor, a group leader from another client library might assign a member partitions
-   * of topics that the member did not subscribe to. The member then ignores those partitions instead of
-   * rejoining.
+   * Set if a group leader from another client library might disregard subscriptions when it runs this
+   * assignor. A member that receives partitions of a topic that it did not subscribe to then drops those
+   * partitions instead of rejoining.
    */
   readonly ignoresSubscriptions?: boolean;
   /** Returns the user data for the member's subscription. */

@@ -19,8 +19,8 @@ import {
 } from './assignor.ts';
 
 /**
- * Returns distinct `keys` in the iteration order of Java's HashMap. Java's sticky assignor breaks ties
- * between members in this order, and our result must match.
+ * Returns `keys`, which must be distinct, in the iteration order of Java's HashMap. Java's sticky assignor
+ * breaks ties between members in this order, and our result must match.
  *
  *   bucket = (h ^ h >>> 16) mod capacity,   h = String.hashCode();   capacity starts at 16, load factor 0.75
  *

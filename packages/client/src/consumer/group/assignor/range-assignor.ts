@@ -67,7 +67,7 @@ class TopicAssignmentState {
   readonly #racks: readonly ReadonlySet<string>[];
   readonly #assignedCount = new Map<string, number>();
   readonly #minQuota: number;
-  /** Number of subscribers that get one partition more than `#minQuota`. */
+  /** How many more subscribers can get one partition more than `#minQuota`. */
   #extraCount: number;
 
   constructor(
@@ -89,6 +89,9 @@ class TopicAssignmentState {
     ]);
   }
 
+  /**
+   * Whether the partition has a replica in the subscriber's rack. Also true if the subscriber has no rack.
+   */
   isRackLocal(subscriber: MemberSubscription, partition: number): boolean {
     const rack = memberRack(subscriber);
     return rack === undefined || this.#racks[partition]!.has(rack);

@@ -389,7 +389,7 @@ export class ClassicMember {
       this.#fail(groupError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL, this.#options.groupId, { fatal: true }));
       return;
     }
-    // The member missed a generation. Its old partitions might now belong to other members.
+    // If the member missed a generation, its old partitions might now belong to other members.
     if (response.generationId !== this.#generation + 1) this.#effects.push(...this.ownership.loseAll());
     this.#memberId = response.memberId;
     this.#generation = response.generationId;

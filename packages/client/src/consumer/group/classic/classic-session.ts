@@ -84,6 +84,10 @@ export class ClassicSession {
     if (this.#open && !this.#confirmed) this.#heartbeatAt = now;
   }
 
+  /**
+   * Extends the session, because the heartbeat sent at `sentAt` was acknowledged. `stable` is false if the
+   * response reported a rebalance.
+   */
   confirm(sentAt: number, stable: boolean): void {
     this.#confirmedAt = Math.max(this.#confirmedAt, sentAt);
     this.#confirmed = true;

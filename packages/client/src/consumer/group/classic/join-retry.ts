@@ -86,7 +86,7 @@ export class JoinRetry {
    * @param mayBlock whether the coordinator can delay the response while it waits for other members
    */
   send(now: number, mayBlock: boolean): number {
-    // The previous attempt timed out, so wait longer.
+    // If the previous attempt timed out, wait longer for this one.
     if (now >= this.#resendAt) this.#resendDelay = Math.min(2 * this.#resendDelay, MAX_RESEND_MS);
     this.#sendAt = Infinity;
     this.#overdue = false;
@@ -137,6 +137,7 @@ export class JoinRetry {
 //   UNKNOWN_MEMBER_ID        member id and generation   after a backoff
 //   ILLEGAL_GENERATION       generation                 after a backoff
 //   REBALANCE_IN_PROGRESS    nothing                    immediately
+//   UNSUPPORTED_VERSION      nothing                    after a backoff
 //   other retriable errors   nothing                    after a backoff
 //   all others               nothing                    never (fatal)
 

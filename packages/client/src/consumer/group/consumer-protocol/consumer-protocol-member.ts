@@ -327,7 +327,10 @@ export class ConsumerProtocolMember {
     }
   }
 
-  /** Drops all partitions and rejoins. */
+  /**
+   * Reports all partitions as lost and rejoins, for example after the member was fenced or its session
+   * expired.
+   */
   #handleFenced(): void {
     this.#effects.push(...this.ownership.loseAll());
     this.#resetForJoin();
