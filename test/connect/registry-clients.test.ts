@@ -25,7 +25,7 @@ function converter(name: string, url: string): Converter {
   const definition = CONVERTERS.find((each) => each.name === name)!;
   const options = { connector: 'test', providers: new Map() };
   const config = parseConfigSection('', definition, { 'schema.registry.url': url }, options, []);
-  return definition.open(config, { part: 'value', byClass: false, clock: new SimulatedClock() });
+  return definition.open(config, { part: 'value', selectedByClassName: false, clock: new SimulatedClock() });
 }
 
 void test("the converters interoperate with Confluent's Python client in both directions", async (t) => {

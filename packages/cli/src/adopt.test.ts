@@ -34,7 +34,7 @@ describe('adopt and dump-log on a Kafka log directory', () => {
     const first = moldau(...command);
     assert.equal(first.status, 0, first.err);
     assert.match(first.out, /^orders +1 +1 +7\d B$/m);
-    assert.match(first.out, /Start it with "moldau serve/);
+    assert.match(first.out, /Start the broker with "moldau serve/);
     const again = moldau(...command);
     assert.equal(again.status, 1);
     assert.match(again.err, /^moldau: The data directory .* already has a topic orders/);

@@ -56,7 +56,10 @@ export function addAdopt(program: Command): void {
       collect,
     )
     .option('--without-groups', 'skip committed offsets and transaction state')
-    .option('--allow-missing', 'create empty partitions for those that are in none of the log directories')
+    .option(
+      '--allow-missing',
+      'if a partition is in none of the log directories, create it as an empty partition',
+    )
     .option('--allow-gaps', 'accept non-compacted topics that have missing segments')
     .action((options: AdoptCommandOptions) => run(options));
 }
@@ -115,7 +118,7 @@ function reportText(report: AdoptReport, data: string, dryRun: boolean): string 
   const groups = `${report.groups} groups with committed offsets\n`;
   const closingText = dryRun
     ? 'This was a dry run: nothing was written.\n'
-    : `Adopted into ${data}. Start it with "moldau serve --data ${data}". Pass Kafka's ` +
+    : `Adopted into ${data}. Start the broker with "moldau serve --data ${data}". Pass Kafka's ` +
       'server.properties with --config to keep its retention configs; otherwise the defaults apply.\n';
   return `${table}${groups}${notices}${closingText}`;
 }

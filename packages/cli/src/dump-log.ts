@@ -30,7 +30,9 @@ export function addDumpLog(program: Command): void {
   ];
   program
     .command('dump-log')
-    .description(`print Kafka or Moldau log files and report corruption: ${SUPPORTED_FILE_NAMES}`)
+    .description(
+      `print Kafka or Moldau log files and report corruption. Supported files: ${SUPPORTED_FILE_NAMES}`,
+    )
     .argument('<files...>', 'files to print; they must keep the names that the broker gave them')
     .option('--print-data-log', 'print records as well as batch headers')
     .option('--json', 'print one JSON object per line')

@@ -47,15 +47,15 @@ export function addMigrate(program: Command): void {
     .action(
       commandAction<MigrateCommandOptions>(async ({ output, terminal }, options) => {
         const [from, to] = [
-          await resolveLocation(options.from, options),
-          await resolveLocation(options.to, options),
+          await createEndpointOpener(options.from, options),
+          await createEndpointOpener(options.to, options),
         ];
         await output.show(toView(await run(from, to, terminal), options));
       }),
     );
 }
 
-async function resolveLocation(
+async function createEndpointOpener(
   location: string,
   { bucket, s3Endpoint }: MigrateCommandOptions,
 ): Promise<() => Promise<MigrationEndpoint>> {
@@ -135,8 +135,10 @@ function toView(report: MigrateReport, { to }: MigrateCommandOptions): View {
           formatByteSize(partitions.reduce((sum, each) => sum + each.bytes, 0)),
         ]),
       },
-      `${pluralize(report.groups, 'group')} with committed offsets. All ${pluralize(report.partitions.length, 'partition')} were verified on both sides and have the same ` +
-        `SHA-256 (shown by -o json). You can now start brokers on ${POSTGRES.test(to) ? 'the cluster' : to}. The source is unchanged.`,
+      `${pluralize(report.groups, 'group')} with committed offsets. Verified ` +
+        `${pluralize(report.partitions.length, 'partition')}: each has the same SHA-256 on both sides ` +
+        `(shown by -o json). You can now start brokers on ${POSTGRES.test(to) ? 'the cluster' : to}. ` +
+        'The source is unchanged.',
     ],
   };
 }

@@ -140,8 +140,8 @@ export function addServe(program: Command): void {
     )
     .option(
       '--listen <host:port>',
-      'listen address; additional brokers use the following ports, and port 0 picks free ports ' +
-        '(default: the listeners config, or 127.0.0.1:9092)',
+      'listen address; with --brokers, the other brokers use the next higher ports; port 0 picks ' +
+        'free ports (default: the listeners config, or 127.0.0.1:9092)',
       parseAddress,
     )
     .option('--data <dir>', 'data directory, created if missing (default: log.dirs, or ./data)')
@@ -184,12 +184,12 @@ async function serve(options: ServeOptions): Promise<void> {
   const logger = createLogger(options.logLevel, process.stderr.isTTY, clock);
   const userConfig = readConfig(options, logger);
   const location = userConfig && resolveLocation(options, userConfig);
-  const secured =
+  const secureMode =
     options.secure === true &&
     location &&
     (await prepareSecureMode(options, location, userConfig, clock, logger));
-  const config = secured ? readConfig(options, logger, secured.config) : userConfig;
-  if (config === undefined || location === undefined || (options.secure === true && !secured)) {
+  const config = secureMode ? readConfig(options, logger, secureMode.config) : userConfig;
+  if (config === undefined || location === undefined || (options.secure === true && !secureMode)) {
     process.exitCode = 2;
     return;
   }
@@ -227,7 +227,7 @@ async function serve(options: ServeOptions): Promise<void> {
         process.exit(1);
       },
     });
-    if (secured) await secured.onStarted(running);
+    if (secureMode) await secureMode.onStarted(running);
   } catch (error) {
     logger.debug({ event: 'broker.startup_failed', err: error }, 'broker startup failed');
     process.stderr.write(

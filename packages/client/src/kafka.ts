@@ -67,7 +67,7 @@ export class Kafka {
   readonly #finalizer = new FinalizationRegistry<WeakRef<Closable>>((reference) =>
     this.#children.delete(reference),
   );
-  #deadLetters: Producer | undefined;
+  #deadLetterProducer: Producer | undefined;
   #admin: Admin | undefined;
   #closing: Promise<void> | undefined;
   /** True once a `close()` caller has received the close result. */
@@ -141,7 +141,7 @@ export class Kafka {
       'consumer',
       createConsumer(this.#cluster, options, {
         createMembership,
-        deadLetters: () => (this.#deadLetters ??= this.producer()),
+        deadLetters: () => (this.#deadLetterProducer ??= this.producer()),
       }),
     );
   }

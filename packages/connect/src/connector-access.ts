@@ -102,7 +102,7 @@ function withFlagHint(flag: string, provider: ConfigProvider): ConfigProvider {
       return provider(reference);
     } catch (error) {
       if (!(error instanceof ConfigProviderError)) throw error;
-      throw new ConfigProviderError(`${error.message} (a worker reads only what its ${flag} flags list)`);
+      throw new ConfigProviderError(`${error.message} (a worker can read only what is allowed with ${flag})`);
     }
   };
 }

@@ -45,7 +45,8 @@ interface VendorConfigs {
 }
 
 const CLIENT_OVERRIDE_REASON =
-  "a connector uses the worker's brokers and credentials. Run it on a worker that is configured with them";
+  "a connector uses the worker's brokers and credentials. Run the connector on a worker that has " +
+  'the ones it needs';
 
 /**
  * Consumer overrides that are rejected. Ignoring such an override would make the sink read from the wrong
@@ -64,16 +65,17 @@ function separateVendorConfigs(sink: SinkDefinition, original: RawConfig): Vendo
   const raw = sink.translate?.(original, errors) ?? original;
   const remaining = Object.entries(raw).filter(([name, value]) => {
     if (Object.hasOwn(sink.configDef, name)) return true;
-    const feature = findReason(sink.mustBeOff, name);
-    if (feature !== undefined && /^(?:false|none)$/i.test(toConfigString(value) ?? '')) return false;
-    const unsupported = feature ?? findReason({ ...CLIENT_OVERRIDES, ...sink.unsupported }, name);
-    const ignored = findReason(sink.ignoredConfigs, name);
-    if (unsupported === undefined && ignored === undefined) return true;
+    const mustBeOffReason = findReason(sink.mustBeOff, name);
+    if (mustBeOffReason !== undefined && /^(?:false|none)$/i.test(toConfigString(value) ?? '')) return false;
+    const unsupportedReason =
+      mustBeOffReason ?? findReason({ ...CLIENT_OVERRIDES, ...sink.unsupported }, name);
+    const ignoredReason = findReason(sink.ignoredConfigs, name);
+    if (unsupportedReason === undefined && ignoredReason === undefined) return true;
     // Web forms send every config, and leave the unused ones empty.
     const text = toConfigString(value ?? '');
     if (text === '') return false;
-    if (unsupported === undefined) warnings.push(`"${name}" has no effect: ${ignored}.`);
-    else errors.push(`"${name}" is not supported: ${unsupported}.`);
+    if (unsupportedReason === undefined) warnings.push(`"${name}" has no effect: ${ignoredReason}.`);
+    else errors.push(`"${name}" is not supported: ${unsupportedReason}.`);
     return false;
   });
   return { remaining: { ...sink.defaults?.(raw), ...Object.fromEntries(remaining) }, errors, warnings };

@@ -98,7 +98,7 @@ function planConverter(
     return () => undefined;
   }
   const config = parseConfigSection(prefix, found, raw, options, errors);
-  return (clock) => found.open(config, { part, byClass: name !== found.name, clock });
+  return (clock) => found.open(config, { part, selectedByClassName: name !== found.name, clock });
 }
 
 /** Whether `name` is the qualified or the simple name of a Java class. Kafka Connect accepts both. */

@@ -107,8 +107,8 @@ export class RunningConnectors {
   /** Flushes buffered records, within a time limit, then commits offsets and stops the connectors. */
   async close(): Promise<void> {
     await Promise.all(this.#running.map((item) => item.close()));
-    const [, offsets] = (await this.#offsets?.catch(() => undefined)) ?? [];
-    await offsets?.close();
+    const [, offsetsTopic] = (await this.#offsets?.catch(() => undefined)) ?? [];
+    await offsetsTopic?.close();
     if (this.#ownsClient) await this.#kafka.close();
     else await this.#producer?.close();
   }

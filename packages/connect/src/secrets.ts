@@ -46,8 +46,12 @@ const CONVERTER = /^(?:key|value)\.converter(?=$|\.)/;
  *
  * @param secretName the name of the config that holds the secret
  */
-export function changedDestination(secret: string, before: RawConfig, after: RawConfig): string | undefined {
-  const scope = CONVERTER.exec(secret)?.[0];
+export function changedDestination(
+  secretName: string,
+  before: RawConfig,
+  after: RawConfig,
+): string | undefined {
+  const scope = CONVERTER.exec(secretName)?.[0];
   return [...Object.keys(before), ...Object.keys(after)].find((name) => {
     if (CONVERTER.exec(name)?.[0] !== scope || /^(?:transforms|predicates)\./.test(name)) return false;
     const values = [toConfigString(before[name]), toConfigString(after[name])];

@@ -182,6 +182,6 @@ function workerOptions(
     log: (event) => {
       if (loggers.allows(event.connector, event.level)) log?.(event);
     },
-    logLevel: (logger, level) => loggers.set(logger, level as Level, clock.now()),
+    setLogLevel: (logger, level) => loggers.set(logger, level as Level, clock.now()),
   };
 }

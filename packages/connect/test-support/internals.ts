@@ -18,7 +18,7 @@ export {
   shortestFloat32,
 } from '../src/data/exact-number.ts';
 export { JavaDateFormat } from '../src/data/java-date-format.ts';
-export { getTemporalType, isTime } from '../src/data/logical-type.ts';
+export { getTemporalType, isConnectTemporal } from '../src/data/logical-type.ts';
 export { toPayload } from '../src/data/payload.ts';
 export { type Data, isPlainObject } from '../src/data/schema.ts';
 export { SINK_CONFIG_DEF } from '../src/sink/sink-config.ts';

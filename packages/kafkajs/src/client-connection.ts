@@ -93,9 +93,9 @@ export class ClientConnection {
       const { healthy, error } = await client.health({ timeout });
       if (healthy) return;
       const backoffMs = retryBackoffMs(this.retry, failures + 1, Math.random);
-      const exhausted = failures >= this.retry.retries || !isTransient(error!);
+      const shouldGiveUp = failures >= this.retry.retries || !isTransient(error!);
       logger.error(`Failed to connect: ${error!.message}`, { retryCount: failures, retryTime: backoffMs });
-      if (exhausted) throw asFinalError(unwrapConnectionError(error!), failures, backoffMs);
+      if (shouldGiveUp) throw asFinalError(unwrapConnectionError(error!), failures, backoffMs);
       await new Promise((resolve) => setTimeout(resolve, backoffMs));
     }
   }

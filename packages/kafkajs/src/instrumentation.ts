@@ -225,7 +225,7 @@ export class NetworkEvents {
   readonly #onEnd: (request: CompletedRequest) => void;
   readonly #onStart: ((context: RequestContext) => void) | undefined;
   #started = false;
-  #stop: (() => void) | undefined;
+  #unsubscribe: (() => void) | undefined;
 
   /**
    * @param customEvents the names of additional events, and the callbacks that emit them when a request
@@ -264,10 +264,14 @@ export class NetworkEvents {
     const shouldSubscribe =
       this.#started && [...this.#eventNames].some((name) => this.#instrumentation.has(name));
     if (shouldSubscribe) {
-      this.#stop ??= watchRequests(this.#clientId, (request) => this.#onRequest(request), this.#onStart);
+      this.#unsubscribe ??= watchRequests(
+        this.#clientId,
+        (request) => this.#onRequest(request),
+        this.#onStart,
+      );
     } else {
-      this.#stop?.();
-      this.#stop = undefined;
+      this.#unsubscribe?.();
+      this.#unsubscribe = undefined;
     }
   }
 

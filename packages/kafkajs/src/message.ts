@@ -86,8 +86,8 @@ function toBytes(value: unknown): Uint8Array | string | null {
   if (value instanceof ArrayBuffer) return new Uint8Array(value);
   throw new TypeError(
     'Message keys, values and headers must be strings or Buffers, not ' +
-      `${inspect(value, { breakLength: Infinity }).slice(0, 100)}. Convert it with JSON.stringify or ` +
-      'String.',
+      `${inspect(value, { breakLength: Infinity }).slice(0, 100)}. Convert it with JSON.stringify() ` +
+      'or String().',
   );
 }
 

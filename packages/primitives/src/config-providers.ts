@@ -152,7 +152,8 @@ export function providersFromConfig(
     if (providerType === undefined)
       fail(
         `Cannot create config provider "${name}" from class "${className}". Set config.providers.${name}.class ` +
-          "to Kafka's EnvVarConfigProvider, FileConfigProvider or DirectoryConfigProvider.",
+          "to env, file or directory, or to the fully qualified name of Kafka's EnvVarConfigProvider, " +
+          'FileConfigProvider or DirectoryConfigProvider.',
       );
     if (providerType === 'env') {
       const pattern = read('param.allowlist.pattern');

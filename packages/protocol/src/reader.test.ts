@@ -119,7 +119,10 @@ test('does not read past the given end position', () => {
 test('rejects an array length that the remaining bytes cannot hold', () => {
   assert.equal(reader(0, 0, 0, 2, 1, 1, 1, 1).arrayLength('topics', 2), 2);
   const error = captureError(() => reader(0, 0, 0, 3, 1, 1, 1, 1).arrayLength('topics', 2));
-  assert.equal(error.message, 'topics: 3 elements of at least 2 bytes, but 4 bytes left (at byte 4)');
+  assert.equal(
+    error.message,
+    'topics: the array has 3 elements of at least 2 bytes each, but only 4 bytes are left (at byte 4)',
+  );
   assert.throws(() => reader(0x7f, 0xff, 0xff, 0xff).nullableArrayLength('topics', 1), DecodeError);
   assert.throws(() => reader(0xff, 0xff, 0xff, 0xff, 0x0f).compactArrayLength('topics', 1), DecodeError);
 });

@@ -336,7 +336,11 @@ export class Reader {
   /** Throws unless the tagged field ended at the position that its size declared. */
   expectTagEnd(end: number, field: string): void {
     if (this.position !== end) {
-      throw new DecodeError(field, `tagged field ends at byte ${this.position}, its size says ${end}`, end);
+      throw new DecodeError(
+        field,
+        `tagged field ends at byte ${this.position}, but according to its size it should end at byte ${end}`,
+        end,
+      );
     }
   }
 
@@ -385,7 +389,11 @@ export class Reader {
   #text(length: number, field: string): string {
     const at = this.position;
     if (length > MAX_STRING_LENGTH) {
-      throw new DecodeError(field, `a string of ${length} bytes, more than ${MAX_STRING_LENGTH}`, at);
+      throw new DecodeError(
+        field,
+        `a string of ${length} bytes is too long (more than ${MAX_STRING_LENGTH})`,
+        at,
+      );
     }
     if (at + length > this.end) throw this.#truncatedError(field, length);
     this.position = at + length;
@@ -396,7 +404,7 @@ export class Reader {
     if (length * 3 > MAX_STRING_LENGTH && utf8Length(text) > MAX_STRING_LENGTH)
       throw new DecodeError(
         field,
-        `a string with invalid UTF-8 that expands to more than ${MAX_STRING_LENGTH} bytes`,
+        `the string contains invalid UTF-8 and expands to more than ${MAX_STRING_LENGTH} bytes when decoded`,
         at,
       );
     return text;
@@ -411,10 +419,10 @@ export class Reader {
 
   #checkArrayLength(length: number, elementSize: number, field: string): number {
     if (length * elementSize > this.end - this.position) {
-      const requirementText = `${length} elements of at least ${elementSize} bytes`;
+      const requirementText = `the array has ${length} elements of at least ${elementSize} bytes each`;
       throw new DecodeError(
         field,
-        `${requirementText}, but ${this.end - this.position} bytes left`,
+        `${requirementText}, but only ${this.end - this.position} bytes are left`,
         this.position,
       );
     }
@@ -425,7 +433,11 @@ export class Reader {
   #chargeElements(elements: number, field: string): void {
     this.#elementsLeft -= elements;
     if (this.#elementsLeft < 0) {
-      throw new TooManyElements(field, 'more array elements than one message may have', this.position);
+      throw new TooManyElements(
+        field,
+        'the message has more array elements than maxElements allows',
+        this.position,
+      );
     }
   }
 

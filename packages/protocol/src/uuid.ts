@@ -28,7 +28,7 @@ export function uuidEquals(a: Uint8Array, b: Uint8Array): boolean {
 
 export function uuidToString(uuid: Uint8Array): string {
   if (uuid.length !== UUID_LENGTH)
-    throw new RangeError(`a uuid has ${UUID_LENGTH} bytes, not ${uuid.length}`);
+    throw new RangeError(`a uuid must have ${UUID_LENGTH} bytes, got ${uuid.length}`);
   if (!uuidEquals(uuid, lastConverted.uuid)) {
     lastConverted.uuid.set(uuid);
     lastConverted.text = formatUuid(uuid);

@@ -164,7 +164,8 @@ export class Writer {
   }
 
   uuid(value: Uint8Array, field: string): void {
-    if (value.length !== UUID_LENGTH) throw new EncodeError(field, `a uuid of ${value.length} bytes`);
+    if (value.length !== UUID_LENGTH)
+      throw new EncodeError(field, `a uuid must have ${UUID_LENGTH} bytes, got ${value.length}`);
     this.#reserve(UUID_LENGTH);
     const bytes = this.#bytes;
     const at = this.#position;
@@ -362,7 +363,11 @@ export class Writer {
   #chargeElements(array: readonly unknown[], field: string): void {
     this.#elementsLeft -= array.length;
     if (this.#elementsLeft < 0)
-      throw new TooManyElements(field, 'more array elements than can be written synchronously', this.length);
+      throw new TooManyElements(
+        field,
+        'the message has more array elements than maxElements allows',
+        this.length,
+      );
   }
 
   #appendAll(value: Uint8Array | readonly Uint8Array[]): void {
@@ -408,7 +413,10 @@ export class Writer {
   #checkedUtf8Length(value: string, field: string): number {
     const length = utf8Length(value);
     if (length > MAX_STRING_LENGTH) {
-      throw new EncodeError(field, `a string of ${length} bytes, more than ${MAX_STRING_LENGTH}`);
+      throw new EncodeError(
+        field,
+        `a string of ${length} bytes is too long (more than ${MAX_STRING_LENGTH})`,
+      );
     }
     return length;
   }

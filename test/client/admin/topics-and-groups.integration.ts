@@ -104,7 +104,7 @@ describe('topics', () => {
     await eventually(() =>
       assert.rejects(fixture.admin.topics.apply([{ topic: name, partitions: 1 }]), {
         code: 'INVALID_ARGUMENT',
-        message: /it has 4 partitions/,
+        message: /the topic has 4 partitions/,
       }),
     );
     assert.deepEqual(await fixture.admin.topics.apply([{ topic: name, absent: true }]), [

@@ -25,7 +25,7 @@ import { SESSION_MS, type SecuredKafka } from './secured-kafka.ts';
 
 const FIND = { request: findCoordinatorRequest, response: findCoordinatorResponse };
 /** The error when the broker closes the connection without giving a reason. */
-const CONNECTION_CLOSED = /the broker closed the connection before it responded/;
+const CONNECTION_CLOSED = /the broker closed the connection before the response arrived/;
 const BOB = 'bob-secret, =';
 const VERSIONS = ['TLSv1.2', 'TLSv1.3'] as const;
 

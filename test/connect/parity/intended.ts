@@ -8,7 +8,7 @@ import {
   getDefault,
   getTemporalType,
   isNumeric,
-  isTime,
+  isConnectTemporal,
 } from '@moldau/connect/test-support/internals';
 import { type DataSchema, ExactNumber, getField } from '@moldau/connect';
 import { type Case, JSON_CONVERTER, STRING_CONVERTER } from './cases.ts';
@@ -150,7 +150,7 @@ const DATA_LOSS: readonly IntendedDifference[] = [
       'TimestampConverter: Kafka ignores the unit of an Avro, Protobuf or Debezium time, or rejects it.',
     applies(difference, test) {
       const { schema } = target(test);
-      const foreign = getTemporalType(schema) !== undefined && !isTime(schema!);
+      const foreign = getTemporalType(schema) !== undefined && !isConnectTemporal(schema!);
       return is(test, 'TimestampConverter') && inTarget(difference, test) && foreign;
     },
   },

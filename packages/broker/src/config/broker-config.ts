@@ -168,7 +168,7 @@ function parseConnectionOverrides(values: ConfigValues): ReadonlyMap<string, num
       values.require(
         key,
         address !== '',
-        `${key.name}: ${pair.trim()} must have the form address:number, separated by commas.`,
+        `${key.name}: ${pair.trim()} must have the form address:number. Separate entries with commas.`,
       );
       return [address.trim(), Number(count)];
     }),
@@ -197,7 +197,7 @@ function parseAuthorization(values: ConfigValues) {
     values.require(
       AUTHORIZER_CONFIGS.superUsers,
       user.includes(':'),
-      `super.users: ${user} must have the form User:name, separated by semicolons.`,
+      `super.users: ${user} must have the form User:name. Separate entries with semicolons.`,
     );
   return { authorizerEnabled: name !== '', superUsers: new Set(superUsers), allowEveryoneIfNoAclFound };
 }

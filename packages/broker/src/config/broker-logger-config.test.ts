@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
-import { alterBrokerLogger, describeBrokerLogger } from './broker-logger-config.ts';
+import { parseLogLevelChange, describeBrokerLogger } from './broker-logger-config.ts';
 import { ConfigSource } from './config-resource.ts';
 
 const SUPPORTED =
@@ -33,7 +33,7 @@ describe('the BROKER_LOGGER resource', () => {
 
   it("changes the root logger's level", () => {
     const configs = [{ name: 'root', value: 'DEBUG', configOperation: SET }];
-    assert.deepEqual(alterBrokerLogger({ resourceType: 8, resourceName: '0', configs }, 0), {
+    assert.deepEqual(parseLogLevelChange({ resourceType: 8, resourceName: '0', configs }, 0), {
       level: 'debug',
     });
   });
@@ -75,6 +75,9 @@ describe('the BROKER_LOGGER resource', () => {
   for (const [resourceName, name, value, configOperation, code, message] of invalidCases)
     it(`broker '${resourceName}': operation ${configOperation} ${name}=${value} -> ${code}`, () => {
       const altered = { resourceType: 8, resourceName, configs: [{ name, value, configOperation }] };
-      assert.deepEqual(alterBrokerLogger(altered, 0), { errorCode: ErrorCode[code], errorMessage: message });
+      assert.deepEqual(parseLogLevelChange(altered, 0), {
+        errorCode: ErrorCode[code],
+        errorMessage: message,
+      });
     });
 });

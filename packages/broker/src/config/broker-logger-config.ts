@@ -53,7 +53,7 @@ export function describeBrokerLogger(
  * Returns the requested level in lower case, or an error. The level is undefined if the request has no
  * configs.
  */
-export function alterBrokerLogger(
+export function parseLogLevelChange(
   { resourceName, configs }: AlterConfigsResource,
   brokerId: number,
 ): { readonly level: string | undefined } | Outcome {

@@ -144,7 +144,7 @@ export function parseConfigValue(
   const trimmed = trim(text);
   const parsed = parseType(type, trimmed);
   if ('error' in parsed) {
-    return { error: invalid(name, text, parsed.error) };
+    return { error: invalidValueMessage(name, text, parsed.error) };
   }
   if (type === 'LIST' && (parsed.value as string[]).includes('')) {
     return { error: `Configuration '${name}' values must not be empty.` };
@@ -152,7 +152,7 @@ export function parseConfigValue(
   if (definition.valid !== undefined) {
     const violation = getValidator(definition.valid)(parsed.value, name);
     if (violation !== undefined) {
-      return { error: invalid(name, violation.displayValue ?? parsed.text, violation.error) };
+      return { error: invalidValueMessage(name, violation.displayValue ?? parsed.text, violation.error) };
     }
   }
   return parsed;
@@ -168,7 +168,7 @@ export function parseIfValid(
   return 'error' in parsed ? undefined : parsed;
 }
 
-function invalid(name: string, displayValue: string, error: string): string {
+function invalidValueMessage(name: string, displayValue: string, error: string): string {
   return `Invalid value ${displayValue} for configuration ${name}: ${error}`;
 }
 

@@ -86,13 +86,13 @@ export function describeConfigs(
   const { resourceName: name } = resource;
   const layers = buildLayers(image, context);
   const wanted = resource.names === null || resource.names.length === 0 ? undefined : new Set(resource.names);
-  const found = (configs: readonly DescribedConfig[]): DescribedResource => ({
+  const successResponse = (configs: readonly DescribedConfig[]): DescribedResource => ({
     ...SUCCESS,
     configs: wanted === undefined ? configs : configs.filter((config) => wanted.has(config.name)),
   });
   if (resource.resourceType === ConfigResourceType.BROKER_LOGGER) {
     const loggers = describeBrokerLogger(name, context.brokerId, context.logLevel ?? '');
-    return 'errorCode' in loggers ? { ...loggers, configs: [] } : found(loggers);
+    return 'errorCode' in loggers ? { ...loggers, configs: [] } : successResponse(loggers);
   }
   switch (toConfigResource(resource.resourceType)) {
     case 'topic': {
@@ -101,21 +101,23 @@ export function describeConfigs(
         return errorResponse(ErrorCode.INVALID_TOPIC_EXCEPTION, illegal);
       }
       return image.topics.has(name)
-        ? found(describeTopic(image.topicConfigs.get(name), layers))
+        ? successResponse(describeTopic(image.topicConfigs.get(name), layers))
         : errorResponse(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, null);
     }
     case 'group':
       return name === ''
         ? errorResponse(ErrorCode.INVALID_REQUEST, 'Group name must not be empty')
-        : found(describeGroup(image.groupConfigs.get(name), layers));
+        : successResponse(describeGroup(image.groupConfigs.get(name), layers));
     case 'client-metrics':
       return name === ''
         ? errorResponse(ErrorCode.INVALID_REQUEST, 'Client metrics subscription name must not be empty')
-        : found(describeClientMetrics(image.clientMetricsConfigs.get(name)));
+        : successResponse(describeClientMetrics(image.clientMetricsConfigs.get(name)));
     case 'broker':
       if (name === '') {
         const defaults = layers.find(({ source }) => source === ConfigSource.DYNAMIC_DEFAULT_BROKER_CONFIG);
-        return found(redactResolved(describeClusterDefaults(defaults?.configs), image, context.brokerId));
+        return successResponse(
+          redactResolved(describeClusterDefaults(defaults?.configs), image, context.brokerId),
+        );
       }
       if (!/^[+-]?\d+$/.test(name)) {
         return errorResponse(ErrorCode.INVALID_REQUEST, `Broker id must be an integer, but it is: ${name}`);
@@ -126,7 +128,7 @@ export function describeConfigs(
           `Unexpected broker id, expected ${context.brokerId} or empty string, but received ${name}`,
         );
       }
-      return found(redactResolved(describeBroker(layers), image, context.brokerId));
+      return successResponse(redactResolved(describeBroker(layers), image, context.brokerId));
     default:
       return errorResponse(ErrorCode.INVALID_REQUEST, `Unsupported resource type: ${resource.resourceType}`);
   }

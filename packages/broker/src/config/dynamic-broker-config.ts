@@ -23,18 +23,18 @@ export function validateDynamicBrokerConfig(
 ): string | undefined {
   const { configs, errors } = config.placeholders.resolve(next);
   const defaults = resourceName === '' ? undefined : image.brokerConfigs.get('');
-  const unresolved =
+  const providerError =
     errorWithNames(
       'Config providers can be set only in the static broker config',
       [...next.keys()].filter(isProviderConfig),
     ) ?? errors[0];
-  if (unresolved !== undefined) return unresolved;
+  if (providerError !== undefined) return providerError;
   const isDefault = resourceName === '';
   const error = validateBrokerConfig(configs, isDefault) ?? findSaslErrors(config, [defaults, next])[0];
-  const names = [...(defaults ?? []), ...next]
+  const namesWithPlaceholders = [...(defaults ?? []), ...next]
     .filter(([, text]) => hasPlaceholder(text))
     .map(([name]) => name);
-  if (error === undefined || names.length === 0) return error;
+  if (error === undefined || namesWithPlaceholders.length === 0) return error;
   // A message may quote a resolved value in split or trimmed form, so searching the message for the value is
   // not enough. A message is safe to return if validation also produces it without resolving any placeholder.
   const safeMessages = [
@@ -46,7 +46,7 @@ export function validateDynamicBrokerConfig(
   ];
   return safeMessages.includes(error)
     ? error
-    : `Invalid value for one of the configurations [${names.join(', ')}]. The reason is hidden because it could reveal the value of a placeholder.`;
+    : `Invalid value for one of the configurations [${namesWithPlaceholders.join(', ')}]. The reason is hidden because it could reveal the value of a placeholder.`;
 }
 
 function withoutPlaceholders(configs: ConfigOverrides = new Map()): ConfigOverrides {

@@ -14,15 +14,15 @@ import { TOPIC_CONFIG_DEFS } from './definitions/all-configs.ts';
  * Lists of broker configs that are fallbacks for the same topic config, such as `log.retention.ms` and
  * `log.retention.hours`. Each list is in order of precedence.
  */
-const BROKER_FAMILIES = [...TOPIC_CONFIG_DEFS.values()]
+const SYNONYM_GROUPS = [...TOPIC_CONFIG_DEFS.values()]
   .map(({ synonyms = [] }) => synonyms.map(({ name }) => name))
   .filter((names) => names.length > 1);
 
 /** Returns the synonyms that DescribeConfigs lists for the broker config `name`. */
 export function brokerSynonyms(name: string): readonly string[] {
-  const family = BROKER_FAMILIES.find((names) => names.includes(name));
+  const group = SYNONYM_GROUPS.find((names) => names.includes(name));
   // log.flush.scheduler.interval.ms is listed as a synonym of other configs, but has no synonyms itself.
-  return family === undefined || name === 'log.flush.scheduler.interval.ms' ? [name] : family;
+  return group === undefined || name === 'log.flush.scheduler.interval.ms' ? [name] : group;
 }
 
 export interface ResolvedConfig extends ParsedConfigValue {

@@ -237,7 +237,7 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
    * the broker. Call it periodically, because it also updates `lastActiveMs` when the client has read
    * responses since the previous call.
    */
-  isIdleSince(oldestMs: number): boolean {
+  checkIdleSince(oldestMs: number): boolean {
     const { sentBytes, isBackedUp } = this.#responses;
     if (sentBytes > this.#sentBytes && this.#connection.unsentBytes > 0)
       this.lastActiveMs = this.#context.broker.clock.monotonic();

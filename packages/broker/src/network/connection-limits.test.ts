@@ -57,9 +57,9 @@ test('a listener can have its own limit, and the inter-broker listener is exempt
     undefined,
     'listener.name.brokers.max.connections=3',
   ]);
-  assert.equal(limits.exceeded, true);
+  assert.equal(limits.isOverMaxConnections, true);
   for (let i = 0; i < 2; i++) limits.closed({ address: 'b', listener: 'BROKERS' });
-  assert.equal(limits.exceeded, false);
+  assert.equal(limits.isOverMaxConnections, false);
   assert.deepEqual(openAll(limits, [brokers]), [undefined]);
 });
 

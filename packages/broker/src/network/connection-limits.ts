@@ -47,7 +47,7 @@ export class ConnectionLimits {
   }
 
   /** True if inter-broker connections have pushed the total above `max.connections`. */
-  get exceeded(): boolean {
+  get isOverMaxConnections(): boolean {
     return this.#total > this.#config().maxConnections;
   }
 

@@ -139,7 +139,7 @@ export class ConnectionServer {
     const { clock, quotas } = this.#context.broker;
     const delayMs = quotas.active ? quotas.recordConnection(origin.address, clock.monotonic()) : 0;
     if (delayMs > 0) return this.#throttle(connection, delayMs, release);
-    if (this.#limits.exceeded) this.#closeLeastRecentlyActive(listenerContext);
+    if (this.#limits.isOverMaxConnections) this.#closeLeastRecentlyActive(listenerContext);
     const session: ClientSession = new ClientSession(connection, listenerContext, this.#context, {
       assignPrincipal: (user) => this.#limits.addUserConnection(user),
       release: (user) => {
@@ -191,7 +191,7 @@ export class ConnectionServer {
     this.#idleTimer = clock.setTimer(IDLE_CHECK_INTERVAL_MS, () => {
       const { connectionsMaxIdleMs } = this.#context.broker.config;
       const nowMs = clock.monotonic();
-      const oldest = nowMs - connectionsMaxIdleMs;
+      const idleCutoffMs = nowMs - connectionsMaxIdleMs;
       for (const session of this.#sessions) {
         if (session.isAuthenticationOverdue(nowMs)) {
           logger.warn(
@@ -209,7 +209,7 @@ export class ConnectionServer {
           session.end();
           continue;
         }
-        if (connectionsMaxIdleMs < 0 || !session.isIdleSince(oldest)) continue;
+        if (connectionsMaxIdleMs < 0 || !session.checkIdleSince(idleCutoffMs)) continue;
         logger.debug(
           { event: 'connection.idle', remote: session.remote },
           'idle connection closed (connections.max.idle.ms)',

@@ -598,6 +598,9 @@ function finishResponse(writer: Writer, running: RunningRequest | undefined): En
   writer.patchInt32(0, writer.length - LENGTH_SIZE);
   const chunks = writer.finish();
   running?.finishWork();
-  const sent = running?.sentCallbacks ?? [];
-  return { chunks, onSent: sent.length === 0 ? undefined : () => sent.forEach((callback) => callback()) };
+  const sentCallbacks = running?.sentCallbacks ?? [];
+  return {
+    chunks,
+    onSent: sentCallbacks.length === 0 ? undefined : () => sentCallbacks.forEach((callback) => callback()),
+  };
 }

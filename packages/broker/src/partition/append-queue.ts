@@ -84,13 +84,16 @@ export class AppendQueue {
       this.#options.append(append);
       return;
     }
-    let invalid = prepared instanceof Uint8Array ? undefined : prepared;
+    let validationError = prepared instanceof Uint8Array ? undefined : prepared;
     if (prepared instanceof Uint8Array) {
       const config = this.#options.config();
-      invalid = validateMessageSize(prepared.length, config) ?? validateSegmentSize(prepared.length, config);
-      if (invalid === undefined) this.#options.append({ ...append, records: prepared, memory: undefined });
+      validationError =
+        validateMessageSize(prepared.length, config) ?? validateSegmentSize(prepared.length, config);
+      if (validationError === undefined)
+        this.#options.append({ ...append, records: prepared, memory: undefined });
     }
-    if (invalid !== undefined) done(appendError(invalid.error, invalid.message, invalid.records));
+    if (validationError !== undefined)
+      done(appendError(validationError.error, validationError.message, validationError.records));
   }
 }
 

@@ -343,14 +343,14 @@ export class PartitionManager {
     const local = this.#byName.get(name) ?? { id: topic.id, name, opened: [] };
     this.#byName.set(name, local);
     this.#byId.set(topic.id, local);
-    const moved = topic.partitions.flatMap((partition, index) => {
+    const outdated = topic.partitions.flatMap((partition, index) => {
       const leaderEpoch = this.#localEpoch(partition);
       return leaderEpoch === local.opened[index]?.leaderEpoch ? [] : [{ index, leaderEpoch }];
     });
-    if (moved.length === 0) return;
+    if (outdated.length === 0) return;
     const config = getTopicConfig(image, this.#options.config, name);
     const results = await Promise.allSettled(
-      moved.map(({ index, leaderEpoch }) => this.#reopen(local, index, leaderEpoch, config)),
+      outdated.map(({ index, leaderEpoch }) => this.#reopen(local, index, leaderEpoch, config)),
     );
     // Apply config changes that arrived while the logs were being opened.
     const { metadata, config: brokerConfig } = this.#options;

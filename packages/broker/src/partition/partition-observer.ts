@@ -47,14 +47,14 @@ class PendingAppends {
    * Entries that wait for an earlier append to become durable, in any order. They come from duplicate batches
    * and from `Partition.drain`.
    */
-  #duplicates: PendingAppend[] = [];
+  #dependents: PendingAppend[] = [];
 
   add(append: PendingAppend): void {
     this.#appends.push(append);
   }
 
-  addDuplicate(duplicate: PendingAppend): void {
-    this.#duplicates.push(duplicate);
+  addDependent(entry: PendingAppend): void {
+    this.#dependents.push(entry);
   }
 
   /** Completes the entries before `endOffset`, which is now durable. */
@@ -66,9 +66,9 @@ class PendingAppends {
       next.done(next.outcome);
     }
     this.#trim();
-    if (this.#duplicates.length === 0) return;
-    const completed = this.#duplicates.filter((pending) => pending.lastOffset < endOffset);
-    this.#duplicates = this.#duplicates.filter((pending) => pending.lastOffset >= endOffset);
+    if (this.#dependents.length === 0) return;
+    const completed = this.#dependents.filter((pending) => pending.lastOffset < endOffset);
+    this.#dependents = this.#dependents.filter((pending) => pending.lastOffset >= endOffset);
     for (const pending of completed) pending.done(pending.outcome);
   }
 
@@ -77,10 +77,10 @@ class PendingAppends {
    * discarded records fail, and the others succeed.
    */
   onDiscarded(endOffset: number, error: LogError): void {
-    const entries = [...this.#appends.slice(this.#start), ...this.#duplicates];
+    const entries = [...this.#appends.slice(this.#start), ...this.#dependents];
     this.#appends = [];
     this.#start = 0;
-    this.#duplicates = [];
+    this.#dependents = [];
     for (const pending of entries) {
       if (pending.lastOffset < endOffset) pending.done(pending.outcome);
       else pending.done(fromLogError(error));

@@ -144,9 +144,9 @@ export class Partition {
    */
   append(request: ProducedRequest, gate?: TransactionGate): void {
     const { records, done } = request;
-    const invalid = validateProducedBatch(records, this.#config);
-    if (invalid !== undefined) {
-      done(appendError(invalid.error, invalid.message));
+    const validationError = validateProducedBatch(records, this.#config);
+    if (validationError !== undefined) {
+      done(appendError(validationError.error, validationError.message));
       return;
     }
     const nowMs = this.#clock.now();
@@ -155,9 +155,9 @@ export class Partition {
       return;
     }
     const batch = readSequencedBatch(records, 0);
-    const fenced = this.producers.checkEpoch(batch);
-    if (fenced !== undefined) {
-      done(appendError(fenced.error, fenced.message));
+    const epochError = this.producers.checkEpoch(batch);
+    if (epochError !== undefined) {
+      done(appendError(epochError.error, epochError.message));
       return;
     }
     const onVerified = (error: ErrorCode, message: string | null, verified: Verified): void => {
@@ -169,7 +169,7 @@ export class Partition {
 
   #appendVerified({ records, memory, leaderEpoch, owner, done }: ProducedAppend): void {
     const idempotent = batchProducerId(records, 0) >= 0;
-    if (idempotent && !this.#checkSequence(records, done)) return;
+    if (idempotent && !this.#admitSequence(records, done)) return;
     const timestampType = this.#config.messageTimestampType;
     const client = idempotent ? this.#producerMemory?.getClientId(owner) : undefined;
     this.#appendChecked(records, memory, leaderEpoch, timestampType, this.#clock.now(), done, client);
@@ -185,7 +185,7 @@ export class Partition {
     leaderEpoch: number,
     done: (outcome: AppendResult) => void,
   ): void {
-    if (batchProducerId(records, 0) >= 0 && !this.#checkSequence(records, done)) return;
+    if (batchProducerId(records, 0) >= 0 && !this.#admitSequence(records, done)) return;
     this.#appendChecked(records, undefined, leaderEpoch, 'CreateTime', this.#clock.now(), done);
   }
 
@@ -220,7 +220,7 @@ export class Partition {
    * Returns true if the batch should be appended. Returns false for a duplicate or invalid batch. In that
    * case, this method calls `done`, either immediately or later.
    */
-  #checkSequence(records: Uint8Array, done: (outcome: AppendResult) => void): boolean {
+  #admitSequence(records: Uint8Array, done: (outcome: AppendResult) => void): boolean {
     const batch = readSequencedBatch(records, 0);
     const result = this.producers.check(batch, this.verifications.get(batch.producerId));
     if (result.kind === 'next') return true;
@@ -232,7 +232,7 @@ export class Partition {
     const outcome = appendSuccess(result.original.baseOffset, appendTime);
     const { lastOffset } = result.original;
     if (lastOffset < this.highWatermark) done(outcome);
-    else this.observer.pending.addDuplicate({ lastOffset, outcome, done });
+    else this.observer.pending.addDependent({ lastOffset, outcome, done });
     return false;
   }
 
@@ -242,9 +242,9 @@ export class Partition {
    * and resend batches that the new leader has already stored.
    */
   #reject(outcome: AppendResult, done: (outcome: AppendResult) => void): void {
-    const confirmed = this.log.confirmLeadership?.();
-    if (confirmed === undefined) done(outcome);
-    else void completeAfterConfirmation(confirmed, outcome, done);
+    const confirmation = this.log.confirmLeadership?.();
+    if (confirmation === undefined) done(outcome);
+    else void completeAfterConfirmation(confirmation, outcome, done);
   }
 
   /** Appends a validated batch and updates the producer state. */
@@ -336,7 +336,7 @@ export class Partition {
     const lastOffset = this.log.endOffset - 1;
     if (lastOffset < this.highWatermark) return Promise.resolve();
     return new Promise((resolve) => {
-      this.observer.pending.addDuplicate({
+      this.observer.pending.addDependent({
         lastOffset,
         outcome: appendSuccess(-1, -1),
         done: () => resolve(),
@@ -376,13 +376,13 @@ export class Partition {
 }
 
 async function completeAfterConfirmation(
-  confirmed: Promise<void>,
+  confirmation: Promise<void>,
   outcome: AppendResult,
   done: (outcome: AppendResult) => void,
 ): Promise<void> {
   let response = outcome;
   try {
-    await confirmed;
+    await confirmation;
   } catch (error) {
     response = fromLogError(error as LogError);
   }

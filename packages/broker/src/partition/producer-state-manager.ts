@@ -259,8 +259,8 @@ export function checkSequenced(
   batch: SequencedBatch,
   verification?: Verification,
 ): SequenceCheck {
-  const fenced = checkEpoch(entry, batch);
-  if (fenced !== undefined) return fenced;
+  const epochError = checkEpoch(entry, batch);
+  if (epochError !== undefined) return epochError;
   const result = batch.baseSequence < 0 ? NEXT : checkSequence(entry, batch, verification);
   if (result.kind === 'next' && (entry?.transactionFirstOffset ?? -1) >= 0 && !batch.transactional) {
     return rejection(
@@ -312,12 +312,15 @@ export function checkMarker(
 ): Rejection | undefined {
   if (entry === undefined) return undefined;
   const { producerId, producerEpoch, coordinatorEpoch, transactionVersion } = marker;
-  const bumped = transactionVersion >= EPOCH_BUMPING_VERSION;
+  const expectsEpochBump = transactionVersion >= EPOCH_BUMPING_VERSION;
   // An equal epoch is valid for a retried marker (no open transaction) and when the epoch is exhausted.
   const allowsEqualEpoch =
     producerEpoch === entry.epoch &&
     (entry.transactionFirstOffset < 0 || producerEpoch === MAX_PRODUCER_EPOCH);
-  if (producerEpoch < entry.epoch || (bumped && producerEpoch === entry.epoch && !allowsEqualEpoch)) {
+  if (
+    producerEpoch < entry.epoch ||
+    (expectsEpochBump && producerEpoch === entry.epoch && !allowsEqualEpoch)
+  ) {
     return rejection(
       ErrorCode.INVALID_PRODUCER_EPOCH,
       `A marker with epoch ${producerEpoch} cannot end a transaction of producer ${producerId}, which has written with epoch ${entry.epoch}.`,

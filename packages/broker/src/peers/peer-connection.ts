@@ -163,7 +163,10 @@ export class PeerConnection {
     if (clock.monotonic() < this.#backoffUntilMs)
       return rejected('UNREACHABLE', 'the broker is unreachable, waiting for the reconnect backoff');
     if (this.#pending.size >= MAX_PENDING_REQUESTS)
-      return rejected('UNREACHABLE', `the broker already has ${MAX_PENDING_REQUESTS} pending requests`);
+      return rejected(
+        'UNREACHABLE',
+        `there are already ${MAX_PENDING_REQUESTS} pending requests to the broker`,
+      );
     return this.#send(buildFrame, this.#connection);
   }
 
@@ -196,30 +199,30 @@ export class PeerConnection {
     const responseReader = new ResponseReader((correlationId, response) =>
       this.#onResponse(correlationId, response),
     );
-    let established: Connection | undefined;
+    let openedConnection: Connection | undefined;
     let isClosed = false;
     const handler: ConnectionHandler = {
       data: (bytes) => {
         try {
           responseReader.push(bytes);
         } catch (error) {
-          established?.destroy(error as Error);
+          openedConnection?.destroy(error as Error);
         }
       },
       drain: () => {},
       closed: (error) => {
         isClosed = true;
-        if (established !== undefined) this.#options.inProcessConnections.remove(established);
+        if (openedConnection !== undefined) this.#options.inProcessConnections.remove(openedConnection);
         if (
-          established === undefined ||
-          (this.#connection !== established && this.#authenticating !== established)
+          openedConnection === undefined ||
+          (this.#connection !== openedConnection && this.#authenticating !== openedConnection)
         )
           return;
         this.#disconnect('UNREACHABLE', error?.message ?? 'the connection was closed');
       },
     };
     const onOpened = (connection: Connection): ConnectionHandler => {
-      established = connection;
+      openedConnection = connection;
       this.#options.inProcessConnections.add(connection);
       return handler;
     };
@@ -328,7 +331,9 @@ class ResponseReader {
     while (this.#bytes >= LENGTH_SIZE) {
       const length = this.#concatenate().readInt32BE(0);
       if (length < CORRELATION_ID_SIZE || length > MAX_RESPONSE_BYTES)
-        throw new Error(`invalid response length ${length}: the limit is ${MAX_RESPONSE_BYTES} bytes`);
+        throw new Error(
+          `invalid response length ${length}: expected ${CORRELATION_ID_SIZE} to ${MAX_RESPONSE_BYTES} bytes`,
+        );
       if (this.#bytes < LENGTH_SIZE + length) return;
       const all = this.#concatenate();
       const frameEnd = LENGTH_SIZE + length;

@@ -92,7 +92,7 @@ async function openClusterStorage(
       readOnly,
       program: clusterOptions.program,
       brokers: options.brokers,
-      brokerIds: config.nodeIdIsSet ? config.nodeId : undefined,
+      firstBrokerId: config.nodeIdIsSet ? config.nodeId : undefined,
       onFatal,
     }).catch(async (error: unknown) => {
       await recordDataLoss(error);

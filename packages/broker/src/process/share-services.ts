@@ -48,7 +48,10 @@ async function resolveDeadLetterTopic(
   if (name === '') return undefined;
   const { deadLetterPrefix, createsDeadLetterTopics } = config.share;
   if (name.startsWith('__') || !name.startsWith(deadLetterPrefix))
-    return `the name ${name} does not begin with errors.deadletterqueue.topic.name.prefix (${deadLetterPrefix})`;
+    return (
+      `the topic name ${name} must begin with errors.deadletterqueue.topic.name.prefix (${deadLetterPrefix}) ` +
+      'and must not begin with __'
+    );
   const createsTopic = createsDeadLetterTopics && !metadata.image.topics.has(name);
   const write = { topic: name, createsTopic, copiedTopic: copiesRecords ? sourceTopic : undefined };
   for (const grantor of findGrantors(access, metadata.image, groupId)) {

@@ -31,7 +31,7 @@ export interface Storage extends StorageContext {
    * Registers a function that lists the partitions which this process leads but has not opened. The engine
    * polls the function and shows the result in the cluster status.
    */
-  reportUnopened?(partitions: () => readonly string[]): void;
+  reportUnopened?(listUnopened: () => readonly string[]): void;
   /**
    * Hands leadership to other brokers, if any, during a graceful shutdown. Requests are still served during
    * the handover.

@@ -63,8 +63,8 @@ export class CooperativeScheduler {
   /** Calls `work` for each item, yielding whenever the slice is used up. */
   async forEach<Item>(owner: object, items: Iterable<Item>, work: (item: Item) => unknown): Promise<void> {
     for (const item of items) {
-      const yielded = this.yieldIfNeeded(owner);
-      if (yielded !== undefined) await yielded;
+      const resumption = this.yieldIfNeeded(owner);
+      if (resumption !== undefined) await resumption;
       work(item);
     }
   }

@@ -137,7 +137,8 @@ function validateUpsertion({ name, mechanism, iterations, salt }: CredentialUpse
   if (name.length > MAX_NAME_LENGTH || salt.length > MAX_SALT_BYTES)
     return errorOutcome(
       ErrorCode.UNACCEPTABLE_CREDENTIAL,
-      `The user name has ${name.length} characters and the salt ${salt.length} bytes. The limits are ${MAX_NAME_LENGTH} and ${MAX_SALT_BYTES}.`,
+      `The user name has ${name.length} characters (limit: ${MAX_NAME_LENGTH}), and the salt has ` +
+        `${salt.length} bytes (limit: ${MAX_SALT_BYTES}).`,
     );
   return undefined;
 }

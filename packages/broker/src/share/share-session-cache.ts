@@ -129,12 +129,13 @@ export class ShareSessionCache {
     if (session.ended || session.partitions.has(key)) return true;
     if (this.#partitionPool.weight >= this.#limits.maxPartitions && !this.#evictFor(session)) return false;
     session.partitions.set(key, partition);
-    this.#countPartitions(session);
+    this.#updatePartitionCount(session);
     return true;
   }
 
   removePartition(session: ShareSession, partition: SessionPartition): void {
-    if (session.partitions.delete(partitionKey(partition)) && !session.ended) this.#countPartitions(session);
+    if (session.partitions.delete(partitionKey(partition)) && !session.ended)
+      this.#updatePartitionCount(session);
   }
 
   /** Ends the session, which releases the member's records. */
@@ -159,7 +160,7 @@ export class ShareSessionCache {
     return victim !== undefined;
   }
 
-  #countPartitions(session: ShareSession): void {
+  #updatePartitionCount(session: ShareSession): void {
     this.#partitionPool.set(session, [...session.holder, session], session.partitions.size);
   }
 

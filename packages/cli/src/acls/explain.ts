@@ -90,7 +90,8 @@ export function addAclsExplain(parent: Command): void {
                 allowed ? 'yes' : 'no',
                 because,
               ]),
-              empty: 'No ACL applies to this resource type. Only super users have access.',
+              empty:
+                'There are no super users and no ACLs for this resource type. Pass --user to check one user.',
             },
           ],
         });

@@ -30,7 +30,7 @@ export function benchCommand(parent: Command, name: string, count: number): Comm
     .addOption(
       new Option(
         '--partitions <n>',
-        `partition count if the topic must be created (default topic: ${DEFAULT_TOPIC})`,
+        `partition count, if the topic must be created. Without a topic argument, the topic is ${DEFAULT_TOPIC}`,
       ).argParser(integerInRange(1)),
     );
 }

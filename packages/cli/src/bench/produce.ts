@@ -66,7 +66,7 @@ export function addBenchProduce(parent: Command): void {
           metrics.recordLatency(performance.now() - sentAt);
         });
         for (let at = 0; at < options.count && !context.signal.aborted && !window.hasFailed; at++) {
-          const wait = rateLimiter?.next(performance.now()) ?? 0;
+          const wait = rateLimiter?.reserveNext(performance.now()) ?? 0;
           if (wait >= 1) await pause(wait, undefined, { signal: context.signal }).catch(() => undefined);
           const sentAt = performance.now();
           const backpressure = window.add(

@@ -26,7 +26,7 @@ function certificatesCommand(parent: Command, name: string): Command {
 /** @throws CommandFailure if the broker was never started with --secure */
 function openSecurityDirectory({ data }: DirectoryOptions): SecurityDirectory {
   const directory = new SecurityDirectory(data);
-  if (!directory.exists)
+  if (!directory.hasCa)
     throw notFound(
       `There is no certificate authority in ${directory.path}.`,
       '"moldau serve --secure" creates one. Use --data to select the data directory.',

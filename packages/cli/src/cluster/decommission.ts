@@ -23,7 +23,7 @@ export function addClusterDecommission(parent: Command): void {
     .addOption(clusterOption())
     .option(
       '--reduce-replication-factor',
-      'drop the replica from partitions for which no other running broker is left',
+      'if no running broker can replace this broker in a partition, drop its replica instead',
     )
     .action(
       commandAction<DecommissionOptions>(async ({ output }, options, brokerId: number) => {
@@ -34,14 +34,17 @@ export function addClusterDecommission(parent: Command): void {
         );
         if (result.outcome === 'done') {
           const { replaced, reduced } = result;
-          const text = `Broker ${brokerId} is decommissioned: replaced in ${pluralize(replaced, 'partition')}, replication factor reduced for ${reduced}.`;
+          const text =
+            `Broker ${brokerId} is decommissioned: replaced in ${pluralize(replaced, 'partition')}, ` +
+            `replication factor reduced for ${pluralize(reduced, 'partition')}.`;
           return output.show({ data: { brokerId, replaced, reduced }, tables: [text] });
         }
         if (result.outcome === 'too-few-brokers') {
           throw new CommandFailure(
             EXIT.failed,
             `No running broker can replace broker ${brokerId} in ${pluralize(result.reduced, 'partition')}. Nothing was changed.`,
-            'Start another broker first. While at least one broker runs, --reduce-replication-factor drops the replica instead.',
+            'Start another broker first, or pass --reduce-replication-factor to drop the replica. That ' +
+              'option needs at least one running broker.',
           );
         }
         if (result.outcome === 'unknown')
@@ -52,7 +55,8 @@ export function addClusterDecommission(parent: Command): void {
         throw new CommandFailure(
           EXIT.failed,
           `Broker ${brokerId} is still a member of the cluster. Nothing was changed.`,
-          'Stop it with SIGTERM, which moves its leadership away. If it crashed, a running broker removes it when its lease expires.',
+          'Stop it with SIGTERM, which moves its leadership away. If it crashed, wait until its lease ' +
+            'expires and a running broker ends its membership.',
         );
       }),
     );

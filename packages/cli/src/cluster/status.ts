@@ -33,9 +33,9 @@ export function addClusterStatus(parent: Command): void {
       commandAction<StatusOptions>(async ({ output }, { cluster, probe }) => {
         const { clusterStatus, probeProblems, statusProblems } = await import('@moldau/storage-tools/status');
         return withClusterDatabase(cluster, async ({ database, clock, random }) => {
-          const probed = probe ? await probeProblems(database, clock) : [];
+          const problemsFromProbe = probe ? await probeProblems(database, clock) : [];
           const status = (await clusterStatus(database, { clock, random }))!;
-          const problems = [...statusProblems(status), ...probed];
+          const problems = [...statusProblems(status), ...problemsFromProbe];
           await output.show(toView(status, problems));
           return problems.length > 0 ? EXIT.failed : EXIT.ok;
         });

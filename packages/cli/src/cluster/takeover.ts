@@ -16,9 +16,9 @@ interface TakeoverOptions extends BucketOptions {
 export function addClusterTakeover(parent: Command): void {
   addBucketOptions(localCommand(parent, 'takeover'))
     .description(
-      'Make a restored, copied or stale database the owner of the bucket. Brokers that use any other ' +
-        'database with this bucket stop. If records are or may be lost, the command lists them and changes ' +
-        'nothing without --accept-data-loss.',
+      'Make a restored, copied or stale database the owner of the bucket. This stops all brokers ' +
+        'that use the bucket with another database. If records are or may be lost, the command lists ' +
+        'them and changes nothing without --accept-data-loss.',
     )
     .option('--accept-data-loss', 'continue although acknowledged records are or may be lost')
     .action(
@@ -71,11 +71,13 @@ function toView(report: TakeoverReport): View {
   };
   const lossSummary = report.lossless
     ? 'The old cluster was shut down, and this database has everything that it acknowledged.'
-    : 'The list is a lower bound: the last seconds of the old cluster may be missing from it. Changes to ' +
-      'topics, configs, users and ACLs made after this database was copied are lost too.';
+    : 'The list may be incomplete: it can lack the offsets that the old cluster acknowledged in its ' +
+      'last seconds. Changes to topics, configs, users and ACLs made after this database was copied ' +
+      'are lost too.';
   const doneMessage =
-    'This database now owns the bucket, and leader epochs were raised. Start the brokers. ' +
-    `Objects that only the old cluster knew are deleted after the grace period: ${formatCount(report.orphanedObjects)}.`;
+    'This database now owns the bucket, and leader epochs were raised. Start the brokers. The ' +
+    `objects that only the old cluster referenced (${formatCount(report.orphanedObjects)}) will be ` +
+    'deleted after the grace period.';
   return {
     data: report,
     tables: [

@@ -117,8 +117,8 @@ const HINTS: Readonly<Record<string, string>> = {
   CONNECTION_FAILED:
     'Is the broker running at this address? "moldau doctor" checks the connection step by step.',
   CORRUPT_MESSAGE:
-    'The broker\'s log names the file. For Moldau, stop the broker and run "moldau doctor --data ' +
-    '<dir>" to see what can be recovered.',
+    'The broker\'s log output names the corrupt file. For Moldau, stop the broker and run "moldau ' +
+    'doctor --data <dir>" to see what can be recovered.',
   KAFKA_STORAGE_ERROR: '"moldau doctor" checks for corrupt files and full disks.',
   TIMED_OUT: 'Increase --timeout, or run "moldau doctor" to check that all brokers respond.',
   SASL_AUTHENTICATION_FAILED: 'Check --sasl, --sasl-user and the password.',

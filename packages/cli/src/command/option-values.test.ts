@@ -15,7 +15,7 @@ import {
 test('parses integers and enforces their range', () => {
   assert.equal(integerInRange(1)('12'), 12);
   for (const text of ['0', '1.5', 'x', '', '1e3'])
-    assert.throws(() => integerInRange(1)(text), /an integer from 1/);
+    assert.throws(() => integerInRange(1)(text), /an integer of at least 1/);
   assert.throws(() => integerInRange(0, 5)('6'), /from 0 to 5/);
 });
 

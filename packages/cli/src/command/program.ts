@@ -164,8 +164,8 @@ async function addLeaf(parent: Command, name: string, leaf: CommandLeaf): Promis
 
 /** Sorts the command's own options before the common ones, because help lists options in array order. */
 function sortOptions(command: Command): void {
-  const isCommon = (option: Option): number => (option.helpGroupHeading === undefined ? 0 : 1);
-  (command.options as Option[]).sort((a, b) => isCommon(a) - isCommon(b));
+  const sortRank = (option: Option): number => (option.helpGroupHeading === undefined ? 0 : 1);
+  (command.options as Option[]).sort((a, b) => sortRank(a) - sortRank(b));
 }
 
 function addStub(parent: Command, name: string, entry: CommandEntry): void {

@@ -28,7 +28,7 @@ export function addConfigsGet(parent: Command): void {
             .filter((entry) => options.all === true || names.length > 0 || !entry.isDefault)
             .sort((a, b) => (a.name < b.name ? -1 : 1));
           const subject = formatResource(resource);
-          const empty = `${subject[0]!.toUpperCase()}${subject.slice(1)} has no config overrides. Use --all to show the defaults.`;
+          const empty = `There are no config overrides for ${subject}. Use --all to show the defaults.`;
           const tables =
             options.documentation === true && entries.length > 0
               ? entries.map((entry) => formatWithDocumentation(entry, context.terminal))

@@ -8,8 +8,8 @@ import { WorkerClient, workerCommand, type WorkerOptions } from './worker-client
 export function addConnectApply(parent: Command): void {
   workerCommand(parent, 'apply <file>')
     .description(
-      'Create or update the connectors of a file on a running worker. Connectors that are not in the ' +
-        'file are left unchanged.',
+      'Create or update connectors on a running worker, as defined in a file. Connectors that are ' +
+        'not in the file are left unchanged.',
     )
     .action(
       commandAction<WorkerOptions>(async (context, options, file: string) => {

@@ -13,7 +13,7 @@ export function addConnectRun(parent: Command): void {
   clientCommand(parent, 'run')
     .argument('<file>', 'YAML, JSON or .properties; - for standard input')
     .description(
-      'Run the connectors of a file until Ctrl-C. Processes that run the same file share the work.',
+      'Run the connectors defined in a file until Ctrl-C. Processes that run the same file share the work.',
     )
     .option('--check', 'validate the configs and exit')
     .addHelpText(

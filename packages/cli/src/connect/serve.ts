@@ -33,7 +33,7 @@ export function addConnectServe(parent: Command): void {
     .description('Run a worker until Ctrl-C. Connectors are managed through the Kafka Connect REST API.')
     .option(
       '--listen <host:port>',
-      'address of the REST API; any address but loopback requires --rest-credentials-file',
+      'address of the REST API; a non-loopback address requires --rest-credentials-file or --allow-anonymous',
       parseAddress,
       { host: '127.0.0.1', port: 8083 },
     )

@@ -237,9 +237,11 @@ async function consume(
       for (const record of batch.records) {
         if (record.offset >= end) break;
         lastProcessed = record;
-        const bytes = toRecordBytes(record as ConsumerRecord<string, Uint8Array | null, Uint8Array | null>);
-        if (!matchesFilter(bytes)) continue;
-        const backpressure = print(bytes);
+        const rawRecord = toRecordBytes(
+          record as ConsumerRecord<string, Uint8Array | null, Uint8Array | null>,
+        );
+        if (!matchesFilter(rawRecord)) continue;
+        const backpressure = print(rawRecord);
         if (backpressure !== undefined) await backpressure;
         if (++printed === options.count) break;
       }
@@ -284,7 +286,7 @@ async function openConsumer(
   );
   if (selectedPartitions.length === 0)
     throw notFound(
-      `${names.join(', ')} has no such partition.`,
+      `There is no such partition in ${names.join(', ')}.`,
       '"moldau topics describe" lists the partitions.',
     );
   const start = parseStartPosition(

@@ -32,7 +32,7 @@ export class EndWatch {
   }
 
   /** Returns true once everything has been read. Call this periodically with the current time in ms. */
-  isFinished(now: number): boolean {
+  checkFinished(now: number): boolean {
     const { assignment, status } = this.#consumer;
     const joined = !this.#inGroup || status.state === 'running';
     if (!joined || !assignment.every((partition) => this.#isAtEnd(partition))) {
@@ -58,7 +58,7 @@ const END_POLL_INTERVAL_MS = 25;
 export function createEndSignal(watch: EndWatch): Disposable & { readonly signal: AbortSignal } {
   const end = new AbortController();
   const timer = setInterval(() => {
-    if (watch.isFinished(performance.now())) end.abort();
+    if (watch.checkFinished(performance.now())) end.abort();
   }, END_POLL_INTERVAL_MS);
   return { signal: end.signal, [Symbol.dispose]: () => clearInterval(timer) };
 }

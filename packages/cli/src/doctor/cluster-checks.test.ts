@@ -85,7 +85,7 @@ test('reports offline partitions', () => {
 test('reports record timestamps in the future', () => {
   assert.equal(checkClockSkew(undefined, 0).verdict, 'ok');
   assert.equal(checkClockSkew({ topic: 'a', timestamp: 50_000 }, 0).verdict, 'ok');
-  assert.match(checkClockSkew({ topic: 'a', timestamp: 3_600_000 }, 0).detail, /3600 s from the future/);
+  assert.match(checkClockSkew({ topic: 'a', timestamp: 3_600_000 }, 0).detail, /3600 s in the future/);
 });
 
 test('reports a full disk, but not storage of unknown size', () => {

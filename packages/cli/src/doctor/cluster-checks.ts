@@ -133,7 +133,8 @@ export function checkPartitions(topics: readonly TopicInfo[]): readonly Finding[
     findings.push(
       warning(
         'replicas',
-        `${underReplicated.length} partitions have replicas that are not in sync: ${formatPartitionNames(underReplicated)}`,
+        `${pluralize(underReplicated.length, 'partition')} with replicas that are not in sync: ` +
+          formatPartitionNames(underReplicated),
         'A broker is down or slow. "moldau brokers list" shows the live brokers.',
       ),
     );
@@ -184,7 +185,8 @@ export function checkFreeSpace(
       failure(
         'space',
         `the disk of broker ${broker} is full: less than ${MIN_FREE_MB} MB are free for ${path}`,
-        'Free up space outside that directory, or enlarge the volume. Until then, writes may be rejected.',
+        'Free up space on that disk without deleting files in that directory, or enlarge the volume. ' +
+          'Until then, writes may be rejected.',
       ),
     );
 }
@@ -202,7 +204,7 @@ export function checkClockSkew(
   if (ahead <= CLOCK_TOLERANCE_MS) return ok('clocks', 'no record is from the future');
   return warning(
     'clocks',
-    `a record in ${newest.topic} is ${Math.round(ahead / 1000)} s from the future (${new Date(newest.timestamp).toISOString()})`,
+    `a record in ${newest.topic} has a timestamp ${Math.round(ahead / 1000)} s in the future (${new Date(newest.timestamp).toISOString()})`,
     "This machine's clock is slow or a producer's clock is fast. Synchronize both with NTP. Such " +
       'records outlive retention.ms.',
   );
@@ -248,15 +250,15 @@ export async function checkReads(context: CommandContext, topics: readonly Topic
   ];
   const [starts, ends] = await Promise.all([listOffsets('earliest'), listOffsets('latest')]);
   const failures: string[] = [];
-  let [read, denied] = [0, 0];
+  let [readableCount, deniedCount] = [0, 0];
   for (const [i, target] of targets.entries()) {
     const [start, end] = [starts[i]!, ends[i]!];
     const error =
       start.value === undefined || end.value === undefined
         ? toErrorName(start.error ?? end.error)
         : await fetchOldestAndNewest(context, target, start.value.offset, end.value.offset, call);
-    if (error === undefined) read += 1;
-    else if (error === DENIED) denied += 1;
+    if (error === undefined) readableCount += 1;
+    else if (error === DENIED) deniedCount += 1;
     else failures.push(`${target.topic.name}-${target.partition} (${error})`);
     if (failures.length === MAX_FAILURES) break;
   }
@@ -267,8 +269,11 @@ export async function checkReads(context: CommandContext, topics: readonly Topic
       'The broker log names the cause. In a cluster, run "moldau cluster status" and "moldau cluster verify".',
     );
   }
-  if (read === 0 && denied > 0) return skipped('reads', 'no permission to read any topic');
-  const scope = read < all.length ? `${read} of ${all.length} partitions` : pluralize(read, 'partition');
+  if (readableCount === 0 && deniedCount > 0) return skipped('reads', 'no permission to read any topic');
+  const scope =
+    readableCount < all.length
+      ? `${readableCount} of ${all.length} partitions`
+      : pluralize(readableCount, 'partition');
   return ok('reads', `the oldest and newest records of ${scope} are readable`);
 }
 

@@ -55,7 +55,8 @@ function toPartitionFinding(corruptPartition: CorruptPartition, data: string): F
   const losses =
     lostCount === 0
       ? 'nothing is lost'
-      : `${pluralize(lostCount, 'offset')} ${lostCount === 1 ? 'is' : 'are'} lost (${ranges}) of ${startOffset} to ${endOffset - 1}`;
+      : `${pluralize(lostCount, 'offset')} in the range ${startOffset} to ${endOffset - 1} ` +
+        `${lostCount === 1 ? 'is' : 'are'} lost (${ranges})`;
   const reason = problems.length === 0 ? 'a file is missing' : problems.join('; ');
   if (repaired)
     return warning(
@@ -65,8 +66,8 @@ function toPartitionFinding(corruptPartition: CorruptPartition, data: string): F
     );
   return failure(
     partition,
-    `${losses}: ${reason}`,
-    'Restore its files from a backup if you have one. Then keep the intact records with: moldau ' +
-      `doctor --data ${data} --repair ${partition} --accept-data-loss`,
+    `${losses}; cause: ${reason}`,
+    'Restore its files from a backup if you have one. Then bring the partition back online with ' +
+      `its intact records: moldau doctor --data ${data} --repair ${partition} --accept-data-loss`,
   );
 }

@@ -78,8 +78,9 @@ async function checkDns(host: string): Promise<Finding> {
     return failure(
       check,
       `the name cannot be resolved (${code ?? 'no reason given'})`,
-      "Check the spelling. If a broker advertises this name, it resolves only inside the broker's " +
-        "network. Change advertised.listeners, or add the name to this machine's hosts file.",
+      "Check the spelling. A name that a broker advertises may resolve only inside the broker's " +
+        "network. In that case, change advertised.listeners, or add the name to this machine's hosts " +
+        'file.',
     );
   }
 }
@@ -296,7 +297,7 @@ function diagnoseClosedConnection(check: string, tls: TlsConfig | undefined): Fi
       ? 'The broker requires a client certificate. Pass --tls-cert and --tls-key.'
       : 'The broker does not trust this client certificate. Use one (--tls-cert, --tls-key) signed by ' +
         'a CA that the broker trusts.';
-  return failure(check, reason, `${certificateAdvice} Otherwise, this may not be a broker.`);
+  return failure(check, reason, `${certificateAdvice} If that does not help, this may not be a broker.`);
 }
 
 function plaintextFinding(address: string): Finding {

@@ -15,11 +15,11 @@ export function addGroupsDescribe(parent: Command): void {
       const groups = done.map(({ value }) => value);
       const dead = groups.filter(({ state }) => state === 'Dead');
       for (const { group } of dead) context.reportError(noSuchGroup(group));
-      const active = groups.filter(({ state }) => state !== 'Dead');
-      if (active.length > 0) {
+      const existing = groups.filter(({ state }) => state !== 'Dead');
+      if (existing.length > 0) {
         await context.output.show({
-          data: active,
-          tables: active.flatMap((group) => [
+          data: existing,
+          tables: existing.flatMap((group) => [
             {
               fields: [
                 ['group', group.group],
@@ -50,7 +50,7 @@ export function addGroupsDescribe(parent: Command): void {
           ]),
         });
       }
-      return dead.length > 0 ? (active.length > 0 ? 4 : 3) : exitCode;
+      return dead.length > 0 ? (existing.length > 0 ? 4 : 3) : exitCode;
     }),
   );
 }

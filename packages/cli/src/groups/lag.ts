@@ -97,7 +97,7 @@ export function addGroupsLag(parent: Command): void {
     )
     .option('--rounds <n>', 'with --watch: exit after this many refreshes', integerInRange(1))
     .option('-t, --topic <name>', 'only this topic; may be repeated', collectList)
-    .option('--max <n>', "exit with 6 if a group's total lag exceeds this", integerInRange(0))
+    .option('--max <n>', "exit with code 6 if a group's total lag exceeds this", integerInRange(0))
     .action(
       commandAction<LagOptions>(async (context, options, names: string[]) => {
         const admin = await context.admin();

@@ -51,7 +51,7 @@ export function addGroupsSeek(parent: Command): void {
         let steps = plan;
         if (!dryRun && plan.length > 0) {
           await context.confirm(
-            `${plan.length} partition${plan.length === 1 ? '' : 's'} of group ${group} will be moved to ${options.to}.`,
+            `The offsets of group ${group} will be reset to ${options.to} for ${plan.length} partition${plan.length === 1 ? '' : 's'}.`,
           );
           steps = await admin.groups.seek(group, target, call);
         }

@@ -4,10 +4,10 @@ import { RateLimiter, SendWindow } from './flow-control.ts';
 
 test('spaces records evenly from the start and does not delay a late caller', () => {
   const limiter = new RateLimiter(10, 1000);
-  assert.equal(limiter.next(1000), 0);
-  assert.equal(limiter.next(1000), 100);
-  assert.equal(limiter.next(1150), 50);
-  assert.equal(limiter.next(2000), 0);
+  assert.equal(limiter.reserveNext(1000), 0);
+  assert.equal(limiter.reserveNext(1000), 100);
+  assert.equal(limiter.reserveNext(1150), 50);
+  assert.equal(limiter.reserveNext(2000), 0);
 });
 
 test('reports successful sends, and the earliest failed send regardless of completion order', async () => {

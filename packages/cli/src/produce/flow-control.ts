@@ -12,7 +12,7 @@ export class RateLimiter {
   }
 
   /** Counts one more record. Returns the time in ms until that record is due, or 0 if it is due now. */
-  next(now: number): number {
+  reserveNext(now: number): number {
     const due = this.#started + (this.#count++ * 1000) / this.#perSecond;
     return Math.max(0, due - now);
   }

@@ -133,7 +133,7 @@ export class RecordSender {
       for (const line of lines) {
         const record = this.#source.parseRecord(line, ++lineNumber);
         if (record === undefined) continue;
-        const wait = this.#rateLimiter?.next(performance.now()) ?? 0;
+        const wait = this.#rateLimiter?.reserveNext(performance.now()) ?? 0;
         if (wait > 0) await pause(wait, undefined, { signal: stopSignal }).catch(() => undefined);
         const backpressure = this.#send(topic ?? record.topic, record, lineNumber);
         if (backpressure !== undefined) await waitOrAbort(backpressure, stopSignal);

@@ -28,7 +28,7 @@ export function addProfileAdd(parent: Command): void {
     .action(
       commandAction<ConnectionOptions & { use?: boolean }>(async (context, options, name: string) => {
         if (!/^[\w.-]{1,100}$/.test(name))
-          throw usageFailure('A profile name may contain only letters, digits, ".", "_" and "-".');
+          throw usageFailure('A profile name must consist of 1 to 100 letters, digits, ".", "_" and "-".');
         const file = readProfiles();
         const defaultName = options.use === true || file.use === undefined ? name : file.use;
         writeProfiles({ use: defaultName, profiles: { ...file.profiles, [name]: toProfile(options) } });

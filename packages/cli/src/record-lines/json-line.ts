@@ -67,12 +67,18 @@ export function tryParseJsonValue(value: Uint8Array | null): unknown {
 
 /** Returns the field at `path`, such as `a.b.0.c`, or undefined if it does not exist. */
 export function fieldAt(json: unknown, path: string): unknown {
-  let at = json;
+  let current = json;
   for (const name of path.split('.')) {
-    if (typeof at !== 'object' || at === null || isRawJSON(at) || !Object.hasOwn(at, name)) return undefined;
-    at = (at as Record<string, unknown>)[name];
+    if (
+      typeof current !== 'object' ||
+      current === null ||
+      isRawJSON(current) ||
+      !Object.hasOwn(current, name)
+    )
+      return undefined;
+    current = (current as Record<string, unknown>)[name];
   }
-  return at;
+  return current;
 }
 
 /** The JSON encoding of bytes. */

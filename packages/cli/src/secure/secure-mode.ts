@@ -20,18 +20,18 @@ const MECHANISM = 'SCRAM-SHA-512';
  * Writes ready-to-use client configs for a secured broker. Files that contain the password are readable only
  * by their owner.
  */
-export function writeClientConfigs(directory: SecurityDirectory, broker: string): void {
+export function writeClientConfigs(directory: SecurityDirectory, brokerAddress: string): void {
   const { password } = directory;
   const ca = directory.file('ca.pem');
   writeProfile(directory.file('profiles.json'), {
-    brokers: [broker],
+    brokers: [brokerAddress],
     tls: { ca },
     sasl: { mechanism: MECHANISM, user: ADMIN, passwordFile: directory.file('admin.password') },
   });
   directory.write(
     'java.properties',
     [
-      `bootstrap.servers=${broker}`,
+      `bootstrap.servers=${brokerAddress}`,
       'security.protocol=SASL_SSL',
       'ssl.truststore.type=PEM',
       `ssl.truststore.location=${ca.replaceAll('\\', '\\\\')}`,
@@ -43,7 +43,7 @@ export function writeClientConfigs(directory: SecurityDirectory, broker: string)
   directory.write(
     'librdkafka.conf',
     [
-      `bootstrap.servers=${broker}`,
+      `bootstrap.servers=${brokerAddress}`,
       'security.protocol=SASL_SSL',
       `ssl.ca.location=${ca}`,
       `sasl.mechanism=${MECHANISM}`,
@@ -61,7 +61,7 @@ export function writeClientConfigs(directory: SecurityDirectory, broker: string)
       "const here = (name) => readFileSync(new URL(name, import.meta.url), 'utf8').trim();",
       '',
       'export const options = {',
-      `  brokers: ${JSON.stringify([broker])},`,
+      `  brokers: ${JSON.stringify([brokerAddress])},`,
       "  tls: { ca: here('ca.pem') },",
       `  sasl: { mechanism: '${MECHANISM}', username: '${ADMIN}', password: here('admin.password') },`,
       '};',
@@ -88,14 +88,14 @@ function writeProfile(path: string, admin: Profile): void {
  * Returns the instructions that are printed once, when the CA is created. They contain no password, because
  * terminal output is often saved.
  */
-export function formatConnectInstructions(directory: SecurityDirectory, broker: string): string {
+export function formatConnectInstructions(directory: SecurityDirectory, brokerAddress: string): string {
   return `
-${broker} requires TLS and SASL authentication, and denies everything that no ACL allows.
+${brokerAddress} requires TLS and SASL authentication, and denies everything that no ACL allows.
 The user "${ADMIN}" is a super user. Client configs for it are in ${directory.path}:
 
   moldau            export MOLDAU_CONFIG='${directory.file('profiles.json')}'
                     moldau topics list
-  Kafka's scripts   kafka-topics.sh --bootstrap-server ${broker} --command-config '${directory.file('java.properties')}' --list
+  Kafka's scripts   kafka-topics.sh --bootstrap-server ${brokerAddress} --command-config '${directory.file('java.properties')}' --list
   kcat, librdkafka  kcat -F '${directory.file('librdkafka.conf')}' -L
   @moldau/client    import { options } from '${directory.file('client.mjs')}'; connect(options)
 
@@ -162,11 +162,11 @@ export function createSecureMode(options: {
       const created = first !== undefined && (await ensureUser(first, ADMIN, directory.password));
       if (!created && !hadPassword) {
         directory.rollBack(isNewCa);
-        throw new Error(unknownAdminMessage(directory));
+        throw new Error(missingAdminPasswordMessage(directory));
       }
-      const broker = formatAddress(advertise ?? toConnectableAddress(running.addresses[0] ?? listen));
-      writeClientConfigs(directory, broker);
-      if (isNewCa) process.stderr.write(formatConnectInstructions(directory, broker));
+      const brokerAddress = formatAddress(advertise ?? toConnectableAddress(running.addresses[0] ?? listen));
+      writeClientConfigs(directory, brokerAddress);
+      if (isNewCa) process.stderr.write(formatConnectInstructions(directory, brokerAddress));
       scheduleRenewal(directory, hosts, clock, logger);
     },
   };
@@ -176,7 +176,7 @@ export function createSecureMode(options: {
 const deriveTokenKey = ({ ca }: SecurityDirectory): string =>
   createHmac('sha256', ca.key).update('delegation tokens').digest('base64url');
 
-const unknownAdminMessage = ({ path }: SecurityDirectory): string =>
+const missingAdminPasswordMessage = ({ path }: SecurityDirectory): string =>
   `the user "${ADMIN}" already exists, but its password is not in ${path}. ` +
   `In a cluster, copy ca.pem, ca.key and admin.password there from the security directory of another broker, so that all brokers share one CA. ` +
   `Otherwise, write the password to ${path}/admin.password. Then restart the broker.`;

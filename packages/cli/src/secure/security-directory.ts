@@ -31,11 +31,11 @@ const WORLD_READABLE_MODE = 0o644;
 export class SecurityDirectory {
   readonly path: string;
 
-  constructor(data: string) {
-    this.path = join(data, 'security');
+  constructor(dataDir: string) {
+    this.path = join(dataDir, 'security');
   }
 
-  get exists(): boolean {
+  get hasCa(): boolean {
     return existsSync(this.file('ca.pem'));
   }
 
@@ -71,7 +71,7 @@ export class SecurityDirectory {
   prepare(hosts: readonly string[], nowMs: number): boolean {
     mkdirSync(this.path, { recursive: true, mode: PRIVATE_DIRECTORY_MODE });
     chmodSync(this.path, PRIVATE_DIRECTORY_MODE);
-    const needsCa = !this.exists;
+    const needsCa = !this.hasCa;
     if (needsCa) {
       const name = `Moldau ${randomBytes(4).toString('hex')}`;
       const ca = createCa({ name, nowMs, days: CA_VALIDITY_DAYS });

@@ -19,7 +19,7 @@ export function addTopicsAddPartitions(parent: Command): void {
         if (options.dryRun !== true) {
           await context.confirm(
             `Topic ${topic} will have ${options.total} partitions instead of ${partitions.length}. Keys ` +
-              'may move, and this cannot be undone.',
+              'may then map to different partitions. This cannot be undone.',
           );
         }
         await admin.topics.addPartitions(

@@ -24,7 +24,7 @@ export function addTopicsElectLeaders(parent: Command): void {
         async (context, options, partitionArgs: string[]) => {
           if ((options.all === true) === partitionArgs.length > 0)
             throw usageFailure(
-              'No partitions were specified. Pass topics, partitions such as orders:3, or --all.',
+              'Specify either --all or a list of topics and partitions (such as orders:3), but not both.',
             );
           const admin = await context.admin();
           const partitions =

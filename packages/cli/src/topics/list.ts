@@ -6,7 +6,9 @@ import { isPattern, globToRegExp } from './topic-arguments.ts';
 
 export function addTopicsList(parent: Command): void {
   clientCommand(parent, 'list [pattern]')
-    .description('List all topics, or those that match a pattern (orders-*).')
+    .description(
+      'List all topics, or those whose name matches a pattern (orders-*) or contains the given text.',
+    )
     .option('-i, --internal', 'include internal topics')
     .option('-q, --quiet', 'print names only')
     .action(

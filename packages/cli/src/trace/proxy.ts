@@ -224,7 +224,7 @@ export class TraceProxy {
   readonly #options: TraceOptions;
   readonly #listeners = new Map<string, Promise<{ server: Server; endpoint: Endpoint }>>();
   readonly #sockets = new Set<Socket>();
-  #connections = 0;
+  #lastConnectionId = 0;
 
   constructor(options: TraceOptions) {
     this.#options = options;
@@ -266,7 +266,7 @@ export class TraceProxy {
 
   async #accept(client: Socket, broker: Endpoint): Promise<void> {
     const { tls, events } = this.#options;
-    const connection = ++this.#connections;
+    const connection = ++this.#lastConnectionId;
     const { host, port } = broker;
     const upstream =
       tls === undefined

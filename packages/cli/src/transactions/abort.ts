@@ -81,8 +81,8 @@ async function abortHanging(
   await assertHanging(context, admin, topicPartition, producer.producerId);
   const { producerId, producerEpoch, coordinatorEpoch, transactionStart } = producer;
   await context.confirm(
-    `The transaction of producer ${producerId} in ${topic}-${partition} from offset ` +
-      `${transactionStart} will be aborted. Its records in this partition will be discarded.`,
+    `The transaction of producer ${producerId} that starts at offset ${transactionStart} of ` +
+      `${topic}-${partition} will be aborted. Its records in this partition will be discarded.`,
   );
   const abortSpec = { topic, partition, producerId, producerEpoch, coordinatorEpoch };
   await admin.transactions.abort(abortSpec, context.call);
@@ -137,8 +137,8 @@ async function assertHanging(
   if (known === undefined) return;
   throw new CommandFailure(
     EXIT.failed,
-    `This transaction is not hanging: ${known.transactionalId} has it open (${known.state}), and ` +
-      'it must end in all its partitions together.',
+    `This transaction is not hanging: it belongs to transactional id ${known.transactionalId} ` +
+      `(state ${known.state}), and it must end in all its partitions together.`,
     `To abort the whole transaction: moldau transactions abort ${known.transactionalId}`,
   );
 }

@@ -64,7 +64,7 @@ async function readPassword(context: CommandContext, options: SetOptions, user: 
   if (passwordEnv !== undefined) {
     const password = process.env[passwordEnv];
     if (password === undefined || password === '')
-      throw usageFailure(`The environment variable ${passwordEnv} is not set.`);
+      throw usageFailure(`The environment variable ${passwordEnv} is not set or is empty.`);
     return password;
   }
   if (passwordFile !== undefined) {

@@ -58,17 +58,18 @@ export function describeCluster(
     context,
     'describing the cluster',
     'any',
-    async (target, request) => {
+    async (target, requestOptions) => {
       const fenced = options.fenced ?? false;
       const withOperations = options.authorizedOperations ?? false;
       if (
         !fenced &&
         !withOperations &&
-        (await context.cluster.version(target, describeClusterApi, request)) === undefined
+        (await context.cluster.version(target, describeClusterApi, requestOptions)) === undefined
       ) {
         const message = newMetadataRequest({ topics: [], allowAutoTopicCreation: false });
-        const metadata = (await context.request(target, metadataApi, message, { ...request, minVersion: 4 }))
-          .message;
+        const metadata = (
+          await context.request(target, metadataApi, message, { ...requestOptions, minVersion: 4 })
+        ).message;
         const brokers = metadata.brokers.map(({ nodeId, host, port, rack }) => ({
           id: nodeId,
           host,
@@ -84,7 +85,7 @@ export function describeCluster(
       });
       const response = (
         await context.request(target, describeClusterApi, message, {
-          ...request,
+          ...requestOptions,
           minVersion: fenced ? FENCED_BROKERS_MIN_VERSION : 0,
         })
       ).message;
@@ -148,9 +149,9 @@ export function describeFeatures(
     context,
     'describing features',
     options.broker === undefined ? 'any' : requireInteger(options.broker, 0, '`broker`'),
-    async (target, request) => {
+    async (target, requestOptions) => {
       const message = newApiVersionsRequest({ clientSoftwareName: 'moldau', clientSoftwareVersion: '0' });
-      const response = (await context.request(target, versionsApi, message, request)).message;
+      const response = (await context.request(target, versionsApi, message, requestOptions)).message;
       if (response.errorCode !== 0) return { errorCode: response.errorCode };
       const levels = new Map(
         response.finalizedFeatures.map(({ name, maxVersionLevel }) => [name, maxVersionLevel]),
@@ -180,13 +181,13 @@ export function updateFeatures(
     context,
     'updating features',
     'controller',
-    async (target, request) => {
+    async (target, requestOptions) => {
       const { message } = await context.request(
         target,
         updateApi,
         (version) =>
           newUpdateFeaturesRequest({
-            timeoutMs: request.timeout,
+            timeoutMs: requestOptions.timeout,
             validateOnly,
             featureUpdates: updates.map(({ name, level, as = 'upgrade' }) =>
               newFeatureUpdateKey({
@@ -198,7 +199,7 @@ export function updateFeatures(
               }),
             ),
           }),
-        { ...request, minVersion: validateOnly ? UPGRADE_TYPE_MIN_VERSION : 0 },
+        { ...requestOptions, minVersion: validateOnly ? UPGRADE_TYPE_MIN_VERSION : 0 },
       );
       const failed =
         message.errorCode === 0 ? message.results.find(({ errorCode }) => errorCode !== 0) : message;

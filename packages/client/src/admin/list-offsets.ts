@@ -93,7 +93,7 @@ export function listOffsets(
         description: 'listing offsets',
         items,
         route: routeToLeaders(context, (item) => item),
-        send: async (target, batch, request) => {
+        send: async (target, batch, requestOptions) => {
           // The caller can list a partition twice, but a ListOffsets request must not contain duplicates.
           const rounds = distinctRounds(batch);
           const responses = new Map<number, ListOffsetsResult | { errorCode: number; retry?: boolean }>();
@@ -111,10 +111,10 @@ export function listOffsets(
               replicaId: -1,
               isolationLevel,
               topics,
-              timeoutMs: request.timeout,
+              timeoutMs: requestOptions.timeout,
             });
             const response = await context.request(target, listOffsetsApi, message, {
-              ...request,
+              ...requestOptions,
               minVersion,
             });
             const found = new Map(

@@ -85,12 +85,12 @@ export function logDirsAdmin(context: AdminContext): LogDirsAdmin {
         context,
         description,
         ids,
-        async (broker, request) => {
+        async (broker, requestOptions) => {
           const response = await context.request(
             broker,
             describeApi,
             newDescribeLogDirsRequest({ topics }),
-            request,
+            requestOptions,
           );
           if (response.message.errorCode !== 0) return { errorCode: response.message.errorCode };
           return {
@@ -128,7 +128,7 @@ function moveReplicas(context: AdminContext): OneOrMany<ReplicaMove, void, CallO
         items: moves,
         route: (batch) =>
           Promise.resolve(batch.map(({ broker }) => ({ target: requireInteger(broker, 0, '`broker`') }))),
-        send: async (target, batch, request) => {
+        send: async (target, batch, requestOptions) => {
           const dirs = Array.from(
             groupBy(batch, ({ path }) => requireNonEmpty(path, 'a `path`')),
             ([path, entries]) => ({
@@ -146,7 +146,7 @@ function moveReplicas(context: AdminContext): OneOrMany<ReplicaMove, void, CallO
             target,
             alterApi,
             newAlterReplicaLogDirsRequest({ dirs }),
-            request,
+            requestOptions,
           );
           const codes = new Map(
             response.message.results.flatMap(({ topicName, partitions }) =>

@@ -121,15 +121,15 @@ export function quorumAdmin(context: AdminContext): QuorumAdmin {
         context,
         'adding a voter',
         'controller',
-        async (target, request) => {
+        async (target, requestOptions) => {
           const message = newAddRaftVoterRequest({
             clusterId: options.clusterId ?? null,
-            timeoutMs: request.timeout,
+            timeoutMs: requestOptions.timeout,
             voterId: requireInteger(id, 0, '`id`'),
             voterDirectoryId: requireUuid(directoryId, 'a `directoryId`'),
             listeners: listeners.map(({ name, host, port }) => ({ name, host, port })),
           });
-          return toOutcome((await context.request(target, addApi, message, request)).message);
+          return toOutcome((await context.request(target, addApi, message, requestOptions)).message);
         },
         options,
       ),
@@ -138,13 +138,13 @@ export function quorumAdmin(context: AdminContext): QuorumAdmin {
         context,
         'removing a voter',
         'controller',
-        async (target, request) => {
+        async (target, requestOptions) => {
           const message = newRemoveRaftVoterRequest({
             clusterId: options.clusterId ?? null,
             voterId: requireInteger(id, 0, '`id`'),
             voterDirectoryId: requireUuid(directoryId, 'a `directoryId`'),
           });
-          return toOutcome((await context.request(target, removeApi, message, request)).message);
+          return toOutcome((await context.request(target, removeApi, message, requestOptions)).message);
         },
         options,
       ),
@@ -165,9 +165,9 @@ export function unregisterBroker(
     context,
     'unregistering a broker',
     'controller',
-    async (target, request) => {
+    async (target, requestOptions) => {
       const message = newUnregisterBrokerRequest({ brokerId: requireInteger(id, 0, 'a broker id') });
-      return toOutcome((await context.request(target, unregisterApi, message, request)).message);
+      return toOutcome((await context.request(target, unregisterApi, message, requestOptions)).message);
     },
     options,
   );
@@ -183,11 +183,13 @@ export function unregisterController(
     context,
     'unregistering a controller',
     'controller',
-    async (target, request) => {
+    async (target, requestOptions) => {
       const message = newUnregisterControllerRequest({
         controllerId: requireInteger(id, 0, 'a controller id'),
       });
-      return toOutcome((await context.request(target, unregisterControllerApi, message, request)).message);
+      return toOutcome(
+        (await context.request(target, unregisterControllerApi, message, requestOptions)).message,
+      );
     },
     options,
   );
@@ -207,11 +209,11 @@ function describeQuorum(context: AdminContext, options: CallOptions): Promise<Qu
     context,
     'describing the quorum',
     'any',
-    async (target, request) => {
+    async (target, requestOptions) => {
       const message = newDescribeQuorumRequest({
         topics: [{ topicName: METADATA_TOPIC, partitions: [{ partitionIndex: 0 }] }],
       });
-      const response = (await context.request(target, describeApi, message, request)).message;
+      const response = (await context.request(target, describeApi, message, requestOptions)).message;
       if (response.errorCode !== 0) return { errorCode: response.errorCode, message: response.errorMessage };
       const partition = response.topics[0]?.partitions[0];
       if (partition?.errorCode !== 0) {

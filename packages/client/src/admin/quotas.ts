@@ -85,7 +85,7 @@ export function quotasAdmin(context: AdminContext): QuotasAdmin {
         context,
         'describing quotas',
         'any',
-        async (target, request) => {
+        async (target, requestOptions) => {
           const components = ENTITY_TYPES.flatMap((entityType): ComponentData[] => {
             const match = filter[entityType];
             if (match === undefined) return [];
@@ -95,7 +95,7 @@ export function quotasAdmin(context: AdminContext): QuotasAdmin {
               : [{ entityType, matchType: ANY, match: null }];
           });
           const message = newDescribeClientQuotasRequest({ components, strict: filter.strict ?? false });
-          const response = (await context.request(target, describeApi, message, request)).message;
+          const response = (await context.request(target, describeApi, message, requestOptions)).message;
           if (response.errorCode !== 0)
             return { errorCode: response.errorCode, message: response.errorMessage };
           return {
@@ -136,12 +136,12 @@ function alterQuotas(context: AdminContext): QuotasAdmin['alter'] {
         description: 'altering quotas',
         items: entries,
         route: (batch) => Promise.resolve(batch.map(() => ({ target: 'controller' as const }))),
-        send: async (target, batch, request) => {
+        send: async (target, batch, requestOptions) => {
           const message = newAlterClientQuotasRequest({
             entries: batch.map(({ entity, ops }) => ({ entity, ops })),
             validateOnly: options.validateOnly ?? false,
           });
-          const response = await context.request(target, alterApi, message, request);
+          const response = await context.request(target, alterApi, message, requestOptions);
           // Kafka may return the entries in any order.
           const key = (parts: readonly { entityType: string; entityName: string | null }[]): string =>
             ENTITY_TYPES.map((wantedType) =>

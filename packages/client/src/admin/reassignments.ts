@@ -74,7 +74,7 @@ export function alterReassignments(
         description: 'reassigning partitions',
         items,
         route: (batch) => Promise.resolve(batch.map(() => ({ target: 'controller' as const }))),
-        send: async (target, batch, request) => {
+        send: async (target, batch, requestOptions) => {
           const topics = Array.from(
             groupBy(batch, ({ topic }) => topic),
             ([name, entries]) => ({
@@ -87,11 +87,11 @@ export function alterReassignments(
             alterReassignmentsApi,
             newAlterPartitionReassignmentsRequest({
               topics,
-              timeoutMs: request.timeout,
+              timeoutMs: requestOptions.timeout,
               allowReplicationFactorChange: mayChangeReplicationFactor,
             }),
             {
-              ...request,
+              ...requestOptions,
               ...(mayChangeReplicationFactor ? {} : { minVersion: REPLICATION_FACTOR_GUARD_MIN_VERSION }),
             },
           );
@@ -139,7 +139,7 @@ export function listReassignments(
     context,
     'listing reassignments',
     'controller',
-    async (target, request) => {
+    async (target, requestOptions) => {
       const topics =
         options.partitions === undefined
           ? null
@@ -150,8 +150,8 @@ export function listReassignments(
                 partitionIndexes: entries.map(({ partition }) => partition),
               }),
             );
-      const message = newListPartitionReassignmentsRequest({ topics, timeoutMs: request.timeout });
-      const response = (await context.request(target, listReassignmentsApi, message, request)).message;
+      const message = newListPartitionReassignmentsRequest({ topics, timeoutMs: requestOptions.timeout });
+      const response = (await context.request(target, listReassignmentsApi, message, requestOptions)).message;
       if (response.errorCode !== 0) return { errorCode: response.errorCode, message: response.errorMessage };
       return {
         value: response.topics.flatMap(({ name, partitions }) =>
@@ -207,11 +207,16 @@ export async function electLeaders(
     context,
     'electing leaders',
     'controller',
-    async (target, request) => {
-      const message = newElectLeadersRequest({ electionType, topicPartitions, timeoutMs: request.timeout });
+    async (target, requestOptions) => {
+      const message = newElectLeadersRequest({
+        electionType,
+        topicPartitions,
+        timeoutMs: requestOptions.timeout,
+      });
       const minVersion = electionType > 0 ? ELECTION_TYPE_MIN_VERSION : 0;
-      const response = (await context.request(target, electLeadersApi, message, { ...request, minVersion }))
-        .message;
+      const response = (
+        await context.request(target, electLeadersApi, message, { ...requestOptions, minVersion })
+      ).message;
       return response.errorCode === 0
         ? { value: response.replicaElectionResults }
         : { errorCode: response.errorCode };

@@ -80,7 +80,7 @@ export function fenceProducers(context: AdminContext): OneOrMany<string, FencedP
             context.cluster.invalidateCoordinator('transaction', id);
         },
         // Each request covers one transactional ID.
-        send: (target, batch, request) =>
+        send: (target, batch, requestOptions) =>
           Promise.all(
             batch.map(async (transactionalId) => {
               const message = newInitProducerIdRequest({
@@ -89,7 +89,7 @@ export function fenceProducers(context: AdminContext): OneOrMany<string, FencedP
               });
               const response = (
                 await context.request(target, initProducerIdApi, message, {
-                  ...request,
+                  ...requestOptions,
                   maxVersion: INIT_PRODUCER_ID_MAX_VERSION,
                 })
               ).message;
@@ -145,7 +145,7 @@ export function describeProducers(
           options.broker === undefined
             ? routeToLeaders(context, (item) => item)
             : routeToBroker(options.broker),
-        send: async (target, batch, request) => {
+        send: async (target, batch, requestOptions) => {
           const topics = Array.from(
             groupBy(batch, ({ topic }) => topic),
             ([name, entries]) => ({
@@ -158,7 +158,7 @@ export function describeProducers(
               target,
               describeProducersApi,
               newDescribeProducersRequest({ topics }),
-              request,
+              requestOptions,
             )
           ).message;
           const found = new Map(
@@ -243,12 +243,12 @@ export async function abortTransaction(
       description: 'aborting a transaction',
       items: [{ topic, partition }],
       route: routeToLeaders(context, (item) => item),
-      send: async (target, _, request) => {
+      send: async (target, _, requestOptions) => {
         const response = await context.request(
           target,
           writeTxnMarkersApi,
           newWriteTxnMarkersRequest({ markers: [marker] }),
-          request,
+          requestOptions,
         );
         const errorCode =
           response.message.markers[0]?.topics[0]?.partitions[0]?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
@@ -314,9 +314,10 @@ export function describeTransactions(
           if (errorCode === ErrorCode.NOT_COORDINATOR)
             context.cluster.invalidateCoordinator('transaction', id);
         },
-        send: async (target, batch, request) => {
+        send: async (target, batch, requestOptions) => {
           const message = newDescribeTransactionsRequest({ transactionalIds: [...batch] });
-          const response = (await context.request(target, describeTransactionsApi, message, request)).message;
+          const response = (await context.request(target, describeTransactionsApi, message, requestOptions))
+            .message;
           return batch.map((id) => {
             const found = response.transactionStates.find(({ transactionalId }) => transactionalId === id);
             if (found?.errorCode !== 0)
@@ -390,7 +391,7 @@ export async function listTransactions(
     context,
     description,
     await fetchBrokerIds(context, description, options),
-    async (broker, request) => {
+    async (broker, requestOptions) => {
       const message = newListTransactionsRequest({
         stateFilters: [...(options.states ?? [])],
         producerIdFilters: [...(options.producerIds ?? [])],
@@ -398,7 +399,7 @@ export async function listTransactions(
         ...(options.pattern === undefined ? {} : { transactionalIdPattern: options.pattern }),
       });
       const response = (
-        await context.request(broker, listTransactionsApi, message, { ...request, minVersion })
+        await context.request(broker, listTransactionsApi, message, { ...requestOptions, minVersion })
       ).message;
       if (response.errorCode !== 0) return { errorCode: response.errorCode };
       if (response.unknownStateFilters.length > 0) {

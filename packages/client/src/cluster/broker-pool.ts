@@ -201,9 +201,9 @@ export class KnownBroker {
   readonly #links = new Map<ConnectionKey, BrokerLink>();
   readonly #createLink: (connectionKey: ConnectionKey) => BrokerLink;
 
-  constructor(info: BrokerInfo, link: (connectionKey: ConnectionKey) => BrokerLink) {
+  constructor(info: BrokerInfo, createLink: (connectionKey: ConnectionKey) => BrokerLink) {
     this.info = info;
-    this.#createLink = link;
+    this.#createLink = createLink;
     this.main = this.link('main');
   }
 
@@ -283,7 +283,7 @@ export class BrokerPool {
   }
 
   /** Sends a request only if a connection to the broker exists. Returns false otherwise. */
-  submitConnected(id: number, connectionKey: ConnectionKey, request: PendingRequest): boolean {
+  submitIfConnected(id: number, connectionKey: ConnectionKey, request: PendingRequest): boolean {
     const connection = this.#known.get(id)?.link(connectionKey).connection;
     if (connection === undefined) return false;
     connection.submit(request);
@@ -418,16 +418,16 @@ export class BrokerPool {
         broker: String(id),
       },
     );
-    let connected = false;
+    let hasPendingRequests = false;
     for (const link of broker.links) {
       this.#ready.delete(link);
-      if (link.connection !== undefined && link.connection.load > 0) connected = true;
+      if (link.connection !== undefined && link.connection.load > 0) hasPendingRequests = true;
       else {
         const waiting = link.close(error);
         if (waiting.length > 0) this.#options.onUnreachable(error, waiting);
       }
     }
-    if (connected) this.#retired.add(broker);
+    if (hasPendingRequests) this.#retired.add(broker);
   }
 
   #onLinkReady(broker: KnownBroker, connectionKey: ConnectionKey, link: BrokerLink): void {

@@ -11,7 +11,7 @@ import type { Cluster, DedicatedConnectionKey } from './cluster.ts';
 const keysInUse = new WeakMap<Cluster, Set<DedicatedConnectionKey>>();
 
 export interface ConnectionKeyLease {
-  readonly name: DedicatedConnectionKey;
+  readonly key: DedicatedConnectionKey;
   release(): void;
 }
 
@@ -20,7 +20,7 @@ export function acquireConnectionKey(cluster: Cluster, kind: 'fetch' | 'group'):
   if (keys === undefined) keysInUse.set(cluster, (keys = new Set()));
   let index = 0;
   while (keys.has(`${kind} ${index}`)) index++;
-  const name: DedicatedConnectionKey = `${kind} ${index}`;
-  keys.add(name);
-  return { name, release: () => keys.delete(name) };
+  const key: DedicatedConnectionKey = `${kind} ${index}`;
+  keys.add(key);
+  return { key, release: () => keys.delete(key) };
 }

@@ -75,7 +75,7 @@ export class MetadataCache {
    * The topics to request next, without auto-creation. If `#fullRefresh` is set, the request also includes
    * all tracked topics.
    */
-  #names = new Set<string>();
+  #topicsToRefresh = new Set<string>();
   #fullRefresh = false;
   #topicsToCreate = new Set<string>();
   /** Whether the last request allowed auto-creation. */
@@ -140,7 +140,7 @@ export class MetadataCache {
   refresh(names?: readonly string[], autoCreate = false): Promise<ClusterImage> {
     if (this.#closed) return Promise.reject(clientError('CLOSED', 'the client is closed'));
     if (names === undefined) this.#fullRefresh = true;
-    else for (const name of names) (autoCreate ? this.#topicsToCreate : this.#names).add(name);
+    else for (const name of names) (autoCreate ? this.#topicsToCreate : this.#topicsToRefresh).add(name);
     return new Promise((resolve, reject) => {
       this.#waiters.push({ create: names !== undefined && autoCreate, resolve, reject });
       this.#start();
@@ -154,8 +154,8 @@ export class MetadataCache {
       ...options,
       minVersion: METADATA_MIN_VERSION,
     });
-    const failure = response.message.errorCode;
-    if (failure !== 0) throw brokerError(failure);
+    const errorCode = response.message.errorCode;
+    if (errorCode !== 0) throw brokerError(errorCode);
     this.#apply({ ...response.message, topics: [] }, []);
     return response.message;
   }
@@ -196,7 +196,7 @@ export class MetadataCache {
 
   #start(): void {
     // A refresh of specific topics skips the backoff, because its callers are blocked until it completes.
-    const urgent = this.#names.size > 0 || this.#topicsToCreate.size > 0;
+    const urgent = this.#topicsToRefresh.size > 0 || this.#topicsToCreate.size > 0;
     if (this.#closed || (this.#refreshing && !(this.#backingOff && urgent))) return;
     this.#refreshing = true;
     this.#timer?.cancel();
@@ -219,15 +219,15 @@ export class MetadataCache {
     // accident. Requests with and without auto-creation alternate, so that neither kind starves.
     const create =
       this.#topicsToCreate.size > 0 &&
-      !(this.#lastWasAutoCreate && (this.#names.size > 0 || this.#fullRefresh));
+      !(this.#lastWasAutoCreate && (this.#topicsToRefresh.size > 0 || this.#fullRefresh));
     this.#lastWasAutoCreate = create;
     const waiters = this.#waiters.filter((waiter) => waiter.create === create);
     this.#waiters = this.#waiters.filter((waiter) => waiter.create !== create);
     const fullRefresh = this.#fullRefresh && !create;
-    const names = create ? this.#topicsToCreate : this.#names;
+    const names = create ? this.#topicsToCreate : this.#topicsToRefresh;
     if (create) this.#topicsToCreate = new Set();
     else {
-      this.#names = new Set();
+      this.#topicsToRefresh = new Set();
       this.#fullRefresh = false;
     }
     if (fullRefresh || this.#lastFullRefreshAt === -Infinity) this.#lastFullRefreshAt = clock.monotonic();
@@ -245,7 +245,7 @@ export class MetadataCache {
       else {
         this.#waiters.unshift(...waiters);
         this.#fullRefresh ||= fullRefresh;
-        for (const name of names) (create ? this.#topicsToCreate : this.#names).add(name);
+        for (const name of names) (create ? this.#topicsToCreate : this.#topicsToRefresh).add(name);
       }
       this.#maybeRebootstrap();
       this.#refreshing = false;
@@ -258,7 +258,7 @@ export class MetadataCache {
       } else if (!this.#closed) {
         // No caller is waiting, and an immediate retry would fail too. Schedule the next periodic refresh.
         this.#lastFullRefreshAt = clock.monotonic();
-        this.#schedule();
+        this.#schedulePeriodicRefresh();
       }
       return;
     }
@@ -267,7 +267,7 @@ export class MetadataCache {
     this.#refreshing = false;
     for (const { resolve } of waiters) resolve(this.#image);
     if (this.#waiters.length > 0) this.#start();
-    else this.#schedule();
+    else this.#schedulePeriodicRefresh();
   }
 
   async #fetchMetadata(names: readonly string[], autoCreate: boolean): Promise<void> {
@@ -316,7 +316,7 @@ export class MetadataCache {
   }
 
   /** Schedules the next periodic refresh. */
-  #schedule(): void {
+  #schedulePeriodicRefresh(): void {
     const { cluster, metadataMaxAge } = this.#options;
     const dueInMs = this.#lastFullRefreshAt + metadataMaxAge - cluster.clock.monotonic();
     this.#timer?.cancel();

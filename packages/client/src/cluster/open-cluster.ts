@@ -84,7 +84,7 @@ class ConnectedCluster implements OpenCluster {
   readonly #router: RequestRouter;
   readonly #topics: TopicLookup;
   /** The ApiVersions response with the highest features epoch seen so far. `feature()` reads from it. */
-  #features: BrokerVersions | undefined;
+  #newestBrokerVersions: BrokerVersions | undefined;
 
   constructor(config: ClusterConfig, options: ClusterOptions) {
     this.#config = config;
@@ -128,7 +128,7 @@ class ConnectedCluster implements OpenCluster {
         if (!this.#brokers.known.has(coordinator.id)) {
           this.#brokers.update(new Map(this.image.brokers).set(coordinator.id, coordinator));
         }
-        for (const request of waiting) this.#router.resume(request);
+        for (const request of waiting) this.#router.routeRequest(request);
       },
     });
     this.#router = new RequestRouter({
@@ -170,7 +170,7 @@ class ConnectedCluster implements OpenCluster {
   }
 
   feature(name: string): number {
-    return this.#features?.features.get(name) ?? 0;
+    return this.#newestBrokerVersions?.features.get(name) ?? 0;
   }
 
   topics(
@@ -295,8 +295,11 @@ class ConnectedCluster implements OpenCluster {
 
   #updateFeatures({ versions }: KafkaConnection): void {
     if (versions === undefined) return;
-    if (this.#features === undefined || versions.featuresEpoch >= this.#features.featuresEpoch) {
-      this.#features = versions;
+    if (
+      this.#newestBrokerVersions === undefined ||
+      versions.featuresEpoch >= this.#newestBrokerVersions.featuresEpoch
+    ) {
+      this.#newestBrokerVersions = versions;
     }
   }
 

@@ -191,14 +191,14 @@ export class RequestRouter {
 
   send(request: PendingRequest, target: Target, connectionKey: ConnectionKey): void {
     // Fast path: the broker is known and connected.
-    if (typeof target === 'number' && this.#options.brokers.submitConnected(target, connectionKey, request))
+    if (typeof target === 'number' && this.#options.brokers.submitIfConnected(target, connectionKey, request))
       return;
     this.#routes.set(request, { target, connectionKey });
-    this.resume(request);
+    this.routeRequest(request);
   }
 
   /** Routes or reroutes the request using the current metadata. */
-  resume(request: PendingRequest): void {
+  routeRequest(request: PendingRequest): void {
     const route = this.#routes.get(request);
     if (request.settled || route === undefined) return;
     const { target, connectionKey } = route;
@@ -235,7 +235,7 @@ export class RequestRouter {
       for (const request of waiting) {
         const target = this.#routes.get(request)?.target;
         if (typeof target === 'number') request.reject(error);
-        else this.resume(request);
+        else this.routeRequest(request);
       }
     });
   }
@@ -257,7 +257,7 @@ export class RequestRouter {
     this.#afterRefresh([request], () => {
       if (request.settled || brokers.submit(cluster.image.controller, connectionKey, request)) return;
       // No controller is elected at the moment.
-      cluster.clock.setTimer(cluster.retryBackoff.initial, () => this.resume(request));
+      cluster.clock.setTimer(cluster.retryBackoff.initial, () => this.routeRequest(request));
     });
   }
 

@@ -120,8 +120,8 @@ export class BrokerVersions {
         {
           broker,
           hint:
-            `It requires ${since === undefined ? 'a newer broker' : `Kafka ${since} or later`}, or the ` +
-            'feature is disabled on the broker.',
+            `Either this API requires ${since === undefined ? 'a newer broker' : `Kafka ${since} or later`}, ` +
+            'or the feature is disabled on the broker.',
         },
       );
     }

@@ -5,7 +5,7 @@ import { EncodeError, Writer } from '@moldau/protocol';
 import { produceRequest, newProduceRequest } from '@moldau/protocol/messages/produce';
 
 import { clientError } from '../errors/kafka-error.ts';
-import { decodeFailure, encodeFailure } from './connection-errors.ts';
+import { responseDecodingError, requestEncodingError } from './connection-errors.ts';
 
 test('maps a field missing from the version to UNSUPPORTED_BY_BROKER and other encode errors to INVALID_ARGUMENT', () => {
   const message = newProduceRequest({ transactionalId: 'x', acks: 2 ** 20 });
@@ -14,22 +14,26 @@ test('maps a field missing from the version to UNSUPPORTED_BY_BROKER and other e
     assert.fail('2^20 does not fit an int16');
   } catch (error) {
     assert.ok(error instanceof EncodeError);
-    const failure = encodeFailure(error, 'Produce', '1 at host:9092');
+    const failure = requestEncodingError(error, 'Produce', '1 at host:9092');
     assert.deepEqual(
       [failure.code, failure.broker, failure.hint],
       ['INVALID_ARGUMENT', '1 at host:9092', undefined],
     );
   }
-  const tooOld = encodeFailure(new EncodeError('field', 'cannot be said in this version'), 'Produce', '1');
+  const tooOld = requestEncodingError(
+    new EncodeError('field', 'cannot be said in this version'),
+    'Produce',
+    '1',
+  );
   assert.equal(tooOld.code, 'UNSUPPORTED_BY_BROKER');
   assert.match(tooOld.hint ?? '', /Upgrade the broker/);
 });
 
 test('adds the broker to a decode error and keeps an existing hint', () => {
-  const plain = decodeFailure(new RangeError('beyond the end'), '1 at host:9092');
+  const plain = responseDecodingError(new RangeError('beyond the end'), '1 at host:9092');
   assert.deepEqual([plain.code, plain.broker], ['PROTOCOL_ERROR', '1 at host:9092']);
   assert.match(plain.message, /cannot decode the broker's response: beyond the end/);
-  const known = decodeFailure(clientError('PROTOCOL_ERROR', 'speaks TLS', { hint: 'Set tls.' }), '2');
+  const known = responseDecodingError(clientError('PROTOCOL_ERROR', 'speaks TLS', { hint: 'Set tls.' }), '2');
   assert.deepEqual([known.broker, known.hint], ['2', 'Set tls.']);
   assert.match(known.message, /speaks TLS/);
 });

@@ -120,7 +120,7 @@ export function connectError(cause: unknown, { host, port }: Address): KafkaErro
 }
 
 /** Returns the error's message without the code prefix and the hint, for embedding in another error. */
-export function withoutHint({ code, message, hint }: KafkaError): string {
+export function messageWithoutHint({ code, message, hint }: KafkaError): string {
   const text = message.startsWith(`${code}: `) ? message.slice(code.length + 2) : message;
   if (hint === undefined || !text.endsWith(` ${hint}`)) return text;
   return text.slice(0, -hint.length - 1).replace(/\.$/, '');
@@ -129,7 +129,7 @@ export function withoutHint({ code, message, hint }: KafkaError): string {
 /** Returns a copy of the error with some details replaced. */
 export function withDetails(error: KafkaError, details: KafkaErrorDetails): KafkaError {
   return new KafkaError(error.code, {
-    message: withoutHint(error),
+    message: messageWithoutHint(error),
     hint: error.hint,
     cause: error,
     ...details,
@@ -178,7 +178,7 @@ function systemErrorCode(cause: unknown): string | undefined {
  * Creates the error for a request that cannot be encoded. The request has either an invalid value, or a field
  * that the broker's API version lacks.
  */
-export function encodeFailure(cause: EncodeError, api: string, broker: string): KafkaError {
+export function requestEncodingError(cause: EncodeError, api: string, broker: string): KafkaError {
   const tooOld = cause.reason.includes('this version');
   return clientError(
     tooOld ? 'UNSUPPORTED_BY_BROKER' : 'INVALID_ARGUMENT',
@@ -192,7 +192,7 @@ export function encodeFailure(cause: EncodeError, api: string, broker: string): 
 }
 
 /** Creates the error for a response that cannot be decoded. A KafkaError keeps its code and hint. */
-export function decodeFailure(cause: unknown, broker: string): KafkaError {
+export function responseDecodingError(cause: unknown, broker: string): KafkaError {
   if (cause instanceof KafkaError) return withDetails(cause, { broker });
   return clientError('PROTOCOL_ERROR', `cannot decode the broker's response: ${(cause as Error).message}`, {
     broker,

@@ -30,10 +30,10 @@ export class Deadlines {
   }
 
   /** Rejects all pending requests. */
-  close(error: () => KafkaError): void {
+  close(createError: () => KafkaError): void {
     this.#timer?.cancel();
     // Rejecting a request deletes it from the Set, which is safe during iteration.
-    for (const request of this.#pending) request.reject(error());
+    for (const request of this.#pending) request.reject(createError());
   }
 
   readonly #untrack = (request: PendingRequest): void => {
@@ -57,6 +57,6 @@ export class Deadlines {
       else if (request.deadline < earliest) earliest = request.deadline;
     }
     if (earliest < Infinity) this.#arm(earliest);
-    for (const request of expired) request.timedOut();
+    for (const request of expired) request.rejectWithTimeout();
   }
 }

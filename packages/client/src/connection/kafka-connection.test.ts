@@ -85,7 +85,7 @@ function sendHeartbeat(
       (response: { message?: HeartbeatResponse }) => resolve(response.message?.errorCode ?? 'sent'),
       (error) => (error instanceof KafkaError ? resolve(error.code) : reject(error)),
     );
-    const timer = clock.setTimer(wait, () => request.timedOut());
+    const timer = clock.setTimer(wait, () => request.rejectWithTimeout());
     request.onSettled = () => timer.cancel();
     connection.submit(request);
   });

@@ -21,7 +21,7 @@ import type { Clock, Connection, ConnectionHandler, Timer } from '@moldau/runtim
 import { connectionChannel, requestChannel, type RequestContext } from '../diagnostics/channels.ts';
 import { abortedError, clientError, type KafkaError } from '../errors/kafka-error.ts';
 import type { BrokerVersions } from './broker-versions.ts';
-import { decodeFailure, describeDisconnect, encodeFailure } from './connection-errors.ts';
+import { responseDecodingError, describeDisconnect, requestEncodingError } from './connection-errors.ts';
 import { encodeRequestFrame, FrameReader } from './framing.ts';
 
 export interface PendingRequestOptions {
@@ -42,8 +42,8 @@ export interface PendingRequestOptions {
  * Invariant: a request settles exactly once, and its abort listener is then removed.
  */
 export class PendingRequest {
-  readonly request: Codec<unknown>;
-  readonly response: Codec<unknown>;
+  readonly requestCodec: Codec<unknown>;
+  readonly responseCodec: Codec<unknown>;
   /**
    * The message, or a function from version to message. If undefined, nothing is sent and the request
    * resolves with the negotiated version.
@@ -81,8 +81,8 @@ export class PendingRequest {
   onSettled: ((request: PendingRequest) => void) | undefined;
 
   constructor(
-    request: Codec<unknown>,
-    response: Codec<unknown>,
+    requestCodec: Codec<unknown>,
+    responseCodec: Codec<unknown>,
     message: unknown,
     deadline: number,
     timeout: number,
@@ -90,13 +90,13 @@ export class PendingRequest {
     resolve: (response: never) => void,
     reject: (error: unknown) => void,
   ) {
-    this.request = request;
-    this.response = response;
+    this.requestCodec = requestCodec;
+    this.responseCodec = responseCodec;
     this.message = message;
     this.deadline = deadline;
     this.timeout = timeout;
-    this.minVersion = Math.max(request.lowestVersion, options?.minVersion ?? 0);
-    this.maxVersion = Math.min(request.highestVersion, options?.maxVersion ?? Infinity);
+    this.minVersion = Math.max(requestCodec.lowestVersion, options?.minVersion ?? 0);
+    this.maxVersion = Math.min(requestCodec.highestVersion, options?.maxVersion ?? Infinity);
     this.noResponse = options?.noResponse === true;
     this.brokerWaitMs = options?.brokerWaitMs ?? 0;
     this.disconnectOnTimeout = options?.disconnectOnTimeout === true;
@@ -108,7 +108,7 @@ export class PendingRequest {
 
   /** The API name, such as `Produce`. */
   get api(): string {
-    return this.request.name.replace(/Request$/, '');
+    return this.requestCodec.name.replace(/Request$/, '');
   }
 
   resolve(response: unknown): void {
@@ -124,7 +124,7 @@ export class PendingRequest {
   }
 
   /** Rejects the request with TIMED_OUT. */
-  timedOut(): void {
+  rejectWithTimeout(): void {
     const { connection, failure } = this;
     if (connection !== undefined) {
       const message = `no response to ${this.api} within ${this.timeout} ms`;
@@ -347,7 +347,7 @@ export class KafkaConnection implements ConnectionHandler {
     try {
       this.#frames.push(bytes);
     } catch (error) {
-      this.close(decodeFailure(error, this.name));
+      this.close(responseDecodingError(error, this.name));
     }
   }
 
@@ -356,7 +356,7 @@ export class KafkaConnection implements ConnectionHandler {
   closed(error: Error | undefined): void {
     if (this.#closeError !== undefined) return;
     const { description, hint, retriable } = describeDisconnect(error);
-    const suffix = this.#inFlight.length > 0 ? ' before it responded' : '';
+    const suffix = this.#inFlight.length > 0 ? ' before the response arrived' : '';
     // A broker that requires SASL closes the connection at the first unauthenticated request.
     const oldestInFlight = this.#inFlight.first();
     const mayNeedSasl =
@@ -400,7 +400,7 @@ export class KafkaConnection implements ConnectionHandler {
     const { versions } = this;
     assert(versions !== undefined, 'requests are submitted after the handshake');
     const { minVersion, maxVersion } = request;
-    const apiKey = request.request.apiKey;
+    const apiKey = request.requestCodec.apiKey;
     const version = versions.highest(apiKey, minVersion, maxVersion);
     if (request.message === undefined) {
       request.resolve(version);
@@ -420,9 +420,11 @@ export class KafkaConnection implements ConnectionHandler {
       const { message } = request;
       const built =
         typeof message === 'function' ? (message as (version: number) => unknown)(version) : message;
-      frame = encodeRequestFrame(request.request, built, version, correlationId, clientId);
+      frame = encodeRequestFrame(request.requestCodec, built, version, correlationId, clientId);
     } catch (error) {
-      request.reject(error instanceof EncodeError ? encodeFailure(error, request.api, this.name) : error);
+      request.reject(
+        error instanceof EncodeError ? requestEncodingError(error, request.api, this.name) : error,
+      );
       return;
     }
     request.correlationId = correlationId;
@@ -483,11 +485,11 @@ export class KafkaConnection implements ConnectionHandler {
     const { version } = request;
     let message: unknown;
     try {
-      if (responseHeaderVersion(request.request.apiKey, version) >= 1) reader.unknownTags();
-      message = request.response.decode(reader, version);
+      if (responseHeaderVersion(request.requestCodec.apiKey, version) >= 1) reader.unknownTags();
+      message = request.responseCodec.decode(reader, version);
     } catch (error) {
       // The frame boundary is known, so later responses are still readable.
-      const failure = decodeFailure(error, this.name);
+      const failure = responseDecodingError(error, this.name);
       this.#trace?.end(request, frame.length, failure);
       request.reject(failure);
       this.#sendQueued();

@@ -184,9 +184,10 @@ class ConnectionAttempt {
         connection.versions = await negotiate(connection, version, this.#options.expectedBroker);
       } catch (error) {
         // A clean close without a response can mean that the broker does not support this version.
-        const closed =
+        const closedWithoutResponse =
           error instanceof KafkaError && error.code === 'CONNECTION_FAILED' && error.cause === undefined;
-        if (closed && this.#failure === undefined && index < HANDSHAKE_VERSIONS.length - 1) continue;
+        if (closedWithoutResponse && this.#failure === undefined && index < HANDSHAKE_VERSIONS.length - 1)
+          continue;
         throw error;
       }
       await this.#authenticate(connection);
@@ -235,9 +236,9 @@ class ConnectionAttempt {
         if (!connection.open) return;
         connection.pause();
         authenticator.authenticate(connection).then(
-          (next) => {
+          (nextLifetime) => {
             connection.resume();
-            if (next > 0) this.#scheduleReauthentication(connection, authenticator, next);
+            if (nextLifetime > 0) this.#scheduleReauthentication(connection, authenticator, nextLifetime);
           },
           (error: KafkaError) => connection.close(error),
         );

@@ -219,7 +219,7 @@ export class AssignedPartition {
    * longer be marked as processed.
    * @param isCommitted whether `offset` is the group's committed offset
    */
-  startAt(offset: number, offsetEpoch: number, committed: boolean): void {
+  startAt(offset: number, offsetEpoch: number, isCommitted: boolean): void {
     this.#invalidatePosition();
     this.fetchOffset = offset;
     this.offsetEpoch = offsetEpoch;
@@ -228,7 +228,7 @@ export class AssignedPartition {
     this.#processed = offset;
     this.#delivered = offset;
     this.#epochs = [];
-    if (committed) this.#committed = offset;
+    if (isCommitted) this.#committed = offset;
     this.clearError();
     this.retryAt = 0;
     this.preferredReplica = -1;

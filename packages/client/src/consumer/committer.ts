@@ -19,7 +19,7 @@ import type { OffsetStore } from './group/offset-store.ts';
 
 export interface CommitterOptions {
   readonly cluster: Cluster;
-  readonly offsets: OffsetStore | undefined;
+  readonly offsetStore: OffsetStore | undefined;
   /** Auto-commit interval in ms, or undefined if it is disabled. */
   readonly interval: number | undefined;
   readonly partitions: ReadonlyMap<string, AssignedPartition>;
@@ -34,7 +34,7 @@ export class Committer {
   #timer: Timer | undefined;
   readonly #commits = new Mutex();
   /** Number of callers that have suspended auto-commit. */
-  #suspended = 0;
+  #suspendCount = 0;
   /** A promise that resolves when auto-commit resumes. Undefined while auto-commit is not suspended. */
   #resumed: PromiseWithResolvers<void> | undefined;
   /** The error of the last auto-commit, or undefined if it succeeded. */
@@ -46,10 +46,10 @@ export class Committer {
 
   /** Starts periodic commits. */
   start(): void {
-    const { cluster, interval, offsets } = this.#options;
-    if (interval === undefined || offsets === undefined) return;
+    const { cluster, interval, offsetStore } = this.#options;
+    if (interval === undefined || offsetStore === undefined) return;
     this.#timer = cluster.clock.setTimer(interval, () => {
-      const committed = this.#suspended > 0 ? Promise.resolve() : this.commitProcessed(undefined);
+      const committed = this.#suspendCount > 0 ? Promise.resolve() : this.commitProcessed(undefined);
       committed
         .then(() => (this.lastError = undefined))
         .catch((error: unknown) => (this.lastError = error as KafkaError))
@@ -65,20 +65,20 @@ export class Committer {
   }
 
   get autoCommitActive(): boolean {
-    const { interval, offsets } = this.#options;
-    return interval !== undefined && offsets !== undefined && this.#suspended === 0;
+    const { interval, offsetStore } = this.#options;
+    return interval !== undefined && offsetStore !== undefined && this.#suspendCount === 0;
   }
 
   /** Suspends auto-commit until the returned function is called. Waits for any in-flight commit. */
   async suspend(): Promise<() => void> {
-    this.#suspended++;
+    this.#suspendCount++;
     this.#resumed ??= Promise.withResolvers<void>();
     await this.#commits.idle();
     let released = false;
     return () => {
-      if (!released) this.#suspended--;
+      if (!released) this.#suspendCount--;
       released = true;
-      if (this.#suspended > 0) return;
+      if (this.#suspendCount > 0) return;
       this.#resumed?.resolve();
       this.#resumed = undefined;
     };
@@ -121,7 +121,7 @@ export class Committer {
   }
 
   async #send(offsets: readonly OffsetToCommit[], signal: AbortSignal | undefined): Promise<void> {
-    const store = this.#options.offsets;
+    const store = this.#options.offsetStore;
     if (store === undefined) {
       throw clientError('INVALID_STATE', 'a consumer without a group cannot commit offsets', {
         hint: 'Set the `group` option.',

@@ -53,7 +53,7 @@ export class ConsumerCore {
   readonly source: BufferedSource;
   readonly committer: Committer;
   readonly membership: Membership | undefined;
-  readonly offsets: OffsetStore | undefined;
+  readonly offsetStore: OffsetStore | undefined;
   /** One `Delivery` per active loop. It hands records to that loop and tracks the loop's progress. */
   readonly deliveries = new Set<Delivery>();
   /** Internal listeners for assignment changes, failure and close. */
@@ -77,7 +77,7 @@ export class ConsumerCore {
     this.#onClientClosed = deps.onClientClosed;
     const { group } = config;
     this.membership = group === undefined || manual ? undefined : deps.createMembership(cluster, group);
-    this.offsets =
+    this.offsetStore =
       this.membership ?? (group === undefined ? undefined : createOffsetStore(cluster, group.groupId));
     const budget = new ByteBudget(config.bufferBytes);
     this.assignments = this.#createSubscriptionState(budget, subscription);
@@ -99,7 +99,7 @@ export class ConsumerCore {
       onFatalError: (error) => this.fail(error),
       hasWaitingReader: (partition) => this.source.hasWaitingReader(partition),
     });
-    const offsets = this.offsets;
+    const offsetStore = this.offsetStore;
     this.#offsetFetcher = new OffsetFetcher(
       cluster,
       {
@@ -109,14 +109,15 @@ export class ConsumerCore {
           config.from !== 'error' && this.topicWatcher.wasRecreated(topic) ? 'earliest' : config.from,
         isolation: config.isolation,
         committed:
-          offsets && ((topicPartitions, signal) => offsets.tryFetchCommitted(topicPartitions, signal)),
+          offsetStore &&
+          ((topicPartitions, signal) => offsetStore.tryFetchCommitted(topicPartitions, signal)),
       },
       partitions,
-      { onPositionsFound: () => this.#wake(), onFatalError: (error) => this.fail(error) },
+      { onLookupFinished: () => this.#wake(), onFatalError: (error) => this.fail(error) },
     );
     this.committer = new Committer({
       cluster,
-      offsets,
+      offsetStore,
       interval: config.commitInterval,
       partitions,
       reportProgress: () => this.deliveries.forEach((delivery) => delivery.reportProgress()),
@@ -141,7 +142,7 @@ export class ConsumerCore {
     if (this.cluster.closed.aborted) return this.#onClientClosed();
     this.topicWatcher.start();
     this.membership?.start({
-      assigned: (partitions) => this.#assigned(partitions),
+      assigned: (partitions) => this.#onAssigned(partitions),
       revoke: (partitions, deadline) => {
         return this.assignments.revoke(partitions, deadline);
       },
@@ -159,7 +160,7 @@ export class ConsumerCore {
   }
 
   /** Creates and registers the `Delivery` for a loop over all partitions, or over the partition `only`. */
-  deliver(only: AssignedPartition | undefined): Delivery {
+  createDelivery(only: AssignedPartition | undefined): Delivery {
     const delivery = new Delivery(this.source, only);
     this.deliveries.add(delivery);
     return delivery;
@@ -276,7 +277,7 @@ export class ConsumerCore {
     this.#fetcher.wake();
   }
 
-  #assigned(partitions: readonly TopicPartition[]): void {
+  #onAssigned(partitions: readonly TopicPartition[]): void {
     this.assignments.add(partitions);
     this.#wake();
   }
@@ -291,7 +292,7 @@ export class ConsumerCore {
       getSerdes: (topic) => subscription.getSerdes(topic),
       onReadable: (partition) => this.source.offer(partition),
       onChanged: () => {
-        this.source.changed();
+        this.source.onAssignmentChanged();
         for (const watcher of this.watchers) watcher();
         this.#wake();
       },

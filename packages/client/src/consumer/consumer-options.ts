@@ -229,8 +229,8 @@ function resolveGroupOptions(groupId: string, options: CommonConsumerOptions): G
 
 function checkInteger(name: string, value: number, min: number, max = Number.MAX_SAFE_INTEGER): number {
   if (Number.isSafeInteger(value) && value >= min && value <= max) return value;
-  const upTo = max === Number.MAX_SAFE_INTEGER ? 'or more' : `to ${max}`;
-  throw clientError('INVALID_ARGUMENT', `${name} must be an integer of ${min} ${upTo}, got ${value}`);
+  const range = max === Number.MAX_SAFE_INTEGER ? `of at least ${min}` : `from ${min} to ${max}`;
+  throw clientError('INVALID_ARGUMENT', `${name} must be an integer ${range}, got ${value}`);
 }
 
 /**

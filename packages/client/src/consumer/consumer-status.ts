@@ -82,7 +82,7 @@ export function consumerStatus(inputs: StatusInputs): ConsumerStatus {
   if (inputs.topicLookupError !== undefined) {
     return {
       state: 'stalled',
-      reason: `topics: ${inputs.topicLookupError.message}`,
+      reason: `topic lookups are failing: ${inputs.topicLookupError.message}`,
       error: inputs.topicLookupError,
     };
   }

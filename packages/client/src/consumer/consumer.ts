@@ -120,7 +120,7 @@ class ClusterConsumer implements Consumer {
 
   records(options: { readonly signal?: AbortSignal } = {}): AsyncIterableIterator<ConsumerRecord, undefined> {
     this.#acquireReader('a `for await` loop');
-    const delivery = this.#core.deliver(undefined);
+    const delivery = this.#core.createDelivery(undefined);
     return new RecordLoop(
       delivery,
       this.#loopOptions(options.signal, () => {
@@ -134,7 +134,7 @@ class ClusterConsumer implements Consumer {
     options: { readonly max?: number; readonly signal?: AbortSignal } = {},
   ): AsyncIterableIterator<RecordBatch, undefined> {
     this.#acquireReader('a loop over `batches()`');
-    const delivery = this.#core.deliver(undefined);
+    const delivery = this.#core.createDelivery(undefined);
     return new BatchLoop(
       delivery,
       options.max ?? DEFAULT_BATCH_RECORDS,
@@ -159,8 +159,8 @@ class ClusterConsumer implements Consumer {
     this.#acquireReader('`run`');
     const { cluster, source, config, membership } = this.#core;
     const { deadLetters } = this.#context;
-    const stalled = new StallTracker();
-    this.#stalledWork = stalled;
+    const stallTracker = new StallTracker();
+    this.#stalledWork = stallTracker;
     try {
       this.#running = runConsumer(source, options, {
         clientId: cluster.clientId,
@@ -169,7 +169,7 @@ class ClusterConsumer implements Consumer {
         random: cluster.random,
         owner: cluster,
         ...(deadLetters === undefined ? {} : { deadLetters }),
-        stalled,
+        stallTracker,
         ...(membership === undefined ? {} : { leave: () => membership.leave() }),
       });
       await this.#running;
@@ -202,11 +202,11 @@ class ClusterConsumer implements Consumer {
     partitions: readonly TopicPartition[] = this.assignment,
     options: CallOptions = {},
   ): Promise<readonly CommittedOffset[]> {
-    const { offsets } = this.#core;
-    if (offsets === undefined)
+    const { offsetStore } = this.#core;
+    if (offsetStore === undefined)
       throw clientError('INVALID_STATE', 'a consumer without a group has no committed offsets');
     if (partitions.length === 0) return [];
-    const found = await offsets.committed(partitions, options.signal);
+    const found = await offsetStore.committed(partitions, options.signal);
     return found.map((offset) => ({ ...offset, metadata: offset.metadata ?? '' }));
   }
 
@@ -219,24 +219,25 @@ class ClusterConsumer implements Consumer {
     return position < 0 ? undefined : position;
   }
 
-  seek(at: TopicPartition, to: number | Exclude<StartPosition, 'error'>): void {
-    const partition = this.#core.assignments.getOrThrow(at);
+  seek(topicPartition: TopicPartition, to: number | Exclude<StartPosition, 'error'>): void {
+    const partition = this.#core.assignments.getOrThrow(topicPartition);
     if (typeof to === 'number') {
       if (!Number.isSafeInteger(to) || to < 0)
-        throw clientError('INVALID_ARGUMENT', `invalid offset ${to}`, at);
+        throw clientError('INVALID_ARGUMENT', `invalid offset ${to}`, topicPartition);
       partition.startAt(to, -1, false);
       partition.state = { phase: 'ready' };
     } else {
       const point = toStartPoint(to);
-      if (point === 'error') throw clientError('INVALID_ARGUMENT', '`error` is not a valid seek target', at);
+      if (point === 'error')
+        throw clientError('INVALID_ARGUMENT', '`error` is not a valid seek target', topicPartition);
       partition.resetTo(point);
     }
     this.#core.wake();
   }
 
   pause(partitions: readonly TopicPartition[]): void {
-    for (const at of partitions) {
-      const partition = this.#core.assignments.getOrThrow(at);
+    for (const topicPartition of partitions) {
+      const partition = this.#core.assignments.getOrThrow(topicPartition);
       partition.paused = true;
       this.#core.interrupt(partition);
     }
@@ -245,8 +246,8 @@ class ClusterConsumer implements Consumer {
   }
 
   resume(partitions: readonly TopicPartition[]): void {
-    for (const at of partitions) {
-      const partition = this.#core.assignments.getOrThrow(at);
+    for (const topicPartition of partitions) {
+      const partition = this.#core.assignments.getOrThrow(topicPartition);
       partition.paused = false;
       this.#core.source.offer(partition);
     }
@@ -280,11 +281,12 @@ class ClusterConsumer implements Consumer {
     }
     const { assignments: subscriptionState } = this.#core;
     const removed = this.#partitions.filter(
-      ({ topic, partition }) => !requested.some((at) => at.topic === topic && at.partition === partition),
+      ({ topic, partition }) =>
+        !requested.some((entry) => entry.topic === topic && entry.partition === partition),
     );
     subscriptionState.remove(removed, 'the partition was removed from the assignment');
     subscriptionState.add(requested);
-    for (const at of requested) if (at.offset !== undefined) this.seek(at, at.offset);
+    for (const entry of requested) if (entry.offset !== undefined) this.seek(entry, entry.offset);
     this.#core.wake();
   }
 
@@ -307,14 +309,14 @@ class ClusterConsumer implements Consumer {
 
   beginningOffsets(partitions = this.assignment, options?: CallOptions): Promise<readonly FoundOffset[]> {
     return this.#lookUpOffsets(
-      partitions.map((at) => ({ ...toTopicPartition(at), at: 'earliest' as const })),
+      partitions.map((partition) => ({ ...toTopicPartition(partition), at: 'earliest' as const })),
       options,
     );
   }
 
   endOffsets(partitions = this.assignment, options?: CallOptions): Promise<readonly FoundOffset[]> {
     return this.#lookUpOffsets(
-      partitions.map((at) => ({ ...toTopicPartition(at), at: 'latest' as const })),
+      partitions.map((partition) => ({ ...toTopicPartition(partition), at: 'latest' as const })),
       options,
     );
   }
@@ -365,18 +367,18 @@ class ClusterConsumer implements Consumer {
 
   async close(options: CloseOptions & { readonly leave?: boolean } = {}): Promise<void> {
     this.#signal?.removeEventListener('abort', this.#onAbort);
-    const closed = this.#core.close(options, this.#running);
+    const closing = this.#core.close(options, this.#running);
     if (!isInHandler(this.#core.source)) {
       // Report a close error only once, so that `await using` does not throw it again after an explicit
       // close().
-      if (this.#closeReported) return closed.catch(() => {});
+      if (this.#closeReported) return closing.catch(() => {});
       this.#closeReported = true;
-      return closed;
+      return closing;
     }
     // Awaiting the close inside a `run()` handler would deadlock, because closing waits for that handler. The
     // close completes after the handler returns. A later close() call from outside a handler receives any
     // error.
-    closed.catch(() => {});
+    closing.catch(() => {});
     await this.#core.finalCommit().catch(() => {});
   }
 

@@ -120,8 +120,8 @@ export class RebalanceListeners {
 function describeTimeout(partitions: readonly TopicPartition[], timeoutMs: number): string {
   const names = partitions.map(({ topic, partition }) => `${topic}-${partition}`).join(', ');
   return (
-    `a \`revoked\` listener of onRebalance did not settle within ${Math.round(timeoutMs)} ms; ${names} ` +
-    'was released without a commit'
+    `a \`revoked\` listener of onRebalance did not settle within ${Math.round(timeoutMs)} ms, so ` +
+    `the consumer released ${names} without a commit`
   );
 }
 

@@ -40,7 +40,7 @@ export class TopicWatcher {
   /** The id that each topic had when it was first seen. */
   readonly #ids = new Map<string, Uint8Array>();
   readonly #deleted = new Set<string>();
-  #unsubscribe: () => void = () => {};
+  #removeMetadataListener: () => void = () => {};
   /** The last lookup error or missing-topic error, if any. */
   lastError: KafkaError | undefined;
 
@@ -55,7 +55,7 @@ export class TopicWatcher {
   start(): void {
     const { cluster, subscription } = this.#options;
     if (subscription.patterns.length === 0) this.#publish(subscription.names.toSorted());
-    this.#unsubscribe = cluster.onImage((image) => this.#detectDeletions(image));
+    this.#removeMetadataListener = cluster.onImage((image) => this.#detectDeletions(image));
     void this.#poll();
   }
 
@@ -73,7 +73,7 @@ export class TopicWatcher {
 
   close(): void {
     this.#closing.abort();
-    this.#unsubscribe();
+    this.#removeMetadataListener();
     this.#timer?.cancel();
   }
 

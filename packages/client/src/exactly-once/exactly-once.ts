@@ -30,7 +30,7 @@ import type {
 import { type DeadLetter, deadLetterRecord } from '../consumer/run/dead-letter.ts';
 import { type RetryOptions, RetryPolicy } from '../consumer/run/retry-policy.ts';
 import { processingChannel, type ProcessingMessage } from '../diagnostics/channels.ts';
-import { abortedError, clientError, KafkaError } from '../errors/kafka-error.ts';
+import { clientError, KafkaError } from '../errors/kafka-error.ts';
 import { isTransactionRetriable } from '../producer/transaction/transaction-errors.ts';
 import type { OffsetInTransaction, Transaction } from '../producer/transaction/transactional-producer.ts';
 import type { ConsumerRecord, RecordToSend, TopicPartition } from '../record.ts';
@@ -228,7 +228,7 @@ class OpenBatch<R extends ConsumerRecord> {
     return this.has(this.#revoked) || this.#ranges.some(({ partition }) => partition.signal.aborted);
   }
 
-  committed(positions: readonly RangePosition[]): void {
+  markCommitted(positions: readonly RangePosition[]): void {
     for (const { range, next } of positions) {
       range.first = next;
       this.#source.committed(range.partition, next);
@@ -320,22 +320,22 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
   readonly #options: ExactlyOnceOptions;
   readonly #handler: ExactlyOnceHandler<R>;
   readonly #context: ExactlyOnceContext;
-  readonly #policy: RetryPolicy;
+  readonly #retryPolicy: RetryPolicy;
   readonly #transientPolicy: RetryPolicy;
   readonly #failurePolicy: FailurePolicy;
-  readonly #stop: AbortSignal | undefined;
+  readonly #stopSignal: AbortSignal | undefined;
   readonly #maxRecords: number;
   #batch: OpenBatch<R> | undefined;
   /** Stops collecting records for the current batch. */
-  #collecting: AbortController | undefined;
+  #collectAbort: AbortController | undefined;
   /** Aborts the open transaction when one of its partitions is lost or its revocation times out. */
   #transactionAbort: AbortController | undefined;
   /** Resolves when the current batch has ended. */
   #batchEnded: Promise<void> = Promise.resolve();
   /** Numbers of failures since the last commit, by cause. */
-  #attempts = 0;
+  #handlerFailures = 0;
   #transientFailures = 0;
-  #failures = 0;
+  #otherFailures = 0;
 
   constructor(
     consumer: ExactlyOnceConsumer<R>,
@@ -347,10 +347,10 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
     this.#options = options;
     this.#handler = handler;
     this.#context = context;
-    this.#policy = new RetryPolicy(options.retry ?? {}, context.random);
+    this.#retryPolicy = new RetryPolicy(options.retry ?? {}, context.random);
     this.#transientPolicy = new RetryPolicy(TRANSIENT_RETRY, context.random);
     this.#failurePolicy = new FailurePolicy(options.onFailure ?? 'stop', consumer, context);
-    this.#stop = options.signal;
+    this.#stopSignal = options.signal;
     this.#maxRecords = options.maxRecords ?? DEFAULT_MAX_RECORDS;
   }
 
@@ -359,11 +359,11 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
     const resumeAutoCommit = await source.suspendAutoCommit();
     const unsubscribe = source.onRevoke((partitions, deadline) => this.#onRevoke(partitions, deadline));
     try {
-      while (this.#stop?.aborted !== true) {
+      while (this.#stopSignal?.aborted !== true) {
         const first = await this.#next();
         if (first === undefined) return;
         const failure = await this.#process(first);
-        if (failure === undefined) this.#attempts = this.#transientFailures = this.#failures = 0;
+        if (failure === undefined) this.#handlerFailures = this.#transientFailures = this.#otherFailures = 0;
         else await this.#backOff(failure);
       }
     } finally {
@@ -396,9 +396,9 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
       const idle = new AbortController();
       const timer = this.#context.clock.setTimer(IDLE_COMMIT_MS, () => idle.abort());
       const polled = await this.#poll(this.#maxRecords, idle.signal).finally(() => timer.cancel());
-      if (polled !== undefined || !idle.signal.aborted || this.#stop?.aborted === true) return polled;
+      if (polled !== undefined || !idle.signal.aborted || this.#stopSignal?.aborted === true) return polled;
       // A failure is harmless. The commit is repeated on the next idle timeout.
-      await this.#consumer.source.commit(this.#stop).catch(() => {});
+      await this.#consumer.source.commit(this.#stopSignal).catch(() => {});
     }
   }
 
@@ -415,7 +415,7 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
     const watch = (): void => {
       watched = batch.partitions;
       for (const { signal } of watched)
-        signal.addEventListener('abort', this.#onPartitionLost, { once: true });
+        signal.addEventListener('abort', this.#onPartitionInvalidated, { once: true });
     };
     try {
       if ('skipped' in first) {
@@ -432,7 +432,7 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
       watch();
       return await this.#attempt(batch);
     } finally {
-      for (const { signal } of watched) signal.removeEventListener('abort', this.#onPartitionLost);
+      for (const { signal } of watched) signal.removeEventListener('abort', this.#onPartitionInvalidated);
       batch.rewind();
       this.#batch = undefined;
       batchEnded.resolve();
@@ -442,16 +442,16 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
   async #attempt(batch: OpenBatch<R>): Promise<Failure | undefined> {
     const failure = await this.#transaction((tx) => this.#call(batch.records, tx), batch.endPositions);
     if (failure?.causedByHandler !== true) return failure;
-    this.#attempts++;
+    this.#handlerFailures++;
     const [firstRecord] = batch.records;
     const { error } = failure;
-    const delay = this.#policy.nextDelay(error, this.#attempts);
+    const delay = this.#retryPolicy.nextDelay(error, this.#handlerFailures);
     if (firstRecord === undefined || delay !== undefined || this.#failurePolicy.stops) {
       if (firstRecord !== undefined)
         this.#failurePolicy.publish(
           delay === undefined ? 'stopped' : 'retry',
           firstRecord,
-          this.#attempts,
+          this.#handlerFailures,
           error,
           delay,
         );
@@ -477,7 +477,7 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
   }
 
   #toFailedRecord(record: R, error: unknown): FailedRecord {
-    return new FailedRecord(this.#consumer.source.raw(record), error, this.#attempts);
+    return new FailedRecord(this.#consumer.source.raw(record), error, this.#handlerFailures);
   }
 
   /**
@@ -528,7 +528,7 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
     } finally {
       this.#transactionAbort = undefined;
     }
-    this.#batch?.committed(positions);
+    this.#batch?.markCommitted(positions);
     return undefined;
   }
 
@@ -543,12 +543,12 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
     const timer = this.#context.clock.setTimer(this.#options.maxWait ?? DEFAULT_MAX_WAIT_MS, () =>
       waitTimeout.abort(),
     );
-    this.#collecting = waitTimeout;
+    this.#collectAbort = waitTimeout;
     try {
       while (
         batch.records.length < this.#maxRecords &&
         !waitTimeout.signal.aborted &&
-        this.#stop?.aborted !== true
+        this.#stopSignal?.aborted !== true
       ) {
         const remaining = this.#maxRecords - batch.records.length;
         const more =
@@ -560,12 +560,12 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
       // The next poll throws the error again, after the earlier records are committed.
     } finally {
       timer.cancel();
-      this.#collecting = undefined;
+      this.#collectAbort = undefined;
     }
   }
 
   async #poll(max: number, extraSignal: AbortSignal | undefined): Promise<FetchedRecords<R> | undefined> {
-    const signals = [this.#stop, extraSignal].filter((signal) => signal !== undefined);
+    const signals = [this.#stopSignal, extraSignal].filter((signal) => signal !== undefined);
     try {
       return await this.#consumer.source.poll(max, AbortSignal.any(signals));
     } catch (error) {
@@ -575,7 +575,7 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
   }
 
   /** Aborts the transaction when one of its partitions is lost or its position changes. */
-  readonly #onPartitionLost = (): void =>
+  readonly #onPartitionInvalidated = (): void =>
     this.#transactionAbort?.abort(
       new Error('a partition in the transaction was lost or its position changed'),
     );
@@ -584,7 +584,7 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
     const batch = this.#batch;
     if (batch === undefined || !batch.has(partitions)) return;
     batch.revoke(partitions);
-    this.#collecting?.abort();
+    this.#collectAbort?.abort();
     const abort = (): void => this.#transactionAbort?.abort(deadline.reason);
     deadline.addEventListener('abort', abort, { once: true });
     if (deadline.aborted) abort();
@@ -610,19 +610,28 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
    * @throws the failure's `error` if it is fatal or the retry policy allows no further attempt
    */
   async #backOff({ error, causedByHandler }: Failure): Promise<void> {
-    if (this.#stop?.aborted === true) return;
+    if (this.#stopSignal?.aborted === true) return;
     if (error instanceof KafkaError && (error.fatal || error.code === 'CLOSED')) throw error;
     let delay: number | undefined;
     if (this.#isTransient(error)) delay = this.#transientPolicy.backoffMs(++this.#transientFailures);
-    else delay = this.#policy.nextDelay(error, causedByHandler ? this.#attempts : ++this.#failures);
+    else
+      delay = this.#retryPolicy.nextDelay(
+        error,
+        causedByHandler ? this.#handlerFailures : ++this.#otherFailures,
+      );
     if (delay === undefined) throw error;
     // If the wait is aborted, the loop sees the stop signal.
-    await cancellableSleep(this.#context, delay, this.#stop, 'exactlyOnce').catch(() => {});
+    await cancellableSleep(this.#context, delay, this.#stopSignal, 'exactlyOnce').catch(() => {});
   }
 }
 
 function lostPartitionError({ topic, partition, signal }: OwnedPartition): KafkaError {
-  if (signal.reason instanceof KafkaError) return abortedError(signal, 'the transaction');
+  if (signal.reason instanceof KafkaError)
+    return clientError(
+      'ABORTED',
+      'the transaction was aborted because a partition was revoked or lost, or its position changed',
+      { cause: signal.reason },
+    );
   return clientError('ABORTED', 'the partition was lost while its records were in a transaction', {
     topic,
     partition,

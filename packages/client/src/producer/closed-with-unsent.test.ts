@@ -81,7 +81,7 @@ void describe('closing a producer whose broker is unresponsive', () => {
         { topic: 't', records: 2, possiblyStored: 0 },
       ],
     );
-    assert.match(error.message, /closed with 3 records not acknowledged within 8000 ms: .*2 of t/);
+    assert.match(error.message, /closed with 3 records not acknowledged within 8000 ms: .*2 for topic t/);
     const [a, b, c] = await Promise.all(sends);
     for (const { code, message } of [a!, b!]) {
       assert.equal(code, 'CLOSED');

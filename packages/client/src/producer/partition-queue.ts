@@ -119,7 +119,7 @@ export class PartitionQueue {
   }
 
   /**
-   * Returns the batch that can be sent now, or the earliest time at which to try again. The batch is not
+   * Returns the batch that can be sent now, or the earliest time at which to retry. The batch is not
    * necessarily closed or compressed yet. `markInFlight()` assigns its sequence.
    */
   pick(conditions: PickConditions): PickResult {
@@ -192,7 +192,7 @@ export class PartitionQueue {
    * Removes an acknowledged batch. Returns `broken` if a later batch has already failed with an unknown
    * outcome and no unacknowledged batch remains. The next sequence that the broker expects is then unknown.
    */
-  acknowledged(batch: ProducerBatch): 'continues' | 'broken' {
+  removeAcknowledged(batch: ProducerBatch): 'continues' | 'broken' {
     this.#remove(batch);
     this.failures = 0;
     this.#probeAfter = NONE;

@@ -2,7 +2,7 @@
 
 import type { CloseOptions } from '../cluster/close-options.ts';
 import type { PartitionInfo } from '../cluster/cluster.ts';
-import { withoutHint } from '../connection/connection-errors.ts';
+import { messageWithoutHint } from '../connection/connection-errors.ts';
 import { KafkaError } from '../errors/kafka-error.ts';
 import type { RecordFor, StoredRecord } from '../record.ts';
 import type { AnyTopic } from '../topic.ts';
@@ -103,21 +103,25 @@ export class UnacknowledgedRecords extends KafkaError {
   readonly topics: readonly UnacknowledgedTopic[];
 
   /** @param connectionError why no broker could be reached, if that was the case */
-  constructor(topics: readonly UnacknowledgedTopic[], timeout: number, unreachable: KafkaError | undefined) {
+  constructor(
+    topics: readonly UnacknowledgedTopic[],
+    timeout: number,
+    connectionError: KafkaError | undefined,
+  ) {
     const count = topics.reduce((sum, { records }) => sum + records, 0);
     const summary = topics
       .map(({ topic, records, possiblyStored }) =>
         possiblyStored === 0
-          ? `${records} of ${topic}`
-          : `${records} of ${topic} (${possiblyStored} may be stored)`,
+          ? `${records} for topic ${topic}`
+          : `${records} for topic ${topic} (${possiblyStored} may be stored)`,
       )
       .join(', ');
-    const reason = unreachable === undefined ? '' : `; ${withoutHint(unreachable)}`;
+    const reason = connectionError === undefined ? '' : `; ${messageWithoutHint(connectionError)}`;
     super('TIMED_OUT', {
       message: `the producer was closed with ${count} ${count === 1 ? 'record' : 'records'} not acknowledged within ${Math.round(timeout)} ms: ${summary}${reason}`,
       retriable: false,
-      hint: unreachable?.hint,
-      cause: unreachable,
+      hint: connectionError?.hint,
+      cause: connectionError,
     });
     this.topics = topics;
   }

@@ -169,7 +169,7 @@ export class IdempotentIdentity implements ProducerIdentity {
         return;
       }
       this.#initializing = false;
-      this.#failed(
+      this.#handleInitFailure(
         error instanceof KafkaError
           ? error
           : new KafkaError('UNKNOWN_SERVER_ERROR', { cause: error, fatal: true }),
@@ -178,7 +178,7 @@ export class IdempotentIdentity implements ProducerIdentity {
     }
   }
 
-  #failed(error: KafkaError): void {
+  #handleInitFailure(error: KafkaError): void {
     if (error.fatal || error.code === 'UNSUPPORTED_BY_BROKER' || error.code === 'CLOSED') {
       this.#sendError = error;
       return;

@@ -110,7 +110,7 @@ function invalidSendError(topic: unknown, record: unknown): KafkaError {
 
 function unknownPartitionError(topic: string, partitions: number, partition: number): KafkaError {
   return new KafkaError('UNKNOWN_TOPIC_OR_PARTITION', {
-    message: `the topic has ${partitions} partitions`,
+    message: `the partition does not exist: the topic's partition count is ${partitions}`,
     errorCode: 3,
     topic,
     partition,
@@ -128,8 +128,8 @@ function topicError(topic: string, error: unknown): KafkaError {
     topic,
     cause: error,
     hint:
-      'Create it first. Either auto.create.topics.enable is off, or the brokers are not allowed to ' +
-      'auto-create this topic.',
+      'Create it first. It was not created automatically, for example because ' +
+      'auto.create.topics.enable is off.',
   });
 }
 
@@ -211,7 +211,7 @@ export class BatchingProducer implements Producer, RecordSink {
   readonly #identity: ProducerIdentity;
   readonly #pool: BufferPool;
   readonly #sender: Sender;
-  readonly #topics: ProducerMetadata;
+  readonly #metadata: ProducerMetadata;
   readonly #accumulator: RecordAccumulator;
   readonly #waitQueue: WaitQueue;
   readonly #time: CachedClock;
@@ -246,13 +246,13 @@ export class BatchingProducer implements Producer, RecordSink {
       events: {
         released: () => this.#waitQueue.advance(),
         memoryShort: () => this.#waitQueue.length > 0,
-        refreshMetadata: () => this.#topics.refresh(),
+        refreshMetadata: () => this.#metadata.refresh(),
         leaderMoved: (queue, leader, epoch) => this.#sender.leaderChanged(queue, leader, epoch),
       },
     });
     transport.onResponse = (broker, outgoing, outcomes) =>
       this.#sender.handleResponse(broker, outgoing, outcomes);
-    this.#topics = new ProducerMetadata(cluster, {
+    this.#metadata = new ProducerMetadata(cluster, {
       leaderChanged: (queue, leader, epoch) => this.#sender.leaderChanged(queue, leader, epoch),
       leaderless: () => this.#sender.leaderless,
     });
@@ -353,7 +353,7 @@ export class BatchingProducer implements Producer, RecordSink {
   /** Fails all queued records and all batches that were never sent, for a transaction abort. */
   abortUnsent(error: KafkaError): void {
     this.#waitQueue.clear(error);
-    for (const entry of this.#topics.waiting()) rejectRecord(entry, error);
+    for (const entry of this.#metadata.waiting()) rejectRecord(entry, error);
     this.#sender.abortUnsent(error);
   }
 
@@ -402,11 +402,11 @@ export class BatchingProducer implements Producer, RecordSink {
     const name = topicName(topic);
     let producerTopic = this.#lastTopic;
     if (producerTopic === undefined || producerTopic.name !== name) {
-      producerTopic = this.#topics.get(name);
+      producerTopic = this.#metadata.get(name);
       this.#lastTopic = producerTopic;
     }
     // The topic may have been evicted while it was idle.
-    if (!producerTopic.used) producerTopic = this.#lastTopic = this.#topics.reactivate(producerTopic);
+    if (!producerTopic.used) producerTopic = this.#lastTopic = this.#metadata.reactivate(producerTopic);
     return producerTopic;
   }
 
@@ -503,7 +503,7 @@ export class BatchingProducer implements Producer, RecordSink {
   async #load(topic: ProducerTopic): Promise<void> {
     try {
       if (topic.partitions > 0) await this.#refresh(topic.name);
-      await this.#topics.load(topic, this.#config.maxBlock, this.#config.autoCreateTopics);
+      await this.#metadata.load(topic, this.#config.maxBlock, this.#config.autoCreateTopics);
     } catch (error) {
       for (const entry of topic.waiting.splice(0)) rejectRecord(entry, topicError(topic.name, error));
       return;
@@ -532,7 +532,7 @@ export class BatchingProducer implements Producer, RecordSink {
   }
 
   #awaitFlush(): Promise<void> {
-    return awaitFlush(this.#sender, [...this.#waitQueue, ...this.#topics.waiting()]);
+    return awaitFlush(this.#sender, [...this.#waitQueue, ...this.#metadata.waiting()]);
   }
 
   async #close(timeout: number): Promise<void> {
@@ -548,7 +548,7 @@ export class BatchingProducer implements Producer, RecordSink {
     const count = new UnacknowledgedCount();
     for (const batch of this.#sender.pending())
       if (!batch.settled) count.add(batch.topic, batch.count, batch.possiblyStored);
-    for (const { finished, topic } of [...this.#waitQueue, ...this.#topics.waiting()])
+    for (const { finished, topic } of [...this.#waitQueue, ...this.#metadata.waiting()])
       if (!finished) count.add(topic.name, 1, false);
     return count.topics;
   }
@@ -559,8 +559,8 @@ export class BatchingProducer implements Producer, RecordSink {
     this.#stopped = true;
     this.#cluster.closed.removeEventListener('abort', this.#onClusterClosed);
     this.#waitQueue.clear(error);
-    for (const entry of this.#topics.waiting()) rejectRecord(entry, error);
-    this.#topics.close();
+    for (const entry of this.#metadata.waiting()) rejectRecord(entry, error);
+    this.#metadata.close();
     this.#sender.stop(reason);
   }
 }

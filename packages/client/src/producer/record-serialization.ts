@@ -121,10 +121,14 @@ function toHeader(topic: AnyTopic | string, key: string, value: HeaderValue): Re
     if (value === null || value instanceof Uint8Array) return { key, value };
     if (typeof value === 'string') return { key, value: Buffer.from(value) };
   }
-  throw clientError('INVALID_ARGUMENT', `header ${key} has the invalid type ${typeof value}`, {
-    topic: topicName(topic),
-    hint: 'A header name must be a string. Its value must be a string, bytes or null.',
-  });
+  throw clientError(
+    'INVALID_ARGUMENT',
+    `header ${key} is invalid: its name has type ${typeof key} and its value has type ${typeof value}`,
+    {
+      topic: topicName(topic),
+      hint: 'A header name must be a string. Its value must be a string, bytes or null.',
+    },
+  );
 }
 
 function isPairs(headers: HeadersToSend): headers is Iterable<readonly [string, HeaderValue]> {

@@ -6,7 +6,7 @@
 //   that responses and other work are processed.
 
 import type { Clock } from '@moldau/runtime';
-import { withoutHint } from '../connection/connection-errors.ts';
+import { messageWithoutHint } from '../connection/connection-errors.ts';
 import { abortedError, clientError, KafkaError } from '../errors/kafka-error.ts';
 import type { AnyTopic } from '../topic.ts';
 import type { RecordGroup } from './batch/record-group.ts';
@@ -27,13 +27,13 @@ export function withAbort<T>(
   if (signal === undefined) return promise;
   return new Promise((resolve, reject) => {
     const onAbort = (): void => reject(abortedError(signal, operation));
-    const settled = (settle: () => void): void => {
+    const finish = (settle: () => void): void => {
       signal.removeEventListener('abort', onAbort);
       settle();
     };
     promise.then(
-      (value) => settled(() => resolve(value)),
-      (error: unknown) => settled(() => reject(error)),
+      (value) => finish(() => resolve(value)),
+      (error: unknown) => finish(() => reject(error)),
     );
     if (signal.aborted) onAbort();
     else signal.addEventListener('abort', onAbort, { once: true });
@@ -44,10 +44,11 @@ export function withAbort<T>(
  * Adds the last connection error, if any, to the message of an ABORTED error. The caller's signal is often a
  * timeout, and the connection error explains the delay.
  */
-export function withConnectionError(error: unknown, unreachable: KafkaError | undefined): unknown {
-  if (unreachable === undefined || !(error instanceof KafkaError) || error.code !== 'ABORTED') return error;
-  const message = `${withoutHint(error)}; the last attempt failed with ${withoutHint(unreachable)}`;
-  return clientError('ABORTED', message, { cause: error.cause, hint: unreachable.hint });
+export function withConnectionError(error: unknown, connectionError: KafkaError | undefined): unknown {
+  if (connectionError === undefined || !(error instanceof KafkaError) || error.code !== 'ABORTED')
+    return error;
+  const message = `${messageWithoutHint(error)}; the last attempt failed with ${messageWithoutHint(connectionError)}`;
+  return clientError('ABORTED', message, { cause: error.cause, hint: connectionError.hint });
 }
 
 /** Number of key and value bytes after which `sendMany()` yields to the event loop. */

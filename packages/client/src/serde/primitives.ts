@@ -137,7 +137,7 @@ function integerWithin(low: number, high: number): (value: unknown) => string | 
       : `expected an integer from ${low} to ${high}`;
 }
 
-function requireNumber(value: unknown): string | undefined {
+function validateNumber(value: unknown): string | undefined {
   return typeof value === 'number' ? undefined : `expected a number, got ${typeof value}`;
 }
 
@@ -165,7 +165,7 @@ const longSerde = numberSerde<number>({
   read: (view) => {
     const value = view.getBigInt64(0);
     if (value > BigInt(Number.MAX_SAFE_INTEGER) || value < BigInt(Number.MIN_SAFE_INTEGER)) {
-      throw new TypeError(`${value} is not a safe integer; declare it as bigint()`);
+      throw new TypeError(`${value} is not a safe integer; use the bigint() serde`);
     }
     return Number(value);
   },
@@ -185,7 +185,7 @@ const bigintSerde = numberSerde<bigint>({
 const floatSerde = numberSerde<number>({
   name: 'float',
   size: 4,
-  validate: requireNumber,
+  validate: validateNumber,
   write: (view, value) => view.setFloat32(0, value),
   read: (view) => view.getFloat32(0),
 });
@@ -193,7 +193,7 @@ const floatSerde = numberSerde<number>({
 const doubleSerde = numberSerde<number>({
   name: 'double',
   size: 8,
-  validate: requireNumber,
+  validate: validateNumber,
   write: (view, value) => view.setFloat64(0, value),
   read: (view) => view.getFloat64(0),
 });

@@ -92,7 +92,7 @@ describe('invalid input', () => {
     );
     assertThrows(() => int().serialize(1.5), /int cannot represent 1.5/);
     assertThrows(() => long().serialize(2 ** 53), /long cannot represent/);
-    assertThrows(() => long().deserialize(unhex('7fffffffffffffff')), /declare it as bigint\(\)/);
+    assertThrows(() => long().deserialize(unhex('7fffffffffffffff')), /use the bigint\(\) serde/);
     assertThrows(() => bigint().serialize(2n ** 63n), /bigint cannot represent/);
     assertThrows(() => double().serialize('1' as never), /expected a number, got string/);
     assertThrows(() => int().deserialize(unhex('0001')), /int requires 4 bytes, got 2/);

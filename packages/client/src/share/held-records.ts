@@ -108,7 +108,7 @@ export interface HeldRecord {
   readonly topic: string;
   readonly partition: SharePartition;
   readonly broker: ShareBrokerSession;
-  readonly bytes: RawAcquiredRecord;
+  readonly raw: RawAcquiredRecord;
   /** Monotonic time at which the acquisition lock expires, in ms. */
   lockedUntil: number;
 }
@@ -141,7 +141,7 @@ export class HeldRecords {
     }
     for (const held of records) {
       held.lockedUntil = now + lockMs * (1 - LOCK_MARGIN);
-      this.#held.set(recordKey(held.partition, held.bytes.offset), held);
+      this.#held.set(recordKey(held.partition, held.raw.offset), held);
       this.#undelivered.push(held);
     }
   }
@@ -151,13 +151,13 @@ export class HeldRecords {
     while (this.#next < this.#undelivered.length) {
       const held = this.#undelivered[this.#next++]!;
       if (held.lockedUntil > now) return held;
-      this.acknowledged(held);
+      this.remove(held);
     }
     return undefined;
   }
 
-  acknowledged({ partition, bytes, broker }: HeldRecord): void {
-    const key = recordKey(partition, bytes.offset);
+  remove({ partition, raw, broker }: HeldRecord): void {
+    const key = recordKey(partition, raw.offset);
     if (this.#held.get(key)?.broker === broker) this.#held.delete(key);
   }
 

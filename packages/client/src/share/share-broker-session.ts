@@ -122,11 +122,11 @@ export class ShareBrokerSession {
     requested: readonly SharePartition[],
     maxRecords: number,
   ): Promise<readonly ShareFetchResult[]> {
-    this.#failWithoutSession();
+    this.#failPendingIfSessionEnded();
     const request = this.#session.fetch(requested);
     const { maxBytes, maxWait, group, strictLimit, connectionKey } = this.#config;
     const sent = this.#takePending();
-    const topics = fetchTopics([...request.added, ...sent.map(({ partition }) => partition)], sent);
+    const topics = buildRequestTopics([...request.added, ...sent.map(({ partition }) => partition)], sent);
     const message = newShareFetchRequest({
       groupId: group,
       memberId: this.#memberId,
@@ -170,7 +170,7 @@ export class ShareBrokerSession {
    * @throws KafkaError only if the request itself fails
    */
   async acknowledge(close = false): Promise<void> {
-    this.#failWithoutSession();
+    this.#failPendingIfSessionEnded();
     if (this.#session.isNew) return;
     const sent = this.#takePending();
     if (sent.length === 0 && !close) return;
@@ -181,7 +181,7 @@ export class ShareBrokerSession {
       memberId: this.#memberId,
       shareSessionEpoch: epoch,
       isRenewAck: renews,
-      topics: fetchTopics(
+      topics: buildRequestTopics(
         sent.map(({ partition }) => partition),
         sent,
       ),
@@ -213,13 +213,13 @@ export class ShareBrokerSession {
         message: item?.errorMessage ?? null,
       };
     });
-    if (close) this.#session.failed();
+    if (close) this.#session.reset();
   }
 
   /** Fails all pending acknowledgements without sending them. */
   abandon(error: KafkaError): void {
     this.#fail(this.#takePending(), error);
-    this.#session.failed();
+    this.#session.reset();
   }
 
   #takePending(): readonly PendingAcknowledgements[] {
@@ -232,7 +232,7 @@ export class ShareBrokerSession {
    * Fails pending acknowledgements if their share session has ended, because the broker has then released
    * those records.
    */
-  #failWithoutSession(): void {
+  #failPendingIfSessionEnded(): void {
     if (!this.#session.isNew || this.#pending.size === 0) return;
     this.#fail(
       this.#takePending(),
@@ -252,7 +252,7 @@ export class ShareBrokerSession {
       this.#session.succeeded();
       return response;
     } catch (error) {
-      this.#session.failed();
+      this.#session.reset();
       const failure =
         error instanceof KafkaError
           ? error
@@ -294,7 +294,7 @@ export class ShareBrokerSession {
   }
 }
 
-function fetchTopics(
+function buildRequestTopics(
   partitions: readonly SharePartition[],
   sent: readonly PendingAcknowledgements[],
 ): FetchTopic[] {

@@ -114,18 +114,18 @@ function deserializeHeld(
   serdes: { readonly key: Serde<unknown>; readonly value: Serde<unknown> },
   acknowledge: Acknowledge,
 ): AcquiredRecord {
-  const { topic, bytes } = held;
+  const { topic, raw } = held;
   const { partition } = held.partition;
   const decode = (part: 'key' | 'value', serde: Serde<unknown>): unknown => {
     try {
-      return serde.deserialize(bytes[part]);
+      return serde.deserialize(raw[part]);
     } catch (cause) {
-      throw new DeserializationError(part, serde.name, { topic, partition, ...bytes }, cause);
+      throw new DeserializationError(part, serde.name, { topic, partition, ...raw }, cause);
     }
   };
   const key = decode('key', serdes.key);
   const value = decode('value', serdes.value);
-  return new AcquiredRecord({ ...bytes, topic, partition, key, value }, acknowledge);
+  return new AcquiredRecord({ ...raw, topic, partition, key, value }, acknowledge);
 }
 
 // Publishes `moldau.process` spans for share records. A span lasts from delivery until the record is

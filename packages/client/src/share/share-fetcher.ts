@@ -161,7 +161,7 @@ export class ShareFetcher {
     if (this.#closed || this.#allBusy()) return;
     const now = this.#cluster.clock.monotonic();
     const byLeader = this.#byLeader(now);
-    for (const id of byLeader.keys()) this.#broker(id);
+    for (const id of byLeader.keys()) this.#getOrCreateSession(id);
     for (const broker of this.#brokers.values()) {
       if (broker.busy || this.#brokerBackoff.isBackingOff(broker.id, now)) continue;
       const requested = byLeader.get(broker.id) ?? [];
@@ -174,7 +174,7 @@ export class ShareFetcher {
         void this.#run(broker, () => broker.acknowledge());
       } else if (requested.length > 0 && capacity > 0) {
         void this.#run(broker, async () => {
-          this.#received(broker, requested, await broker.fetch(requested, capacity));
+          this.#handleFetchResults(broker, requested, await broker.fetch(requested, capacity));
         });
       } else if (broker.hasPending) this.#flushSoon();
       else if (requested.length > 0 && this.#held.undelivered === 0) this.#scheduleLockCheck();
@@ -191,10 +191,10 @@ export class ShareFetcher {
   }
 
   acknowledge(held: HeldRecord, acknowledgement: AcknowledgeType): void {
-    held.broker.add(held.partition, held.bytes.offset, acknowledgement);
+    held.broker.add(held.partition, held.raw.offset, acknowledgement);
     if (acknowledgement === 'renew') this.sendRequests();
     else {
-      this.#held.acknowledged(held);
+      this.#held.remove(held);
       this.#flushSoon();
     }
   }
@@ -259,10 +259,10 @@ export class ShareFetcher {
     return byLeader;
   }
 
-  #broker(id: number): ShareBrokerSession {
+  #getOrCreateSession(id: number): ShareBrokerSession {
     let broker = this.#brokers.get(id);
     if (broker === undefined) {
-      const config = { ...this.#config, connectionKey: this.#connectionKey.name };
+      const config = { ...this.#config, connectionKey: this.#connectionKey.key };
       broker = new ShareBrokerSession(id, this.#cluster, config, this.#memberId, (results) =>
         this.#reportResults(results),
       );
@@ -308,7 +308,7 @@ export class ShareFetcher {
     void this.#refresh();
   }
 
-  #received(
+  #handleFetchResults(
     broker: ShareBrokerSession,
     requested: readonly SharePartition[],
     results: readonly ShareFetchResult[],
@@ -338,7 +338,7 @@ export class ShareFetcher {
         broker.add(partition, offset, 'gap'),
       );
       this.#held.add(
-        records.map((bytes) => ({ topic, partition, broker, bytes, lockedUntil: 0 })),
+        records.map((raw) => ({ topic, partition, broker, raw, lockedUntil: 0 })),
         now,
         lockMs,
       );

@@ -104,7 +104,7 @@ export class ShareMembership {
         this.#fail(toFatalError(error));
         return;
       }
-      delayMs = this.#retryDelay(error);
+      delayMs = this.#recordFailure(error);
     }
     if (!this.#stopped) this.#timer = this.#cluster.clock.setTimer(delayMs, () => void this.#heartbeat());
   }
@@ -143,20 +143,24 @@ export class ShareMembership {
       }
       return this.#schedule.next(response.heartbeatIntervalMs);
     }
-    const error = (fatal: boolean): KafkaError =>
+    const createError = (fatal: boolean): KafkaError =>
       brokerError(errorCode, { message: response.errorMessage, group: this.#group, fatal });
     if (errorCode === ErrorCode.UNKNOWN_MEMBER_ID || errorCode === ErrorCode.FENCED_MEMBER_EPOCH) {
       this.#epoch = JOIN_EPOCH;
       this.#events.assigned([]);
-      return this.#retryDelay(error(false));
+      return this.#recordFailure(createError(false));
     }
     if (errorCode === ErrorCode.NOT_COORDINATOR || errorCode === ErrorCode.COORDINATOR_NOT_AVAILABLE) {
       this.#cluster.invalidateCoordinator('group', this.#group);
-      return this.#retryDelay(error(false));
+      return this.#recordFailure(createError(false));
     }
     if (isRetriable(errorCode) && errorCode !== ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-      return this.#retryDelay(error(false));
-    this.#fail(errorCode === ErrorCode.UNSUPPORTED_VERSION ? this.#disabledError(error(true)) : error(true));
+      return this.#recordFailure(createError(false));
+    this.#fail(
+      errorCode === ErrorCode.UNSUPPORTED_VERSION
+        ? this.#disabledError(createError(true))
+        : createError(true),
+    );
     return 0;
   }
 
@@ -174,7 +178,7 @@ export class ShareMembership {
   }
 
   /** Records a failed heartbeat. Returns the backoff in ms. */
-  #retryDelay(error: KafkaError): number {
+  #recordFailure(error: KafkaError): number {
     this.#failure = error;
     this.#failures++;
     return backoff(this.#cluster.retryBackoff, this.#failures, this.#cluster.random);

@@ -90,5 +90,8 @@ export function resolveShareConfig(options: ShareConsumerOptions): ShareConsumer
 
 function checkInteger(value: number, low: number, name: string): number {
   if (Number.isInteger(value) && value >= low && value <= 2_147_483_647) return value;
-  throw clientError('INVALID_ARGUMENT', `\`${name}\` must be an integer of at least ${low}, got ${value}`);
+  throw clientError(
+    'INVALID_ARGUMENT',
+    `\`${name}\` must be an integer from ${low} to 2147483647, got ${value}`,
+  );
 }

@@ -39,7 +39,7 @@ test('starts a new session after a failure', () => {
   session.fetch([p(0)]);
   session.succeeded();
   session.fetch([p(0), p(1)]);
-  session.failed();
+  session.reset();
   assert.equal(session.isNew, true);
   assert.equal(summarize(session.fetch([p(1)])), '0 +1 -');
 });

@@ -1,7 +1,7 @@
 // The client side of one broker's share session (KIP-932). The broker remembers the partitions, so requests
 // carry only changes.
 //
-//         ┌── failed: the broker lost the session, or a request had no response
+//         ┌── reset: a request failed, or the session was closed
 //         v
 //   new (epoch 0) ──succeeded──> open (epoch 1, 2, …, wrapping to 1) ──close──> final (epoch -1)
 //
@@ -74,7 +74,7 @@ export class ShareSession {
     this.#epoch = this.#epoch === MAX_EPOCH ? 1 : this.#epoch + 1;
   }
 
-  failed(): void {
+  reset(): void {
     this.#epoch = INITIAL_EPOCH;
     this.#partitions = new Map();
     this.#requested = undefined;

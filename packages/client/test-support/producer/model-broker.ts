@@ -159,11 +159,11 @@ export class ModelBrokers implements ProduceTransport {
       } else {
         if (fault.kind === 'lost-after') process();
         if (fault.kind === 'lost-late') this.#addDelayed(broker, fault.after ?? 0, process);
-        const lost = clientError('CONNECTION_FAILED', 'the connection broke', { retriable: true });
+        const requestError = clientError('CONNECTION_FAILED', 'the connection broke', { retriable: true });
         this.sender.handleResponse(
           broker,
           outgoing,
-          outgoing.map(() => ({ lost, unsent: fault.kind === 'unsent' })),
+          outgoing.map(() => ({ requestError, unsent: fault.kind === 'unsent' })),
         );
       }
     });

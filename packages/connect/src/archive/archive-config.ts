@@ -67,8 +67,9 @@ export const ARCHIVE_CONFIG_DEF = {
     { default: 'NONE' },
   ),
   'behavior.on.null.values': oneOf(
-    'how to handle a null value. `write` writes it, but rejects the record in formats with columns. ' +
-      '`ignore` skips the record, and `fail` rejects it',
+    'how to handle a null value. `ignore` skips the record, and `fail` rejects it. `write` ' +
+      'writes the null to text files, and to JSON files if "columns" is not set. With other formats, ' +
+      '`write` rejects the record',
     ['write', 'ignore', 'fail'],
     { default: 'write' },
   ),
@@ -89,9 +90,13 @@ export const ARCHIVE_CONFIG_DEF = {
     ),
   ),
   'rotate.schedule.interval.ms': optional(
-    integer('publish files at each multiple of this interval after midnight in timezone; -1: never', {
-      min: -1,
-    }),
+    integer(
+      'publish files at each multiple of this interval, counted from midnight in the zone set by ' +
+        '"timezone"; -1: never',
+      {
+        min: -1,
+      },
+    ),
   ),
   'partitioner.class': oneOf(
     'the subdirectories: none, partition=N, by hour, by day, by path.format, or by fields',
@@ -254,7 +259,11 @@ function archiveWarnings(config: ArchiveConfig): readonly string[] {
     ['path.format', partitioner === 'time', 'the time partitioner (TimeBasedPartitioner)'],
     ['partition.duration.ms', partitioner === 'time', 'the time partitioner (TimeBasedPartitioner)'],
     ['timestamp.field', readsField, 'a time partitioner with "timestamp.extractor": RecordField'],
-    ['gzip', format !== 'parquet' && format !== 'avro', 'a line format. Use "parquet.codec" or "avro.codec"'],
+    [
+      'gzip',
+      format !== 'parquet' && format !== 'avro',
+      'the format json, csv, text or bytes. Use "parquet.codec" or "avro.codec"',
+    ],
   ] as const;
   return conditions
     .filter(([name, applies]) => !applies && config[name] !== undefined && config[name] !== false)

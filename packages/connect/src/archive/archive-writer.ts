@@ -138,7 +138,7 @@ export class ArchiveChain {
         link.files.every(
           ({ from, to }) => from.startsWith(`${this.#directory}/`) && !PARENT.test(`${from}/${to}`),
         );
-      if (!isValid) throw new Error('It has an invalid offset, or a path outside the archive.');
+      if (!isValid) throw new Error('The commit file has an invalid offset, or a path outside the archive.');
       return link;
     } catch (cause) {
       throw new ConnectorFailure(`The archive's commit file ${path} is corrupt. Restore it.`, { cause });
@@ -367,7 +367,7 @@ export class ArchiveWriter implements PartitionWriter {
   /** The offset after the last record that was passed to put(). */
   #next = 0;
   /** Records before this offset are in the archive, or were rejected or ignored. */
-  #durable = 0;
+  #durableOffset = 0;
   #failure: { readonly error: unknown } | undefined;
 
   constructor(options: ArchiveOptions, partition: TopicPartition) {
@@ -378,7 +378,7 @@ export class ArchiveWriter implements PartitionWriter {
 
   async open(): Promise<this> {
     await this.#chain.open();
-    this.#next = this.#durable = this.#chain.position;
+    this.#next = this.#durableOffset = this.#chain.position;
     return this;
   }
 
@@ -420,11 +420,11 @@ export class ArchiveWriter implements PartitionWriter {
     });
     for (let sealed; (sealed = this.#sealed[0]) !== undefined; this.#sealed.shift()) {
       await this.#publish(sealed).catch(rethrowClassified);
-      this.#durable = sealed.next;
+      this.#durableOffset = sealed.next;
       await this.#removeStaged(sealed.files);
     }
-    if (this.#records === 0) this.#durable = this.#next;
-    return this.#durable;
+    if (this.#records === 0) this.#durableOffset = this.#next;
+    return this.#durableOffset;
   }
 
   async discard(): Promise<void> {

@@ -70,7 +70,7 @@ export function parseColumns(texts: readonly string[]): Table | string {
     if (schema === undefined || /^@?$/.test(path))
       return `"${text}" is not a column. Write FIELD or FIELD:TYPE, where TYPE is ${COLUMN_TYPES}`;
     const field = identifier(path.replace(/^@/, ''));
-    if (columns.some(([, item]) => item.field === field)) return `there are two columns "${field}"`;
+    if (columns.some(([, item]) => item.field === field)) return `two columns have the name "${field}"`;
     columns.push([path, { ...schema, field, optional: true }]);
   }
   const row = (record: SinkRecord): unknown => {

@@ -78,7 +78,7 @@ export class DirectoryStore implements FileStore {
   readonly #disk: Disk;
   readonly #root: string;
   /** Directories whose creation is known to be durable. */
-  readonly #durable = new Set<string>();
+  readonly #durableDirectories = new Set<string>();
 
   constructor(disk: Disk, root: string) {
     this.#disk = disk;
@@ -159,13 +159,13 @@ export class DirectoryStore implements FileStore {
   async #makeParent(file: string): Promise<string> {
     const directory = parentDirectory(file);
     // A retention job may have removed the directory since it was cached.
-    if (this.#durable.has(directory) && (await this.#disk.exists(directory))) return directory;
-    this.#durable.delete(directory);
+    if (this.#durableDirectories.has(directory) && (await this.#disk.exists(directory))) return directory;
+    this.#durableDirectories.delete(directory);
     await this.#disk.makeDirectory(directory);
     for (let current = directory; current.length > this.#root.length; current = parentDirectory(current))
       await this.#disk.syncDirectory(parentDirectory(current));
-    if (this.#durable.size >= MAX_CACHED_DIRECTORIES) this.#durable.clear();
-    this.#durable.add(directory);
+    if (this.#durableDirectories.size >= MAX_CACHED_DIRECTORIES) this.#durableDirectories.clear();
+    this.#durableDirectories.add(directory);
     return directory;
   }
 }

@@ -207,5 +207,5 @@ void test('a timestamp column uses the unit of a typed field', () => {
 
 void test('reports invalid columns', () => {
   assert.match(parseColumns(['amount:number']) as string, /"amount:number" is not a column/);
-  assert.match(parseColumns(['a.b', 'a_b']) as string, /two columns "a_b"/);
+  assert.match(parseColumns(['a.b', 'a_b']) as string, /two columns have the name "a_b"/);
 });

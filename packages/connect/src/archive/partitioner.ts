@@ -70,7 +70,9 @@ export function byFields(paths: readonly string[]): Partitioner {
 function fieldText(record: SinkRecord, path: string): string {
   const { schema, value } = selectField(record, path);
   if (value === undefined && schema === undefined && record.valueSchema?.type === 'struct')
-    throw new DataError('The schema lacks this field of "partition.field.name".', { path: [path] });
+    throw new DataError('"partition.field.name" lists this field, but the schema does not have it.', {
+      path: [path],
+    });
   if (value === undefined || value === null) return 'null';
   const payload = toPayload(schema, value, READABLE);
   if (typeof payload === 'string' || typeof payload === 'boolean' || isNumeric(payload))

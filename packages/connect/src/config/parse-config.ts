@@ -104,7 +104,7 @@ export function parseConfig<S extends ConfigDef>(
     if (
       value === undefined ||
       value === null ||
-      (empty && (definition.optional || isEmpty(definition.default)))
+      (empty && (definition.optional || isEmptyList(definition.default)))
     ) {
       if (definition.default === undefined && !definition.optional)
         addError(`"${name}" is missing (${definition.doc}). It must be ${definition.kind}.`);
@@ -142,7 +142,7 @@ function parseValue(
   return parsed;
 }
 
-const isEmpty = (value: unknown): boolean => Array.isArray(value) && value.length === 0;
+const isEmptyList = (value: unknown): boolean => Array.isArray(value) && value.length === 0;
 
 /** Matches a URL with user info, or with a password parameter. */
 const CONTAINS_CREDENTIALS = /:\/\/[^/]*@|password=/i;

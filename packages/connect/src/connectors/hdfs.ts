@@ -269,7 +269,7 @@ export const hdfs = defineSink({
   },
   ignoredConfigs: {
     ...ARCHIVE_SINK.ignoredConfigs,
-    'logs.dir': 'the commit log is stored under _moldau in "topics.dir"',
+    'logs.dir': 'the commit files are stored under _moldau in "topics.dir"',
     'hadoop.conf.dir': 'WebHDFS needs no Hadoop configuration',
     'hadoop.home': 'WebHDFS needs no Hadoop installation',
     'hive.': 'Hive tables are not created',

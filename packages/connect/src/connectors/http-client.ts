@@ -28,11 +28,10 @@ import { errorMessage } from '../sink/retry.ts';
 //   lacks them.
 
 const storeType = optional(
-  oneOf('the format of the store. As in Java, the actual format is detected from the content', [
-    'JKS',
-    'PKCS12',
-    'PEM',
-  ]),
+  oneOf(
+    'the format of the store. This config has no effect, because the format is detected from the content',
+    ['JKS', 'PKCS12', 'PEM'],
+  ),
 );
 
 const TLS_CONFIG_DEF = {
@@ -165,9 +164,12 @@ async function loadContext(prefix: string, tls: TlsConfig): Promise<SecureContex
       maxVersion: tls.protocol ?? 'TLSv1.3',
     });
   } catch (error) {
-    throw new ConnectorFailure(`Cannot load the stores of "${prefix}*": ${errorMessage(error)}`, {
-      cause: error,
-    });
+    throw new ConnectorFailure(
+      `Cannot load the keystore or truststore configured with "${prefix}*": ${errorMessage(error)}`,
+      {
+        cause: error,
+      },
+    );
   }
 }
 

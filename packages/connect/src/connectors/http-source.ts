@@ -21,7 +21,7 @@ import { classifyRecordError } from '../source/source-record.ts';
 //     400   the body is not JSON, or not a valid record
 //     413   the request is too large
 //     429   this client address sent too many requests
-//     503   the records were not stored; the client should retry
+//     503   not all records were stored; the client should retry
 //
 // Invariants:
 // - The status is 204 only if every record of the request is stored.
@@ -198,7 +198,8 @@ export const httpSource = defineSource({
       },
     ),
     'max.connections': integer(
-      'maximum number of open connections; at the limit, the oldest idle one is closed for a new one',
+      'maximum number of open connections; at the limit, the client address with the most ' +
+        'connections loses its oldest idle one',
       {
         default: 4000,
         min: 1,

@@ -39,14 +39,14 @@ export class BucketStore implements FileStore {
     this.#bucket = bucket;
   }
 
-  async upload(staged: string, to: string, bytes: number): Promise<void> {
-    const file = await this.#disk.open(staged, { mode: 'read' });
+  async upload(stagedPath: string, to: string, expectedBytes: number): Promise<void> {
+    const file = await this.#disk.open(stagedPath, { mode: 'read' });
     try {
       const content = new Uint8Array(await file.size());
       let size = 0;
       for (let length = 1; length > 0 && size < content.length; size += length)
         length = await file.read(content.subarray(size), size);
-      checkSize(staged, size, bytes);
+      checkSize(stagedPath, size, expectedBytes);
       // The object store verifies the upload's checksum.
       await this.#bucket.put(to, [content]);
     } finally {
@@ -121,7 +121,9 @@ export const s3 = defineSink({
         },
       },
     ),
-    's3.region': optional(nonEmptyString('the region of the bucket. Default: discovered')),
+    's3.region': optional(
+      nonEmptyString('the region of the bucket. By default, it is detected automatically'),
+    ),
     'store.url': optional(url('the endpoint of an S3-compatible store')),
     'aws.access.key.id': optional(
       nonEmptyString('the access key id. Default: the AWS credential provider chain'),
@@ -155,7 +157,8 @@ export const s3 = defineSink({
     's3.elastic.buffer.': 'objects are staged on the local disk',
     's3.http.send.expect.continue': 'the header is never sent',
     's3.send.digest': 'every upload has a CRC32 checksum',
-    's3.path.style.access.enabled': 'path style is used with "store.url", and virtual hosts with Amazon',
+    's3.path.style.access.enabled':
+      'path-style URLs are used if "store.url" is set, and virtual-hosted-style URLs otherwise',
     'keys.format.class': 'keys are not stored',
     'headers.format.class': 'headers are not stored',
   },

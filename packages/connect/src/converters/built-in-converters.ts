@@ -28,12 +28,13 @@ interface Charset {
 }
 
 /**
- * Returns a charset that encodes each of the first `size` Unicode code points as one byte of the same value.
+ * Returns a charset that encodes each of the first `codePointCount` Unicode code points as one byte of the
+ * same value.
  */
-function singleByte(name: string, size: number): Charset {
+function singleByte(name: string, codePointCount: number): Charset {
   const requireEncodable = (text: string): string => {
     for (let index = 0; index < text.length; index++)
-      if (text.charCodeAt(index) >= size)
+      if (text.charCodeAt(index) >= codePointCount)
         throw new DataError(`The text ${describeValue(text)} is not ${name}.`);
     return text;
   };

@@ -29,7 +29,7 @@ export interface Converter {
 export interface ConverterContext {
   readonly part: 'key' | 'value';
   /** Whether the config selects the converter by its Java class name. If so, that class's defaults apply. */
-  readonly byClass: boolean;
+  readonly selectedByClassName: boolean;
   readonly clock: Clock;
 }
 

@@ -120,12 +120,14 @@ export const jsonConverter = defineConverter({
   configDef: {
     'schemas.enable': optional(
       boolean(
-        'whether records have an envelope of schema and payload. The default is true for the Java class name, and false for json',
+        'whether records have an envelope of schema and payload. Default: true if the converter is ' +
+          'selected by its Java class name or schema.content is set, otherwise false',
       ),
     ),
     'schema.content': optional(
       nonEmptyString(
-        'with schemas.enable: the schema of all records that are read, which then have no envelope (KIP-1054)',
+        'a fixed schema for all records that are read. The records then have no envelope (KIP-1054). ' +
+          'schemas.enable must not be false',
       ),
     ),
     'schemas.cache.size': integer('the maximum number of cached schemas', { default: 1000, min: 1 }),
@@ -147,15 +149,15 @@ export const jsonConverter = defineConverter({
       return [`"schema.content" is not a valid schema. ${(error as Error).message}`];
     }
   },
-  open(config, { byClass, part }) {
+  open(config, { selectedByClassName, part }) {
     const { 'schema.content': content, 'replace.null.with.default': replaceNull } = config;
     const fixedSchema = content === undefined ? undefined : readEnvelopeSchema(parseJson(content));
-    const envelope = config['schemas.enable'] ?? (byClass || fixedSchema !== undefined);
+    const hasEnvelope = config['schemas.enable'] ?? (selectedByClassName || fixedSchema !== undefined);
     const style = {
       plainDecimals: config['decimal.format'] === 'NUMERIC',
       javaScale: true,
       replaceNull,
-      jsonAsText: envelope,
+      jsonAsText: hasEnvelope,
     };
     const schemaText = style.plainDecimals ? numericEnvelopeSchemaText : envelopeSchemaText;
     const schemas = new SchemaCache(config['schemas.cache.size']);
@@ -171,14 +173,14 @@ export const jsonConverter = defineConverter({
     return {
       read(bytes): Data {
         const json = parseJsonBytes(bytes);
-        if (!envelope) return { schema: undefined, value: json };
+        if (!hasEnvelope) return { schema: undefined, value: json };
         const { schema, value } = unwrap(json);
         return { schema, value: fromPayload(schema, value, replaceNull, new ValueBudget(bytes.length)) };
       },
       write({ schema, value }) {
         if (schema === undefined && value === null) return null;
         const payload = stringifyJson(value, schema, style);
-        if (!envelope) return Buffer.from(payload);
+        if (!hasEnvelope) return Buffer.from(payload);
         return Buffer.from(
           `{"schema":${schema === undefined ? 'null' : schemaText(schema)},"payload":${payload}}`,
         );

@@ -20,7 +20,7 @@ import { ValueBudget } from './limits.ts';
 import {
   decimalValue,
   isDecimal,
-  isTime,
+  isConnectTemporal,
   getScale,
   temporalCount,
   getTemporalType,
@@ -37,7 +37,7 @@ import {
 
 interface Mode {
   /** Whether the input is the payload of a JSON envelope, in which bytes and decimals are base64 strings. */
-  readonly payload: boolean;
+  readonly isPayload: boolean;
   /** Whether an explicit null is replaced by the schema's default. An absent field is always replaced. */
   readonly replaceNull: boolean;
   /** Limits the size of the result, which absent fields and defaults can make larger than the input. */
@@ -60,7 +60,7 @@ const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/;
 export function conform(schema: DataSchema | undefined, value: unknown): unknown {
   return schema === undefined
     ? value
-    : convert(schema, value, { payload: false, replaceNull: false, budget: new ValueBudget() });
+    : convert(schema, value, { isPayload: false, replaceNull: false, budget: new ValueBudget() });
 }
 
 /**
@@ -75,7 +75,7 @@ export function fromPayload(
   replaceNull = true,
   budget = new ValueBudget(),
 ): unknown {
-  return schema === undefined ? payload : convert(schema, payload, { payload: true, replaceNull, budget });
+  return schema === undefined ? payload : convert(schema, payload, { isPayload: true, replaceNull, budget });
 }
 
 export function hasDefault(schema: DataSchema): boolean {
@@ -92,7 +92,7 @@ export function getDefault(schema: DataSchema): unknown {
 const decodedDefault = memoizeBySchema((schema): { readonly value: unknown; readonly size: number } => {
   const budget = new ValueBudget();
   budget.reserveText(JSON.stringify(schema.default).length);
-  const value = convert(schema, schema.default, { payload: true, replaceNull: false, budget });
+  const value = convert(schema, schema.default, { isPayload: true, replaceNull: false, budget });
   return { value, size: budget.used };
 });
 
@@ -202,7 +202,7 @@ function convert(schema: DataSchema, value: unknown, mode: Mode): unknown {
   if (schema.name !== undefined) {
     if (isDecimal(schema)) {
       const decimal =
-        mode.payload && typeof value === 'string'
+        mode.isPayload && typeof value === 'string'
           ? fromUnscaled(bigIntFromBytes(fromBase64(value)), getScale(schema))
           : decimalValue(schema, value);
       mode.budget.reserveText(decimal.digits.length);
@@ -227,7 +227,7 @@ function convert(schema: DataSchema, value: unknown, mode: Mode): unknown {
       return value;
     case 'bytes':
       if (value instanceof Uint8Array) return value;
-      if (mode.payload) return fromBase64(value);
+      if (mode.isPayload) return fromBase64(value);
       throw mismatch('bytes', value);
     case 'string':
     case 'boolean':
@@ -245,16 +245,16 @@ function conformTemporal(schema: DataSchema, value: unknown): unknown {
   const count = temporalCount(schema, value);
   if (schema.type === 'string') return temporalValue(schema, count);
   const integer = conformInteger(schema.type as 'int32' | 'int64', count);
-  return isTime(schema) ? temporalValue(schema, count) : integer;
+  return isConnectTemporal(schema) ? temporalValue(schema, count) : integer;
 }
 
-function conformFloat(type: 'float' | 'double', value: unknown, { payload }: Mode): number {
+function conformFloat(type: 'float' | 'double', value: unknown, { isPayload }: Mode): number {
   if (NON_FINITE.has(value)) return Number(value);
   if (!isNumeric(value)) throw mismatch('a number', value);
-  const double = payload ? Number(value) : toDouble(value);
+  const double = isPayload ? Number(value) : toDouble(value);
   const result = type === 'double' ? double : shortestFloat32(double);
   if (typeof value === 'number' && !Number.isFinite(value)) return value;
-  const fits = payload
+  const fits = isPayload
     ? Number.isFinite(result) && (result !== 0 || exactDouble(value) === 0)
     : result === double || Math.fround(double) === double;
   if (!fits) throw new DataError(`The type ${type} cannot hold ${describeValue(value)} exactly.`);

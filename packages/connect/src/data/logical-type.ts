@@ -143,7 +143,7 @@ export function isDecimal({ name, type }: DataSchema): boolean {
 /**
  * Returns whether the schema is Kafka Connect's Date, Time or Timestamp. Their values are JavaScript Dates.
  */
-export function isTime({ name, type }: DataSchema): boolean {
+export function isConnectTemporal({ name, type }: DataSchema): boolean {
   return name === TIMESTAMP ? type === 'int64' : (name === DATE || name === TIME) && type === 'int32';
 }
 
@@ -209,7 +209,7 @@ export function temporalText(schema: DataSchema, value: unknown): string {
  */
 export function temporalValue(schema: DataSchema, count: bigint): unknown {
   if (schema.type === 'string') return temporalText(schema, count);
-  if (!isTime(schema)) return fromBigInt(count);
+  if (!isConnectTemporal(schema)) return fromBigInt(count);
   const millis = schema.name === DATE ? count * 86_400_000n : count;
   return millis > MAX_DATE_MILLIS || millis < -MAX_DATE_MILLIS ? fromBigInt(count) : new Date(Number(millis));
 }

@@ -19,7 +19,7 @@ import { checkDepth, MAX_DEPTH } from './limits.ts';
 import {
   decimalValue,
   isDecimal,
-  isTime,
+  isConnectTemporal,
   getLogicalType,
   getScale,
   temporalCount,
@@ -113,7 +113,7 @@ function logicalPayload(schema: DataSchema, value: unknown, style: PayloadStyle)
   }
   if (isDecimal(schema)) return toBase64(bigIntToBytes(toUnscaled(value, getScale(schema))));
   if (style.isoTimes !== true)
-    return isTime(schema) ? fromBigInt(temporalCount(schema, conform(schema, value))) : undefined;
+    return isConnectTemporal(schema) ? fromBigInt(temporalCount(schema, conform(schema, value))) : undefined;
   if (getLogicalType(schema)?.kind === 'decimal') return decimalValue(schema, value);
   return schema.type !== 'string' && getTemporalType(schema) !== undefined
     ? temporalText(schema, value)

@@ -128,7 +128,7 @@ export function setField(object: Record<string, unknown>, name: string, value: u
 }
 
 /** Returns a field's schema without the field name. */
-export function withoutField(field: FieldSchema): DataSchema {
+export function withoutFieldName(field: FieldSchema): DataSchema {
   const { field: _, ...schema } = field;
   return schema;
 }

@@ -9,7 +9,7 @@ import { getDefault, isFieldHolder } from './conform.ts';
 import { DataError, describeValue } from './data-error.ts';
 import { exactDouble, ExactNumber, isIntegerLiteral, shortestFloat32 } from './exact-number.ts';
 import { checkDepth } from './limits.ts';
-import { isTime, temporalText } from './logical-type.ts';
+import { isConnectTemporal, temporalText } from './logical-type.ts';
 import { stringifyJson, toBase64 } from './payload.ts';
 import { type DataSchema, getField, TIME, TIMESTAMP } from './schema.ts';
 
@@ -22,7 +22,7 @@ const INSTANT: DataSchema = { type: 'int64', name: TIMESTAMP };
  */
 export function valueText(value: unknown, schema?: DataSchema): string {
   const type = schema?.type === 'json' ? undefined : schema?.type;
-  if (schema !== undefined && isTime(schema)) return timeText(value, schema);
+  if (schema !== undefined && isConnectTemporal(schema)) return timeText(value, schema);
   if (value instanceof Date) return timeText(value, INSTANT);
   if (value instanceof Uint8Array) return toBase64(value);
   if (typeof value === 'number') {

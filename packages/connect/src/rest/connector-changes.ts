@@ -74,7 +74,10 @@ export class ConnectorChanges {
   async patch(name: string, changes: RawConfig): Promise<void> {
     // Start from the masked config, so that put() recognizes the stored secrets and checks where they would
     // be sent.
-    const config = maskConnectorConfig(this.#views.connector(name).config, this.#worker.options.plugins);
+    const config = maskConnectorConfig(
+      this.#views.requireConnector(name).config,
+      this.#worker.options.plugins,
+    );
     const patched = Object.entries({ ...config, ...changes }).filter(([, value]) => value !== null);
     await this.put(name, Object.fromEntries(patched), { replace: true });
   }
@@ -85,7 +88,7 @@ export class ConnectorChanges {
    * @throws RestError 404 if it does not exist
    */
   async remove(name: string): Promise<void> {
-    this.#views.connector(name);
+    this.#views.requireConnector(name);
     await this.#worker.writeConfigs(
       configRecord(name, null),
       targetRecord(name, null),

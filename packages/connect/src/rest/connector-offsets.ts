@@ -37,7 +37,7 @@ export class ConnectorOffsets {
    * @throws RestError or KafkaError
    */
   async read(name: string): Promise<{ readonly offsets: readonly StoredOffset[] }> {
-    const connector = this.#views.connector(name);
+    const connector = this.#views.requireConnector(name);
     if (this.#views.type(connector.config) === 'source') return { offsets: this.#worker.offsets.all(name) };
     const committed = await this.#groups.committed(consumerGroupId(connector));
     return {
@@ -130,7 +130,7 @@ export class ConnectorOffsets {
   }
 
   #requireStopped(name: string): StoredConnector {
-    const connector = this.#views.connector(name);
+    const connector = this.#views.requireConnector(name);
     if (connector.targetState === 'STOPPED' && connector.slots.length === 0) return connector;
     throw new RestError(
       400,

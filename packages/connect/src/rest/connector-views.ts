@@ -26,7 +26,7 @@ export class ConnectorViews {
    *
    * @throws RestError 404 if it does not exist
    */
-  connector(name: string): StoredConnector {
+  requireConnector(name: string): StoredConnector {
     const found = this.#worker.connectors.get(name);
     if (found === undefined) throw new RestError(404, `Connector ${name} not found`);
     return found;

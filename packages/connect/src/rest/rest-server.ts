@@ -133,11 +133,11 @@ export class RestServer {
     const text = await readBody(request);
     if (text !== '' && !/^application\/json\b/.test(headers['content-type'] ?? ''))
       throw new RestError(415, 'HTTP 415 Unsupported Media Type');
-    if (route.leader === true && !(await this.#worker.isLeader()))
+    if (route.leaderOnly === true && !(await this.#worker.isLeader()))
       return this.#forward(route.method, url, text);
     const respond = (): RestResponse | Promise<RestResponse> =>
       route.handle({ path, query: url.searchParams, body: text === '' ? undefined : parseBody(text) });
-    return route.leader === true ? this.#changeMutex.run(respond) : respond();
+    return route.leaderOnly === true ? this.#changeMutex.run(respond) : respond();
   }
 
   #find(method: string, pathname: string): RouteMatch {

@@ -31,7 +31,7 @@ export interface RestResponse {
 export interface Route {
   readonly method: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';
   readonly path: string;
-  readonly leader?: boolean;
+  readonly leaderOnly?: boolean;
   /** Handles the request. Throws RestError for an error response. */
   readonly handle: (request: RestRequest) => RestResponse | Promise<RestResponse>;
 }
@@ -77,7 +77,7 @@ function readRoutes(worker: ConnectWorker, views: ConnectorViews): readonly Rout
   });
   const expansions: Readonly<Record<string, (name: string) => unknown>> = {
     status: (name) => views.status(name),
-    info: (name) => views.info(views.connector(name)),
+    info: (name) => views.info(views.requireConnector(name)),
   };
   return [
     {
@@ -108,22 +108,22 @@ function readRoutes(worker: ConnectWorker, views: ConnectorViews): readonly Rout
         return ACCEPTED;
       },
     },
-    getRoute('', (name) => views.info(views.connector(name))),
-    getRoute('/config', (name) => views.config(views.connector(name))),
+    getRoute('', (name) => views.info(views.requireConnector(name))),
+    getRoute('/config', (name) => views.config(views.requireConnector(name))),
     getRoute('/status', (name) => views.status(name)),
     getRoute('/topics', (name) => views.topics(name)),
-    getRoute('/tasks', (name) => views.tasks(views.connector(name))),
+    getRoute('/tasks', (name) => views.tasks(views.requireConnector(name))),
     getRoute('/tasks/:task/status', (name, task) => views.task(name, parseTaskId(task))),
   ];
 }
 
 function configRoutes(views: ConnectorViews, changes: ConnectorChanges): readonly Route[] {
-  const info = (name: string): unknown => views.info(views.connector(name));
+  const info = (name: string): unknown => views.info(views.requireConnector(name));
   return [
     {
       method: 'POST',
       path: '/connectors',
-      leader: true,
+      leaderOnly: true,
       handle: async ({ body }) => {
         const { name: requested, config, initial_state: state } = isObject(body) ? body : {};
         const name = typeof requested === 'string' ? requested.trim() : '';
@@ -137,7 +137,7 @@ function configRoutes(views: ConnectorViews, changes: ConnectorChanges): readonl
     {
       method: 'PUT',
       path: '/connectors/:name/config',
-      leader: true,
+      leaderOnly: true,
       handle: async ({ path: [name = ''], body }) => {
         const created = await changes.put(name, parseConfigBody(body), { replace: true });
         return created
@@ -148,7 +148,7 @@ function configRoutes(views: ConnectorViews, changes: ConnectorChanges): readonl
     {
       method: 'PATCH',
       path: '/connectors/:name/config',
-      leader: true,
+      leaderOnly: true,
       handle: async ({ path: [name = ''], body }) => {
         await changes.patch(name, parseConfigBody(body));
         return ok(info(name));
@@ -157,7 +157,7 @@ function configRoutes(views: ConnectorViews, changes: ConnectorChanges): readonl
     {
       method: 'DELETE',
       path: '/connectors/:name',
-      leader: true,
+      leaderOnly: true,
       handle: async ({ path: [name = ''] }) => {
         await changes.remove(name);
         return NO_CONTENT;
@@ -170,7 +170,7 @@ function lifecycleRoutes(views: ConnectorViews, changes: ConnectorChanges): read
   const stateRoute = (path: string, target: TargetState, response: RestResponse): Route => ({
     method: 'PUT',
     path: `/connectors/:name/${path}`,
-    leader: true,
+    leaderOnly: true,
     handle: async ({ path: [name = ''] }) => {
       await changes.setTargetState(name, target);
       return response;
@@ -183,7 +183,7 @@ function lifecycleRoutes(views: ConnectorViews, changes: ConnectorChanges): read
     {
       method: 'POST',
       path: '/connectors/:name/restart',
-      leader: true,
+      leaderOnly: true,
       handle: async ({ path: [connector = ''], query }) => {
         const includeTasks = query.get('includeTasks') === 'true';
         const onlyFailed = query.get('onlyFailed') === 'true';
@@ -197,7 +197,7 @@ function lifecycleRoutes(views: ConnectorViews, changes: ConnectorChanges): read
     {
       method: 'POST',
       path: '/connectors/:name/tasks/:task/restart',
-      leader: true,
+      leaderOnly: true,
       handle: async ({ path: [connector = '', task = ''] }) => {
         await changes.restart({ connector, task: parseTaskId(task), includeTasks: true, onlyFailed: false });
         return NO_CONTENT;
@@ -213,13 +213,13 @@ function offsetRoutes(offsets: ConnectorOffsets): readonly Route[] {
     {
       method: 'PATCH',
       path,
-      leader: true,
+      leaderOnly: true,
       handle: async ({ path: [name = ''], body }) => ok(await offsets.alter(name, body)),
     },
     {
       method: 'DELETE',
       path,
-      leader: true,
+      leaderOnly: true,
       handle: async ({ path: [name = ''] }) => ok(await offsets.reset(name)),
     },
   ];

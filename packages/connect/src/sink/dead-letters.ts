@@ -108,7 +108,7 @@ export class DeadLetters {
       await retry(retryOptions, signal, async () => {
         if (!this.#topicChecked)
           await this.#createTopic(topic).catch((error: unknown) => {
-            throw sendFailure(topic, first, error);
+            throw toSendError(topic, first, error);
           });
         const results = await Promise.allSettled(
           [...unsent].map((item) => this.#send(topic, item).then(() => unsent.delete(item))),
@@ -159,7 +159,7 @@ export class DeadLetters {
         return;
       } catch (error) {
         const next = nextAlterations(alterations, rejected.record, error);
-        if (next === undefined) throw sendFailure(topic, rejected, error);
+        if (next === undefined) throw toSendError(topic, rejected, error);
         alterations = next;
       }
     }
@@ -183,7 +183,7 @@ export class DeadLetters {
     if (addKey) changes.push('key: was null');
     const value = truncate('value');
     if (dropTimestamp) changes.push(`timestamp: was ${record.timestamp}`);
-    const original = readableHeaders(record);
+    const original = copyableHeaders(record);
     let headerBytes = 0;
     const headers = original.filter((header) => (headerBytes += headerSize(header)) <= maxBytes);
     if (headers.length < record.headers.size)
@@ -224,12 +224,12 @@ function nextAlterations(current: Alterations, record: RawRecord, error: unknown
   if (code === 'INVALID_RECORD' && record.key === null && !current.addKey)
     return { ...current, addKey: true };
   if ((!TOO_LARGE.has(code) && code !== 'INVALID_RECORD') || current.maxBytes === 0) return undefined;
-  const headerBytes = readableHeaders(record).reduce((sum, header) => sum + headerSize(header), 0);
+  const headerBytes = copyableHeaders(record).reduce((sum, header) => sum + headerSize(header), 0);
   const largest = Math.max(record.key?.length ?? 0, record.value?.length ?? 0, headerBytes, MAX_STACK_LENGTH);
   return { ...current, maxBytes: Math.floor(Math.min(current.maxBytes, largest) / 2) };
 }
 
-function readableHeaders({ headers }: RawRecord): Header[] {
+function copyableHeaders({ headers }: RawRecord): Header[] {
   return headers.size > MAX_HEADERS ? [] : [...headers];
 }
 
@@ -237,7 +237,7 @@ function headerSize([name, value]: Header): number {
   return 2 + name.length + (value?.length ?? 0);
 }
 
-function sendFailure(topic: string, { record, reason }: RejectedRecord, error: unknown): Error {
+function toSendError(topic: string, { record, reason }: RejectedRecord, error: unknown): Error {
   const message =
     `The record of ${location(record)} cannot be written to the dead-letter topic ${topic} ` +
     `("errors.deadletterqueue.topic.name"): ${asSentence(errorMessage(error))} The record was ` +

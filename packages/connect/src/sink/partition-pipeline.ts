@@ -139,7 +139,7 @@ export class PartitionPipeline {
     const flush = this.#withWriter(async () => {
       if (this.#writer !== undefined) await this.#advanceDurable(await this.#writer.flush(true));
     });
-    await Promise.race([flush, aborted(deadline)]);
+    await Promise.race([flush, whenAborted(deadline)]);
   }
 
   /** Drops all buffered records that have not been flushed. */
@@ -188,7 +188,7 @@ export class PartitionPipeline {
   }
 }
 
-function aborted(signal: AbortSignal): Promise<void> {
+function whenAborted(signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     if (signal.aborted) resolve();
     else signal.addEventListener('abort', () => resolve(), { once: true });

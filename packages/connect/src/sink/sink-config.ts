@@ -13,7 +13,7 @@ import {
 import { TRANSFORM_CONFIG_DEF } from '../transforms/transform-chain.ts';
 
 export const SINK_CONFIG_DEF = {
-  'connector.class': nonEmptyString('the name of the connector, or the path of a plugin module'),
+  'connector.class': nonEmptyString('the connector type, such as postgres, or the path of a plugin module'),
   topics: optional(list('the topics to consume')),
   'topics.regex': optional(
     nonEmptyString('instead of topics: a regular expression that must match the entire topic name'),

@@ -89,7 +89,7 @@ export class SinkTask {
   #stallReason: string | undefined;
   /** When an error was last logged. */
   #loggedAt = 0;
-  #records = 0;
+  #recordCount = 0;
   readonly #topics = new Set<string>();
   #committedAt = 0;
   #timer: Timer | undefined;
@@ -122,7 +122,7 @@ export class SinkTask {
 
   /** Numbers of consumed and of skipped records. */
   get counts(): { readonly records: number; readonly skipped: number } {
-    return { records: this.#records, skipped: this.#deadLetters.count };
+    return { records: this.#recordCount, skipped: this.#deadLetters.count };
   }
 
   /** The error that currently blocks progress, if any. */
@@ -153,7 +153,9 @@ export class SinkTask {
    */
   async run(): Promise<void> {
     const { source } = this.#consumer;
-    const unsubscribe = source.onRevoke((partitions, deadline) => this.#revoke(partitions, deadline));
+    const unsubscribe = source.onRevoke((partitions, deadline) =>
+      this.#flushAndRelease(partitions, deadline),
+    );
     this.#abortController.signal.addEventListener('abort', () => this.#wake?.(), { once: true });
     this.#scheduleTick();
     try {
@@ -161,7 +163,7 @@ export class SinkTask {
       const flushTimeoutMs = this.#options.kafka.cluster.closeTimeout * FLUSH_FRACTION;
       const deadline = new AbortController();
       const timer = this.#options.kafka.cluster.clock.setTimer(flushTimeoutMs, () => deadline.abort());
-      await this.#revoke(
+      await this.#flushAndRelease(
         [...this.#pipelines.values()].map((pipeline) => pipeline.partition),
         deadline.signal,
       );
@@ -223,7 +225,7 @@ export class SinkTask {
       return this.#onError(pipeline, error);
     }
     this.#clearRewindIfAdvanced(pipeline);
-    this.#records += records.length;
+    this.#recordCount += records.length;
     this.#topics.add(partition.topic);
     // done() frees the fetch buffer and does not commit. release() resumes the partition.
     source.done(partition, nextOffset);
@@ -326,7 +328,7 @@ export class SinkTask {
   }
 
   #warnRetry(error: unknown): void {
-    if (this.#shouldWarn(this.lastError === undefined))
+    if (this.#tryAcquireWarning(this.lastError === undefined))
       this.#options.logger.warn(
         { event: 'sink.retrying', reason: errorMessage(error) },
         'delivery failed, will retry',
@@ -342,7 +344,7 @@ export class SinkTask {
    * Rate-limits warnings across retries and partitions. Returns true and restarts the log interval if the
    * caller may log a warning now.
    */
-  #shouldWarn(isNewError: boolean): boolean {
+  #tryAcquireWarning(isNewError: boolean): boolean {
     const now = this.#options.kafka.cluster.clock.monotonic();
     if (!isNewError && now - this.#loggedAt < LOG_INTERVAL_MS) return false;
     this.#loggedAt = now;
@@ -352,7 +354,7 @@ export class SinkTask {
   #updateStallReason(): void {
     const { status } = this.#consumer;
     const reason = status.state === 'stalled' ? status.reason : undefined;
-    if (reason !== undefined && this.#shouldWarn(this.#stallReason === undefined))
+    if (reason !== undefined && this.#tryAcquireWarning(this.#stallReason === undefined))
       this.#options.logger.warn(
         { event: 'sink.consumer_stalled', reason },
         'consumer stalled, waiting for Kafka',
@@ -379,7 +381,7 @@ export class SinkTask {
     });
   }
 
-  async #revoke(partitions: readonly TopicPartition[], deadline: AbortSignal): Promise<void> {
+  async #flushAndRelease(partitions: readonly TopicPartition[], deadline: AbortSignal): Promise<void> {
     const pipelines = partitions.flatMap((partition) => this.#pipelines.get(partitionKey(partition)) ?? []);
     const flush = (pipeline: PartitionPipeline): Promise<void> =>
       pipeline.end(deadline).catch((error: unknown) => {

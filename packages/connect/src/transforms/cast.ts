@@ -8,7 +8,7 @@ import { list } from '../config/config-def.ts';
 import { conformInteger, getDefault, hasDefault } from '../data/conform.ts';
 import { atField, DataError, describeValue, mismatch } from '../data/data-error.ts';
 import { decimalParts, isNumeric, type Numeric, shortestFloat32 } from '../data/exact-number.ts';
-import { isTime, temporalCount } from '../data/logical-type.ts';
+import { isConnectTemporal, temporalCount } from '../data/logical-type.ts';
 import { toPayload } from '../data/payload.ts';
 import { type DataSchema, getField, memoizeBySchema, type SchemaType, setField } from '../data/schema.ts';
 import { valueText } from '../data/value-text.ts';
@@ -37,7 +37,7 @@ function castScalar(value: unknown, schema: DataSchema | undefined, to: CastType
   const isScalar =
     typeof value !== 'object' || isNumeric(value) || value instanceof Uint8Array || value instanceof Date;
   if (isScalar && to === 'string') return valueText(value, schema);
-  if (schema !== undefined && isTime(schema)) return castNumber(temporalCount(schema, value), to);
+  if (schema !== undefined && isConnectTemporal(schema)) return castNumber(temporalCount(schema, value), to);
   if (typeof value === 'string') return castText(value, to);
   if (typeof value === 'boolean') return castNumber(Number(value), to);
   if (isNumeric(value)) return castNumber(schema?.type === 'float' ? Math.fround(Number(value)) : value, to);

@@ -45,8 +45,9 @@ import {
 const CONFIG_DEF = {
   'delete.tombstone.handling.mode': optional(
     oneOf(
-      'what a deleted row becomes. `drop`: no record. `tombstone`: a tombstone. `rewrite`: its last' +
-        ' state with `__deleted`. `rewrite-with-tombstone`: that record, then a tombstone',
+      "what a deleted row becomes. `drop`: no record. `tombstone`: a tombstone. `rewrite`: the row's " +
+        'last state with a `__deleted` field. `rewrite-with-tombstone`: the same as `rewrite`, ' +
+        'followed by a tombstone',
       ['drop', 'tombstone', 'rewrite', 'rewrite-with-tombstone'],
     ),
   ),
@@ -90,9 +91,9 @@ export const extractNewRecordState = defineTransform({
   doc: 'replaces a Debezium change event with the row after the change',
   configDef: CONFIG_DEF,
   open(config) {
-    const { deletes, keepTombstones } = deleteHandling(config);
+    const { deleteMode, keepTombstones } = deleteHandling(config);
     const headers = parseMetadata(config['add.headers'], config['add.headers.prefix']);
-    const extractRow = rowExtractor(config, deletes === 'rewrite');
+    const extractRow = rowExtractor(config, deleteMode === 'rewrite');
     return (record) => {
       const event = record.value;
       if (event.value === null) {
@@ -106,12 +107,12 @@ export const extractNewRecordState = defineTransform({
       )
         return record;
       const deleted = (getField(event.value, 'after') ?? null) === null;
-      if (getField(event.value, 'op') === 't' || (deleted && deletes === 'drop')) return undefined;
+      if (getField(event.value, 'op') === 't' || (deleted && deleteMode === 'drop')) return undefined;
       const state = deleted ? 'before' : 'after';
       return {
         ...record,
         topic: routeTopic(record, state, config['route.by.field']),
-        value: deleted && deletes === 'none' ? extract(event, 'after', false) : extractRow(event, state),
+        value: deleted && deleteMode === 'none' ? extract(event, 'after', false) : extractRow(event, state),
         headers: [...record.headers, ...headers.map((header) => toHeader(event, header))],
       };
     };
@@ -125,7 +126,9 @@ export const unwrapFromEnvelope = defineTransform({
   doc: 'the former name of ExtractNewRecordState',
   configDef: {
     ...CONFIG_DEF,
-    'drop.deletes': optional(boolean('true means delete.handling.mode=drop, and false means none')),
+    'drop.deletes': optional(
+      boolean('`true` is equivalent to delete.handling.mode=drop, and `false` to delete.handling.mode=none'),
+    ),
   },
   open({ 'drop.deletes': drop, ...config }, part) {
     const mode = drop === undefined ? config['delete.handling.mode'] : drop ? 'drop' : 'none';
@@ -134,15 +137,15 @@ export const unwrapFromEnvelope = defineTransform({
 });
 
 function deleteHandling(config: Config): {
-  readonly deletes: Config['delete.handling.mode'];
+  readonly deleteMode: Config['delete.handling.mode'];
   readonly keepTombstones: boolean;
 } {
   const mode = config['delete.tombstone.handling.mode'];
   if (mode === undefined)
-    return { deletes: config['delete.handling.mode'], keepTombstones: !config['drop.tombstones'] };
-  if (mode === 'drop') return { deletes: 'drop', keepTombstones: false };
-  if (mode === 'tombstone') return { deletes: 'none', keepTombstones: false };
-  return { deletes: 'rewrite', keepTombstones: mode === 'rewrite-with-tombstone' };
+    return { deleteMode: config['delete.handling.mode'], keepTombstones: !config['drop.tombstones'] };
+  if (mode === 'drop') return { deleteMode: 'drop', keepTombstones: false };
+  if (mode === 'tombstone') return { deleteMode: 'none', keepTombstones: false };
+  return { deleteMode: 'rewrite', keepTombstones: mode === 'rewrite-with-tombstone' };
 }
 
 /** Parses entries such as `op`, `table` and `source.ts_ms:changed`. */

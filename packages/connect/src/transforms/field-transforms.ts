@@ -5,7 +5,7 @@ import { conform, hasDefault, isFieldHolder } from '../data/conform.ts';
 import { atField, DataError, describeValue } from '../data/data-error.ts';
 import { ExactNumber, isIntegerLiteral, isNumeric, type Numeric } from '../data/exact-number.ts';
 import { checkDepth, ValueBudget } from '../data/limits.ts';
-import { getTemporalType, isDecimal, isTime, temporalValue } from '../data/logical-type.ts';
+import { getTemporalType, isDecimal, isConnectTemporal, temporalValue } from '../data/logical-type.ts';
 import {
   type Data,
   type DataSchema,
@@ -22,7 +22,7 @@ import {
   type DataRecord,
   definePartTransform,
   defineTransform,
-  duplicateField,
+  duplicateFieldError,
   fieldSchema,
   NULL_TO_DEFAULT,
   orDefault,
@@ -127,7 +127,9 @@ export const insertField = definePartTransform({
   doc: "adds the record's metadata, or a constant, as fields",
   configDef: {
     'topic.field': optional(
-      nonEmptyString('the field for the topic. The suffix ! makes this or any other field required'),
+      nonEmptyString(
+        'the field for the topic. In all *.field configs, a name that ends with ! makes the field required',
+      ),
     ),
     'partition.field': optional(nonEmptyString('the field for the partition')),
     'offset.field': optional(nonEmptyString('the field for the offset; sinks only')),
@@ -222,7 +224,7 @@ export const replaceField = definePartTransform({
       for (const [name, item] of Object.entries(copyFields(data, replaceNull))) {
         if (!isKept(name)) continue;
         const newName = newNames.get(name) ?? name;
-        if (Object.hasOwn(fields, newName)) throw duplicateField(newName);
+        if (Object.hasOwn(fields, newName)) throw duplicateFieldError(newName);
         setField(fields, newName, item);
       }
       return { schema: schema && outputSchema(schema), value: fields };
@@ -234,7 +236,9 @@ export const replaceField = definePartTransform({
 
 export const maskField = definePartTransform({
   name: 'MaskField',
-  doc: 'replaces the values of fields with 0, false, an empty string and so on',
+  doc:
+    'replaces the values of fields with an empty value of the same type (0, false, an empty ' +
+    'string), or with a constant',
   configDef: {
     fields: list('the fields to mask'),
     replacement: optional(nonEmptyString('the value to use instead, for numbers and strings')),
@@ -265,7 +269,7 @@ export const maskField = definePartTransform({
 function maskValue(value: unknown, schema: DataSchema | undefined, replacement: string | undefined): unknown {
   if (replacement === undefined && getTemporalType(schema) !== undefined) return temporalValue(schema!, 0n);
   if (typeof value === 'string') return replacement ?? '';
-  if (isNumeric(value) && (schema === undefined || !isTime(schema)))
+  if (isNumeric(value) && (schema === undefined || !isConnectTemporal(schema)))
     return maskedNumber(value, schema, replacement ?? '0');
   if (replacement === undefined) {
     if (typeof value === 'boolean') return false;
@@ -342,7 +346,7 @@ function flatValue(
       if (field === undefined ? isFieldHolder(value) : field.type === 'struct')
         // As in Kafka, no delimiter follows an empty name at the top level.
         visit(value as object | null, field, flatName && flatName + delimiter, depth + 1);
-      else if (Object.hasOwn(flat, flatName)) throw duplicateField(flatName);
+      else if (Object.hasOwn(flat, flatName)) throw duplicateFieldError(flatName);
       else setField(flat, flatName, value);
     }
   };
@@ -431,8 +435,8 @@ export const setSchemaMetadata = definePartTransform({
     return (data) => {
       const { schema, value } = data;
       if (schema !== undefined) {
-        const struct = schema.type === 'struct' && value !== null;
-        return { schema: outputSchema(schema), value: struct ? copyFields(data, replaceNull) : value };
+        const isStruct = schema.type === 'struct' && value !== null;
+        return { schema: outputSchema(schema), value: isStruct ? copyFields(data, replaceNull) : value };
       }
       if (value === null) return data;
       throw new DataError('SetSchemaMetadata requires a schema, but the record has none.');

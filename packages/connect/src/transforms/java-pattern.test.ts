@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { javaPattern, replaceFirst, anchored } from './java-pattern.ts';
+import { javaPattern, javaReplace, anchored } from './java-pattern.ts';
 
 void test('accepts syntax common to Java and JavaScript, and rejects syntax whose meaning would differ', () => {
   for (const [pattern, text] of [
@@ -15,5 +15,5 @@ void test('accepts syntax common to Java and JavaScript, and rejects syntax whos
 });
 
 void test('replaces an unmatched group with the empty string', () => {
-  assert.equal(replaceFirst('ab', javaPattern('a(x)?(b)')!, '[$1$2]'), '[b]');
+  assert.equal(javaReplace('ab', javaPattern('a(x)?(b)')!, '[$1$2]'), '[b]');
 });

@@ -31,8 +31,8 @@ export function anchored(pattern: RegExp): RegExp {
   return new RegExp(`^(?:${pattern.source})$`, pattern.flags.replace('m', ''));
 }
 
-/** Equivalent to Java's Matcher.replaceFirst, or to Matcher.replaceAll if the pattern has the `g` flag. */
-export function replaceFirst(text: string, pattern: RegExp, replacement: string): string {
+/** Equivalent to Java's Matcher.javaReplace, or to Matcher.replaceAll if the pattern has the `g` flag. */
+export function javaReplace(text: string, pattern: RegExp, replacement: string): string {
   return text.replace(pattern, (...found: readonly unknown[]) => {
     const last = found.at(-1);
     const named = typeof last === 'object' ? (last as Readonly<Record<string, string | undefined>>) : {};

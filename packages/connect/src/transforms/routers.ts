@@ -5,7 +5,7 @@
 import { nonEmptyString, string } from '../config/config-def.ts';
 import { DataError } from '../data/data-error.ts';
 import { JavaDateFormat, validateDateFormat } from '../data/java-date-format.ts';
-import { anchored, javaPattern, replaceFirst } from './java-pattern.ts';
+import { anchored, javaPattern, javaReplace } from './java-pattern.ts';
 import { defineTransform } from './transform.ts';
 
 export const regexRouter = defineTransform({
@@ -22,7 +22,7 @@ export const regexRouter = defineTransform({
     const fullMatch = anchored(pattern);
     return (record) =>
       fullMatch.test(record.topic)
-        ? { ...record, topic: replaceFirst(record.topic, pattern, replacement) }
+        ? { ...record, topic: javaReplace(record.topic, pattern, replacement) }
         : record;
   },
 });

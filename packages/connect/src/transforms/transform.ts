@@ -21,7 +21,7 @@ import {
   getField,
   memoizeBySchema,
   setField,
-  withoutField,
+  withoutFieldName,
 } from '../data/schema.ts';
 import type { ConfigSection } from '../config/parse-config.ts';
 import { boolean, type ConfigDef, type ParsedConfig } from '../config/config-def.ts';
@@ -123,7 +123,7 @@ export function copyFields(data: Data, replaceNull: boolean): Record<string, unk
 }
 
 const fieldSchemas = memoizeBySchema(
-  ({ fields = [] }) => new Map(fields.map((field) => [field.field, withoutField(field)])),
+  ({ fields = [] }) => new Map(fields.map((field) => [field.field, withoutFieldName(field)])),
 );
 
 /** Returns the schema of a struct's field, or undefined if there is no such field or no schema. */
@@ -151,14 +151,14 @@ export function requireField(schema: DataSchema | undefined, name: string): Data
 export function withFields(schema: DataSchema, fields: readonly FieldSchema[]): DataSchema {
   const names = new Set<string>();
   for (const { field } of fields) {
-    if (names.has(field)) throw duplicateField(field);
+    if (names.has(field)) throw duplicateFieldError(field);
     names.add(field);
   }
   const { default: _, ...rest } = schema;
   return { ...rest, fields };
 }
 
-export function duplicateField(name: string): DataError {
+export function duplicateFieldError(name: string): DataError {
   return new DataError('The transform would give two fields this name.', { path: [name] });
 }
 

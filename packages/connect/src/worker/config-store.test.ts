@@ -16,7 +16,7 @@ function applyAll(records: readonly TopicEntry[], isReplay = false): [StoredConn
   const restarts: RestartRequest[] = [];
   const connectors = new StoredConnectors({
     restart: (request) => restarts.push(request),
-    logLevel: () => {},
+    setLogLevel: () => {},
   });
   for (const [key, value] of records) connectors.apply(key, JSON.parse(JSON.stringify(value)), isReplay);
   return [connectors, restarts];

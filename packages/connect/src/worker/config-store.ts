@@ -68,7 +68,7 @@ export const loggerRecord = (name: string, level: string): TopicEntry => [
 /** Handles requests that are broadcast to all workers. */
 export interface WorkerRequests {
   restart(request: RestartRequest): void;
-  logLevel(logger: string, level: string): void;
+  setLogLevel(logger: string, level: string): void;
 }
 
 /** The stored parts of one connector. Each part is set and deleted by a separate record. */
@@ -122,7 +122,7 @@ export class StoredConnectors {
         onlyFailed: fields['only-failed'] === true,
         ...(typeof fields.task === 'number' ? { task: fields.task } : {}),
       });
-    else if (kind === 'logger-cluster') this.#requests.logLevel(name, textOr(fields.level, 'INFO'));
+    else if (kind === 'logger-cluster') this.#requests.setLogLevel(name, textOr(fields.level, 'INFO'));
   }
 
   #update(name: string, changes: ConnectorRecords): void {

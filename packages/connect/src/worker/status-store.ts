@@ -66,7 +66,7 @@ export class StoredStates {
   }
 
   /** Returns true if the key already has exactly this value. */
-  has([key, value]: TopicEntry): boolean {
+  isStored([key, value]: TopicEntry): boolean {
     return JSON.stringify(this.#values.get(key) ?? null) === JSON.stringify(value);
   }
 

@@ -147,7 +147,7 @@ export function missingStatusRecords(
     return connectorName === undefined ? expectedKeys.has(key) : connectors.get(connectorName) !== undefined;
   };
   const tombstones = [...states.keys].filter((key) => !isCurrent(key)).map((key): TopicEntry => [key, null]);
-  return [...connectorStatuses.filter((record) => !states.has(record)), ...tombstones];
+  return [...connectorStatuses.filter((record) => !states.isStored(record)), ...tombstones];
 }
 
 function toConnectorState({ targetState }: StoredConnector): State {

@@ -20,9 +20,9 @@ export interface WorkerGroupOptions {
   /** This worker's id, which is its address as host:port. */
   readonly worker: string;
   /** The name of the config topic. */
-  readonly configs: string;
+  readonly configTopic: string;
   /** The name of the offsets topic. */
-  readonly offsets: string;
+  readonly offsetsTopic: string;
   readonly sessionTimeout: number;
   /** Returns the slots that have tasks, for computing an assignment. */
   readonly loads: () => readonly SlotLoad[];
@@ -48,7 +48,7 @@ export class WorkerGroup {
 
   constructor(options: WorkerGroupOptions) {
     this.#options = options;
-    const { kafka, group, sessionTimeout, configs, offsets } = options;
+    const { kafka, group, sessionTimeout, configTopic, offsetsTopic } = options;
     this.#membership = createMembership(kafka.cluster, {
       groupId: group,
       protocol: 'classic',
@@ -57,7 +57,7 @@ export class WorkerGroup {
       heartbeatInterval: Math.ceil(sessionTimeout / HEARTBEATS_PER_SESSION) - 1,
       rebalanceTimeout: REBALANCE_TIMEOUT_MS,
     });
-    this.#membership.subscribe([configs, offsets]);
+    this.#membership.subscribe([configTopic, offsetsTopic]);
   }
 
   /** True if no rebalance is in progress, so that `slots` and `isLeader` are valid. */
@@ -82,7 +82,7 @@ export class WorkerGroup {
     this.#membership.start({
       assigned: (partitions) => {
         for (const { topic, partition } of partitions)
-          if (topic === this.#options.offsets) this.#slots.add(partition);
+          if (topic === this.#options.offsetsTopic) this.#slots.add(partition);
           else this.#isLeader = true;
       },
       // The rebalance protocol is eager, so every rebalance revokes all partitions.
@@ -120,7 +120,7 @@ export class WorkerGroup {
   }
 
   #assignor(): CustomAssignor {
-    const { worker, configs, offsets, loads, onDuplicateId } = this.#options;
+    const { worker, configTopic, offsetsTopic, loads, onDuplicateId } = this.#options;
     const workerId = ({ userData }: SubscribedMember): string => Buffer.from(userData ?? []).toString();
     return {
       name: 'moldau-connect',
@@ -131,11 +131,13 @@ export class WorkerGroup {
           members.toReversed().map((member) => [workerId(member), member.memberId]),
         );
         if (memberIdByWorker.size < members.length) onDuplicateId();
-        this.#assignment = assignSlots([...memberIdByWorker.keys()], topics.get(offsets) ?? 0, loads());
+        this.#assignment = assignSlots([...memberIdByWorker.keys()], topics.get(offsetsTopic) ?? 0, loads());
         return new Map(
           [...memberIdByWorker].map(([name, member]) => {
-            const slots = this.#assignment.get(name)!.map((partition) => ({ topic: offsets, partition }));
-            return [member, name === worker ? [...slots, { topic: configs, partition: 0 }] : slots];
+            const slots = this.#assignment
+              .get(name)!
+              .map((partition) => ({ topic: offsetsTopic, partition }));
+            return [member, name === worker ? [...slots, { topic: configTopic, partition: 0 }] : slots];
           }),
         );
       },

@@ -50,7 +50,7 @@ export interface WorkerOptions {
   readonly converters: RawConfig;
   readonly access: ConnectorAccess;
   readonly log: (event: ConnectorLogEvent) => void;
-  readonly logLevel: (logger: string, level: string) => void;
+  readonly setLogLevel: (logger: string, level: string) => void;
 }
 
 /** The partition count of the status topic. This is Kafka Connect's default. */
@@ -98,7 +98,7 @@ export class ConnectWorker {
     });
     this.connectors = new StoredConnectors({
       restart: (request) => this.#tasks.restart(request),
-      logLevel: options.logLevel,
+      setLogLevel: options.setLogLevel,
     });
   }
 
@@ -121,7 +121,7 @@ export class ConnectWorker {
 
   /** Returns true if this worker is the leader. Waits a limited time for a rebalance in progress. */
   async isLeader(): Promise<boolean> {
-    if (!this.#group.running) await this.#withTimeout(REBALANCE_WAIT_MS, this.#group.waitUntilStable());
+    if (!this.#group.running) await this.#waitAtMost(REBALANCE_WAIT_MS, this.#group.waitUntilStable());
     return this.#group.isLeader;
   }
 
@@ -146,7 +146,7 @@ export class ConnectWorker {
     this.#timer?.cancel();
     const unassignedRecords = this.#tasks.all.map(({ spec }) => this.#stateRecord(spec, 'UNASSIGNED', null));
     await this.#tasks.close();
-    await this.#withTimeout(
+    await this.#waitAtMost(
       this.options.kafka.cluster.closeTimeout,
       this.writeStates(...unassignedRecords).catch(() => {}),
     );
@@ -156,7 +156,7 @@ export class ConnectWorker {
     await this.#producer.close();
   }
 
-  async #withTimeout(ms: number, work: Promise<unknown>): Promise<void> {
+  async #waitAtMost(ms: number, work: Promise<unknown>): Promise<void> {
     const done = new AbortController();
     await Promise.race([work, sleep(this.clock, ms, done.signal)]);
     done.abort();
@@ -197,8 +197,8 @@ export class ConnectWorker {
       group,
       worker,
       sessionTimeout,
-      configs: topics.configs,
-      offsets: topics.offsets,
+      configTopic: topics.configs,
+      offsetsTopic: topics.offsets,
       loads: () => slotLoads(this.connectors, this.states),
       stopSources: () => this.#tasks.stop((task) => task.kind !== 'sink'),
       onStable: () => this.#reconcile(),
@@ -210,13 +210,13 @@ export class ConnectWorker {
       onFailure: this.#fail,
     });
     this.#group.join();
-    this.#scheduleNextReconcile();
+    this.#schedulePeriodicReconcile();
   }
 
-  #scheduleNextReconcile(): void {
+  #schedulePeriodicReconcile(): void {
     this.#timer = this.clock.setTimer(RECONCILE_INTERVAL_MS, () => {
       this.#reconcile();
-      this.#scheduleNextReconcile();
+      this.#schedulePeriodicReconcile();
     });
   }
 
@@ -277,7 +277,7 @@ export class ConnectWorker {
   }
 
   #reportStatus(record: TopicEntry): void {
-    if (!this.states.has(record)) void this.#write(this.#topics.states, record);
+    if (!this.states.isStored(record)) void this.#write(this.#topics.states, record);
   }
 
   /**

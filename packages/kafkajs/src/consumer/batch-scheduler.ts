@@ -24,7 +24,7 @@ export interface SchedulerHooks {
 
 export class BatchScheduler {
   readonly #hooks: SchedulerHooks;
-  #slots: number;
+  #freeSlots: number;
   readonly #ready: BatchTask[] = [];
   readonly #paused = new Set<BatchTask>();
   readonly #delayed = new Map<BatchTask, NodeJS.Timeout>();
@@ -33,7 +33,7 @@ export class BatchScheduler {
   #onSlotFree: (() => void) | undefined;
 
   constructor(slots: number, hooks: SchedulerHooks) {
-    this.#slots = slots;
+    this.#freeSlots = slots;
     this.#hooks = hooks;
   }
 
@@ -44,7 +44,7 @@ export class BatchScheduler {
   add(task: BatchTask): void {
     if (this.#stopped || task.stale || task.revoking) this.#hooks.onDropped(task);
     else if (this.#hooks.isPaused(task)) this.#paused.add(task);
-    else if (this.#slots > 0 && !this.#isBusy(task)) this.#start(task);
+    else if (this.#freeSlots > 0 && !this.#isBusy(task)) this.#start(task);
     else this.#ready.push(task);
   }
 
@@ -85,7 +85,7 @@ export class BatchScheduler {
 
   /** Resolves when a slot is free or the scheduler has stopped. */
   async waitForSlot(): Promise<void> {
-    while (!this.#stopped && this.#slots === 0)
+    while (!this.#stopped && this.#freeSlots === 0)
       await new Promise<void>((resolve) => (this.#onSlotFree = resolve));
   }
 
@@ -102,7 +102,7 @@ export class BatchScheduler {
   }
 
   #start(task: BatchTask): void {
-    this.#slots--;
+    this.#freeSlots--;
     this.#running.set(task, this.#process(task));
   }
 
@@ -115,9 +115,9 @@ export class BatchScheduler {
   async #process(task: BatchTask): Promise<void> {
     await this.#hooks.process(task);
     this.#running.delete(task);
-    this.#slots++;
+    this.#freeSlots++;
     const next = this.#ready.findIndex((ready) => !this.#isBusy(ready));
     if (next >= 0) this.add(this.#ready.splice(next, 1)[0]!);
-    if (this.#slots > 0) this.#onSlotFree?.();
+    if (this.#freeSlots > 0) this.#onSlotFree?.();
   }
 }

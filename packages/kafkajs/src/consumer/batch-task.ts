@@ -28,7 +28,7 @@ export interface BatchTaskHost {
   isPaused(topic: string, partition: number): boolean;
   pause(topic: string, partition: number): () => void;
   /** Reports that all offsets before `next` are processed. */
-  onResolved(task: BatchTask, next: number, messages: number): void;
+  onResolved(task: BatchTask, next: number, messageCount: number): void;
   commitIfNecessary(): Promise<void>;
   commit(offsets: Offsets): Promise<void>;
   uncommitted(): OffsetsByTopicPartition;
@@ -122,11 +122,11 @@ export class BatchTask {
     );
   }
 
-  #resolve(offset: number, messages?: number): void {
+  #resolve(offset: number, messageCount?: number): void {
     if (this.stale) return;
     // Also skip any transaction markers after the last record, which the application cannot resolve.
     const next = offset === this.#lastOffset ? this.fetched.nextOffset : offset + 1;
-    const count = messages ?? Math.max(0, next - this.next);
+    const count = messageCount ?? Math.max(0, next - this.next);
     this.next = next;
     this.#host.onResolved(this, next, count);
   }

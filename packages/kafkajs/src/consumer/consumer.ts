@@ -218,7 +218,7 @@ class KafkaJSConsumer {
   readonly #subscriptions = new Subscriptions();
   readonly #paused = new PausedPartitions();
   readonly #assignors: ReturnType<typeof toAssignors>;
-  #running: ActiveRun | undefined;
+  #activeRun: ActiveRun | undefined;
   #config: ConsumerRunConfig | undefined;
   #stopping: Promise<void> | undefined;
   #restart: NodeJS.Timeout | undefined;
@@ -261,7 +261,7 @@ class KafkaJSConsumer {
   }
 
   async subscribe(subscription: ConsumerSubscribeTopics | ConsumerSubscribeTopic): Promise<void> {
-    if (this.#running !== undefined)
+    if (this.#activeRun !== undefined)
       throw new KafkaJSNonRetriableError('Cannot subscribe to topic while consumer is running');
     const names = this.#subscriptions.add(subscription);
     // As in KafkaJS, calling `connect` first is optional.
@@ -272,14 +272,14 @@ class KafkaJSConsumer {
   }
 
   async run(config: ConsumerRunConfig = {}): Promise<void> {
-    if (this.#running !== undefined) {
+    if (this.#activeRun !== undefined) {
       this.#logger.warn('consumer#run was called, but the consumer is already running', { ...this.#group });
       return;
     }
     this.#config = config;
     // If already connected, start synchronously, so that `seek` can follow without awaiting `run`.
     if (!this.#connection.connected) await this.connect();
-    if (this.#running !== undefined) return;
+    if (this.#activeRun !== undefined) return;
     await this.#start();
   }
 
@@ -332,7 +332,7 @@ class KafkaJSConsumer {
     this.#requireRunning();
     this.#paused.resume(selections);
     this.#applyPauses();
-    this.#running?.run.onResumed();
+    this.#activeRun?.run.onResumed();
   }
 
   paused(): TopicPartitions[] {
@@ -345,12 +345,12 @@ class KafkaJSConsumer {
   }
 
   get #assignment(): readonly TopicPartition[] {
-    return this.#running?.consumer.assignment ?? [];
+    return this.#activeRun?.consumer.assignment ?? [];
   }
 
   #requireRunning(): ActiveRun {
-    if (this.#running === undefined) throw new KafkaJSNonRetriableError(NOT_RUNNING);
-    return this.#running;
+    if (this.#activeRun === undefined) throw new KafkaJSNonRetriableError(NOT_RUNNING);
+    return this.#activeRun;
   }
 
   #isAssigned(target: TopicPartition): boolean {
@@ -392,7 +392,7 @@ class KafkaJSConsumer {
       joined: false,
       joinStartedAt: Date.now(),
     };
-    this.#running = running;
+    this.#activeRun = running;
     run.start();
     await this.#waitForJoin(running);
   }
@@ -402,7 +402,7 @@ class KafkaJSConsumer {
     for (;;) {
       const { status, groupMetadata } = running.consumer;
       const { state } = status;
-      if (this.#running !== running || state === 'failed' || state === 'closed') return;
+      if (this.#activeRun !== running || state === 'failed' || state === 'closed') return;
       // A stalled consumer counts as joined only if it has a generation id.
       const notInGroup = state === 'stalled' && (groupMetadata?.generationId ?? -1) < 0;
       if (running.joined || (state !== 'idle' && state !== 'joining' && !notInGroup)) break;
@@ -479,7 +479,7 @@ class KafkaJSConsumer {
   }
 
   #applyPauses(): void {
-    const consumer = this.#running?.consumer;
+    const consumer = this.#activeRun?.consumer;
     if (consumer === undefined) return;
     const isPaused = ({ topic, partition }: TopicPartition): boolean => this.#paused.has(topic, partition);
     const pausedKeys = new Set(consumer.paused.map(({ topic, partition }) => `${topic}:${partition}`));
@@ -510,10 +510,10 @@ class KafkaJSConsumer {
 
   async #stop(): Promise<void> {
     clearTimeout(this.#restart);
-    const running = this.#running;
+    const running = this.#activeRun;
     if (running !== undefined) {
       await running.run.stop();
-      this.#running = undefined;
+      this.#activeRun = undefined;
       await withErrorMapping(() => running.consumer.close({ timeout: LEAVE_TIMEOUT_MS }));
       this.instrumentation.emit(CONSUMER_EVENTS.STOP, null);
     }
@@ -568,8 +568,8 @@ class KafkaJSConsumer {
         duration,
         nodeId: context.broker,
       });
-    } else if (context.api === 'Heartbeat' && this.#running?.consumer.status.state === 'running') {
-      const member = this.#running.consumer.groupMetadata;
+    } else if (context.api === 'Heartbeat' && this.#activeRun?.consumer.status.state === 'running') {
+      const member = this.#activeRun.consumer.groupMetadata;
       this.instrumentation.emit(CONSUMER_EVENTS.HEARTBEAT, {
         ...this.#group,
         memberId: member?.memberId ?? '',

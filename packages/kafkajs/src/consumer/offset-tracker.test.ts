@@ -11,7 +11,7 @@ describe('OffsetTracker', () => {
     const tracker = new OffsetTracker(0);
     tracker.resolve(p0, 5);
     tracker.resolve(p1, 7);
-    tracker.committed([{ ...p0, offset: 5 }], 1);
+    tracker.markCommitted([{ ...p0, offset: 5 }], 1);
     assert.deepEqual(tracker.uncommitted(), [{ ...p1, offset: 7 }]);
     tracker.resolve(p0, 6);
     assert.deepEqual(tracker.uncommitted([p0]), [{ ...p0, offset: 6 }]);
@@ -22,14 +22,14 @@ describe('OffsetTracker', () => {
     tracker.resolve(p0, 5);
     const offsets = tracker.uncommitted();
     tracker.resolve(p0, 6);
-    tracker.committed(offsets, 1);
+    tracker.markCommitted(offsets, 1);
     assert.deepEqual(tracker.uncommitted(), [{ ...p0, offset: 6 }]);
   });
 
   it('reports a lower offset after a seek', () => {
     const tracker = new OffsetTracker(0);
     tracker.resolve(p0, 5);
-    tracker.committed(tracker.uncommitted(), 1);
+    tracker.markCommitted(tracker.uncommitted(), 1);
     tracker.resolve(p0, 2, 0);
     assert.deepEqual(tracker.uncommitted(), [{ ...p0, offset: 2 }]);
   });
@@ -38,7 +38,7 @@ describe('OffsetTracker', () => {
     const tracker = new OffsetTracker(0);
     tracker.resolve(p0, 5);
     tracker.remove([p0]);
-    tracker.committed([{ ...p0, offset: 5 }], 1);
+    tracker.markCommitted([{ ...p0, offset: 5 }], 1);
     assert.deepEqual(tracker.uncommitted(), []);
   });
 
@@ -50,7 +50,7 @@ describe('OffsetTracker', () => {
     assert.equal(tracker.isCommitDue(null, 3, 100), true);
     assert.equal(tracker.isCommitDue(50, null, 149), false);
     assert.equal(tracker.isCommitDue(50, null, 150), true);
-    tracker.committed(tracker.uncommitted(), 150);
+    tracker.markCommitted(tracker.uncommitted(), 150);
     assert.equal(tracker.isCommitDue(50, 3, 151), false);
   });
 });

@@ -60,7 +60,7 @@ export class OffsetTracker {
   }
 
   /** Records a successful commit of these offsets. */
-  committed(offsets: readonly ResolvedOffset[], now: number): void {
+  markCommitted(offsets: readonly ResolvedOffset[], now: number): void {
     for (const topicPartition of offsets) {
       const entry = this.#entries.get(partitionKey(topicPartition));
       if (entry !== undefined) entry.committed = topicPartition.offset;
@@ -85,9 +85,9 @@ export class OffsetTracker {
 
 /** Converts offsets to strings, as KafkaJS reports them. */
 export function toStringOffsets(offsets: readonly ResolvedOffset[]): TopicPartitionOffset[] {
-  return offsets.map((topicPartition) => ({
-    topic: topicPartition.topic,
-    partition: topicPartition.partition,
-    offset: String(topicPartition.offset),
+  return offsets.map((resolved) => ({
+    topic: resolved.topic,
+    partition: resolved.partition,
+    offset: String(resolved.offset),
   }));
 }

@@ -76,7 +76,7 @@ export class AutoCommitter {
     try {
       if (offsets.length === 0) return;
       await consumer.commit(offsets);
-      tracker.committed(offsets, Date.now());
+      tracker.markCommitted(offsets, Date.now());
       onCommitted(offsets);
     } catch (error) {
       logger.warn(`Failed to commit offsets: ${(error as Error).message}`);
@@ -315,10 +315,10 @@ export class ConsumerRun implements BatchTaskHost {
     return () => this.#deps.resume(selection);
   }
 
-  onResolved(task: BatchTask, next: number, messages: number): void {
+  onResolved(task: BatchTask, nextOffset: number, messageCount: number): void {
     const { partition } = task.fetched;
     this.#failures.delete(`${partition.topic}:${partition.partition}`);
-    this.#tracker.resolve(partition, next, messages);
+    this.#tracker.resolve(partition, nextOffset, messageCount);
     if (this.#autoCommit && this.#isCommitDue()) void this.#committer.commit();
   }
 
@@ -342,7 +342,7 @@ export class ConsumerRun implements BatchTaskHost {
     const offsets = offsetsToCommit.length === 0 ? this.#tracker.uncommitted() : offsetsToCommit;
     if (offsets.length === 0) return;
     await this.#consumer.commit(offsets);
-    this.#tracker.committed(offsets, Date.now());
+    this.#tracker.markCommitted(offsets, Date.now());
     this.#emitCommitted(offsets);
   }
 

@@ -77,7 +77,7 @@ interface OpenTransaction {
  */
 async function beginTransaction(codec: CodecName, hooks: TransactionHooks): Promise<Transaction> {
   try {
-    return openTransaction(await begin(await hooks.producer(codec)), codec, hooks);
+    return toKafkaJSTransaction(await begin(await hooks.producer(codec)), codec, hooks);
   } catch (error) {
     hooks.onEnded();
     throw error;
@@ -99,7 +99,11 @@ async function begin(producer: TransactionalProducer): Promise<OpenTransaction> 
   return { tx: await begun.promise, completed, end };
 }
 
-function openTransaction(first: OpenTransaction, codec: CodecName, hooks: TransactionHooks): Transaction {
+function toKafkaJSTransaction(
+  first: OpenTransaction,
+  codec: CodecName,
+  hooks: TransactionHooks,
+): Transaction {
   let active = true;
   let codecFixed = false;
   let current = Promise.resolve(first);

@@ -209,7 +209,10 @@ function maxLz4ContentSize(bytes: Uint8Array, header: Lz4FrameHeader): number {
   }
   const expectedEnd = at + (header.contentChecksum ? 4 : 0);
   if (bytes.length !== expectedEnd)
-    throw corrupt('lz4', `${bytes.length - expectedEnd} unexpected bytes after the end mark`);
+    throw corrupt(
+      'lz4',
+      `the frame should be ${expectedEnd} bytes long, but the input has ${bytes.length} bytes`,
+    );
   return upperBound;
 }
 

@@ -99,10 +99,10 @@ export class RecordCursor {
   next(): boolean {
     if (!this.#readRecordPrefix()) return false;
     const end = this.#recordEnd;
-    this.#keySize = this.#fieldSize(end, 'key');
+    this.#keySize = this.#readFieldSize(end, 'key');
     this.#keyAt = this.#at;
     if (this.#keySize > 0) this.#at += this.#keySize;
-    this.#valueSize = this.#fieldSize(end, 'value');
+    this.#valueSize = this.#readFieldSize(end, 'value');
     this.#valueAt = this.#at;
     if (this.#valueSize > 0) this.#at += this.#valueSize;
     this.#skipHeaders(end);
@@ -214,16 +214,16 @@ export class RecordCursor {
     this.headerCount = count;
     this.#headersAt = this.#at;
     for (let index = 0; index < count; index++) {
-      const keySize = this.#fieldSize(end, 'header key');
+      const keySize = this.#readFieldSize(end, 'header key');
       if (keySize < 0) throw this.#error('null header key');
       this.#at += keySize;
-      const valueSize = this.#fieldSize(end, 'header value');
+      const valueSize = this.#readFieldSize(end, 'header value');
       if (valueSize > 0) this.#at += valueSize;
     }
   }
 
   /** Reads a field length and checks it against `end`. A negative length means null. */
-  #fieldSize(end: number, fieldName: string): number {
+  #readFieldSize(end: number, fieldName: string): number {
     const size = this.#varint(end);
     if (size > end - this.#at)
       throw this.#error(`${fieldName} length ${size} exceeds the remaining ${end - this.#at} bytes`);

@@ -197,23 +197,23 @@ export class RecordValidator {
       if (offset >= 0x20_0000) offset = (offset & 0x1f_ffff) | (bytes[next++]! << 21);
       if (offset >= 0x1000_0000 || offset !== recordsRead << 1) break;
 
-      let key = bytes[next++]!;
-      if (key >= 0x80) key = (key & 0x7f) | (bytes[next++]! << 7);
-      if (key >= 0x4000) key = (key & 0x3fff) | (bytes[next++]! << 14);
-      if (key >= 0x20_0000 || (requiresKey && (key & 1) === 1)) break;
-      if ((key & 1) === 0) next += key >> 1;
+      let keySize = bytes[next++]!;
+      if (keySize >= 0x80) keySize = (keySize & 0x7f) | (bytes[next++]! << 7);
+      if (keySize >= 0x4000) keySize = (keySize & 0x3fff) | (bytes[next++]! << 14);
+      if (keySize >= 0x20_0000 || (requiresKey && (keySize & 1) === 1)) break;
+      if ((keySize & 1) === 0) next += keySize >> 1;
 
       if (next >= recordEnd) break;
-      let value = bytes[next++]!;
-      if (value >= 0x80) value = (value & 0x7f) | (bytes[next++]! << 7);
-      if (value >= 0x4000) value = (value & 0x3fff) | (bytes[next++]! << 14);
-      if (value >= 0x20_0000) value = (value & 0x1f_ffff) | (bytes[next++]! << 21);
-      if (value >= 0x1000_0000) break;
-      if ((value & 1) === 0) next += value >> 1;
+      let valueSize = bytes[next++]!;
+      if (valueSize >= 0x80) valueSize = (valueSize & 0x7f) | (bytes[next++]! << 7);
+      if (valueSize >= 0x4000) valueSize = (valueSize & 0x3fff) | (bytes[next++]! << 14);
+      if (valueSize >= 0x20_0000) valueSize = (valueSize & 0x1f_ffff) | (bytes[next++]! << 21);
+      if (valueSize >= 0x1000_0000) break;
+      if ((valueSize & 1) === 0) next += valueSize >> 1;
 
       if (next >= recordEnd) break;
-      const headers = bytes[next++]!;
-      if (headers !== 0) next = skipHeaders(bytes, next, recordEnd, headers);
+      const zigzagCount = bytes[next++]!;
+      if (zigzagCount !== 0) next = skipHeaders(bytes, next, recordEnd, zigzagCount);
       if (next !== recordEnd) break;
       if (timestampDelta > maxDelta) maxDelta = timestampDelta;
       at = recordEnd;
@@ -277,7 +277,7 @@ export class RecordValidator {
   #onField(value: number): void {
     switch (this.#state) {
       case SIZE:
-        if (value <= 0) throw this.#error(`its size is ${value}`);
+        if (value <= 0) throw this.#error(`its size ${value} is not positive`);
         if (value > this.#maxRecordBytes)
           throw this.#error(
             `its size is ${value} bytes, which exceeds max.decompressed.message.bytes (${this.#maxRecordBytes})`,
@@ -308,7 +308,9 @@ export class RecordValidator {
       case HEADER_COUNT:
         // A header takes at least 2 bytes.
         if (value < 0 || value * 2 > this.#recordBytesLeft)
-          throw this.#error(`it has ${value} headers in ${this.#recordBytesLeft} bytes`);
+          throw this.#error(
+            `its header count ${value} is negative or too large for the remaining ${this.#recordBytesLeft} bytes`,
+          );
         if (value > MAX_RECORD_HEADERS)
           throw this.#error(`it has ${value} headers, and the limit is ${MAX_RECORD_HEADERS}`);
         if (value >= MANY_HEADERS) this.#batchHeaderCount += value;

@@ -206,13 +206,13 @@ export class NodeDisk implements Disk {
   }
 
   async rename(from: string, to: string): Promise<void> {
-    await diskCall(from, `rename to ${to}:`, (done) =>
+    await diskCall(from, `rename to ${to} from`, (done) =>
       fs.rename(from, to, (error) => done(error, undefined)),
     );
   }
 
   async link(from: string, to: string): Promise<void> {
-    await diskCall(from, `link as ${to}:`, (done) => fs.link(from, to, (error) => done(error, undefined)));
+    await diskCall(from, `link ${to} to`, (done) => fs.link(from, to, (error) => done(error, undefined)));
   }
 
   async remove(path: string): Promise<void> {

@@ -144,7 +144,7 @@ export class NodeFile implements DiskFile {
    */
   allocate(size: number): Promise<void> {
     return this.#track('allocate', async () => {
-      const oldSize = await this.#fstat();
+      const oldSize = await this.#readSize();
       if (oldSize >= size) {
         return;
       }
@@ -166,7 +166,7 @@ export class NodeFile implements DiskFile {
   }
 
   size(): Promise<number> {
-    return this.#track('size', () => this.#fstat());
+    return this.#track('stat', () => this.#readSize());
   }
 
   /** Waits for in-flight calls, then closes the file. Idempotent. */
@@ -207,7 +207,7 @@ export class NodeFile implements DiskFile {
     }
   }
 
-  async #fstat(): Promise<number> {
+  async #readSize(): Promise<number> {
     const stats = await diskCall<fs.Stats>(this.path, 'stat', (done) => fs.fstat(this.#fd, done));
     return stats.size;
   }

@@ -74,7 +74,8 @@ function parseBucket(url: string, endpoint: string | undefined): S3Location & { 
     throw new ObjectStoreError(
       'REFUSED',
       `${redactCredentials(url)} is not a valid bucket URL. Use s3://name or s3://name/prefix. The ` +
-        'name may contain lowercase letters, digits, hyphens and dots.',
+        'name may contain lowercase letters, digits, hyphens and dots. The prefix may have at most ' +
+        `${MAX_PREFIX_LENGTH} characters.`,
     );
   if (endpoint !== undefined && !/^https?:\/\/[^/@]+\/?$/.test(endpoint))
     throw new ObjectStoreError(
@@ -123,8 +124,8 @@ async function ensureBucket(
     if (mustExist)
       throw new ObjectStoreError(
         'REFUSED',
-        `Cannot use ${name}: there is no such bucket. It should already contain data, so it was not ` +
-          'created. Check the bucket name.',
+        `Cannot use ${name}: there is no such bucket. It was not created, because an existing bucket ` +
+          'with data was expected. Check the bucket name.',
       );
     // If the creation fails, probe again, because another process might have created the bucket concurrently.
     await createBucket(client, name, region).catch((createError: unknown) =>

@@ -140,7 +140,8 @@ export class S3Signer {
       // The message from the library lists the sources that it tried and contains no secrets.
       throw new ObjectStoreError(
         this.#hadCredentials ? 'UNAVAILABLE' : 'REFUSED',
-        `no credentials were found (${(error as Error).message}). Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, name a profile in AWS_PROFILE, or give this machine a role`,
+        `no credentials were found (${(error as Error).message}). Set AWS_ACCESS_KEY_ID and ` +
+          'AWS_SECRET_ACCESS_KEY, name a profile in AWS_PROFILE, or attach an IAM role to this machine',
       );
     }
   }

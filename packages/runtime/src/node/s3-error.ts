@@ -53,10 +53,10 @@ export class S3Error extends ObjectStoreError {
   readonly region: string | undefined;
 
   /** @param body the response body: S3 XML, or arbitrary text from a proxy */
-  constructor(action: string, status: number, body: string, region: string | undefined) {
+  constructor(errorPrefix: string, status: number, body: string, region: string | undefined) {
     const s3Code = findText(body, 'Code') ?? '';
     const reason = [`HTTP ${status}`, s3Code, findText(body, 'Message') ?? ''].join(' ').trim();
-    super(toErrorCode(status, s3Code), `${action}: ${reason}`);
+    super(toErrorCode(status, s3Code), `${errorPrefix}: ${reason}`);
     this.status = status;
     this.s3Code = s3Code;
     this.region = region ?? findText(body, 'Region');

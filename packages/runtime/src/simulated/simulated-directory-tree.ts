@@ -106,9 +106,9 @@ export class SimulatedDirectoryTree {
   }
 
   rename(from: string, to: string): void {
-    const action = `rename to ${to}:`;
+    const action = `rename to ${to} from`;
     const source = this.#resolve(from, action);
-    const target = this.#resolve(to, action);
+    const target = this.#resolve(to, 'rename into');
     const node = source.node;
     if (node === undefined) {
       throw notFound(from, action);
@@ -138,12 +138,12 @@ export class SimulatedDirectoryTree {
   }
 
   link(from: string, to: string): void {
-    const action = `link as ${to}:`;
+    const action = `link ${to} to`;
     const node = this.find(from);
     if (node === undefined) {
       throw notFound(from, action);
     }
-    const target = this.#resolve(to, action);
+    const target = this.#resolve(to, 'link into');
     if (node.kind === 'directory' || target.node !== undefined) {
       throw new DiskError(
         'OTHER',

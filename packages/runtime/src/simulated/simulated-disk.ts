@@ -86,7 +86,7 @@ class SimulatedFile implements DiskFile {
 
   writeDurably(buffers: readonly Uint8Array[], position: number): Promise<void> {
     return this.#write('sync', buffers, position, (written) => {
-      this.#checkSync(this.#node.content.sequence);
+      this.#maybeFailSync(this.#node.content.sequence);
       if (written > 0) {
         this.#node.content.syncLatestWrite();
       }
@@ -96,7 +96,7 @@ class SimulatedFile implements DiskFile {
   sync(): Promise<void> {
     const coveredSequence = this.#node.content.sequence;
     return this.#track('sync', 'sync', () => {
-      this.#checkSync(coveredSequence);
+      this.#maybeFailSync(coveredSequence);
       this.#node.content.sync(coveredSequence);
     });
   }
@@ -124,7 +124,7 @@ class SimulatedFile implements DiskFile {
       }
       this.#resize(size, 'allocate');
       try {
-        this.#checkSync(content.sequence);
+        this.#maybeFailSync(content.sequence);
       } catch (error) {
         content.resize(oldSize);
         throw error;
@@ -187,20 +187,20 @@ class SimulatedFile implements DiskFile {
     const code = machine.faults.next('write', this.path, machine.random);
     if (code !== undefined) {
       content.write(bytes.subarray(0, machine.random.integer(bytes.length + 1)), position);
-      throw machine.fault(code, this.path, 'write');
+      throw machine.faultError(code, this.path, 'write');
     }
     const maxSize = this.#maxSize(position + bytes.length);
     if (maxSize < position + bytes.length) {
       const fitting = Math.max(0, maxSize - position);
       content.write(bytes.subarray(0, machine.random.integer(fitting + 1)), position);
-      throw machine.fault('NO_SPACE', this.path, 'write');
+      throw machine.faultError('NO_SPACE', this.path, 'write');
     }
     content.write(bytes, position);
   }
 
   #resize(size: number, action: string): void {
     if (this.#maxSize(size) < size) {
-      throw this.#machine.fault('NO_SPACE', this.path, action);
+      throw this.#machine.faultError('NO_SPACE', this.path, action);
     }
     this.#node.content.resize(size);
   }
@@ -211,12 +211,12 @@ class SimulatedFile implements DiskFile {
     return wanted <= size ? wanted : Math.min(wanted, size + this.#machine.free);
   }
 
-  #checkSync(coveredSequence: number): void {
+  #maybeFailSync(coveredSequence: number): void {
     const { faults, random } = this.#machine;
     const code = faults.next('sync', this.path, random);
     if (code !== undefined) {
       this.#node.content.failSync(coveredSequence, random, random.integer(2) === 0);
-      throw this.#machine.fault(code, this.path, 'sync');
+      throw this.#machine.faultError(code, this.path, 'sync');
     }
   }
 
@@ -381,11 +381,11 @@ export class SimulatedDisk implements Disk {
   }
 
   rename(from: string, to: string): Promise<void> {
-    return this.#metadata(from, `rename to ${to}:`, () => this.#machine.tree.rename(from, to));
+    return this.#metadata(from, `rename to ${to} from`, () => this.#machine.tree.rename(from, to));
   }
 
   link(from: string, to: string): Promise<void> {
-    return this.#metadata(from, `link as ${to}:`, () => this.#machine.tree.link(from, to));
+    return this.#metadata(from, `link ${to} to`, () => this.#machine.tree.link(from, to));
   }
 
   remove(path: string): Promise<void> {

@@ -105,11 +105,11 @@ export class SimulatedMachine {
   checkFault(operation: DiskOperation, path: string, action: string): void {
     const code = this.faults.next(operation, path, this.random);
     if (code !== undefined) {
-      throw this.fault(code, path, action);
+      throw this.faultError(code, path, action);
     }
   }
 
-  fault(code: FaultCode, path: string, action: string): DiskError {
+  faultError(code: FaultCode, path: string, action: string): DiskError {
     return new DiskError(code, path, `Cannot ${action} ${path}: ${FAULT_TEXT[code]}`);
   }
 

@@ -155,8 +155,8 @@ export class SimulatedObjectStore implements ObjectStore {
       range.into.set(found);
       return range.into.subarray(0, found.length);
     });
-    const settled = (): void => void (callerIsWaiting = false);
-    request.then(settled, settled);
+    const onSettled = (): void => void (callerIsWaiting = false);
+    request.then(onSettled, onSettled);
     return request;
   }
 

@@ -184,8 +184,8 @@ async function adoptSegment(
       throw new AdoptError(
         'UNSUPPORTED',
         `${path} has a batch in message format v0 or v1 at byte ${size}, which Kafka 4 and Moldau ` +
-          'cannot read. Copy the topic to a new one with a Kafka 3 client (log.message.format.version ' +
-          '3.0), then adopt that.',
+          'cannot read. Copy the records to a new topic with a Kafka 3 client ' +
+          '(log.message.format.version 3.0), then adopt the new topic.',
       );
     }
     await copy?.sync();
@@ -454,20 +454,21 @@ class PartitionImporter {
       this.#size += segment.size;
       if (segment.size === 0) await this.#removeEmpty(baseOffset);
       if (segment.problem !== undefined) {
-        await this.#truncateAt(baseOffset, segment, i);
+        await this.#handleInvalidBatch(baseOffset, segment, i);
         break;
       }
     }
     const end = this.scan.nextOffset;
     if (clean && this.#source.recoveryPoint !== undefined && end < recoveryPoint) {
       throw this.#corruptionError(
-        `${directory} ends at offset ${end}, but Kafka recorded ${recoveryPoint} at shutdown, so a ` +
-          'segment is missing',
+        `${directory} ends at offset ${end}, but Kafka recorded ${recoveryPoint} as the end offset at ` +
+          'shutdown, so a segment is missing',
       );
     }
     if ((startOffset ?? 0) > end) {
       throw this.#corruptionError(
-        `${directory} ends at offset ${end}, but Kafka recorded the start offset ${startOffset}`,
+        `${directory} ends at offset ${end}, which is below the log start offset ${startOffset} that ` +
+          'Kafka recorded',
       );
     }
   }
@@ -476,7 +477,7 @@ class PartitionImporter {
    * Handles an invalid batch in the segment at `index`. Truncation is acceptable only after an unclean
    * shutdown, and only at or above the recovery point. Otherwise this throws.
    */
-  async #truncateAt(baseOffset: number, segment: AdoptedSegment, index: number): Promise<void> {
+  async #handleInvalidBatch(baseOffset: number, segment: AdoptedSegment, index: number): Promise<void> {
     const { clean, recoveryPoint, directory } = this.#source;
     const path = `${directory}/${offsetName(baseOffset)}.log`;
     const problem = `${path} is corrupt at byte ${segment.size}: ${describeBatchFailure(segment.problem!)}`;
@@ -488,11 +489,11 @@ class PartitionImporter {
       );
     }
     const laterCount = this.#baseOffsets.length - 1 - index;
-    const laterSegments = laterCount > 0 ? `, and skipped ${laterCount} later segments` : '';
+    const laterSegments = laterCount > 0 ? `, and ${laterCount} later segments are skipped` : '';
     this.notices.push(
-      `${path}: truncated at byte ${segment.size} of ${segment.fileSize}${laterSegments} (offset ${end}): ` +
-        `${describeBatchFailure(segment.problem!)}. Kafka did not shut down cleanly, and its own recovery would ` +
-        'do the same.',
+      `${path}: ${describeBatchFailure(segment.problem!)}. The adopted copy is truncated at byte ` +
+        `${segment.size} of ${segment.fileSize} (offset ${end})${laterSegments}. Kafka did not shut ` +
+        'down cleanly, and its own recovery would do the same.',
     );
   }
 
@@ -521,8 +522,9 @@ class PartitionImporter {
     if (!mayHaveGaps) {
       throw new AdoptError(
         'DAMAGED',
-        `A segment is missing: ${path} follows offset ${end}, and the topic is not compacted. Restore ` +
-          'the file, or use --allow-gaps if the topic used to be compacted.',
+        `A segment is missing: ${path} starts at offset ${baseOffset}, but the previous segment ends ` +
+          `at ${end}, and the topic is not compacted. Restore the missing file, or use --allow-gaps if ` +
+          'the topic used to be compacted.',
       );
     }
     this.scan.hasGaps = true;

@@ -132,7 +132,7 @@ describe('adopt', () => {
     kafka.segment('orders-0', 0, [batchAt(0, 3)]);
     kafka.segment('orders-0', 10, [batchAt(10, 1)], 11);
     await kafka.write();
-    await assertAdoptRejected(disk, 'DAMAGED', /orders-0\/0{18}10\.log follows offset 3/);
+    await assertAdoptRejected(disk, 'DAMAGED', /orders-0\/0{18}10\.log starts at offset 10, .* ends at 3/);
     await runAdopt(disk, { allowGaps: true });
     assert.deepEqual(await readAdoptedBatches(disk, 'table'), ['3-3', '8-9', '25-25']);
     assert.deepEqual(await readAdoptedBatches(disk, 'orders'), ['0-2', '10-10']);

@@ -123,7 +123,7 @@ function checkPaths(from: readonly string[], data: string): void {
       throw new AdoptError(
         'TARGET',
         `The data directory ${data} and the log directory ${path} overlap. Kafka's directory must not ` +
-          'be modified, so choose another with --data.',
+          'be modified, so choose another data directory with --data.',
       );
     }
   }
@@ -285,7 +285,8 @@ class Adoption {
       const advice = link ? '' : ', or use --link if both directories are on one file system';
       throw new AdoptError(
         'TARGET',
-        `The copies need ${needed} bytes, but only ${free} are free in ${data}. Free some space${advice}.`,
+        `${link ? 'The adoption needs' : 'The copies need'} ${needed} bytes, but only ${free} are free ` +
+          `in ${data}. Free some space${advice}.`,
       );
     }
   }

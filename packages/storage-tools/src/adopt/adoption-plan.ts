@@ -39,7 +39,7 @@ export interface PlannedTopic {
   readonly id: string | undefined;
   readonly partitions: readonly PlannedPartition[];
   /** The replication factor in Kafka. */
-  readonly replicas: number;
+  readonly replicationFactor: number;
   readonly configs: ReadonlyMap<string, string>;
 }
 
@@ -109,7 +109,11 @@ class Planner {
     this.#reportSkippedMetadata();
     const topics: PlannedTopic[] = [];
     for (const topic of [...known.values()].sort((a, b) => (a.name < b.name ? -1 : 1))) {
-      if (this.#isSelected(topic.name)) topics.push(this.#planTopic(topic));
+      if (topic.name === SHARE_TOPIC) {
+        this.notices.push(
+          `${SHARE_TOPIC} is skipped: share groups start without state, at share.auto.offset.reset.`,
+        );
+      } else if (this.#isSelected(topic.name)) topics.push(this.#planTopic(topic));
     }
     if (topics.length === 0) {
       const locationText = this.#dirs.map((dir) => dir.path).join(', ');
@@ -120,12 +124,6 @@ class Planner {
 
   #isSelected(name: string): boolean {
     const { topics, withoutGroups } = this.#selection;
-    if (name === SHARE_TOPIC) {
-      this.notices.push(
-        `${SHARE_TOPIC} is skipped: share groups start without state, at share.auto.offset.reset.`,
-      );
-      return false;
-    }
     if (name === GROUP_METADATA_TOPIC || name === TRANSACTION_TOPIC) return !withoutGroups;
     return topics === undefined || topics.some((pattern) => matchesPattern(pattern, name));
   }
@@ -141,8 +139,14 @@ class Planner {
       partitions.push({ index, source, leaderEpoch: topic.partitions.get(index)?.leaderEpoch ?? -1 });
     }
     if (missing.length > 0) this.#reportMissing(topic, missing, count);
-    const replicas = Math.max(1, topic.partitions.get(0)?.replicas.length ?? 1);
-    return { name: topic.name, id: topic.id === '' ? undefined : topic.id, partitions, replicas, configs };
+    const replicationFactor = Math.max(1, topic.partitions.get(0)?.replicas.length ?? 1);
+    return {
+      name: topic.name,
+      id: topic.id === '' ? undefined : topic.id,
+      partitions,
+      replicationFactor,
+      configs,
+    };
   }
 
   #reportMissing(topic: KafkaTopic, missing: readonly number[], count: number): void {
@@ -157,9 +161,9 @@ class Planner {
     }
     throw new AdoptError(
       'INCOMPLETE',
-      `${problem}${locationText}. Stop those nodes and add their log directories with --from, use ` +
-        '--allow-missing to start the partitions empty, or skip the topic with --topic or ' +
-        '--without-groups.',
+      `${problem}${locationText}. Stop those nodes and add their log directories with --from, or use ` +
+        '--allow-missing to start the partitions empty. To leave the topic out, select other topics ' +
+        'with --topic (for an internal topic, use --without-groups).',
     );
   }
 

@@ -90,8 +90,9 @@ export async function readClusterMetadata(disk: Disk, directory: string): Promis
     if (Number(name.slice(0, 20)) > metadata.endOffset) {
       throw new AdoptError(
         'DAMAGED',
-        `The metadata log in ${directory} has a gap: ${name} follows offset ${metadata.endOffset}. Use ` +
-          'the log directory of another node with a complete copy.',
+        `The metadata log in ${directory} has a gap: the records from offset ${metadata.endOffset} up ` +
+          `to the start of ${name} are missing. Use the log directory of another node with a complete ` +
+          'copy.',
       );
     }
     // The last segment can end with a torn write.
@@ -118,8 +119,8 @@ async function replayFile(
     if (end.problem !== undefined && mustBeIntact) {
       throw new AdoptError(
         'DAMAGED',
-        `${path} is corrupt at byte ${end.position}: ${describeBatchFailure(end.problem)}. Every node has a ` +
-          'copy, so list the log directory of another node first.',
+        `${path} is corrupt at byte ${end.position}: ${describeBatchFailure(end.problem)}. Every node ` +
+          'has a copy of the metadata log. Use the log directory of another node with an intact copy.',
       );
     }
   } finally {

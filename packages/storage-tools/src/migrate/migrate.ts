@@ -116,7 +116,7 @@ export interface MigrateOptions {
   readonly config: BrokerConfig;
   readonly clock: Clock;
   /** Called frequently with the progress. */
-  readonly onProgress?: (reportProgress: MigrateProgress) => void;
+  readonly onProgress?: (progress: MigrateProgress) => void;
 }
 
 export interface MigrateProgress {
@@ -244,10 +244,10 @@ class Migration {
     const { config: brokerConfig, clock } = this.#options;
     const config = getTopicConfig(this.#image, brokerConfig, id.topic);
     // Disable retention and compaction during the copy and the comparison.
-    const log = { ...config.log, deletes: false, compacts: false };
-    const partition = new Partition(id, { ...config, log }, clock);
+    const logConfig = { ...config.log, deletes: false, compacts: false };
+    const partition = new Partition(id, { ...config, log: logConfig }, clock);
     const { leaderEpoch } = this.#image.topics.get(id.topic)!.partitions[id.partition]!;
-    const open = () => logs.open(id, log, partition.observer, leaderEpoch);
+    const open = () => logs.open(id, logConfig, partition.observer, leaderEpoch);
     // Retry once if the open is fenced. A delayed SQL statement from an interrupted migration uses the same
     // leader epoch, and might reach the database only now.
     const opened = await open().catch((error: unknown) => {

@@ -124,8 +124,8 @@ export async function takeOver(context: RecoveryContext, acceptDataLoss: boolean
   }));
   // Safety does not depend on this wait. It lets the old brokers exit before their objects are listed.
   if (head?.idle === false) await sleep(clock, FENCING_INTERVALS * head.intervalMs);
-  const isShared = (await otherClusters(objects, storeId)).length > 0;
-  const orphanedObjects = isShared ? 0 : await markOrphansForDeletion(database, objects);
+  const hasOtherClusters = (await otherClusters(objects, storeId)).length > 0;
+  const orphanedObjects = hasOtherClusters ? 0 : await markOrphansForDeletion(database, objects);
   await tables.finishTakeover(generation, token);
   return { ...report, orphanedObjects, outcome: 'done' };
 }

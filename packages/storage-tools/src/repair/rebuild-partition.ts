@@ -45,7 +45,7 @@ export async function rebuildPartition(
     const { run } = part;
     const isIntactFile = run.isWholeFile && run.path.endsWith('.log') && part.to === run.endOffset;
     const isNewSourceFile = run.path !== parts[i - 1]?.run.path;
-    if (isNewSourceFile) await writer.end();
+    if (isNewSourceFile) await writer.closeSegment();
     // Fill only the gaps where data was lost. Any other gap was left by compaction.
     if (holes.some((hole) => hole.from === at))
       await writer.fillWithEmptyBatches(at, part.from, isNewSourceFile);
@@ -53,7 +53,7 @@ export async function rebuildPartition(
     else await writer.copy(part);
     at = part.to;
   }
-  await writer.end();
+  await writer.closeSegment();
   if (at < endOffset) await writer.fillWithEmptyBatches(at, endOffset, true);
   await disk.syncDirectory(directory);
   await installSegments(disk, logs, examined, writer.bases, untouched);
@@ -130,11 +130,11 @@ class RepairedSegmentWriter {
       const file = this.#file ?? (await this.#openSegment(baseOffset));
       await file.write([bytes], this.#size);
       this.#size += bytes.length;
-      if (ownSegment) await this.end();
+      if (ownSegment) await this.closeSegment();
     }
   }
 
-  async end(): Promise<void> {
+  async closeSegment(): Promise<void> {
     const file = this.#file;
     this.#file = undefined;
     if (file === undefined) return;

@@ -222,7 +222,9 @@ export function statusProblems({
     if (process.leaseMs < 0) problems.push(`${processLabel(process)}: the lease has expired.`);
     else if ((process.unopened ?? 0) > 0) {
       problems.push(
-        `${processLabel(process)}: leads partitions that it cannot serve yet (${process.unopenedNames.join(', ')}). If this lasts, see its log and "moldau cluster repair".`,
+        `${processLabel(process)}: leads partitions that it cannot serve yet (${process.unopenedNames.join(', ')}). ` +
+          'If this persists, check the broker\'s log. If the log reports unreadable data, see "moldau ' +
+          'cluster repair".',
       );
     }
   }

@@ -80,10 +80,12 @@ export const describeCluster = defineApi<DescribeClusterRequest, DescribeCluster
   }),
   handle(broker, context, request) {
     if (request.endpointType !== BROKER_ENDPOINTS) {
-      const known = request.endpointType === CONTROLLER_ENDPOINTS;
+      const isControllerType = request.endpointType === CONTROLLER_ENDPOINTS;
       return newDescribeClusterResponse({
-        errorCode: known ? ErrorCode.MISMATCHED_ENDPOINT_TYPE : ErrorCode.UNSUPPORTED_ENDPOINT_TYPE,
-        errorMessage: known
+        errorCode: isControllerType
+          ? ErrorCode.MISMATCHED_ENDPOINT_TYPE
+          : ErrorCode.UNSUPPORTED_ENDPOINT_TYPE,
+        errorMessage: isControllerType
           ? 'The request was sent to a broker, but asks for the endpoints of controllers.'
           : `There is no endpoint type ${request.endpointType}.`,
       });
@@ -116,7 +118,7 @@ export const describeQuorum = defineApi<DescribeQuorumRequest, DescribeQuorumRes
   response: describeQuorumResponse,
   guard: requireClusterOperation(AclOperation.DESCRIBE, () => newDescribeQuorumResponse(CLUSTER_DENIAL)),
   async handle(broker, { apiVersion, connection }, { topics: requested }) {
-    const message = apiVersion >= QUORUM_NODES_VERSION ? { errorMessage: '' } : {};
+    const noErrorFields = apiVersion >= QUORUM_NODES_VERSION ? { errorMessage: '' } : {};
     // As in Kafka, the request must name only the metadata partition. Otherwise every requested partition
     // fails.
     const [only] = requested;
@@ -128,7 +130,10 @@ export const describeQuorum = defineApi<DescribeQuorumRequest, DescribeQuorumRes
     const topics: DescribeQuorumResponseTopicData[] = [];
     const partitionResponse = (partitionIndex: number) =>
       metadataOnly
-        ? newDescribeQuorumResponsePartitionData({ ...message, ...describeQuorumState(broker, apiVersion) })
+        ? newDescribeQuorumResponsePartitionData({
+            ...noErrorFields,
+            ...describeQuorumState(broker, apiVersion),
+          })
         : newDescribeQuorumResponsePartitionData({
             ...(apiVersion >= QUORUM_NODES_VERSION ? { errorMessage: NOT_HOSTED } : {}),
             partitionIndex,
@@ -143,7 +148,7 @@ export const describeQuorum = defineApi<DescribeQuorumRequest, DescribeQuorumRes
       );
     }
     return newDescribeQuorumResponse({
-      ...message,
+      ...noErrorFields,
       topics,
       nodes: metadataOnly && apiVersion >= QUORUM_NODES_VERSION ? getVoterNodes(broker.metadata.image) : [],
     });

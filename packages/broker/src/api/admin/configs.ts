@@ -40,7 +40,7 @@ import {
   newListConfigResourcesResponse,
 } from '@moldau/protocol/messages/list-config-resources';
 import { type AlterContext, alterConfigs as decideAlterConfigs } from '../../config/alter-configs.ts';
-import { alterBrokerLogger } from '../../config/broker-logger-config.ts';
+import { parseLogLevelChange } from '../../config/broker-logger-config.ts';
 import { ConfigResourceType, type DescribedConfig } from '../../config/config-resource.ts';
 import {
   describeConfigs as describeResourceConfigs,
@@ -97,11 +97,11 @@ export const describeConfigs = defineApi<DescribeConfigsRequest, DescribeConfigs
       const key = `${resourceType}/${resourceName}`;
       if (results.has(key)) continue;
       const requested = { resourceType, resourceName, names: configurationKeys };
-      const rejected = remainingBytes > 0 ? checkArrayLengths({ configurationKeys }) : RESPONSE_TOO_LARGE;
+      const rejection = remainingBytes > 0 ? checkArrayLengths({ configurationKeys }) : RESPONSE_TOO_LARGE;
       const described: DescribedResource =
-        rejected === undefined
+        rejection === undefined
           ? describeResourceConfigs(broker.metadata.image, requested, context)
-          : { ...rejected, configs: [] };
+          : { ...rejection, configs: [] };
       const configs = described.configs.map((config) => toConfigResult(config, request));
       const { errorCode, errorMessage } = described;
       results.set(
@@ -299,7 +299,7 @@ function alterLogger(
   );
   if (occurrences.length > 1)
     return errorOutcome(ErrorCode.INVALID_REQUEST, 'Each resource must appear at most once.');
-  const change = alterBrokerLogger(resource, brokerId);
+  const change = parseLogLevelChange(resource, brokerId);
   if ('errorCode' in change) return change;
   if (!validateOnly && change.level !== undefined) logger.level = change.level;
   return SUCCESS;

@@ -105,13 +105,13 @@ async function smallestNames(
   limit: number,
   yieldIfNeeded: () => Promise<void> | undefined,
 ): Promise<string[]> {
-  let first = new Set<string>();
-  const takeSmallest = (): string[] => [...first].sort().slice(0, limit);
+  let candidates = new Set<string>();
+  const takeSmallest = (): string[] => [...candidates].sort().slice(0, limit);
   for (const name of names) {
     if (name < from) continue;
-    first.add(name);
-    if (first.size < 2 * limit) continue;
-    first = new Set(takeSmallest());
+    candidates.add(name);
+    if (candidates.size < 2 * limit) continue;
+    candidates = new Set(takeSmallest());
     await yieldIfNeeded();
   }
   return takeSmallest();

@@ -157,9 +157,9 @@ function describeTopics(
     if (requested !== undefined && indexes === undefined) continue;
     const partitions = [];
     for (const [index, image] of topic.partitions.entries()) {
-      const isReplica =
+      const isRequestedReplica =
         image.replicas.includes(broker.brokerId) && (indexes === undefined || indexes.has(index));
-      const partition = isReplica ? broker.partitions.get(topic.id, index) : undefined;
+      const partition = isRequestedReplica ? broker.partitions.get(topic.id, index) : undefined;
       if (partition !== undefined) {
         partitions.push(
           newDescribeLogDirsPartition({ partitionIndex: index, partitionSize: partition.log.sizeInBytes }),

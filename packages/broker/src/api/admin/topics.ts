@@ -92,8 +92,8 @@ export const createTopics = defineApi<CreateTopicsRequest, CreateTopicsResponse>
     innerField: 'configs',
     rejectsDuplicates: true,
     checkWholeRequest({ config }, { topics }: CreateTopicsRequest) {
-      const requested = topics.reduce((sum, topic) => sum + countRequestedPartitions(topic, config), 0);
-      const error = checkPartitionsPerRequest(requested, config);
+      const partitionCount = topics.reduce((sum, topic) => sum + countRequestedPartitions(topic, config), 0);
+      const error = checkPartitionsPerRequest(partitionCount, config);
       if (error === undefined) return undefined;
       return (chunk: CreateTopicsRequest) =>
         newCreateTopicsResponse({

@@ -68,7 +68,7 @@ export class DelayedFetch implements PartitionWaiter {
   readonly #partitions: readonly WatchedPartition[];
   readonly #timer: Timer;
   readonly #onEnd: () => void;
-  #woken = false;
+  #wakeupScheduled = false;
   /**
    * True if a wakeup arrived while the fetch was reading. The fetch must then read again, because the new
    * records may be in a partition that it had already read.
@@ -89,8 +89,8 @@ export class DelayedFetch implements PartitionWaiter {
    * Called when a watched partition may have new records. Wakeups in one event loop iteration are coalesced.
    */
   wake(): void {
-    if (this.#woken) return;
-    this.#woken = true;
+    if (this.#wakeupScheduled) return;
+    this.#wakeupScheduled = true;
     this.#clock.defer(() => this.#notify('records'));
   }
 
@@ -114,7 +114,7 @@ export class DelayedFetch implements PartitionWaiter {
   }
 
   #notify(reason: WakeReason): void {
-    this.#woken = false;
+    this.#wakeupScheduled = false;
     const listener = this.#listener;
     this.#listener = undefined;
     this.#missedWakeup = listener === undefined;

@@ -94,7 +94,7 @@ export class FetchSessionCache {
   readonly #random: Random;
   /** The sessions by ID, least recently used first. */
   readonly #sessions = new Map<number, FetchSession>();
-  readonly #owners = new Map<object, ConnectionSessions>();
+  readonly #sessionsByConnection = new Map<object, ConnectionSessions>();
   readonly #connectionBySession = new Map<FetchSession, object>();
   /**
    * The weight that each session contributes to `#partitions`. A weight is memory use, in units of one
@@ -174,7 +174,7 @@ export class FetchSessionCache {
 
   #ensureCapacity(size: number, nowMs: number, owner: SessionOwner): boolean {
     if (this.#limits.slots <= 0 || size > this.#maxPartitionsPerSession) return false;
-    const existing = this.#owners.get(owner.connection)?.sessions;
+    const existing = this.#sessionsByConnection.get(owner.connection)?.sessions;
     if (existing !== undefined && existing.size >= MAX_SESSIONS_PER_CONNECTION) {
       const [oldest] = existing as Iterable<FetchSession> as [FetchSession];
       this.remove(oldest.id);
@@ -196,8 +196,8 @@ export class FetchSessionCache {
   #tryEvictOldest(size: number, nowMs: number): boolean {
     const [oldest] = this.#sessions.values() as Iterable<FetchSession> as [FetchSession];
     const isIdle = nowMs - oldest.lastUsedMs > SESSION_EVICTION_MS;
-    const isSmaller = nowMs - oldest.createdMs > SESSION_EVICTION_MS && oldest.targets.weight < size;
-    if (!isIdle && !isSmaller) return false;
+    const isOldAndSmaller = nowMs - oldest.createdMs > SESSION_EVICTION_MS && oldest.targets.weight < size;
+    if (!isIdle && !isOldAndSmaller) return false;
     this.remove(oldest.id);
     return true;
   }
@@ -227,14 +227,14 @@ export class FetchSessionCache {
 
   #attach(session: FetchSession, owner: SessionOwner): void {
     const { connection } = owner;
-    let owned = this.#owners.get(connection);
+    let owned = this.#sessionsByConnection.get(connection);
     if (owned === undefined) {
       const sessions = new Set<FetchSession>();
       const unsubscribe = owner.onClosed(() => {
         for (const { id } of sessions) this.remove(id);
       });
       owned = { sessions, unsubscribe };
-      this.#owners.set(connection, owned);
+      this.#sessionsByConnection.set(connection, owned);
     }
     owned.sessions.add(session);
     this.#slots.set(session, toHolderPath(owner));
@@ -243,12 +243,12 @@ export class FetchSessionCache {
 
   #detach(session: FetchSession): void {
     const connection = this.#connectionBySession.get(session);
-    const owned = connection === undefined ? undefined : this.#owners.get(connection);
+    const owned = connection === undefined ? undefined : this.#sessionsByConnection.get(connection);
     this.#connectionBySession.delete(session);
     if (connection === undefined || owned === undefined) return;
     owned.sessions.delete(session);
     if (owned.sessions.size > 0) return;
     owned.unsubscribe();
-    this.#owners.delete(connection);
+    this.#sessionsByConnection.delete(connection);
   }
 }

@@ -81,11 +81,12 @@ export const listOffsets = defineApi<ListOffsetsRequest, ListOffsetsResponse>({
         topic.partitions.map((p) => p.partitionIndex).filter((index) => seen.size === seen.add(index).size),
       );
       for (const requested of topic.partitions) {
-        const tooNew = (MIN_VERSION_BY_TIMESTAMP.get(requested.timestamp) ?? 0) > context.apiVersion;
+        const needsNewerVersion =
+          (MIN_VERSION_BY_TIMESTAMP.get(requested.timestamp) ?? 0) > context.apiVersion;
         topicResponse.partitions.push(
           duplicates.has(requested.partitionIndex)
             ? partitionError(requested.partitionIndex, ErrorCode.INVALID_REQUEST)
-            : tooNew
+            : needsNewerVersion
               ? partitionError(requested.partitionIndex, ErrorCode.UNSUPPORTED_VERSION)
               : await listPartitionOffset(broker, context, topic.name, requested, readCommitted),
         );

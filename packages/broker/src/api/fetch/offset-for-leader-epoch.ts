@@ -53,14 +53,14 @@ export const offsetForLeaderEpoch = defineApi<OffsetForLeaderEpochRequest, Offse
       topics: request.topics.map((topic) =>
         newOffsetForLeaderTopicResult({
           topic: topic.topic,
-          partitions: topic.partitions.map((requested) => endOffset(broker, topic.topic, requested)),
+          partitions: topic.partitions.map((requested) => findEpochEndOffset(broker, topic.topic, requested)),
         }),
       ),
     });
   },
 });
 
-function endOffset(
+function findEpochEndOffset(
   broker: BrokerContext,
   topic: string,
   requested: OffsetForLeaderPartition,

@@ -67,8 +67,8 @@ async function createStreamsInternalTopics(
     assignments: [],
     configs: topicConfigs.map(({ key, value }) => ({ name: key, value })),
   }));
-  const requested = topics.reduce((sum, topic) => sum + countRequestedPartitions(topic, config), 0);
-  const limitError = checkPartitionsPerRequest(requested, config);
+  const partitionCount = topics.reduce((sum, topic) => sum + countRequestedPartitions(topic, config), 0);
+  const limitError = checkPartitionsPerRequest(partitionCount, config);
   if (limitError !== undefined) return `Creation failed: ${limitError.errorMessage}.`;
   const quota = broker.mutationQuotas.forRequest(context, true);
   const { result, failure } = await propose(broker, (image) =>

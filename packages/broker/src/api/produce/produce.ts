@@ -226,7 +226,7 @@ function appendToPartition(
   }
   if (name === undefined) return reject(ErrorCode.UNKNOWN_TOPIC_ID, null);
   const earlierError =
-    batch && rejectedBatches.errorToRepeat(connection, partitionName, batch, broker.clock.monotonic());
+    batch && rejectedBatches.takeErrorToRepeat(connection, partitionName, batch, broker.clock.monotonic());
   if (earlierError !== undefined)
     return failPartition(
       partitionResponse,

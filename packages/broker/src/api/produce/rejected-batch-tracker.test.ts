@@ -34,7 +34,7 @@ test('repeats only retriable errors, for up to four batches of the same partitio
     const tracker = new RejectedBatchTracker();
     tracker.record(connection, 'a/0', batch(5), error, 1000);
     return (sequence: number, { partition = 'a/0', epoch = 0, nowMs = 1001, from = connection } = {}) =>
-      tracker.errorToRepeat(from, partition, batch(sequence, epoch), nowMs);
+      tracker.takeErrorToRepeat(from, partition, batch(sequence, epoch), nowMs);
   };
   assert.equal(after(MESSAGE_TOO_LARGE)(6), undefined);
   assert.equal(after(NOT_LEADER_OR_FOLLOWER)(6), NOT_LEADER_OR_FOLLOWER);
@@ -54,7 +54,7 @@ test('a wrapped sequence counts as later', () => {
   const tracker = new RejectedBatchTracker();
   const last = { producerId: 7, epoch: 0, sequence: 0x7fff_ffff };
   tracker.record(tracker, 'a/0', last, NOT_LEADER_OR_FOLLOWER, 0);
-  const reason = tracker.errorToRepeat(tracker, 'a/0', { ...last, sequence: 0 }, 1);
+  const reason = tracker.takeErrorToRepeat(tracker, 'a/0', { ...last, sequence: 0 }, 1);
   assert.equal(reason, NOT_LEADER_OR_FOLLOWER);
 });
 
@@ -72,5 +72,5 @@ test('an overlong topic name is not tracked', () => {
   const tracker = new RejectedBatchTracker();
   const [name, batch] = ['x'.repeat(30_000), { producerId: 7, epoch: 0, sequence: 0 }];
   tracker.record(tracker, name, batch, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, 0);
-  assert.equal(tracker.errorToRepeat(tracker, name, { ...batch, sequence: 1 }, 1), undefined);
+  assert.equal(tracker.takeErrorToRepeat(tracker, name, { ...batch, sequence: 1 }, 1), undefined);
 });

@@ -84,7 +84,7 @@ export class RejectedBatchTracker {
    * Returns the error to repeat for this batch, and counts the repetition. If the batch may be appended,
    * forgets the earlier error and returns undefined.
    */
-  errorToRepeat(
+  takeErrorToRepeat(
     connection: object,
     partition: string,
     batch: BatchIdentity,

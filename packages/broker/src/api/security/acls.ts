@@ -93,16 +93,16 @@ export const createAcls = defineApi<CreateAclsRequest, CreateAclsResponse>({
       ...binding,
       patternType: resourcePatternType,
     }));
-    const results = (outcomes: readonly Outcome[]) =>
+    const toResponse = (outcomes: readonly Outcome[]) =>
       newCreateAclsResponse({
         results: outcomes.map(({ errorCode, errorMessage }) =>
           newAclCreationResult({ errorCode, errorMessage }),
         ),
       });
     const denied = checkAlterAcls(broker, context);
-    if (denied !== undefined) return results(bindings.map(() => denied));
+    if (denied !== undefined) return toResponse(bindings.map(() => denied));
     const { result, failure } = await propose(broker, (image) => decideCreateAcls(image, bindings));
-    return results(result ?? bindings.map(() => failure));
+    return toResponse(result ?? bindings.map(() => failure));
   },
 });
 
@@ -121,7 +121,7 @@ export const deleteAcls = defineApi<DeleteAclsRequest, DeleteAclsResponse>({
   },
   async handle(broker, context, request) {
     const filters = request.filters.map(toAclFilter);
-    const results = (outcomes: readonly DeletedAcls[]) =>
+    const toResponse = (outcomes: readonly DeletedAcls[]) =>
       newDeleteAclsResponse({
         filterResults: outcomes.map(({ errorCode, errorMessage, deleted }) =>
           newDeleteAclsFilterResult({
@@ -132,9 +132,9 @@ export const deleteAcls = defineApi<DeleteAclsRequest, DeleteAclsResponse>({
         ),
       });
     const denied = checkAlterAcls(broker, context);
-    if (denied !== undefined) return results(filters.map(() => ({ ...denied, deleted: [] })));
+    if (denied !== undefined) return toResponse(filters.map(() => ({ ...denied, deleted: [] })));
     const { result, failure } = await propose(broker, (image) => decideDeleteAcls(image, filters));
-    return results(result ?? filters.map(() => ({ ...failure, deleted: [] })));
+    return toResponse(result ?? filters.map(() => ({ ...failure, deleted: [] })));
   },
 });
 

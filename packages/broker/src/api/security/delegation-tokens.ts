@@ -193,16 +193,16 @@ async function changeExpiry(
   hmac: Uint8Array,
   decide: (image: MetadataImage, id: string | undefined, nowMs: number) => TokenProposal,
 ) {
-  const key = getSecretKeyOrError(broker, context);
-  const token =
-    typeof key === 'number'
-      ? key
+  const keyOrError = getSecretKeyOrError(broker, context);
+  const tokenOrError =
+    typeof keyOrError === 'number'
+      ? keyOrError
       : await proposeTokenChange(broker, context, (image, nowMs) =>
-          decide(image, verifyTokenHmac(hmac, key), nowMs),
+          decide(image, verifyTokenHmac(hmac, keyOrError), nowMs),
         );
-  if (typeof token !== 'number') return { expiryTimestampMs: token.expiresMs };
-  const isNotAllowed = token === ErrorCode.DELEGATION_TOKEN_REQUEST_NOT_ALLOWED;
-  return { errorCode: token, expiryTimestampMs: isNotAllowed ? NO_TIMESTAMP : 0 };
+  if (typeof tokenOrError !== 'number') return { expiryTimestampMs: tokenOrError.expiresMs };
+  const isNotAllowed = tokenOrError === ErrorCode.DELEGATION_TOKEN_REQUEST_NOT_ALLOWED;
+  return { errorCode: tokenOrError, expiryTimestampMs: isNotAllowed ? NO_TIMESTAMP : 0 };
 }
 
 export const describeDelegationToken = defineApi<

@@ -135,7 +135,7 @@ export async function acquireRecords(
 ): Promise<readonly AcquiredPartitionRecords[]> {
   let delayedFetch: ReturnType<BrokerContext['delayedFetches']['open']>;
   let sharePartitions: ReadonlySet<SharePartition> = new Set();
-  let isExpired = limits.maxWaitMs <= 0;
+  let isWaitOver = limits.maxWaitMs <= 0;
   const unsubscribe = context.onClosed(() => delayedFetch?.end('closed'));
   try {
     for (;;) {
@@ -143,7 +143,7 @@ export async function acquireRecords(
       const pass = await readSessionPartitions(broker, context, session, { ...limits, maxBytes });
       sharePartitions = pass.sharePartitions;
       if (session.ended) return releaseReads(pass, []);
-      if (isExpired || pass.failed.length > 0 || pass.byteLength >= limits.minBytes) {
+      if (isWaitOver || pass.failed.length > 0 || pass.byteLength >= limits.minBytes) {
         const results = [...pass.failed, ...acquireFromPass(pass, session, limits)];
         if (results.length > 0) {
           context.onSent(() => releaseReads(pass, []));
@@ -157,7 +157,7 @@ export async function acquireRecords(
         }
       }
       releaseReads(pass, []);
-      if (isExpired) return [];
+      if (isWaitOver) return [];
       if (delayedFetch === undefined) {
         // Register the delayed fetch and then read once more, in case records arrived since the last read.
         delayedFetch = broker.delayedFetches.open(sharePartitions, limits.maxWaitMs);
@@ -167,7 +167,7 @@ export async function acquireRecords(
       await context.reserveResponseBytes(0);
       const reason = await delayedFetch.next();
       if (reason === 'closed') return [];
-      isExpired = reason === 'time';
+      isWaitOver = reason === 'time';
     }
   } finally {
     unsubscribe();

@@ -79,7 +79,7 @@ test('a missing or disabled dead-letter topic is logged and does not block ackno
     await createTopic(client, DEAD_LETTER_TOPIC);
     assert.match(await reject(1), /does not have errors\.deadletterqueue\.group\.enable=true/);
     await setConfig(client, GROUP, 'errors.deadletterqueue.topic.name', 'jobs');
-    assert.match(await reject(2), /does not begin with/);
+    assert.match(await reject(2), /must begin with/);
     await setConfig(client, GROUP, 'errors.deadletterqueue.topic.name', '');
     assert.equal(await reject(3), '');
     assert.deepEqual(await readDeadLetters(client), []);

@@ -31,7 +31,7 @@ import {
 } from './share-session-request.ts';
 
 /** The `shareAcquireMode` value that makes `maxRecords` a strict limit. */
-const RECORD_LIMIT = 1;
+const RECORD_LIMIT_MODE = 1;
 
 export const shareFetch = defineApi<ShareFetchRequest, ShareFetchResponse>({
   request: shareFetchRequest,
@@ -128,7 +128,7 @@ async function acquireForRequest(
     maxBytes: Math.min(request.maxBytes, broker.config.fetchMaxBytes),
     maxRecords: request.maxRecords,
     batchSize: Math.max(1, request.batchSize),
-    strict: request.shareAcquireMode === RECORD_LIMIT,
+    strict: request.shareAcquireMode === RECORD_LIMIT_MODE,
   });
 }
 
@@ -150,7 +150,7 @@ async function buildShareFetchResponse(
   const response = newShareFetchResponse({ acquisitionLockTimeoutMs });
   const topics = new Map<string, PartitionData[]>();
   const partitions = new Map<string, PartitionData>();
-  const partitionData = ({ topicId, partition }: SessionPartition): PartitionData => {
+  const getOrAddPartition = ({ topicId, partition }: SessionPartition): PartitionData => {
     const key = `${topicId}:${partition}`;
     let data = partitions.get(key);
     if (data === undefined) {
@@ -173,13 +173,13 @@ async function buildShareFetchResponse(
     if (error === ErrorCode.NOT_LEADER_OR_FOLLOWER && image !== undefined)
       addCurrentLeader(broker, context, image, data, response);
   };
-  await broker.scheduler.forEach(context.connection, added, partitionData);
+  await broker.scheduler.forEach(context.connection, added, getOrAddPartition);
   let bytes = 0;
   await broker.scheduler.forEach(
     context.connection,
     fetched,
     ({ partition, error, image, acquired, records }) => {
-      const data = partitionData(partition);
+      const data = getOrAddPartition(partition);
       data.errorCode = error;
       data.acquiredRecords = acquired.map((range) => ({ ...range }));
       data.records = [...records];
@@ -188,9 +188,9 @@ async function buildShareFetchResponse(
     },
   );
   await broker.scheduler.forEach(context.connection, acknowledged, ({ partition, failure, image }) => {
-    if (failure === undefined) partitionData(partition).acknowledgeErrorCode = ErrorCode.NONE;
+    if (failure === undefined) getOrAddPartition(partition).acknowledgeErrorCode = ErrorCode.NONE;
     else {
-      const data = partitionData(partition);
+      const data = getOrAddPartition(partition);
       data.acknowledgeErrorCode = failure.error;
       data.acknowledgeErrorMessage = failure.message;
       addLeaderIfMoved(data, failure.error, image);

@@ -93,8 +93,8 @@ export const GENERAL_CONFIGS = {
     thresholdMs: long('moldau.clock.jump.threshold.ms', 3_600_000, {
       valid: '[1000,...]',
       doc:
-        'The size above which a forward jump of the system clock delays time-based deletion, in ms. See ' +
-        'moldau.clock.jump.delay.ms. On a single node, downtime counts as a jump.',
+        'If the system clock jumps forward by more than this many ms, time-based deletion is delayed. ' +
+        'See moldau.clock.jump.delay.ms. On a single node, downtime counts as a jump.',
     }),
     delayMs: long('moldau.clock.jump.delay.ms', 86_400_000, {
       valid: '[0,...]',
@@ -218,8 +218,8 @@ export const GENERAL_CONFIGS = {
     valid: '[0,...]',
     doc:
       'The maximum number of incremental fetch sessions (KIP-227). At the limit, the broker evicts ' +
-      'an idle or smaller session, or one of the client that has the most. If none qualifies, it ' +
-      'serves the fetch without a session.',
+      'an idle or smaller session, or a session of the client with the most sessions. If no session ' +
+      'can be evicted, the broker serves the fetch without a session.',
   }),
   maxWaitingFetches: int('moldau.max.waiting.fetches', 100_000, {
     valid: '[1,...]',

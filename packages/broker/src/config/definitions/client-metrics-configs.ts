@@ -7,10 +7,10 @@ export const CLIENT_METRICS_CONFIGS = {
   }),
   match: list('match', '', {
     doc:
-      'Selects the clients, as a list of `selector=regular expression`. Every expression must match its ' +
-      'entire value. The selectors are client_instance_id, client_id, client_software_name, ' +
-      'client_software_version, client_source_address and client_source_port. An empty list matches all ' +
-      'clients.',
+      'Selects the clients, as a list of `selector=regular expression`. A client is selected if each ' +
+      'expression matches the entire value of that client attribute. The selectors are ' +
+      'client_instance_id, client_id, client_software_name, client_software_version, ' +
+      'client_source_address and client_source_port. An empty list matches all clients.',
   }),
   metrics: list('metrics', '', {
     doc:

@@ -83,8 +83,9 @@ export const SHARE_GROUP_CONFIGS = {
   autoOffsetReset: string('share.auto.offset.reset', 'latest', {
     valid: '[latest, earliest, by_duration:PnDTnHnMn.nS]',
     doc:
-      'Where a share group starts reading a new partition: latest, earliest, or by_duration: followed by ' +
-      'an ISO 8601 duration before now.',
+      'Where a share group starts reading a new partition: latest, earliest, or ' +
+      'by_duration:DURATION. DURATION is in ISO 8601 format. For example, by_duration:PT1H starts ' +
+      'one hour in the past.',
   }),
   readCommitted: oneOf('share.isolation.level', 'read_uncommitted', {
     choices: ['read_committed', 'read_uncommitted'],

@@ -12,14 +12,12 @@ export const AUTHORIZER_CONFIGS = {
   superUsers: string('super.users', '', {
     internal: true,
     doc:
-      'The principals that the authorizer allows to do everything, as User:name separated by semicolons. ' +
-      'As in Kafka, this is an authorizer config.',
+      'The principals that the authorizer allows to do everything. Write each as User:name, and ' +
+      'separate them with semicolons.',
   }),
   allowEveryoneIfNoAclFound: boolean('allow.everyone.if.no.acl.found', false, {
     internal: true,
-    doc:
-      'Whether the authorizer allows all principals to access a resource that has no ACL. As in Kafka, ' +
-      'this is an authorizer config.',
+    doc: 'Whether the authorizer allows all principals to access a resource that has no ACL.',
   }),
 };
 
@@ -82,7 +80,9 @@ export const SASL_CONFIGS = {
       doc: 'How often the JWKS is reloaded, in ms.',
     }),
     retryMs: long('sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms', 10_000, {
-      doc: 'The minimum time between two reloads of the JWKS, in ms, regardless of the JWTs that clients send.',
+      doc:
+        'The minimum time between two reloads of the JWKS, in ms. It also limits the reloads that JWTs ' +
+        'with an unknown key ID trigger.',
     }),
     expectedIssuer: string('sasl.oauthbearer.expected.issuer', null, {
       doc: 'The issuer that a JWT must have.',

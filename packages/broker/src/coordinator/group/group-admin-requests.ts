@@ -64,10 +64,13 @@ export function deleteGroups(
       records.push(...SHARE_GROUP_SERDE.diff(groupId, shareGroup, undefined));
       return 'NONE';
     }
-    const modernGroup = state.offsetGroup(groupId);
-    const group = state.classicGroup(groupId);
-    if (modernGroup === undefined && group === undefined) return 'GROUP_ID_NOT_FOUND';
-    if (modernGroup === undefined ? group?.state !== 'Empty' : !modernGroup.isEmpty) return 'NON_EMPTY_GROUP';
+    const consumerOrStreamsGroup = state.offsetGroup(groupId);
+    const classicGroup = state.classicGroup(groupId);
+    if (consumerOrStreamsGroup === undefined && classicGroup === undefined) return 'GROUP_ID_NOT_FOUND';
+    if (
+      consumerOrStreamsGroup === undefined ? classicGroup?.state !== 'Empty' : !consumerOrStreamsGroup.isEmpty
+    )
+      return 'NON_EMPTY_GROUP';
     for (const [topic, partitions] of state.offsets.forGroup(groupId)) {
       for (const [partition] of partitions) records.push(offsetTombstone(groupId, topic, partition));
     }
@@ -75,7 +78,7 @@ export function deleteGroups(
       if (state.offsets.get(groupId, topic, partition) === undefined)
         records.push(offsetTombstone(groupId, topic, partition));
     }
-    records.push(...(modernGroup?.tombstones() ?? [groupTombstone(groupId)]));
+    records.push(...(consumerOrStreamsGroup?.tombstones() ?? [groupTombstone(groupId)]));
     return 'NONE';
   });
   return respondWith(context, response, records);

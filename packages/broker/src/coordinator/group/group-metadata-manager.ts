@@ -57,10 +57,10 @@ export class GroupMetadataManager implements CoordinatorState<GroupChange>, Grou
   readonly pendingOffsets: TransactionalOffsets;
   readonly verifications = new OffsetCommitVerifications();
   readonly #classicGroups: UndoMap<string, ClassicGroup>;
-  readonly #deadlines = new ClassicGroupDeadlines();
+  readonly #classicDeadlines = new ClassicGroupDeadlines();
   #nextOffsetsCheckMs = Infinity;
-  #memberBytes = 0;
-  #memberCount = 0;
+  #classicMemberBytes = 0;
+  #classicMemberCount = 0;
   #idBytes = 0;
   readonly #totalStoredBytes: () => number;
   readonly #totalMemberMemory: () => MemberMemory;
@@ -89,8 +89,8 @@ export class GroupMetadataManager implements CoordinatorState<GroupChange>, Grou
     this.pendingOffsets = new TransactionalOffsets(undo);
     this.#classicGroups = new UndoMap(undo, (before, after) => {
       const [oldMemory, newMemory] = [classicGroupMemory(before), classicGroupMemory(after)];
-      this.#memberBytes += newMemory.bytes - oldMemory.bytes;
-      this.#memberCount += newMemory.members - oldMemory.members;
+      this.#classicMemberBytes += newMemory.bytes - oldMemory.bytes;
+      this.#classicMemberCount += newMemory.members - oldMemory.members;
       this.#idBytes += idBytes(after) - idBytes(before);
     });
   }
@@ -98,12 +98,12 @@ export class GroupMetadataManager implements CoordinatorState<GroupChange>, Grou
   get memberMemory(): MemberMemory {
     return {
       members:
-        this.#memberCount +
+        this.#classicMemberCount +
         this.consumerGroups.memberCount +
         this.shareGroups.memberCount +
         this.streamsGroups.memberCount,
       bytes:
-        this.#memberBytes +
+        this.#classicMemberBytes +
         this.consumerGroups.memberBytes +
         this.shareGroups.bytes +
         this.streamsGroups.bytes,
@@ -173,7 +173,7 @@ export class GroupMetadataManager implements CoordinatorState<GroupChange>, Grou
         if (decoded.group !== undefined) this.#classicGroups.set(decoded.groupId, decoded.group);
         else {
           this.#classicGroups.delete(decoded.groupId);
-          this.#deadlines.remove(decoded.groupId);
+          this.#classicDeadlines.remove(decoded.groupId);
         }
         return;
       case 'offset':
@@ -246,11 +246,11 @@ export class GroupMetadataManager implements CoordinatorState<GroupChange>, Grou
     }
     const { groupId, group, sessions, nowMs } = change;
     if (group !== undefined) this.#classicGroups.set(groupId, group);
-    this.#deadlines.startSessions(groupId, sessions, nowMs);
+    this.#classicDeadlines.startSessions(groupId, sessions, nowMs);
     const current = this.#classicGroups.get(groupId);
-    if (current === undefined) this.#deadlines.remove(groupId);
-    else if (change.deadlinesHandled) this.#deadlines.reschedule(current, nowMs);
-    else if (group !== undefined) this.#deadlines.onGroupChanged(group);
+    if (current === undefined) this.#classicDeadlines.remove(groupId);
+    else if (change.deadlinesHandled) this.#classicDeadlines.reschedule(current, nowMs);
+    else if (group !== undefined) this.#classicDeadlines.onGroupChanged(group);
   }
 
   /**
@@ -280,7 +280,7 @@ export class GroupMetadataManager implements CoordinatorState<GroupChange>, Grou
   }
 
   onRollback(monotonicMs: number): void {
-    for (const group of this.classicGroups()) this.#deadlines.restore(group, monotonicMs);
+    for (const group of this.classicGroups()) this.#classicDeadlines.restore(group, monotonicMs);
     this.#restoreTimers(monotonicMs);
   }
 
@@ -293,7 +293,7 @@ export class GroupMetadataManager implements CoordinatorState<GroupChange>, Grou
 
   nextDeadline(): number | undefined {
     const next = Math.min(
-      this.#deadlines.earliest()?.atMs ?? Infinity,
+      this.#classicDeadlines.earliest()?.atMs ?? Infinity,
       this.consumerGroups.timers.earliest()?.atMs ?? Infinity,
       this.shareGroups.timers.earliest()?.atMs ?? Infinity,
       this.streamsGroups.timers.earliest()?.atMs ?? Infinity,
@@ -311,7 +311,7 @@ export class GroupMetadataManager implements CoordinatorState<GroupChange>, Grou
       this.consumerGroups.timers,
       this.shareGroups.timers,
       this.streamsGroups.timers,
-      this.#deadlines,
+      this.#classicDeadlines,
     ];
     return timerQueues.some((timers) => timers.postpone(monotonicMs));
   }
@@ -335,14 +335,14 @@ export class GroupMetadataManager implements CoordinatorState<GroupChange>, Grou
     const dueStreamsGroup = this.streamsGroups.timers.earliest();
     if (dueStreamsGroup !== undefined && dueStreamsGroup.atMs <= context.monotonicMs)
       return expireStreamsTimers(this, context, dueStreamsGroup.key);
-    const due = this.#deadlines.earliest();
+    const due = this.#classicDeadlines.earliest();
     assert(due !== undefined && due.atMs <= context.monotonicMs, 'expire() was called with no deadline due');
     const group = this.classicGroup(due.key);
     // A rollback removed the group, so only its deadlines remain to be cleared.
     if (group === undefined)
       return { records: [], changes: [clearDeadlinesChange(due.key, context)], replies: [] };
     const transition = new ClassicGroupTransition(group, context, this.config);
-    expireDeadlines(transition, this.#deadlines.expiredSessions(group.groupId, context.monotonicMs));
+    expireDeadlines(transition, this.#classicDeadlines.expiredSessions(group.groupId, context.monotonicMs));
     return toDecision(transition, group, true);
   }
 }

@@ -222,18 +222,18 @@ export class ModernGroupSerde<Member, Group extends ModernGroup<Member>> {
     { groupId, memberId }: RecordKey,
     value: Uint8Array | null,
   ): GroupUpdate<Group> {
-    const read = value === null ? undefined : recordType.read(value);
+    const fields = value === null ? undefined : recordType.read(value);
     return {
       groupId,
       apply: (group) => {
-        if (group === undefined && read === undefined) return undefined;
+        if (group === undefined && fields === undefined) return undefined;
         const members = new Map(group?.members);
         // A removed member has several tombstones. The first one removes it.
-        if (read === undefined) members.delete(memberId);
+        if (fields === undefined) members.delete(memberId);
         else
           members.set(memberId, {
             ...(members.get(memberId) ?? this.#options.newMember(memberId)),
-            ...read,
+            ...fields,
           });
         return this.#update(group, groupId, { members } as unknown as Partial<Group>);
       },

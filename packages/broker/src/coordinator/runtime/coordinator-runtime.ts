@@ -257,7 +257,7 @@ export class CoordinatorRuntime<Change, State extends CoordinatorState<Change>> 
   readonly #waiting = new Map<ReplyId, Waiter>();
   /** The appends that are not yet durable, oldest first. */
   #pendingAppends: PendingAppend[] = [];
-  #lastReply: ReplyId = 0;
+  #lastReplyId: ReplyId = 0;
   #status: ShardStatus = 'loading';
   readonly #timer: EarliestTimer;
   #retryNotBeforeMs = -Infinity;
@@ -341,7 +341,7 @@ export class CoordinatorRuntime<Change, State extends CoordinatorState<Change>> 
     if (deferred !== undefined) return deferred;
     const admissionError = this.#admissionError();
     if (admissionError !== undefined) return Promise.reject(admissionError);
-    const id = ++this.#lastReply;
+    const id = ++this.#lastReplyId;
     return new Promise<Response>((resolve, reject) => {
       this.#waiting.set(id, { resolve: resolve as (response: unknown) => void, reject });
       try {
@@ -513,7 +513,7 @@ export class CoordinatorRuntime<Change, State extends CoordinatorState<Change>> 
    * again.
    */
   #runInternalDecision(decide: (context: DecisionContext) => Decision<Change>): boolean {
-    const id = ++this.#lastReply;
+    const id = ++this.#lastReplyId;
     try {
       this.#execute(decide(this.#context(id)), id);
       return true;

@@ -185,7 +185,7 @@ export class OpeningCoordinatorLog implements CoordinatorLog {
   }
 
   get maxBatchBytes(): number {
-    return this.#loaded.maxBatchBytes;
+    return this.#loadedLog.maxBatchBytes;
   }
 
   append(
@@ -194,18 +194,18 @@ export class OpeningCoordinatorLog implements CoordinatorLog {
     onComplete: (error?: Error) => void,
     producer?: TransactionalProducer,
   ): number {
-    return this.#loaded.append(records, timestampMs, onComplete, producer);
+    return this.#loadedLog.append(records, timestampMs, onComplete, producer);
   }
 
   appendMarker(marker: TransactionMarker, timestampMs: number, onComplete: (error?: Error) => void): number {
-    return this.#loaded.appendMarker(marker, timestampMs, onComplete);
+    return this.#loadedLog.appendMarker(marker, timestampMs, onComplete);
   }
 
   async deleteBefore(offset: number): Promise<void> {
-    await this.#loaded.deleteBefore?.(offset);
+    await this.#loadedLog.deleteBefore?.(offset);
   }
 
-  get #loaded(): CoordinatorLog {
+  get #loadedLog(): CoordinatorLog {
     assert(this.#log !== undefined, 'the coordinator log must be loaded before it is used');
     return this.#log;
   }

@@ -74,7 +74,7 @@ export interface RequestVersion {
 export class TransactionCoordinator {
   readonly #markers: MarkerSender;
   readonly #shards: TransactionShards;
-  readonly #requests: TransactionRequestDeps;
+  readonly #requestDeps: TransactionRequestDeps;
 
   constructor(options: TransactionCoordinatorOptions) {
     const { clock, random, config, catalog, producerIds, onError } = options;
@@ -95,7 +95,7 @@ export class TransactionCoordinator {
       markers: this.#markers,
       onError,
     });
-    this.#requests = { shards: this.#shards, config, catalog, producerIds, onError };
+    this.#requestDeps = { shards: this.#shards, config, catalog, producerIds, onError };
   }
 
   /** The number of prepared transactions whose markers are not all durable. */
@@ -134,7 +134,7 @@ export class TransactionCoordinator {
     request: InitProducerIdRequest,
     { apiVersion }: RequestVersion,
   ): Promise<InitProducerIdResponse> {
-    return handleInitProducerId(this.#requests, request, apiVersion);
+    return handleInitProducerId(this.#requestDeps, request, apiVersion);
   }
 
   addPartitionsToTxn(
@@ -142,18 +142,18 @@ export class TransactionCoordinator {
     { apiVersion }: RequestVersion,
     pause: () => Promise<void> | undefined = () => undefined,
   ): Promise<AddPartitionsToTxnResponse> {
-    return handleAddPartitionsToTxn(this.#requests, request, apiVersion, pause);
+    return handleAddPartitionsToTxn(this.#requestDeps, request, apiVersion, pause);
   }
 
   addOffsetsToTxn(
     request: AddOffsetsToTxnRequest,
     { apiVersion }: RequestVersion,
   ): Promise<AddOffsetsToTxnResponse> {
-    return handleAddOffsetsToTxn(this.#requests, request, apiVersion);
+    return handleAddOffsetsToTxn(this.#requestDeps, request, apiVersion);
   }
 
   endTxn(request: EndTxnRequest, { apiVersion }: RequestVersion): Promise<EndTxnResponse> {
-    return handleEndTxn(this.#requests, request, apiVersion);
+    return handleEndTxn(this.#requestDeps, request, apiVersion);
   }
 
   describeTransactions(request: DescribeTransactionsRequest): Promise<DescribeTransactionsResponse> {

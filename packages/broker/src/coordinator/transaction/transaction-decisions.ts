@@ -29,7 +29,7 @@ import {
   storeTransaction,
   type TransactionDecision,
   type TransactionStateManager,
-  withoutProducer,
+  resultWithoutProducer,
 } from './transaction-state-manager.ts';
 
 export interface ProducerToInit {
@@ -54,7 +54,7 @@ export function initProducerId(
   const timeoutMs = request.twoPhaseCommit ? NO_TIMEOUT : request.timeoutMs;
   const existing = state.transaction(transactionalId);
   if (existing === undefined) {
-    if (state.isFull) return respondWith(context, withoutProducer('COORDINATOR_NOT_AVAILABLE'));
+    if (state.isFull) return respondWith(context, resultWithoutProducer('COORDINATOR_NOT_AVAILABLE'));
     const producerId = state.environment.takeProducerId();
     if (producerId === undefined) return respondWith(context, NEEDS_PRODUCER_ID);
     const created = newTransaction(transactionalId, producerId, timeoutMs, context.nowMs);
@@ -65,15 +65,16 @@ export function initProducerId(
     );
   }
   if (expected !== undefined && !isValidProducerId(existing, expected))
-    return respondWith(context, withoutProducer('PRODUCER_FENCED'));
-  if (isPrepared(existing.status)) return respondWith(context, withoutProducer('CONCURRENT_TRANSACTIONS'));
+    return respondWith(context, resultWithoutProducer('PRODUCER_FENCED'));
+  if (isPrepared(existing.status))
+    return respondWith(context, resultWithoutProducer('CONCURRENT_TRANSACTIONS'));
   if (existing.status === 'Ongoing') {
     // Abort the open transaction and bump the epoch. No producer receives the bumped epoch. The request is
     // retried after the abort and gets the epoch after it.
     const aborted = fenceProducer(state, existing, context.nowMs);
     return aborted === undefined
       ? respondWith(context, NEEDS_PRODUCER_ID)
-      : storeTransaction(state, context, aborted, withoutProducer('CONCURRENT_TRANSACTIONS'));
+      : storeTransaction(state, context, aborted, resultWithoutProducer('CONCURRENT_TRANSACTIONS'));
   }
   const hasLatestEpoch = expected === undefined || expected.producerEpoch === existing.producerEpoch;
   if (!isEpochExhausted(existing.producerEpoch) || !hasLatestEpoch)
@@ -108,7 +109,7 @@ function respondWithProducer(
   context: DecisionContext,
   next: TransactionMetadata | undefined,
 ): TransactionDecision {
-  if (next === undefined) return respondWith(context, withoutProducer('PRODUCER_FENCED'));
+  if (next === undefined) return respondWith(context, resultWithoutProducer('PRODUCER_FENCED'));
   const { producerId, producerEpoch } = next;
   return storeTransaction(state, context, next, {
     error: 'NONE',

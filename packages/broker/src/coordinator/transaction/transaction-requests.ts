@@ -59,7 +59,7 @@ import {
   endTransaction,
   NEEDS_PRODUCER_ID,
   type ProducerResult,
-  withoutProducer,
+  resultWithoutProducer,
 } from './transaction-state-manager.ts';
 
 /**
@@ -118,18 +118,18 @@ function initProducer(
 ): ProducerResult | Promise<ProducerResult> {
   const { transactionalId, producerId, producerEpoch } = request;
   if ((producerId === NO_PRODUCER_ID) !== (producerEpoch === NO_PRODUCER_EPOCH))
-    return withoutProducer('INVALID_REQUEST');
-  if (transactionalId === null) return idempotentProducer(deps);
-  if (transactionalId === '') return withoutProducer('INVALID_REQUEST');
+    return resultWithoutProducer('INVALID_REQUEST');
+  if (transactionalId === null) return initIdempotentProducer(deps);
+  if (transactionalId === '') return resultWithoutProducer('INVALID_REQUEST');
   const { config } = deps;
   if (request.enable2Pc && !config.twoPhaseCommit)
-    return withoutProducer('TRANSACTIONAL_ID_AUTHORIZATION_FAILED');
+    return resultWithoutProducer('TRANSACTIONAL_ID_AUTHORIZATION_FAILED');
   // As in Kafka, `keepPreparedTxn` (KIP-939) is not implemented yet.
-  if (request.keepPreparedTxn) return withoutProducer('UNSUPPORTED_VERSION');
+  if (request.keepPreparedTxn) return resultWithoutProducer('UNSUPPORTED_VERSION');
   const timeoutMs = request.transactionTimeoutMs;
   if (!request.enable2Pc && !isValidTimeout(timeoutMs, config))
-    return withoutProducer('INVALID_TRANSACTION_TIMEOUT');
-  return withProducerId(deps, transactionalId, (state, context) =>
+    return resultWithoutProducer('INVALID_TRANSACTION_TIMEOUT');
+  return decideWithProducerId(deps, transactionalId, (state, context) =>
     initProducerId(state, context, {
       transactionalId,
       timeoutMs,
@@ -140,7 +140,10 @@ function initProducer(
 }
 
 /** Issues an ID to a non-transactional producer (KIP-98). The coordinator stores no state for it. */
-async function idempotentProducer({ producerIds, onError }: TransactionRequestDeps): Promise<ProducerResult> {
+async function initIdempotentProducer({
+  producerIds,
+  onError,
+}: TransactionRequestDeps): Promise<ProducerResult> {
   for (;;) {
     const producerId = producerIds.tryAllocate();
     if (producerId !== undefined) return { error: 'NONE', producerId, producerEpoch: 0 };
@@ -148,7 +151,7 @@ async function idempotentProducer({ producerIds, onError }: TransactionRequestDe
       await producerIds.reserve();
     } catch (error) {
       onError(error);
-      return withoutProducer('COORDINATOR_NOT_AVAILABLE');
+      return resultWithoutProducer('COORDINATOR_NOT_AVAILABLE');
     }
   }
 }
@@ -157,7 +160,7 @@ async function idempotentProducer({ producerIds, onError }: TransactionRequestDe
  * Runs `decide` on the transactional ID's shard. If `decide` needs a producer ID and none is available,
  * reserves more IDs and retries.
  */
-async function withProducerId(
+async function decideWithProducerId(
   { shards, config, producerIds, onError }: TransactionRequestDeps,
   transactionalId: string,
   decide: DecideFunction,
@@ -172,13 +175,13 @@ async function withProducerId(
       );
       if (result !== NEEDS_PRODUCER_ID) return result;
     } catch (error) {
-      return withoutProducer(toKafkaError(error));
+      return resultWithoutProducer(toKafkaError(error));
     }
     try {
       await producerIds.reserve();
     } catch (error) {
       onError(error);
-      return withoutProducer('COORDINATOR_NOT_AVAILABLE');
+      return resultWithoutProducer('COORDINATOR_NOT_AVAILABLE');
     }
   }
 }
@@ -192,8 +195,8 @@ export async function handleEndTxn(
   const bumpsEpoch = apiVersion >= END_TXN_EPOCH_BUMP_VERSION;
   const result =
     transactionalId === ''
-      ? withoutProducer('INVALID_REQUEST')
-      : await withProducerId(deps, transactionalId, (state, context) =>
+      ? resultWithoutProducer('INVALID_REQUEST')
+      : await decideWithProducerId(deps, transactionalId, (state, context) =>
           endTransaction(state, context, {
             transactionalId,
             producerId,

@@ -107,7 +107,7 @@ export interface ProducerResult {
  */
 export const NEEDS_PRODUCER_ID: unique symbol = Symbol('needs producer ID');
 
-export const withoutProducer = (error: ErrorName): ProducerResult => ({
+export const resultWithoutProducer = (error: ErrorName): ProducerResult => ({
   error,
   producerId: -1,
   producerEpoch: -1,
@@ -175,7 +175,8 @@ export function endTransaction(
   request: TransactionToEnd,
 ): TransactionDecision {
   const transaction = state.transaction(request.transactionalId);
-  if (transaction === undefined) return respondWith(context, withoutProducer('INVALID_PRODUCER_ID_MAPPING'));
+  if (transaction === undefined)
+    return respondWith(context, resultWithoutProducer('INVALID_PRODUCER_ID_MAPPING'));
   return request.clientTransactionVersion >= EPOCH_BUMP_VERSION
     ? endWithEpochBump(state, context, transaction, request)
     : endWithoutEpochBump(state, context, transaction, request);
@@ -187,16 +188,16 @@ function endWithoutEpochBump(
   transaction: TransactionMetadata,
   { producerId, producerEpoch, committed }: TransactionToEnd,
 ): TransactionDecision {
-  const respondWithError = (error: ErrorName) => respondWith(context, withoutProducer(error));
-  if (transaction.producerId !== producerId) return respondWithError('INVALID_PRODUCER_ID_MAPPING');
-  if (transaction.producerEpoch !== producerEpoch) return respondWithError('PRODUCER_FENCED');
+  const respondWithCode = (error: ErrorName) => respondWith(context, resultWithoutProducer(error));
+  if (transaction.producerId !== producerId) return respondWithCode('INVALID_PRODUCER_ID_MAPPING');
+  if (transaction.producerEpoch !== producerEpoch) return respondWithCode('PRODUCER_FENCED');
   if (transaction.status === 'Ongoing') {
     const status = committed ? 'PrepareCommit' : 'PrepareAbort';
     const next = prepareEnd(transaction, status, 0, NO_PRODUCER_ID, context.nowMs);
-    return storeTransaction(state, context, next, withoutProducer('NONE'));
+    return storeTransaction(state, context, next, resultWithoutProducer('NONE'));
   }
-  if (isPrepared(transaction.status)) return respondWithError('CONCURRENT_TRANSACTIONS');
-  return respondWithError(isSameOutcome(transaction, committed) ? 'NONE' : 'INVALID_TXN_STATE');
+  if (isPrepared(transaction.status)) return respondWithCode('CONCURRENT_TRANSACTIONS');
+  return respondWithCode(isSameOutcome(transaction, committed) ? 'NONE' : 'INVALID_TXN_STATE');
 }
 
 function endWithEpochBump(
@@ -205,9 +206,9 @@ function endWithEpochBump(
   transaction: TransactionMetadata,
   { producerId, producerEpoch, committed }: TransactionToEnd,
 ): TransactionDecision {
-  const respondWithError = (error: ErrorName) => respondWith(context, withoutProducer(error));
+  const respondWithCode = (error: ErrorName) => respondWith(context, resultWithoutProducer(error));
   const { status } = transaction;
-  if (isPrepared(status)) return respondWithError('CONCURRENT_TRANSACTIONS');
+  if (isPrepared(status)) return respondWithCode('CONCURRENT_TRANSACTIONS');
   // Only transaction version 2 bumps the epoch on commit or abort. If the last transaction used an older
   // version, the previous epoch belongs to a fenced producer.
   const wasEpochBumped = transaction.clientTransactionVersion >= EPOCH_BUMP_VERSION;
@@ -219,10 +220,10 @@ function endWithEpochBump(
   const isRetry = isRetryWithNewId || (wasEpochBumped && transaction.producerEpoch === producerEpoch + 1);
   const isCurrentEpoch = transaction.producerEpoch === producerEpoch;
   if (transaction.producerId !== producerId && !isRetryWithNewId)
-    return respondWithError('INVALID_PRODUCER_ID_MAPPING');
-  if (!isCurrentEpoch && !(isRetry && isComplete(status))) return respondWithError('PRODUCER_FENCED');
+    return respondWithCode('INVALID_PRODUCER_ID_MAPPING');
+  if (!isCurrentEpoch && !(isRetry && isComplete(status))) return respondWithCode('PRODUCER_FENCED');
   if (isComplete(status) && isRetry) {
-    if (!isSameOutcome(transaction, committed)) return respondWithError('INVALID_TXN_STATE');
+    if (!isSameOutcome(transaction, committed)) return respondWithCode('INVALID_TXN_STATE');
     const { producerId: id, producerEpoch: epoch } = transaction;
     return respondWith(context, {
       error: 'NONE',
@@ -230,7 +231,7 @@ function endWithEpochBump(
       producerEpoch: epoch,
     } satisfies ProducerResult);
   }
-  if (status !== 'Ongoing' && committed) return respondWithError('INVALID_TXN_STATE');
+  if (status !== 'Ongoing' && committed) return respondWithCode('INVALID_TXN_STATE');
   const next = prepareWithEpochBump(
     state,
     transaction,
@@ -260,10 +261,12 @@ function prepareWithEpochBump(
   status: 'PrepareCommit' | 'PrepareAbort',
   nowMs: number,
 ): TransactionMetadata | undefined {
-  const next = isEpochExhausted(transaction.producerEpoch)
+  const nextProducerId = isEpochExhausted(transaction.producerEpoch)
     ? state.environment.takeProducerId()
     : NO_PRODUCER_ID;
-  return next === undefined ? undefined : prepareEnd(transaction, status, EPOCH_BUMP_VERSION, next, nowMs);
+  return nextProducerId === undefined
+    ? undefined
+    : prepareEnd(transaction, status, EPOCH_BUMP_VERSION, nextProducerId, nowMs);
 }
 
 /**
@@ -455,8 +458,8 @@ export class TransactionStateManager implements CoordinatorState<TransactionChan
   }
 
   nextDeadline(): number | undefined {
-    const timeoutMs = this.#deadlines.peek()?.priority ?? Infinity;
-    const next = Math.min(Math.max(timeoutMs, this.#nextTimeoutCheckMs), this.#nextIdCheckMs);
+    const earliestDeadlineMs = this.#deadlines.peek()?.priority ?? Infinity;
+    const next = Math.min(Math.max(earliestDeadlineMs, this.#nextTimeoutCheckMs), this.#nextIdCheckMs);
     return next === Infinity ? undefined : next;
   }
 

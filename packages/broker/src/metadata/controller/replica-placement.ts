@@ -27,7 +27,7 @@ export class ReplicaPlacer {
     this.#leaderCounts = new Map(this.#brokers.map(({ id }) => [id, image.partitionsByLeader.get(id) ?? 0]));
   }
 
-  get brokers(): number {
+  get brokerCount(): number {
     return this.#brokers.length;
   }
 

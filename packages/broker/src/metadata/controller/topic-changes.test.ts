@@ -128,7 +128,7 @@ describe('CreatePartitions', () => {
     [
       request(4, null, '__consumer_offsets'),
       'INVALID_PARTITIONS',
-      'The partition count of __consumer_offsets cannot be changed, because its keys are distributed by hash.',
+      'The partition count of __consumer_offsets cannot be changed, because it is an internal topic whose keys must stay in their current partitions.',
     ],
     [
       request(20_000),

@@ -133,9 +133,9 @@ class TopicCreation {
     if ('errorCode' in partitions) {
       return partitions;
     }
-    const exceeded = this.#context.quota?.take(partitions.length);
-    if (exceeded !== undefined) {
-      return exceeded;
+    const quotaError = this.#context.quota?.take(partitions.length);
+    if (quotaError !== undefined) {
+      return quotaError;
     }
     this.#limits.add(partitions.length);
     const change: TopicCreated = {
@@ -223,7 +223,7 @@ class TopicCreation {
     const count = this.#partitionCount(topic);
     const defaultFactor = Math.max(
       1,
-      Math.min(this.#context.config.defaultReplicationFactor, this.#placer.brokers),
+      Math.min(this.#context.config.defaultReplicationFactor, this.#placer.brokerCount),
     );
     return (
       this.#limits.checkCapacity(topic.name, count) ??
@@ -318,20 +318,20 @@ export function addPartitions(
   const changes: MetadataChange[] = [];
   const placer = new ReplicaPlacer(image);
   const limits = new PartitionLimits(image, config);
-  const tooLarge = limits.checkRequest(countAddedPartitions(image, topics));
+  const requestError = limits.checkRequest(countAddedPartitions(image, topics));
   const entriesByName = Map.groupBy(topics, ({ name }) => name);
   const response = topics.map((topic): AddedPartitions => {
     const { name } = topic;
     if ((entriesByName.get(name) as unknown[]).length > 1) {
       return { name, ...errorOutcome(ErrorCode.INVALID_REQUEST, 'Duplicate topic name.') };
     }
-    const partitions = tooLarge ?? planNewPartitions(image, topic, placer, limits);
+    const partitions = requestError ?? planNewPartitions(image, topic, placer, limits);
     if ('errorCode' in partitions) {
       return { name, ...partitions };
     }
-    const exceeded = quota?.take(partitions.length);
-    if (exceeded !== undefined) {
-      return { name, ...exceeded };
+    const quotaError = quota?.take(partitions.length);
+    if (quotaError !== undefined) {
+      return { name, ...quotaError };
     }
     limits.add(partitions.length);
     changes.push({ kind: 'partitions-added', topic: name, partitions });
@@ -366,7 +366,8 @@ function planNewPartitions(
   if (topic.internal) {
     return errorOutcome(
       ErrorCode.INVALID_PARTITIONS,
-      `The partition count of ${name} cannot be changed, because its keys are distributed by hash.`,
+      `The partition count of ${name} cannot be changed, because it is an internal topic whose keys ` +
+        'must stay in their current partitions.',
     );
   }
   const replicationFactor = (topic.partitions[0] as PartitionImage).replicas.length;
@@ -374,7 +375,7 @@ function planNewPartitions(
   if (assignments === null) {
     return (
       limits.checkCapacity(name, added) ??
-      placer.place(added, Math.min(replicationFactor, placer.brokers), current)
+      placer.place(added, Math.min(replicationFactor, placer.brokerCount), current)
     );
   }
   if (assignments.length !== added) {
@@ -462,9 +463,9 @@ export function deleteTopics(
         ),
       };
     }
-    const exceeded = quota?.take(topic.partitions.length);
-    if (exceeded !== undefined) {
-      return { ...named, ...exceeded };
+    const quotaError = quota?.take(topic.partitions.length);
+    if (quotaError !== undefined) {
+      return { ...named, ...quotaError };
     }
     changes.push({ kind: 'topic-deleted', name: topic.name, id: topic.id });
     return { ...named, ...SUCCESS };

@@ -174,7 +174,7 @@ export class ImageDraft {
         this.#createTopic(change);
         break;
       case 'topic-deleted': {
-        const topic = this.#topic(change.name);
+        const topic = this.#requireTopic(change.name);
         assert(topic.id === change.id, `topic ${change.name} has the id ${topic.id}, not ${change.id}`);
         this.#topics.writable().delete(change.name);
         this.#topicNamesById.writable().delete(change.id);
@@ -283,7 +283,7 @@ export class ImageDraft {
 
   #changeConfigs(change: Extract<MetadataChange, { kind: 'configs-changed' }>): void {
     if (change.resource === 'topic') {
-      this.#topic(change.name);
+      this.#requireTopic(change.name);
     }
     const resources = this.#configs[change.resource];
     const overrides = new Map(resources.current.get(change.name));
@@ -330,7 +330,7 @@ export class ImageDraft {
     }
   }
 
-  #topic(name: string): TopicImage {
+  #requireTopic(name: string): TopicImage {
     const topic = this.#topics.current.get(name);
     assert(topic !== undefined, `there is no topic ${name}`);
     return topic;
@@ -342,7 +342,7 @@ export class ImageDraft {
     if (copy !== undefined) {
       return copy;
     }
-    const topic = this.#topic(name);
+    const topic = this.#requireTopic(name);
     const partitions = [...topic.partitions];
     this.#topics.writable().set(name, { ...topic, partitions });
     this.#copiedPartitions.set(name, partitions);

@@ -237,11 +237,11 @@ class LocalMetadataStore implements MetadataStore {
    * true if the new file is smaller.
    */
   async #compact(): Promise<boolean> {
-    const previous = this.#end;
-    if (previous - this.#snapshotEnd < Math.max(this.#snapshotAfterBytes, this.#snapshotEnd / 8))
+    const previousEnd = this.#end;
+    if (previousEnd - this.#snapshotEnd < Math.max(this.#snapshotAfterBytes, this.#snapshotEnd / 8))
       return false;
     await this.#roll();
-    return this.#end < previous;
+    return this.#end < previousEnd;
   }
 
   async #append(frame: Uint8Array, version: number): Promise<void> {

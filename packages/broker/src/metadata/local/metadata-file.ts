@@ -78,15 +78,15 @@ export interface RecoveredFile {
  */
 export async function recoverMetadataFile(file: DiskFile): Promise<RecoveredFile> {
   const bytes = await readAll(file);
-  const corrupt: CorruptErrorFactory = (position, problem, cause) =>
+  const corruptError: CorruptErrorFactory = (position, problem, cause) =>
     new MetadataError(
       'CORRUPT',
       `The metadata log ${file.path} is corrupt at byte ${position}: ${problem}. Nothing was ` +
         'changed. Restore the file from a backup, and keep this one for analysis.',
       { cause },
     );
-  const { draft, snapshotEnd } = readHeaderAndSnapshot(bytes, corrupt);
-  const { end, lastFrameStart, markEnd } = readChanges(bytes, snapshotEnd, draft, corrupt);
+  const { draft, snapshotEnd } = readHeaderAndSnapshot(bytes, corruptError);
+  const { end, lastFrameStart, markEnd } = readChanges(bytes, snapshotEnd, draft, corruptError);
   const isProven = markEnd !== undefined || end === snapshotEnd;
   return {
     image: draft.finish(),
@@ -102,23 +102,26 @@ type CorruptErrorFactory = (position: number, problem: string, cause?: unknown) 
 /** Reads the file header and the snapshot. */
 function readHeaderAndSnapshot(
   bytes: Buffer,
-  corrupt: CorruptErrorFactory,
+  corruptError: CorruptErrorFactory,
 ): { readonly draft: ImageDraft; readonly snapshotEnd: number } {
   const header = decodeFileHeader(bytes);
-  if ('problem' in header) throw corrupt(0, header.problem);
+  if ('problem' in header) throw corruptError(0, header.problem);
   const first = decodeFrame(bytes, FILE_HEADER_BYTES);
-  if ('problem' in first) throw corrupt(FILE_HEADER_BYTES, first.problem);
+  if ('problem' in first) throw corruptError(FILE_HEADER_BYTES, first.problem);
   if (first.kind !== 'snapshot' || first.sequence !== header.sequence) {
-    throw corrupt(FILE_HEADER_BYTES, `expected the snapshot of version ${header.sequence}`);
+    throw corruptError(FILE_HEADER_BYTES, `expected the snapshot of version ${header.sequence}`);
   }
   const draft = new ImageDraft(
     wrapErrors(
       () => decodeSnapshot(first.payload),
-      (error) => corrupt(FILE_HEADER_BYTES, `the snapshot cannot be read (${error.message})`, error),
+      (error) => corruptError(FILE_HEADER_BYTES, `the snapshot cannot be read (${error.message})`, error),
     ),
   );
   if (draft.version !== header.sequence) {
-    throw corrupt(FILE_HEADER_BYTES, `the snapshot has version ${draft.version}, not ${header.sequence}`);
+    throw corruptError(
+      FILE_HEADER_BYTES,
+      `the snapshot has version ${draft.version}, not ${header.sequence}`,
+    );
   }
   return { draft, snapshotEnd: first.end };
 }
@@ -131,7 +134,7 @@ function readChanges(
   bytes: Buffer,
   from: number,
   draft: ImageDraft,
-  corrupt: CorruptErrorFactory,
+  corruptError: CorruptErrorFactory,
 ): { readonly end: number; readonly lastFrameStart: number; readonly markEnd: number | undefined } {
   let at = from;
   let lastFrameStart = from;
@@ -141,25 +144,25 @@ function readChanges(
     if ('problem' in frame) {
       const later = findFrame(bytes, position);
       if (later === undefined) break;
-      throw corrupt(
+      throw corruptError(
         position,
         `${frame.problem}, but a valid frame follows at byte ${later.position}, so this data was once durable`,
       );
     }
     if (frame.kind === 'mark') {
       if (frame.sequence === draft.version) return { end: position, lastFrameStart, markEnd: frame.end };
-      throw corrupt(
+      throw corruptError(
         position,
         `the log ends at version ${draft.version}, but version ${frame.sequence} was once durable`,
       );
     }
-    if (frame.kind === 'snapshot') throw corrupt(position, 'unexpected second snapshot');
+    if (frame.kind === 'snapshot') throw corruptError(position, 'unexpected second snapshot');
     wrapErrors(
       () => applyFrame(draft, frame.payload),
-      (error) => corrupt(position, `the changes cannot be applied (${error.message})`, error),
+      (error) => corruptError(position, `the changes cannot be applied (${error.message})`, error),
     );
     if (draft.version !== frame.sequence) {
-      throw corrupt(
+      throw corruptError(
         position,
         `the changes lead to version ${draft.version}, but the frame header has ${frame.sequence}`,
       );

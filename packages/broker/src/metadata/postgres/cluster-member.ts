@@ -230,8 +230,8 @@ export class ClusterMember implements Cluster {
   async #rebalanceLeaders(): Promise<void> {
     const { clock, config } = this.#options;
     const options = { rebalance: config.autoLeaderRebalanceEnable, newcomers: this.#brokerIds };
-    for (let step = 1, remaining = true; remaining && !this.#ended; step *= 2) {
-      remaining = await this.metadata.propose((image) => {
+    for (let step = 1, hasMoreMoves = true; hasMoreMoves && !this.#ended; step *= 2) {
+      hasMoreMoves = await this.metadata.propose((image) => {
         const changes = planMembershipChange(image, [...image.brokers.values()], options);
         const moves = changes.filter((change) => movesLeader(image, change));
         const moveCount = Math.min(step, Math.max(MOVES_PER_STEP, Math.ceil(moves.length / 4)));
@@ -241,7 +241,7 @@ export class ClusterMember implements Cluster {
           response: deferred.size > 0,
         };
       });
-      if (remaining) await sleep(clock, REBALANCE_STEP_MS);
+      if (hasMoreMoves) await sleep(clock, REBALANCE_STEP_MS);
     }
     this.#needsRebalance = false;
   }
@@ -318,7 +318,8 @@ export class ClusterMember implements Cluster {
       if (session !== this.#session) return;
       if (renewed.renewals === null) this.#runInBackground(() => this.#rejoin());
       else {
-        if (renewed.renewals <= this.#renewals) throw lostHistoryError(database.name, 'the last lease');
+        if (renewed.renewals <= this.#renewals)
+          throw lostHistoryError(database.name, 'the last lease renewal');
         this.#renewals = renewed.renewals;
         this.#lease.extendFrom(requestedAt);
         if (this.#evicted) this.#runInBackground(() => this.#rejoin());
@@ -433,15 +434,7 @@ export class ClusterMember implements Cluster {
    * those sessions.
    */
   async #beginSession(): Promise<readonly SessionInfo[]> {
-    const {
-      clock,
-      database,
-      random,
-      leaseMs,
-      brokers,
-      brokerIds: firstBrokerId,
-      program = '',
-    } = this.#options;
+    const { clock, database, random, leaseMs, brokers, firstBrokerId, program = '' } = this.#options;
     const { directory, host } = this.#deps;
     const requestedAt = clock.monotonic();
     const id = newUuid(random);

@@ -36,7 +36,7 @@ export interface ClusterOptions {
   /** The number of brokers in this process. */
   readonly brokers: number;
   /** The first broker id, if configured. Otherwise the cluster assigns the ids. */
-  readonly brokerIds?: number | undefined;
+  readonly firstBrokerId?: number | undefined;
   /**
    * The generation number of the last disaster recovery (`moldau cluster takeover`). Default: 0.
    *

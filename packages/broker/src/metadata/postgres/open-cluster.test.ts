@@ -180,8 +180,8 @@ describe('cluster processes', { skip: postgres.missing }, () => {
 
   it('reject a broker id that is in use and name the host that has it', async () => {
     const database = await openDatabase(newSchema());
-    await start(database, 'a3', { leaseMs: SHORT_LEASE_MS, brokerIds: 7 });
-    await assert.rejects(open(database, 'b3', { leaseMs: SHORT_LEASE_MS, brokers: 2, brokerIds: 6 }), {
+    await start(database, 'a3', { leaseMs: SHORT_LEASE_MS, firstBrokerId: 7 });
+    await assert.rejects(open(database, 'b3', { leaseMs: SHORT_LEASE_MS, brokers: 2, firstBrokerId: 6 }), {
       code: 'IN_USE',
       message: /^The broker ids 7 belong to a process that is running on .+\. Stop that process/,
     });
@@ -369,6 +369,9 @@ describe('a process cannot join', { skip: postgres.missing }, () => {
     while ((await renewals()) < 2) await database.query({ name: '', text: 'select' });
     await before.close();
     await database.query({ name: '', text: 'update sessions set renewals = 1' });
-    await assert.rejects(open(database, 'w'), { code: 'LOST', message: /the last lease is not in it/ });
+    await assert.rejects(open(database, 'w'), {
+      code: 'LOST',
+      message: /the last lease renewal is not in it/,
+    });
   });
 });

@@ -95,9 +95,9 @@ export async function openCluster(options: ClusterOptions): Promise<Cluster> {
   const snapshotAfterBytes = config.metadataSnapshotAfterBytes;
   const metadata = await openPostgresMetadataStore({ ...options, snapshotAfterBytes });
   try {
-    const found = metadata.image.clusterId;
-    if (identity.cluster !== '' && identity.cluster !== found)
-      throw foreignClusterError(file, identity, database, found);
+    const databaseClusterId = metadata.image.clusterId;
+    if (identity.cluster !== '' && identity.cluster !== databaseClusterId)
+      throw foreignClusterError(file, identity, database, databaseClusterId);
     const { takeover = 0, readOnly = false } = options;
     if (readOnly) await endSessions(metadata, (await classifySessions(database, options.clock)).inherited);
     else if (takeover <= (identity.takeover ?? 0)) await checkHistory(database, identity);
@@ -130,20 +130,20 @@ async function checkHistory(database: Database, { seen, session }: ClusterIdenti
   if (!(await containsPosition(database, seen)))
     throw lostHistoryError(database.name, `version ${seen.version} of the metadata`);
   // Check the lease renewal count too. A restored backup can lack records even if its metadata is current.
-  if (await wasRolledBack(database, session)) throw lostHistoryError(database.name, 'the last lease');
+  if (await wasRolledBack(database, session)) throw lostHistoryError(database.name, 'the last lease renewal');
 }
 
 function foreignClusterError(
   file: IdentityFile,
   { cluster }: ClusterIdentity,
   { name }: Database,
-  found: string,
+  databaseClusterId: string,
 ): ClusterError {
-  const actual = found === '' ? 'no cluster yet' : `the cluster ${found}`;
+  const actual = databaseClusterId === '' ? 'no cluster yet' : `the cluster ${databaseClusterId}`;
   return new ClusterError(
     'FOREIGN',
-    `The data directory of ${file.path} belongs to the cluster ${cluster}, but PostgreSQL ${name} ` +
-      `has ${actual}. Use a separate data directory for each cluster.`,
+    `According to ${file.path}, this data directory belongs to the cluster ${cluster}, but ` +
+      `PostgreSQL ${name} has ${actual}. Use a separate data directory for each cluster.`,
   );
 }
 

@@ -247,8 +247,11 @@ export class PostgresMetadataStore implements MetadataStore {
    * committed in a group of its own.
    */
   #nextGroup(): readonly QueuedProposal[] {
-    const conditional = this.#queue.findIndex(({ condition }) => condition !== undefined);
-    return this.#queue.splice(0, conditional < 0 ? this.#queue.length : Math.max(conditional, 1));
+    const firstConditionalIndex = this.#queue.findIndex(({ condition }) => condition !== undefined);
+    return this.#queue.splice(
+      0,
+      firstConditionalIndex < 0 ? this.#queue.length : Math.max(firstConditionalIndex, 1),
+    );
   }
 
   async #commitGroup(group: readonly QueuedProposal[]): Promise<void> {
@@ -488,7 +491,7 @@ function appendIf(
 
 function unavailable(cause: unknown): MetadataError {
   const reason = cause instanceof Error ? cause.message : String(cause);
-  return new MetadataError('UNAVAILABLE', `The metadata change could not be stored: ${reason}`, {
+  return new MetadataError('UNAVAILABLE', `The metadata change was not confirmed as stored: ${reason}`, {
     cause,
   });
 }

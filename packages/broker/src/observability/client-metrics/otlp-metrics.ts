@@ -109,7 +109,7 @@ export function decodeMetrics(bytes: Uint8Array, maxPoints: number): DecodedMetr
   try {
     for (const resource of messagesIn(bytes, 1, budget))
       for (const scope of messagesIn(resource, 2, budget))
-        for (const metric of messagesIn(scope, 2, budget)) decoder.metric(metric);
+        for (const metric of messagesIn(scope, 2, budget)) decoder.readMetric(metric);
   } catch (cause) {
     // protobufjs has no error class of its own.
     throw cause instanceof ProtobufError ? cause : new ProtobufError((cause as Error).message, { cause });
@@ -128,23 +128,23 @@ class MetricsDecoder {
     this.#budget = budget;
   }
 
-  metric(bytes: Uint8Array): void {
+  readMetric(bytes: Uint8Array): void {
     const fields = new Fields(bytes, this.#budget);
     let name = '';
     // Collect the values first, because the name may come after them.
-    const found: { readonly sum: boolean; readonly body: Uint8Array }[] = [];
+    const found: { readonly isSum: boolean; readonly body: Uint8Array }[] = [];
     while (fields.next()) {
       if (fields.number === 1) name = fields.value(LEN).string();
       else if (fields.number === 5 || fields.number === 7)
-        found.push({ sum: fields.number === 7, body: fields.value(LEN).bytes() });
+        found.push({ isSum: fields.number === 7, body: fields.value(LEN).bytes() });
       else if (fields.number >= 9 && fields.number <= 11) this.#skipPoints(fields.value(LEN).bytes());
       else fields.skip();
     }
-    for (const { sum, body } of found) this.#points(name, sum, body);
+    for (const { isSum, body } of found) this.#readPoints(name, isSum, body);
   }
 
-  #points(name: string, sum: boolean, body: Uint8Array): void {
-    const kind = sum ? (temporality(body, this.#budget) === DELTA ? 'delta' : 'total') : 'gauge';
+  #readPoints(name: string, isSum: boolean, body: Uint8Array): void {
+    const kind = isSum ? (temporality(body, this.#budget) === DELTA ? 'delta' : 'total') : 'gauge';
     for (const point of messagesIn(body, 1, this.#budget)) {
       const read = this.points.length < this.#maxPoints ? readPoint(point, this.#budget) : undefined;
       if (read === undefined) this.skipped += 1;

@@ -112,7 +112,7 @@ function validateAclBinding(acl: AclBinding): string | undefined {
   if (host === '') return 'Invalid empty host';
   const maxLength = Math.max(resourceName.length, principal.length, host.length);
   if (maxLength > MAX_TEXT_LENGTH)
-    return `A name of ${maxLength} characters is too long; the limit is ${MAX_TEXT_LENGTH}.`;
+    return `The resource name, principal or host has ${maxLength} characters; the limit is ${MAX_TEXT_LENGTH}.`;
   return undefined;
 }
 

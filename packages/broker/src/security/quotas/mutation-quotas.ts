@@ -32,8 +32,8 @@ export class MutationQuotas {
    *   the burst size
    * @param maxBytes the memory limit for the buckets
    */
-  constructor(image: () => MetadataImage, windows: QuotaWindows, clock: Clock, bucketsBytes: number) {
-    this.#buckets = new TrackedClients(bucketsBytes);
+  constructor(image: () => MetadataImage, windows: QuotaWindows, clock: Clock, maxBytes: number) {
+    this.#buckets = new TrackedClients(maxBytes);
     this.#image = image;
     this.#windows = windows;
     this.#clock = clock;

@@ -22,7 +22,7 @@ const NONCE_BYTES = 24;
  * An unknown user gets a fake SCRAM credential, to hide that the user does not exist. Its salt length and
  * iteration count are copied from one of the first `SAMPLED_USERS` real users.
  */
-const MODEL_USERS = 32;
+const SAMPLED_USERS = 32;
 
 export interface AuthenticationDeps extends TokenCredentialDeps {
   readonly clock: Clock;
@@ -96,11 +96,11 @@ function createExchangeFactory(
     pepper,
     sampleCredential(seed: number) {
       const all = image().scramCredentials.values();
-      const models = all
+      const samples = all
         .filter((each) => each.mechanism === mechanism)
-        .take(MODEL_USERS)
+        .take(SAMPLED_USERS)
         .toArray();
-      return models[seed % models.length];
+      return samples[seed % samples.length];
     },
     findToken: (id: string) => tokens.find(id),
     findCredential: (user: string) => image().scramCredentials.get(scramKey(user, mechanism)),

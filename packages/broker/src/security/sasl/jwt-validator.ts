@@ -26,7 +26,7 @@ export class JwtValidator {
   readonly #config: OauthConfig;
   readonly #deps: JwtValidatorDeps;
   #keys: Keys | undefined;
-  #fetchedAtMs = -Infinity;
+  #lastFetchAttemptMs = -Infinity;
   #fetching: Promise<void> | undefined;
 
   constructor(config: OauthConfig, deps: JwtValidatorDeps) {
@@ -35,7 +35,7 @@ export class JwtValidator {
   }
 
   readonly validate: TokenValidator = async (token) => {
-    const age = this.#deps.clock.monotonic() - this.#fetchedAtMs;
+    const age = this.#deps.clock.monotonic() - this.#lastFetchAttemptMs;
     if (this.#keys === undefined || age >= this.#config.refreshMs) await this.#fetchKeys();
     try {
       return await this.#verify(token).catch(async (error: unknown) => {
@@ -71,8 +71,8 @@ export class JwtValidator {
     const { clock, readUrl, logger } = this.#deps;
     const { keysUrl, retryMs } = this.#config;
     if (this.#fetching !== undefined) return this.#fetching;
-    if (clock.monotonic() - this.#fetchedAtMs < retryMs) return Promise.resolve();
-    this.#fetchedAtMs = clock.monotonic();
+    if (clock.monotonic() - this.#lastFetchAttemptMs < retryMs) return Promise.resolve();
+    this.#lastFetchAttemptMs = clock.monotonic();
     this.#fetching = readUrl(keysUrl)
       .then((text) => {
         this.#keys = createLocalJWKSet(JSON.parse(text) as JSONWebKeySet);

@@ -98,8 +98,8 @@ export class StoredPasswordVerifier {
     const mac = createHmac('sha256', this.#key).update(password).digest();
     if (this.#isCached(this.find(user), mac)) return true;
     if (this.#hashSemaphore.waitingCount(address) >= MAX_WAITING) return false;
-    const acquired = this.#hashSemaphore.acquire(address);
-    if (acquired !== undefined) await acquired;
+    const permit = this.#hashSemaphore.acquire(address);
+    if (permit !== undefined) await permit;
     try {
       const credential = this.find(user);
       return this.#isCached(credential, mac) || (await this.#verify(password, credential, mac));

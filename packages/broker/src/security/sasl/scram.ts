@@ -106,10 +106,10 @@ async function handleClientFirst(
 
 /** Returns a salt and iteration count for an unknown user that resemble those of a real user. */
 function fakeSalting(users: ScramUsers, seed: Buffer): Pick<ScramCredential, 'salt' | 'iterations'> {
-  const model = users.sampleCredential(seed.readUInt32BE());
-  const outputLength = model === undefined ? DEFAULT_SALT_BYTES : Buffer.byteLength(model.salt, 'base64');
+  const sample = users.sampleCredential(seed.readUInt32BE());
+  const outputLength = sample === undefined ? DEFAULT_SALT_BYTES : Buffer.byteLength(sample.salt, 'base64');
   const salt = createHash('shake256', { outputLength }).update(seed).digest('base64');
-  return { salt, iterations: model?.iterations ?? DEFAULT_ITERATIONS };
+  return { salt, iterations: sample?.iterations ?? DEFAULT_ITERATIONS };
 }
 
 function handleClientFinal(hash: ScramHash, state: ScramState, text: string): SaslStep {

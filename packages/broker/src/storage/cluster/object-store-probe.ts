@@ -82,7 +82,10 @@ async function probeRange(store: ObjectStore, key: string): Promise<void> {
   ] as const) {
     const read = await store.get(key, { start, length });
     if (!content.subarray(start, start + length).equals(read))
-      throw unsuitableStoreError(store, `returned ${read.length} wrong bytes for a range request`);
+      throw unsuitableStoreError(
+        store,
+        `returned the wrong content (${read.length} bytes) for a range request`,
+      );
   }
 }
 
@@ -92,14 +95,14 @@ async function probeConditionalPut(store: ObjectStore, key: string): Promise<voi
     bodies.map((body) => store.put(key, [body], { ifAbsent: true }).then(() => body, asOutcome)),
   );
   const winners = outcomes.filter((outcome) => typeof outcome !== 'string');
-  const unansweredWrite = outcomes.find((outcome) => outcome === 'UNAVAILABLE');
+  const unavailableOutcome = outcomes.find((outcome) => outcome === 'UNAVAILABLE');
   if (winners.length > 1)
     throw unsuitableStoreError(
       store,
       `allowed ${winners.length} writers to create the same object (If-None-Match: * has no effect)`,
     );
   // A writer that got no response might still have created the object.
-  if (winners.length === 0 && unansweredWrite === undefined)
+  if (winners.length === 0 && unavailableOutcome === undefined)
     throw unsuitableStoreError(store, 'rejected every attempt to create a new object with If-None-Match: *');
   if (winners.length === 1 && !winners[0]!.equals(await store.get(key)))
     throw unsuitableStoreError(store, 'stored the data of a writer that it had rejected (If-None-Match: *)');

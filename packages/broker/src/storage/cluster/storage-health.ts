@@ -108,7 +108,10 @@ export class StorageHealth {
       // Check again, because the object might have been written after the listing.
       if (await exists(objects, objectKey(id))) continue;
       const location = `${objectKey(id)} in ${objects.name}`;
-      problems.push({ location, message: `object ${location} holds records and is missing` });
+      problems.push({
+        location,
+        message: `object ${location} is missing, although PostgreSQL references records in it`,
+      });
       if (problems.length === MAX_REPORTED) break;
     }
     return problems;

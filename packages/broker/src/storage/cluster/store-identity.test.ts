@@ -38,7 +38,7 @@ describe('checkStoreIdentity', { skip: postgres.missing }, () => {
       await new PostgresSequencer(database).reserve([object]);
       await database.query({ name: '', text: `update objects set state = 'used'` });
       const message = (text: RegExp) => ({ code: 'REFUSED', message: text });
-      await assert.rejects(checkStoreIdentity(database, own), message(/another bucket.*If it is this one/));
+      await assert.rejects(checkStoreIdentity(database, own), message(/another bucket.*If you already do/));
       await own.put(`log/${object}`, [Buffer.from('records')]);
       await assert.rejects(
         checkStoreIdentity(database, own),

@@ -59,7 +59,9 @@ export async function checkStoreIdentity(database: Queries, objects: ObjectStore
     'REFUSED',
     found.includes(true)
       ? `${objects.name} has records of this cluster, but the object ${marker} is missing. Find out what deletes objects there, and run "moldau cluster verify". Then create an object of that name, with any content.`
-      : `The records of this cluster are not in ${objects.name}, but in another bucket or under another prefix. Use the same --bucket as the other brokers. If it is this one, its object ${marker} was deleted: create an object of that name, with any content.`,
+      : `The records of this cluster are not in ${objects.name}, but in another bucket or under ` +
+          'another prefix. Use the same --bucket as the other brokers. If you already do, the object ' +
+          `${marker} was deleted: create an object of that name, with any content.`,
   );
 }
 

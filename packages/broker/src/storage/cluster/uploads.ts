@@ -195,17 +195,17 @@ export class UploadQueue {
     const { objects, ids, database, store, onFinished } = this.#deps;
     const body = upload.sections.map(({ member, buffers }) => ({ partition: member.logId, buffers }));
     for (let attempt = 1; !this.#stopped; attempt++) {
-      let outage = database;
+      let outageTracker = database;
       try {
         if (upload.id === undefined || ids.isExpired(upload.id)) upload.id = await ids.allocate();
-        outage = store;
+        outageTracker = store;
         await writeObject(objects, ids, upload.id, body);
         store.recordSuccess();
         upload.finished = true;
         onFinished();
         return;
       } catch (error) {
-        await outage.backOff(attempt, error);
+        await outageTracker.backOff(attempt, error);
       }
     }
   }

@@ -130,7 +130,7 @@ export async function filterBatch(
   const horizon = batchDeleteHorizon(bytes, at);
   const dropAll = removable && (!control || (horizon !== undefined && horizon <= rules.nowMs));
   const count = batchRecordCount(bytes, at);
-  if (dropAll || count === 0) return filterEmptyBatch(bytes, at, count, rules);
+  if (dropAll || count === 0) return dropOrKeepHeader(bytes, at, count, rules);
   const records = await loadRecords(bytes, at);
   const keepFlags = new Uint8Array(count);
   let kept = 0;
@@ -143,7 +143,7 @@ export async function filterBatch(
     kept += 1;
     hasTombstones ||= !cursor.hasValue;
   }
-  if (kept === 0) return filterEmptyBatch(bytes, at, count, rules);
+  if (kept === 0) return dropOrKeepHeader(bytes, at, count, rules);
   const getsHorizon = horizon === undefined && (control ? removable : hasTombstones);
   if (kept === count && !getsHorizon) return 'keep';
   const newHorizon = getsHorizon ? rules.nowMs + rules.deleteRetentionMs : undefined;
@@ -157,7 +157,7 @@ function isKept(cursor: RecordCursor, horizon: number | undefined, rules: Filter
   return cursor.hasValue || horizon === undefined || rules.nowMs < horizon;
 }
 
-function filterEmptyBatch(bytes: Uint8Array, at: number, count: number, rules: FilterRules): FilterResult {
+function dropOrKeepHeader(bytes: Uint8Array, at: number, count: number, rules: FilterRules): FilterResult {
   if (!keepsHeader(bytes, at, rules)) return 'drop';
   return count === 0 ? 'keep' : toEmptyBatch(bytes, at);
 }

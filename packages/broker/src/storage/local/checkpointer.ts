@@ -101,7 +101,7 @@ export class Checkpointer {
    * Starts a flush or a checkpoint if one is due. Call this after each commit, when a WAL file is sealed, and
    * when a commit waits for a free WAL file.
    */
-  committed(): void {
+  startDueWork(): void {
     if (this.#stopped) return;
     const { config, wal, commit } = this.#deps;
     if (this.#flushIsDue) this.flush();

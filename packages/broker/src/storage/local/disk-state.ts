@@ -155,7 +155,7 @@ export class SpaceReserve {
    * Call after recovery. Records whether the reserve file exists. Returns true if it is missing and there is
    * too little space to create it.
    */
-  async isMissingOnFullDisk(): Promise<boolean> {
+  async checkMissingOnFullDisk(): Promise<boolean> {
     this.#reserved = await this.#disk.exists(this.#path);
     return (
       !this.#reserved && (await this.#disk.space(this.#directory)).free < this.#config.diskFullReserveBytes

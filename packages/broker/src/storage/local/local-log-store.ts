@@ -152,7 +152,7 @@ export async function openLocalLogStore(options: LocalLogOptions): Promise<Local
     await reserve.releaseIfLowOnSpace();
     const recovered = await recoverStore({ ...options, config });
     const isNewStore = recovered.nextSequence === 1;
-    return { recovered, isFull: !isNewStore && (await reserve.isMissingOnFullDisk()) };
+    return { recovered, isFull: !isNewStore && (await reserve.checkMissingOnFullDisk()) };
   };
   const { recovered, isFull } = await recover().catch((error: unknown) => {
     throw error instanceof LogError
@@ -181,7 +181,7 @@ export class LocalLogStore implements LogStore {
   readonly #carried: CarriedOverBatches | undefined;
   readonly #names: TopicNameIndex;
   #nextWalNumber = 1;
-  #retention: Timer | undefined;
+  #retentionTimer: Timer | undefined;
   #fileCheckTimer: Timer | undefined;
   readonly #compactor: Compactor;
   #closing: Promise<void> | undefined;
@@ -362,7 +362,7 @@ export class LocalLogStore implements LogStore {
   }
 
   async #close(): Promise<void> {
-    this.#retention?.cancel();
+    this.#retentionTimer?.cancel();
     this.#fileCheckTimer?.cancel();
     this.#diskState.close();
     while (!this.#commit.idle && !this.#diskState.failed) await this.#commit.next();
@@ -388,14 +388,14 @@ export class LocalLogStore implements LogStore {
   #connectCallbacks(): void {
     this.#commit.onCommitted = () => {
       this.#reserve.ensure();
-      this.#checkpointer.committed();
+      this.#checkpointer.startDueWork();
     };
     this.#commit.onFailure = (error) => {
       const reason = this.#diskState.writeFailed(error);
       for (const log of this.#open.values()) log.discard(reason);
       this.#commit.clearPending();
     };
-    this.#wal.onSealed = () => this.#checkpointer.committed();
+    this.#wal.onCheckpointMayBeDue = () => this.#checkpointer.startDueWork();
     this.#diskState.onFull = (reason) =>
       this.#options.logger?.warn(
         { event: 'storage.disk_full', directory: this.#options.directory, err: reason },
@@ -448,7 +448,7 @@ export class LocalLogStore implements LogStore {
   }
 
   #scheduleRetention(): void {
-    this.#retention = this.#options.clock.setTimer(this.#config.retentionCheckIntervalMs, () => {
+    this.#retentionTimer = this.#options.clock.setTimer(this.#config.retentionCheckIntervalMs, () => {
       void this.#applyRetention().finally(() => {
         if (this.#closing === undefined) this.#scheduleRetention();
       });

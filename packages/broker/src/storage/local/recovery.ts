@@ -54,7 +54,7 @@ import { matchesFrameEntry, type ScannedFrame, scanWal, type SegmentSection } fr
 // - Segments are not truncated until the log is synced, because later frames may refer to their trailing
 //   bytes.
 
-function beginRecovery({ segments }: LogState): void {
+function deferTruncation({ segments }: LogState): void {
   if (segments.active !== undefined) segments.active.trimLater = true;
 }
 
@@ -68,7 +68,7 @@ function recoverBatch(
   const { segments } = log.state;
   const { active } = segments;
   addDurableBatch(log, batch, beginsSegment, sequence);
-  if (segments.active !== active) beginRecovery(log.state);
+  if (segments.active !== active) deferTruncation(log.state);
 }
 
 /** Adds a batch from WAL frame `sequence` to the log's in-memory batches and marks it durable. */
@@ -95,7 +95,7 @@ function resumeAt(log: LogState, offset: number): void {
  * Applies verified batches that were written directly to the active segment.
  * @throws DiskError, or LogError `CORRUPT`
  */
-async function recoverSegment(
+async function recoverDirectWrite(
   log: LocalPartitionLog,
   section: SegmentSection,
   maxTimestamps: readonly number[],
@@ -131,7 +131,7 @@ async function recoverSegment(
   state.endOffset = last.lastOffset + 1;
   state.durableEndOffset = state.endOffset;
   state.directoryChanged = true;
-  state.dirtySince(sequence);
+  state.markDirtySince(sequence);
 }
 
 /**
@@ -139,7 +139,7 @@ async function recoverSegment(
  * not on disk. Another fsync alone would not write them.
  * @throws DiskError
  */
-async function rewriteSegment(log: LogState, section: SegmentSection): Promise<void> {
+async function rewriteDirectWrite(log: LogState, section: SegmentSection): Promise<void> {
   const segment = log.segments.active;
   if (segment?.baseOffset !== section.segmentBase) return;
   const bytes = new Uint8Array(section.batches.reduce((sum, batch) => sum + batch.length, 0));
@@ -228,7 +228,7 @@ async function writeCarryOverFrame(
   // torn write again.
   frame.begin(sequence, 0, epoch);
   for (const log of logs) {
-    frame.batches(log);
+    frame.beginBatchSection(log);
     for (const { batch, beginsSegment } of unflushedBatches(log)) frame.batch(batch, beginsSegment);
   }
   const { buffers, byteLength } = frame.finish();
@@ -418,7 +418,8 @@ class StoreRecovery {
       if (id === undefined) {
         throw new LogError(
           'CORRUPT',
-          `WAL frame ${header.sequence} refers to partition ${section.walNumber}, which no frame defines.`,
+          `WAL frame ${header.sequence} refers to a partition by the internal number ${section.walNumber}, ` +
+            'which no frame defines.',
         );
       }
       const end =
@@ -479,7 +480,7 @@ class StoreRecovery {
    */
   async finish(): Promise<ReadonlyMap<string, LocalPartitionLog>> {
     for (const { log, section } of this.#lastDirectWrites)
-      if (log.offlineError === undefined) await rewriteSegment(log.state, section);
+      if (log.offlineError === undefined) await rewriteDirectWrite(log.state, section);
     const carried = new Map(this.#logs.entries().filter(([, log]) => this.#canBeCarriedOver(log)));
     if (carried.size <= this.#context.config.maxFlushedAtStartup) carried.clear();
     for (const [key, log] of carried) this.partitions.set(key, log.state.checkpoint);
@@ -536,17 +537,21 @@ class StoreRecovery {
         log.committed(0, section.startOffset, sequence);
         return;
       case 'segment':
-        await this.#recoverSegment(log, section, sequence);
+        await this.#recoverDirectWrite(log, section, sequence);
         return;
     }
   }
 
-  async #recoverSegment(log: LocalPartitionLog, section: SegmentSection, sequence: number): Promise<void> {
+  async #recoverDirectWrite(
+    log: LocalPartitionLog,
+    section: SegmentSection,
+    sequence: number,
+  ): Promise<void> {
     const lost = this.#lost.get(section);
     if (lost !== undefined) log.state.takeOffline(new LogError('CORRUPT', `${lost}.`));
     try {
       if (log.offlineError === undefined)
-        await recoverSegment(log, section, this.#timestamps.get(section) ?? [], sequence);
+        await recoverDirectWrite(log, section, this.#timestamps.get(section) ?? [], sequence);
     } catch (error) {
       if (!isCorruption(error)) throw error;
       log.state.takeOffline(error);
@@ -566,7 +571,7 @@ class StoreRecovery {
         this.partitions.get(key) ?? emptyCheckpoint(id),
         RECOVERY_CONFIG,
       );
-      beginRecovery(log.state);
+      deferTruncation(log.state);
       this.#logs.set(key, log);
     }
     return log;

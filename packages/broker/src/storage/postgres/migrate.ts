@@ -102,8 +102,8 @@ async function throwIfOlderRunning(queries: Queries, { version, needs }: Migrati
   throw new DatabaseError(
     'REFUSED',
     `Schema version ${version} is incompatible with the older version of Moldau that runs on ` +
-      `${older.hosts}. Nothing was changed. Upgrade those processes to the intermediate version ` +
-      'first, or stop them.',
+      `${older.hosts}. Nothing was changed. Stop those processes, or first upgrade them to a Moldau ` +
+      `that supports schema version ${needs}.`,
   );
 }
 

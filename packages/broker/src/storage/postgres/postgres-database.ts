@@ -243,7 +243,7 @@ const ROLLBACK = { name: '', text: 'rollback' };
  */
 export async function openPostgres(options: PostgresOptions): Promise<Database> {
   const { clock, connections = 5, statementMs = STATEMENT_MS } = options;
-  const { name, connect } = await createConnector(options);
+  const { name, connect } = await createConnectFunction(options);
   const pool = new ConnectionPool(clock, connect, { connections, waitMs: statementMs });
   await pool.use(async () => undefined);
   return new PostgresDatabase(name, clock, connect, pool);
@@ -254,11 +254,11 @@ export async function openPostgres(options: PostgresOptions): Promise<Database> 
  * @throws DatabaseError
  */
 export async function checkPostgresConnections(options: PostgresOptions): Promise<ConnectionLimit> {
-  const { name, connect } = await createConnector(options);
+  const { name, connect } = await createConnectFunction(options);
   return checkConnections(name, connect);
 }
 
-async function createConnector(options: PostgresOptions): Promise<{ name: string; connect: Connect }> {
+async function createConnectFunction(options: PostgresOptions): Promise<{ name: string; connect: Connect }> {
   const { url, clock, schema = 'moldau', connectMs = 3000, statementMs = STATEMENT_MS } = options;
   if (!SCHEMA.test(schema)) {
     throw new DatabaseError(

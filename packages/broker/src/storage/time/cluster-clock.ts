@@ -45,10 +45,10 @@ export class ClusterClock implements Clock {
     const monotonicMs = this.#local.monotonic();
     const localMs = this.#local.now();
     // The server read its clock during the round trip, so its current time is within this interval.
-    const withinRoundTrip = (ms: number): number =>
+    const clampToRoundTrip = (ms: number): number =>
       Math.min(Math.max(ms, serverMs), serverMs + monotonicMs - sentAtMs);
     // Correct the estimate as little as possible, so that a slow response does not disturb it.
-    this.#offsetMs = withinRoundTrip(monotonicMs + this.#offsetMs) - monotonicMs;
+    this.#offsetMs = clampToRoundTrip(monotonicMs + this.#offsetMs) - monotonicMs;
     this.#reportSkew(Math.round(localMs - (monotonicMs + this.#offsetMs)), monotonicMs);
   }
 

@@ -62,7 +62,7 @@ export class JumpGuard implements Clock {
       untilMs: monotonicMs + Math.min(remainingMs, this.#limits.delayMs),
     }));
     const restored = this.#holds.length;
-    this.#step(this.#clock.now() - checkpoint.wallMs, cause);
+    this.#handleClockStep(this.#clock.now() - checkpoint.wallMs, cause);
     if (restored > 0 && this.#holds.length === restored) this.#warn('an earlier jump is still on hold');
   }
 
@@ -78,7 +78,10 @@ export class JumpGuard implements Clock {
   expiryLagMs(): number {
     const monotonicMs = this.#clock.monotonic();
     const offsetMs = this.#clock.now() - monotonicMs;
-    this.#step(offsetMs - this.#offsetMs, 'the clock was set forward, or the machine was suspended');
+    this.#handleClockStep(
+      offsetMs - this.#offsetMs,
+      'the clock was set forward, or the machine was suspended',
+    );
     this.#offsetMs = offsetMs;
     while (this.#holds[0] !== undefined && this.#holds[0].untilMs <= monotonicMs) {
       const { lagMs } = this.#holds.shift()!;
@@ -107,7 +110,7 @@ export class JumpGuard implements Clock {
     return this.#holds.reduce((sum, { lagMs }) => sum + lagMs, 0);
   }
 
-  #step(stepMs: number, cause: string): void {
+  #handleClockStep(stepMs: number, cause: string): void {
     const { thresholdMs, delayMs } = this.#limits;
     if (delayMs === 0 || Math.abs(stepMs) <= thresholdMs) return;
     if (stepMs < 0) return this.#cancel(Math.round(-stepMs));

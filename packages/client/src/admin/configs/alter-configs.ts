@@ -66,10 +66,11 @@ export function alterConfigs(
         description: 'altering configs',
         items,
         route: (batch) => Promise.resolve(batch.map(({ change }) => ({ target: resourceTarget(change) }))),
-        send: async (target, batch, request) => {
-          const incremental = (await context.cluster.version(target, incrementalApi, request)) !== undefined;
+        send: async (target, batch, requestOptions) => {
+          const incremental =
+            (await context.cluster.version(target, incrementalApi, requestOptions)) !== undefined;
           const send = incremental ? sendIncremental : sendLegacy;
-          const responses = await send(context, target, batch, options.validateOnly ?? false, request);
+          const responses = await send(context, target, batch, options.validateOnly ?? false, requestOptions);
           return batch.map(({ change }) => toOutcome(context, change, responses));
         },
         errorDetails: ({ change }) =>
@@ -125,7 +126,7 @@ async function sendIncremental(
   target: Target,
   items: readonly PreparedChange[],
   validateOnly: boolean,
-  request: RequestOptions,
+  requestOptions: RequestOptions,
 ): Promise<readonly ResourceResponse[]> {
   const resources = items.map(({ change, configs }) => ({
     resourceType: resourceTypeId(change.type),
@@ -133,7 +134,7 @@ async function sendIncremental(
     configs: [...configs],
   }));
   const message = newIncrementalAlterConfigsRequest({ resources, validateOnly });
-  return (await context.request(target, incrementalApi, message, request)).message.responses;
+  return (await context.request(target, incrementalApi, message, requestOptions)).message.responses;
 }
 
 async function sendLegacy(
@@ -141,11 +142,13 @@ async function sendLegacy(
   target: Target,
   items: readonly PreparedChange[],
   validateOnly: boolean,
-  request: RequestOptions,
+  requestOptions: RequestOptions,
 ): Promise<readonly ResourceResponse[]> {
   const before = await describeConfigs(context)(
     items.map(({ change }) => change),
-    request.timeout === undefined ? {} : { timeout: request.timeout, signal: request.signal },
+    requestOptions.timeout === undefined
+      ? {}
+      : { timeout: requestOptions.timeout, signal: requestOptions.signal },
   );
   const resources = items.map(({ change, configs }) => {
     const found = before.get(change);
@@ -161,7 +164,7 @@ async function sendLegacy(
     };
   });
   const message = newAlterConfigsRequest({ resources, validateOnly });
-  return (await context.request(target, legacyApi, message, request)).message.responses;
+  return (await context.request(target, legacyApi, message, requestOptions)).message.responses;
 }
 
 /**

@@ -35,7 +35,7 @@ async function listConfigResources(
     context,
     'listing config resources',
     'any',
-    async (target, request) => {
+    async (target, requestOptions) => {
       const { message } = await context.request(
         target,
         listConfigResourcesApi,
@@ -43,7 +43,7 @@ async function listConfigResources(
           newListConfigResourcesRequest({
             resourceTypes: version === 0 ? [] : types.map(resourceTypeId),
           }),
-        { ...request, minVersion },
+        { ...requestOptions, minVersion },
       );
       if (message.errorCode !== 0) return { errorCode: message.errorCode };
       return {

@@ -153,7 +153,7 @@ export function describeConfigs(
         description: 'describing configs',
         items: resources,
         route: (batch) => Promise.resolve(batch.map((resource) => ({ target: resourceTarget(resource) }))),
-        send: async (target, batch, request) => {
+        send: async (target, batch, requestOptions) => {
           const { message } = await context.request(
             target,
             describeConfigsApi,
@@ -168,7 +168,7 @@ export function describeConfigs(
                 includeDocumentation:
                   version >= DOCUMENTATION_MIN_VERSION && (options.documentation ?? false),
               }),
-            request,
+            requestOptions,
           );
           return batch.map((resource) => {
             const type = resourceTypeId(resource.type);

@@ -28,7 +28,7 @@ export class ItemErrors extends KafkaError {
     const messages = [...new Set(errors.map(({ message }) => message))];
     const sameCode = first !== undefined && errors.every((error) => error.code === first.code);
     super(sameCode ? first.code : 'SEVERAL_ERRORS', {
-      message: `${errors.length} failed: ${messages.slice(0, 3).join('; ')}${messages.length > 3 ? '; …' : ''}`,
+      message: `${errors.length} items failed: ${messages.slice(0, 3).join('; ')}${messages.length > 3 ? '; …' : ''}`,
       ...(sameCode && first.errorCode !== undefined ? { errorCode: first.errorCode } : {}),
       retriable: errors.every((error) => error.retriable),
       cause: new AggregateError(errors),

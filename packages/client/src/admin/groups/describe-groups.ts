@@ -101,9 +101,12 @@ export async function listGroups(
     context,
     'listing groups',
     await fetchBrokerIds(context, 'listing groups', options),
-    async (broker, request) => {
+    async (broker, requestOptions) => {
       const message = newListGroupsRequest({ statesFilter: states, typesFilter: types });
-      const response = await context.request(broker, listGroupsApi, message, { ...request, minVersion });
+      const response = await context.request(broker, listGroupsApi, message, {
+        ...requestOptions,
+        minVersion,
+      });
       if (response.message.errorCode !== 0) return { errorCode: response.message.errorCode };
       return {
         value: response.message.groups.map((group) => ({
@@ -179,13 +182,13 @@ export function describeGroups(
         items: groups.map((group) => requireNonEmpty(group, 'a group id')),
         route: routeToCoordinators(context, 'group', (group) => group),
         onRetry: createGroupCoordinatorInvalidator(context),
-        send: async (target, batch, request) => {
+        send: async (target, batch, requestOptions) => {
           const found = new Map<string, Outcome<GroupDescription>>();
           for (const describer of DESCRIBERS) {
             const unresolved = batch.filter((group) => isUnresolved(found.get(group)));
             const withOperations = options.authorizedOperations ?? false;
             if (unresolved.length > 0)
-              await describer(context, target, unresolved, withOperations, request, found);
+              await describer(context, target, unresolved, withOperations, requestOptions, found);
           }
           return batch.map((group) => found.get(group) ?? { errorCode: ErrorCode.GROUP_ID_NOT_FOUND });
         },
@@ -201,7 +204,7 @@ type GroupDescriber = (
   target: Target,
   groups: string[],
   withOperations: boolean,
-  request: RequestOptions,
+  requestOptions: RequestOptions,
   found: Map<string, Outcome<GroupDescription>>,
 ) => Promise<void>;
 
@@ -227,12 +230,12 @@ function createDescriber<Request, Group extends DescribedGroup>(
   message: (groups: string[], includeAuthorizedOperations: boolean) => Request,
   describe: (group: Group) => GroupDescription | undefined,
 ): GroupDescriber {
-  return async (context, target, groups, withOperations, request, found) => {
-    if ((await context.cluster.version(target, api, request)) === undefined) return;
+  return async (context, target, groups, withOperations, requestOptions, found) => {
+    if ((await context.cluster.version(target, api, requestOptions)) === undefined) return;
     const isClassic = api.request.apiKey === classicApi.request.apiKey;
     const minVersion = withOperations && isClassic ? CLASSIC_OPERATIONS_MIN_VERSION : 0;
     const response = await context.request(target, api, message(groups, withOperations), {
-      ...request,
+      ...requestOptions,
       minVersion,
     });
     for (const group of response.message.groups) {

@@ -87,10 +87,12 @@ async function failUnknownGroups(
   committed: Committed,
   call: CallOptions,
 ): Promise<Committed> {
-  const emptyGroups = Array.from(committed).flatMap(({ item, value }) => (value?.length === 0 ? [item] : []));
-  if (emptyGroups.length === 0) return committed;
+  const groupsWithoutOffsets = Array.from(committed).flatMap(({ item, value }) =>
+    value?.length === 0 ? [item] : [],
+  );
+  if (groupsWithoutOffsets.length === 0) return committed;
   const missing = new Map<string, KafkaError>();
-  for (const { item, error } of await describeGroups(context)(emptyGroups, call))
+  for (const { item, error } of await describeGroups(context)(groupsWithoutOffsets, call))
     if (error?.errorCode === ErrorCode.GROUP_ID_NOT_FOUND) missing.set(item, error);
   return new Results(
     Array.from(committed, (result) => {

@@ -73,12 +73,13 @@ export function committedOffsets(
         items: groups.map((group) => requireNonEmpty(group, 'a group id')),
         route: routeToCoordinators(context, 'group', (group) => group),
         onRetry: createGroupCoordinatorInvalidator(context),
-        send: async (target, batch, request) => {
-          const version = await context.cluster.version(target, offsetFetchApi, request);
+        send: async (target, batch, requestOptions) => {
+          const version = await context.cluster.version(target, offsetFetchApi, requestOptions);
           if (version !== undefined && version >= BATCHED_FETCH_MIN_VERSION)
-            return fetchBatched(context, target, batch, options, request);
+            return fetchBatched(context, target, batch, options, requestOptions);
           const outcomes: Outcome<readonly CommittedOffset[]>[] = [];
-          for (const group of batch) outcomes.push(await fetchOne(context, target, group, options, request));
+          for (const group of batch)
+            outcomes.push(await fetchOne(context, target, group, options, requestOptions));
           return outcomes;
         },
         errorDetails: (group) => ({ group }),
@@ -93,7 +94,7 @@ async function fetchBatched(
   target: Target,
   groups: readonly string[],
   options: CommittedOffsetsOptions,
-  request: RequestOptions,
+  requestOptions: RequestOptions,
 ): Promise<Outcome<readonly CommittedOffset[]>[]> {
   const topics = requestedTopics(options);
   const message = newOffsetFetchRequest({
@@ -105,7 +106,11 @@ async function fetchBatched(
     ),
     requireStable: options.requireStable ?? false,
   });
-  const limits = { ...request, minVersion: BATCHED_FETCH_MIN_VERSION, maxVersion: FETCH_BY_NAME_MAX_VERSION };
+  const limits = {
+    ...requestOptions,
+    minVersion: BATCHED_FETCH_MIN_VERSION,
+    maxVersion: FETCH_BY_NAME_MAX_VERSION,
+  };
   const response = await context.request<OffsetFetchRequest, OffsetFetchResponse>(
     target,
     offsetFetchApi,
@@ -126,7 +131,7 @@ async function fetchOne(
   target: Target,
   groupId: string,
   options: CommittedOffsetsOptions,
-  request: RequestOptions,
+  requestOptions: RequestOptions,
 ): Promise<Outcome<readonly CommittedOffset[]>> {
   const response = await context.request<OffsetFetchRequest, OffsetFetchResponse>(
     target,
@@ -137,7 +142,7 @@ async function fetchOne(
         topics: requestedTopics(options) ?? null,
         requireStable: version >= REQUIRE_STABLE_MIN_VERSION && (options.requireStable ?? false),
       }),
-    { ...request, minVersion: 2, maxVersion: REQUIRE_STABLE_MIN_VERSION },
+    { ...requestOptions, minVersion: 2, maxVersion: REQUIRE_STABLE_MIN_VERSION },
   );
   return toOffsetsOutcome(response.message.errorCode, response.message.topics);
 }
@@ -231,7 +236,7 @@ export async function alterOffsets(
       onRetry: (_, errorCode) => {
         if (errorCode === ErrorCode.NOT_COORDINATOR) context.cluster.invalidateCoordinator('group', key);
       },
-      send: async (target, batch, request) => {
+      send: async (target, batch, requestOptions) => {
         const topics = Array.from(
           groupBy(batch, ({ topic }) => topic),
           ([name, entries]) =>
@@ -254,7 +259,7 @@ export async function alterOffsets(
           topics,
         });
         const response = await context.request(target, offsetCommitApi, message, {
-          ...request,
+          ...requestOptions,
           maxVersion: COMMIT_BY_NAME_MAX_VERSION,
         });
         for (const { name, partitions } of response.message.topics) {
@@ -300,7 +305,7 @@ export function deleteOffsets(
       onRetry: (_, errorCode) => {
         if (errorCode === ErrorCode.NOT_COORDINATOR) context.cluster.invalidateCoordinator('group', key);
       },
-      send: async (target, batch, request) => {
+      send: async (target, batch, requestOptions) => {
         const topics = Array.from(
           groupBy(batch, ({ topic }) => topic),
           ([name, entries]) => ({
@@ -312,7 +317,7 @@ export function deleteOffsets(
           target,
           offsetDeleteApi,
           newOffsetDeleteRequest({ groupId: key, topics }),
-          request,
+          requestOptions,
         );
         if (message.errorCode !== 0) return batch.map(() => ({ errorCode: message.errorCode }));
         const codes = new Map(

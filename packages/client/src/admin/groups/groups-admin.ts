@@ -55,9 +55,9 @@ function deleteGroups(context: AdminContext): OneOrMany<string, void, CallOption
         items: groups.map((group) => requireNonEmpty(group, 'a group id')),
         route: routeToCoordinators(context, 'group', (group) => group),
         onRetry: createGroupCoordinatorInvalidator(context),
-        send: async (target, batch, request) => {
+        send: async (target, batch, requestOptions) => {
           const message = newDeleteGroupsRequest({ groupsNames: [...batch] });
-          const response = await context.request(target, deleteGroupsApi, message, request);
+          const response = await context.request(target, deleteGroupsApi, message, requestOptions);
           const results = new Map(response.message.results.map((result) => [result.groupId, result]));
           return batch.map((group) => {
             const result = results.get(group);
@@ -111,12 +111,12 @@ async function removeMembers(
       onRetry: (_, errorCode) => {
         if (errorCode === ErrorCode.NOT_COORDINATOR) context.cluster.invalidateCoordinator('group', key);
       },
-      send: async (target, batch, request) => {
+      send: async (target, batch, requestOptions) => {
         if (
-          ((await context.cluster.version(target, leaveGroupApi, request)) ?? BATCHED_LEAVE_MIN_VERSION) <
-          BATCHED_LEAVE_MIN_VERSION
+          ((await context.cluster.version(target, leaveGroupApi, requestOptions)) ??
+            BATCHED_LEAVE_MIN_VERSION) < BATCHED_LEAVE_MIN_VERSION
         )
-          return removeIndividually(context, target, key, batch, request);
+          return removeIndividually(context, target, key, batch, requestOptions);
         const identities = batch.map((member) =>
           newMemberIdentity({
             memberId: 'memberId' in member ? member.memberId : '',
@@ -126,7 +126,7 @@ async function removeMembers(
         );
         const message = newLeaveGroupRequest({ groupId: key, members: identities });
         const response = await context.request(target, leaveGroupApi, message, {
-          ...request,
+          ...requestOptions,
           minVersion: BATCHED_LEAVE_MIN_VERSION,
         });
         if (response.message.errorCode !== 0)
@@ -152,7 +152,7 @@ async function removeIndividually(
   target: Target,
   groupId: string,
   members: readonly MemberRef[],
-  request: RequestOptions,
+  requestOptions: RequestOptions,
 ): Promise<readonly Outcome<void>[]> {
   const outcomes: Outcome<void>[] = [];
   for (const member of members) {
@@ -166,7 +166,7 @@ async function removeIndividually(
     const message = newLeaveGroupRequest({ groupId, memberId: member.memberId });
     const { errorCode } = (
       await context.request(target, leaveGroupApi, message, {
-        ...request,
+        ...requestOptions,
         maxVersion: BATCHED_LEAVE_MIN_VERSION - 1,
       })
     ).message;

@@ -84,11 +84,11 @@ function describeOffsets(context: AdminContext): ShareGroupsAdmin['offsets'] {
         items: groups.map((group) => requireNonEmpty(group, 'a group id')),
         route: routeToCoordinators(context, 'group', (group) => group),
         onRetry: createGroupCoordinatorInvalidator(context),
-        send: async (target, batch, request) => {
+        send: async (target, batch, requestOptions) => {
           const message = newDescribeShareGroupOffsetsRequest({
             groups: batch.map((groupId) => ({ groupId, topics: null })),
           });
-          const response = (await context.request(target, describeApi, message, request)).message;
+          const response = (await context.request(target, describeApi, message, requestOptions)).message;
           return batch.map((group) => {
             const found = response.groups.find(({ groupId }) => groupId === group);
             if (found?.errorCode !== 0) {
@@ -130,7 +130,7 @@ async function alterOffsets(
       items: offsets,
       route: (batch) => Promise.resolve(batch.map(() => ({ target: { coordinator: 'group', key } }))),
       onRetry: (_, errorCode) => createGroupCoordinatorInvalidator(context)(key, errorCode),
-      send: async (target, batch, request) => {
+      send: async (target, batch, requestOptions) => {
         const topics = Array.from(
           groupBy(batch, ({ topic }) => topic),
           ([topicName, entries]) => ({
@@ -142,7 +142,7 @@ async function alterOffsets(
           }),
         );
         const message = newAlterShareGroupOffsetsRequest({ groupId: key, topics });
-        const response = (await context.request(target, alterApi, message, request)).message;
+        const response = (await context.request(target, alterApi, message, requestOptions)).message;
         if (response.errorCode !== 0) {
           return batch.map(() => ({ errorCode: response.errorCode, message: response.errorMessage }));
         }
@@ -181,12 +181,12 @@ function deleteOffsets(
       items: topics,
       route: (batch) => Promise.resolve(batch.map(() => ({ target: { coordinator: 'group', key } }))),
       onRetry: (_, errorCode) => createGroupCoordinatorInvalidator(context)(key, errorCode),
-      send: async (target, batch, request) => {
+      send: async (target, batch, requestOptions) => {
         const message = newDeleteShareGroupOffsetsRequest({
           groupId: key,
           topics: batch.map((topicName) => ({ topicName })),
         });
-        const response = (await context.request(target, deleteApi, message, request)).message;
+        const response = (await context.request(target, deleteApi, message, requestOptions)).message;
         if (response.errorCode !== 0) {
           return batch.map(() => ({ errorCode: response.errorCode, message: response.errorMessage }));
         }

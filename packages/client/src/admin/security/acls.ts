@@ -103,10 +103,10 @@ export function aclsAdmin(context: AdminContext): AclsAdmin {
         context,
         'listing ACLs',
         'any',
-        async (target, request) => {
+        async (target, requestOptions) => {
           const { patternTypeFilter, ...rest } = toWireFilter(filter);
           const message = newDescribeAclsRequest({ patternTypeFilter, ...rest });
-          const response = (await context.request(target, describeApi, message, request)).message;
+          const response = (await context.request(target, describeApi, message, requestOptions)).message;
           if (response.errorCode !== 0)
             return { errorCode: response.errorCode, message: response.errorMessage };
           return {
@@ -130,7 +130,7 @@ function createAcls(context: AdminContext): OneOrMany<Acl, void, CallOptions> {
         description: 'creating ACLs',
         items: acls,
         route: (batch) => Promise.resolve(batch.map(() => ({ target: 'controller' as const }))),
-        send: async (target, batch, request) => {
+        send: async (target, batch, requestOptions) => {
           const creations = batch.map((acl) => ({
             resourceType: toWireValue(RESOURCE_TYPES, acl.resourceType, '`resourceType`'),
             resourceName: requireNonEmpty(acl.resourceName, 'a `resourceName`'),
@@ -144,7 +144,7 @@ function createAcls(context: AdminContext): OneOrMany<Acl, void, CallOptions> {
             target,
             createApi,
             newCreateAclsRequest({ creations }),
-            request,
+            requestOptions,
           );
           return batch.map((_, index) => {
             const result = response.message.results[index];
@@ -167,9 +167,9 @@ function deleteAcls(context: AdminContext): OneOrMany<AclFilter, readonly Requir
         description: 'deleting ACLs',
         items: filters,
         route: (batch) => Promise.resolve(batch.map(() => ({ target: 'controller' as const }))),
-        send: async (target, batch, request) => {
+        send: async (target, batch, requestOptions) => {
           const message = newDeleteAclsRequest({ filters: batch.map(toWireFilter) });
-          const response = await context.request(target, deleteApi, message, request);
+          const response = await context.request(target, deleteApi, message, requestOptions);
           return batch.map((_, index) => {
             const result = response.message.filterResults[index];
             const failed = result?.matchingAcls.find(({ errorCode }) => errorCode !== 0);

@@ -94,13 +94,13 @@ export function tokensAdmin(context: AdminContext): TokensAdmin {
         context,
         'renewing a delegation token',
         'controller',
-        async (target, request) => {
+        async (target, requestOptions) => {
           const message = newRenewDelegationTokenRequest({
             hmac,
             renewPeriodMs:
               options.for === undefined ? BROKER_DEFAULT : requireInteger(options.for, 1, '`for` (ms)'),
           });
-          const response = (await context.request(target, renewApi, message, request)).message;
+          const response = (await context.request(target, renewApi, message, requestOptions)).message;
           return response.errorCode === 0
             ? { value: response.expiryTimestampMs }
             : { errorCode: response.errorCode };
@@ -112,12 +112,12 @@ export function tokensAdmin(context: AdminContext): TokensAdmin {
         context,
         'expiring a delegation token',
         'controller',
-        async (target, request) => {
+        async (target, requestOptions) => {
           // A negative period expires the token immediately.
           const expiryTimePeriodMs =
             options.in === undefined ? -1 : requireInteger(options.in, 0, '`in` (ms)');
           const message = newExpireDelegationTokenRequest({ hmac, expiryTimePeriodMs });
-          const response = (await context.request(target, expireApi, message, request)).message;
+          const response = (await context.request(target, expireApi, message, requestOptions)).message;
           return response.errorCode === 0
             ? { value: response.expiryTimestampMs }
             : { errorCode: response.errorCode };
@@ -139,7 +139,7 @@ function createToken(context: AdminContext, options: CreateTokenOptions): Promis
     context,
     'creating a delegation token',
     'controller',
-    async (target, request) => {
+    async (target, requestOptions) => {
       const message = newCreateDelegationTokenRequest({
         renewers,
         maxLifetimeMs,
@@ -148,7 +148,7 @@ function createToken(context: AdminContext, options: CreateTokenOptions): Promis
           : { ownerPrincipalType: owner.principalType, ownerPrincipalName: owner.principalName }),
       });
       const minVersion = owner === undefined ? 0 : OWNER_MIN_VERSION;
-      const response = (await context.request(target, createApi, message, { ...request, minVersion }))
+      const response = (await context.request(target, createApi, message, { ...requestOptions, minVersion }))
         .message;
       if (response.errorCode !== 0) return { errorCode: response.errorCode };
       return {
@@ -179,11 +179,11 @@ function listTokens(
     context,
     'listing delegation tokens',
     'any',
-    async (target, request) => {
+    async (target, requestOptions) => {
       const message = newDescribeDelegationTokenRequest({
         owners: options.owners?.map(parsePrincipal) ?? null,
       });
-      const response = (await context.request(target, describeApi, message, request)).message;
+      const response = (await context.request(target, describeApi, message, requestOptions)).message;
       if (response.errorCode !== 0) return { errorCode: response.errorCode };
       return {
         value: response.tokens.map((token) => ({

@@ -88,11 +88,11 @@ export function usersAdmin(context: AdminContext): UsersAdmin {
         context,
         'listing users',
         'any',
-        async (target, request) => {
+        async (target, requestOptions) => {
           // Both an empty list and null select all users. We send an empty list, because Kafka 4.3 never
           // responds if an unauthorized caller sends null.
           const message = newDescribeUserScramCredentialsRequest({ users: [] });
-          const response = (await context.request(target, describeApi, message, request)).message;
+          const response = (await context.request(target, describeApi, message, requestOptions)).message;
           if (response.errorCode !== 0)
             return { errorCode: response.errorCode, message: response.errorMessage };
           return { value: response.results.map(toScramUser) };
@@ -105,11 +105,11 @@ export function usersAdmin(context: AdminContext): UsersAdmin {
         {
           description: 'describing users',
           items: users.map((user) => requireNonEmpty(user, 'a user')),
-          send: async (target, batch, request) => {
+          send: async (target, batch, requestOptions) => {
             const message = newDescribeUserScramCredentialsRequest({
               users: batch.map((name) => ({ name })),
             });
-            const response = (await context.request(target, describeApi, message, request)).message;
+            const response = (await context.request(target, describeApi, message, requestOptions)).message;
             if (response.errorCode !== 0) {
               return batch.map(() => ({ errorCode: response.errorCode, message: response.errorMessage }));
             }
@@ -141,7 +141,7 @@ export function usersAdmin(context: AdminContext): UsersAdmin {
 async function alter<Item extends { readonly name: string }>(
   context: AdminContext,
   items: readonly Item[],
-  message: (batch: Item[]) => {
+  buildChanges: (batch: Item[]) => {
     upsertions: ScramCredentialUpsertion[];
     deletions: ScramCredentialDeletion[];
   },
@@ -156,12 +156,12 @@ async function alter<Item extends { readonly name: string }>(
       description: 'altering SCRAM credentials',
       items,
       route: (batch) => Promise.resolve(batch.map(() => ({ target: 'controller' as const }))),
-      send: async (target, batch, request) => {
+      send: async (target, batch, requestOptions) => {
         const response = await context.request(
           target,
           alterApi,
-          newAlterUserScramCredentialsRequest(message([...batch])),
-          request,
+          newAlterUserScramCredentialsRequest(buildChanges([...batch])),
+          requestOptions,
         );
         return batch.map(({ name }) => {
           const found = response.message.results.find(({ user }) => user === name);

@@ -61,16 +61,16 @@ export function addPartitions(
         description: 'adding partitions',
         items,
         route: (batch) => Promise.resolve(batch.map(() => ({ target: 'controller' as const }))),
-        send: async (target, batch, request) => {
+        send: async (target, batch, requestOptions) => {
           const { message } = await context.request(
             target,
             createPartitionsApi,
             newCreatePartitionsRequest({
               topics: [...batch],
-              timeoutMs: request.timeout,
+              timeoutMs: requestOptions.timeout,
               validateOnly: options.validateOnly ?? false,
             }),
-            request,
+            requestOptions,
           );
           const responses = new Map(message.results.map((response) => [response.name, response]));
           return batch.map(({ name }) => {
@@ -117,18 +117,18 @@ export function deleteTopics(context: AdminContext): OneOrMany<TopicRef, void, C
         description: 'deleting topics',
         items,
         route: (batch) => Promise.resolve(batch.map(() => ({ target: 'controller' as const }))),
-        send: async (target, batch, request) => {
+        send: async (target, batch, requestOptions) => {
           const { message } = await context.request(
             target,
             deleteTopicsApi,
             (version) =>
               newDeleteTopicsRequest({
-                timeoutMs: request.timeout,
+                timeoutMs: requestOptions.timeout,
                 ...(version >= DELETE_BY_ID_MIN_VERSION
                   ? { topics: batch.map(({ name, topicId }) => ({ name, topicId })) }
                   : { topicNames: batch.map(({ name }) => name ?? '') }),
               }),
-            { ...request, ...(byId ? { minVersion: DELETE_BY_ID_MIN_VERSION } : {}) },
+            { ...requestOptions, ...(byId ? { minVersion: DELETE_BY_ID_MIN_VERSION } : {}) },
           );
           return batch.map(({ key, name }) => {
             const response = message.responses.find((response) =>
@@ -188,7 +188,7 @@ export function deleteRecords(
         description: 'deleting records',
         items,
         route: routeToLeaders(context, (item) => item),
-        send: async (target, batch, request) => {
+        send: async (target, batch, requestOptions) => {
           const topics = Array.from(
             groupBy(batch, ({ topic }) => topic),
             ([name, entries]) => ({
@@ -196,8 +196,8 @@ export function deleteRecords(
               partitions: entries.map(({ partition, offset }) => ({ partitionIndex: partition, offset })),
             }),
           );
-          const message = newDeleteRecordsRequest({ topics, timeoutMs: request.timeout });
-          const response = await context.request(target, deleteRecordsApi, message, request);
+          const message = newDeleteRecordsRequest({ topics, timeoutMs: requestOptions.timeout });
+          const response = await context.request(target, deleteRecordsApi, message, requestOptions);
           const found = new Map(
             response.message.topics.flatMap(({ name, partitions }) =>
               partitions.map(

@@ -130,13 +130,17 @@ export function createTopics(
         description: 'creating topics',
         items,
         route: (batch) => Promise.resolve(batch.map(() => ({ target: 'controller' as const }))),
-        send: async (target, batch, request) => {
-          const requested = await fillDefaultsIfNeeded(context, target, batch, request);
+        send: async (target, batch, requestOptions) => {
+          const requested = await fillDefaultsIfNeeded(context, target, batch, requestOptions);
           const { message } = await context.request(
             target,
             createTopicsApi,
-            newCreateTopicsRequest({ topics: [...requested], timeoutMs: request.timeout, validateOnly }),
-            request,
+            newCreateTopicsRequest({
+              topics: [...requested],
+              timeoutMs: requestOptions.timeout,
+              validateOnly,
+            }),
+            requestOptions,
           );
           const responses = new Map(message.topics.map((response) => [response.name, response]));
           return requested.map((topic) => toOutcome(context, topic, responses.get(topic.name), validateOnly));
@@ -154,13 +158,13 @@ async function fillDefaultsIfNeeded(
   context: AdminContext,
   target: Target,
   topics: readonly CreatableTopic[],
-  request: RequestOptions,
+  requestOptions: RequestOptions,
 ): Promise<readonly CreatableTopic[]> {
   if (!topics.some(usesDefaults)) return topics;
-  const version = await context.cluster.version(target, createTopicsApi, request);
+  const version = await context.cluster.version(target, createTopicsApi, requestOptions);
   return version === undefined || version >= BROKER_DEFAULTS_MIN_VERSION
     ? topics
-    : withBrokerDefaults(context, topics, request);
+    : withBrokerDefaults(context, topics, requestOptions);
 }
 
 function toCreatableTopic(input: NewTopic | string): CreatableTopic {

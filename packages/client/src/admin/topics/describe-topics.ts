@@ -88,12 +88,12 @@ export function describeTopics(
         description: 'describing topics',
         items,
         // Names and IDs need different APIs, so they go into separate requests.
-        send: async (target, batch, request) => {
+        send: async (target, batch, requestOptions) => {
           const names = batch.filter((item) => !item.byId).map((item) => item.text);
           const ids = batch.filter((item) => item.byId).map((item) => item.text);
           const [outcomesByName, outcomesById] = await Promise.all([
-            describeByName(context, target, names, options, request),
-            describeById(context, target, ids, options, request),
+            describeByName(context, target, names, options, requestOptions),
+            describeById(context, target, ids, options, requestOptions),
           ]);
           return batch.map(
             (item) =>
@@ -123,13 +123,13 @@ async function describeByName(
   target: Target,
   names: readonly string[],
   options: DescribeTopicsOptions,
-  request: RequestOptions,
+  requestOptions: RequestOptions,
 ): Promise<Map<string, Outcome<TopicDescription>>> {
   const found = new Map<string, Outcome<TopicDescription>>();
   if (names.length === 0) return found;
-  if ((await context.cluster.version(target, describeTopicPartitionsApi, request)) === undefined) {
+  if ((await context.cluster.version(target, describeTopicPartitionsApi, requestOptions)) === undefined) {
     const topics = names.map((name) => newMetadataRequestTopic({ name }));
-    for (const topic of await fetchMetadata(context, target, topics, options, request)) {
+    for (const topic of await fetchMetadata(context, target, topics, options, requestOptions)) {
       if (topic.name !== null) found.set(topic.name, metadataToOutcome(context, topic, options));
     }
     return found;
@@ -142,7 +142,12 @@ async function describeByName(
       responsePartitionLimit: options.pageSize ?? DEFAULT_PAGE_SIZE,
       cursor,
     });
-    const { message: page } = await context.request(target, describeTopicPartitionsApi, message, request);
+    const { message: page } = await context.request(
+      target,
+      describeTopicPartitionsApi,
+      message,
+      requestOptions,
+    );
     for (const topic of page.topics) addPage(context, found, topic, options);
     cursor = advanceCursor(cursor, page.nextCursor);
   } while (cursor !== null);
@@ -204,13 +209,13 @@ async function describeById(
   target: Target,
   ids: readonly string[],
   options: DescribeTopicsOptions,
-  request: RequestOptions,
+  requestOptions: RequestOptions,
 ): Promise<Map<string, Outcome<TopicDescription>>> {
   const found = new Map<string, Outcome<TopicDescription>>();
   if (ids.length === 0) return found;
   const topics = ids.map((id) => newMetadataRequestTopic({ topicId: uuidFromString(id), name: null }));
-  const byIds = { ...request, minVersion: METADATA_BY_ID_MIN_VERSION };
-  for (const topic of await fetchMetadata(context, target, topics, options, byIds)) {
+  const byIdRequestOptions = { ...requestOptions, minVersion: METADATA_BY_ID_MIN_VERSION };
+  for (const topic of await fetchMetadata(context, target, topics, options, byIdRequestOptions)) {
     found.set(uuidToString(topic.topicId), metadataToOutcome(context, topic, options));
   }
   return found;
@@ -221,7 +226,7 @@ async function fetchMetadata(
   target: Target,
   topics: ReturnType<typeof newMetadataRequestTopic>[],
   options: DescribeTopicsOptions,
-  request: RequestOptions,
+  requestOptions: RequestOptions,
 ): Promise<readonly MetadataResponseTopic[]> {
   const includeTopicAuthorizedOperations = options.authorizedOperations ?? false;
   const message = newMetadataRequest({
@@ -232,7 +237,8 @@ async function fetchMetadata(
   // Before version 4, a Metadata request cannot disable topic auto-creation. Requiring version 4 is safe,
   // because all brokers since Kafka 2.1 support it.
   const minVersion = includeTopicAuthorizedOperations ? METADATA_OPERATIONS_MIN_VERSION : 4;
-  return (await context.request(target, metadataApi, message, { minVersion, ...request })).message.topics;
+  return (await context.request(target, metadataApi, message, { minVersion, ...requestOptions })).message
+    .topics;
 }
 
 function metadataToOutcome(

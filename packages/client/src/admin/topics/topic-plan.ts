@@ -97,8 +97,8 @@ function partitionSteps({ topic, partitions }: DeclaredTopic, { replicas }: Exis
   if (partitions === undefined || partitions === from) return [];
   if (partitions > from) return [{ step: 'add-partitions', topic, from, to: partitions }];
   const reason =
-    `it has ${from} partitions, and the count cannot be reduced to ${partitions}. Declare ${from}, ` +
-    'or delete and recreate the topic';
+    `the topic has ${from} partitions, and the count cannot be reduced to ${partitions}. Declare ` +
+    `${from} partitions, or delete and recreate the topic`;
   return [{ step: 'rejected', topic, reason }];
 }
 

@@ -325,6 +325,9 @@ function checkOptions(options: SaslOptions): void {
     typeof options.password !== 'string' ||
     options.username === ''
   ) {
-    throw clientError('INVALID_ARGUMENT', '`sasl.username` and `sasl.password` must be strings');
+    throw clientError(
+      'INVALID_ARGUMENT',
+      '`sasl.username` must be a non-empty string, and `sasl.password` must be a string',
+    );
   }
 }

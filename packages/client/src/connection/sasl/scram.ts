@@ -186,7 +186,7 @@ function validateServerFirst(message: ServerFirst, nonce: string): void {
       'PROTOCOL_ERROR',
       `the broker requested ${iterations} iterations for SCRAM; the client accepts ${MIN_ITERATIONS} ` +
         `to ${MAX_ITERATIONS}`,
-      { hint: "Reset the user's password with more iterations, such as 8192." },
+      { hint: "Reset the user's password with an iteration count in that range, such as 8192." },
     );
   }
 }

@@ -210,7 +210,7 @@ export class BufferedSource implements RecordSource {
   }
 
   /** Wakes all waiters after an assignment change. */
-  changed(): void {
+  onAssignmentChanged(): void {
     this.#wakeAll();
   }
 

@@ -32,7 +32,7 @@ export class Delivery {
   /** Whether the slice was delivered as one batch. */
   #deliveredAsBatch = false;
   #idleWaiters: (() => void)[] = [];
-  #finished = false;
+  #ended = false;
   readonly #unsubscribe: () => void;
 
   constructor(source: BufferedSource, only: AssignedPartition | undefined) {
@@ -46,7 +46,7 @@ export class Delivery {
   }
 
   /** Marks the delivered records as processed. */
-  finish(): void {
+  finishSlice(): void {
     const slice = this.#slice;
     if (slice !== undefined) {
       this.#slice = undefined;
@@ -57,12 +57,12 @@ export class Delivery {
 
   /** Returns the next slice if one is buffered. */
   tryPoll(max: number): PolledSlice | undefined {
-    if (this.#only !== undefined || this.#finished) return undefined;
+    if (this.#only !== undefined || this.#ended) return undefined;
     return this.#begin(this.#source.tryPoll(max));
   }
 
   async poll(max: number, signal: AbortSignal | undefined): Promise<PolledSlice | undefined> {
-    while (!this.#finished) {
+    while (!this.#ended) {
       const slice = await this.#source.pollPartition(this.#only, max, signal);
       // The partition might have been paused or revoked while the promise was resolving.
       if (slice === undefined || this.#acceptOrPutBack(slice)) return this.#begin(slice);
@@ -84,11 +84,11 @@ export class Delivery {
   }
 
   /** Returns the next offset to deliver if the slice belongs to this partition. */
-  nextOffsetFor(at: TopicPartition): number | undefined {
+  nextOffsetFor(topicPartition: TopicPartition): number | undefined {
     const slice = this.#slice;
     if (
-      slice?.partition.topic !== at.topic ||
-      slice.partition.partition !== at.partition ||
+      slice?.partition.topic !== topicPartition.topic ||
+      slice.partition.partition !== topicPartition.partition ||
       this.#deliveredAsBatch
     ) {
       return undefined;
@@ -120,7 +120,7 @@ export class Delivery {
 
   /** Ends the loop. The current record stays unprocessed. */
   end(): void {
-    this.#finished = true;
+    this.#ended = true;
     const slice = this.#slice;
     if (slice !== undefined && slice.partition.valid) {
       this.reportProgress();
@@ -143,7 +143,7 @@ export class Delivery {
   #acceptOrPutBack(slice: PolledSlice): boolean {
     if (!slice.partition.valid) return false;
     const { paused, revoking } = slice.partition.assigned;
-    if (!paused && !revoking && !this.#finished) return true;
+    if (!paused && !revoking && !this.#ended) return true;
     this.#putBack(slice, 0);
     return false;
   }
@@ -151,8 +151,8 @@ export class Delivery {
   #putBack(slice: PolledSlice, from: number): void {
     const { read } = slice;
     const partition = slice.partition.assigned;
-    const done = partition.processedOffset;
-    const records = read.records.slice(from).filter(({ offset }) => offset >= done);
+    const processedOffset = partition.processedOffset;
+    const records = read.records.slice(from).filter(({ offset }) => offset >= processedOffset);
     if (records.length === 0 || !slice.partition.valid) return;
     partition.putBack({ ...read, records });
     this.#source.offer(partition);

@@ -67,7 +67,7 @@ export class RecordLoop implements AsyncIterableIterator<FetchedRecord, undefine
     this.#endTrace();
     const delivery = this.#delivery;
     if (delivery.deliveredCount < delivery.records.length) return this.next();
-    delivery.finish();
+    delivery.finishSlice();
     const { signal } = this.#options;
     if (signal?.aborted === true) {
       this.#end();
@@ -177,7 +177,7 @@ export class BatchLoop implements AsyncIterableIterator<RecordBatch, undefined> 
   async next(): Promise<BatchStep> {
     if (this.#finished) return BATCHES_DONE;
     const delivery = this.#delivery;
-    delivery.finish();
+    delivery.finishSlice();
     let slice: PolledSlice | undefined;
     const { signal } = this.#options;
     try {

@@ -75,9 +75,9 @@ export class PartitionStreams implements AsyncIterableIterator<PartitionStream, 
     const options = this.#options;
     const loop = <T>(
       signal: AbortSignal | undefined,
-      create: (delivery: ReturnType<ConsumerCore['deliver']>, loopOptions: LoopOptions) => T,
+      create: (delivery: ReturnType<ConsumerCore['createDelivery']>, loopOptions: LoopOptions) => T,
     ): T => {
-      const delivery = core.deliver(partition);
+      const delivery = core.createDelivery(partition);
       const onEnd = (): void => void core.deliveries.delete(delivery);
       return create(delivery, { ...options, signal: signal ?? options.signal, onEnd });
     };

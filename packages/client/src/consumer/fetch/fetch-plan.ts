@@ -44,9 +44,9 @@ const CHUNKS_PER_PARTITION = 2;
 export const MAX_RETENTION_RATIO = 2.5;
 
 /** Returns the number of bytes that each partition is allowed to request per fetch. */
-export function partitionAllowance(budget: number, partitions: number, max: number): number {
+export function partitionAllowance(budgetBytes: number, partitionCount: number, max: number): number {
   const allowance = Math.floor(
-    budget / (CHUNKS_PER_PARTITION * MAX_RETENTION_RATIO * Math.max(1, partitions)),
+    budgetBytes / (CHUNKS_PER_PARTITION * MAX_RETENTION_RATIO * Math.max(1, partitionCount)),
   );
   return Math.min(max, Math.max(MIN_ALLOWANCE_BYTES, allowance));
 }

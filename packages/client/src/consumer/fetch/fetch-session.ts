@@ -82,8 +82,8 @@ export class FetchSessionHandler {
   }
 
   /** Handles a session error or a missing response. The next request is a full fetch. */
-  handleError(error?: string): void {
-    if (error === 'FETCH_SESSION_ID_NOT_FOUND') this.#id = NO_SESSION;
+  handleError(errorCodeName?: string): void {
+    if (errorCodeName === 'FETCH_SESSION_ID_NOT_FOUND') this.#id = NO_SESSION;
     // Epoch 0 with an existing id makes the broker close that session and create a new one.
     this.#epoch = INITIAL_EPOCH;
   }

@@ -178,7 +178,7 @@ export class Fetcher {
   }
 
   /**
-   * Sends a fetch to the broker if possible. Returns the monotonic time at which to try again, or Infinity if
+   * Sends a fetch to the broker if possible. Returns the monotonic time at which to retry, or Infinity if
    * no timer is needed.
    */
   #maybeFetch(broker: number, plan: BrokerPlan, now: number): number {
@@ -250,7 +250,7 @@ export class Fetcher {
       plan.draining.length > 0 || this.#hasSlowPartition(plan)
         ? Math.min(SHORT_MAX_WAIT_MS, maxWait)
         : maxWait;
-    let session: SessionRequest | undefined;
+    let sessionRequest: SessionRequest | undefined;
     let response: BrokerResponse<FetchResponseMessage> | undefined;
     let failure: unknown;
     try {
@@ -258,11 +258,11 @@ export class Fetcher {
         broker,
         fetchApi,
         (version) => {
-          session ??= state.session.next(plan.requested, version > LAST_VERSION_WITH_NAMES);
-          return this.#buildRequest(session, wait, requestMaxBytes, version);
+          sessionRequest ??= state.session.next(plan.requested, version > LAST_VERSION_WITH_NAMES);
+          return this.#buildRequest(sessionRequest, wait, requestMaxBytes, version);
         },
         {
-          connectionKey: this.#connectionKey.name,
+          connectionKey: this.#connectionKey.key,
           brokerWaitMs: wait,
           disconnectOnTimeout: true,
           signal: this.#closing.signal,

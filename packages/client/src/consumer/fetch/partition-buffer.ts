@@ -305,7 +305,7 @@ export class PartitionBuffer {
    * The buffered chunks, in offset order. Those before `#readingIndex` are fully read but not yet processed.
    */
   #chunks: FetchedChunk[] = [];
-  #reading = 0;
+  #readingIndex = 0;
   /** Byte position of the next batch in the current chunk. */
   #at = 0;
   #cursor: RecordCursor | undefined;
@@ -343,7 +343,7 @@ export class PartitionBuffer {
     for (const chunk of this.#chunks) chunk.responseBuffer.release();
     this.#opener.reset();
     this.#chunks = [];
-    this.#reading = 0;
+    this.#readingIndex = 0;
     this.#at = 0;
     this.#cursor = undefined;
     this.#putBack = undefined;
@@ -357,13 +357,13 @@ export class PartitionBuffer {
   /** Discards unread data and keeps the position. */
   discardUnread(): void {
     const position = this.#position;
-    const openedCount = this.#reading + (this.#at > 0 ? 1 : 0);
+    const openedCount = this.#readingIndex + (this.#at > 0 ? 1 : 0);
     const chunks = this.#chunks.slice(0, openedCount);
     for (const chunk of chunks) chunk.responseBuffer.retain();
     this.reset(position);
     // Keep the chunks that were read, because their records are still being processed.
     this.#chunks = chunks.map((chunk) => ({ ...chunk, nextOffset: Math.min(chunk.nextOffset, position) }));
-    this.#reading = chunks.length;
+    this.#readingIndex = chunks.length;
     for (const { bytes } of chunks) this.#retainedBytes += bytes.length;
   }
 
@@ -381,9 +381,9 @@ export class PartitionBuffer {
 
   /** Releases the data before `offset`, which has been processed. */
   done(offset: number): void {
-    while (this.#reading > 0 && this.#chunks[0]!.nextOffset <= offset) {
+    while (this.#readingIndex > 0 && this.#chunks[0]!.nextOffset <= offset) {
       const chunk = this.#chunks.shift()!;
-      this.#reading--;
+      this.#readingIndex--;
       this.#retainedBytes -= chunk.bytes.length;
       chunk.responseBuffer.release();
     }
@@ -393,7 +393,7 @@ export class PartitionBuffer {
   /** Whether `read()` might return records or throw. */
   get readable(): boolean {
     if (this.#putBack !== undefined || this.#failure !== undefined || this.#cursor !== undefined) return true;
-    const chunk = this.#chunks[this.#reading];
+    const chunk = this.#chunks[this.#readingIndex];
     if (chunk === undefined) return this.#failAtEnd !== undefined;
     return !this.#opener.isPending(chunk, this.#at);
   }
@@ -417,7 +417,8 @@ export class PartitionBuffer {
     if (this.#failure !== undefined) throw this.#failure;
     const from = this.#position;
     const records: FetchedRecord[] = [];
-    let highWatermark = this.#chunks[Math.min(this.#reading, this.#chunks.length - 1)]?.highWatermark ?? -1;
+    let highWatermark =
+      this.#chunks[Math.min(this.#readingIndex, this.#chunks.length - 1)]?.highWatermark ?? -1;
     let leaderEpoch = this.#cursorEpoch;
     let bytesLeft = MAX_READ_BYTES;
     const isFull = (): boolean => records.length >= max || bytesLeft <= 0;
@@ -425,7 +426,7 @@ export class PartitionBuffer {
       while (this.#cursor !== undefined || this.#open(!isFull())) {
         if (isFull()) break;
         leaderEpoch = this.#cursorEpoch;
-        highWatermark = this.#chunks[this.#reading]?.highWatermark ?? highWatermark;
+        highWatermark = this.#chunks[this.#readingIndex]?.highWatermark ?? highWatermark;
         bytesLeft = this.#fill(this.#cursor!, records, max, bytesLeft);
       }
     } catch (error) {
@@ -536,13 +537,13 @@ export class PartitionBuffer {
    */
   #open(openRecords: boolean): boolean {
     for (;;) {
-      const chunk = this.#chunks[this.#reading];
+      const chunk = this.#chunks[this.#readingIndex];
       if (chunk === undefined) {
         if (this.#failAtEnd !== undefined) throw this.#failAtEnd;
         return false;
       }
       if (this.#at >= chunk.bytes.length) {
-        this.#reading++;
+        this.#readingIndex++;
         this.#at = 0;
         continue;
       }

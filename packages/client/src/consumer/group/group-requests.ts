@@ -126,7 +126,7 @@ export class GroupRequests {
         await cancellableSleep({ clock }, backoff(retryBackoff, attempts, random), undefined, 'leaving');
       const timeout = Math.max(1, Math.min(LEAVE_ATTEMPT_TIMEOUT_MS, deadline - clock.monotonic()));
       const options =
-        attempts === 0 ? { timeout } : { timeout, connectionKey: lease.name, disconnectOnTimeout: true };
+        attempts === 0 ? { timeout } : { timeout, connectionKey: lease.key, disconnectOnTimeout: true };
       if (await this.#tryLeave(api, message, options)) break;
     }
     lease.release();

@@ -80,7 +80,7 @@ export class Ownership {
   }
 
   /** Completes the revocation with this id. Returns false if it is no longer the current one. */
-  revoked(revocation: number): boolean {
+  completeRevocation(revocation: number): boolean {
     if (this.#revocation?.id !== revocation) return false;
     this.#remove(this.#revocation.partitions);
     this.#revocation = undefined;

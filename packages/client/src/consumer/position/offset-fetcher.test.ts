@@ -232,7 +232,7 @@ void describe('positions', () => {
             committed: () => Promise.resolve({ found: committed, pending: [] }),
           },
           partitions,
-          { onPositionsFound: resolve, onFatalError: assert.ifError },
+          { onLookupFinished: resolve, onFatalError: assert.ifError },
         );
         finder.wake();
       }).then(() => {

@@ -140,7 +140,7 @@ export interface OffsetFetcherOptions {
 
 export interface PositionEvents {
   /** Called after each lookup, even a failed one. Some partitions might now have a position. */
-  onPositionsFound(): void;
+  onLookupFinished(): void;
   /** Called on a fatal error. */
   onFatalError(error: KafkaError): void;
 }
@@ -229,7 +229,7 @@ export class OffsetFetcher {
       if (!this.#closing.signal.aborted) this.#handleFailure(partitions, error);
     } finally {
       for (const partition of partitions) this.#inFlight.delete(partition);
-      this.#events.onPositionsFound();
+      this.#events.onLookupFinished();
       this.wake();
     }
   }
@@ -315,7 +315,7 @@ export class OffsetFetcher {
         this.#applyReset(query, response);
         this.#inFlight.delete(query.assigned);
       }
-      this.#events.onPositionsFound();
+      this.#events.onLookupFinished();
       this.wake();
     });
     for (const { assigned: partition, positionVersion } of queries) {
@@ -417,8 +417,8 @@ export class OffsetFetcher {
           offset: partition.fetchOffset,
           fatal: true,
           hint:
-            'The brokers lost data, probably in an unclean leader election. Seek to or commit the offset ' +
-            'to resume from.',
+            'The brokers lost data, probably in an unclean leader election. Choose where to resume, then ' +
+            'seek to that offset or commit it.',
         },
       ),
     );
@@ -438,9 +438,9 @@ const ACCESS_ERRORS: ReadonlySet<string> = new Set([
   'CONNECTION_FAILED',
 ]);
 
-function noOffsetError(partition: AssignedPartition, lost: number | undefined): KafkaError {
+function noOffsetError(partition: AssignedPartition, outOfRangeOffset: number | undefined): KafkaError {
   const details = { topic: partition.topic, partition: partition.partition, fatal: true };
-  if (lost === undefined) {
+  if (outOfRangeOffset === undefined) {
     return clientError('NO_COMMITTED_OFFSET', 'the group has no committed offset and `from` is `error`', {
       ...details,
       hint: "Commit an offset for the group first, or set `from` to `'earliest'` or `'latest'`.",
@@ -449,7 +449,9 @@ function noOffsetError(partition: AssignedPartition, lost: number | undefined): 
   return new KafkaError('OFFSET_OUT_OF_RANGE', {
     ...details,
     message: 'the offset is out of range and `from` is `error`',
-    offset: lost,
-    hint: 'Records were deleted before they were read, or the log was truncated. Commit the offset to resume from.',
+    offset: outOfRangeOffset,
+    hint:
+      'Records were deleted before they were read, or the log was truncated. Choose where to resume ' +
+      'and commit that offset.',
   });
 }

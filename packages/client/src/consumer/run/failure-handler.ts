@@ -15,7 +15,7 @@ import type { Task } from './task-scheduler.ts';
 export class FailureHandler<R extends ConsumerRecord> {
   readonly #source: RecordSource<R>;
   readonly #onFailure: DeadLetter | 'skip' | 'stop';
-  readonly #policy: RetryPolicy;
+  readonly #retryPolicy: RetryPolicy;
   readonly #context: RunContext;
   #producer: DeadLetterProducer | undefined;
 
@@ -27,7 +27,7 @@ export class FailureHandler<R extends ConsumerRecord> {
   ) {
     this.#source = source;
     this.#onFailure = onFailure;
-    this.#policy = policy;
+    this.#retryPolicy = policy;
     this.#context = context;
   }
 
@@ -93,17 +93,17 @@ export class FailureHandler<R extends ConsumerRecord> {
     for (let failures = 1; ; failures++) {
       try {
         await this.#getProducer(policy).send(topic, message);
-        this.#context.stalled.clear(task);
+        this.#context.stallTracker.clear(task);
         return true;
       } catch (cause) {
         if (isObsolete(task)) return false;
         if (!(cause instanceof KafkaError && cause.retriable && !cause.fatal))
           throw deadLetterError(topic, raw, cause);
-        this.#context.stalled.report(
+        this.#context.stallTracker.report(
           task,
           `a dead letter for ${describeRecord(raw)} cannot be sent to ${topic}: ${cause.message}`,
         );
-        await sleep(this.#context.clock, this.#policy.backoffMs(failures));
+        await sleep(this.#context.clock, this.#retryPolicy.backoffMs(failures));
         if (isObsolete(task)) return false;
       }
     }

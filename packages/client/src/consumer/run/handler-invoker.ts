@@ -137,7 +137,7 @@ export interface CallFailure {
 export class HandlerInvoker<R extends ConsumerRecord> {
   readonly #options: RunOptions<R>;
   readonly #context: RunContext;
-  readonly #failures: FailureHandler<R>;
+  readonly #failureHandler: FailureHandler<R>;
   readonly #leave: (task: Task<RunRecord<R>>, error: KafkaError) => void;
   readonly #watchdog: ProcessingWatchdog<Task<RunRecord<R>>>;
   readonly #calls = new Map<Task<RunRecord<R>>, HandlerCall>();
@@ -154,12 +154,12 @@ export class HandlerInvoker<R extends ConsumerRecord> {
     source: object,
     options: RunOptions<R>,
     context: RunContext,
-    failures: FailureHandler<R>,
+    failureHandler: FailureHandler<R>,
     leave: (task: Task<RunRecord<R>>, error: KafkaError) => void,
   ) {
     this.#options = options;
     this.#context = context;
-    this.#failures = failures;
+    this.#failureHandler = failureHandler;
     this.#leave = leave;
     this.#owners = context.owner === undefined ? [source] : [source, context.owner];
     this.#watchdog = new ProcessingWatchdog(context.clock, this.#watchdogMs, (task, elapsed) =>
@@ -201,7 +201,7 @@ export class HandlerInvoker<R extends ConsumerRecord> {
     } finally {
       this.#calls.delete(task);
       this.#watchdog.end(task);
-      this.#context.stalled.clear(task);
+      this.#context.stallTracker.clear(task);
     }
   }
 
@@ -238,8 +238,8 @@ export class HandlerInvoker<R extends ConsumerRecord> {
   #onOverdue(task: Task<RunRecord<R>>, elapsed: number): void {
     const { record, offset } = task.entries[0]!;
     const { topic, partition } = task.queue.partition.partition;
-    this.#failures.publish('stalled', record, task.attempt, { delay: elapsed });
-    this.#context.stalled.report(
+    this.#failureHandler.publish('stalled', record, task.attempt, { delay: elapsed });
+    this.#context.stallTracker.report(
       task,
       `the handler has been processing ${topic}-${partition} offset ${offset} for more than ${this.#watchdogMs} ms`,
     );

@@ -163,7 +163,7 @@ class RunFixture {
           return { topic, partition: 0, offset: 1, timestamp: 1 };
         },
       }),
-      stalled: this.stalled,
+      stallTracker: this.stalled,
       leave: async () => {
         this.left = true;
       },

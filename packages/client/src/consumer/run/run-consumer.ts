@@ -50,8 +50,8 @@ class ConsumerRun<R extends ConsumerRecord> {
   readonly #options: RunOptions<R>;
   readonly #context: RunContext;
   readonly #scheduler: TaskScheduler<RunRecord<R>>;
-  readonly #policy: RetryPolicy;
-  readonly #failures: FailureHandler<R>;
+  readonly #retryPolicy: RetryPolicy;
+  readonly #failureHandler: FailureHandler<R>;
   readonly #invoker: HandlerInvoker<R>;
   readonly #backoffs = new Map<Task<RunRecord<R>>, Timer>();
   /** The known partitions, each with a function that removes its abort listener. */
@@ -70,9 +70,14 @@ class ConsumerRun<R extends ConsumerRecord> {
     this.#options = options;
     this.#context = context;
     this.#scheduler = new TaskScheduler(resolveLimits(options), runRecordTraits(source));
-    this.#policy = new RetryPolicy(options.retry ?? {}, context.random);
-    this.#failures = new FailureHandler(source, options.onFailure ?? 'stop', this.#policy, context);
-    this.#invoker = new HandlerInvoker(source, options, context, this.#failures, (task, error) => {
+    this.#retryPolicy = new RetryPolicy(options.retry ?? {}, context.random);
+    this.#failureHandler = new FailureHandler(
+      source,
+      options.onFailure ?? 'stop',
+      this.#retryPolicy,
+      context,
+    );
+    this.#invoker = new HandlerInvoker(source, options, context, this.#failureHandler, (task, error) => {
       this.#shouldLeave = true;
       this.#scheduler.abandon(task);
       this.#end({ error });
@@ -139,7 +144,7 @@ class ConsumerRun<R extends ConsumerRecord> {
   /** Performs the scheduler's effects until there are none left. */
   #applyEffects(): void {
     for (;;) {
-      const effects = this.#scheduler.drain();
+      const effects = this.#scheduler.takeEffects();
       if (effects.length === 0) break;
       for (const effect of effects) {
         if (effect.kind === 'start') void this.#process(effect.task);
@@ -185,10 +190,11 @@ class ConsumerRun<R extends ConsumerRecord> {
 
   /** Schedules a retry if the policy allows one. Returns false if the policy allows none. */
   #scheduleRetry(task: Task<RunRecord<R>>, error: unknown): boolean {
-    const delay = this.#policy.nextDelay(error, task.attempt);
+    const delay = this.#retryPolicy.nextDelay(error, task.attempt);
     if (delay === undefined) return false;
-    if (task.attempt >= STALL_THRESHOLD) this.#context.stalled.report(task, describeFailure(task, error));
-    this.#failures.publish('retry', task.entries[0]!.record, task.attempt, { delay, error });
+    if (task.attempt >= STALL_THRESHOLD)
+      this.#context.stallTracker.report(task, describeFailure(task, error));
+    this.#failureHandler.publish('retry', task.entries[0]!.record, task.attempt, { delay, error });
     this.#scheduler.backOff(task);
     if (task.state !== 'waiting') return true;
     const retry = (): void => {
@@ -208,7 +214,7 @@ class ConsumerRun<R extends ConsumerRecord> {
     for (const entry of task.entries) {
       if (task.state !== 'running' || this.#finishIfOutdated(task)) return;
       if (entry.record instanceof UndecodableRecord) {
-        if (!(await this.#failures.recover(task, entry.record, entry.record.error, 0)))
+        if (!(await this.#failureHandler.recover(task, entry.record, entry.record.error, 0)))
           return this.#stopAt(task, entry.record.error);
       } else {
         const outcome = await this.#invoker.call(task, [entry]);
@@ -216,7 +222,7 @@ class ConsumerRun<R extends ConsumerRecord> {
         if (outcome?.interrupted === true) return this.#scheduler.abandon(task);
         if (
           outcome !== undefined &&
-          !(await this.#failures.recover(task, entry.record, outcome.error, task.attempt))
+          !(await this.#failureHandler.recover(task, entry.record, outcome.error, task.attempt))
         )
           return this.#stopAt(task, outcome.error);
       }
@@ -234,7 +240,7 @@ class ConsumerRun<R extends ConsumerRecord> {
   ): Promise<void> {
     this.#scheduler.startRecovery(task);
     this.#applyEffects();
-    if (await this.#failures.recover(task, entry.record, error, attempts)) this.#scheduler.finish(task);
+    if (await this.#failureHandler.recover(task, entry.record, error, attempts)) this.#scheduler.finish(task);
     else this.#stopAt(task, error);
   }
 
@@ -269,7 +275,7 @@ class ConsumerRun<R extends ConsumerRecord> {
   async #revoke(partitions: readonly OwnedPartition[], deadline: AbortSignal): Promise<void> {
     const reason = clientError('ABORTED', 'the partition is being revoked');
     for (const partition of partitions) {
-      this.#scheduler.revoke(partition);
+      this.#scheduler.stopPartition(partition);
       this.#invoker.requestStop(partition, reason);
     }
     this.#applyEffects();

@@ -102,7 +102,7 @@ export interface RunContext {
   /** Returns the default dead-letter producer. Called when the first dead letter is sent. */
   readonly deadLetters?: () => DeadLetterProducer;
   /** Collects stall reasons for `consumer.status`. */
-  readonly stalled: StallTracker;
+  readonly stallTracker: StallTracker;
   /** Leaves the group, for the watchdog's `leave` action. */
   readonly leave?: () => Promise<void>;
 }

@@ -24,7 +24,7 @@ type Step =
       readonly gap: number;
     }
   | { readonly kind: 'finish' | 'wait' | 'recover' | 'retry'; readonly pick: number }
-  | { readonly kind: 'revoke' | 'remove' | 'moved'; readonly partition: number };
+  | { readonly kind: 'stopPartition' | 'remove' | 'moved'; readonly partition: number };
 
 const PARTITIONS = 3;
 const index = fc.nat(PARTITIONS - 1);
@@ -49,7 +49,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   {
     weight: 2,
     arbitrary: fc.record({
-      kind: fc.constantFrom('revoke' as const, 'remove' as const, 'moved' as const),
+      kind: fc.constantFrom('stopPartition' as const, 'remove' as const, 'moved' as const),
       partition: index,
     }),
   },
@@ -99,7 +99,7 @@ class Model {
 
   play(next: Step): void {
     if (next.kind === 'take') this.take(next);
-    else if (next.kind === 'revoke' || next.kind === 'remove' || next.kind === 'moved') {
+    else if (next.kind === 'stopPartition' || next.kind === 'remove' || next.kind === 'moved') {
       const partition = this.partitions[next.partition]!;
       this.scheduler[next.kind](partition);
       this.closed.add(partition);
@@ -108,7 +108,7 @@ class Model {
         for (const task of this.live)
           if (task.queue.partition.partition.partition === next.partition) this.live.delete(task);
       }
-      if (next.kind !== 'revoke') this.renew(next.partition);
+      if (next.kind !== 'stopPartition') this.renew(next.partition);
     } else this.act(next.kind, (next as { pick: number }).pick);
     this.check();
   }
@@ -143,7 +143,7 @@ class Model {
   }
 
   check(): void {
-    for (const effect of this.scheduler.drain()) {
+    for (const effect of this.scheduler.takeEffects()) {
       if (effect.kind === 'start') this.onStart(effect.task);
       else if (effect.kind === 'cancel') this.live.delete(effect.task);
       else if (effect.kind === 'done') this.onDone(effect.partition, effect.nextOffset);

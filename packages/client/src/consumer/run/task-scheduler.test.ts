@@ -60,7 +60,7 @@ class Transcript {
   }
 
   collect(): this {
-    for (const effect of this.scheduler.drain()) {
+    for (const effect of this.scheduler.takeEffects()) {
       if (effect.kind === 'start' || effect.kind === 'cancel') {
         const name = taskName(effect.task);
         if (effect.kind === 'start') this.running.set(name, effect.task);
@@ -135,7 +135,7 @@ describe('task scheduler', () => {
     t.drainLines();
     t.scheduler.backOff(t.task('a0:2'));
     assert.deepEqual(t.collect().drainLines(), ['start a0:4']);
-    t.scheduler.revoke(a);
+    t.scheduler.stopPartition(a);
     assert.deepEqual(t.collect().drainLines(), ['cancel a0:2']);
     assert.deepEqual(t.take(a, '5').drainLines(), []);
     assert.deepEqual(t.finish('a0:1').drainLines(), ['done a0 2']);

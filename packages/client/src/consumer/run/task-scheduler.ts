@@ -167,7 +167,7 @@ export class PartitionTasks<R> {
   /** Tasks that have started and not ended. */
   readonly tasks = new Set<Task<R>>();
   /** Set by `stopPartition()`. No new task starts. */
-  revoking = false;
+  stopping = false;
   /**
    * Whether the position has changed. Running tasks keep their slot and queue, but their results are ignored.
    */
@@ -292,7 +292,7 @@ export class TaskScheduler<R> {
   }
 
   /** Returns the effects since the last call, in order. */
-  drain(): readonly SchedulerEffect<R>[] {
+  takeEffects(): readonly SchedulerEffect<R>[] {
     for (const partition of this.#dirty) {
       const { next } = partition.prefix;
       if (next !== undefined)
@@ -343,7 +343,7 @@ export class TaskScheduler<R> {
   backOff(task: Task<R>): void {
     if (task.state === 'ended') return;
     assert(task.state === 'running');
-    if (task.queue.partition.revoking) {
+    if (task.queue.partition.stopping) {
       this.#end(task);
     } else {
       this.#running--;
@@ -375,7 +375,7 @@ export class TaskScheduler<R> {
     if (task.state === 'ended') return;
     const { partition } = task.queue;
     this.#end(task);
-    this.revoke(partition.partition);
+    this.stopPartition(partition.partition);
     this.#startReadyTasks();
   }
 
@@ -384,11 +384,11 @@ export class TaskScheduler<R> {
    * and their offsets are then committable. Called on a revocation, a position change, an abandoned task and
    * shutdown.
    */
-  revoke(owned: OwnedPartition): void {
+  stopPartition(owned: OwnedPartition): void {
     this.#closed.add(owned);
     const partition = this.#partitions.get(owned);
-    if (partition === undefined || partition.revoking) return;
-    partition.revoking = true;
+    if (partition === undefined || partition.stopping) return;
+    partition.stopping = true;
     for (const queue of partition.queues.values()) {
       for (const entry of queue.shift(queue.size)) this.#drop(entry);
       this.#readyQueues.delete(queue);
@@ -408,7 +408,7 @@ export class TaskScheduler<R> {
     for (const task of this.#outdatedTasks(owned)) this.#end(task);
     const partition = this.#partitions.get(owned);
     if (partition !== undefined) {
-      this.revoke(owned);
+      this.stopPartition(owned);
       for (const task of partition.tasks) this.#end(task);
       this.#partitions.delete(owned);
       this.#dirty.delete(partition);
@@ -422,7 +422,7 @@ export class TaskScheduler<R> {
    * running.
    */
   moved(owned: OwnedPartition): void {
-    this.revoke(owned);
+    this.stopPartition(owned);
     const partition = this.#partitions.get(owned);
     if (partition === undefined) return;
     partition.moved = true;
@@ -440,7 +440,7 @@ export class TaskScheduler<R> {
   /** Starts no more tasks for any partition. */
   stop(): void {
     this.#stopped = true;
-    for (const owned of this.#partitions.keys()) this.revoke(owned);
+    for (const owned of this.#partitions.keys()) this.stopPartition(owned);
   }
 
   #addRecord(partition: PartitionTasks<R>, record: R): void {
@@ -549,7 +549,7 @@ export class TaskScheduler<R> {
    * limit.
    */
   #updateHeld(partition: PartitionTasks<R>): void {
-    if (partition.revoking) return;
+    if (partition.stopping) return;
     const limit = this.#full ? 1 : this.#limits.maxRecordsPerPartition;
     const { size } = partition.prefix;
     const held = partition.held && !this.#full ? size > limit / 2 : size >= limit;

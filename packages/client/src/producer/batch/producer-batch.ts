@@ -434,7 +434,7 @@ export function splitBatch(batch: ProducerBatch): ProducerBatch[] {
    * Whether the current part holds an oversized record. No other record is added to such a part, because
    * otherwise repeated splits might never isolate the oversized record.
    */
-  let full = false;
+  let holdsOversizedRecord = false;
   let first = 0;
   let index = 0;
   const finish = (): void => {
@@ -446,10 +446,10 @@ export function splitBatch(batch: ProducerBatch): ProducerBatch[] {
     const { key, value, timestamp } = cursor;
     const headers =
       cursor.headerCount === 0 ? undefined : readRecordHeaders(cursor.headerBytes, cursor.headerCount);
-    if (part === undefined || full || !part.append(timestamp, key, value, headers)) {
+    if (part === undefined || holdsOversizedRecord || !part.append(timestamp, key, value, headers)) {
       finish();
       const minSize = RECORD_BATCH_OVERHEAD + maxRecordSize(key, value, headers);
-      full = minSize > size;
+      holdsOversizedRecord = minSize > size;
       const bytes = new Uint8Array(Math.max(size, minSize));
       part = new ProducerBatch(batch.topic, batch.partition, bytes, batch.createdAt, batch.deadline);
       part.closed = true;

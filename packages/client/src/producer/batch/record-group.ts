@@ -61,12 +61,12 @@ export class RecordGroup {
       if (firstOffset >= 0 && (range.firstOffset < 0 || firstOffset < range.firstOffset))
         range.firstOffset = firstOffset;
     }
-    this.#settled(records);
+    this.#markCompleted(records);
   }
 
   failed(error: KafkaError, records: number): void {
     this.failure ??= error;
-    this.#settled(records);
+    this.#markCompleted(records);
   }
 
   /** Resolves when no record is outstanding. */
@@ -84,7 +84,7 @@ export class RecordGroup {
     };
   }
 
-  #settled(records: number): void {
+  #markCompleted(records: number): void {
     this.outstanding -= records;
     if (this.outstanding !== 0) return;
     const waiter = this.#waiter;

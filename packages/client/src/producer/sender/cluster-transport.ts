@@ -94,8 +94,8 @@ export class ClusterTransport implements ProduceTransport {
       .then(
         (response) => this.onResponse(broker, outgoing, this.#outcomes(response, topics, outgoing)),
         (error: unknown) => {
-          const lost = asKafkaError(error);
-          const outcome: BatchOutcome = { lost, unsent };
+          const requestError = asKafkaError(error);
+          const outcome: BatchOutcome = { requestError, unsent };
           this.onResponse(
             broker,
             outgoing,
@@ -132,7 +132,7 @@ export class ClusterTransport implements ProduceTransport {
       const found = byTopic.get(topic)?.get(partition);
       if (found !== undefined) return toOutcome(found);
       return {
-        lost: clientError('PROTOCOL_ERROR', 'the response omits the partition', {
+        requestError: clientError('PROTOCOL_ERROR', 'the response omits the partition', {
           topic,
           partition,
           broker: String(response.broker),
@@ -164,7 +164,7 @@ export class ClusterTransport implements ProduceTransport {
 }
 
 function expiredBeforeSendError(): KafkaError {
-  return clientError('TIMED_OUT', 'another batch in the request expired before it could be sent', {
+  return clientError('TIMED_OUT', 'the request was not sent because another batch in it had expired', {
     retriable: true,
   });
 }

@@ -9,7 +9,7 @@
 //   failed             permanent failure
 
 import { ErrorCode, isRetriable } from '@moldau/protocol';
-import { withoutHint } from '../../connection/connection-errors.ts';
+import { messageWithoutHint } from '../../connection/connection-errors.ts';
 import { brokerError, clientError, KafkaError } from '../../errors/kafka-error.ts';
 import type { ProducerBatch } from '../batch/producer-batch.ts';
 
@@ -34,7 +34,7 @@ export interface BatchResponse {
  * The broker's response, or the error of a request that got no usable response. `unsent` means that the
  * request was never written to a connection.
  */
-export type BatchOutcome = BatchResponse | { readonly lost: KafkaError; readonly unsent: boolean };
+export type BatchOutcome = BatchResponse | { readonly requestError: KafkaError; readonly unsent: boolean };
 
 export type ProduceResultKind =
   | 'stored'
@@ -151,7 +151,7 @@ export function expiredError(
 ): KafkaError {
   const { lastError, count } = batch;
   const attempts = batch.attempts - (batch.inFlight && !batch.written ? 1 : 0);
-  const stored = batch.possiblyStored ? '; the broker may have stored them' : '';
+  const stored = batch.possiblyStored ? `; the broker may have stored ${count === 1 ? 'it' : 'them'}` : '';
   return clientError(
     'TIMED_OUT',
     `${count} ${count === 1 ? 'record' : 'records'} not acknowledged within deliveryTimeout (${deliveryTimeout} ms), after ${attempts} ${attempts === 1 ? 'attempt' : 'attempts'}` +
@@ -171,7 +171,7 @@ export function expiredError(
 function connectionDetails(lastError: KafkaError): string {
   const { cause } = lastError;
   return lastError.code === 'CONNECTION_FAILED'
-    ? `: ${withoutHint(cause instanceof KafkaError ? cause : lastError)}`
+    ? `: ${messageWithoutHint(cause instanceof KafkaError ? cause : lastError)}`
     : '';
 }
 
@@ -188,7 +188,7 @@ export function closedBatchError(batch: ProducerBatch, reason: string): KafkaErr
 export function toBatchError(batch: ProducerBatch, error: KafkaError, transactional: boolean): KafkaError {
   if (error.topic === batch.topic && error.partition === batch.partition) return error;
   return new KafkaError(error.code, {
-    message: withoutHint(error),
+    message: messageWithoutHint(error),
     hint: error.hint,
     ...(error.errorCode === undefined ? {} : { errorCode: error.errorCode }),
     retriable: error.retriable,

@@ -81,7 +81,8 @@ export class BatchOutcomeHandler {
 
   handle(queue: PartitionQueue, batch: ProducerBatch, outcome: BatchOutcome, broker: number): void {
     queue.markNotInFlight(batch);
-    if ('lost' in outcome) this.#handleLost(queue, batch, outcome.lost, outcome.unsent);
+    if ('requestError' in outcome)
+      this.#handleRequestError(queue, batch, outcome.requestError, outcome.unsent);
     else this.#handleResponse(queue, batch, outcome, broker);
   }
 
@@ -120,35 +121,35 @@ export class BatchOutcomeHandler {
         this.#deps.refreshMetadata();
     }
     const { identity } = this.#deps;
-    const error = (): KafkaError =>
+    const createError = (): KafkaError =>
       produceError(batch, errorCode, response.errorMessage, broker, identity.transactional);
     switch (classifyProduceError(errorCode, batch.count)) {
       case 'stored':
         this.#handleStored(queue, batch, response);
         return;
       case 'retry':
-        this.#retry(queue, batch, error());
+        this.#retry(queue, batch, createError());
         return;
       case 'split':
         this.#split(queue, batch);
         return;
       case 'out-of-order':
         if (!identity.sequenced) break;
-        if (!batch.uncertain || !this.#probeIfStored(queue, batch, error()))
-          this.#resequence(queue, batch, error(), false);
+        if (!batch.uncertain || !this.#probeIfStored(queue, batch, createError()))
+          this.#resequence(queue, batch, createError(), false);
         return;
       case 'unknown-producer':
         if (!identity.sequenced) break;
-        this.#resequence(queue, batch, error(), false);
+        this.#resequence(queue, batch, createError(), false);
         return;
       case 'old-epoch':
         if (!identity.sequenced || batch.uncertain) break;
-        this.#resequence(queue, batch, error(), true);
+        this.#resequence(queue, batch, createError(), true);
         return;
       case 'failed':
         break;
     }
-    this.#handleRejected(queue, batch, response, error());
+    this.#handleRejected(queue, batch, response, createError());
   }
 
   #handleStored(
@@ -157,7 +158,7 @@ export class BatchOutcomeHandler {
     response: Pick<BatchResponse, 'baseOffset' | 'logAppendTime'>,
   ): void {
     const { counters, identity } = this.#deps;
-    this.#restartIfBroken(queue, batch, queue.acknowledged(batch));
+    this.#restartIfBroken(queue, batch, queue.removeAcknowledged(batch));
     counters.batches++;
     counters.records += batch.count;
     counters.bytes += batch.size;
@@ -166,7 +167,7 @@ export class BatchOutcomeHandler {
     this.#deps.release(batch);
   }
 
-  #handleLost(queue: PartitionQueue, batch: ProducerBatch, error: KafkaError, unsent: boolean): void {
+  #handleRequestError(queue: PartitionQueue, batch: ProducerBatch, error: KafkaError, unsent: boolean): void {
     if (unsent) batch.attempts--;
     else {
       batch.uncertain = true;

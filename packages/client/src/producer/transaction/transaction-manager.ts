@@ -19,7 +19,7 @@ import type { Cluster } from '../../cluster/cluster.ts';
 import type { GroupMetadata, OffsetToCommit } from '../../record.ts';
 import { clientError, KafkaError } from '../../errors/kafka-error.ts';
 import type { IdAndEpoch, ProducerIdentity } from '../producer-identity.ts';
-import { sendTransactionRequest, type TransactionalId } from './transaction-requests.ts';
+import { sendTransactionRequest, type TransactionConfig } from './transaction-requests.ts';
 import { classifyBatchFailure, type TransactionOutcome } from './transaction-errors.ts';
 import {
   TransactionState,
@@ -46,7 +46,7 @@ export class TransactionManager implements ProducerIdentity {
   readonly sequenced = true;
   onReady: () => void = () => {};
   readonly #cluster: Cluster;
-  readonly #producer: TransactionalId;
+  readonly #config: TransactionConfig;
   readonly #state = new TransactionState();
   /** Whether a coordinator request is in flight. */
   #requestInFlight = false;
@@ -59,13 +59,13 @@ export class TransactionManager implements ProducerIdentity {
     readonly reject: (error: unknown) => void;
   }[] = [];
 
-  constructor(cluster: Cluster, producer: TransactionalId) {
+  constructor(cluster: Cluster, config: TransactionConfig) {
     this.#cluster = cluster;
-    this.#producer = producer;
+    this.#config = config;
   }
 
   get transactionalId(): string {
-    return this.#producer.transactionalId;
+    return this.#config.transactionalId;
   }
 
   get maxProduceVersion(): number | undefined {
@@ -94,7 +94,7 @@ export class TransactionManager implements ProducerIdentity {
     const { phase, error } = this.#state;
     if (phase === 'failed' || phase === 'fatal') throw error ?? this.#notOpenError();
     if (phase === 'aborting' || phase === 'idle') throw this.#notOpenError();
-    if (this.#state.mayProduce(topic, partition)) return true;
+    if (this.#state.ensurePartitionAdded(topic, partition)) return true;
     this.#sendNext();
     return false;
   }
@@ -168,7 +168,7 @@ export class TransactionManager implements ProducerIdentity {
   }
 
   /** Resolves when the commit in progress has succeeded or failed. */
-  committed(): Promise<void> {
+  waitForCommit(): Promise<void> {
     return this.#waitUntil(() => this.#state.phase !== 'committing');
   }
 
@@ -223,12 +223,7 @@ export class TransactionManager implements ProducerIdentity {
     let outcome: TransactionOutcome;
     let id: IdAndEpoch | undefined;
     try {
-      const result = await sendTransactionRequest(
-        this.#cluster,
-        this.#producer,
-        this.#state.protocol,
-        request,
-      );
+      const result = await sendTransactionRequest(this.#cluster, this.#config, this.#state.protocol, request);
       outcome = result.outcome;
       id = result.id;
       if (outcome.kind === 'retry' && outcome.lookUp)
@@ -250,7 +245,7 @@ export class TransactionManager implements ProducerIdentity {
     if (cause.code === 'CLOSED') this.#settleWaiters();
     if (cause.retriable) {
       // A lost connection may mean that the coordinator has moved.
-      const { transactionalId } = this.#producer;
+      const { transactionalId } = this.#config;
       if (request.kind === 'commit-offsets')
         this.#cluster.invalidateCoordinator('group', request.job.group.groupId);
       else this.#cluster.invalidateCoordinator('transaction', transactionalId);

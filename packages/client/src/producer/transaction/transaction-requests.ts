@@ -65,7 +65,7 @@ const END_V2_VERSION = 5;
 /** From this version on, TxnOffsetCommit identifies topics by id (KIP-1319). */
 const COMMIT_BY_ID_VERSION = 6;
 
-export interface TransactionalId {
+export interface TransactionConfig {
   readonly transactionalId: string;
   /** The transaction timeout, in ms. */
   readonly transactionTimeout: number;
@@ -86,11 +86,11 @@ export interface CoordinatorResult {
  */
 export async function sendTransactionRequest(
   cluster: Cluster,
-  producer: TransactionalId,
+  config: TransactionConfig,
   protocol: 1 | 2,
   request: TransactionRequest,
 ): Promise<CoordinatorResult> {
-  const { transactionalId } = producer;
+  const { transactionalId } = config;
   const coordinator = { type: 'transaction', key: transactionalId } as const;
   const target = { coordinator: 'transaction', key: transactionalId } as const;
   switch (request.kind) {
@@ -99,7 +99,7 @@ export async function sendTransactionRequest(
       const { message } = await cluster.request(target, INIT, (version) =>
         newInitProducerIdRequest({
           transactionalId,
-          transactionTimeoutMs: producer.transactionTimeout,
+          transactionTimeoutMs: config.transactionTimeout,
           ...(version < INIT_WITH_ID_VERSION ? NO_ID : id),
         }),
       );

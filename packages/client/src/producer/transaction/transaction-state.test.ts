@@ -64,7 +64,7 @@ function job(): OffsetsJob {
 function opened(protocol: 1 | 2): CoordinatorDriver {
   const driver = new CoordinatorDriver().begin(protocol);
   driver.respond(0, ID);
-  driver.state.mayProduce('t', 0);
+  driver.state.ensurePartitionAdded('t', 0);
   if (protocol === 1) driver.respond();
   else driver.state.produced();
   return driver;
@@ -73,19 +73,23 @@ function opened(protocol: 1 | 2): CoordinatorDriver {
 describe('transaction protocol V1', () => {
   test('adds each partition once before its first batch, several per request', () => {
     const driver = new CoordinatorDriver().begin(1);
-    assert.equal(driver.state.mayProduce('t', 0), false);
+    assert.equal(driver.state.ensurePartitionAdded('t', 0), false);
     assert.equal(driver.respond(0, ID), 'init');
-    assert.equal(driver.state.mayProduce('t', 0), false);
-    assert.equal(driver.state.mayProduce('t', 1), false);
+    assert.equal(driver.state.ensurePartitionAdded('t', 0), false);
+    assert.equal(driver.state.ensurePartitionAdded('t', 1), false);
     assert.equal(driver.respond(), 'add-partitions 7/0 t-0 t-1');
-    assert.equal(driver.state.mayProduce('t', 0), true);
+    assert.equal(driver.state.ensurePartitionAdded('t', 0), true);
     assert.equal(driver.next(), 'nothing');
     driver.state.commit();
     assert.equal(driver.respond(), 'end 7/0 commit');
     assert.equal(driver.state.phase, 'idle');
     driver.begin(1);
     assert.equal(driver.state.phase, 'open', 'the id and epoch are reused');
-    assert.equal(driver.state.mayProduce('t', 0), false, 'partitions are added again in each transaction');
+    assert.equal(
+      driver.state.ensurePartitionAdded('t', 0),
+      false,
+      'partitions are added again in each transaction',
+    );
   });
 
   test('adds the group before committing its offsets', () => {
@@ -121,7 +125,7 @@ describe('transaction protocol V1', () => {
   test('treats INVALID_TXN_STATE as a completed abort if the transaction never started', () => {
     const driver = new CoordinatorDriver().begin(1);
     driver.respond(0, ID);
-    driver.state.mayProduce('t', 0);
+    driver.state.ensurePartitionAdded('t', 0);
     const request = driver.state.next()!;
     driver.state.onRequestSent(request);
     driver.state.abort();
@@ -135,7 +139,7 @@ describe('transaction protocol V2', () => {
   test('adds nothing explicitly and gets a new epoch from EndTxn', () => {
     const driver = new CoordinatorDriver().begin(2);
     driver.respond(0, ID);
-    assert.equal(driver.state.mayProduce('t', 0), true);
+    assert.equal(driver.state.ensurePartitionAdded('t', 0), true);
     driver.state.produced();
     driver.state.addOffsets(job());
     assert.equal(driver.respond(), 'commit-offsets 7/0 g');
@@ -218,7 +222,7 @@ describe('transaction errors', () => {
 
   test('an expired id skips EndTxn and reinitializes', () => {
     const driver = opened(1);
-    driver.state.mayProduce('t', 1);
+    driver.state.ensurePartitionAdded('t', 1);
     driver.respond(ErrorCode.INVALID_PRODUCER_ID_MAPPING);
     assert.equal(driver.state.phase, 'failed');
     driver.state.abort();
@@ -231,7 +235,7 @@ describe('transaction errors', () => {
   test('an unauthorized transactional id or an invalid state is fatal', () => {
     for (const code of [ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, ErrorCode.INVALID_TXN_STATE]) {
       const driver = opened(1);
-      driver.state.mayProduce('t', 1);
+      driver.state.ensurePartitionAdded('t', 1);
       driver.respond(code);
       assert.equal(driver.state.phase, 'fatal');
     }
@@ -239,7 +243,7 @@ describe('transaction errors', () => {
 
   test('TOPIC_AUTHORIZATION_FAILED is abortable', () => {
     const driver = opened(1);
-    driver.state.mayProduce('secret', 0);
+    driver.state.ensurePartitionAdded('secret', 0);
     driver.respond(ErrorCode.TOPIC_AUTHORIZATION_FAILED);
     assert.equal(driver.state.phase, 'failed');
   });

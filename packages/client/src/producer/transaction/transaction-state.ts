@@ -121,7 +121,7 @@ export class TransactionState {
    * Returns whether a batch may be sent to the partition. With V1, a partition that is not yet in the
    * transaction is queued for AddPartitionsToTxn.
    */
-  mayProduce(topic: string, partition: number): boolean {
+  ensurePartitionAdded(topic: string, partition: number): boolean {
     if (this.#phase !== 'open') return false;
     if (this.#protocol === 2) {
       if (this.#started === 'no') this.#started = 'maybe';
@@ -208,13 +208,13 @@ export class TransactionState {
     if (outcome.kind === 'fatal') {
       // If the coordinator never saw the transaction, it rejects the abort with INVALID_TXN_STATE. The abort
       // then counts as complete.
-      const neverStarted = request.kind === 'end' && !request.committed && this.#started === 'maybe';
-      if (neverStarted && outcome.error.code === 'INVALID_TXN_STATE') this.#complete();
+      const mayNotHaveStarted = request.kind === 'end' && !request.committed && this.#started === 'maybe';
+      if (mayNotHaveStarted && outcome.error.code === 'INVALID_TXN_STATE') this.#complete();
       else this.#transitionToFatal(outcome.error);
     } else if (outcome.kind === 'abortable') {
       if (request.kind === 'init') return this.#transitionToFatal(outcome.error);
       if (request.kind === 'end' && !request.committed)
-        return this.#cannotAbort(outcome.error, outcome.renew);
+        return this.#handleFailedAbort(outcome.error, outcome.renew);
       this.#transitionToFailed(outcome.error, outcome.renew);
     } else if (outcome.kind === 'ok') this.#succeeded(request, id);
   }
@@ -262,7 +262,7 @@ export class TransactionState {
    * Handles a failed abort. If the coordinator has lost the producer id, it has no open transaction for that
    * id, so the abort counts as complete. Any other failure is fatal.
    */
-  #cannotAbort(error: KafkaError, idExpired: boolean): void {
+  #handleFailedAbort(error: KafkaError, idExpired: boolean): void {
     if (!idExpired) return this.#transitionToFatal(error);
     this.#needsNewEpoch = true;
     this.#complete();

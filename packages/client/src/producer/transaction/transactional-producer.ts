@@ -93,15 +93,15 @@ const DEFAULT_RETRIES = 3;
 const DEFAULT_START_TIMEOUT = 60_000;
 
 class TransactionRunner {
-  readonly #identity: TransactionManager;
+  readonly #manager: TransactionManager;
   readonly #producer: TransactionSender;
   readonly #deps: TransactionDeps;
   #open = false;
   #tx: OpenTransaction | undefined;
-  #closed: KafkaError | undefined;
+  #closedError: KafkaError | undefined;
 
-  constructor(identity: TransactionManager, producer: TransactionSender, deps: TransactionDeps) {
-    this.#identity = identity;
+  constructor(manager: TransactionManager, producer: TransactionSender, deps: TransactionDeps) {
+    this.#manager = manager;
     this.#producer = producer;
     this.#deps = deps;
   }
@@ -114,24 +114,20 @@ class TransactionRunner {
    *   KafkaError such as PRODUCER_FENCED
    */
   async run<T>(body: (tx: Transaction) => Promise<T> | T, options: TransactionOptions = {}): Promise<T> {
-    if (this.#closed !== undefined) throw this.#closed;
+    if (this.#closedError !== undefined) throw this.#closedError;
     if (this.#open)
-      throw clientError(
-        'INVALID_STATE',
-        `${this.#identity.transactionalId} already has an open transaction`,
-        {
-          hint:
-            'A producer runs one transaction at a time. Await the first, or use another producer with a ' +
-            'different transactional id.',
-        },
-      );
+      throw clientError('INVALID_STATE', `${this.#manager.transactionalId} already has an open transaction`, {
+        hint:
+          'A producer runs one transaction at a time. Await the first, or use another producer with a ' +
+          'different transactional id.',
+      });
     this.#open = true;
     try {
       for (let failures = 1; ; failures++) {
         const outcome = await this.#attempt(body, options);
         if (outcome.committed) return outcome.value;
         const canRetry = failures <= (options.retries ?? DEFAULT_RETRIES) && options.signal?.aborted !== true;
-        if (!canRetry || this.#identity.hasFatalError || !isTransactionRetriable(outcome.error))
+        if (!canRetry || this.#manager.hasFatalError || !isTransactionRetriable(outcome.error))
           throw outcome.error;
         const delay = backoff(this.#deps.retryBackoff, failures, this.#deps.random);
         await cancellableSleep(this.#deps, delay, options.signal, 'the transaction');
@@ -146,13 +142,13 @@ class TransactionRunner {
    * transactions are rejected.
    */
   async close(timeout: number): Promise<void> {
-    if (this.#closed !== undefined) return;
-    const error = clientError('CLOSED', `the producer ${this.#identity.transactionalId} was closed`);
-    this.#closed = error;
-    const { phase } = this.#identity;
+    if (this.#closedError !== undefined) return;
+    const error = clientError('CLOSED', `the producer ${this.#manager.transactionalId} was closed`);
+    this.#closedError = error;
+    const { phase } = this.#manager;
     if (phase !== 'open' && phase !== 'failed' && phase !== 'aborting' && phase !== 'committing') return;
     if (phase === 'open') this.#tx?.fail(error);
-    const ending = phase === 'committing' ? this.#identity.committed() : this.#abort(error);
+    const ending = phase === 'committing' ? this.#manager.waitForCommit() : this.#abort(error);
     await waitAtMost(this.#deps.clock, timeout, ending);
   }
 
@@ -165,17 +161,17 @@ class TransactionRunner {
     const { signal } = options;
     if (signal?.aborted === true) throw abortedError(signal, 'the transaction');
     await this.#begin(options);
-    const tx = new OpenTransaction(this.#identity, this.#producer);
+    const tx = new OpenTransaction(this.#manager, this.#producer);
     this.#tx = tx;
     const stop = (): void => tx.fail(abortedError(signal!, 'the transaction'));
     signal?.addEventListener('abort', stop, { once: true });
     try {
-      if (this.#closed !== undefined) throw this.#closed;
+      if (this.#closedError !== undefined) throw this.#closedError;
       const value = await body(tx);
       await tx.settled();
       tx.end();
       signal?.removeEventListener('abort', stop);
-      await this.#identity.commit();
+      await this.#manager.commit();
       return { committed: true, value };
     } catch (error) {
       tx.end(error);
@@ -188,7 +184,7 @@ class TransactionRunner {
   }
 
   async #begin(options: TransactionOptions): Promise<void> {
-    if (this.#identity.hasFatalError) throw this.#identity.error;
+    if (this.#manager.hasFatalError) throw this.#manager.error;
     const { signal, startTimeout: timeout = DEFAULT_START_TIMEOUT } = options;
     const cancel = new AbortController();
     let timedOut = false;
@@ -199,15 +195,15 @@ class TransactionRunner {
     const stop = (): void => cancel.abort(signal?.reason);
     signal?.addEventListener('abort', stop, { once: true });
     try {
-      await this.#identity.begin(cancel.signal);
+      await this.#manager.begin(cancel.signal);
     } catch (error) {
-      if (!this.#identity.hasFatalError) await this.#identity.abort(async () => {});
+      if (!this.#manager.hasFatalError) await this.#manager.abort(async () => {});
       if (!timedOut) throw error;
       const { unreachable } = this.#deps;
       const reason = unreachable === undefined ? '' : `; the last attempt failed with ${unreachable.message}`;
       throw clientError(
         'TIMED_OUT',
-        `the transaction coordinator of ${this.#identity.transactionalId} returned no producer id ` +
+        `the transaction coordinator of ${this.#manager.transactionalId} returned no producer id ` +
           `within ${timeout} ms${reason}`,
         { retriable: true, cause: unreachable ?? error },
       );
@@ -223,9 +219,9 @@ class TransactionRunner {
    */
   async #abort(error: unknown): Promise<unknown> {
     // The client closed during the commit, so the outcome is unknown and cannot be changed.
-    if (this.#identity.phase === 'committing') return error;
+    if (this.#manager.phase === 'committing') return error;
     try {
-      await this.#identity.abort(() => {
+      await this.#manager.abort(() => {
         this.#producer.abortUnsent(
           clientError('ABORTED', 'the transaction was aborted', { abortable: true, cause: error }),
         );
@@ -239,7 +235,7 @@ class TransactionRunner {
 }
 
 class OpenTransaction implements Transaction {
-  readonly #identity: TransactionManager;
+  readonly #manager: TransactionManager;
   readonly #producer: TransactionSender;
   readonly #endController = new AbortController();
   /** Number of pending `send()` and `sendOffsets()` calls. */
@@ -247,8 +243,8 @@ class OpenTransaction implements Transaction {
   #onIdle: (() => void) | undefined;
   #failure: { readonly error: unknown } | undefined;
 
-  constructor(identity: TransactionManager, producer: TransactionSender) {
-    this.#identity = identity;
+  constructor(manager: TransactionManager, producer: TransactionSender) {
+    this.#manager = manager;
     this.#producer = producer;
   }
 
@@ -279,7 +275,7 @@ class OpenTransaction implements Transaction {
           },
         );
       if (offsets.length === 0) return;
-      await this.#identity.addOffsets(
+      await this.#manager.addOffsets(
         group,
         offsets.map((entry) => ({ ...entry, leaderEpoch: entry.leaderEpoch ?? -1 })),
       );
@@ -297,14 +293,14 @@ class OpenTransaction implements Transaction {
       if (this.#pending > 0) await new Promise<void>((resolve) => (this.#onIdle = resolve));
     }
     if (this.#failure !== undefined) throw this.#failure.error;
-    if (this.#identity.phase !== 'open') throw this.#identity.error;
+    if (this.#manager.phase !== 'open') throw this.#manager.error;
   }
 
   /** Marks the transaction as failed, so that it cannot commit. */
   fail(error: KafkaError): void {
     this.#failure ??= { error };
     this.#endController.abort(error);
-    this.#identity.fail(error);
+    this.#manager.fail(error);
   }
 
   end(error?: unknown): void {
@@ -331,7 +327,7 @@ class OpenTransaction implements Transaction {
     try {
       return await call();
     } catch (error) {
-      this.#failure ??= { error: this.#identity.error ?? error };
+      this.#failure ??= { error: this.#manager.error ?? error };
       this.#endController.abort(this.#failure.error);
       throw error;
     } finally {
@@ -405,9 +401,9 @@ export function createTransactionalProducer(
     throw clientError('INVALID_ARGUMENT', 'a transactional producer must be idempotent', {
       hint: 'Remove the `idempotent` option.',
     });
-  const identity = new TransactionManager(cluster, { transactionalId, transactionTimeout });
-  const producer = createProducer(cluster, { ...rest, idempotent: true }, identity);
-  const transactions = new TransactionRunner(identity, producer, cluster);
+  const manager = new TransactionManager(cluster, { transactionalId, transactionTimeout });
+  const producer = createProducer(cluster, { ...rest, idempotent: true }, manager);
+  const transactions = new TransactionRunner(manager, producer, cluster);
   let closing: Promise<void> | undefined;
   const shutDown = async ({ timeout }: CloseOptions): Promise<void> => {
     cluster.closed.removeEventListener('abort', onClientClosed);
@@ -418,7 +414,7 @@ export function createTransactionalProducer(
     // Ignore the error. Unacknowledged records belong to a failed transaction, whose caller already gets an
     // error.
     await producer.close({ timeout: remaining() }).catch(() => {});
-    identity.close();
+    manager.close();
   };
   const close = (options: CloseOptions = {}): Promise<void> => (closing ??= shutDown(options));
   const transactional: TransactionalProducer = {

@@ -130,7 +130,8 @@ function toMoment(value: unknown, schema: DataSchema | undefined): Moment {
   const type = getTemporalType(schema);
   if (type?.kind === 'date') return { nanos: temporalCount(schema!, value) * NANOS_PER_DAY, zoned: false };
   if (type?.kind === 'timestamp') return { nanos: temporalCount(schema!, value, 'nanos'), zoned: type.zoned };
-  if (type !== undefined) throw new DataError(`A ${type.kind} has no date.`);
+  if (type !== undefined)
+    throw new DataError(`A ${type.kind} value has no date, so a date or timestamp column cannot hold it.`);
   if (value instanceof Date && !Number.isNaN(value.getTime()))
     return { nanos: BigInt(value.getTime()) * NANOS_PER_MILLI, zoned: true };
   if (isNumeric(value))
@@ -322,11 +323,11 @@ function encodeArray(
 ): string {
   if (!Array.isArray(value)) throw mismatch('an array', value);
   checkDepth(depth);
-  const nests = column.name !== 'json' && column.name !== 'jsonb';
+  const allowsNestedArrays = column.name !== 'json' && column.name !== 'jsonb';
   const elements = value.map((element: unknown, index) => {
     try {
       if (element === null || element === undefined) return 'NULL';
-      if (nests && Array.isArray(element)) {
+      if (allowsNestedArrays && Array.isArray(element)) {
         if (element.length === 0) throw new DataError('A PostgreSQL array cannot contain an empty array.');
         return encodeArray(element, schema?.items, column, zone, depth + 1);
       }

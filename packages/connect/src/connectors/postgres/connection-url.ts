@@ -88,11 +88,15 @@ export function parseConnectionUrl(url: string): ConnectionUrl {
     );
   }
   if (authority.includes('@'))
-    throw new RangeError('Move the user and password before "@" to their own configs.');
+    throw new RangeError(
+      'The URL must not have credentials before "@". Set the user and the password in their own configs.',
+    );
   const parameters = new Parameters(query);
   const target = parameters.take('targetServerType') ?? 'any';
   if (!['any', 'primary', 'master', 'preferPrimary'].includes(target))
-    throw new RangeError('The parameter targetServerType must be primary or any, because the sink writes.');
+    throw new RangeError(
+      'The parameter targetServerType must be primary or any, because the sink cannot write to a standby.',
+    );
   const parsed = {
     servers: authority.split(',').map(parseServer),
     database: decodeName(path ?? barePath ?? '') || undefined,

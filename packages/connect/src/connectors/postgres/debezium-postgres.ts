@@ -57,7 +57,8 @@ const CONFIG_DEF = {
     default: false,
   }),
   'primary.key.mode': oneOf(
-    "the source of the primary key: nothing, the record's topic, partition and offset, its key, or its value",
+    "the source of the primary key: `none`, `kafka` (the record's topic, partition and offset), " +
+      '`record_key` or `record_value`',
     ['none', 'kafka', 'record_key', 'record_value'],
     { default: 'none' },
   ),
@@ -111,7 +112,7 @@ export const debeziumPostgres = defineSink({
     'connection.pool.min_size': 'connections are opened on demand',
     'connection.pool.acquire_increment': 'connections are opened on demand',
     'connection.restart.on.errors': 'a broken connection is always replaced',
-    'use.reduction.buffer': 'one statement always writes only the last change of each row',
+    'use.reduction.buffer': 'the sink always collapses changes to the same row within a statement',
     'hibernate.dialect': 'the sink writes to PostgreSQL only',
     'dialect.sqlserver.identity.insert': 'it applies to SQL Server only',
   },

@@ -119,7 +119,7 @@ export class PostgresDatabase {
   readonly #servers: Route[][];
   readonly #searchPath: string | undefined;
   readonly #initialized = new WeakSet<PoolClient>();
-  #current = 0;
+  #currentServer = 0;
 
   private constructor(servers: Route[][], searchPath: string | undefined) {
     this.#servers = servers;
@@ -177,7 +177,8 @@ export class PostgresDatabase {
     const query: Query = (text, values) =>
       connection.query(text, values as unknown[] | undefined).catch((error: unknown) => {
         // This server is a standby, so the retry goes to the next one.
-        if (sqlState(error) === READ_ONLY_TRANSACTION) this.#current = (server + 1) % this.#servers.length;
+        if (sqlState(error) === READ_ONLY_TRANSACTION)
+          this.#currentServer = (server + 1) % this.#servers.length;
         throw classifyError(error, address, 'query');
       });
     let failed = true;
@@ -207,12 +208,12 @@ export class PostgresDatabase {
 
   async #connect(): Promise<{ connection: PoolClient; address: string; server: number }> {
     let failure: unknown;
-    const first = this.#current;
+    const first = this.#currentServer;
     for (let step = 0; step < this.#servers.length; step++) {
       const server = (first + step) % this.#servers.length;
       try {
         const connected = await connectToServer(this.#servers[server]!);
-        this.#current = server;
+        this.#currentServer = server;
         return { ...connected, server };
       } catch (error) {
         if (!(error instanceof RetriableError)) throw error;

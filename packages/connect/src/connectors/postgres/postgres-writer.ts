@@ -173,13 +173,13 @@ class PostgresWriter implements PartitionWriter {
    * them. Returns the encoded batch.
    */
   async #prepare(query: Query): Promise<Batch> {
-    const failed = new Map<Pending, unknown>();
+    const ddlErrors = new Map<Pending, unknown>();
     for (let round = 0; ; round++) {
       const batch = await this.#encode(
         query,
-        this.#pending.filter((item) => !failed.has(item)),
+        this.#pending.filter((item) => !ddlErrors.has(item)),
       );
-      for (const [pending, error] of failed) batch.rejected.set(pending, error);
+      for (const [pending, error] of ddlErrors) batch.rejected.set(pending, error);
       const incomplete = [...batch.plans].find(([table, plan]) => ddlStatement(table, plan) !== undefined);
       if (incomplete === undefined) return batch;
       if (round === MAX_DDL_ROUNDS)
@@ -197,7 +197,7 @@ class PostgresWriter implements PartitionWriter {
             if (ddl !== undefined) await runDdl(query, ddl);
           }
         },
-        (pending, error) => failed.set(pending, error),
+        (pending, error) => ddlErrors.set(pending, error),
       );
     }
   }
@@ -240,7 +240,7 @@ class PostgresWriter implements PartitionWriter {
     // The writes now hold table locks, so a table definition that is unchanged here cannot change before the
     // commit.
     for (const [table, { existing }] of batch.plans)
-      if (!isDeepStrictEqual(await readTable(query, table), existing)) throw definitionChanged(table);
+      if (!isDeepStrictEqual(await readTable(query, table), existing)) throw definitionChangedError(table);
     for (const pending of this.#pending)
       if (batch.rejected.has(pending)) this.#reject(pending.record, batch.rejected.get(pending));
     this.#pending = this.#pending.filter((pending) => !batch.rejected.has(pending));
@@ -289,7 +289,7 @@ class PostgresWriter implements PartitionWriter {
         // A faulty trigger can also raise the SQLSTATEs in DEFINITION_CHANGED. Retry only if the table
         // definition really changed.
         if (stale && !isDeepStrictEqual(await readTable(query, table), existing))
-          throw definitionChanged(table);
+          throw definitionChangedError(table);
         throw error;
       }
     }
@@ -325,7 +325,7 @@ async function runDdl(query: Query, text: string): Promise<void> {
   });
 }
 
-function definitionChanged(table: string): RetriableError {
+function definitionChangedError(table: string): RetriableError {
   return new RetriableError(`The table ${table} was altered while a batch was being written.`);
 }
 

@@ -44,7 +44,8 @@ const CONFIG_DEF = {
     default: false,
   }),
   'pk.mode': oneOf(
-    "the source of the primary key: nothing, the record's topic, partition and offset, its key, or its value",
+    "the source of the primary key: `none`, `kafka` (the record's topic, partition and offset), " +
+      '`record_key` or `record_value`',
     ['none', 'kafka', 'record_key', 'record_value'],
     { default: 'none' },
   ),
@@ -58,7 +59,7 @@ const CONFIG_DEF = {
       default: false,
     },
   ),
-  'topics.to.tables.mapping': optional(list('tables of individual topics, as topic:table')),
+  'topics.to.tables.mapping': optional(list('the table name for individual topics, as topic:table pairs')),
   'quote.sql.identifiers': oneOf(
     'with `never`, table and column names are folded to lower case',
     ['always', 'never'],
@@ -103,7 +104,8 @@ const CONFIG_DEF = {
   'auto.create': boolean('whether a missing table is created', { default: false }),
   'auto.evolve': boolean('whether missing columns are added', { default: false }),
   'timestamp.column.type': oneOf(
-    'the type of new columns for instants. Default with a JDBC class name: timestamp',
+    'the type of the columns that the sink creates for timestamps. Default if connector.class is a ' +
+      'Java class name: timestamp',
     ['timestamptz', 'timestamp'],
     { default: 'timestamptz' },
   ),

@@ -100,18 +100,18 @@ export class TablePlan {
   #checkNewColumn(
     table: string,
     name: string,
-    pendingColumns: number,
+    pendingColumnCount: number,
     isKey: boolean,
     mayAdd: boolean,
   ): void {
-    const missing = `The table ${table} has no column ${JSON.stringify(name)}`;
+    const missingColumnMessage = `The table ${table} has no column ${JSON.stringify(name)}`;
     if (isKey && (this.existing !== undefined || this.primaryKey !== undefined))
-      throw new RecordError(`${missing}, and a primary key column cannot be added.`);
-    if (!mayAdd) throw new RecordError(`${missing}. ${this.#options.evolutionHint}`);
+      throw new RecordError(`${missingColumnMessage}, and a primary key column cannot be added.`);
+    if (!mayAdd) throw new RecordError(`${missingColumnMessage}. ${this.#options.evolutionHint}`);
     if (SYSTEM_COLUMNS.has(name))
-      throw new RecordError(`${missing}, and PostgreSQL reserves that name. Rename the field.`);
-    if ((this.existing?.usedSlots ?? 0) + this.added.size + pendingColumns >= MAX_COLUMNS)
-      throw new RecordError(`${missing}, and PostgreSQL allows at most ${MAX_COLUMNS} columns.`);
+      throw new RecordError(`${missingColumnMessage}, and PostgreSQL reserves that name. Rename the field.`);
+    if ((this.existing?.usedSlots ?? 0) + this.added.size + pendingColumnCount >= MAX_COLUMNS)
+      throw new RecordError(`${missingColumnMessage}, and PostgreSQL allows at most ${MAX_COLUMNS} columns.`);
   }
 
   #encode(table: string, name: string, data: Data, column: Column, isKey: boolean): string | null {

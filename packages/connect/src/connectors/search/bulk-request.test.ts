@@ -7,9 +7,9 @@ import { type BulkOptions, formatItem, readResponse, toAction, withTimestamp } f
 const OPTIONS: BulkOptions = {
   index: '{topic}',
   indexes: new Map(),
-  streams: false,
+  usesDataStreams: false,
   timeFields: [],
-  ids: () => 'key',
+  idSource: () => 'key',
   nullKeys: 'fail',
   versionHeader: undefined,
   nulls: 'delete',
@@ -28,7 +28,7 @@ function lines(record: SinkRecord, options: Partial<BulkOptions> = {}): readonly
 
 void test('uses the original topic in the id, and the routed topic in the index name', () => {
   const record = { ...sinkRecord(7, 'k', { n: 1 }), topic: 'All', originalTopic: 'eu' };
-  assert.deepEqual(lines(record, { index: '{topic}-{day}', ids: () => 'offset' }), [
+  assert.deepEqual(lines(record, { index: '{topic}-{day}', idSource: () => 'offset' }), [
     { index: { _index: 'all-2026-12-20', _id: 'eu+0+7', version: 7, version_type: 'external_gte' } },
     { n: 1 },
   ]);
@@ -42,14 +42,14 @@ void test('uses keys as ids for deletes and upserts, but not in data streams', (
     { update: { _index: 'clicks', _id: '{"a":2,"b":1}', retry_on_conflict: 3 } },
     { doc: { n: 2 }, doc_as_upsert: true },
   ]);
-  assert.deepEqual(lines(sinkRecord(7, 'k', {}), { streams: true })[0], {
+  assert.deepEqual(lines(sinkRecord(7, 'k', {}), { usesDataStreams: true })[0], {
     create: { _index: 'clicks', _id: 'clicks+0+7' },
   });
   assert.deepEqual(lines(sinkRecord(7, null, null)), []);
 });
 
 void test('applies index mappings of topics, generated ids and version headers', () => {
-  const generated = { indexes: new Map([['clicks', 'shop']]), ids: () => 'generated' as const };
+  const generated = { indexes: new Map([['clicks', 'shop']]), idSource: () => 'generated' as const };
   assert.deepEqual(lines(sinkRecord(7, 'k', {}), generated)[0], { index: { _index: 'shop' } });
   const record = { ...sinkRecord(7, 'k', {}), headers: { text: () => '9007199254740993' } as never };
   assert.equal(toAction(record, { ...OPTIONS, versionHeader: 'revision' })?.version, 9_007_199_254_740_993n);

@@ -21,7 +21,7 @@ export interface BulkOptions {
   /** The index names for individual topics, keyed by topic. They override `index`. */
   readonly indexes: ReadonlyMap<string, string>;
   /** Whether the index names refer to data streams, which are append-only and need `@timestamp`. */
-  readonly streams: boolean;
+  readonly usesDataStreams: boolean;
   /**
    * Candidate fields for `@timestamp`. The first field that the record has is used. The fallback is the
    * record's timestamp.
@@ -33,7 +33,7 @@ export interface BulkOptions {
    * - `offset`: the record's topic, partition and offset.
    * - `generated`: the search engine generates them.
    */
-  readonly ids: (topic: string) => 'key' | 'offset' | 'generated';
+  readonly idSource: (topic: string) => 'key' | 'offset' | 'generated';
   /** How to handle a null key if ids come from keys. */
   readonly nullKeys: 'offset' | 'fail';
   /** The record header that holds the document version. If undefined, the offset is the version. */
@@ -67,32 +67,34 @@ const INVALID_INDEX = /^$|^[-_+]|^\.\.?$|[\\/*?"<>|,#: \p{Cc}\p{Cs}]/u;
  * @throws RecordError or DataError
  */
 export function toAction(record: SinkRecord, options: BulkOptions): BulkAction | undefined {
-  let ids = options.ids(record.topic);
+  let idSource = options.idSource(record.topic);
   // A data stream cannot replace a document, so it would keep only the first record of each key.
-  if (ids === 'key' && options.streams) ids = 'offset';
+  if (idSource === 'key' && options.usesDataStreams) idSource = 'offset';
   if (record.value === null) {
     if (options.nulls === 'fail')
       throw new RecordError('The value is null. Set "behavior.on.null.values" to ignore or delete.');
-    if (options.nulls === 'ignore' || ids !== 'key' || record.key === null) return undefined;
+    if (options.nulls === 'ignore' || idSource !== 'key' || record.key === null) return undefined;
   }
-  if (ids === 'key' && record.key === null) {
+  if (idSource === 'key' && record.key === null) {
     if (options.nullKeys === 'fail')
-      throw new RecordError('The key is null, but it is the document id. Set "key.ignore" to true.');
-    ids = 'offset';
+      throw new RecordError(
+        'The key is null, so it cannot be used as the document id. Set "key.ignore" to true.',
+      );
+    idSource = 'offset';
   }
   const { originalTopic = record.topic, partition, offset } = record;
   const id =
-    ids === 'generated'
+    idSource === 'generated'
       ? undefined
-      : ids === 'key'
+      : idSource === 'key'
         ? keyId(record)
         : `${originalTopic}+${partition}+${offset}`;
   let type: BulkAction['type'] = options.method === 'upsert' ? 'update' : 'index';
   if (record.value === null) type = 'delete';
-  else if (options.streams) type = 'create';
+  else if (options.usesDataStreams) type = 'create';
   // Upserts get no version. The search engine increments the version on each update, so a later delete cannot
   // use the offset as its version either.
-  const versioned = id !== undefined && !options.streams && options.method === 'insert';
+  const versioned = id !== undefined && !options.usesDataStreams && options.method === 'insert';
   return {
     record,
     type,
@@ -242,7 +244,7 @@ export function readResponse(response: unknown, sent: readonly BulkAction[]): re
         `The search engine denied the write: ${detail}. Check the user's privileges.`,
       );
     if (!kind.includes('parsing') && MISCONFIGURED.test(reason))
-      throw new ConnectorFailure(`The index does not accept writes of this connector: ${detail}`);
+      throw new ConnectorFailure(`The index does not accept writes from this connector: ${detail}`);
     if (
       [408, 409, 429].includes(status) ||
       RETRIABLE_TYPES.test(kind) ||

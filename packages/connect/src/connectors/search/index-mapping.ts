@@ -58,7 +58,7 @@ export interface DocumentOptions {
 interface NewField {
   /** The field's mapping type, or undefined to leave the choice to dynamic mapping. */
   readonly type: string | undefined;
-  readonly number: 'integer' | 'fraction' | undefined;
+  readonly numberKind: 'integer' | 'fraction' | undefined;
 }
 
 export interface EncodedDocument {
@@ -107,7 +107,7 @@ export function encodeDocument(
   const encoder = new Encoder(options, (mapping.dynamic_templates?.length ?? 0) > 0);
   const source = encoder.encode(value, schema, { path: '', node: mapping, dynamic: true, depth: 0 });
   if (!isPlainObject(source))
-    throw new DataError('The value must be a struct or a JSON object to be a document.');
+    throw new DataError('The value must be a struct or a JSON object, because it is stored as a document.');
   return { source, newFields: encoder.newFields };
 }
 
@@ -131,7 +131,7 @@ export function mappingUpdate(documents: readonly EncodedDocument[]): MappingNod
  */
 function addField(fields: Map<string, NewField>, path: string, field: NewField): void {
   const known = fields.get(path);
-  if (known === undefined || (known.number === 'integer' && field.number === 'fraction'))
+  if (known === undefined || (known.numberKind === 'integer' && field.numberKind === 'fraction'))
     fields.set(path, field);
 }
 
@@ -195,12 +195,12 @@ class Encoder {
     if (this.#options.merged && isNumeric(payload) && !isLong(payload) && exactDouble(payload) === undefined)
       throw new DataError(`An upsert would round ${describeValue(payload)}. Set "write.method" to insert.`);
     if (node === undefined && dynamic) {
-      const number = isNumeric(payload) ? (isLong(payload) ? 'integer' : 'fraction') : undefined;
-      const inferred = number === undefined ? undefined : number === 'integer' ? 'long' : 'double';
+      const numberKind = isNumeric(payload) ? (isLong(payload) ? 'integer' : 'fraction') : undefined;
+      const inferred = numberKind === undefined ? undefined : numberKind === 'integer' ? 'long' : 'double';
       const declared = this.#options.usesSchema && schema !== undefined ? fieldType(schema) : undefined;
       addField(this.newFields, path, {
         type: this.#hasTemplates ? undefined : (declared ?? inferred),
-        number,
+        numberKind,
       });
     }
     return payload;

@@ -44,10 +44,10 @@ export interface SearchWriterOptions {
   readonly engine: SearchEngine;
   readonly catalog: IndexCatalog;
   readonly bulk: BulkOptions;
-  readonly documents: (topic: string) => DocumentOptions;
+  readonly documentOptions: (topic: string) => DocumentOptions;
   readonly maxRequestBytes: number;
   /** Whether a record overwrites a stored document that has a higher version. */
-  readonly overwrites: boolean;
+  readonly overwritesOnConflict: boolean;
   /** Handles a record that is not stored. Depending on the config, it rejects, logs or ignores the record. */
   readonly reject: (
     kind: RejectionReason,
@@ -142,13 +142,18 @@ export class SearchWriter implements SinkWriter {
   }
 
   #encode(actions: readonly BulkAction[], mapping: MappingNode, reject: RejectHandler): readonly Encoded[] {
-    const { bulk, documents } = this.#options;
+    const { bulk, documentOptions } = this.#options;
     return actions.flatMap((action): Encoded[] => {
       const { record } = action;
       if (action.type === 'delete') return [{ item: { ...action, source: undefined }, document: undefined }];
       try {
-        const document = encodeDocument(record.value, record.valueSchema, mapping, documents(record.topic));
-        const source = bulk.streams
+        const document = encodeDocument(
+          record.value,
+          record.valueSchema,
+          mapping,
+          documentOptions(record.topic),
+        );
+        const source = bulk.usesDataStreams
           ? withTimestamp(document.source, record, bulk.timeFields)
           : document.source;
         return [{ item: { ...action, source: JSON.stringify(source) }, document }];
@@ -171,7 +176,8 @@ export class SearchWriter implements SinkWriter {
       const item = items[position]!;
       if (result.outcome === 'stored') overwrites.delete(item.id);
       else if (result.outcome === 'rejected') failures.push(['malformed', item.record, result.error]);
-      else if (this.#options.overwrites) overwrites.set(item.id, { ...item, version: result.storedVersion });
+      else if (this.#options.overwritesOnConflict)
+        overwrites.set(item.id, { ...item, version: result.storedVersion });
       else failures.push(['conflict', item.record, result.error]);
     }
     if (overwrites.size > 0) {
@@ -239,9 +245,9 @@ function parentPaths(path: string): readonly string[] {
 function safePrefixLength(encoded: readonly Encoded[]): number {
   const integers = new Set<string>();
   for (const [position, { document }] of encoded.entries()) {
-    for (const [path, { number }] of document?.newFields ?? []) {
-      if (number === 'fraction' && integers.has(path)) return position;
-      if (number === 'integer') integers.add(path);
+    for (const [path, { numberKind }] of document?.newFields ?? []) {
+      if (numberKind === 'fraction' && integers.has(path)) return position;
+      if (numberKind === 'integer') integers.add(path);
     }
   }
   return encoded.length;

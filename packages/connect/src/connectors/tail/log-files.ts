@@ -53,7 +53,9 @@ export function nodeLogFiles({ roots, allowedPaths }: LogLocations): LogFiles {
     if (allowedPaths !== undefined && !isAllowedPath(real, allowedPaths))
       throw new Error(`${path} is outside the paths that this worker allows (--allow-path).`);
     if (roots !== undefined && !isAllowedPath(real, roots))
-      throw new Error(`${path} links to a file outside its pattern. To read it, set follow.symlinks=true.`);
+      throw new Error(
+        `${path} is a link to a file outside the configured directories. To read it, set follow.symlinks=true.`,
+      );
   };
   return {
     list: (path) => disk.list(path),

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { readLine } from './log-formats.ts';
+import { parseLine } from './log-formats.ts';
 
 const COMMON = '203.0.113.7 - ann [20/Dec/2026:09:00:00 +0900] "GET /books?q=1 HTTP/1.1" 200 5120';
 
 void test('parses an access log line and uses its time as the timestamp', () => {
-  const { value, timestamp } = readLine(
+  const { value, timestamp } = parseLine(
     `${COMMON} "https://shop.example/" "Mozilla/5.0 (\\"X\\")"`,
     'combined',
   );
@@ -25,26 +25,26 @@ void test('parses an access log line and uses its time as the timestamp', () => 
     vhost: null,
     proxies: null,
   });
-  assert.deepEqual((readLine(COMMON, 'common').value as { agent: unknown }).agent, null);
+  assert.deepEqual((parseLine(COMMON, 'common').value as { agent: unknown }).agent, null);
 });
 
 void test('keeps a malformed request line unparsed', () => {
   const line = '::1 - - [20/Dec/2026:09:00:00 +0000] "\\x16\\x03\\xec\\xb1\\x85" 400 - "-" "-"';
-  const value = readLine(line, 'combined').value as Readonly<Record<string, unknown>>;
+  const value = parseLine(line, 'combined').value as Readonly<Record<string, unknown>>;
   assert.equal(value['request'], '\u0016\u0003책');
   assert.deepEqual([value['method'], value['size'], value['agent'], value['user']], [null, null, null, null]);
 });
 
 void test('parses JSON, passes text through, and rejects a line of another format', () => {
-  assert.deepEqual(readLine('{"a":1}', 'json').value, { a: 1 });
-  assert.equal(readLine('{"a":1}', 'text').value, '{"a":1}');
-  assert.throws(() => readLine('{', 'json'), { name: 'DataError' });
-  assert.throws(() => readLine('started', 'combined'), /does not have the combined log format/);
+  assert.deepEqual(parseLine('{"a":1}', 'json').value, { a: 1 });
+  assert.equal(parseLine('{"a":1}', 'text').value, '{"a":1}');
+  assert.throws(() => parseLine('{', 'json'), { name: 'DataError' });
+  assert.throws(() => parseLine('started', 'combined'), /does not have the combined log format/);
 });
 
 const REST = '[20/Dec/2026:09:00:00 +0000] "GET / HTTP/1.1" 200 5';
 const fields = (line: string, format: 'common' | 'combined' = 'common'): Readonly<Record<string, unknown>> =>
-  readLine(line, format).value as Readonly<Record<string, unknown>>;
+  parseLine(line, format).value as Readonly<Record<string, unknown>>;
 
 void test('separates the vhost, the client and its proxies', () => {
   for (const [prefix, ...expected] of [

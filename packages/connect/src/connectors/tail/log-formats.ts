@@ -53,7 +53,7 @@ const WEB_SCHEMA: DataSchema = {
  *
  * @throws DataError if the line does not match the format
  */
-export function readLine(line: string, format: LogFormat): SourceRecord {
+export function parseLine(line: string, format: LogFormat): SourceRecord {
   if (format === 'text') return { value: line, valueSchema: TEXT };
   if (format === 'json') return { value: parseJson(line) };
   const fail = (): never => {

@@ -11,7 +11,7 @@ import { asSentence, errorMessage } from '../../sink/retry.ts';
 import { classifyRecordError } from '../../source/source-record.ts';
 import { nodeLogFiles, patternRoot } from './log-files.ts';
 import { LogFollower, type LogReader } from './log-follower.ts';
-import { LOG_FORMATS, readLine } from './log-formats.ts';
+import { LOG_FORMATS, parseLine } from './log-formats.ts';
 
 const CONFIG_DEF = {
   file: readablePath(list('the files to read: paths, or patterns such as /var/log/nginx/*.log'), (patterns) =>
@@ -30,7 +30,8 @@ const CONFIG_DEF = {
     { default: 'none' },
   ),
   'follow.symlinks': boolean(
-    "read a symbolic link that matches a pattern even if it leads out of the pattern's directory, as in Kubernetes",
+    "whether to follow a symbolic link that matches a pattern but points outside the pattern's " +
+      'directory, as Kubernetes log links do',
     { default: false },
   ),
   'max.line.bytes': integer('the maximum size of a line with its newline; a longer line is an error', {
@@ -101,7 +102,7 @@ function lineSender({
   const sendLines = async (path: string, lines: readonly string[]): Promise<void> => {
     const parsed = lines.flatMap((line): { line: string; record: SourceRecord }[] => {
       try {
-        return [{ line, record: readLine(line, config.format) }];
+        return [{ line, record: parseLine(line, config.format) }];
       } catch (error) {
         reject(path, line, error);
         return [];

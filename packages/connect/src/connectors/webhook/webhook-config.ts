@@ -58,7 +58,8 @@ export const WEBHOOK_CONFIG_DEF = {
   'oauth2.client.secret': optional(secret(nonEmptyString('the client secret'))),
   'oauth2.client.scope': optional(nonEmptyString('the scope')),
   'oauth2.client.auth.mode': oneOf(
-    'whether the client secret is sent in a header or in the form',
+    'whether the client secret is sent in the Authorization header (`header`) or in the ' +
+      'form-encoded body (`url`)',
     ['header', 'url'],
     {
       default: 'header',
@@ -121,7 +122,10 @@ export const WEBHOOK_CONFIG_DEF = {
     },
   ),
   'retry.on.status.codes': optional(
-    statusCodes('the status codes that are retried, such as 404,500-; by default 408,425,429,500-'),
+    statusCodes(
+      'the status codes that are retried, as codes and ranges; `500-` means 500 and above. Default: ' +
+        '408,425,429,500-',
+    ),
   ),
   ...RETRY_CONFIG_DEF,
   'http.timeout': integer('the timeout of one request, in seconds', { default: 30, min: 1, max: 2_000_000 }),
@@ -133,7 +137,7 @@ export const WEBHOOK_CONFIG_DEF = {
     nonEmptyString('a topic for the error of each record that was not delivered'),
   ),
   'report.errors.as': oneOf(
-    'the value in the error topic: the message, or the response as JSON',
+    'the value written to the error topic: the error message, or the HTTP response as JSON',
     ['error_string', 'http_response'],
     {
       default: 'error_string',
@@ -180,7 +184,8 @@ export function validateWebhookConfig(config: WebhookConfig): readonly string[] 
     errors.push('"batch.json.as.array" can be false only if "batch.max.size" is 1.');
   if (replacements(config) === undefined)
     errors.push(
-      '"regex.patterns" must hold valid regular expressions, and "regex.replacements" one text for each.',
+      '"regex.patterns" must hold valid regular expressions, and "regex.replacements" must hold one ' +
+        'replacement for each of them.',
     );
   return errors;
 }
@@ -290,7 +295,7 @@ function signingSecret(doc: string): ConfigKey<Buffer> {
   return {
     ...nonEmptyString(doc),
     default: undefined,
-    kind: 'whsec_ and at least 16 bytes in base64',
+    kind: 'whsec_ followed by a base64-encoded key of at least 16 bytes',
     parse: signingKey,
   };
 }

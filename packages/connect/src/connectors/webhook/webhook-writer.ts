@@ -24,7 +24,7 @@ import { DataError } from '../../data/data-error.ts';
 import { READABLE, stringifyJson, toPayload } from '../../data/payload.ts';
 import { getField, isPlainObject } from '../../data/schema.ts';
 import { bisectBatch } from '../../sink/bisect-batch.ts';
-import { replaceFirst } from '../../transforms/java-pattern.ts';
+import { javaReplace } from '../../transforms/java-pattern.ts';
 import { exchange, type HttpEndpoint, type HttpResponse } from '../http-client.ts';
 import { type OAuthClient, signatureHeaders } from './webhook-auth.ts';
 import { batchSize, replacements, type WebhookConfig } from './webhook-config.ts';
@@ -135,7 +135,7 @@ export class WebhookRequests {
         ? value
         : stringifyJson(value, value === null ? undefined : valueSchema);
     // The patterns are global, so this replaces every match.
-    for (const [pattern, replacement] of this.#replacements) text = replaceFirst(text, pattern, replacement);
+    for (const [pattern, replacement] of this.#replacements) text = javaReplace(text, pattern, replacement);
     if (!text.isWellFormed())
       throw new RecordError('The value has an unpaired surrogate, which UTF-8 cannot encode.');
     return Buffer.from(text);
@@ -204,7 +204,7 @@ export class WebhookWriter implements SinkWriter {
   readonly #outcomes = new WeakMap<SinkRecord, HttpResponse | Error | null>();
   readonly #reported = new WeakSet<SinkRecord>();
   /** The number of failed attempts of each request, keyed by its first record. */
-  readonly #failures = new WeakMap<SinkRecord, number>();
+  readonly #failedAttempts = new WeakMap<SinkRecord, number>();
 
   constructor(options: WebhookWriterOptions) {
     this.#options = options;
@@ -238,12 +238,12 @@ export class WebhookWriter implements SinkWriter {
 
   #toMessage(record: SinkRecord): Message | undefined {
     const { requests, config, logger } = this.#options;
-    const nulls = record.value === null ? config['behavior.on.null.values'] : undefined;
+    const nullBehavior = record.value === null ? config['behavior.on.null.values'] : undefined;
     try {
-      if (nulls === 'fail')
+      if (nullBehavior === 'fail')
         throw new RecordError('The value is null. Set "behavior.on.null.values" to ignore or delete.');
-      if (nulls !== 'ignore' && nulls !== 'log') return requests.toMessage(record);
-      if (nulls === 'log') {
+      if (nullBehavior !== 'ignore' && nullBehavior !== 'log') return requests.toMessage(record);
+      if (nullBehavior === 'log') {
         const { topic, partition, offset } = record;
         logger.info({ event: 'sink.tombstone_skipped', topic, partition, offset }, 'tombstone skipped');
       }
@@ -279,12 +279,13 @@ export class WebhookWriter implements SinkWriter {
       failure = error;
     }
     const { record } = batch[0]!;
-    const failures = (this.#failures.get(record) ?? 0) + 1;
-    this.#failures.set(record, failures);
+    const failedAttempts = (this.#failedAttempts.get(record) ?? 0) + 1;
+    this.#failedAttempts.set(record, failedAttempts);
     const transient = response === undefined || isTransient(response.status);
-    if (failures <= (config['max.retries'] ?? (transient ? Infinity : DEFAULT_RECORD_RETRIES))) throw failure;
+    if (failedAttempts <= (config['max.retries'] ?? (transient ? Infinity : DEFAULT_RECORD_RETRIES)))
+      throw failure;
     if (!transient) throw this.#permanentError(response!);
-    const message = `${failure.message} The request failed ${failures} times ("max.retries").`;
+    const message = `${failure.message} The request failed ${failedAttempts} times ("max.retries").`;
     if (config['behavior.on.error'] === 'fail') throw new ConnectorFailure(message, { cause: failure });
     for (const item of batch) this.#outcomes.set(item.record, new DeliveryError(message, response));
   }

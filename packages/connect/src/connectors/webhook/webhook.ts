@@ -42,7 +42,7 @@ export const webhook = defineSink({
     'http.connect.timeout.ms': 'http.request.timeout.ms also limits connecting',
     'ssl.enabled': 'the scheme of the URL determines whether TLS is used',
     'confluent.license': 'no license is needed',
-    'confluent.topic.': "they configure the topic for Confluent's license",
+    'confluent.topic.': 'Moldau has no Confluent license topic',
     'reporter.':
       "reports are written as plain text to the connector's own cluster, and their topics use the " +
       "broker's defaults",

@@ -10,7 +10,7 @@ import { conform, getDefault, fromBase64, isFieldHolder, mapItems } from '../../
 import { atField, DataError, mismatch } from '../../data/data-error.ts';
 import {
   decimalValue,
-  isTime,
+  isConnectTemporal,
   getLogicalType,
   temporalCount,
   temporalText,
@@ -28,13 +28,13 @@ const fieldsByName = memoizeBySchema(
 /**
  * Returns the schema of the field `name` of `source`. If `source` is a map, returns the schema of its values.
  */
-export function fieldSource(source: DataSchema | undefined, name: string): DataSchema | undefined {
+export function sourceFieldSchema(source: DataSchema | undefined, name: string): DataSchema | undefined {
   if (source === undefined) return undefined;
   return source.type === 'json' ? JSON_VALUE : (source.values ?? fieldsByName(source).get(name));
 }
 
 /** Returns the schema of the elements, keys or values of `source`. */
-export function partSource(
+export function sourcePartSchema(
   source: DataSchema | undefined,
   part: 'items' | 'keys' | 'values',
 ): DataSchema | undefined {
@@ -64,7 +64,7 @@ export function adaptScalar(value: unknown, source: DataSchema | undefined, targ
   if (from === undefined) return conform(target, value);
   const to = getTemporalType(target);
   if (to === undefined && target.type !== 'string')
-    return conform(target, isTime(source) ? temporalCount(source, value) : value);
+    return conform(target, isConnectTemporal(source) ? temporalCount(source, value) : value);
   if (to !== undefined && to.kind !== from.kind)
     throw new DataError(`Expected a ${to.kind}, but found a ${from.kind}.`);
   const isNumericTarget = to !== undefined && 'unit' in to && target.type !== 'string';
@@ -115,7 +115,7 @@ export function adaptValue(
   const value = withDefault(input, source, replaceNull);
   if (target === undefined || value === null || value === undefined) return value;
   const part = (item: unknown, name: 'items' | 'keys' | 'values'): unknown =>
-    adaptValue(item, partSource(source, name), target[name], replaceNull);
+    adaptValue(item, sourcePartSchema(source, name), target[name], replaceNull);
   switch (target.type) {
     case 'json':
       return toPayload(source, value, READABLE);
@@ -131,7 +131,7 @@ export function adaptValue(
           setField(
             struct,
             name,
-            adaptValue(item, fieldSource(source, name), fieldsByName(target).get(name), replaceNull),
+            adaptValue(item, sourceFieldSchema(source, name), fieldsByName(target).get(name), replaceNull),
           );
         } catch (error) {
           throw atField(name, error);

@@ -20,14 +20,20 @@ import {
   toUnscaled,
 } from '../../data/exact-number.ts';
 import { checkDepth, ValueBudget } from '../../data/limits.ts';
-import { getScale, isDecimal, isTime, temporalCount, temporalValue } from '../../data/logical-type.ts';
+import {
+  getScale,
+  isDecimal,
+  isConnectTemporal,
+  temporalCount,
+  temporalValue,
+} from '../../data/logical-type.ts';
 import { READABLE, toPayload } from '../../data/payload.ts';
 import { type DataSchema, getField, isPlainObject, setField } from '../../data/schema.ts';
 import { decodeUtf8, encodeUtf8 } from '../../data/value-text.ts';
 import {
   adaptScalar,
-  fieldSource,
-  partSource,
+  sourceFieldSchema,
+  sourcePartSchema,
   requireFields,
   toEntries,
   withDefault,
@@ -282,7 +288,7 @@ class Decoder {
     checkDepth(depth);
     this.#budget.reserve(type.fields.size);
     const wasUntyped = this.#untyped;
-    const typed = !wasUntyped && this.#nesting.enter(type);
+    const typed = !wasUntyped && this.#nesting.tryEnter(type);
     this.#untyped = !typed;
     const record: Record<string, unknown> = {};
     for (const [name, field] of type.fields)
@@ -340,7 +346,7 @@ class Decoder {
       case 'int':
       case 'long': {
         const value = conformInteger(schema.type as 'int64', input.long());
-        return isTime(schema) ? temporalValue(schema, toBigInt(value)) : value;
+        return isConnectTemporal(schema) ? temporalValue(schema, toBigInt(value)) : value;
       }
       case 'float':
         return shortestFloat32(input.float());
@@ -396,13 +402,13 @@ class Encoder {
         return this.#union(type, value, source, depth);
       case 'array':
         return this.#block(value, (item) =>
-          this.#value(type.items, item, partSource(source, 'items'), depth + 1),
+          this.#value(type.items, item, sourcePartSchema(source, 'items'), depth + 1),
         );
       case 'map':
         return this.#block(toEntries(value), (entry) => {
           const [key, item] = entry as readonly [unknown, unknown];
-          this.#value(type.keys, key, partSource(source, 'keys'), depth + 1);
-          this.#value(type.values, item, partSource(source, 'values'), depth + 1);
+          this.#value(type.keys, key, sourcePartSchema(source, 'keys'), depth + 1);
+          this.#value(type.values, item, sourcePartSchema(source, 'values'), depth + 1);
         });
       default:
         return this.#scalar(type, adaptScalar(value, source, type.schema));
@@ -416,7 +422,7 @@ class Encoder {
         const input = getField(struct, name);
         if (input === undefined)
           this.#value(field.type, defaultValue(field.type, field.default), undefined, depth);
-        else this.#value(field.type, input, fieldSource(source, name), depth);
+        else this.#value(field.type, input, sourceFieldSchema(source, name), depth);
       } catch (error) {
         throw atField(name, error);
       }
@@ -424,7 +430,7 @@ class Encoder {
 
   #union(type: AvroUnion, value: unknown, source: DataSchema | undefined, depth: number): void {
     if (value === null || value === undefined) {
-      if (type.nullIndex < 0) throw mismatch('a value of a union without null', null);
+      if (type.nullIndex < 0) throw mismatch('a non-null value (the union has no null branch)', null);
       return this.#output.long(type.nullIndex);
     }
     const only = onlyBranch(type);
@@ -443,7 +449,7 @@ class Encoder {
         value,
       );
     this.#output.long(index);
-    return this.#value(type.branches[index]!, member, fieldSource(source, name), depth + 1);
+    return this.#value(type.branches[index]!, member, sourceFieldSchema(source, name), depth + 1);
   }
 
   #block(items: unknown, writeItem: (item: unknown) => void): void {
@@ -462,7 +468,9 @@ class Encoder {
         return output.boolean(value as boolean);
       case 'int':
       case 'long':
-        return output.long(isTime(type.schema) ? temporalCount(type.schema, value) : toBigInt(value));
+        return output.long(
+          isConnectTemporal(type.schema) ? temporalCount(type.schema, value) : toBigInt(value),
+        );
       case 'float':
         return output.float(value as number);
       case 'double':

@@ -35,7 +35,7 @@ import {
   TIME,
   TIMESTAMP,
 } from '../../data/schema.ts';
-import { connectAttributes, toConnectAttributes } from './connect-attributes.ts';
+import { readConnectAttributes, toConnectAttributes } from './connect-attributes.ts';
 import type { RecordNesting } from './record-nesting.ts';
 
 const UNION_NAME = 'io.confluent.connect.avro.Union';
@@ -243,7 +243,7 @@ function scalar(kind: keyof typeof PRIMITIVES, attributes: Attributes): AvroScal
   const { logicalType, scale = 0, precision, 'connect.type': narrowType } = attributes;
   const type =
     kind === 'int' && (narrowType === 'int8' || narrowType === 'int16') ? narrowType : PRIMITIVES[kind];
-  const declared: DataSchema = { type, ...connectAttributes(attributes) };
+  const declared: DataSchema = { type, ...readConnectAttributes(attributes) };
   if (type === 'bytes' && logicalType === 'decimal') {
     const digits =
       Number.isSafeInteger(precision) && (precision as number) > 0 ? (precision as number) : undefined;
@@ -284,13 +284,13 @@ export function toDataSchema(type: AvroType, nesting: RecordNesting, depth = 0):
   const recurse = (inner: AvroType): DataSchema => toDataSchema(inner, nesting, depth + 1);
   switch (type.kind) {
     case 'array':
-      return { type: 'array', items: recurse(type.items), ...connectAttributes(type.attributes) };
+      return { type: 'array', items: recurse(type.items), ...readConnectAttributes(type.attributes) };
     case 'map':
       return {
         type: 'map',
         keys: recurse(type.keys),
         values: recurse(type.values),
-        ...connectAttributes(type.attributes),
+        ...readConnectAttributes(type.attributes),
       };
     case 'union': {
       const optional = type.nullIndex < 0 ? {} : { optional: true };
@@ -306,7 +306,7 @@ export function toDataSchema(type: AvroType, nesting: RecordNesting, depth = 0):
       return { type: 'struct', name: UNION_NAME, ...optional, fields };
     }
     case 'record': {
-      if (!nesting.enter(type)) return { type: 'json' };
+      if (!nesting.tryEnter(type)) return { type: 'json' };
       nesting.countFields(type.fields.size);
       const fields = [...type.fields].map(([field, item]): FieldSchema => ({
         ...recurse(item.type),
@@ -321,7 +321,7 @@ export function toDataSchema(type: AvroType, nesting: RecordNesting, depth = 0):
         type: 'struct',
         ...(generated ? {} : { name: type.name }),
         ...(typeof doc === 'string' ? { doc } : {}),
-        ...connectAttributes(type.attributes),
+        ...readConnectAttributes(type.attributes),
         fields,
       };
     }
@@ -404,20 +404,20 @@ const RESERVED_NAME = /^(?:null|boolean|int|long|float|double|bytes|string|recor
 /**
  * Returns the JSON of an Avro schema.
  *
- * @param metadata whether to add the `connect.*` attributes (`connect.meta.data`)
+ * @param includeConnectAttributes whether to add the `connect.*` attributes (`connect.meta.data`)
  * @throws DataError if a field name is not valid in Avro
  */
-export function avroSchemaFor(schema: DataSchema, metadata = true): unknown {
-  return new AvroSchemaBuilder(metadata).buildType(schema);
+export function avroSchemaFor(schema: DataSchema, includeConnectAttributes = true): unknown {
+  return new AvroSchemaBuilder(includeConnectAttributes).buildType(schema);
 }
 
 class AvroSchemaBuilder {
-  readonly #metadata: boolean;
+  readonly #includeConnectAttributes: boolean;
   /** The definitions of the records so far, by name. Avro allows each name to be defined once. */
   readonly #records = new Map<string, string>();
 
-  constructor(metadata: boolean) {
-    this.#metadata = metadata;
+  constructor(includeConnectAttributes: boolean) {
+    this.#includeConnectAttributes = includeConnectAttributes;
   }
 
   buildType(schema: DataSchema): unknown {
@@ -430,7 +430,7 @@ class AvroSchemaBuilder {
   #buildRequiredType(schema: DataSchema): unknown {
     const { type, keys, values } = schema;
     if (type === 'json') return this.#buildRequiredType({ type: 'string', name: JSON_TEXT, version: 1 });
-    const attributes = this.#metadata ? toConnectAttributes(schema) : {};
+    const attributes = this.#includeConnectAttributes ? toConnectAttributes(schema) : {};
     if (type === 'struct') return this.#record(schema, schema.name ?? DEFAULT_NAME, attributes);
     if (type === 'array') return { type, items: this.buildType(schema.items!), ...attributes };
     if (type === 'map') {

@@ -6,7 +6,7 @@ import { type DataSchema, isPlainObject } from '../../data/schema.ts';
 type Metadata = Pick<DataSchema, 'name' | 'version' | 'parameters'>;
 
 /** Reads the attributes of a registered type. Malformed ones are ignored. */
-export function connectAttributes(attributes: Readonly<Record<string, unknown>>): Metadata {
+export function readConnectAttributes(attributes: Readonly<Record<string, unknown>>): Metadata {
   const { 'connect.name': name, 'connect.version': version, 'connect.parameters': parameters } = attributes;
   const hasValidParameters =
     isPlainObject(parameters) && Object.values(parameters).every((item) => typeof item === 'string');

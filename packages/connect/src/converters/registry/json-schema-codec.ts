@@ -31,7 +31,7 @@ import {
 } from '../../data/schema.ts';
 import { SchemaCache } from '../converter.ts';
 import { adaptValue } from './adapt-value.ts';
-import { connectAttributes, toConnectAttributes } from './connect-attributes.ts';
+import { readConnectAttributes, toConnectAttributes } from './connect-attributes.ts';
 import { expandSchema, type RecordNesting } from './record-nesting.ts';
 import type { SchemaFormat } from './registry-converter.ts';
 import type { RegisteredSchema } from './schema-registry.ts';
@@ -117,11 +117,11 @@ class JsonSchemaReader {
       [];
     if (scalar === undefined) return ANY;
     const logical = typeof title === 'string' && (title === DECIMAL || LOGICAL_TYPES.has(title));
-    return { type: scalar, ...(logical ? { name: title } : {}), ...connectAttributes(node) };
+    return { type: scalar, ...(logical ? { name: title } : {}), ...readConnectAttributes(node) };
   }
 
   #struct(node: Node, properties: Node, recurse: (inner: unknown) => DataSchema): DataSchema {
-    if (!this.#nesting.enter(node)) return ANY;
+    if (!this.#nesting.tryEnter(node)) return ANY;
     const required = new Set<unknown>(Array.isArray(node.required) ? node.required : []);
     const connectIndex = (property: unknown): number =>
       Number((isPlainObject(property) ? property['connect.index'] : undefined) ?? 0);
@@ -136,7 +136,7 @@ class JsonSchemaReader {
     return {
       type: 'struct',
       ...(typeof node.title === 'string' ? { name: node.title } : {}),
-      ...connectAttributes(node),
+      ...readConnectAttributes(node),
       fields,
     };
   }
@@ -302,7 +302,7 @@ export function jsonSchemaFormat(options: JsonSchemaOptions = {}): SchemaFormat 
       );
       const validate = lazyValidator(registered);
       // A schema that Kafka Connect did not generate has no logical types, so times are written as text.
-      const fromConnect = registered.text.includes('"connect.type"');
+      const isGeneratedByConnect = registered.text.includes('"connect.type"');
       return {
         read(bytes) {
           const value = parseJsonBytes(bytes);
@@ -314,7 +314,7 @@ export function jsonSchemaFormat(options: JsonSchemaOptions = {}): SchemaFormat 
         },
         write({ schema, value }) {
           const text =
-            fromConnect && schema !== undefined
+            isGeneratedByConnect && schema !== undefined
               ? stringifyJson(adaptValue(value, schema, declared, replaceNull), declared, { plainDecimals })
               : stringifyJson(value, schema, { ...READABLE, replaceNull });
           validate(text);

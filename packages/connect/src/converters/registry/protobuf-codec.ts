@@ -18,14 +18,14 @@ import { conform, mapItems } from '../../data/conform.ts';
 import { atField, DataError, describeValue, mismatch } from '../../data/data-error.ts';
 import { shortestFloat32, toBigInt } from '../../data/exact-number.ts';
 import { checkDepth, MAX_DEPTH, ValueBudget } from '../../data/limits.ts';
-import { isTime, temporalCount } from '../../data/logical-type.ts';
+import { isConnectTemporal, temporalCount } from '../../data/logical-type.ts';
 import { READABLE, toPayload } from '../../data/payload.ts';
 import { type Data, type DataSchema, getField, setField } from '../../data/schema.ts';
 import { decodeUtf8, encodeUtf8 } from '../../data/value-text.ts';
 import {
   adaptScalar,
-  fieldSource,
-  partSource,
+  sourceFieldSchema,
+  sourcePartSchema,
   requireFields,
   toEntries,
   withDefault,
@@ -132,7 +132,10 @@ function withDataErrors<T>(read: () => T): T {
 
 function readMessageType(reader: protobuf.Reader, messages: readonly protobuf.Type[]): protobuf.Type {
   const count = reader.sint32();
-  if (count < 0 || count > MAX_DEPTH) throw new DataError(`Invalid Protobuf data: ${count} message indexes.`);
+  if (count < 0 || count > MAX_DEPTH)
+    throw new DataError(
+      `Invalid Protobuf data: the record declares ${count} message indexes, which is out of range.`,
+    );
   let type: protobuf.Type | undefined;
   for (let level = 0; level < Math.max(count, 1); level++) {
     const index = count === 0 ? 0 : reader.sint32();
@@ -193,7 +196,7 @@ class Decoder {
       if (known.schema.type === 'bytes') this.#budget.reserveText(String(value).length);
       return wasUntyped ? toPayload(known.schema, value, READABLE) : value;
     }
-    const typed = !wasUntyped && this.#nesting.enter(type);
+    const typed = !wasUntyped && this.#nesting.tryEnter(type);
     this.#untyped = !typed;
     const struct = this.#struct(fields, found, depth + 1);
     if (typed) this.#nesting.leave();
@@ -386,8 +389,8 @@ class Encoder {
           union === undefined
             ? struct
             : requireFields(getField(struct, union) ?? {}, new Set(partOf!.oneof), union);
-        const fieldSchema = fieldSource(
-          union === undefined ? source : fieldSource(source, union),
+        const fieldSchema = sourceFieldSchema(
+          union === undefined ? source : sourceFieldSchema(source, union),
           field.name,
         );
         const input = withDefault(getField(parent, field.name), fieldSchema, this.#replaceNull);
@@ -413,14 +416,14 @@ class Encoder {
     } else if (field.key !== undefined)
       for (const [key, item] of toEntries(value)) {
         this.#writer.uint32(id * 8 + LENGTH_DELIMITED).fork();
-        this.#value(1, field.key, key, partSource(source, 'keys'), depth + 1);
-        this.#value(2, field.value, item, partSource(source, 'values'), depth + 1);
+        this.#value(1, field.key, key, sourcePartSchema(source, 'keys'), depth + 1);
+        this.#value(2, field.value, item, sourcePartSchema(source, 'values'), depth + 1);
         this.#writer.ldelim();
       }
     // Repeated fields are written unpacked. The specification requires readers to accept both encodings.
     else if (repeated)
       mapItems(value, (item) =>
-        this.#value(id, field.value, item, partSource(source, 'items'), depth + 1, delimited),
+        this.#value(id, field.value, item, sourcePartSchema(source, 'items'), depth + 1, delimited),
       );
     else this.#value(id, field.value, value, source, depth, delimited);
   }
@@ -463,7 +466,7 @@ function writeScalar(
     return void writer.bytes(typeof value === 'string' ? encodeUtf8(value) : (value as Uint8Array));
   if (type === 'bool') return void writer.bool(value as boolean);
   if (type === 'float' || type === 'double') return void writer[type](value as number);
-  const integer = isTime(schema) ? temporalCount(schema, value) : toBigInt(value);
+  const integer = isConnectTemporal(schema) ? temporalCount(schema, value) : toBigInt(value);
   const bits = type.endsWith('64') ? 64 : 32;
   if (/^(?:uint|fixed)/.test(type) && BigInt.asUintN(bits, integer) !== integer)
     throw new DataError(`The integer ${describeValue(value)} is outside the range of ${type}.`);

@@ -338,7 +338,7 @@ export function toDataSchema(
   if (value.kind === 'scalar') return value.schema;
   if (value.known !== undefined) return value.known.schema;
   checkDepth(depth);
-  if (!nesting.enter(value.type)) return { type: 'json' };
+  if (!nesting.tryEnter(value.type)) return { type: 'json' };
   const layout = getLayout(value.type);
   nesting.countFields(layout.fields.length);
   const fields: FieldSchema[] = [];

@@ -32,7 +32,7 @@ export class RecordNesting {
    * Enters a record and returns true. If the record is untyped at this position, returns false without
    * entering it.
    */
-  enter(type: object): boolean {
+  tryEnter(type: object): boolean {
     if (this.#enclosingTypes.length >= this.#typedDepth || this.#enclosingTypes.includes(type)) return false;
     this.#enclosingTypes.push(type);
     return true;

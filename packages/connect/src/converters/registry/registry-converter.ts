@@ -87,10 +87,10 @@ export class RegistryConverter implements Converter {
 
   write(data: Data, topic: string): Uint8Array | null | Promise<Uint8Array | null> {
     if (data.value === null) return null;
-    const writer = this.#writerFor(data.schema, topic);
-    return writer instanceof Promise
-      ? writer.then((loaded) => encodeWithHeader(loaded, data))
-      : encodeWithHeader(writer, data);
+    const writerSchema = this.#writerFor(data.schema, topic);
+    return writerSchema instanceof Promise
+      ? writerSchema.then((loaded) => encodeWithHeader(loaded, data))
+      : encodeWithHeader(writerSchema, data);
   }
 
   /**

@@ -70,11 +70,15 @@ export const REGISTRY_CONFIG_DEF = {
     "whether to write with the subject's latest schema. Applies to schemaless records, and to all records if auto.register.schemas is false",
     { default: false },
   ),
-  'use.schema.id': integer('like use.latest.version, for the schema with this id; -1 for none', {
-    default: -1,
-    min: -1,
-    max: 2 ** 31 - 1,
-  }),
+  'use.schema.id': integer(
+    'the id of the schema to write with; -1 for none. Applies to schemaless records, and to all ' +
+      'records if auto.register.schemas is false',
+    {
+      default: -1,
+      min: -1,
+      max: 2 ** 31 - 1,
+    },
+  ),
   'key.subject.name.strategy': subjectStrategy('keys'),
   'value.subject.name.strategy': subjectStrategy('values'),
   'subject.name.strategy': subjectStrategy(
@@ -191,14 +195,15 @@ const protobufConverter = defineConverter({
     ...IGNORE_DEFAULT,
     'flatten.unions': optional(
       boolean(
-        'whether the fields of a oneof are fields of the message, instead of a struct. The default is false for the Java class name, and true for protobuf',
+        'whether the fields of a oneof become direct fields of the message instead of a nested struct. ' +
+          'Default: false if the converter is selected by its Java class name, otherwise true',
       ),
     ),
   },
   open: (config, context) =>
     open('PROTOBUF', config, context, async () =>
       (await import('./protobuf-codec.ts')).protobufFormat({
-        flattenUnions: config['flatten.unions'] ?? !context.byClass,
+        flattenUnions: config['flatten.unions'] ?? !context.selectedByClassName,
         replaceNull: !config['ignore.default.for.nullables'],
       }),
     ),

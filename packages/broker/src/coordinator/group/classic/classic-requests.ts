@@ -64,7 +64,7 @@ export interface ClientContext {
 /** From this version, the protocol name may be null. */
 const NULLABLE_PROTOCOL_NAME_VERSION = 7;
 /** From this version on, SyncGroup must include the protocol type and name. */
-const SYNC_NAMES_PROTOCOL_VERSION = 5;
+const SYNC_REQUIRES_PROTOCOL_VERSION = 5;
 /** From this version on, one LeaveGroup request can remove several members. */
 const BATCHED_LEAVE_VERSION = 3;
 
@@ -115,8 +115,8 @@ export function decideJoin(
   const consumerGroup = state.consumerGroups.get(groupId);
   if (consumerGroup !== undefined && consumerGroup.members.size > 0)
     return decideClassicJoin(state, context, consumerGroup, request);
-  const modernGroup = state.offsetGroup(groupId);
-  if (modernGroup === undefined ? state.isModernGroup(groupId) : !modernGroup.isEmpty)
+  const consumerOrStreamsGroup = state.offsetGroup(groupId);
+  if (consumerOrStreamsGroup === undefined ? state.isModernGroup(groupId) : !consumerOrStreamsGroup.isEmpty)
     return respondWith(context, {
       error: 'INCONSISTENT_GROUP_PROTOCOL',
       memberId: '',
@@ -129,7 +129,7 @@ export function decideJoin(
         error: 'UNKNOWN_MEMBER_ID',
         memberId: request.memberId,
       } satisfies JoinGroupResult);
-    if (modernGroup === undefined && validateNewGroup(state) !== 'NONE') {
+    if (consumerOrStreamsGroup === undefined && validateNewGroup(state) !== 'NONE') {
       return respondWith(context, {
         error: 'GROUP_MAX_SIZE_REACHED',
         memberId: '',
@@ -139,7 +139,7 @@ export function decideJoin(
   const group = existing ?? emptyGroup(groupId, context.nowMs);
   const transition = new ClassicGroupTransition(group, context, state.config);
   // Convert an empty consumer or streams group to a classic group.
-  if (modernGroup !== undefined) transition.records.push(...modernGroup.tombstones());
+  if (consumerOrStreamsGroup !== undefined) transition.records.push(...consumerOrStreamsGroup.tombstones());
   joinGroup(transition, request, existing === undefined);
   return fitsMemoryLimits(state, group, transition.group)
     ? toDecision(transition, group)
@@ -184,7 +184,10 @@ export async function handleSyncGroup(
   client: ClientContext,
 ): Promise<SyncGroupResponse> {
   const { groupId, protocolType, protocolName } = message;
-  if (client.apiVersion >= SYNC_NAMES_PROTOCOL_VERSION && (protocolType === null || protocolName === null)) {
+  if (
+    client.apiVersion >= SYNC_REQUIRES_PROTOCOL_VERSION &&
+    (protocolType === null || protocolName === null)
+  ) {
     return toSyncGroupResponse({ error: 'INCONSISTENT_GROUP_PROTOCOL' });
   }
   if (groupId === '') return toSyncGroupResponse({ error: 'INVALID_GROUP_ID' });
@@ -241,11 +244,11 @@ export async function handleHeartbeat(
   message: HeartbeatMessage,
 ): Promise<HeartbeatResponse> {
   const { groupId } = message;
-  const response = (error: ErrorName): HeartbeatResponse =>
+  const toResponse = (error: ErrorName): HeartbeatResponse =>
     newHeartbeatResponse({ errorCode: ErrorCode[error] });
-  if (groupId === '') return response('INVALID_GROUP_ID');
+  if (groupId === '') return toResponse('INVALID_GROUP_ID');
   try {
-    return response(
+    return toResponse(
       await shards.decide<ErrorName>(groupId, (state, context) =>
         decideHeartbeat(state, context, groupId, message),
       ),
@@ -254,7 +257,7 @@ export async function handleHeartbeat(
     const name = toKafkaError(error);
     // Report success while the coordinator is loading. That is safe, because session timers start only after
     // loading.
-    return response(name === 'COORDINATOR_LOAD_IN_PROGRESS' ? 'NONE' : name);
+    return toResponse(name === 'COORDINATOR_LOAD_IN_PROGRESS' ? 'NONE' : name);
   }
 }
 

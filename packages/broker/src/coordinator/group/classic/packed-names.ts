@@ -7,7 +7,7 @@
 //   #ends         6      13      21
 
 /** The size of one entry of `#ends`, in bytes. */
-const NAME_BYTES = 8;
+const END_ENTRY_BYTES = 8;
 
 export class PackedNames {
   readonly #text: string;
@@ -22,7 +22,7 @@ export class PackedNames {
 
   /** Estimated memory usage. */
   get bytes(): number {
-    return this.#text.length + this.#ends.length * NAME_BYTES;
+    return this.#text.length + this.#ends.length * END_ENTRY_BYTES;
   }
 
   has(name: string): boolean {

@@ -166,7 +166,7 @@ export function expireDeadlines(transition: ClassicGroupTransition, expiredSessi
   const { members, pendingJoin, state } = transition.group;
   const expired = [...expiredSessions].filter((memberId) => {
     const member = members.get(memberId);
-    return member === undefined ? pendingJoin.has(memberId) : !isWaiting(member);
+    return member === undefined ? pendingJoin.has(memberId) : !isExemptFromSessionExpiry(member);
   });
   if (expired.length > 0) {
     transition.remove(new Set(expired));
@@ -180,7 +180,7 @@ export function expireDeadlines(transition: ClassicGroupTransition, expiredSessi
   expireSyncs(transition);
 }
 
-const isWaiting = (member: ClassicMember): boolean =>
+const isExemptFromSessionExpiry = (member: ClassicMember): boolean =>
   !member.isNew && (member.awaitingJoin !== undefined || member.awaitingSync !== undefined);
 
 function expireJoinPhase(transition: ClassicGroupTransition): void {

@@ -140,9 +140,9 @@ export function leaveGroup(
   });
   if (removed.size === 0) return responses;
   const { members } = transition.group;
-  const wasStored = [...removed].some((memberId) => members.get(memberId)?.isNew === false);
+  const removesStoredMember = [...removed].some((memberId) => members.get(memberId)?.isNew === false);
   removeAndRebalance(transition, removed);
-  if (wasStored && members.size <= MAX_STORED_MEMBERS) transition.storeRebalancing();
+  if (removesStoredMember && members.size <= MAX_STORED_MEMBERS) transition.storeRebalancing();
   return responses;
 }
 

@@ -106,10 +106,10 @@ export function decideClassicJoin(
     return respondWith(context, { error: MEMORY_LIMIT_ERROR.error, memberId: '' });
   // A joining static member may have replaced the last member that used the consumer protocol. The group then
   // becomes a classic group again.
-  const classic = downgrade(transition, new Set());
-  if (classic !== undefined) {
-    classic.reply({ ...joined, generationId: classic.group.generationId });
-    return toDecision(classic, undefined);
+  const classicTransition = downgrade(transition, new Set());
+  if (classicTransition !== undefined) {
+    classicTransition.reply({ ...joined, generationId: classicTransition.group.generationId });
+    return toDecision(classicTransition, undefined);
   }
   transition.reply(joined);
   return toConsumerDecision(transition, { version, groupEpoch: transition.epochs.groupEpoch });

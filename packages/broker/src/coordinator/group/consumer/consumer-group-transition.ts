@@ -82,17 +82,17 @@ export class ConsumerGroupTransition {
     const { members, targets, patterns } = this.before;
     let bytes = 0;
     let bytesPerMember = 0;
-    const count = (before: number, after: number): void => {
+    const addGrowth = (before: number, after: number): void => {
       bytes += after - before;
       if (after > before) bytesPerMember = Math.max(bytesPerMember, after);
     };
     for (const id of new Set([...this.#members.keys(), ...this.#targets.keys()]))
-      count(
+      addGrowth(
         consumerMemberBytes(members.get(id)) + partitionBytes(targets.get(id)),
         consumerMemberBytes(this.member(id)) + partitionBytes(this.target(id)),
       );
     for (const [pattern, resolved] of this.#patterns)
-      count(patternBytes(patterns.get(pattern)), patternBytes(resolved));
+      addGrowth(patternBytes(patterns.get(pattern)), patternBytes(resolved));
     return { bytes, bytesPerMember, addsMember: this.#size > members.size };
   }
 

@@ -50,7 +50,7 @@ export const resetAssignmentEpochs = (owned: OwnedPartitions): OwnedPartitions =
   );
 
 /** Removes the members with a single group epoch bump. */
-function fenceMembers(transition: ConsumerGroupTransition, memberIds: ReadonlySet<string>): void {
+function removeMembers(transition: ConsumerGroupTransition, memberIds: ReadonlySet<string>): void {
   const removed = [...memberIds]
     .map((memberId) => transition.member(memberId))
     .filter((member) => member !== undefined);
@@ -78,12 +78,12 @@ export function decideRemoval(
   removed: ReadonlySet<string>,
   response?: unknown,
 ): GroupDecision {
-  const classic = removed.size === 0 ? undefined : downgrade(transition, removed);
-  if (classic !== undefined) {
-    if (response !== undefined) classic.reply(response);
-    return toDecision(classic, undefined);
+  const classicTransition = removed.size === 0 ? undefined : downgrade(transition, removed);
+  if (classicTransition !== undefined) {
+    if (response !== undefined) classicTransition.reply(response);
+    return toDecision(classicTransition, undefined);
   }
-  fenceMembers(transition, removed);
+  removeMembers(transition, removed);
   if (response !== undefined) transition.reply(response);
   // If there is no response to send, a timeout caused the removal, so mark the expired timers as handled.
   return toConsumerDecision(transition, undefined, response === undefined);

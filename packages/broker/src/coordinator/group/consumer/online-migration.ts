@@ -99,12 +99,12 @@ function byTopicId(
   topics: TopicCatalog,
   partitions: readonly { readonly topic: string; readonly partitions: readonly number[] }[],
 ): TargetPartitions {
-  const ids = new Map<string, ReadonlySet<number>>();
+  const partitionsById = new Map<string, ReadonlySet<number>>();
   for (const { topic, partitions: topicPartitions } of partitions) {
     const id = topics.topic(topic)?.id;
-    if (id !== undefined) ids.set(id, new Set(topicPartitions));
+    if (id !== undefined) partitionsById.set(id, new Set(topicPartitions));
   }
-  return ids;
+  return partitionsById;
 }
 
 /**
@@ -133,7 +133,7 @@ export function classicJoin(
     return { error: 'MEMBER_ID_REQUIRED', memberId };
   // As in Kafka, the subscription is validated only once the member has an id.
   if (subscription === undefined) return failed('INCONSISTENT_GROUP_PROTOCOL');
-  const member = joiningMember(transition, request.groupInstanceId, memberId, hasNoMemberId);
+  const member = getOrCreateJoiningMember(transition, request.groupInstanceId, memberId, hasNoMemberId);
   if (isGroupError(member)) return failed(member.error);
   const updated: ConsumerMember = {
     ...member,
@@ -173,7 +173,7 @@ function supportsClassicProtocols(
   );
 }
 
-function joiningMember(
+function getOrCreateJoiningMember(
   transition: ConsumerGroupTransition,
   groupInstanceId: string | null,
   memberId: string,

@@ -106,9 +106,9 @@ function buildOffsetRecords(
     const extraBytes = offsetBytes(offset) - offsetBytes(replaced);
     // Even at the memory limit, allow an update that is no larger than the committed offset, unless a
     // transaction already has a pending offset for the partition.
-    const isUpdate = (): boolean =>
+    const isExemptFromLimit = (): boolean =>
       offsetBytes(offset) <= offsetBytes(committed) && !state.pendingOffsets.has(groupId, topic, index);
-    if (extraBytes > 0 && extraBytes > availableBytes && !isUpdate()) return 'POLICY_VIOLATION';
+    if (extraBytes > 0 && extraBytes > availableBytes && !isExemptFromLimit()) return 'POLICY_VIOLATION';
     availableBytes -= extraBytes;
     records.push(offsetRecord(groupId, topic, index, offset));
     return 'NONE';

@@ -99,11 +99,11 @@ export function validateOffsetCommit(
   const { isClassic, memberEpoch } = member;
   if (!isTransactional && !isClassic && apiVersion < MEMBER_EPOCH_VERSION) return 'UNSUPPORTED_VERSION';
   if (generationId === memberEpoch) return 'NONE';
-  const stale = isClassic ? 'ILLEGAL_GENERATION' : 'STALE_MEMBER_EPOCH';
-  if (generationId > memberEpoch) return stale;
+  const staleEpochError = isClassic ? 'ILLEGAL_GENERATION' : 'STALE_MEMBER_EPOCH';
+  if (generationId > memberEpoch) return staleEpochError;
   const wasOwnedAtEpoch = (partition: Partition): boolean =>
     generationId >= (member.assignmentEpoch(partition) ?? Infinity);
-  return partitions.every(wasOwnedAtEpoch) ? 'NONE' : stale;
+  return partitions.every(wasOwnedAtEpoch) ? 'NONE' : staleEpochError;
 }
 
 /**

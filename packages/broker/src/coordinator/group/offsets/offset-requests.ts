@@ -141,7 +141,7 @@ export async function handleOffsetFetch(
   const failed = (topics ?? []).map(({ name, partitionIndexes }) => ({
     name,
     partitions: partitionIndexes.map((partitionIndex) => ({
-      ...partitionOffset(partitionIndex, undefined, errorCode),
+      ...partitionResponse(partitionIndex, undefined, errorCode),
     })),
   }));
   return newOffsetFetchResponse({ topics: failed });
@@ -174,8 +174,8 @@ async function fetchGroup(
     const topicResponses = [
       ...topics
         .filter((_, at) => resolvedTopics[at] !== undefined)
-        .map((topic, at) => topicOffsets(topic, fetched[at])),
-      ...topics.filter((_, at) => resolvedTopics[at] === undefined).map(unknownTopicId),
+        .map((topic, at) => topicResponse(topic, fetched[at])),
+      ...topics.filter((_, at) => resolvedTopics[at] === undefined).map(unknownTopicIdResponse),
     ];
     return newOffsetFetchResponseGroup({ groupId, topics: topicResponses });
   } catch (error) {
@@ -215,7 +215,7 @@ async function fetchAllGroupOffsets(
     return newOffsetFetchResponseGroup({ groupId, errorCode: ErrorCode[fetched] });
   const topics = fetched.map((topic) => {
     const id = getTopicId(topic.topic);
-    return topicOffsets(
+    return topicResponse(
       { name: topic.topic, topicId: id === undefined ? ZERO_UUID : uuidFromString(id) },
       topic,
     );
@@ -238,7 +238,7 @@ function toFetchTopic(
     : { topic: name, topicId: catalog.topic(name)?.id, partitions: topic.partitionIndexes };
 }
 
-const topicOffsets = (
+const topicResponse = (
   topic: { readonly name: string; readonly topicId: Uint8Array },
   fetched: FetchedTopic | undefined,
 ): OffsetFetchResponseTopics => ({
@@ -246,21 +246,21 @@ const topicOffsets = (
   topicId: topic.topicId,
   partitions: (fetched?.partitions ?? []).map(({ partition, offset, isUnstable }) =>
     isUnstable
-      ? partitionOffset(partition, undefined, ErrorCode.UNSTABLE_OFFSET_COMMIT)
-      : partitionOffset(partition, offset),
+      ? partitionResponse(partition, undefined, ErrorCode.UNSTABLE_OFFSET_COMMIT)
+      : partitionResponse(partition, offset),
   ),
 });
 
-const unknownTopicId = (topic: OffsetFetchRequestTopics): OffsetFetchResponseTopics => ({
+const unknownTopicIdResponse = (topic: OffsetFetchRequestTopics): OffsetFetchResponseTopics => ({
   name: topic.name,
   topicId: topic.topicId,
   partitions: topic.partitionIndexes.map((partition) => ({
-    ...partitionOffset(partition, undefined, ErrorCode.UNKNOWN_TOPIC_ID),
+    ...partitionResponse(partition, undefined, ErrorCode.UNKNOWN_TOPIC_ID),
   })),
 });
 
 /** Builds a partition's response. The offset is -1 if none is committed. */
-function partitionOffset(
+function partitionResponse(
   partitionIndex: number,
   offset: OffsetAndMetadata | undefined,
   errorCode: number = ErrorCode.NONE,

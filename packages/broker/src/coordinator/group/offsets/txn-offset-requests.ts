@@ -170,8 +170,8 @@ export async function completeTransaction(
     }));
   } catch (error) {
     if (!(error instanceof CoordinatorError)) throw error;
-    const fenced = findFencingError(error);
+    const fencingError = findFencingError(error);
     // On NOT_LEADER_OR_FOLLOWER, the transaction coordinator finds the leader again and resends the marker.
-    return fenced === undefined ? ErrorCode.NOT_LEADER_OR_FOLLOWER : ErrorCode[fenced];
+    return fencingError === undefined ? ErrorCode.NOT_LEADER_OR_FOLLOWER : ErrorCode[fencingError];
   }
 }

@@ -234,7 +234,7 @@ function describeShareGroup(state: GroupMetadataManager, groupId: string): Descr
 
 // Handles DescribeShareGroupOffsets, AlterShareGroupOffsets and DeleteShareGroupOffsets.
 
-const UNKNOWN_PARTITION = 'This server does not host this topic-partition.';
+const UNKNOWN_PARTITION_MESSAGE = 'This server does not host this topic-partition.';
 
 export async function handleDescribeShareGroupOffsets(
   shards: GroupShards,
@@ -352,19 +352,19 @@ export async function handleAlterShareGroupOffsets(
         topicState.partitions.add(partitionIndex);
         initialized.set(topic.id, topicState);
       }
-      return { partitionIndex, errorCode, errorMessage: exists ? null : UNKNOWN_PARTITION };
+      return { partitionIndex, errorCode, errorMessage: exists ? null : UNKNOWN_PARTITION_MESSAGE };
     });
     const topicId = topic === undefined ? ZERO_UUID : uuidFromString(topic.id);
     return { topicName, topicId, partitions: await Promise.all(results) };
   });
   const responses = await Promise.all(altered);
-  const recordError = await catchCoordinatorError(() =>
+  const writeError = await catchCoordinatorError(() =>
     shards.decide<undefined>(groupId, (state, context) =>
       decideInitialized(state, context, groupId, initialized),
     ),
   );
-  if (recordError !== undefined)
-    return newAlterShareGroupOffsetsResponse({ errorCode: ErrorCode[recordError.error] });
+  if (writeError !== undefined)
+    return newAlterShareGroupOffsetsResponse({ errorCode: ErrorCode[writeError.error] });
   return newAlterShareGroupOffsetsResponse({ responses });
 }
 
@@ -388,7 +388,7 @@ export async function handleDeleteShareGroupOffsets(
       topicName,
       topicId: id === undefined ? ZERO_UUID : uuidFromString(id),
       errorCode,
-      errorMessage: errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION ? UNKNOWN_PARTITION : null,
+      errorMessage: errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION ? UNKNOWN_PARTITION_MESSAGE : null,
     };
   });
   return newDeleteShareGroupOffsetsResponse({ responses });
@@ -420,12 +420,12 @@ export async function deleteShareState(
   await Promise.all(deletions);
   if (deleted.size === 0) return outcomes;
   const done = [...deleted.keys()].filter((id) => outcomes.get(id) === ErrorCode.NONE);
-  const recordError = await catchCoordinatorError(() =>
+  const writeError = await catchCoordinatorError(() =>
     shards.decide<undefined>(groupId, (state, context) =>
       decideDeleteStateEnd(state, context, groupId, done),
     ),
   );
-  return recordError ?? outcomes;
+  return writeError ?? outcomes;
 }
 
 /** Converts a CoordinatorError from `submit` to a GroupError. */

@@ -30,7 +30,7 @@ function computeInternalPartitions(
   const resolved = resolveRepartitionTopics(topology, existingCount);
   if ('error' in resolved) return resolved;
   const partitionCount = (topic: string): number => existingCount(topic) ?? resolved.get(topic) ?? 0;
-  const isFixed = new Map(
+  const isFixedByTopic = new Map(
     topology.subtopologies.flatMap(({ repartitionSourceTopics }) =>
       repartitionSourceTopics.map(({ name, partitions }) => [name, partitions !== 0] as const),
     ),
@@ -41,9 +41,9 @@ function computeInternalPartitions(
         ...group.sourceTopics.map((index) => sourceTopics[index] ?? ''),
         ...group.repartitionSourceTopics.map((index) => repartitionSourceTopics[index]?.name ?? ''),
       ]);
-      const commonCount = enforceCopartitioning([...topics], isFixed, partitionCount);
+      const commonCount = enforceCopartitioning([...topics], isFixedByTopic, partitionCount);
       if (typeof commonCount !== 'number') return commonCount;
-      for (const topic of topics) if (isFixed.has(topic)) resolved.set(topic, commonCount);
+      for (const topic of topics) if (isFixedByTopic.has(topic)) resolved.set(topic, commonCount);
     }
   for (const { subtopologyId, stateChangelogTopics, ...inputs } of topology.subtopologies) {
     const sources = [...inputs.sourceTopics, ...inputs.repartitionSourceTopics.map(({ name }) => name)];
@@ -139,12 +139,12 @@ function resolveSinks(
  */
 function enforceCopartitioning(
   topics: readonly string[],
-  isFixed: ReadonlyMap<string, boolean>,
+  isFixedByTopic: ReadonlyMap<string, boolean>,
   partitionCount: (topic: string) => number,
 ): number | Status {
   const mismatchStatus = (text: string): Status => status('INCORRECTLY_PARTITIONED_TOPICS', text);
-  const externalTopics = topics.filter((topic) => !isFixed.has(topic));
-  const fixed = topics.filter((topic) => isFixed.get(topic) === true);
+  const externalTopics = topics.filter((topic) => !isFixedByTopic.has(topic));
+  const fixed = topics.filter((topic) => isFixedByTopic.get(topic) === true);
   const [reference] = externalTopics.length > 0 ? externalTopics : fixed;
   if (reference === undefined) return largest(topics.map(partitionCount));
   const partitions = partitionCount(reference);

@@ -283,12 +283,12 @@ export function expireStreamsTimers(
   const { topology, members } = after;
   if (topology !== undefined && members.size > 0 && expired.some(({ kind }) => kind === 'delay')) {
     const configured = configureTopology(topology, state.topics);
-    const assigned = isGroupError(configured)
+    const reassignedGroup = isGroupError(configured)
       ? after
       : maybeReassign(after, configured, createStreamsContext(state, context, groupId, false));
     // Discard an assignment that exceeds the memory limit. The next heartbeat computes it again and returns
     // the error to the member.
-    if (state.hasMemoryFor(state.streamsGroups.growthTo(assigned))) after = assigned;
+    if (state.hasMemoryFor(state.streamsGroups.growthTo(reassignedGroup))) after = reassignedGroup;
   }
   return { ...toStreamsDecision(context, before, after, [], true), replies: [] };
 }

@@ -303,7 +303,7 @@ export function streamsHeartbeat(
         `Streams group member ${shutdownRequestedBy} encountered a fatal error and requested a shutdown for the entire application.`,
       ),
     );
-  if (request.apiVersion >= MISSING_TAGS_VERSION) statuses.push(...missingTags(member, groupContext));
+  if (request.apiVersion >= MISSING_TAGS_VERSION) statuses.push(...missingTagsStatus(member, groupContext));
   const endpointsChanged =
     (hasNewTasks && member.userEndpoint !== null) ||
     !isDeepStrictEqual(before.userEndpoint, member.userEndpoint);
@@ -345,7 +345,7 @@ const affectsAssignment = (before: StreamsMember, after: StreamsMember): boolean
   before.processId !== after.processId ||
   !isDeepStrictEqual(before.clientTags, after.clientTags);
 
-function missingTags({ clientTags }: StreamsMember, { rackAwareTags }: StreamsGroupContext): Status[] {
+function missingTagsStatus({ clientTags }: StreamsMember, { rackAwareTags }: StreamsGroupContext): Status[] {
   const missing = rackAwareTags.filter((tag) => !clientTags.some(({ key }) => key === tag));
   if (missing.length === 0) return [];
   return [

@@ -122,7 +122,8 @@ function toStoredDescription(uploaded: TopologyDescription): StoredDescription |
   if (isTooLarge(uploaded))
     return groupError(
       'STREAMS_TOPOLOGY_DESCRIPTION_UPDATE_FAILED',
-      `The topology description has more than ${MAX_ELEMENTS} nodes and names.`,
+      'The topology description is too large: its nodes and their topic, store and successor names ' +
+        `exceed the combined limit of ${MAX_ELEMENTS}.`,
     );
   const invalidNode = allNodes(uploaded).find(
     ({ nodeType }) => nodeType < NodeType.SOURCE || nodeType > NodeType.SINK,

@@ -287,14 +287,14 @@ export class Merger {
     await materializer.materializeInBackground();
     // Sort by log ID, because that is the order of the partitions within an object.
     const all = [...this.#deps.members()].sort((a, b) => a.logId - b.logId);
-    const idle = all.filter((member) => this.#hasBecomeIdle(member));
+    const idle = all.filter((member) => this.#sampleIdleness(member));
     await this.#mergeAll(idle, true);
     for (const member of idle) member.bytesSinceIdleMerge -= this.#lastSeenBytes.get(member)!;
     const due = all.filter(({ unmergedRows }) => unmergedRows >= config.mergeMinRows);
     await this.#mergeAll(due, false);
   }
 
-  #hasBecomeIdle(member: MergeMember): boolean {
+  #sampleIdleness(member: MergeMember): boolean {
     const before = this.#lastSeenBytes.get(member);
     this.#lastSeenBytes.set(member, member.bytesSinceIdleMerge);
     return before === member.bytesSinceIdleMerge && before >= IDLE_MIN_BYTES;

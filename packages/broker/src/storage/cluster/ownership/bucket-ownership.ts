@@ -349,7 +349,7 @@ export class BucketOwnership {
           throw await this.#block(state, 'copy');
         else if (headGeneration > state.generation)
           await tables.confirmGeneration(headGeneration, head.token, head.unownedSinceMs);
-        else return { state, head, mayAdvance: await this.#hasPassedProbation(state, head) };
+        else return { state, head, mayAdvance: await this.#checkProbation(state, head) };
       }
     } catch (error) {
       // Restart the probation. The outage might have stopped a live owner too, so an unchanged head proves
@@ -390,7 +390,7 @@ export class BucketOwnership {
    * is a copy, the original may still be advancing the head. A broker on a new server instance therefore
    * watches the head first.
    */
-  async #hasPassedProbation(state: OwnershipState, head: Generation): Promise<boolean> {
+  async #checkProbation(state: OwnershipState, head: Generation): Promise<boolean> {
     const { tables, clock, logger } = this.#options;
     const { instance, timeline } = state.server;
     if (head.server.instance === instance || head.idle || this.#disabled.probation) {

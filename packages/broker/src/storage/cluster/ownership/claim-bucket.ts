@@ -101,6 +101,7 @@ export async function claimBucket(
   }
   throw new ObjectStoreError(
     'UNAVAILABLE',
-    `Another cluster won ${CLAIM_ATTEMPTS} generations of ${generations.bucketName} in a row. Stop its brokers and retry.`,
+    `Cannot take over ${generations.bucketName}: another cluster renewed its ownership during each ` +
+      `of ${CLAIM_ATTEMPTS} attempts. Stop its brokers and retry.`,
   );
 }

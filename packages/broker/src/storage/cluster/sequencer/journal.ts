@@ -9,7 +9,7 @@
 import { RowPartsBuilder } from '../row-parts.ts';
 import type { CommitHead, CommitRow, StoredRow } from './sequencer.ts';
 
-const ENTRY_BYTES = 36;
+const ENCODED_ROW_BYTES = 36;
 
 export interface JournalPosition {
   readonly writer: string;
@@ -36,7 +36,7 @@ export interface JournalEntry extends JournalCommit {
 /** Encodes the rows of one commit, for the `entries` column of the journal. */
 export function encodeEntries(rows: readonly CommitRow[], objects: readonly string[]): Buffer {
   const objectIndexes = new Map(objects.map((object, i) => [object, i + 1]));
-  const bytes = Buffer.allocUnsafe(rows.length * ENTRY_BYTES);
+  const bytes = Buffer.allocUnsafe(rows.length * ENCODED_ROW_BYTES);
   let cursor = 0;
   for (const { logId, baseOffset, nextOffset, maxTimestamp, object, position, length } of rows) {
     cursor = bytes.writeUInt32BE(logId, cursor);
@@ -61,7 +61,7 @@ export function decodeEntries(
 ): CommitRow[] {
   const view = Buffer.from(entries.buffer, entries.byteOffset, entries.length);
   const rows: CommitRow[] = [];
-  for (let cursor = 0; cursor < view.length; cursor += ENTRY_BYTES) {
+  for (let cursor = 0; cursor < view.length; cursor += ENCODED_ROW_BYTES) {
     const logId = view.readUInt32BE(cursor);
     if (wantedLogIds?.has(logId) === false) continue;
     const baseOffset = view.readDoubleBE(cursor + 4);

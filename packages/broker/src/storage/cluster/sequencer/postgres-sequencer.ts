@@ -309,7 +309,7 @@ export class PostgresSequencer implements SequencerTables {
     heads,
     rows,
     inline,
-    object: written,
+    object: newObject,
   }: Materialization): Promise<MaterializeOutcome> {
     const [result] = await this.#database.query<{ outcome: MaterializeOutcome }>(MATERIALIZE, [
       positions[0]!.writer,
@@ -328,7 +328,7 @@ export class PostgresSequencer implements SequencerTables {
       rows.map(({ length }) => length),
       Buffer.concat(inline),
       rows.map(({ parts }) => (parts === undefined ? null : Buffer.from(parts).toString('hex'))),
-      written === undefined ? [] : [written],
+      newObject === undefined ? [] : [newObject],
     ]);
     return result!.outcome;
   }

@@ -266,19 +266,19 @@ export function compactLog(log: LogState, nowMs: number): Promise<CompactionResu
 
 async function compactNow(log: LogState, nowMs: number): Promise<CompactionResult> {
   const cleanable = await findCleanableRange(log, nowMs);
-  const noResult = {
+  const notCompacted = {
     compacted: false,
     cleanedTo: cleanable.firstDirty,
     bytesBefore: 0,
     bytesAfter: 0,
     passes: 0,
   };
-  if (cleanable.cleanableBytes === 0) return noResult;
+  if (cleanable.cleanableBytes === 0) return notCompacted;
   const compaction = new LogCompaction(log, nowMs);
   try {
-    return (await compaction.run(cleanable)) ?? noResult;
+    return (await compaction.run(cleanable)) ?? notCompacted;
   } catch (error) {
-    if (error instanceof CompactionAbortedError || log.closed) return noResult;
+    if (error instanceof CompactionAbortedError || log.closed) return notCompacted;
     if (error instanceof LogError) throw error;
     const code = error instanceof DiskError && error.code === 'NO_SPACE' ? 'NO_SPACE' : 'IO';
     throw new LogError(code, `Cannot compact ${log.directory}: ${(error as Error).message}`, {

@@ -302,8 +302,8 @@ export class AbortedTransactions {
   /** Rebuilds a segment's index from the log and returns its entry count. */
   async #rebuild(segment: Segment, endOffset: number): Promise<number> {
     if (segment.deleted) return 0;
-    const unstored = this.#recent[this.#stored]?.lastOffset ?? Infinity;
-    const entries = await scanAborted(this.#segments, segment, Math.min(endOffset, unstored));
+    const firstUnstoredOffset = this.#recent[this.#stored]?.lastOffset ?? Infinity;
+    const entries = await scanAborted(this.#segments, segment, Math.min(endOffset, firstUnstoredOffset));
     this.#logger?.warn(
       { event: 'storage.transaction_index_rebuilt', file: segment.txnIndex.path },
       'rebuilt a missing or corrupt transaction index',

@@ -197,7 +197,7 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
   committed(upTo: number, start: number | undefined, sequence: number): void {
     const { state, tail } = this;
     if (state.removed) return;
-    state.dirtySince(sequence);
+    state.markDirtySince(sequence);
     if (upTo > tail.durable) {
       tail.durable = upTo;
       state.durableEndOffset = tail.at(upTo - 1).lastOffset + 1;
@@ -209,7 +209,7 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
 
   #onStartOffsetDurable(start: number): void {
     const { state } = this;
-    state.start.durable(start);
+    state.start.markDurable(start);
     state.epochs.truncateFromStart(state.startOffset);
     state.observer?.startMoved(state.startOffset);
     state.start.notifyWaiters();
@@ -222,7 +222,7 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
     const hadPending = tail.end > tail.durable;
     this.waiting = false;
     if (hadPending) state.rollBack();
-    state.start.discarded(error);
+    state.start.discardPending(error);
     if (hadPending) state.observer?.discarded(state.endOffset, error);
   }
 
@@ -294,7 +294,7 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
     const start = state.startOffset;
     try {
       await state.context.awaitCheckpoint(this);
-      const dropped = await this.#withIoLock(async () => {
+      const dropped = await this.#withIoLockUnlessOffline(async () => {
         if (state.removed) return 0;
         await this.#writer.flush();
         return dropSegments(state, start);
@@ -318,7 +318,7 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
    * @throws DiskError. No data is lost, and the call can be retried.
    */
   flush(): Promise<void> {
-    return this.#withIoLock(() => this.#writer.flush());
+    return this.#withIoLockUnlessOffline(() => this.#writer.flush());
   }
 
   /** Flushes and fsyncs all durable batches, and updates the partition's checkpoint entry. */
@@ -346,10 +346,10 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
    * delay startup.
    */
   async checkFiles(): Promise<void> {
-    await this.#withIoLock(async () => this.state.segments.active?.check());
+    await this.#withIoLockUnlessOffline(async () => this.state.segments.active?.check());
   }
 
-  #withIoLock<T>(work: () => Promise<T>): Promise<T | undefined> {
+  #withIoLockUnlessOffline<T>(work: () => Promise<T>): Promise<T | undefined> {
     return this.state.io.run(() => runUnlessOffline(this.state, work));
   }
 

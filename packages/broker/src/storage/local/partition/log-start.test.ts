@@ -21,11 +21,11 @@ test('resolves each move once it is durable, and commits the highest pending off
   const start = new LogStartOffset(5);
   const moves = [start.move(20), start.move(10)];
   assert.deepEqual([start.offset, start.pending], [5, 20]);
-  start.durable(10);
+  start.markDurable(10);
   start.notifyWaiters();
   assert.deepEqual(await states(moves), ['pending', 'moved']);
   assert.deepEqual([start.offset, start.pending], [10, 20]);
-  start.durable(20);
+  start.markDurable(20);
   start.notifyWaiters();
   assert.deepEqual(await states(moves), ['moved', 'moved']);
   assert.deepEqual([start.offset, start.pending], [20, undefined]);
@@ -34,9 +34,9 @@ test('resolves each move once it is durable, and commits the highest pending off
 test('a discarded move leaves the start offset unchanged', async () => {
   const start = new LogStartOffset(5);
   const move = start.move(20);
-  start.discarded(new LogError('NO_SPACE', 'no'));
+  start.discardPending(new LogError('NO_SPACE', 'no'));
   assert.deepEqual(await states([move]), ['rejected']);
   assert.deepEqual([start.offset, start.pending], [5, undefined]);
-  start.durable(3);
+  start.markDurable(3);
   assert.equal(start.offset, 5, 'the offset never decreases');
 });

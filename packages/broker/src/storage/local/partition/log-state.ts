@@ -109,7 +109,7 @@ export class LogStartOffset {
     });
   }
 
-  durable(offset: number): void {
+  markDurable(offset: number): void {
     this.#offset = Math.max(this.#offset, offset);
     if (this.#pending !== undefined && this.#pending <= offset) this.#pending = undefined;
   }
@@ -121,7 +121,7 @@ export class LogStartOffset {
     for (const waiter of done) waiter.done(undefined);
   }
 
-  discarded(error: LogError): void {
+  discardPending(error: LogError): void {
     this.#pending = undefined;
     const waiters = this.#waiters;
     this.#waiters = [];
@@ -357,11 +357,11 @@ export class LogState {
 
   /** Marks the partition for inclusion in the next checkpoint. */
   markDirty(): void {
-    this.dirtySince(this.context.commit.nextSequence);
+    this.markDirtySince(this.context.commit.nextSequence);
   }
 
   /** Records that WAL frame `sequence` has data that is not durable in the segments. */
-  dirtySince(sequence: number): void {
+  markDirtySince(sequence: number): void {
     if (this.dirtyFrom === 0) this.dirtyFrom = sequence;
     if (this.dirtyAfter === 0) this.dirtyAfter = sequence;
     this.context.markDirty(this.member);

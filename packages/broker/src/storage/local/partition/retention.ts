@@ -16,18 +16,18 @@ import type { Segment } from '../segment/segment.ts';
  */
 export async function findRetentionStart(log: LogState, nowMs: number): Promise<number> {
   await log.segments.load();
-  return log.config.deletes ? Math.max(await startBySize(log), await startByTime(log, nowMs)) : 0;
+  return log.config.deletes ? Math.max(await startOffsetBySize(log), await startOffsetByTime(log, nowMs)) : 0;
 }
 
 /**
  * Returns the start offset that `retention.bytes` allows. The oldest segments are deletable as long as the
  * rest of the log still has at least `retention.bytes`.
  */
-async function startBySize(log: LogState): Promise<number> {
+async function startOffsetBySize(log: LogState): Promise<number> {
   const { retentionBytes } = log.config;
   if (retentionBytes < 0) return 0;
   let excess = log.sizeInBytes - retentionBytes;
-  return selectDeletableSegments(log, async (segment) => {
+  return endOfDeletableSegments(log, async (segment) => {
     excess -= segment.planned.size;
     return excess >= 0;
   });
@@ -38,10 +38,10 @@ async function startBySize(log: LogState): Promise<number> {
  * than `retention.ms`. As in Kafka, a timestamp in the future prevents the deletion of its segment. For a
  * segment without timestamps, the age counts from the time when the log was opened.
  */
-async function startByTime(log: LogState, nowMs: number): Promise<number> {
+async function startOffsetByTime(log: LogState, nowMs: number): Promise<number> {
   const { retentionMs } = log.config;
   if (retentionMs < 0) return 0;
-  return selectDeletableSegments(log, async (segment) => {
+  return endOfDeletableSegments(log, async (segment) => {
     const known = segment.planned.maxTimestamp;
     const largest = known >= 0 ? known : (await segment.largestTimestamp()).timestamp;
     return nowMs - (largest >= 0 ? largest : log.openedMs) > retentionMs;
@@ -52,7 +52,7 @@ async function startByTime(log: LogState, nowMs: number): Promise<number> {
  * Returns the offset at which the oldest run of deletable segments ends. Rolls the active segment if it is
  * deletable too.
  */
-async function selectDeletableSegments(
+async function endOfDeletableSegments(
   log: LogState,
   isDeletable: (segment: Segment) => Promise<boolean>,
 ): Promise<number> {

@@ -81,19 +81,19 @@ export class FilePool {
   /** Evicts the least recently used clean file. If there is none, evicts several dirty files concurrently. */
   #evictIdle(): void {
     for (const file of this.#idle) {
-      if (!file.dirty) return this.#close(file);
+      if (!file.dirty) return this.#evict(file);
       // The file became dirty while idle, through a failed sync or during recovery.
       this.#idle.delete(file);
       this.#idleDirty.add(file);
     }
     let count = 0;
     for (const file of this.#idleDirty) {
-      this.#close(file);
+      this.#evict(file);
       if (++count === DIRTY_EVICTION_BATCH) return;
     }
   }
 
-  #close(file: PooledFile): void {
+  #evict(file: PooledFile): void {
     this.untrack(file);
     file.evict();
   }

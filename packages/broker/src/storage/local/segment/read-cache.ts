@@ -132,7 +132,7 @@ class ChunkParser {
     if (
       size === undefined ||
       size > remaining ||
-      !segment.follows(this.#baseOffset, batchBaseOffset(bytes, at))
+      !segment.isValidBaseOffset(this.#baseOffset, batchBaseOffset(bytes, at))
     ) {
       if (afterValidBatch) return undefined;
       throw corruptFileError(segment.log, readPosition + at, 'invalid batch header');

@@ -94,11 +94,11 @@ export class SegmentIndexes {
    * Writes the new entries to the files once there are `INDEX_WRITE_ENTRIES` of them. If `force` is true,
    * adds the largest timestamp to the time index and writes the entries regardless of their number.
    */
-  async write(finished: boolean): Promise<void> {
+  async write(force: boolean): Promise<void> {
     const offsetIndex = this.#offsets;
     const timeIndex = this.#times;
     if (offsetIndex === undefined || timeIndex === undefined || !this.#segment.created) return;
-    if (finished) {
+    if (force) {
       timeIndex.append(
         this.#segment.written.maxTimestamp,
         this.#segment.written.maxTimestampOffset - this.#segment.baseOffset,

@@ -14,7 +14,7 @@ export interface ScannedSegment {
    * Returns true if `offset` is a valid base offset for a batch, given that `expected` is the offset after
    * the previous batch.
    */
-  follows(expected: number | undefined, offset: number): boolean;
+  isValidBaseOffset(expected: number | undefined, offset: number): boolean;
 }
 
 /** The start of a batch in a segment. */
@@ -71,7 +71,7 @@ export async function scanSegment(segment: ScannedSegment, options: ScanOptions)
     if (
       size === undefined ||
       position + size > end ||
-      !segment.follows(baseOffset, batchBaseOffset(block, position - blockStart))
+      !segment.isValidBaseOffset(baseOffset, batchBaseOffset(block, position - blockStart))
     ) {
       throw corruptFileError(file, position, 'invalid batch header');
     }

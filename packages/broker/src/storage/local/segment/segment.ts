@@ -270,7 +270,7 @@ export class Segment {
    * Returns true if `offset` is a valid base offset for a batch, given that `expected` is the offset after
    * the previous batch. Gaps are valid only in compacted segments.
    */
-  follows(expected: number | undefined, offset: number): boolean {
+  isValidBaseOffset(expected: number | undefined, offset: number): boolean {
     return expected === undefined || offset === expected || (this.compacted && offset > expected);
   }
 }

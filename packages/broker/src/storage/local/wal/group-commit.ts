@@ -95,7 +95,7 @@ export class GroupCommit {
   #frameBytes = 0;
   #nextSequence: number;
   #durableSequence: number;
-  #idleMark: Timer | undefined;
+  #idleMarkTimer: Timer | undefined;
   #waiters: (() => void)[] = [];
   /** Called when a commit fails, before any waiter is woken, so that the store can handle the error. */
   onFailure: (error: unknown) => void = () => {};
@@ -156,7 +156,7 @@ export class GroupCommit {
   /** Stops committing. */
   stop(): void {
     this.#stopped = true;
-    this.#idleMark?.cancel();
+    this.#idleMarkTimer?.cancel();
     this.clearPending();
     this.#wake();
   }
@@ -174,7 +174,7 @@ export class GroupCommit {
   async #run(): Promise<void> {
     if (this.#running || this.#stopped || this.#pending.length === 0) return;
     this.#running = true;
-    this.#idleMark?.cancel();
+    this.#idleMarkTimer?.cancel();
     const { entries, maxFrameBytes } = this.#take();
     try {
       const direct = await this.#write(entries, maxFrameBytes);
@@ -271,16 +271,16 @@ export class GroupCommit {
   #addToFrame({ member, from, upTo, start, target }: GroupEntry): void {
     const frame = this.#frame;
     if (target !== undefined) {
-      frame.segmentBatches(member, target.segmentBase, target.position);
-      for (let i = from; i < upTo; i++) frame.batchInSegment(member.tail.at(i), false);
+      frame.beginDirectWriteSection(member, target.segmentBase, target.position);
+      for (let i = from; i < upTo; i++) frame.addBatchEntry(member.tail.at(i), false);
     } else if (from < upTo) {
-      frame.batches(member);
+      frame.beginBatchSection(member);
       for (let i = from; i < upTo; i++) {
         const batch = member.tail.at(i);
         frame.batch(batch, member.beginsSegment(batch.baseOffset));
       }
     }
-    if (start !== undefined) frame.startOffset(member, start);
+    if (start !== undefined) frame.addStartOffset(member, start);
   }
 
   async #writeFrame(file: WalFile): Promise<void> {
@@ -307,13 +307,13 @@ export class GroupCommit {
    */
   #scheduleIdleMark(): void {
     if (this.#config.durability !== 'fsync') return;
-    this.#idleMark?.cancel();
-    this.#idleMark = this.#clock.setTimer(this.#config.idleMarkMs, () => void this.writeIdleMark());
+    this.#idleMarkTimer?.cancel();
+    this.#idleMarkTimer = this.#clock.setTimer(this.#config.idleMarkMs, () => void this.writeIdleMark());
   }
 
   /** Writes an empty frame, which confirms that all earlier frames are durable. */
   async writeIdleMark(): Promise<void> {
-    this.#idleMark?.cancel();
+    this.#idleMarkTimer?.cancel();
     if (this.#untouched || this.#config.durability !== 'fsync') return;
     if (this.#running || this.#stopped || this.#pending.length > 0) return;
     this.#running = true;

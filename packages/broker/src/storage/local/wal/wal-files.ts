@@ -52,7 +52,7 @@ export class WalFiles {
   #next: Promise<WalFile> | undefined;
   #waiting: (() => void)[] = [];
   /** Called when a file has been sealed, or when a commit is waiting for a file to be released. */
-  onSealed: () => void = () => {};
+  onCheckpointMayBeDue: () => void = () => {};
 
   constructor(disk: Disk, storeDirectory: string, config: LocalLogConfig, state: WalFilesState) {
     this.#disk = disk;
@@ -105,12 +105,12 @@ export class WalFiles {
     if (this.#current !== undefined) {
       this.#sealed.push(this.#current);
       this.#current = undefined;
-      this.onSealed();
+      this.onCheckpointMayBeDue();
     }
     while (this.#sealed.length > 0 && this.sealedBytes + needed > this.#config.walMaxBytes) {
       await new Promise<void>((resolve) => {
         this.#waiting.push(resolve);
-        this.onSealed();
+        this.onCheckpointMayBeDue();
       });
     }
     let file = await this.#takeNext();

@@ -25,12 +25,12 @@ describe('WAL frame', () => {
   it('round-trips all section kinds', () => {
     const p = partition(7);
     const bytes = buildFrame((frame) => {
-      frame.batches(p);
+      frame.beginBatchSection(p);
       frame.batch(batchAt(40, { records: 3, epoch: 2 }), true);
       frame.batch(batchAt(43), false);
-      frame.startOffset(p, 41);
-      frame.segmentBatches(partition(8), 1000, 4096);
-      frame.batchInSegment(batchAt(1001), false);
+      frame.addStartOffset(p, 41);
+      frame.beginDirectWriteSection(partition(8), 1000, 4096);
+      frame.addBatchEntry(batchAt(1001), false);
     });
     assert.equal(bytes.length % WAL_ALIGNMENT, 0);
     const header = decodeFrameHeader(bytes)!;
@@ -57,9 +57,9 @@ describe('WAL frame', () => {
 
   it('defines a partition once per file', () => {
     const p = partition(3);
-    const first = decodeFrameHeader(buildFrame((frame) => frame.startOffset(p, 1)))!;
-    const second = decodeFrameHeader(buildFrame((frame) => frame.startOffset(p, 2)))!;
-    const inNextFile = decodeFrameHeader(buildFrame((frame) => frame.startOffset(p, 2), 6))!;
+    const first = decodeFrameHeader(buildFrame((frame) => frame.addStartOffset(p, 1)))!;
+    const second = decodeFrameHeader(buildFrame((frame) => frame.addStartOffset(p, 2)))!;
+    const inNextFile = decodeFrameHeader(buildFrame((frame) => frame.addStartOffset(p, 2), 6))!;
     assert.deepEqual(
       [first.definitions.size, second.definitions.size, inNextFile.definitions.size],
       [1, 0, 1],
@@ -73,7 +73,7 @@ describe('WAL frame', () => {
         fc.maxSafeNat(),
         (topic, offset) => {
           const header = decodeFrameHeader(
-            buildFrame((frame) => frame.startOffset(partition(1, topic), offset)),
+            buildFrame((frame) => frame.addStartOffset(partition(1, topic), offset)),
           )!;
           assert.equal(header.definitions.get(1)!.topic, topic.toWellFormed());
           assert.deepEqual(header.sections, [{ kind: 'start', walNumber: 1, startOffset: offset }]);
@@ -84,7 +84,7 @@ describe('WAL frame', () => {
 
   it('is rejected if any header byte changes', () => {
     const bytes = buildFrame((frame) => {
-      frame.batches(partition(1));
+      frame.beginBatchSection(partition(1));
       frame.batch(batchAt(0), false);
     });
     const { headerBytes } = decodeFrameHeader(bytes)!;

@@ -132,13 +132,13 @@ export class FrameWriter {
     this.#at = FRAME_FIXED_BYTES;
   }
 
-  startOffset(partition: WalPartition, offset: number): void {
+  addStartOffset(partition: WalPartition, offset: number): void {
     this.#section(KIND_START, partition);
     this.#at = putUint64(this.#header, this.#at, offset);
   }
 
   /** Starts a section of batches. Call `batch` for each. */
-  batches(partition: WalPartition): void {
+  beginBatchSection(partition: WalPartition): void {
     this.#section(KIND_BATCHES, partition);
     this.#beginBatches();
   }
@@ -147,7 +147,7 @@ export class FrameWriter {
    * Starts a section for batches that are written directly to a segment instead of the WAL. Call
    * `addBatchEntry` for each batch.
    */
-  segmentBatches(partition: WalPartition, segmentBase: number, position: number): void {
+  beginDirectWriteSection(partition: WalPartition, segmentBase: number, position: number): void {
     this.#section(KIND_SEGMENT, partition);
     this.#ensureCapacity(16);
     this.#at = putUint64(this.#header, this.#at, segmentBase);
@@ -156,13 +156,13 @@ export class FrameWriter {
   }
 
   batch(batch: AppendedBatch, beginsSegment: boolean): void {
-    this.batchInSegment(batch, beginsSegment);
+    this.addBatchEntry(batch, beginsSegment);
     this.#buffers.push(batch.bytes);
     this.#bodyBytes += batch.bytes.length;
   }
 
   /** Adds the batch's entry to the current section, without adding its bytes to the body. */
-  batchInSegment(batch: AppendedBatch, beginsSegment: boolean): void {
+  addBatchEntry(batch: AppendedBatch, beginsSegment: boolean): void {
     this.#ensureCapacity(BATCH_ENTRY_BYTES);
     const header = this.#header;
     let at = putUint64(header, this.#at, batch.baseOffset);
@@ -265,7 +265,7 @@ export function decodeFrameHeader(bytes: Uint8Array): FrameHeader | undefined {
   const reader = new SectionReader(view);
   const count = view.readUInt32BE(36);
   for (let i = 0; i < count; i++) {
-    if (!reader.section()) {
+    if (!reader.readSection()) {
       return undefined;
     }
   }
@@ -292,7 +292,7 @@ class SectionReader {
   }
 
   /** Reads one section. Returns false if it is truncated or invalid. */
-  section(): boolean {
+  readSection(): boolean {
     const view = this.#view;
     if (!this.#has(SECTION_FIXED_BYTES)) return false;
     const kind = view.readUInt8(this.at);
@@ -372,7 +372,7 @@ class SectionReader {
 }
 
 function putUint64(target: Buffer, at: number, value: number): number {
-  assert(Number.isSafeInteger(value) && value >= 0, `uint64 ${value}`);
+  assert(Number.isSafeInteger(value) && value >= 0, `${value} is not a valid uint64`);
   target.writeUInt32BE(Math.floor(value / TWO_TO_32), at);
   return target.writeUInt32BE(value % TWO_TO_32, at + 4);
 }

@@ -59,7 +59,7 @@ async function quarantine(disk: Disk, storeDirectory: string, path: string): Pro
   const target = `${directory}/${path.split('/').slice(-2).join('-')}`;
   try {
     if (await disk.exists(target)) {
-      return target;
+      return `A copy is in ${target}.`;
     }
     await disk.makeDirectory(directory);
     const from = await disk.open(path, { mode: 'read' });
@@ -75,9 +75,9 @@ async function quarantine(disk: Disk, storeDirectory: string, path: string): Pro
     await to.close();
     await from.close();
     await disk.syncDirectory(directory);
-    return target;
+    return `A copy is in ${target}.`;
   } catch (error) {
-    return `${path} itself (copying it failed: ${(error as Error).message})`;
+    return `The file could not be copied to quarantine/: ${(error as Error).message}`;
   }
 }
 
@@ -310,12 +310,12 @@ class WalScan {
       position: lastScannedFile === undefined ? 0 : stopPosition,
       reason: 'invalid frame header',
     };
-    const copy = await quarantine(this.#options.disk, this.#options.storeDirectory, at.path);
+    const quarantineNote = await quarantine(this.#options.disk, this.#options.storeDirectory, at.path);
     throw new LogError(
       'CORRUPT',
-      `The write-ahead log is corrupt: frame ${this.expectedSequence} in ${at.path} at byte ${at.position}: ${at.reason}. ` +
-        `It was acknowledged, according to frame ${proof.sequence} in ${proof.file.path} at byte ${proof.position}. ` +
-        `Nothing was changed. A copy is in ${copy}.`,
+      `The write-ahead log is corrupt: frame ${this.expectedSequence} in ${at.path} at byte ` +
+        `${at.position}: ${at.reason}. It was acknowledged, according to frame ${proof.sequence} in ` +
+        `${proof.file.path} at byte ${proof.position}. Nothing was changed. ${quarantineNote}`,
     );
   }
 

@@ -51,7 +51,7 @@ test('rejects invalid assignments with a descriptive error', async () => {
     [/mine assigned partitions to unknown member c/, { c: [] }],
     [/mine assigned pears-0 to a, which did not subscribe/, { a: [at('pears', 0)] }],
     [/mine assigned apples-2, which does not exist/, { a: [at('apples', 2)] }],
-    [/mine assigned apples-0 to two members/, { a: [at('apples', 0)], bb: [at('apples', 0)] }],
+    [/mine assigned apples-0 more than once/, { a: [at('apples', 0)], bb: [at('apples', 0)] }],
   ];
   for (const [message, result] of cases)
     await assert.rejects(

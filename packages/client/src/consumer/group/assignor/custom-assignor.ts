@@ -86,7 +86,7 @@ async function assignAndValidate(
         throw invalid(`assigned ${name} to ${memberId}, which did not subscribe to the topic`);
       if (!Number.isInteger(partition) || partition < 0 || partition >= (partitionCounts.get(topic) ?? 0))
         throw invalid(`assigned ${name}, which does not exist, to ${memberId}`);
-      if (assignedNames.has(name)) throw invalid(`assigned ${name} to two members`);
+      if (assignedNames.has(name)) throw invalid(`assigned ${name} more than once`);
       assignedNames.add(name);
       memberPartitions.push({ topic, partition });
     }

@@ -254,7 +254,7 @@ export class ClassicMember {
         this.#tick();
         break;
       case 'joined':
-        if (this.#phase === 'joining' && this.#joinRetry.complete(input.attempt)) {
+        if (this.#phase === 'joining' && this.#joinRetry.tryComplete(input.attempt)) {
           this.#handleJoinResponse(input.response, input.sentAt);
         }
         break;
@@ -263,19 +263,19 @@ export class ClassicMember {
           this.#handleTopics(input.topics, input.customAssignment);
         break;
       case 'synced':
-        if (this.#phase === 'syncing' && this.#joinRetry.complete(input.attempt)) {
+        if (this.#phase === 'syncing' && this.#joinRetry.tryComplete(input.attempt)) {
           if (input.response.errorCode === ErrorCode.NONE) this.#synced = input;
           else this.#handleJoinError(input.response.errorCode);
           this.#applyAssignment();
         }
         break;
       case 'failed':
-        if (this.#joinRetry.complete(input.attempt)) this.#handleRequestFailure(input.error);
+        if (this.#joinRetry.tryComplete(input.attempt)) this.#handleRequestFailure(input.error);
         break;
       case 'heartbeat response':
         if (input.request.memberId === this.#memberId && input.request.generationId === this.#generation) {
           this.#session.heartbeatCompleted();
-          this.#handleHeartbeatResponse(input.errorCode, input.sentAt);
+          this.#handleHeartbeatOrCommitCode(input.errorCode, input.sentAt);
         } else {
           this.#session.staleHeartbeatCompleted(this.#now);
         }
@@ -285,13 +285,13 @@ export class ClassicMember {
         this.#session.retryBy(this.#now + this.#backoff(1));
         break;
       case 'revoked':
-        if (this.ownership.revoked(input.revocation)) this.#onRevoked();
+        if (this.ownership.completeRevocation(input.revocation)) this.#onRevoked();
         break;
       case 'commit rejected':
         if (input.memberId === this.#memberId && input.generation === this.#generation) {
           // Pass 0 as `sentAt`, because a commit does not extend the session.
           if (input.errorCode !== ErrorCode.REBALANCE_IN_PROGRESS)
-            this.#handleHeartbeatResponse(input.errorCode, 0);
+            this.#handleHeartbeatOrCommitCode(input.errorCode, 0);
           else if (this.#phase === 'stable') this.#rejoin('the group is rebalancing');
         }
         break;
@@ -358,7 +358,7 @@ export class ClassicMember {
     this.#topics.markSent();
     // A JoinGroup without a member id gets an immediate response. Resending it would allocate another id.
     const mayBlock = this.#memberId !== '' || this.#options.groupInstanceId !== undefined;
-    const attempt = this.#joinRetry.send(this.#now, mayBlock);
+    const attempt = this.#joinRetry.startAttempt(this.#now, mayBlock);
     const request = buildJoinGroupRequest(
       this.#options,
       this.metadata,
@@ -426,7 +426,7 @@ export class ClassicMember {
   }
 
   #sendSync(): void {
-    const attempt = this.#joinRetry.send(this.#now, true);
+    const attempt = this.#joinRetry.startAttempt(this.#now, true);
     this.#effects.push({ type: 'sync', attempt, request: this.#syncRequest! });
   }
 
@@ -498,7 +498,7 @@ export class ClassicMember {
 
   // Heartbeats
 
-  #handleHeartbeatResponse(code: number, sentAt: number): void {
+  #handleHeartbeatOrCommitCode(code: number, sentAt: number): void {
     this.#joinRetry.resetBackoff();
     if (isCoordinatorMoved(code)) this.#effects.push({ type: 'coordinator moved' });
     switch (code) {

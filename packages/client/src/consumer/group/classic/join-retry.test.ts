@@ -10,29 +10,29 @@ const createRetry = (): JoinRetry => new JoinRetry((failures) => 100 * failures)
 test('resends after 4, 8, 16, 30 and 30 s without a response', () => {
   const retry = createRetry();
   const times = [0];
-  retry.send(0, true);
+  retry.startAttempt(0, true);
   while (times.length < 7) {
     times.push(retry.due);
-    retry.send(retry.due, true);
+    retry.startAttempt(retry.due, true);
   }
   assert.deepEqual(times, [0, 4_000, 12_000, 28_000, 58_000, 88_000, 118_000]);
 });
 
 test("accepts only the latest attempt's response, and then resets the resend delay", () => {
   const retry = createRetry();
-  const first = retry.send(0, true);
-  const second = retry.send(4_000, true);
-  assert.equal(retry.complete(first), false);
+  const first = retry.startAttempt(0, true);
+  const second = retry.startAttempt(4_000, true);
+  assert.equal(retry.tryComplete(first), false);
   assert.equal(retry.due, 12_000);
-  assert.equal(retry.complete(second), true);
+  assert.equal(retry.tryComplete(second), true);
   assert.equal(retry.due, Infinity);
-  retry.send(20_000, true);
+  retry.startAttempt(20_000, true);
   assert.equal(retry.due, 24_000);
 });
 
 test('markOverdue() allows one more second and never extends the wait', () => {
   const retry = createRetry();
-  retry.send(0, true);
+  retry.startAttempt(0, true);
   retry.markOverdue(500);
   retry.markOverdue(1_400);
   assert.equal(retry.due, 1_500);
@@ -43,7 +43,7 @@ test('markOverdue() allows one more second and never extends the wait', () => {
 
 test('does not resend a request that the coordinator cannot delay', () => {
   const retry = createRetry();
-  retry.send(0, false);
+  retry.startAttempt(0, false);
   assert.equal(retry.due, Infinity);
 });
 

@@ -85,7 +85,7 @@ export class JoinRetry {
    *
    * @param mayBlock whether the coordinator can delay the response while it waits for other members
    */
-  send(now: number, mayBlock: boolean): number {
+  startAttempt(now: number, mayBlock: boolean): number {
     // If the previous attempt timed out, wait longer for this one.
     if (now >= this.#resendAt) this.#resendDelay = Math.min(2 * this.#resendDelay, MAX_RESEND_MS);
     this.#sendAt = Infinity;
@@ -95,7 +95,7 @@ export class JoinRetry {
   }
 
   /** Completes the current attempt. Returns false if `attempt` is stale. */
-  complete(attempt: number): boolean {
+  tryComplete(attempt: number): boolean {
     if (attempt !== this.#attempt) return false;
     this.#resendDelay = INITIAL_RESEND_MS;
     this.#resendAt = Infinity;

@@ -52,7 +52,7 @@ export class RunningClassicMember implements Member {
   readonly #runner: MemberRunner<ClassicInput, ClassicEffect>;
   #watched: { readonly attempt: number; readonly topics: readonly string[] } = { attempt: 0, topics: [] };
   #watchTimer: Timer | undefined;
-  readonly #unsubscribe: () => void;
+  readonly #removeMetadataListener: () => void;
   #leaving: Promise<void> = Promise.resolve();
 
   constructor(
@@ -70,7 +70,7 @@ export class RunningClassicMember implements Member {
       backoff(cluster.retryBackoff, failures, cluster.random),
     );
     this.#runner = new MemberRunner(cluster.clock, this.#machine, (effect) => this.#perform(effect));
-    this.#unsubscribe = cluster.onImage(() => this.#checkWatchedTopics());
+    this.#removeMetadataListener = cluster.onImage(() => this.#checkWatchedTopics());
     this.#runner.dispatch({ type: 'start', topics });
   }
 
@@ -97,7 +97,7 @@ export class RunningClassicMember implements Member {
   async leave(notify: boolean): Promise<void> {
     this.#runner.dispatch({ type: 'leave', notify });
     this.#runner.stop();
-    this.#unsubscribe();
+    this.#removeMetadataListener();
     this.#joinAbort.abort();
     await this.#leaving;
     this.#connectionKey.release();
@@ -144,18 +144,18 @@ export class RunningClassicMember implements Member {
     this.#joinAbort.abort();
     this.#joinAbort = new AbortController();
     const options = {
-      connectionKey: this.#connectionKey.name,
+      connectionKey: this.#connectionKey.key,
       maxWaitMs: this.#options.rebalanceTimeout,
       signal: this.#joinAbort.signal,
       disconnectOnTimeout: true,
     };
-    const failed = (error: unknown): void =>
+    const onFailure = (error: unknown): void =>
       this.#runner.dispatch({ type: 'failed', attempt, error: asKafkaError(error) });
     if (effect.type === 'join') {
       const needsMemberId = effect.request.memberId === '' && this.#options.groupInstanceId === undefined;
       const send = (
         requestOptions: RequestOptions & { readonly maxWaitMs?: number },
-        onError = failed,
+        onError = onFailure,
       ): void =>
         void this.#requests.send(
           { request: joinGroupRequest, response: joinGroupResponse },
@@ -171,7 +171,7 @@ export class RunningClassicMember implements Member {
           { ...immediate, minVersion: MEMBER_ID_REQUIRED_VERSION, timeout: MEMBER_ID_TIMEOUT_MS },
           (error) => {
             if (asKafkaError(error).code === 'UNSUPPORTED_BY_BROKER') send(options);
-            else failed(error);
+            else onFailure(error);
           },
         );
       }
@@ -181,7 +181,7 @@ export class RunningClassicMember implements Member {
         effect.request,
         { ...options, ...this.#minVersion(STATIC_SYNC_VERSION) },
         (response) => this.#runner.dispatch({ type: 'synced', attempt, sentAt, response }),
-        failed,
+        onFailure,
       );
     }
   }
@@ -216,7 +216,7 @@ export class RunningClassicMember implements Member {
     assignAsync,
   }: Extract<ClassicEffect, { type: 'find topics' }>): void {
     const lookUp = async (): Promise<ClassicInput> => {
-      const topics = await this.#groupTopics(names);
+      const topics = await this.#loadGroupTopics(names);
       return { type: 'topics', attempt, topics, customAssignment: await assignAsync(topics) };
     };
     lookUp().then(
@@ -252,7 +252,7 @@ export class RunningClassicMember implements Member {
     this.#runner.dispatch({ type: 'topics', attempt, topics: this.#toGroupTopics(known) });
   }
 
-  async #groupTopics(names: readonly string[]): Promise<GroupTopics> {
+  async #loadGroupTopics(names: readonly string[]): Promise<GroupTopics> {
     if (names.length === 0) return new Map();
     const topics = await this.#cluster.topics(names, { allowMissing: true });
     return this.#toGroupTopics([...topics.values()]);

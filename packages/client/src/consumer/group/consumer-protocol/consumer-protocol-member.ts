@@ -200,14 +200,14 @@ export class ConsumerProtocolMember {
         else this.#fail(input.error);
         break;
       case 'revoked':
-        if (this.ownership.revoked(input.revocation)) this.#onRevoked();
+        if (this.ownership.completeRevocation(input.revocation)) this.#onRevocationEnded();
         break;
       case 'metadata':
         if (this.#phase === 'member') this.#reconcile(this.#now);
         break;
       case 'commit rejected':
         if (input.generation === this.#epoch && input.errorCode !== ErrorCode.STALE_MEMBER_EPOCH)
-          this.#handleFenced();
+          this.#loseAllAndRejoin();
         else this.#heartbeatAt = Math.min(this.#heartbeatAt, this.#now);
         break;
       case 'leave':
@@ -217,10 +217,10 @@ export class ConsumerProtocolMember {
   }
 
   #tick(): void {
-    if (this.#now >= this.#sessionEnd()) this.#handleFenced();
+    if (this.#now >= this.#sessionEnd()) this.#loseAllAndRejoin();
     if (this.#now >= this.ownership.deadline) {
       this.#effects.push(...this.ownership.expire(this.#now));
-      this.#onRevoked();
+      this.#onRevocationEnded();
     }
     if (this.#now >= this.#heartbeatAt) this.#heartbeat();
   }
@@ -300,7 +300,7 @@ export class ConsumerProtocolMember {
     switch (code) {
       case ErrorCode.FENCED_MEMBER_EPOCH:
       case ErrorCode.UNKNOWN_MEMBER_ID:
-        this.#handleFenced();
+        this.#loseAllAndRejoin();
         break;
       case ErrorCode.UNRELEASED_INSTANCE_ID:
       case ErrorCode.TOPIC_AUTHORIZATION_FAILED:
@@ -316,7 +316,7 @@ export class ConsumerProtocolMember {
           this.#reportUnsupported(
             code === ErrorCode.UNSUPPORTED_VERSION ? this.#disabledError(error) : error,
           );
-        else this.#handleFenced();
+        else this.#loseAllAndRejoin();
         break;
       default:
         if (isRetriableGroupError(code)) this.#retryHeartbeat(error);
@@ -331,7 +331,7 @@ export class ConsumerProtocolMember {
    * Reports all partitions as lost and rejoins, for example after the member was fenced or its session
    * expired.
    */
-  #handleFenced(): void {
+  #loseAllAndRejoin(): void {
     this.#effects.push(...this.ownership.loseAll());
     this.#resetForJoin();
     this.#heartbeatAt = this.#now;
@@ -393,7 +393,7 @@ export class ConsumerProtocolMember {
     return current !== undefined && !uuidEquals(current, id);
   }
 
-  #onRevoked(): void {
+  #onRevocationEnded(): void {
     if (this.#phase !== 'member') return;
     this.#reportOwned();
     this.#reconcile(this.#now);
@@ -438,8 +438,8 @@ export class ConsumerProtocolMember {
       group: this.#options.groupId,
       cause,
       hint:
-        'It requires Kafka 4.0 or later with the group.version feature. Until then, use protocol ' +
-        "'classic' or 'auto'.",
+        'The consumer protocol requires Kafka 4.0 or later with the group.version feature enabled. On ' +
+        "other brokers, use protocol 'classic' or 'auto'.",
     });
   }
 

@@ -34,7 +34,7 @@ export class RunningConsumerProtocolMember implements Member {
   readonly #requests: GroupRequests;
   readonly #machine: ConsumerProtocolMember;
   readonly #runner: MemberRunner<ConsumerMemberInput, ConsumerMemberEffect>;
-  readonly #unsubscribe: () => void;
+  readonly #removeMetadataListener: () => void;
   #leaving: Promise<void> = Promise.resolve();
 
   /**
@@ -63,7 +63,7 @@ export class RunningConsumerProtocolMember implements Member {
       (failures) => backoff(cluster.retryBackoff, failures, cluster.random),
     );
     this.#runner = new MemberRunner(cluster.clock, this.#machine, (effect) => this.#perform(effect));
-    this.#unsubscribe = cluster.onImage(() => this.#runner.dispatch({ type: 'metadata' }));
+    this.#removeMetadataListener = cluster.onImage(() => this.#runner.dispatch({ type: 'metadata' }));
     this.#runner.dispatch({ type: 'start', topics });
     this.#loadTopics(topics);
   }
@@ -92,7 +92,7 @@ export class RunningConsumerProtocolMember implements Member {
   async leave(notify: boolean): Promise<void> {
     this.#runner.dispatch({ type: 'leave', notify });
     this.#runner.stop();
-    this.#unsubscribe();
+    this.#removeMetadataListener();
     await this.#leaving;
   }
 
@@ -111,7 +111,7 @@ export class RunningConsumerProtocolMember implements Member {
         this.#cluster.invalidateCoordinator('group', this.#options.groupId);
         break;
       case 'unsupported':
-        this.#unsubscribe();
+        this.#removeMetadataListener();
         this.#runner.stop();
         this.#onUnsupported(effect.error);
         break;
