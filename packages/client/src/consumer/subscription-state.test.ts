@@ -79,7 +79,10 @@ test('times out a hung revoked listener, skips the commit, calls the other liste
   await revoked;
   assert.deepEqual(events, ['too late', 'called too']);
   assert.equal(owned.closed, true);
-  assert.match(assignments.listeners.stalled!, /`revoked` listener .* within 9000 ms; t-0 was released/);
+  assert.match(
+    assignments.listeners.stalled!,
+    /`revoked` listener .* within 9000 ms, so the consumer released t-0 without a commit/,
+  );
   settle();
   await settled();
   assert.equal(assignments.listeners.stalled, undefined);

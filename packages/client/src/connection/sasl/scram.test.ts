@@ -86,7 +86,11 @@ describe('SCRAM', () => {
   const invalidMessages: [string, string, RegExp][] = [
     ['a nonce that does not extend the client nonce', 'r=other,s=c2FsdA==,i=4096', /nonce/],
     ['a nonce without a server part', `r=${RFC.nonce},s=c2FsdA==,i=4096`, /nonce/],
-    ['too few iterations', `r=${RFC.nonce}x,s=c2FsdA==,i=4095`, /4095 iterations.*more iterations/],
+    [
+      'too few iterations',
+      `r=${RFC.nonce}x,s=c2FsdA==,i=4095`,
+      /4095 iterations.*iteration count in that range/,
+    ],
     ['too many iterations', `r=${RFC.nonce}x,s=c2FsdA==,i=99999999`, /99999999 iterations/],
     ['a mandatory extension', `m=x,r=${RFC.nonce}x,s=c2FsdA==,i=4096`, /`r=` was expected/],
   ];

@@ -36,7 +36,7 @@ void test('derives the TLS mode as the JDBC driver does', () => {
 void test('rejects unsupported URLs and parameters without quoting secrets', () => {
   const errors = {
     'jdbc:mysql://a/b?password=hidden': /driver "mysql"/,
-    'postgres://user:hidden@a/b': /user and password/,
+    'postgres://user:hidden@a/b': /the user and the password/,
     'postgres://a/b?socketFactory=hidden': /"socketFactory" is not supported/,
     'postgres://a/b?sslmode=hidden': /sslmode must be/,
     'postgres://a/b?targetServerType=secondary': /targetServerType/,
