@@ -1,7 +1,7 @@
 // The `moldau` CLI. It loads the argument parser first, then only the code of the requested subcommand.
 //
-// Invariant: this file runs on any Node.js version with ES modules, so that an old version gets a clear
-// error.
+// Invariant: this file must load on any Node.js version that supports ES modules, so that users of an old
+// version see a clear error.
 import * as nodeModule from 'node:module';
 
 const MIN_NODE_VERSION = 24;
@@ -17,8 +17,8 @@ if (Number.parseInt(process.versions.node, 10) < MIN_NODE_VERSION) {
 // Does nothing if the environment disables the compile cache.
 nodeModule.enableCompileCache();
 
-// The installed CLI's modules are in the same directory as this file. Resolving them directly avoids several
-// file system calls per module, which is about 10% of the startup time.
+// The installed CLI's modules are in the same directory as this file. This hook resolves them without Node's
+// resolver, whose file system calls would take about 10% of the startup time.
 const directory = new URL('.', import.meta.url).href;
 nodeModule.registerHooks({
   resolve: (specifier, context, next) =>

@@ -1,6 +1,7 @@
 // `moldau serve`: runs the broker in the foreground until SIGTERM or SIGINT.
 //
-// Exit codes: 0 clean shutdown, 1 startup failure or fatal error, 2 invalid arguments or configs.
+// Exit codes: 0 clean shutdown, 1 failed startup, fatal error or failed shutdown, 2 invalid arguments or
+// configs.
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
@@ -76,7 +77,7 @@ function parseLease(text: string): number {
 function toDeploymentConfigs({ advertise, rack, secure }: DeploymentOptions): string[] {
   const host = advertise?.host.includes(':') ? `[${advertise.host}]` : advertise?.host;
   return [
-    // With --secure, the listener has a different name, and secure-mode.ts sets `advertised.listeners`.
+    // With --secure, the listener is named SASL_SSL, and secure-mode.ts sets `advertised.listeners`.
     ...(advertise === undefined || secure === true
       ? []
       : [`advertised.listeners=PLAINTEXT://${host}:${advertise.port}`]),
@@ -110,8 +111,8 @@ async function selectStorage(options: DeploymentOptions): Promise<OpenStorage | 
  */
 const SHUTDOWN_TIMEOUT_MS = 5000;
 /**
- * The delay before scheduleStartupGc() collects garbage. By then, an idle broker has finished its deferred
- * startup work.
+ * The delay before scheduleStartupGc() collects garbage. It is long enough for an idle broker to finish its
+ * background startup work.
  */
 const STARTUP_GC_DELAY_MS = 10_000;
 /** The broker is idle if its event loop utilization is below this fraction. */
@@ -178,8 +179,9 @@ function parseBrokers(text: string): number {
 }
 
 async function serve(options: ServeOptions): Promise<void> {
-  // While startup waits for PostgreSQL or object storage, only a timer keeps the process alive, so timers
-  // need `keepAlive`. They do not block shutdown, which always calls process.exit().
+  // While startup waits for PostgreSQL or object storage, a timer can be the only thing that keeps the
+  // process alive, so timers need `keepAlive`. Timers do not block shutdown, because shutdown always calls
+  // process.exit().
   const clock = new NodeClock({ keepAlive: true });
   const logger = createLogger(options.logLevel, process.stderr.isTTY, clock);
   const userConfig = readConfig(options, logger);
@@ -257,9 +259,9 @@ async function prepareSecureMode(
 }
 
 /**
- * Reads the configs from the file and the command line. Prints every validation error and returns undefined
- * if there are any.
- * @param defaults `key=value` entries that the file and the command line override
+ * Reads the configs from the config file, the command line and the environment. If the file is unreadable or
+ * a config is invalid, prints the errors and returns undefined.
+ * @param defaults `key=value` entries that the user's configs override
  */
 function readConfig(
   options: ServeOptions,
@@ -345,7 +347,8 @@ function scheduleStartupGc(): void {
     if (performance.eventLoopUtilization(start).utilization > IDLE_UTILIZATION) return;
     setFlagsFromString('--expose-gc');
     const collect = runInNewContext('gc') as (options: object) => Promise<void>;
-    // Only a last-resort collection also shrinks the young generation and drops code that ran once.
+    // A 'last-resort' collection, unlike a regular one, also shrinks V8's young generation and discards
+    // compiled code that ran only once.
     void collect({ type: 'major', execution: 'async', flavor: 'last-resort' });
   }, STARTUP_GC_DELAY_MS).unref();
 }
@@ -378,6 +381,7 @@ function stopOnSignal(running: RunningBrokers, logger: Logger): void {
   };
   process.on('SIGTERM', stop);
   process.on('SIGINT', stop);
-  // Fires if a Node.js parent process started this broker with an IPC channel and then exits.
+  // If a Node.js parent process started this broker with an IPC channel, 'disconnect' fires when the parent
+  // exits.
   process.once('disconnect', () => stop('SIGTERM'));
 }

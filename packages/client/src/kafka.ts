@@ -3,8 +3,8 @@
 //
 // Invariants:
 // - `close()` closes everything that this client created before it closes the connections.
-// - Consumers close first, after running handlers have finished and their offsets are committed. Producers
-//   close second, after a flush, because those handlers may still send.
+// - Consumers close first. Each waits for its running handlers and commits their offsets. Producers are
+//   flushed and closed afterwards, because those handlers may still send records.
 // - No connection, timer or group member remains after `close()`.
 
 import { type Admin, createAdmin } from './admin/admin.ts';
@@ -70,7 +70,7 @@ export class Kafka {
   #deadLetterProducer: Producer | undefined;
   #admin: Admin | undefined;
   #closing: Promise<void> | undefined;
-  /** True once a `close()` caller has received the close result. */
+  /** True once `close()` has returned the promise that can reject. Later calls suppress the error. */
   #closeReported = false;
 
   /** Use `connect()` instead of calling this constructor. */
@@ -203,8 +203,8 @@ export class Kafka {
   }
 
   /**
-   * Closes the client when `signal` is aborted, like the `signal` option of `connect()`. Errors are thrown by
-   * the next call to `close()`.
+   * Closes the client when `signal` is aborted, like the `signal` option of `connect()`. If that shutdown
+   * fails, the next call to `close()` throws the error.
    */
   closeWith(signal: AbortSignal): void {
     const close = (): void => void this.#beginClose().catch(() => {});

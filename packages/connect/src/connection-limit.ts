@@ -1,10 +1,11 @@
 // Limits the number of connections to an HTTP server without letting idle or slow clients lock out the
 // others.
 //
-// `server.maxConnections` rejects new connections, so a client that opens that many connections and sends
-// nothing denies service to everyone. At the limit, this module instead picks the client address with the
-// most connections and closes its oldest waiting connection. A connection counts as waiting unless the server
-// is processing a fully received request on it.
+// Node's `server.maxConnections` rejects new connections at the limit, so a client that uses up the limit and
+// sends nothing denies service to everyone. This module instead accepts the new connection and closes a
+// waiting one. Among the client addresses that have a waiting connection, it picks the one with the most
+// connections, and closes that address's oldest waiting connection. A connection counts as waiting unless the
+// server is processing a fully received request on it.
 //
 // Invariants:
 // - At most `maxConnections` connections are open.
@@ -41,7 +42,7 @@ export function limitConnections(server: Server, maxConnections: number): void {
       if (waiting !== undefined)
         victim = { address, port: waiting[0], socket: waiting[1].socket, connectionCount: connections.size };
     }
-    // The connection that was just accepted is waiting, so there is always a victim.
+    // The connection that was just accepted counts as waiting, so there is always a connection to close.
     remove(victim!.address, victim!.port, victim!.socket);
     victim!.socket.destroy();
   };
@@ -64,7 +65,8 @@ export function limitConnections(server: Server, maxConnections: number): void {
     const connection = byAddress.get(remoteAddress)?.get(remotePort);
     if (connection === undefined) return;
     connection.request = request;
-    // end() emits 'prefinish'. 'finish' is never emitted if the client does not read the response.
+    // Listen for 'prefinish', which `response.end()` emits. 'finish' is never emitted if the client does not
+    // read the response.
     response.once('prefinish', () => {
       if (connection.request === request) connection.request = undefined;
     });

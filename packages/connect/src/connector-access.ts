@@ -49,7 +49,10 @@ export interface ConnectorAccess {
   readonly hidesResolvedValues: boolean;
 }
 
-/** Returns unrestricted access, for a config that the operator of this process wrote. */
+/**
+ * Returns access without allowlists, for a config that the operator of this process wrote. Sinks still cannot
+ * overwrite `protectedPaths`.
+ */
 export function trustedAccess(
   environment: Environment,
   protectedPaths: readonly string[] = [],

@@ -38,7 +38,10 @@ import { SOURCE_CONFIG_DEF } from './source/source-config.ts';
 // dropped silently, unless the value turns an unsupported feature off.
 
 interface VendorConfigs {
-  /** The configs that the built-in sink still has to parse, plus the defaults that depend on them. */
+  /**
+   * The configs that the built-in sink still has to parse, merged with the defaults from the sink's
+   * `defaults()`.
+   */
   readonly remaining: RawConfig;
   readonly errors: readonly string[];
   readonly warnings: readonly string[];
@@ -87,10 +90,11 @@ function findReason(reasons: Readonly<Record<string, string>> = {}, name: string
   )?.[1];
 }
 
-// Validates the Kafka Connect runtime configs for which this runtime has only one behaviour.
+// Validates the fixed-behaviour configs: Kafka Connect runtime configs, such as `config.action.reload`, for
+// which this runtime implements only one value.
 //
-// Invariants: an invalid value is an error. A value that requests different behaviour causes a warning. None
-// of these configs can change which records are delivered, or their content.
+// Invariants: an invalid value is an error. A valid value other than the implemented one causes a warning.
+// None of these configs can change which records are delivered, or their content.
 
 /**
  * Maps each config name to its definition and to the one value that matches this runtime's behaviour. The

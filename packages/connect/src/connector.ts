@@ -124,7 +124,7 @@ export interface SinkContext<S extends ConfigDef> extends ConnectorContext<S> {
   readonly produce: (topic: string, record: { value: Uint8Array; headers: HeadersToSend }) => Promise<void>;
 }
 
-/** How a RetriableError is retried. `errors.retry.timeout` applies in addition. */
+/** How a RetriableError is retried. Retries also stop when `errors.retry.timeout` expires. */
 export interface RetryPolicy {
   /** Consecutive retries after which the task fails. Default: unlimited. */
   readonly maxRetries?: number | undefined;
@@ -140,8 +140,8 @@ export interface SinkDefinition<S extends ConfigDef = ConfigDef> {
   /** Other values of `connector.class` that select this connector, such as Java class names. */
   readonly aliases?: readonly string[];
   /**
-   * Configs that the connectors in `aliases` have, and that this sink accepts with a warning. Maps each name
-   * to the reason why the config has no effect. A name that ends with a dot is a prefix.
+   * Configs of the Kafka Connect connectors named in `aliases` that this sink ignores with a warning. Maps
+   * each name to the reason why the config has no effect. A name that ends with a dot is a prefix.
    */
   readonly ignoredConfigs?: Readonly<Record<string, string>>;
   /**
@@ -162,8 +162,8 @@ export interface SinkDefinition<S extends ConfigDef = ConfigDef> {
   warnings?(config: ParsedConfig<S>): readonly string[];
   retryPolicy?(config: ParsedConfig<S>): RetryPolicy;
   /**
-   * True if the destination stores the offsets. The consumer group's committed offsets are then
-   * informational.
+   * True if the destination stores the offsets. The consumer group's committed offsets then only report
+   * progress, and the stored offsets take precedence.
    */
   readonly storesOffsets?: boolean;
   /**

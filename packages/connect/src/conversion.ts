@@ -22,8 +22,8 @@ import type { Part, Transform } from './transforms/transform.ts';
 
 export interface Conversion {
   /**
-   * The converter for record keys. If it is undefined, text is encoded as UTF-8, bytes are unchanged, and
-   * other values are encoded as JSON.
+   * The converter for record keys, or undefined if `key.converter` is not set. Without a converter, text is
+   * encoded as UTF-8, bytes are unchanged, and other values are encoded as JSON.
    */
   readonly key: Converter | undefined;
   readonly value: Converter | undefined;

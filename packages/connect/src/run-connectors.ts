@@ -61,10 +61,10 @@ function validateAndPlan(options: Omit<RunOptions, 'kafka'>): ReturnType<typeof 
 }
 
 /**
- * Starts the connectors in this process.
+ * Starts the connectors in this process. If a connector throws while it is being opened, closes the other
+ * connectors and rethrows that error.
  *
  * @throws ConfigError if a config is invalid. No connection has been opened at that point.
- * @throws the error that a connector throws when it is opened
  */
 export async function runConnectors(options: RunOptions): Promise<RunningConnectors> {
   const planned = await validateAndPlan(options);

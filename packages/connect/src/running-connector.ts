@@ -62,9 +62,7 @@ export interface ConnectorDeps {
 }
 
 /**
- * Starts a connector.
- *
- * @throws the error that the connector throws when it is opened
+ * Starts a connector. If the connector throws while it is being opened, the promise rejects with that error.
  */
 export function openConnector(
   planned: PlannedSink | PlannedSource,

@@ -27,9 +27,9 @@ export function maskConnectorConfig(
 
 // The rest of this file prevents a stored secret from being sent to a new destination.
 //
-// The REST API never shows a secret, but a request can reuse a stored one: PUT sends `********`, PATCH omits
-// the key, and a connector inherits the worker's converter configs. If the same request could change the URL,
-// the connector would deliver the secret to a server that the caller controls.
+// The REST API never shows a secret, but a request can reuse a stored one in three ways: a PUT sends
+// `********`, a PATCH omits the config, or the connector inherits the worker's converter configs. If the same
+// request could change the URL, the connector would deliver the secret to a server that the caller controls.
 //
 // The patterns that identify a destination config are deliberately broad, because they must cover plugins
 // too. A false match only forces the caller to send the secret again.

@@ -86,7 +86,8 @@ export interface ServedConnectors extends AsyncDisposable {
   /** Rejects when the worker fails permanently. */
   readonly ended: Promise<never>;
   /**
-   * Flushes buffered records, within a time limit, and leaves the group so that other workers take the tasks.
+   * Flushes buffered records, within a time limit, and leaves the group so that other workers take over this
+   * worker's tasks.
    */
   close(): Promise<void>;
 }
@@ -99,10 +100,11 @@ const LOOPBACK = /^(?:(?:::ffff:)?127\.|::1$)/;
 const DEFAULT_LISTEN = { host: '127.0.0.1', port: 8083 };
 
 /**
- * Starts a worker, and resolves when its REST API is ready.
+ * Starts a worker, and resolves when its REST API is ready. Rejects with the underlying error if the worker
+ * cannot listen or cannot use its internal topics.
  *
- * @throws ConfigError if the options are unsafe
- * @throws the underlying error if the worker cannot listen or cannot use its internal topics
+ * @throws ConfigError if the options are unsafe, for example a non-loopback address without `credentials` or
+ *   `allowAnonymous`
  */
 export async function serveConnectors(options: ServeOptions): Promise<ServedConnectors> {
   const protectedPaths = [...(options.protectedPaths ?? []), process.execPath, ...process.argv.slice(1, 2)];

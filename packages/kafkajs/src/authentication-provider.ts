@@ -66,8 +66,8 @@ export function toCustomSasl(
 }
 
 /**
- * KafkaJS's `aws` mechanism, for brokers that run a third-party AWS IAM login module. Amazon MSK does not
- * support this mechanism.
+ * Returns the SASL options for KafkaJS's `aws` mechanism, which is for brokers that run a third-party AWS IAM
+ * login module. Amazon MSK does not support this mechanism.
  */
 export function toAwsSasl(options: {
   readonly authorizationIdentity: string;

@@ -1,12 +1,12 @@
-// Converts the client's errors to the KafkaJS errors that applications check for. The original error is kept
-// in the `cause` chain.
+// Converts the errors of @moldau/client to the KafkaJS errors that applications check for. The original error
+// is kept in the `cause` chain. After its last attempt, a call fails with one of these errors:
 //
 //   non-retriable broker error   KafkaJSProtocolError
-//   retries exhausted            KafkaJSNumberOfRetriesExceeded, cause KafkaJSProtocolError
+//   retriable broker error       KafkaJSNumberOfRetriesExceeded, cause KafkaJSProtocolError
 //   no connection                KafkaJSNumberOfRetriesExceeded, cause KafkaJSConnectionError
 //   request timeout              KafkaJSNumberOfRetriesExceeded, cause KafkaJSRequestTimeoutError
 //   authentication failure       KafkaJSSASLAuthenticationError
-//   application error            unchanged
+//   not a KafkaError             unchanged
 
 import { KafkaError } from '@moldau/client';
 import {
@@ -26,7 +26,10 @@ const AUTHENTICATION_ERRORS = new Set([
   'ILLEGAL_SASL_STATE',
 ]);
 
-/** Converts the error of a single attempt. */
+/**
+ * Converts a KafkaError to the matching KafkaJS error, without wrapping it in KafkaJSNumberOfRetriesExceeded.
+ * Returns any other error unchanged.
+ */
 export function asKafkaJSError(error: unknown): unknown {
   if (!(error instanceof KafkaError)) return error;
   const { message, code, broker } = error;
@@ -76,7 +79,10 @@ export function asFinalError(error: unknown, retries: number, retryTime: number)
   return new KafkaJSNumberOfRetriesExceeded(converted, { retryCount: retries, retryTime });
 }
 
-/** Creates the argument for the KafkaJSProtocolError constructor, with the error's name, code and message. */
+/**
+ * Creates the first argument of the KafkaJSProtocolError constructor. Its `type` is the Kafka error name, and
+ * its `code` is the numeric error code.
+ */
 function toProtocolErrorInit(error: KafkaError): Error {
   return Object.assign(new Error(error.message), {
     type: error.code,
@@ -85,7 +91,7 @@ function toProtocolErrorInit(error: KafkaError): Error {
   });
 }
 
-/** Runs a client call and converts any error to a KafkaJS error. */
+/** Runs `call`. If it throws a KafkaError, throws the matching KafkaJS error instead. */
 export async function withErrorMapping<T>(call: () => Promise<T>): Promise<T> {
   try {
     return await call();

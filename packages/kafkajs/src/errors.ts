@@ -87,7 +87,7 @@ export class KafkaJSAlterPartitionReassignmentsError extends KafkaJSProtocolErro
 
 export interface KafkaJSNumberOfRetriesExceededMetadata {
   readonly retryCount: number;
-  /** The backoff before the last attempt, in ms. */
+  /** A backoff from the retry policy, in ms. It is not the total time spent on retries. */
   readonly retryTime: number;
 }
 

@@ -42,7 +42,10 @@ export interface KafkaConfig {
   clientId?: string;
   /** Connection timeout in ms. Default: 1,000. */
   connectionTimeout?: number;
-  /** Authentication timeout in ms, added to `connectionTimeout`. Default: 10,000. */
+  /**
+   * Authentication timeout in ms. If `sasl` is set, this timeout is added to `connectionTimeout`. Default:
+   * 10,000.
+   */
   authenticationTimeout?: number;
   /** Ignored. The client reauthenticates automatically before a session expires. */
   reauthenticationThreshold?: number;
@@ -117,8 +120,8 @@ export async function toConnectOptions(
     clientId: config.clientId ?? 'kafkajs',
     connectTimeout: timeout,
     requestTimeout: requestTimeout(config),
-    // Stop trying an advertised address that has never worked after the time that KafkaJS would spend on all
-    // its retries.
+    // How long the client keeps trying an advertised broker address that has never worked. Use the time that
+    // KafkaJS would spend on all its retries.
     advertisedTimeout: totalRetryTimeMs(retry, connectionTimeout),
     retryBackoff: { initial: Math.min(backoff.initial, 100), max: backoff.max },
     reconnectBackoff: backoff,

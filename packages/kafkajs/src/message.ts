@@ -1,7 +1,7 @@
-// Converts between KafkaJS messages and the client's records.
+// Converts between KafkaJS messages and the records of @moldau/client.
 //
-// Invariants:
-// - Keys, values and headers are Buffer views of the fetched bytes, not copies.
+// Invariants, for consumed messages:
+// - Keys, values and header values are Buffer views of the fetched bytes, not copies.
 // - Offsets and timestamps are strings.
 
 import { inspect } from 'node:util';

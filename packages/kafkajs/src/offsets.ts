@@ -37,7 +37,7 @@ export function parseOffset(offset: unknown): number {
   throw new KafkaJSNonRetriableError(`Invalid offset, expected a long received ${String(offset)}`);
 }
 
-/** @throws KafkaJSNonRetriableError */
+/** @throws KafkaJSNonRetriableError if `topic` is not a non-empty string or `partition` is not an integer */
 export function checkPartition(topic: unknown, partition: unknown): void {
   if (typeof topic !== 'string' || topic === '')
     throw new KafkaJSNonRetriableError(`Invalid topic ${String(topic)}`);

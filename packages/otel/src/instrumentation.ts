@@ -51,8 +51,8 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
 /**
- * Sets a header. It replaces a header of the same name, so that a forwarded record carries the trace context
- * of its new send.
+ * Sets a header, replacing an existing header of the same name. If the application produces a consumed record
+ * again, the record then carries the trace context of the new send instead of the old one.
  */
 const headerSetter: TextMapSetter<HeaderList> = {
   set(headers, key, value) {

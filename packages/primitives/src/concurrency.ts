@@ -57,7 +57,7 @@ export class KeyedMutex<Key> {
 
 /**
  * Calls `work` for each item, with at most `concurrency` calls in progress. The calls start in the order of
- * the items. Rejects with the first error.
+ * the items. Rejects as soon as one call fails, but does not cancel the remaining work.
  */
 export async function forEachConcurrent<Item>(
   items: Iterable<Item>,

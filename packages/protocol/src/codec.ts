@@ -5,7 +5,8 @@
  * - Encoding throws EncodeError if a field that the version lacks has a non-default value. Fields that
  *   Kafka's schema marks as ignorable are omitted instead.
  * - Unknown tagged fields are kept in `unknownTaggedFields` and are written back on encoding.
- * - int64 fields are numbers. Values outside the safe integer range are clamped to it.
+ * - int64 fields are numbers, and decoding clamps them to the safe integer range. Hashes are the exception:
+ *   they are bigints.
  */
 
 import { DecodeError, EncodeError, withMessageName } from './protocol-error.ts';

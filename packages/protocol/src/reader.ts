@@ -1,7 +1,6 @@
 /**
- * Reads the primitive types of the Kafka protocol from a byte array. Each method takes a field name, which it
- * uses only for errors.
- *
+ * Reads the primitive types of the Kafka protocol from a byte array. The `field` parameter of a method is the
+ * name of the field being read. It is used only in errors.
  * Invariants, for any input:
  * - No read goes past `end`. A truncated field throws a DecodeError that names it.
  * - Memory is allocated for an array only after checking that the remaining bytes can hold that many
@@ -344,7 +343,10 @@ export class Reader {
     }
   }
 
-  /** Reads the tagged fields of a struct whose schema defines none. Returns undefined if there are none. */
+  /**
+   * Reads the tagged fields of a struct whose schema defines no tags. Returns undefined if the input has no
+   * tagged fields for this struct.
+   */
   unknownTags(): UnknownTaggedField[] | undefined {
     let fields: UnknownTaggedField[] | undefined;
     for (let count = this.tagCount(); count > 0; count--) {
@@ -354,6 +356,10 @@ export class Reader {
     return fields;
   }
 
+  /**
+   * Reads the bytes of an unknown tagged field, up to `end`, and appends the field to `fields`. Returns
+   * `fields`, or a new array if `fields` is undefined.
+   */
   unknownTag(fields: UnknownTaggedField[] | undefined, tag: number, end: number): UnknownTaggedField[] {
     const field = { tag, bytes: this.#view(end - this.position, 'tag') };
     if (fields === undefined) return [field];

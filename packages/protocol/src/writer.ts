@@ -13,7 +13,10 @@ import { ELEMENTS_PER_STEP, MAX_STRING_LENGTH, type UnknownTaggedField } from '.
 import { allocate, encodeUtf8, utf8Length } from './text.ts';
 import { UUID_LENGTH } from './uuid.ts';
 
-/** Byte fields of at least this size become separate chunks. Smaller fields are cheaper to copy. */
+/**
+ * Byte fields of at least this size become separate chunks, except between `beginTag` and `endTag`. Smaller
+ * fields are cheaper to copy.
+ */
 export const ZERO_COPY_MIN_BYTES = 1024;
 
 /**
@@ -38,7 +41,10 @@ export class Writer {
   readonly #chunks: Uint8Array[] = [];
   /** The total size of `#chunks`. */
   #chunkedBytes = 0;
-  /** The number of open tagged fields. Their content must stay contiguous. */
+  /**
+   * The number of `beginTag` calls that have no matching `endTag` yet. The content of an open tagged field
+   * must stay in one buffer, so that `endTag` can insert its size.
+   */
   #openTags = 0;
   #elementsLeft: number;
   #elementsSinceYield = 0;
@@ -336,7 +342,10 @@ export class Writer {
     this.#position = end + sizeLength - 1;
   }
 
-  /** Writes the tagged fields of a struct whose schema defines none. */
+  /**
+   * Writes the tagged-field section of a struct whose schema defines no tags: the number of `fields`, then
+   * the fields.
+   */
   unknownTags(fields: readonly UnknownTaggedField[] | undefined): void {
     if (fields === undefined) {
       this.#reserve(1);

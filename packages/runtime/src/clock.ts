@@ -1,7 +1,8 @@
-// The Clock interface. All timers and timestamps go through a Clock, so that tests can control time and a
-// simulated cluster can be replayed from one seed.
+// The Clock interface. Code takes its timers and timestamps from a Clock, so that tests can control time and
+// a simulated cluster can be replayed from one seed.
 //
-// Invariants: no module outside runtime/node calls Date.now() or performance.now(), or sets a timer directly.
+// Invariant: code that runs in a simulation never calls Date.now() or performance.now(), and never sets a
+// timer directly.
 
 /** A pending timer. */
 export interface Timer {
@@ -28,8 +29,8 @@ export interface Clock {
    */
   setTimer(delayMs: number, callback: () => void): Timer;
   /**
-   * Runs `callback` after all I/O that is currently ready has been handled. Group commit uses this to close a
-   * group of appends.
+   * Runs `callback` after all I/O that is currently ready has been handled. The broker uses this to collect
+   * the pending log appends and write them to disk together (group commit).
    */
   defer(callback: () => void): void;
 }

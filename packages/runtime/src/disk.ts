@@ -34,8 +34,8 @@ export interface DiskFile {
   sync(): Promise<void>;
   truncate(size: number): Promise<void>;
   /**
-   * Preallocates the file up to `size`, so that writes below that size neither grow the file nor run out of
-   * space. The new bytes read as zeros.
+   * Preallocates the file up to `size`, so that writes below that size do not grow the file. Such writes also
+   * cannot run out of space, except on a copy-on-write file system. The new bytes read as zeros.
    */
   allocate(size: number): Promise<void>;
   size(): Promise<number>;

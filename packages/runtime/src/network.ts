@@ -76,8 +76,9 @@ export interface ListenerTls {
   /** Returns the certificates, key and protocol versions. Called for each new connection. */
   readonly context: () => SecureContext;
   /**
-   * Whether clients must present a certificate. An untrusted certificate closes the connection. With
-   * `required`, so does a missing certificate.
+   * Whether the listener asks clients for a certificate. With `requested` or `required`, the listener closes
+   * the connection if the certificate is not trusted. With `required`, it also closes the connection if the
+   * client sends no certificate.
    */
   readonly clientAuth: 'none' | 'requested' | 'required';
 }

@@ -14,7 +14,8 @@ export async function readFileIfExists(disk: Disk, path: string): Promise<Uint8A
 }
 
 /**
- * Replaces the content of the file atomically, even across a power loss. The caller must sync the directory.
+ * Replaces the content of the file atomically: after a power loss, the file has either the old or the new
+ * content. To make the new content durable, the caller must then sync the parent directory.
  */
 export async function replaceFileAtomically(disk: Disk, path: string, content: Uint8Array): Promise<void> {
   const temporary = `${path}.tmp`;

@@ -1,16 +1,14 @@
 // The test broker's network: real TCP on 127.0.0.1, with ports that persist across restarts and connections
 // that can be closed or paused.
-//
 //   client == TCP == [ persistent listener ] --accept--> broker    up
 //                                            --destroy             down: connections are closed immediately
 //                    [ paused ]                                    no reads, writes or closes
-//
 // The listening sockets stay open while the broker is down, so that no other process can take the ports. A
 // client therefore sees a closed connection instead of "connection refused".
 //
 // Invariants:
 // - Within a connection, no data is reordered, lost or duplicated.
-// - `closed` is called once.
+// - The `closed` callback of a connection's handler is called once.
 import type {
   Address,
   Connection,
@@ -129,8 +127,8 @@ interface PendingWrite {
 }
 
 /**
- * A broker-side connection that a test can freeze. Freezing stops all traffic, and is independent of the
- * broker's own `pause` for backpressure.
+ * A broker-side connection that `TestNetwork.pause` can freeze. Freezing stops traffic in both directions. It
+ * is independent of this connection's own `pause` method, which the broker calls for backpressure.
  */
 class PausableConnection implements Connection, ConnectionHandler {
   readonly #connection: Connection;

@@ -18,15 +18,17 @@ import { defineApi } from './define-api.ts';
 
 /** Valid client software names and versions (KIP-511). */
 const SOFTWARE_PATTERN = /^[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?$/;
+/** The first ApiVersions version whose request carries the client's software name and version. */
 const CLIENT_SOFTWARE_VERSION = 3;
 /**
- * Clients that use an ApiVersions version below this one fail if the response lists a feature whose minimum
- * level is 0 (KAFKA-17011).
+ * The first ApiVersions version whose response may list a feature with a minimum level of 0. Clients that use
+ * an earlier version fail on such a feature (KAFKA-17011).
  */
 const FEATURE_LEVEL_ZERO_VERSION = 4;
 
 /**
- * Kafka 4 advertises these ranges instead of the ranges that it supports, and clients rely on that.
+ * For these APIs, Kafka 4 advertises a version range that differs from the range that it supports. Moldau
+ * advertises the same ranges, because clients rely on them.
  * - librdkafka disables compression unless Produce v0 is advertised (KAFKA-18659).
  * - InitProducerId v6 is not stable yet (KIP-939).
  */

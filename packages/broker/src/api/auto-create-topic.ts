@@ -1,4 +1,5 @@
-// Creates topics on demand: those that a Metadata request names, and the broker's internal topics.
+// Creates topics on demand: topics that a Metadata request names, the broker's internal topics, and the
+// dead-letter topics of share groups.
 import { ErrorCode } from '@moldau/protocol';
 import { createTopics, type TopicToCreate } from '../metadata/controller/topics.ts';
 import { INTERNAL_TOPICS, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC } from '../config/internal-topics.ts';
@@ -9,8 +10,8 @@ import { propose } from './propose.ts';
 import type { BrokerContext } from './context.ts';
 
 /**
- * Creates the topic with the broker's defaults. Returns NONE if the topic now exists, else the error.
- *
+ * Creates the topic with the broker's defaults if `mayCreate` is true. Returns NONE if the topic was created
+ * or already existed. If `mayCreate` is false, returns UNKNOWN_TOPIC_OR_PARTITION for any valid name.
  * @param quota the client's controller mutation quota, if any. While the quota is exceeded, the topic is not
  *   created and the result is the retriable UNKNOWN_TOPIC_OR_PARTITION.
  */

@@ -47,8 +47,8 @@ export interface ChunkSpec {
    */
   readonly rejectsDuplicates?: boolean;
   /**
-   * Checks limits on the request as a whole. Returns a function that builds the error response for each
-   * chunk, or undefined if the request is within the limits.
+   * Checks limits on the request as a whole. If a limit is exceeded, returns a function that builds the error
+   * response for each chunk. Otherwise returns undefined.
    */
   readonly checkWholeRequest?: (
     broker: BrokerContext,
@@ -86,8 +86,8 @@ type Elements = Map<unknown, unknown>;
 /**
  * Wraps an API so that its requests are handled in chunks.
  *
- * @param specs one spec for each layout that the request has across its versions. A request uses the first
- *   spec for which its top-level array is not empty.
+ * @param specs one spec for each layout that the request has across its versions. The first spec whose
+ *   outermost array is not empty in the request is used.
  */
 export function withChunking(api: AnyApi, specs: readonly ChunkSpec[]): AnyApi {
   const { request, response } = api;
@@ -220,8 +220,9 @@ function* deduplicate(
 }
 
 /**
- * Returns true if the element has exactly one child, which needs no deduplication or splitting. This is a
- * fast path, because most topics in a large request have one partition.
+ * Returns true if the element has exactly one child, that child is on the last level, and the spec has no
+ * `innerField`. Such an element needs no deduplication or splitting. This fast path exists because most
+ * topics in a large request have one partition.
  */
 function hasSingleChild({ levels, innerField }: ChunkSpec, element: Struct, depth: number): boolean {
   const childField = (levels[depth + 1] as ChunkLevel).requestField;

@@ -27,8 +27,8 @@ import type { FetchSessionCache } from './fetch/fetch-session.ts';
 /** The part of the process's state that the storage engine provides. */
 export interface StorageContext {
   /**
-   * The clock for all code outside the storage layer. It is protected against jumps of the system time. In a
-   * cluster, it follows PostgreSQL's clock.
+   * The clock for all code outside the storage layer. The clock is protected against jumps of the system
+   * time. In cluster mode, it follows PostgreSQL's clock.
    */
   readonly clock: Clock;
   readonly metadata: MetadataStore;
@@ -126,20 +126,19 @@ export interface RequestContext {
    */
   throttle(ms: number): void;
   /**
-   * Charges the processing time so far to the client's request quota and applies the resulting throttle.
-   * Returns the throttle time in ms.
-   *
+   * Charges the request's processing time so far to the client's request quota, and applies the resulting
+   * throttle. Returns the throttle time in ms. Only the first call has an effect, and later calls return 0.
    * The dispatcher calls this for every request that has a response. A handler calls it earlier if the
    * handler's response depends on the throttle time.
    */
   applyRequestQuota(): number;
   /**
-   * Reserves memory for a large response before it is built, and releases this request's previous
+   * Reserves memory for a large response before the response is built, and releases this request's previous
    * reservation. Returns the number of bytes granted. A slow client may be granted less than
-   * `requestedBytes`. Returns a promise if the memory pool is exhausted.
+   * `requestedBytes`. Returns a promise if the caller must wait for memory.
    *
-   * Call this with 0 before a long wait, to release the reservation. If this request holds one of the permits
-   * that limit concurrent large requests, that permit is released too.
+   * Call this with 0 before a long wait, to release the reservation. The broker limits the number of
+   * concurrent large requests, and a call with 0 also stops this request from counting towards that limit.
    */
   reserveResponseBytes(requestedBytes: number): number | Promise<number>;
   /** Calls back once when the connection closes. Returns a function that unsubscribes. */

@@ -37,7 +37,8 @@ export const succeeded = ({ errorCode }: { readonly errorCode: number }): boolea
 // sends.
 
 /**
- * The maximum array length in a request that cannot be chunked. Sorting this many names takes about 10 ms.
+ * The maximum array length in a request that cannot be chunked. Sorting an array of this many strings takes
+ * about 10 ms.
  */
 export const MAX_UNCHUNKED_ELEMENTS = 20_000;
 

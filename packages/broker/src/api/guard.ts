@@ -15,9 +15,12 @@ import { AclOperation, CLUSTER_NAME, ResourceType } from '../metadata/image/acl-
 import { type Actor, type AuditLog, enumName } from '../observability/audit-log.ts';
 import type { ApiHandler, RequestContext, BrokerContext } from './context.ts';
 
-/** The maximum number of denials audited per request. Further denials appear only in the response. */
+/**
+ * The maximum number of failed ACL checks that are recorded for the audit log each time a guard runs. Further
+ * denials appear only in the response.
+ */
 const MAX_RECORDED_DENIALS = 20;
-/** The maximum number of response objects searched for authorization errors. */
+/** The maximum number of nested objects that `findAuthorizationErrors` visits in one response. */
 const MAX_SEARCHED_OBJECTS = 2000;
 
 const AUTHORIZATION_ERROR_BY_RESOURCE: Readonly<Record<number, ErrorCode>> = {
@@ -116,7 +119,8 @@ export class RequestAuthorizer {
   }
 
   /**
-   * Filters an authorized-operations bit field (KIP-430), keeping the operations that the client may perform.
+   * Takes an authorized-operations bit field (KIP-430), and clears the bits of the operations that the client
+   * may not perform on the resource.
    */
   authorizedOperations(field: number, resourceType: number, name: string): number {
     const { broker, context } = this;
@@ -219,9 +223,9 @@ export function requireClusterOperation<Request, Response>(
 export const GROUP_TOPICS_DENIED_MESSAGE =
   'The group has described topic(s) that the client is not authorized to describe.';
 
-// The authorized-operations bit fields of KIP-430, with every operation that exists for the resource type.
-// Bit n stands for the AclOperation with code n. If an authorizer is configured, the guards clear the bits of
-// the operations that the client may not perform.
+// The authorized-operations bit fields of KIP-430. Each constant below has a bit set for every operation that
+// applies to its resource type. Bit n stands for the AclOperation with code n. If an authorizer is
+// configured, the guards clear the bits of the operations that the client may not perform.
 
 const { READ, WRITE, CREATE, DELETE, ALTER, DESCRIBE } = AclOperation;
 const { CLUSTER_ACTION, DESCRIBE_CONFIGS, ALTER_CONFIGS, IDEMPOTENT_WRITE } = AclOperation;

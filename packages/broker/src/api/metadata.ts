@@ -32,8 +32,8 @@ import type { RequestContext, BrokerContext } from './context.ts';
 // request asks for all topics. Auto-creating a topic needs CREATE on the cluster or on the topic.
 
 /**
- * The first version that can look up topics by id. Versions 10 and 11 have the field, but brokers do not
- * support it.
+ * The first version that can look up topics by id. Versions 10 and 11 have a `topicId` field, but brokers
+ * reject a request that sets it.
  */
 const TOPIC_IDS_VERSION = 12;
 
@@ -49,7 +49,7 @@ const metadataGuard: Guard<MetadataRequest, MetadataResponse> = (acl, request) =
   const { allowed, denied } = splitByAccess(request.topics ?? [], (topic) =>
     isTopicRequestAllowed(acl, request, topic),
   );
-  // The name is nullable only in versions that support topic ids.
+  // The topic name in the response is nullable only in versions that can look up topics by id.
   const hiddenName = acl.context.apiVersion >= TOPIC_IDS_VERSION ? null : '';
   const denials = denied.map((topic) =>
     // Echoes only the identifier that the client sent, so a topic id never reveals a name.
@@ -61,7 +61,8 @@ const metadataGuard: Guard<MetadataRequest, MetadataResponse> = (acl, request) =
   );
   const wantsAllTopics = request.topics === null || request.topics.length === 0;
   // If all named topics are denied, leave one of them in the request, because an empty list would mean all
-  // topics in version 0. That topic is not auto-created, and `finish` discards its result.
+  // topics in version 0. The handler does not auto-create the remaining topic, and `finish` discards the
+  // handler's result for it.
   const allDenied = !wantsAllTopics && allowed.length === 0;
   return {
     allowed: allDenied

@@ -9,8 +9,8 @@ import type { BrokerContext } from './context.ts';
 export type ProposalResult<Result> =
   | { readonly result: Result; readonly failure: undefined }
   /**
-   * The change could not be stored and nothing has changed. The error is retriable unless the metadata store
-   * has reached its size limit.
+   * The change could not be stored, so the metadata is unchanged. The error is retriable unless the metadata
+   * store has reached its size limit.
    */
   | { readonly result: undefined; readonly failure: Outcome };
 

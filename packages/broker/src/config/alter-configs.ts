@@ -1,9 +1,9 @@
-// Validates config changes and turns them into metadata changes. It implements IncrementalAlterConfigs
-// (KIP-339) and the older AlterConfigs, which replaces all configs of a resource.
+// Validates config changes and turns them into metadata changes. This module implements
+// IncrementalAlterConfigs (KIP-339) and the older AlterConfigs, which replaces all configs of a resource.
 //
-// Each resource succeeds or fails atomically and independently. Error codes and messages match Kafka's,
-// including its inconsistencies. For example, an invalid broker config is INVALID_REQUEST, but an invalid
-// topic config is INVALID_CONFIG.
+// The changes to one resource succeed or fail together, independently of the request's other resources. Error
+// codes and messages match Kafka's, including Kafka's inconsistencies. For example, an invalid broker config
+// gets INVALID_REQUEST, but an invalid topic config gets INVALID_CONFIG.
 import { ErrorCode } from '@moldau/protocol';
 import type { ConfigResource, MetadataChange } from '../metadata/image/change.ts';
 import type { ConfigOverrides, MetadataImage } from '../metadata/image/image.ts';
@@ -25,11 +25,12 @@ import { errorOutcome, type Outcome, SUCCESS } from './outcome.ts';
 import { brokerLayers } from './resolve-config.ts';
 import { validateTopicConfigs } from './topic-config.ts';
 
-// Limits on the total size of group configs and client metrics subscriptions. A client can create both under
-// any name, and both are more expensive than their stored size suggests. A group config of 50 bytes takes 300
+// Limits on the total size of group configs and client metrics subscriptions. A client can create them under
+// arbitrary names, and they cost more than their stored size suggests. A group config of 50 bytes takes 300
 // bytes in memory, and every subscription is matched against each client.
-// Invariants: a change that adds nothing is never rejected, so configs that already exceed a limit can still
-// be changed and removed.
+//
+// Invariants: a limit never rejects a change that adds nothing to the limited total, so configs that already
+// exceed a limit can still be changed and removed.
 
 interface Limit {
   readonly resource: ConfigResource;
@@ -40,9 +41,9 @@ interface Limit {
 }
 
 /**
- * Each regular expression in a subscription's `match` config counts towards a limit, normally by its length.
- * An expression with a counted repetition or a Unicode class is expensive even if it is short, so it counts
- * as at least this many characters.
+ * The total length of the regular expressions in all subscriptions' `match` configs is limited. An expression
+ * with a counted repetition or a Unicode class is expensive even if it is short, so it counts as at least
+ * this many characters.
  */
 const EXPENSIVE_PATTERN_COST = 250;
 
@@ -96,8 +97,8 @@ class ConfigLimits {
   }
 
   /**
-   * Counts a change towards the limits, or returns an error if it would exceed one. Call this before
-   * validation, because validation compiles the regular expressions in `match`, which is expensive.
+   * Counts a change towards the limits, or returns an error if the change would exceed a limit. Call this
+   * before `validate`, because `validate` compiles the regular expressions in `match`, which is expensive.
    */
   reserve(resource: ConfigResource, current: ConfigOverrides, next: ConfigOverrides): Outcome | undefined {
     const reservations: [Limit, number][] = [];
@@ -123,8 +124,8 @@ const MAX_CONFIG_VALUE_BYTES = 32_767;
 export interface AlterContext {
   readonly config: BrokerConfig;
   /**
-   * The ID of the broker that received the request. That broker accepts changes only to its own configs and
-   * to the cluster-wide defaults.
+   * The ID of the broker that received the request. That broker accepts changes to its own broker configs and
+   * to the cluster-wide defaults, but not to the configs of other brokers.
    */
   readonly brokerId: number;
   /**
@@ -134,9 +135,9 @@ export interface AlterContext {
   readonly mode: 'incremental' | 'replace';
   readonly validateOnly: boolean;
   /**
-   * Authorizes a change of a group's dead-letter configs. Returns the error, or the encoded identity of the
-   * client, which is stored as `DEAD_LETTER_GRANTOR`. This callback is not set if the broker has no
-   * authorizer.
+   * Authorizes a change of a group's dead-letter configs. If the change is allowed, returns the client's
+   * encoded identity, which is stored as the group config `DEAD_LETTER_GRANTOR`. Otherwise returns the error.
+   * This callback is not set if the broker has no authorizer.
    */
   readonly authorizeDeadLetters?: ((image: MetadataImage, topic: string) => Outcome | string) | undefined;
 }
@@ -232,8 +233,8 @@ function deadLetterGrantor(
 ): Outcome | string | undefined {
   const topic = next.get('errors.deadletterqueue.topic.name')?.trim() ?? '';
   if (topic === '') return undefined;
-  // Setting a config to its current value also triggers authorization, so that an administrator can become
-  // the grantor.
+  // Setting a dead-letter config to its current value also triggers authorization. This lets an administrator
+  // become the grantor without changing any value.
   const names = [...configs.map(({ name }) => name), ...Object.keys(difference(stored, next))];
   return names.some((name) => name.startsWith('errors.deadletterqueue.'))
     ? authorizeDeadLetters?.(image, topic)
@@ -384,8 +385,8 @@ function getDefinitions(resource: ConfigResource): typeof TOPIC_CONFIG_DEFS {
     topic: TOPIC_CONFIG_DEFS,
     broker: BROKER_CONFIG_DEFS,
     group: GROUP_CONFIG_DEFS,
-    // As in Kafka, client metrics lists can be replaced, but APPEND and SUBTRACT are rejected. The empty map
-    // has that effect.
+    // As in Kafka, client metrics lists can be replaced, but APPEND and SUBTRACT are rejected. With an empty
+    // map, `applyOperations` finds no LIST definition and rejects both operations.
     'client-metrics': new Map(),
   }[resource];
 }

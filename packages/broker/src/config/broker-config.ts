@@ -132,8 +132,8 @@ export function withDynamicConfigs(
 }
 
 /**
- * Like `withDynamicConfigs`, but also returns the errors of the resulting configuration. A dynamic config
- * whose placeholders cannot be resolved is skipped.
+ * Like `withDynamicConfigs`, but also returns the validation errors of the resulting config. A dynamic config
+ * is skipped if it is unknown or read-only, or if its placeholders cannot be resolved.
  */
 export function applyDynamicConfigs(
   { originals, placeholders }: BrokerConfig,
@@ -221,7 +221,10 @@ function parseIdentityAndListeners(values: ConfigValues) {
   };
 }
 
-/** Applies Kafka's checks of config combinations. */
+/**
+ * Applies Kafka's checks that go beyond a config's type and valid values. Most of them compare several
+ * configs.
+ */
 function validateCombinations(config: ConfigOf<typeof BROKER_CONFIGS>, values: ConfigValues): void {
   const { nodeId, brokerId, maxConnectionsPerIpOverrides } = NODE_CONFIGS;
   if (values.isSet(brokerId) && values.isSet(nodeId)) {

@@ -16,8 +16,7 @@ const ROOT = 'root';
 const LEVELS = ['DEBUG', 'ERROR', 'FATAL', 'INFO', 'TRACE', 'WARN'];
 
 /**
- * Describes the loggers of broker `brokerId`, or returns an error.
- *
+ * Describes the root logger of broker `brokerId`. Returns an error if `resourceName` is not that broker's ID.
  * @param level the logger's current level, in lower case
  */
 export function describeBrokerLogger(

@@ -47,8 +47,8 @@ export function validateClientMetricsConfig(configs: ConfigOverrides): Outcome |
 }
 
 /**
- * Parses a stored subscription. A subscription can be invalid if it was stored without
- * `validateClientMetricsConfig`. An invalid subscription requests no metrics.
+ * Parses a stored subscription. A subscription can be invalid if it was stored without being checked by
+ * `validateClientMetricsConfig`. An invalid subscription is parsed as one that requests no metrics.
  */
 function parseSubscription(configs: ConfigOverrides): ClientMetricsSubscription {
   if (validateClientMetricsConfig(configs) !== undefined) {
@@ -106,8 +106,8 @@ function readConfigs(configs: ConfigOverrides) {
 }
 
 /**
- * Parses `selector=regular expression`. Returns undefined if the text is invalid. No pattern can make
- * matching take unbounded time.
+ * Parses `selector=regular expression`. Returns undefined if the text is invalid. The matching time of the
+ * compiled expression is bounded, whatever the expression is.
  */
 function parsePattern(text: string): readonly [ClientSelector, TextPattern] | undefined {
   const [selector, expression, ...rest] = text.split('=').map((part) => part.trim());

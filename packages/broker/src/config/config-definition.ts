@@ -69,7 +69,7 @@ export interface Synonym extends ConfigDefinition {
 
 export type ConfigDefinitions = ReadonlyMap<string, ConfigDefinition>;
 
-/** Returns true for a config of type PASSWORD, whose value is never shown. */
+/** Returns true for a config of type PASSWORD. DescribeConfigs never returns the value of such a config. */
 export function isSensitive(definition: ConfigDefinition): boolean {
   return definition.type === 'PASSWORD';
 }
@@ -91,7 +91,10 @@ export class ConfigKey<T> {
     return this.definition.name;
   }
 
-  /** Returns a key for the same config that converts the value, for example to another unit. */
+  /**
+   * Returns a key for the same config whose value is passed through `convert`, for example to change the
+   * unit.
+   */
   map<U>(convert: (value: T) => U): ConfigKey<U> {
     return new ConfigKey(this.definition, (lookup) => convert(this.read(lookup)));
   }
@@ -151,8 +154,8 @@ interface KeyOptions<Default, Valid> {
 }
 
 /**
- * A broker config that is declared as part of a topic or group config, as its fallback or bound. Any omitted
- * property is inherited from that topic or group config.
+ * A broker config that is declared inside the declaration of a topic or group config, and serves as that
+ * config's fallback or bound. Any omitted property is inherited from that topic or group config.
  */
 interface RelatedConfig<Default, Valid> extends Partial<
   Omit<KeyOptions<Default, Valid>, 'synonyms' | 'min' | 'max'>

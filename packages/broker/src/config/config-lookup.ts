@@ -64,12 +64,15 @@ export class ConfigValues {
     this.#prefixes = prefixes;
   }
 
-  /** Returns a view with the overrides of one listener. */
+  /** Returns a view in which configs with this listener's prefix take precedence over unprefixed configs. */
   forListener(listener: string): ConfigValues {
     return new ConfigValues(this.#values, this.#errors, [`listener.name.${listener.toLowerCase()}.`]);
   }
 
-  /** Returns a view with the overrides of one SASL mechanism of a listener. */
+  /**
+   * Returns a view that prefers configs prefixed with this listener and SASL mechanism, then configs prefixed
+   * with only the listener, then unprefixed configs.
+   */
   forMechanism(listener: string, mechanism: string): ConfigValues {
     const listenerPrefix = `listener.name.${listener.toLowerCase()}.`;
     return new ConfigValues(this.#values, this.#errors, [
@@ -82,7 +85,10 @@ export class ConfigValues {
     return this.#getConfigured(name) !== undefined;
   }
 
-  /** Returns true if the config is set with this view's listener prefix. */
+  /**
+   * Returns true if the config is set with one of this view's prefixes (see `forListener` and
+   * `forMechanism`).
+   */
   isSetForListener({ name }: ConfigKey<unknown>): boolean {
     return this.#prefixes.some((prefix) => this.#values.has(prefix + name));
   }
@@ -106,7 +112,7 @@ export class ConfigValues {
     return readTable(table, this.lookup);
   }
 
-  /** Reports an error for the config unless the condition holds. */
+  /** Adds `message` to the collected errors for the config, unless the condition holds. Does not throw. */
   require({ name }: { readonly name: string }, condition: boolean, message: string): void {
     if (!condition) this.#errors.push({ name, message });
   }

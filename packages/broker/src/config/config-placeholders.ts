@@ -33,8 +33,8 @@ export class ConfigPlaceholders {
   readonly errors: readonly string[] = [];
   readonly #providers: ConfigProviders = new Map();
   /**
-   * Caches the results, so that files are not read on every request. An entry lasts until any config of the
-   * same resource changes.
+   * Caches the results of `resolve`, so that files are not read on every request. The key is the map of one
+   * resource's configs, so an entry lasts until any config of that resource changes.
    */
   readonly #resolved = new WeakMap<ConfigOverrides, ResolvedConfigs>();
 

@@ -10,7 +10,10 @@ export const ConfigResourceType = {
   GROUP: 32,
 } as const;
 
-/** Returns undefined for a resource type whose configs are not stored in the metadata. */
+/**
+ * Converts a `ConfigResourceType` code to the resource type that the metadata uses. Returns undefined for a
+ * resource type whose configs are not stored in the metadata.
+ */
 export function toConfigResource(type: number): ConfigResource | undefined {
   switch (type) {
     case ConfigResourceType.TOPIC:
@@ -97,7 +100,7 @@ export const MAX_CONFIGS_PER_RESOURCE = 1_000;
  * and undefined otherwise.
  */
 export function validateChangeStructure(configs: AlterConfigsResource['configs']): string | undefined {
-  // Check the count first, because validation blocks the event loop.
+  // Check the number of configs first, because validating a huge list would block the event loop.
   if (configs.length > MAX_CONFIGS_PER_RESOURCE) {
     return (
       `A request can name at most ${MAX_CONFIGS_PER_RESOURCE} configs of a resource, but this one ` +

@@ -158,7 +158,7 @@ export function parseConfigValue(
   return parsed;
 }
 
-/** Parses `text`. Returns undefined if it is missing or invalid. */
+/** Parses `text`. Returns undefined if `text` is null, undefined or invalid. */
 export function parseIfValid(
   definition: ConfigDefinition,
   text: string | null | undefined,

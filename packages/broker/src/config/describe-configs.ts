@@ -2,8 +2,8 @@
 // CreateTopics response.
 //
 // A config's synonyms are all sources that could provide its value, in order of precedence. As in Kafka, the
-// list omits synonyms that rank above the described config itself. For example, `log.retention.hours` does
-// not list `log.retention.ms`, although that config takes precedence.
+// list omits synonyms that rank above the described config itself. For example, the synonyms of
+// `log.retention.hours` omit `log.retention.ms`, although `log.retention.ms` takes precedence.
 import { hasPlaceholder } from '@moldau/primitives/config';
 import { ErrorCode } from '@moldau/protocol';
 import type { ConfigOverrides, MetadataImage } from '../metadata/image/image.ts';
@@ -196,7 +196,7 @@ function describeBroker(layers: readonly BrokerConfigLayer[]): DescribedConfig[]
         definition,
         resolveBrokerConfig(definition, layers),
         listSynonyms(definition.name, layers),
-        // Kafka reports the JAAS config of a listener's mechanism as read-only.
+        // Kafka reports `sasl.jaas.config` as read-only if the name has a listener prefix.
         definition.dynamic === 'read-only' || definition.name.endsWith('.sasl.jaas.config'),
       );
     },
@@ -287,8 +287,9 @@ function overrideSynonym(
 }
 
 /**
- * Returns the broker synonyms of a topic config. Kafka reports none if only a variant in another unit, such
- * as `log.retention.hours`, is set. Moldau reports that variant, so that the source of the value is visible.
+ * Returns the broker configs that DescribeConfigs lists as synonyms of a topic config. If only a broker
+ * config in another unit is set, such as `log.retention.hours` for `retention.ms`, Kafka lists no synonyms.
+ * Moldau lists that broker config, so that the source of the value is visible.
  */
 function topicSynonyms(
   { synonyms = [] }: ConfigDefinition,

@@ -1,5 +1,5 @@
-// Dynamic broker configs (KIP-226). Validates which configs can change at run time, per broker or
-// cluster-wide, and tracks the resulting broker config.
+// Dynamic broker configs (KIP-226). Validates changes to the per-broker and cluster-wide dynamic configs, and
+// tracks the resulting broker config.
 import { hasPlaceholder } from '@moldau/primitives/config';
 import type { ConfigOverrides, MetadataImage } from '../metadata/image/image.ts';
 import { applyDynamicConfigs, type BrokerConfig, withDynamicConfigs } from './broker-config.ts';
@@ -35,8 +35,9 @@ export function validateDynamicBrokerConfig(
     .filter(([, text]) => hasPlaceholder(text))
     .map(([name]) => name);
   if (error === undefined || namesWithPlaceholders.length === 0) return error;
-  // A message may quote a resolved value in split or trimmed form, so searching the message for the value is
-  // not enough. A message is safe to return if validation also produces it without resolving any placeholder.
+  // An error message may quote a resolved value in split or trimmed form, so searching the message for the
+  // value is not enough. Instead, validate again without resolving any placeholder. If that produces the same
+  // message, the message contains no resolved value and is safe to return.
   const safeMessages = [
     validateBrokerConfig(next, isDefault),
     validateBrokerConfig(withoutPlaceholders(next), isDefault),
@@ -54,8 +55,9 @@ function withoutPlaceholders(configs: ConfigOverrides = new Map()): ConfigOverri
 }
 
 /**
- * Returns the errors in the SASL configs that result from `overrides`. They must be checked now, because SASL
- * configs take effect only at the next startup, where an invalid one would prevent the broker from starting.
+ * Returns the errors in the SASL configs after `overrides` are applied. SASL configs must be checked before
+ * they are stored, because they take effect only at the next startup, and an invalid one would then prevent
+ * the broker from starting.
  */
 export function findSaslErrors(
   config: BrokerConfig,

@@ -1,5 +1,6 @@
 // Resolves and validates the configs of one group (KIP-848, KIP-932, KIP-1071). Like topic configs, group
-// configs fall back to broker configs. Their values must be within the bounds that the broker config sets.
+// configs fall back to broker configs. Some group configs must also be within bounds that are set by broker
+// configs.
 import type { ConfigOverrides, MetadataImage } from '../metadata/image/image.ts';
 import type { BrokerConfig } from './broker-config.ts';
 import {
@@ -54,8 +55,8 @@ const BOUNDED_CONFIGS = [
 ];
 
 /**
- * Returns all validation errors of a group's configs, with Kafka's messages. Kafka reports the first as
- * INVALID_CONFIG.
+ * Validates a group's configs and returns the errors, with Kafka's messages. Bounds and combinations are
+ * checked only if every value parses. Kafka reports the first error as INVALID_CONFIG.
  */
 export function validateGroupConfig(
   configs: ConfigOverrides,
@@ -118,8 +119,8 @@ function validateStringConfigs(configs: ConfigOverrides): string[] {
 const NO_OVERRIDES: ConfigOverrides = new Map();
 
 /**
- * Caches the typed config of each group, for one group type. Every request reads its group's config, so a
- * config is recomputed only after a change.
+ * Caches the typed config of each group, for one group type. Every group request reads its group's config, so
+ * the config is recomputed only after the group's overrides or the dynamic broker configs have changed.
  */
 export class GroupConfigs<Table extends ConfigTable> {
   readonly #image: () => MetadataImage;

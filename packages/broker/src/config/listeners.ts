@@ -12,8 +12,6 @@ import { GENERAL_CONFIGS, NODE_CONFIGS } from './definitions/broker-configs.ts';
 import { parseSaslConfig, type SaslConfig } from './sasl-config.ts';
 import { parseTlsConfig, type TlsConfig } from './tls-config.ts';
 
-// Parses a listener address in the form that `listeners` and `advertised.listeners` use: NAME://host:port.
-
 export interface ListenerAddress {
   /** The host name or IP address. An empty string means all interfaces. */
   readonly host: string;
@@ -27,7 +25,10 @@ interface NamedAddress extends ListenerAddress {
 
 const LISTENER = /^([A-Za-z0-9_.-]+):\/\/(?:\[([^\]]*)\]|([^:/]*)):(\d{1,5})$/;
 
-/** Returns undefined if `text` is not a valid listener address. */
+/**
+ * Parses a listener address in the form that `listeners` and `advertised.listeners` use: NAME://host:port.
+ * Returns undefined if `text` is not a valid address.
+ */
 function parseListener(text: string): NamedAddress | undefined {
   const match = LISTENER.exec(text);
   const port = Number(match?.[4]);
@@ -45,7 +46,7 @@ export interface ListenerConfig {
   readonly protocol: SecurityProtocol;
   /** The bind address. Undefined if `listeners` is not set. */
   readonly address: ListenerAddress | undefined;
-  /** The address that clients connect to. Undefined means the bind address. */
+  /** The address that is advertised to clients. If undefined, the bind address is used. */
   readonly advertised: ListenerAddress | undefined;
   /** Undefined if the listener does not use SASL. */
   readonly sasl: SaslConfig | undefined;
@@ -75,7 +76,8 @@ export function parseListeners(values: ConfigValues): readonly ListenerConfig[] 
   const advertised = new Map(
     parseBrokerAddresses(NODE_CONFIGS.advertisedListeners).map((address) => [address.name, address]),
   );
-  // If `listeners` is not set, there is one listener, named after the first advertised listener.
+  // If `listeners` is not set, there is one listener. It has the name of the first advertised listener, or
+  // PLAINTEXT if there is none.
   const listeners =
     configured.length > 0
       ? configured

@@ -1,8 +1,9 @@
 // Resolves the value of one topic, group or broker config, in this order of precedence:
+//
 //     resource override -> per-broker dynamic -> cluster-wide dynamic -> static -> default
 //
-// Invariants: a stored value that does not parse is skipped, and never causes an error. Another Moldau
-// version may have accepted and stored it.
+// Invariants: a stored value that does not parse is skipped and never causes an error, because another Moldau
+// version may have accepted and stored that value.
 import type { MetadataImage } from '../metadata/image/image.ts';
 import type { BrokerConfig } from './broker-config.ts';
 import type { ConfigDefinition, Synonym } from './config-definition.ts';
@@ -21,7 +22,8 @@ const SYNONYM_GROUPS = [...TOPIC_CONFIG_DEFS.values()]
 /** Returns the synonyms that DescribeConfigs lists for the broker config `name`. */
 export function brokerSynonyms(name: string): readonly string[] {
   const group = SYNONYM_GROUPS.find((names) => names.includes(name));
-  // log.flush.scheduler.interval.ms is listed as a synonym of other configs, but has no synonyms itself.
+  // log.flush.scheduler.interval.ms is listed as a synonym of other configs, but its own list contains only
+  // itself.
   return group === undefined || name === 'log.flush.scheduler.interval.ms' ? [name] : group;
 }
 
@@ -29,7 +31,10 @@ export interface ResolvedConfig extends ParsedConfigValue {
   readonly source: ConfigSource;
 }
 
-/** Returns the broker config layers, in order of precedence. */
+/**
+ * Returns the sources of broker configs in order of precedence: per-broker dynamic, cluster-wide dynamic,
+ * static.
+ */
 export function brokerLayers(
   image: MetadataImage,
   config: BrokerConfig,

@@ -106,7 +106,8 @@ function parseOauthConfig(listener: string, brokerValues: ConfigValues): OauthCo
     `sasl.oauthbearer.jwks.endpoint.url of the listener ${listener}: OAUTHBEARER requires the URL ` +
       'of the JWKS, as https://... or file://...',
   );
-  // Without these checks, the broker would accept a JWT that the same provider issued for another service.
+  // Without an expected issuer and audience, the broker would accept a JWT that the same identity provider
+  // issued for another service.
   const verified = {
     issuer: config.expectedIssuer !== undefined,
     audience: config.expectedAudience.length > 0,

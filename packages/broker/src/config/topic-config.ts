@@ -11,9 +11,10 @@ import { OTHER_TOPIC_CONFIGS, TOPIC_CONFIGS } from './definitions/topic-configs.
 import { INTERNAL_TOPICS, SHARE_STATE_TOPIC } from './internal-topics.ts';
 import { brokerLayers, resolveConfig, type ResolvedConfig } from './resolve-config.ts';
 
-// Internal topics get fixed values for some configs, regardless of topic and broker configs. These topics
-// hold the state of all groups and transactions. A wrong `retention.ms` would lose offsets, and a wrong
-// `max.message.bytes` would block commits. Other configs apply as usual.
+// Internal topics hold the state of all groups and transactions, so some topic and broker configs must not
+// affect them. Their cleanup policy is fixed and retention never deletes their records, because a wrong
+// `retention.ms` would lose offsets. Their `max.message.bytes` has a lower bound, because a small value would
+// block commits. Other configs apply as usual.
 
 /**
  * The lowest `max.message.bytes` of an internal topic. It is Kafka's default, and the coordinators are tested
@@ -22,10 +23,10 @@ import { brokerLayers, resolveConfig, type ResolvedConfig } from './resolve-conf
 const MIN_BATCH_BYTES = 1_048_588;
 
 /**
- * Returns `config` with the fixed values of an internal topic.
+ * Returns `config` with the values that are enforced for an internal topic.
  *
- * @param compacts whether the topic is compacted. Pass false if its records depend on earlier records. The
- *   topic's coordinator then deletes obsolete records itself.
+ * @param compacts whether the topic is compacted. Pass false if a record of the topic can depend on earlier
+ *   records. The topic's coordinator then deletes obsolete records itself.
  */
 function internalTopicConfig(config: TopicConfig, compacts: boolean): TopicConfig {
   return {
@@ -57,7 +58,8 @@ export function getTopicConfig(
 }
 
 /**
- * Returns a cached version of `getTopicConfig` for many topics. Topics with equal overrides share one result.
+ * Returns a function that works like `getTopicConfig` but caches its results. Non-internal topics with equal
+ * overrides share one config object.
  */
 export function createTopicConfigLookup(
   image: MetadataImage,
@@ -100,9 +102,8 @@ export function resolveTopicConfig(
 }
 
 /**
- * Validates a topic's configs, individually and in combination, and returns all errors with Kafka's messages.
- * Kafka reports the first as INVALID_CONFIG.
- *
+ * Validates a topic's configs and returns the errors, with Kafka's messages. Combinations of configs are
+ * checked only if each config is valid by itself. Kafka reports the first error as INVALID_CONFIG.
  * @param layers the broker configs, which provide the values that the topic does not override
  */
 export function validateTopicConfigs(

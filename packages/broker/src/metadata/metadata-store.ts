@@ -36,8 +36,9 @@ export interface MetadataStore {
 }
 
 /**
+ * Why a metadata operation failed:
  * - `FULL`: the size limit is reached. Removals are still possible.
- * - `UNAVAILABLE`: the change could not be stored. It may be retried.
+ * - `UNAVAILABLE`: the change was not confirmed as stored. It may be retried.
  * - `CORRUPT`: the stored metadata is unreadable. The message gives the location, and nothing was changed.
  * - `UNFINISHED`: a migration is incomplete and must finish before a broker can start.
  * - `CLOSED`: the metadata store is closed.
@@ -53,8 +54,8 @@ export class MetadataError extends Error {
   }
 }
 
-// Holds the current image and notifies listeners of new ones. Every metadata store uses it, whatever its
-// storage.
+// Holds the current image and notifies listeners of new ones. Both the local store and the PostgreSQL store
+// use it.
 
 export class ImagePublisher {
   readonly #listeners = new Set<MetadataListener>();

@@ -7,7 +7,7 @@ import type { MetadataImage } from './image/image.ts';
 import { MetadataError } from './metadata-store.ts';
 
 /**
- * Returns true if a client requested the change and it adds metadata. Such changes are rejected when the
+ * Returns true for the kinds of change with which clients add metadata. Such changes are rejected when the
  * metadata is full. Removals and changes that the broker itself needs are always allowed.
  */
 function growsMetadata(change: MetadataChange): boolean {
@@ -30,8 +30,8 @@ function growsMetadata(change: MetadataChange): boolean {
 }
 
 /**
- * The default size limit of the metadata. With typical names, the maximum numbers of partitions, ACLs and
- * credentials use about half of it.
+ * The default size limit of the metadata, in bytes. A cluster with the maximum numbers of partitions, ACLs
+ * and credentials uses about half of it, if their names are of typical length.
  */
 export const DEFAULT_MAX_BYTES = 64 << 20;
 
@@ -58,7 +58,10 @@ export interface Proposal {
    * undefined. The store calls this method again if another write commits first.
    */
   decide(image: MetadataImage): readonly MetadataChange[] | undefined;
-  /** Completes the proposal after its latest changes have become durable. */
+  /**
+   * Resolves the proposal with the response from the last `decide` call. The store calls this method once the
+   * changes from that call are durable.
+   */
   complete(): void;
   fail(error: unknown): void;
 }
@@ -103,7 +106,7 @@ export interface ProposalBatch {
 
 /**
  * Evaluates the proposals in order, each against the image that the previous ones produced.
- * @param availableBytes how many bytes may be added
+ * @param availableBytes how many bytes of changes may be added before the size limit is reached
  */
 export function evaluateProposals(
   proposals: readonly Proposal[],

@@ -32,7 +32,9 @@ import { UnsentResponses } from './unsent-responses.ts';
 
 /** The maximum number of queued requests per connection. */
 const MAX_QUEUED_REQUESTS = 100;
-/** A partly received request must be complete within this time, plus one second per 100 KB. */
+/**
+ * A partly received request must arrive completely within this time, plus one second per 100 KB of its size.
+ */
 export const PARTIAL_REQUEST_TIMEOUT_MS = 60_000;
 const MIN_BYTES_PER_MS = 100;
 /** A connection must authenticate within this time. */
@@ -83,7 +85,8 @@ export interface ConnectionContext extends NetworkContext {
 /** A connection's entry in the connection limits. */
 export interface ConnectionSlot {
   /**
-   * Counts the connection against its principal. Returns the limit that is exceeded, or undefined on success.
+   * Counts the connection against its principal's connection limit. Returns undefined on success, or a
+   * description of the limit if it would be exceeded.
    */
   assignPrincipal(user: string): string | undefined;
   /**
@@ -122,7 +125,9 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
   lastActiveMs: number;
   readonly clientHost: string;
   readonly connection: ClientConnection;
-  /** Whether another broker in this process opened the connection. */
+  /**
+   * Whether another broker in this process opened the connection. Undefined until `principal` is first read.
+   */
   #isInProcess: boolean | undefined;
   /**
    * When the connection was opened, or when it last sent a request while authenticated (including the request
@@ -177,7 +182,8 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
       start: (received, respond) => {
         const fail = (error: Error): void => {
           this.#fail(error);
-          // Nothing is sent, but this releases the request's memory.
+          // The connection is closed, so no response is sent. The call is needed to release the request's
+          // memory.
           respond(undefined);
         };
         if (authenticator.isAuthenticated) this.#lastAuthenticatedMs = this.lastActiveMs;
@@ -199,9 +205,9 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
   }
 
   /**
-   * The user name that ACLs and quotas apply to. It is computed on first use rather than on connect. If
-   * another broker in this process opened the connection, that broker may not add it to
-   * `inProcessConnections` until just before its first request.
+   * The user name that ACLs and quotas apply to. It is computed on first use rather than on connect. A broker
+   * in this process that opens a connection might register it in `inProcessConnections` only just before its
+   * first request.
    */
   get principal(): string {
     this.#isInProcess ??= this.#context.inProcessConnections.has(this.#connection);
@@ -283,8 +289,9 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
   }
 
   /**
-   * Stops the session at shutdown or after a failed authentication. Completed responses are still sent. No
-   * further request or read is started, because shutdown would have to wait for it.
+   * Stops the session at shutdown or after a failed authentication. Responses that were already written to
+   * the connection are still delivered. No further request or read from storage is started, because shutdown
+   * would have to wait for it.
    */
   stop(): void {
     this.end();
@@ -482,7 +489,8 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
 
   /**
    * Returns the total bytes that the client has sent and read, which is used to detect stalled connections.
-   * Returns undefined while the client is waiting for the broker to write its records or to resume reading.
+   * Returns undefined if the connection is closed, or if the client is not to blame for a lack of progress.
+   * That is the case while the broker is storing the client's records or has paused reading.
    */
   #transferredBytes(): number | undefined {
     const { depth, isProducing } = this.#pipeline;

@@ -19,7 +19,7 @@ export interface ConnectionOrigin {
   readonly listener: string;
 }
 
-/** Kafka's default, meaning unlimited. */
+/** Kafka's default for `max.connection.creation.rate`, which means unlimited. */
 const UNLIMITED_RATE = 2_147_483_647;
 /** The lowest rate that is applied, in connections per second. A rate of 0 would cause an infinite delay. */
 const MIN_RATE = 0.1;
@@ -51,7 +51,10 @@ export class ConnectionLimits {
     return this.#total > this.#config().maxConnections;
   }
 
-  /** Returns the limit that one more connection would exceed, or undefined if there is none. */
+  /**
+   * Returns a description of the limit that one more connection would exceed, or undefined if no limit would
+   * be exceeded.
+   */
   findExceededLimit({ address, listener }: ConnectionOrigin): string | undefined {
     const { maxConnections, maxConnectionsPerIp, maxConnectionsPerIpOverrides } = this.#config();
     if (this.#total >= maxConnections && !this.#isInterBrokerListener(listener))

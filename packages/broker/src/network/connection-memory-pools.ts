@@ -56,8 +56,8 @@ export class RequestMemory {
   /** This connection's reservation in each pool. */
   readonly #reservations = new Map<object, MemoryReservation>();
   /**
-   * The reservation in the pool that the previous request used. The next request is assumed to be of similar
-   * size.
+   * This connection's reservation in the pool that its previous request used. Flow control checks this pool,
+   * on the assumption that the next request is of similar size.
    */
   #last: MemoryReservation;
   /** The bytes reserved for the partly received frame. */
@@ -76,8 +76,8 @@ export class RequestMemory {
 
   /**
    * Reserves memory for a partly received frame, if necessary. Returns true if reading must pause. Call it
-   * after every read and every finished request.
-   * @param partialSize the size of the partly received frame, or 0
+   * after every socket read and every finished request.
+   * @param partialSize the full size of the partly received frame, or 0 if there is no such frame
    */
   reserveOrWait(partialSize: number): boolean {
     if (this.#isWaiting) return true;

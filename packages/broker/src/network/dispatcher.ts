@@ -140,12 +140,10 @@ async function runTimeSliced<Result>(
   }
 }
 
-// The RequestContext of a request in progress. Also measures its event loop time for the request_percentage
-// quota.
-//
+// The RequestContext of a request in progress. It also measures the request's event loop time for the
+// request_percentage quota.
 //   [ decode, handler up to its first await ]   ...waiting...   [ encode response ]
 //   startWork                       pauseWork                   startWork  finishWork
-//
 // Nothing is measured while no quotas are defined.
 
 export class RunningRequest implements RequestContext {
@@ -160,7 +158,7 @@ export class RunningRequest implements RequestContext {
    * in memory. Undefined if the request holds no permit.
    */
   permit: (() => void) | undefined;
-  /** How long to mute the connection. */
+  /** How long to mute the connection for exceeding a quota, in ms. 0 if the request is not throttled. */
   throttleMs = 0;
   readonly #channel: RequestChannel;
   readonly #clock: Clock;
@@ -233,21 +231,24 @@ export class RunningRequest implements RequestContext {
     return ms;
   }
 
-  /** @param sinceMs when the work began (default: now) */
+  /**
+   * Starts measuring event loop time.
+   * @param sinceMs the monotonic time at which the work began (default: now)
+   */
   startWork(sinceMs?: number): void {
     if (this.#quotas !== undefined) this.#workingSinceMs = sinceMs ?? this.#clock.monotonic();
   }
 
-  /** Called when the handler returns or starts waiting. */
+  /** Stops measuring event loop time. Called when the handler returns or starts waiting. */
   pauseWork(): void {
     this.#accumulate();
     this.#workingSinceMs = undefined;
   }
 
   /**
-   * Records the processing time that was not yet counted when the response was encoded. That time can
-   * throttle only the client's next request. As in Kafka, requests without a response do not count towards
-   * the quota.
+   * Charges the remaining processing time to the client's quota after the response has been encoded. The
+   * response's throttle time is fixed by then, so this time can throttle only the client's next request. As
+   * in Kafka, requests without a response do not count towards the quota.
    */
   finishWork(): void {
     if (this.#quotas === undefined || !this.#quotaChecked) return;
@@ -541,7 +542,10 @@ interface HandledRequest {
   readonly api: AnyApi;
   readonly version: number;
   readonly correlationId: number;
-  /** The request's context, or undefined if the request could not be decoded. */
+  /**
+   * The request's context, or undefined for an ApiVersions request with an unsupported version, which is not
+   * decoded.
+   */
   readonly running: RunningRequest | undefined;
   readonly result: unknown;
 }

@@ -23,8 +23,8 @@ const LENGTH_SIZE = 4;
 const MIN_DIRECT_READ_BYTES = 32 * 1024;
 
 /**
- * Frames up to this size are allocated immediately. Larger frames are fully allocated once this much has
- * arrived.
+ * A frame up to this size gets its full buffer immediately. A larger frame starts with a buffer of this size,
+ * which grows to the full size once more data arrives.
  */
 const MAX_EAGER_ALLOCATION_BYTES = 2 * 1024 * 1024;
 
@@ -72,14 +72,17 @@ export class FrameReader {
     this.#onFrame = onFrame;
   }
 
-  /** The size of the partly received frame, or 0 between frames. */
+  /**
+   * The full size of the partly received frame, as its length prefix announces it. 0 if no frame is partly
+   * received.
+   */
   get partialFrameSize(): number {
     return this.#frame === undefined ? 0 : this.#frameSize;
   }
 
   /**
-   * The unfilled part of a large frame. The caller may read into it and then push() a view of the filled
-   * part.
+   * The unfilled part of a large frame's buffer, or undefined if too little of the buffer remains. The caller
+   * may read from the socket into it, and must then push() a view of the bytes that it has read.
    */
   get receiveBuffer(): Uint8Array | undefined {
     const frame = this.#frame;
@@ -124,7 +127,7 @@ export class FrameReader {
     const size = this.#length.readInt32BE(0);
     if (size < 0 || size > this.#limits.maxFrameBytes) throw new FrameTooLargeError(size, this.#limits);
     this.#frameSize = size;
-    // The frame starts with the API key. If that has not arrived yet, use an ordinary buffer.
+    // The frame starts with the API key. If the key has not arrived yet, use an unpooled buffer.
     const isProduce =
       position + 1 < chunk.length && chunk[position] === 0 && chunk[position + 1] === ApiKey.Produce;
     this.#pooled = isProduce ? this.#bufferPool.allocate(size) : undefined;

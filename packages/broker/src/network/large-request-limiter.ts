@@ -20,7 +20,7 @@
 import { TooManyElements } from '@moldau/protocol';
 import { FairSemaphore } from '../resources/fair-semaphore.ts';
 
-/** Requests with more elements than this are processed one at a time. */
+/** Requests with more array elements than this are processed one at a time. */
 export const MAX_LARGE_REQUEST_ELEMENTS = 20_000;
 const MAX_CONCURRENT_LARGE_REQUESTS = 3;
 
@@ -36,8 +36,8 @@ export class LargeRequestLimiter {
 
   /**
    * Waits for a permit, then decodes the request.
-   * @param decode decodes the request with a limit on its elements. It is called again with a higher limit if
-   *   the request exceeds the first one.
+   * @param decode decodes the request, and throws TooManyElements if it has more array elements than the
+   *   given limit. If `maxElements` allows a higher limit, `decode` is then called again with `maxElements`.
    */
   async admit<Decoded>(
     owner: object,

@@ -1,6 +1,6 @@
 // Per-listener security state, and the restrictions on connections that have not authenticated.
 //
-// Invariants: before a client has authenticated, only the requests needed for authentication are decoded.
+// Invariant: before a client has authenticated, only the requests needed for authentication are decoded.
 import { ApiKey } from '@moldau/protocol';
 import type { ListenerTls } from '@moldau/runtime';
 import type { SaslAuthenticator, AuthenticationPolicy } from '../security/sasl/authenticator.ts';

@@ -90,13 +90,17 @@ export class RequestPipeline {
   }
 
   receive(received: ReceivedFrame): void {
-    // The frame arrived in the same socket read as a request that closed the connection.
+    // The pipeline is closed, so drop the frame. This happens if an earlier request in the same socket read
+    // closed the connection.
     if (this.#closed) return this.#finish(received);
     this.#queued.push(received);
     this.#pump();
   }
 
-  /** While paused, no new request starts. Used for backpressure and throttling. */
+  /**
+   * Pauses or resumes the pipeline, for backpressure or throttling. While it is paused, no new request
+   * starts.
+   */
   setPaused(paused: boolean): void {
     this.#paused = paused;
     if (!paused) this.#pump();

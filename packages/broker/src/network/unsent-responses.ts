@@ -37,7 +37,10 @@ export class ResponseWindow {
     return this.#bytes;
   }
 
-  /** Records that a response took `ms` to send. Small responses do not grow the window. */
+  /**
+   * Records that a response of `bytes` bytes took `ms` milliseconds to send. A response smaller than half the
+   * window does not grow the window.
+   */
   recordSent(bytes: number, ms: number): void {
     if (ms > SLOW_READ_MS) this.#bytes = Math.max(MIN_WINDOW_BYTES, this.#bytes / 2);
     else if (ms <= FAST_READ_MS && bytes >= this.#bytes / 2)
@@ -75,7 +78,10 @@ export class UnsentResponses {
     return this.#writtenBytes - this.#connection.unsentBytes;
   }
 
-  /** True if the client is not reading its responses, so no new request should start. */
+  /**
+   * True if more than MAX_UNSENT_BYTES of responses are waiting for the client to read them. No new request
+   * should start then.
+   */
   get isBackedUp(): boolean {
     return this.#connection.unsentBytes > MAX_UNSENT_BYTES;
   }

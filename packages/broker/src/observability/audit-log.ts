@@ -11,11 +11,12 @@ import type { Logger } from './logger.ts';
 
 const PERIOD_MS = 60_000;
 /**
- * The maximum number of distinct rate-limited events that are tracked. A further event is logged only if a
- * tracked one can be evicted. Otherwise it is counted in the `others` field of a later entry.
+ * The maximum number of distinct rate-limited events that are tracked. At this limit, a new event is logged
+ * only if a tracked event can be evicted. Otherwise the new event is only counted, in the `others` field of a
+ * later entry.
  */
 export const MAX_TRACKED_EVENTS = 1000;
-/** Limits on the entries per request and on the length of a name. */
+/** Limits on the number of audit entries per request and on the length of a resource name. */
 const MAX_ENTRIES_PER_REQUEST = 100;
 const MAX_NAME_LENGTH = 300;
 
@@ -28,7 +29,10 @@ export interface Actor {
 export class AuditLog {
   readonly #logger: Logger;
   readonly #clock: Pick<Clock, 'monotonic'>;
-  /** Occurrences of each event since it was last logged. */
+  /**
+   * For each rate-limited event, when it was last logged (`sinceMs`) and how often it has occurred since
+   * (`times`).
+   */
   readonly #tracked = new Map<string, { readonly sinceMs: number; times: number }>();
   /**
    * Chooses which tracked event to evict. Eviction is fair across clients, so that one client with many
@@ -102,7 +106,8 @@ export class AuditLog {
   #ensureCapacity({ principal, clientHost }: Actor, nowMs: number): boolean {
     if (this.#tracked.size < MAX_TRACKED_EVENTS) return true;
     for (const [key, { sinceMs }] of this.#tracked) {
-      // The map is in insertion order, so stop at the first recent entry.
+      // The map is ordered by when each event was first tracked. Stop at the first event that was logged
+      // recently, instead of scanning the whole map.
       if (nowMs - sinceMs < PERIOD_MS) break;
       this.#tracked.delete(key);
       this.#pool.delete(key);

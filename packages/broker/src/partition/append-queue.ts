@@ -60,7 +60,8 @@ export class AppendQueue {
     this.#waiting.set(owner, waiting);
     this.#finish(first, await prepared);
     while (waiting.length > 0) {
-      // Completing a batch can enqueue more, which the next iteration handles.
+      // A batch's `done` callback can add batches to `waiting`. The next iteration of the outer loop handles
+      // them.
       for (const next of waiting.splice(0)) {
         const result = this.#prepare(next);
         this.#finish(next, result instanceof Promise ? await result : result);

@@ -58,7 +58,10 @@ export function appendError(
   return { error, message, baseOffset: -1, logAppendTimeMs: -1, recordErrors };
 }
 
-/** Maps a log failure to a retriable produce error. A fenced leader returns NOT_LEADER_OR_FOLLOWER. */
+/**
+ * Maps a log failure to a retriable produce error: NOT_LEADER_OR_FOLLOWER if this leader was fenced, and
+ * otherwise KAFKA_STORAGE_ERROR.
+ */
 export function fromLogError({ code, message }: LogError): AppendResult {
   return appendError(
     code === 'FENCED' ? ErrorCode.NOT_LEADER_OR_FOLLOWER : ErrorCode.KAFKA_STORAGE_ERROR,

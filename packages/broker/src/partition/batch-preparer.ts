@@ -38,8 +38,8 @@ import {
 } from './log-validator.ts';
 
 /**
- * An uncompressed batch up to this size is scanned synchronously, which takes 1 ms with tiny records. The
- * value equals the default `max.message.bytes`.
+ * An uncompressed batch up to this size is scanned synchronously. That takes about 1 ms if the batch consists
+ * of tiny records. The value equals the default `max.message.bytes`.
  */
 const MAX_SYNC_SCAN_BYTES = 1_048_588;
 /** The number of bytes scanned between chances to yield to the event loop. */
@@ -122,7 +122,7 @@ export class BatchPreparer {
     ).catch(toValidationError);
   }
 
-  /** Returns undefined if the batch is too large to process synchronously. */
+  /** Prepares the batch synchronously. Returns undefined if it is too large for that. */
   #prepareSync(
     batch: Uint8Array,
     recompression: Recompression | undefined,

@@ -128,8 +128,9 @@ async function findLargest(partition: Partition, context: SearchContext): Promis
 }
 
 /**
- * Finds the batch's first record whose timestamp is `timestamp` or later. If there is none, returns its first
- * record with the largest timestamp. Records before offset `start` are ignored.
+ * Finds the batch's first record whose timestamp is `timestamp` or later. If there is none, returns the
+ * record with the batch's largest timestamp (the first such record, if several have it). Records before
+ * offset `start` are ignored.
  */
 async function searchBatch(
   batch: Uint8Array,
@@ -155,7 +156,8 @@ async function searchBatch(
     });
   } catch (error) {
     if (!(error instanceof RecordError || error instanceof CompressionError)) throw error;
-    // Earlier Moldau releases stored batches without validating their records. Fall back to the batch header.
+    // The records are unreadable, which is possible because earlier Moldau releases stored batches without
+    // validating their records. Fall back to the batch header.
     found.offset = Math.max(start, batchBaseOffset(batch, 0));
     found.timestamp = batchMaxTimestamp(batch, 0);
   }

@@ -25,9 +25,9 @@ import { type RecordRules, RecordValidator, type RecordViolation } from '@moldau
 import type { TopicConfig } from '../config/topic-config.ts';
 import type { BatchValidationError, InvalidRecord } from './append-result.ts';
 
-// Recompression applies when `compression.type` is not `producer`. Only the codec, size, max timestamp and
-// CRC in the header change. A batch that already uses the topic's codec is left as is, whatever its
-// compression level.
+// The codec and level to recompress a batch with. Recompression applies when `compression.type` is not
+// `producer`. In the batch header, it changes only the codec, size, max timestamp and CRC. A batch that
+// already uses the topic's codec is left as is, whatever its compression level.
 
 export interface Recompression {
   readonly codec: CodecName;
@@ -55,7 +55,10 @@ function compressionLevel(codec: CodecName, config: Compression): number | undef
   return codec === 'zstd' ? config.compressionZstdLevel : undefined;
 }
 
-/** Builds a copy of the batch around `records`, which are already compressed with `codec`. */
+/**
+ * Builds a new batch from the header of `batch` and from `records`, which are already compressed with
+ * `codec`.
+ */
 export function rebuildBatch(
   batch: Uint8Array,
   codec: CodecName,

@@ -30,7 +30,7 @@ export class OpenTransactions {
   /** Sorted by first offset. Entries before `#head` have been removed. */
   #entries: Transaction[] = [];
   #head = 0;
-  /** No transaction before this index is open. */
+  /** An index into `#entries`. No transaction before this index is open. */
   #firstOpen = 0;
   #completed = 0;
   /** Transactions whose marker is not yet durable, in marker order. */
@@ -81,7 +81,7 @@ export class OpenTransactions {
     this.#ended.push(transaction);
   }
 
-  /** Completes the transactions whose markers are before `endOffset`, which is now durable. */
+  /** Completes the transactions whose markers are before `endOffset`, the log's new durable end offset. */
   onDurable(endOffset: number): void {
     let count = 0;
     for (const transaction of this.#ended) {

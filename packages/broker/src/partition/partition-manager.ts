@@ -34,10 +34,13 @@ import type { ProducerMemory } from './producer-state-manager.ts';
 //
 // Invariant: PostgreSQL is not polled while no follower partition is open.
 
-/** The polling interval, which bounds how far a follower lags behind the leader. */
+/**
+ * How often follower partitions are polled for new records. While polling succeeds, a follower lags behind
+ * the leader by about this long.
+ */
 const CATCH_UP_INTERVAL_MS = 20;
 /**
- * A partition is closed after this long without a fetch. Active readers fetch at least every
+ * A follower partition is closed after this long without a fetch. Active consumers fetch at least every
  * `fetch.max.wait.ms`, which is 500 ms by default.
  */
 const IDLE_TIMEOUT_MS = 10_000;
@@ -67,8 +70,8 @@ export class FollowerPartitions {
   }
 
   /**
-   * Returns the partition, and starts opening it on first use. Returns undefined until the partition is open,
-   * and the client then retries its fetch. If opening fails, the next call retries.
+   * Returns the follower partition, and starts opening it on first use. Returns undefined while the partition
+   * is not open, in which case the client retries its fetch. If opening fails, the next call retries.
    */
   get({ id: topicId, name }: TopicImage, index: number): Partition | undefined {
     const key = `${index} ${topicId}`;
@@ -141,7 +144,10 @@ export class FollowerPartitions {
   }
 }
 
-/** Delay before retrying a partition that failed to open. */
+/**
+ * Delay before retrying a topic whose partitions failed to open, close or be removed. Only the cluster engine
+ * retries.
+ */
 const RETRY_MS = 500;
 
 export interface PartitionManagerOptions {
@@ -199,9 +205,9 @@ export class PartitionManager {
   }
 
   /**
-   * Removes stored logs that are not in the image, opens all partitions and subscribes to metadata changes.
-   * With the cluster engine, a partition that cannot be read does not block startup. Opening it is retried in
-   * the background.
+   * Removes stored logs whose topic is not in the image, subscribes to metadata changes, and opens the
+   * partitions that this process serves. With the cluster engine, a partition that cannot be read does not
+   * block startup. Opening it is retried in the background.
    */
   async start(): Promise<void> {
     const { metadata, logs, shared } = this.#options;
@@ -223,7 +229,9 @@ export class PartitionManager {
     this.#scheduleExpiry();
   }
 
-  /** The partition, if it exists and is open. */
+  /**
+   * Returns the partition if it has been opened in this process. The partition may have been closed since.
+   */
   get(topicId: string, index: number): Partition | undefined {
     return this.#byId.get(topicId)?.opened[index]?.partition;
   }
@@ -303,7 +311,8 @@ export class PartitionManager {
   }
 
   /**
-   * Returns the leader epoch in which the partition must be open here, or undefined if it must not be open.
+   * Returns the leader epoch in which this process must have the partition open, or undefined if the
+   * partition must not be open here. With the local engine, the epoch is always 0.
    */
   #localEpoch(partition: PartitionImage | undefined): number | undefined {
     const { shared } = this.#options;

@@ -36,7 +36,7 @@ interface PendingAppend {
   readonly done: (outcome: AppendResult) => void;
 }
 
-/** Completed entries are removed from the front of the array once there are this many. */
+/** Completed entries are removed from the front of the array once there are more than this many. */
 const TRIM_THRESHOLD = 1024;
 
 class PendingAppends {
@@ -57,7 +57,7 @@ class PendingAppends {
     this.#dependents.push(entry);
   }
 
-  /** Completes the entries before `endOffset`, which is now durable. */
+  /** Completes the entries whose last offset is before `endOffset`, the log's new durable end offset. */
   onDurable(endOffset: number): void {
     while (this.#start < this.#appends.length) {
       const next = this.#appends[this.#start] as PendingAppend;
@@ -120,7 +120,10 @@ export class PartitionObserver implements LogObserver {
     this.producers = new ProducerStateManager(producerMemory);
   }
 
-  /** Attaches the log that was opened with this observer. Until then, call only `restore` and `replay`. */
+  /**
+   * Attaches the log that was opened with this observer. Before this call, only `restore` and `replay` may be
+   * called.
+   */
   attach(log: PartitionLog): void {
     assert(this.#log === undefined, 'a log is already attached to the partition');
     this.#log = log;

@@ -133,14 +133,14 @@ export class Partition {
   }
 
   /**
-   * Appends the batch of a produce request. The partition takes ownership of `records`, which it modifies in
-   * place, and of the pooled buffer `memory` that holds them.
-   *
+   * Appends the batch of a produce request. The partition takes ownership of `request.records`, and modifies
+   * those bytes in place. It also takes ownership of `request.memory`, the pooled buffer that holds the
+   * records.
    * If `gate` is given, the first batch of a transaction waits until the transaction coordinator confirms
    * that the partition is part of the transaction.
    *
-   * `done` is called exactly once: synchronously for most rejections, otherwise when the batch is durable or
-   * has failed.
+   * `request.done` is called exactly once: synchronously for most rejections, otherwise when the batch is
+   * durable or has failed.
    */
   append(request: ProducedRequest, gate?: TransactionGate): void {
     const { records, done } = request;
@@ -177,8 +177,8 @@ export class Partition {
 
   /**
    * Appends a batch built by one of this broker's coordinators. The batch is not validated, except that the
-   * producer epoch of a transactional batch is checked. Such a batch carries offset commits and has no
-   * sequence.
+   * producer epoch of a transactional batch is checked. A coordinator's transactional batch carries offset
+   * commits and has no sequence.
    */
   appendFromCoordinator(
     records: Uint8Array,
@@ -237,9 +237,10 @@ export class Partition {
   }
 
   /**
-   * Reports a rejection that is based on the producer state, but first confirms that this broker is still the
-   * leader. A former leader's producer state can be outdated. Its error would make the client bump its epoch
-   * and resend batches that the new leader has already stored.
+   * Reports a rejection that is based on the producer state. If the log supports it, first confirms that this
+   * broker is still the leader, because a former leader's producer state can be outdated. A rejection from a
+   * former leader would make the client bump its epoch and resend batches that the new leader has already
+   * stored.
    */
   #reject(outcome: AppendResult, done: (outcome: AppendResult) => void): void {
     const confirmation = this.log.confirmLeadership?.();
@@ -277,7 +278,10 @@ export class Partition {
     this.observer.replay(batch.bytes, 0);
   }
 
-  /** Returns the base offset, or undefined if the append was rejected and `done` was called. */
+  /**
+   * Assigns offsets to the batch and appends it to the log. Returns the base offset, or undefined if the
+   * append was rejected. After a rejection, `done` has already been called.
+   */
   #appendBytes(
     records: Uint8Array,
     memory: PooledBuffer | undefined,

@@ -10,7 +10,7 @@
 
 /** Maximum number of entries in one list. */
 export const MAX_PENDING_PER_PARTITION = 1000;
-/** Measured upper bound on the size of an entry. */
+/** Measured upper bound on the size of one list entry, in bytes. */
 export const PENDING_ENTRY_BYTES = 200;
 
 export class PendingProducerLimit {
@@ -42,11 +42,16 @@ export class PendingProducerLimit {
   }
 }
 
-// RejectedSequences remembers the sequence of an unknown producer's batch that the log rejected or discarded,
-// for example on a full disk. A producer is unknown if the partition has no state for it.
+// RejectedSequences remembers the sequence of a batch that the log rejected or discarded (for example, on a
+// full disk) if the batch came from an unknown producer. A producer is unknown if the partition has no state
+// for it.
+//
 // An unknown producer may start at any sequence. If the rejected sequence were not remembered, a later
-// in-flight batch could be appended before the retry of the first batch. The first batch would then be lost.
-// Invariant: memory is bounded. After an eviction, the producer is treated like any unknown producer.
+// in-flight batch could be appended before the retry of the rejected batch. The rejected batch would then be
+// lost.
+//
+// Invariant: memory is bounded. Once a producer's entry is evicted, the producer may again start at any
+// sequence.
 
 interface RejectedSequence {
   readonly epoch: number;

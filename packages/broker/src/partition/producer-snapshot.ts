@@ -32,7 +32,7 @@ const TRAILER_MAGIC = 0x4d57494e;
 const WINDOW_BATCH_SIZE = 32;
 const MAX_SEQUENCE = 0x7fff_ffff;
 
-/** Returns the file's contents, or undefined if there are no producers. */
+/** Returns the contents of the snapshot file, or undefined if there are no producers. */
 export function encodeProducerSnapshot(state: ProducerStateManager): Uint8Array | undefined {
   if (state.size === 0) return undefined;
   let batchCount = 0;

@@ -45,7 +45,7 @@ import type { TransactionMarker } from './transaction-marker.ts';
 // - The byte count equals the total of all producer states.
 // - One scan covers at most one slice, because it blocks the event loop.
 
-/** Measured heap sizes of a producer entry and of one retained batch. */
+/** Measured heap sizes of a producer entry and of one retained batch, in bytes. */
 const ENTRY_BYTES = 350;
 const BATCH_BYTES = 150;
 /**
@@ -61,8 +61,8 @@ function producerBytes(entry: ProducerStateEntry | undefined): number {
 /** The number of entries examined in one scan. */
 const SCAN_SLICE_ENTRIES = 1024;
 /**
- * One in SAMPLE_INTERVAL scanned entries is sampled, and the latest SAMPLE_COUNT samples are retained.
- * Together, the samples cover about as many entries as fit within the memory limit.
+ * One in SAMPLE_INTERVAL scanned entries is sampled, and the latest SAMPLE_COUNT samples are retained. The
+ * samples therefore represent the last 65,536 scanned entries.
  */
 const SAMPLE_INTERVAL = 32;
 const SAMPLE_COUNT = 2048;
@@ -76,17 +76,20 @@ type ScannedEntry = readonly [state: ProducerStateManager, producerId: number, e
 
 export class ProducerMemory {
   /**
-   * The limit on entries for producers that have not appended yet. Those entries get one sixteenth of
-   * `maxBytes`.
+   * Limits the entries that partitions hold for producers that have not appended yet. Those entries may use
+   * one sixteenth of `maxBytes`.
    */
   readonly pendingLimit: PendingProducerLimit;
   readonly #clock: Clock;
-  /** Eviction starts at this size, which is early enough to scan all entries before the limit is reached. */
+  /**
+   * Eviction starts when the entries use this many bytes. The threshold is far enough below the memory limit
+   * that all entries are scanned before the limit is reached.
+   */
   readonly #evictionThresholdBytes: number;
   readonly #states = new Set<ProducerStateManager>();
   readonly #clients = new WeakMap<object, number>();
   #lastClient = NO_CLIENT;
-  /** The number of entries per client. */
+  /** The number of entries per connection, keyed by the ID from `getClientId`. */
   readonly #entryCountByClient = new Map<number, number>();
   #bytes = 0;
   #nextScanBytes: number;
@@ -239,14 +242,17 @@ const MAX_PRODUCER_EPOCH = 32_767;
  */
 const EPOCH_BUMPING_VERSION = 2;
 
-/** The state of a producer between the coordinator's verification of its transaction and its first append. */
+/**
+ * The state of a producer from the start of its transaction's verification until its first append in that
+ * transaction.
+ */
 export interface Verification {
   /**
    * The lowest sequence that the producer has sent but that is not appended yet. The batch with this sequence
    * must be appended before any batch with a higher sequence.
    */
   readonly lowestSequence: number;
-  /** True for transaction version 2, in which each transaction has a new producer epoch. */
+  /** True if the producer uses transaction version 2, in which each transaction has a new producer epoch. */
   readonly bumpsEpochs: boolean;
 }
 
@@ -303,8 +309,8 @@ function findDuplicate(entry: ProducerStateEntry, batch: SequencedBatch): BatchM
 }
 
 /**
- * Returns an error if the marker is fenced. A marker without an open transaction is valid, because its epoch
- * is still needed to fence late batches.
+ * Returns an error if the marker's producer epoch or coordinator epoch is outdated. A marker is valid even if
+ * the producer has no open transaction, because the marker's epoch is still needed to fence late batches.
  */
 export function checkMarker(
   entry: ProducerStateEntry | undefined,
@@ -383,7 +389,10 @@ export interface ProducerStateEntry {
   readonly coordinatorEpoch: number;
   /** First offset of the open transaction, or -1. */
   readonly transactionFirstOffset: number;
-  /** The ID of the connection that appended last, from `ProducerMemory.getClientId`. Not persisted. */
+  /**
+   * The ID of the connection that sent the producer's latest batch (from `ProducerMemory.getClientId`), or
+   * `NO_CLIENT`. Not persisted.
+   */
   readonly client: number;
 }
 
@@ -491,12 +500,18 @@ export class ProducerStateManager {
     return this.replayMarker(marker, offset, timestamp, nowMs);
   }
 
-  /** Applies a durable batch during recovery. */
+  /**
+   * Applies a batch that is already in the log, for example during recovery or on a follower. Adds no undo
+   * record.
+   */
   replay(batch: SequencedBatch, baseOffset: number, timestamp: number, nowMs: number): void {
     this.#put(batch, this.#entries.get(batch.producerId), baseOffset, timestamp, nowMs, NO_CLIENT);
   }
 
-  /** Applies a durable marker during recovery. Returns the aborted transaction, if any. */
+  /**
+   * Applies a marker that is already in the log. Adds no undo record. Returns the transaction that the marker
+   * aborted, if any.
+   */
   replayMarker(
     marker: LoggedMarker,
     offset: number,
@@ -536,7 +551,7 @@ export class ProducerStateManager {
     this.#undoStart = 0;
   }
 
-  /** Drops the undo records before `endOffset`, which is now durable. */
+  /** Drops the undo records of the appends before `endOffset`, the log's new durable end offset. */
   onDurable(endOffset: number): void {
     this.transactions.onDurable(endOffset);
     while (

@@ -7,11 +7,14 @@
 export interface TransactionMarker {
   readonly producerId: number;
   /**
-   * The producer's epoch. With transaction version 2, the coordinator has already bumped it, which fences
-   * batches that arrive after the marker (KIP-890).
+   * The producer's epoch. With transaction version 2, the coordinator has already bumped the epoch, so that
+   * batches arriving after the marker are fenced (KIP-890).
    */
   readonly producerEpoch: number;
-  /** The leader epoch of the coordinator's partition, which fences former coordinators. */
+  /**
+   * The leader epoch of the coordinator's `__transaction_state` partition. It is used to fence former
+   * coordinators.
+   */
   readonly coordinatorEpoch: number;
   readonly committed: boolean;
   /**

@@ -37,7 +37,8 @@ export const TRANSACTION_ENDED_MESSAGE =
 const NEVER_VERIFIED: Verified = () => false;
 
 /**
- * The operations that verifying one batch needs, such as sending a request to the transaction coordinator.
+ * The operations that the partition needs in order to verify a batch's transaction with the transaction
+ * coordinator.
  */
 export interface TransactionGate {
   /**
@@ -50,9 +51,15 @@ export interface TransactionGate {
    * deadline has passed.
    */
   backoff(): Promise<void> | undefined;
-  /** Whether this broker is still the leader. Leadership can change while the request is in flight. */
+  /**
+   * Whether this broker is still the partition's leader. Leadership can change while the verification request
+   * is in flight.
+   */
   isLeader(): boolean;
-  /** True for transaction version 2, in which each transaction has a new epoch and starts at sequence 0. */
+  /**
+   * True if the producer uses transaction version 2, in which each transaction has a new epoch and starts at
+   * sequence 0.
+   */
   readonly bumpsEpochs: boolean;
 }
 
@@ -169,7 +176,7 @@ export class TransactionVerifications {
     if (existing.waiting.length === 0) this.#set(producerId, undefined);
   }
 
-  /** Removes idle entries created before `oldestMs`. */
+  /** Removes the entries that were created before `oldestMs` and have no queued batches. */
   expire(oldestMs: number): void {
     for (const [producerId, verification] of this.#byProducer)
       if (verification.createdMs < oldestMs && verification.waiting.length === 0)
@@ -210,8 +217,8 @@ export class TransactionVerifications {
   }
 
   /**
-   * Removes the entry and invalidates it. A later marker would not find the removed entry, and so could not
-   * invalidate it.
+   * Removes the entry and invalidates it. The entry must be invalidated now, because a later marker would no
+   * longer find it.
    */
   #evict(producerId: number, existing: ProducerVerification): void {
     existing.isInvalidated = true;
@@ -248,7 +255,8 @@ export class TransactionVerifications {
     for (const [i, unverified] of waiting.entries()) {
       const { batch, gate } = unverified;
       const verified = (): boolean => !verification.isInvalidated || this.#continuesTransaction(batch);
-      // The response does not apply to another epoch or to the next transaction.
+      // The response does not cover a batch that arrived after the entry was invalidated, or that has a
+      // different epoch.
       if (i >= coveredCount || batch.producerEpoch !== first.producerEpoch) toVerifyAgain.push(unverified);
       else if (!gate.isLeader())
         unverified.onVerified(

@@ -120,7 +120,11 @@ export class PeerConnection {
     this.#options = options;
   }
 
-  /** Sends a request and decodes its response. Rejects with a PeerError. */
+  /**
+   * Sends a request and decodes its response. Rejects with a PeerError.
+   *
+   * @param connection set only for authentication requests, which are written directly to this connection
+   */
   async request<Request, Response>(
     request: Codec<Request>,
     response: Codec<Response>,
@@ -143,8 +147,9 @@ export class PeerConnection {
   }
 
   /**
-   * Fails pending requests after the remote broker has left the cluster. They would otherwise wait for their
-   * timeout, because a powered-off machine neither responds nor closes the connection.
+   * Called when the remote broker has left the cluster. Closes the connection and rejects the pending
+   * requests. They could otherwise wait for their timeout, because a powered-off machine neither responds nor
+   * closes the connection.
    */
   onBrokerRemoved(): void {
     this.#disconnect('UNKNOWN_BROKER', 'the broker has left the cluster');

@@ -1,6 +1,6 @@
 // Implements Peers over the Kafka protocol, with one lazily opened connection per remote broker. A request
-// that the broker sends to itself goes directly to the API handler. All brokers run the same version, so
-// there is no ApiVersions negotiation.
+// that the broker sends to itself goes directly to the API handler. All brokers run the same Moldau version,
+// so there is no ApiVersions negotiation.
 import type { Address, Clock, Dialer, Random } from '@moldau/runtime';
 import type { Membership } from '../security/sasl/peer-authentication.ts';
 import { PeerConnection } from './peer-connection.ts';

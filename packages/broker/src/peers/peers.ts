@@ -1,7 +1,6 @@
-// The interface for broker-to-broker requests. They carry transaction markers, partition verifications, share
-// partition state, dead letters and cluster membership checks. A broker can send a request to itself, which
-// needs no connection.
-//
+// The interface for broker-to-broker requests. These requests carry transaction markers, partition
+// verifications, share partition state, dead letters and cluster membership checks. A broker can also send a
+// request to itself. Such a request needs no connection.
 // Invariants:
 // - Every request gets either a response or a PeerError.
 // - Requests are never retried here. A caller that retries must know that the request is idempotent.

@@ -11,8 +11,8 @@ import { type BrokerImage, findEndpoint, type MetadataImage } from '../metadata/
 const WILDCARD_HOSTS: readonly string[] = ['', '0.0.0.0', '::'];
 
 /**
- * Returns the address of the broker at `index`, given the address of the first broker. Port 0 (any free port)
- * stays 0.
+ * Returns a listener's address for the broker at `index`, given that listener's address for the first broker.
+ * Port 0 (any free port) stays 0.
  */
 export function addressForBroker({ host, port }: Address, index: number, listenerCount: number): Address {
   return { host, port: port === 0 ? 0 : port + index * listenerCount };
@@ -29,8 +29,9 @@ export function toLocalAddress({ host, port }: Address): Address {
 }
 
 /**
- * Returns the address to advertise if `advertised.listeners` does not set one. A TLS listener advertises its
- * configured host name instead of the bound address, because the certificate is issued for the name.
+ * Returns the address to advertise if `advertised.listeners` does not set one. This is usually the bound
+ * address. A TLS listener that is configured with a specific host advertises that host instead, because the
+ * certificate is issued for the host name.
  */
 function defaultAdvertisedAddress({ address, tls }: ListenerConfig, bound: Address): Address {
   const usesHostName = tls !== undefined && address !== undefined && !WILDCARD_HOSTS.includes(address.host);

@@ -214,7 +214,9 @@ export class Broker {
     });
   }
 
-  /** Stops serving and completes delayed requests. Records that were already appended are still committed. */
+  /**
+   * Stops serving and completes delayed requests. Records that were already appended still become durable.
+   */
   async close(): Promise<void> {
     await this.#server.stopListening();
     const { delayedFetches, groups, transactions, shares } = this.context;

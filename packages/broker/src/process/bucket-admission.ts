@@ -1,6 +1,6 @@
 // Checks that a PostgreSQL database owns the bucket before a broker process or a migration uses the two
-// together. This keeps a copy of the database, such as a restored backup, from changing the bucket. The
-// ownership protocol is in log/cluster/ownership/.
+// together. The check prevents a process that runs on a copy of the database, such as a restored backup, from
+// changing the bucket. The ownership protocol is in storage/cluster/ownership/.
 import type { Clock, ObjectStore, Random } from '@moldau/runtime';
 import type { Database } from '../storage/postgres/database.ts';
 import { probeObjectStore } from '../storage/cluster/object-store-probe.ts';

@@ -69,8 +69,8 @@ async function openClusterStorage(
     const intervalMs = leaseMs;
     const ownership = await admitToBucket({ database, objects, clock, random, logger, intervalMs, readOnly });
     cleanup.push(() => ownership.close());
-    // If PostgreSQL has lost acknowledged data, record that before reporting the error. No broker can then
-    // start on this database, even with a different data directory.
+    // If PostgreSQL has lost acknowledged data, record the loss before reporting the error. Once the loss is
+    // recorded, no broker can start on this database, even with a different data directory.
     const recordDataLoss = async (error: unknown): Promise<void> => {
       if (isDataLoss(error)) await ownership.reportLoss();
     };

@@ -19,7 +19,7 @@ import type { Logger } from '../observability/logger.ts';
 import type { PartitionManager } from '../partition/partition-manager.ts';
 import type { Broker } from './broker.ts';
 
-/** The delay before checking again for a partition that is not open yet. */
+/** How long to wait before checking again whether a coordinator partition is open. */
 const RETRY_MS = 200;
 
 /** The notifications that a coordinator receives. */
@@ -145,8 +145,8 @@ export class CoordinatorPlacement {
   }
 
   /**
-   * Waits for the partition to open. If leadership moves first, the promise never settles. That is safe,
-   * because the coordinator has already resigned and no longer waits for the log.
+   * Waits for the partition to open. If leadership moves first, or if `close` is called, the promise never
+   * settles. That is safe, because in both cases the coordinator stops waiting for the log.
    */
   async #waitForLog(type: CoordinatorType, index: number, reported: Leadership): Promise<CoordinatorLog> {
     for (;;) {

@@ -54,7 +54,7 @@ export async function openDataDirectory(
   directory: string,
   isCluster = false,
 ): Promise<DataDirectory> {
-  // Sync the parent directories too. Otherwise a crash could lose their directory entries, and with them all
+  // This also syncs the parent directories. Otherwise a crash could lose the new directory, and with it all
   // acknowledged data.
   await makeDurableDirectory(disk, directory);
   const lock = await acquireLock(disk, directory);
@@ -111,8 +111,8 @@ async function checkVersion(disk: Disk, directory: string): Promise<void> {
 }
 
 /**
- * Checks that the directory was created by the requested storage engine. Without this check, a forgotten
- * --cluster flag would start an empty broker, and clients would recreate their topics in it.
+ * Throws if the directory holds data of the other storage engine. Without this check, omitting --cluster by
+ * mistake would start an empty standalone broker, and clients would recreate their topics in it.
  */
 async function checkEngine(disk: Disk, directory: string, isCluster: boolean): Promise<void> {
   const otherEnginePath = isCluster ? 'logs' : 'metadata/cluster.json';

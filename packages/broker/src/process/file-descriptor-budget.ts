@@ -1,9 +1,10 @@
-// Divides the limit on open files between segments and connections. The OS has one limit for both, so a
-// connection flood could otherwise starve the log, and many active partitions could starve clients.
-//
+// Divides the limit on open files between segments and connections. The OS has one limit for both. Without
+// the split, a connection flood could leave no descriptors for the log, and many active partitions could
+// leave none for clients.
 //     limit = reserve (write-ahead log, metadata, directory listings) + segments + connections
 //
-// Invariants: the allocations never add up to more than the limit.
+// Invariant: the allocations add up to at most the limit, unless the limit is too low for the reserve, one
+// segment and one connection per broker.
 
 /**
  * Descriptors reserved for files other than segments. The write-ahead log has up to 32 active files plus

@@ -77,7 +77,7 @@ async function openLocalStorage(options: StorageOptions, durability: 'fsync' | '
   });
 }
 
-/** Creates the cluster on first start, and registers this process's brokers in the metadata. */
+/** Initializes the cluster metadata on first start, and registers this process's brokers in it. */
 async function registerBrokers(
   { config, random }: StorageOptions,
   metadata: MetadataStore,

@@ -205,7 +205,10 @@ function createSharePartitions(
   });
 }
 
-/** Queries the partition's leader for its end offset. */
+/**
+ * Queries the partition's leader for the partition's end offset. Returns undefined if there is no leader or
+ * the request fails.
+ */
 async function fetchEndOffset(
   { metadata, peers }: BaseBrokerContext,
   topicId: string,

@@ -49,10 +49,11 @@ import type { OpenStorage, Storage } from './storage.ts';
  * Checks that this process can apply the stored dynamic broker configs, and then watches them for changes.
  * Returns a function that stops watching.
  *
- * A config value can contain a placeholder for an environment variable or a file. The placeholder might have
- * resolved in the process that accepted the config, but not resolve in this one. After startup, such a
- * failure is only logged, and the config keeps its static or default value.
- * @throws Error if a current dynamic config has an unresolved placeholder or is an invalid SASL config
+ * A config value can contain a placeholder for an environment variable or a file. A placeholder that resolved
+ * in the process that accepted the config might not resolve in this process. If a config that changes after
+ * startup cannot be applied, the problem is only logged, and the config keeps its static or default value.
+ *
+ * @throws Error if a stored dynamic config has an unresolved placeholder or is an invalid SASL config
  */
 function watchDynamicConfigs(
   { metadata, brokerIds }: Pick<Storage, 'metadata' | 'brokerIds'>,
@@ -104,8 +105,8 @@ export interface StartOptions {
   /** The storage engine. Default: the local engine. */
   readonly storage?: OpenStorage | undefined;
   /**
-   * The address of the first broker's first listener. Further brokers use the following ports, or any free
-   * ports if the port is 0.
+   * The address of the first broker's first listener. Further brokers use higher ports (see
+   * broker-addresses.ts), or any free ports if the port is 0.
    */
   readonly listen: Address;
   readonly brokers: number;
@@ -129,7 +130,7 @@ export interface RunningBrokers {
   /** The metrics that clients have pushed (KIP-714). */
   readonly clientMetrics: ClientMetrics;
   /**
-   * Shuts down gracefully: stops serving, commits appended records, closes files and unlocks the data
+   * Shuts down gracefully: stops serving, makes appended records durable, closes files and unlocks the data
    * directory.
    */
   stop(): Promise<void>;
@@ -288,7 +289,7 @@ function createNetworkContext(
 const rejectUrlRead = (url: string): Promise<never> =>
   Promise.reject(new Error(`cannot fetch ${url}: the runtime has no readUrl function`));
 
-/** Binds all listeners. Returns each broker's addresses, in the order of `listeners`. */
+/** Binds all listeners. Returns each broker's bound addresses, in the order of `config.listeners`. */
 async function listen(
   brokers: readonly Broker[],
   { listen: first, config: { listeners } }: StartOptions,

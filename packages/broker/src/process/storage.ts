@@ -13,7 +13,8 @@ export interface Storage extends StorageContext {
   /** The IDs of this process's brokers. */
   readonly brokerIds: readonly number[];
   /**
-   * Registers the brokers in the metadata once they are listening. They take over any leaderless partitions.
+   * Registers the brokers in the metadata. Called once they are listening. The brokers take over any
+   * leaderless partitions.
    */
   join(brokers: readonly BrokerImage[]): Promise<void>;
   /**
@@ -37,7 +38,7 @@ export interface Storage extends StorageContext {
    * the handover.
    */
   leave(): Promise<void>;
-  /** Commits appended records and releases all resources. */
+  /** Makes appended records durable and releases all resources. */
   close(): Promise<void>;
 }
 

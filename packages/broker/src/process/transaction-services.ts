@@ -20,7 +20,7 @@ import type { BrokerConfig } from '../config/broker-config.ts';
 const WRITE_MARKERS = { request: writeTxnMarkersRequest, response: writeTxnMarkersResponse };
 const ADD_PARTITIONS = { request: addPartitionsToTxnRequest, response: addPartitionsToTxnResponse };
 
-/** @param groupPartition returns a group's partition of `__consumer_offsets` */
+/** @param groupPartition returns the index of the `__consumer_offsets` partition that stores a group */
 export function createTransactionCoordinator(
   { clock, random, staticConfig: config, metadata, peers, logger }: BaseBrokerContext,
   groupPartition: (groupId: string) => number,

@@ -9,9 +9,9 @@ const STARTUP_TIMEOUT_MS = 60_000;
 const RETRY_INTERVAL_MS = 1000;
 
 /**
- * Retries `work` while it fails with the code UNAVAILABLE.
+ * Retries `work` while it fails with the code UNAVAILABLE, for up to `STARTUP_TIMEOUT_MS`.
  *
- * @throws any other error, or the last error after the timeout
+ * @throws the error of `work`, if the error has another code or the timeout has passed
  */
 export async function waitForService<Result>(
   { clock, logger }: { readonly clock: Clock; readonly logger: Logger },

@@ -1,9 +1,9 @@
 // Compiles regular expressions from clients, with limits on their cost.
 //
 // RE2's matching time is proportional to both the input length and the compiled program size. A short
-// expression can compile to a large program. For example, `(a?){1000}` takes 150 ms on a 240-character topic
-// name, and a cluster can have a million topics. The program size and the input length are therefore both
-// limited.
+// expression can compile to a large program. For example, matching `(a?){1000}` against a 240-character topic
+// name takes 150 ms, and a cluster can have a million topics. The program size and the input length are
+// therefore both limited.
 import { RE2JS } from 're2js';
 
 export interface BoundedPattern {
@@ -20,8 +20,8 @@ const MAX_PROGRAM_SIZE = 250;
 /** Maximum expression length after expanding repetitions. This bounds the compilation cost. */
 const MAX_EXPANDED_LENGTH = 200_000;
 /**
- * Maximum product of program size and input length. A match at this limit takes about 30 ms. An input that
- * exceeds the limit is treated as not matching.
+ * Maximum product of program size and input length. A match at this limit takes about 30 ms. If the product
+ * is larger, the input is treated as not matching.
  */
 const MAX_WORK = 100_000;
 
@@ -29,8 +29,8 @@ const MAX_WORK = 100_000;
  * Compiles the expression. Returns undefined if it is invalid or too large.
  *
  * @param flags RE2JS flags
- * @param isLongLived true if the pattern outlives the request. The pattern then does not use RE2's DFA cache.
- *   That cache speeds up matching, but can grow to 8 MB.
+ * @param isLongLived true if the pattern outlives the request. Such a pattern does not use RE2's DFA cache,
+ *   which speeds up matching but can grow to 8 MB.
  */
 export function compileBoundedPattern(
   expression: string,

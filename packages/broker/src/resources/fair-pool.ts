@@ -110,9 +110,10 @@ export class FairPool<Item> {
   /**
    * Returns the item to evict in favour of the requester, which is the holder at `path`. Returns undefined if
    * the requester already has its fair share. Use this for pools that can reject a request.
+   *
    * @param justifiesEviction returns true if another holder's weight is large enough, compared with the
-   *   requester's, to justify an eviction. The default leaves a margin, so that two holders never evict each
-   *   other in turn.
+   *   requester's weight, to justify an eviction. The default requires a difference of more than 1, so that
+   *   two holders do not keep evicting each other's items.
    */
   victimFor(
     path: HolderPath,

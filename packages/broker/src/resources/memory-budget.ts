@@ -40,9 +40,11 @@ export interface MemoryBudget {
 }
 
 export interface MemoryConfig {
-  /** `moldau.memory.max.bytes`. -1 derives the limit from the machine's memory. */
+  /**
+   * `moldau.memory.max.bytes`. If it is -1, the limit is derived from the machine's memory and the heap size.
+   */
   readonly memoryMaxBytes: number;
-  /** `queued.max.request.bytes`. -1 uses the default fraction of the budget. */
+  /** `queued.max.request.bytes`. If it is -1, requests get their default fraction of the budget. */
   readonly queuedMaxRequestBytes: number;
   readonly socketRequestMaxBytes: number;
 }
@@ -90,9 +92,11 @@ export function maxResidentBytes(config: MemoryConfig): number {
 
 /**
  * Returns the limits on persistent coordinator state, in bytes, across all brokers and partitions of the
- * process. The limits depend on the heap size, because all of that state is loaded at startup. Groups and
- * their committed offsets get 1/8 of the heap, and transactional IDs get 1/16. The share coordinator also
- * uses `transactions` as its limit.
+ * process. The limits depend on the heap size, because all of that state is loaded at startup.
+ *
+ * - `offsets` (1/8 of the heap) limits groups and their committed offsets.
+ * - `transactions` (1/16 of the heap) limits transactional IDs. The share coordinator uses the same value as
+ *   its own limit.
  */
 export function coordinatorStateLimits(heapBytes: number = getHeapStatistics().heap_size_limit): {
   readonly offsets: number;

@@ -44,7 +44,7 @@ export class MemoryPool {
   #used = 0;
   /**
    * The non-empty reservations. This is an array, because a Set would be rehashed every few requests as
-   * entries come and go.
+   * reservations are added and removed.
    */
   readonly #reservations: MemoryReservation[] = [];
   readonly #pending = new Map<MemoryReservation, PendingReservation>();
@@ -175,8 +175,9 @@ export class MemoryReservation {
   }
 
   /**
-   * If the pool has capacity, reserves more bytes and returns true. Otherwise returns false, and calls
-   * `onGranted` once the bytes have been reserved. Do not call this again while a call is pending.
+   * If the pool has capacity and no other reservation is waiting, reserves `bytes` more bytes and returns
+   * true. Otherwise returns false, and calls `onGranted` once the bytes have been reserved. Do not call this
+   * again while an earlier call is pending.
    */
   reserve(bytes: number, onGranted: () => void): boolean {
     return this.pool.reserve(this, { bytes, onGranted });
@@ -188,7 +189,7 @@ export class MemoryReservation {
   }
 
   /**
-   * Returns how long the client has made no progress. Each call also samples the client's progress, so the
+   * Samples the client's progress, and returns how long the client has made no progress, in milliseconds. The
    * result is only as precise as the interval between stall checks.
    */
   updateStallTime(nowMs: number): number {

@@ -1,8 +1,8 @@
 // Decides whether the credential that a connection authenticated with has been revoked.
 //
 // Only credentials stored in the metadata can be revoked: SCRAM credentials (also when used for PLAIN) and
-// delegation tokens. Kafka checks them at authentication only. We check them for the life of the connection.
-//
+// delegation tokens. Kafka checks them only during authentication. This broker keeps checking them for as
+// long as the connection is open.
 // Invariants:
 // - The result depends only on the current metadata image, so a broker that skips intermediate images still
 //   sees a revocation. Deleting and recreating a user revokes the old user's connections.

@@ -39,7 +39,10 @@ const MAX_ITERATIONS = 16_384;
  * snapshots.
  */
 export const MAX_CREDENTIALS = 100_000;
-/** Without these limits a single credential could fill the metadata. Kafka's clients send a 26-byte salt. */
+/**
+ * Limits on the length of a user name and of a salt. Without them, a single credential could make the
+ * metadata very large. For comparison, Kafka's clients send a 26-byte salt.
+ */
 const MAX_NAME_LENGTH = 1024;
 const MAX_SALT_BYTES = 1024;
 
@@ -173,8 +176,9 @@ export interface DescribedUser extends Outcome {
 }
 
 /**
- * Describes the given users in order, or all users if none are given. The caller must send only each
- * credential's mechanism and iteration count to the client.
+ * Describes the credentials of the given users in request order, or of all users if none are given. The
+ * returned credential objects also hold the salt and keys, so the caller must send only their mechanism and
+ * iteration count to the client.
  */
 export function describeCredentials(
   image: MetadataImage,

@@ -49,7 +49,7 @@ export interface DeadLetterWriterOptions {
   readonly onLost: (id: SharePartitionId, archived: readonly ArchivedRange[], reason: string) => void;
 }
 
-/** Approximate size of a produced batch and of one log read. */
+/** The approximate size of one batch of dead letters, and of one read from the source partition, in bytes. */
 const BATCH_BYTES = 512 * 1024;
 const MAX_ATTEMPTS = 5;
 const BACKOFF = { initial: 100 };
@@ -67,7 +67,10 @@ export class DeadLetterWriter {
     this.#options = options;
   }
 
-  /** Resolves once the dead letters are written, or once the failure has been reported through `onLost`. */
+  /**
+   * Writes dead letters for the archived records. Resolves once they are written, or once the failure has
+   * been reported through `onLost`. Does nothing if the group has no dead-letter topic.
+   */
   async write(id: SharePartitionId, source: Partition, archived: readonly ArchivedRange[]): Promise<void> {
     const topic = await this.#options.findTopic(id.groupId, source.id.topic);
     if (topic === undefined) return;

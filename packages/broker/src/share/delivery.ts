@@ -24,8 +24,8 @@ export interface AcquiredRange extends OffsetRange {
 /** The offset range of a batch in the log. */
 export interface ReadBatch extends OffsetRange {
   /**
-   * Whether the batch is delivered to members. False for a batch of an aborted transaction. True for
-   * transaction markers: as in Kafka, they are delivered, and the client acknowledges them as gaps.
+   * Whether the batch is delivered to members. False for a batch of an aborted transaction. True for a
+   * transaction marker. As in Kafka, markers are delivered, and the client acknowledges them as gaps.
    */
   readonly deliverable: boolean;
 }
@@ -40,7 +40,10 @@ export interface Acquisition {
    * is acquired in full.
    */
   readonly strict: boolean;
-  /** The approximate number of records in each returned range. A client can acknowledge a range as a unit. */
+  /**
+   * The approximate number of records in each acquired range. A client can acknowledge a range as a unit.
+   * Ignored if `strict` is true.
+   */
   readonly batchSize: number;
   /** The offset at which the log was read. */
   readonly fromOffset: number;
@@ -51,7 +54,7 @@ export interface Acquisition {
 export interface DeliveryLimits {
   /** Once this many records are in flight, only records that are already in flight can be acquired. */
   readonly maxRecordLocks: number;
-  /** A record is archived after this many deliveries. */
+  /** A record is archived if it has been delivered this many times without being accepted. */
   readonly deliveryCountLimit: number;
 }
 

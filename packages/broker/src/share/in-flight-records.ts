@@ -39,8 +39,8 @@ interface Span extends OffsetRange {
   readonly state: 'available' | 'acquired' | 'done';
   readonly deliveryCount: number;
   /**
-   * The size, in records, of the range that these records were first delivered in. Repeated redeliveries are
-   * limited to a fraction of this size (see `throttledSize`).
+   * The size, in records, of the range that these records were first delivered in. After several failed
+   * deliveries, only a fraction of this many records is delivered at a time (see `throttledSize`).
    */
   readonly firstDeliverySize: number;
   /** The member that holds the records. Meaningful only while the span is acquired. */
@@ -93,7 +93,7 @@ class SpanList {
     return this.#spans.find(matches);
   }
 
-  /** Counts the records in matching spans. */
+  /** Counts the records in the spans for which `matches` returns true. */
   count(matches: (span: Span) => boolean): number {
     let count = 0;
     for (const span of this.#spans) if (matches(span)) count += rangeLength(span);
@@ -319,8 +319,8 @@ export class InFlightRecords {
     let remaining = maxRecords;
     let nextUnreadOffset = fromOffset;
     /**
-     * The delivery count that all records of this delivery must have. Set only if the delivery is throttled
-     * (see `throttledSize`).
+     * The delivery count that all records of this delivery must have. Set only if the size of the delivery is
+     * limited because its records have failed repeatedly (see `throttledSize`).
      */
     let throttledDeliveryCount: number | undefined;
     for (const { firstOffset, lastOffset, deliverable } of batches) {
@@ -391,8 +391,8 @@ export class InFlightRecords {
   }
 
   /**
-   * Releases the records of a member that has left. The delivery still counts towards the delivery count
-   * limit, because one of the records might have crashed the member.
+   * Releases the records of a member that has left. The interrupted delivery still counts towards the
+   * delivery count limit, because one of the records might have crashed the member.
    */
   release(memberId: string, writeId: number, limits: DeliveryLimits): StateChange {
     const changes = new StateChangeBuilder(writeId, limits);
@@ -417,8 +417,9 @@ export class InFlightRecords {
   }
 
   /**
-   * Releases records whose locks have expired. This takes effect immediately. The result is persisted only to
-   * preserve the delivery counts.
+   * Releases the records whose locks have expired, or archives them if they have reached the delivery count
+   * limit. Unlike an acknowledgement, this takes effect immediately, before the caller has persisted the
+   * returned change.
    */
   expire(nowMs: number, { deliveryCountLimit }: DeliveryLimits): StateChange {
     const stored: StateBatch[] = [];
@@ -460,7 +461,7 @@ export class InFlightRecords {
     memberId: string,
     { firstOffset, lastOffset }: AcknowledgedBatch,
   ): AcknowledgeError | undefined {
-    // The records were completed or deleted while the member was processing them.
+    // The records were marked as done, or deleted from the log, while the member was processing them.
     if (lastOffset < this.#start) return undefined;
     if (lastOffset >= this.endOffset)
       return {
@@ -537,7 +538,10 @@ function throttledSize({ deliveryCount, firstDeliverySize }: Span, limit: number
   return Math.max(1, Math.floor(firstDeliverySize / 2 ** (deliveryCount - firstThrottledCount + 1)));
 }
 
-/** Extends the last range until it has `batchSize` records, then starts a new one. */
+/**
+ * Adds `range` to `acquired`. Merges it into the last range if the two are adjacent and have the same
+ * delivery count, and the last range has fewer than `batchSize` records.
+ */
 function appendRange(acquired: AcquiredRange[], range: AcquiredRange, batchSize: number): void {
   const last = acquired.at(-1);
   const extendsLast =

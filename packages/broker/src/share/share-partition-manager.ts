@@ -50,7 +50,7 @@ export class SharePartitionManager {
   readonly #options: SharePartitionManagerOptions;
   readonly #open = new Map<string, SharePartition>();
   readonly #opening = new Map<string, Promise<SharePartition | ErrorCode>>();
-  /** Closed partitions that still have writes in flight. */
+  /** One promise for each closed share partition that still has writes in flight. */
   readonly #closing = new Map<string, Promise<void>>();
   readonly #groups = new Map<string, Set<string>>();
   #closed = false;
@@ -82,7 +82,7 @@ export class SharePartitionManager {
     return opening;
   }
 
-  /** Closes the partitions of a group that has no more sessions on this broker. */
+  /** Closes the share partitions of a group that has no more sessions on this broker. */
   closeGroup(groupId: string): void {
     for (const key of this.#groups.get(groupId) ?? []) this.#drop(groupId, key);
   }
@@ -112,7 +112,7 @@ export class SharePartitionManager {
     { partition, leaderEpoch }: LeaderPartition,
   ): Promise<SharePartition | ErrorCode> {
     const { clock, store, getConfig, deadLetters, onExhausted } = this.#options;
-    // Wait for the previous instance's in-flight writes.
+    // If this share partition was open before, wait until its remaining writes have completed.
     await this.#closing.get(shareKey(id));
     const state = await store.read(id, leaderEpoch);
     if (state.errorCode !== ErrorCode.NONE) return toMemberError(state.errorCode);

@@ -92,8 +92,8 @@ export class SharePartition implements PartitionWaiter {
   }
 
   /**
-   * True after a leader change, an offset reset or the end of the group's last session. A closed
-   * SharePartition must be replaced with a newly loaded one.
+   * True after a leader change, an offset reset, a fatal write error or the end of the group's last session.
+   * A closed SharePartition must be replaced with a newly loaded one.
    */
   get closed(): boolean {
     return this.#closed || this.partition.closed;
@@ -179,8 +179,8 @@ export class SharePartition implements PartitionWaiter {
   }
 
   /**
-   * Persists the initial start offset. Otherwise a restart would compute a new start offset, and skip the
-   * records produced between the two offsets.
+   * Persists the initial start offset. Without this write, the broker would compute a new start offset after
+   * a restart, and could skip the records between the old and the new start offset.
    */
   async storeStartOffset(): Promise<ErrorCode> {
     return this.#store({ stored: [], archived: [] }, true);
@@ -242,14 +242,14 @@ export class SharePartition implements PartitionWaiter {
       const { stored, archived, done } = this.#pending;
       const writeId = this.#nextWriteId++;
       this.#pending = emptyWrite();
-      // Capture the state before awaiting. Records that are archived during the await belong to the next
-      // write, because their dead letters must be written first.
+      // Capture the state before awaiting the dead letters. Records that are archived during that wait must
+      // be left to the next write, because their own dead letters have not been written yet.
       const state = {
         leaderEpoch: this.leaderEpoch,
         stateEpoch: this.#stateEpoch,
         startOffset: this.#state.startOffset,
-        // Only storeStartOffset() writes an empty list of batches. In that case the count is -1, which
-        // DescribeShareGroupOffsets interprets as "nothing consumed yet".
+        // Only storeStartOffset() writes an empty list of batches. In that case `deliveryCompleteCount` is
+        // -1, which DescribeShareGroupOffsets interprets as "nothing consumed yet".
         deliveryCompleteCount: stored.length === 0 ? -1 : this.#state.doneCount,
         stateBatches: stored,
       };

@@ -122,7 +122,10 @@ export class ShareSessionCache {
     return session;
   }
 
-  /** Adds a partition to the session. Returns false if the total partition limit has been reached. */
+  /**
+   * Adds a partition to the session. Returns false if the total partition limit has been reached and no other
+   * session can be evicted.
+   */
   add(session: ShareSession, partition: SessionPartition): boolean {
     const key = partitionKey(partition);
     // An ended session no longer counts towards the limit.
@@ -146,9 +149,9 @@ export class ShareSessionCache {
   }
 
   /**
-   * Evicts another session so that `session` can add a partition. Evicting a whole session to gain one
-   * partition is costly, so the evicted session's client must hold more than twice as many partitions as the
-   * client of `session`.
+   * Evicts another session so that `session` can add a partition. Returns false if no session qualifies.
+   * Evicting a whole session to gain one partition is costly, so the evicted session's holder must have more
+   * than twice as many partitions as the holder of `session`.
    */
   #evictFor(session: ShareSession): boolean {
     const exceeds = (other: number, current: number): boolean => other > 2 * (current + 1);

@@ -51,9 +51,7 @@ export interface StateRead {
   readonly stateBatches: readonly StateBatch[];
 }
 
-/**
- * Reads and writes share partition state. The methods never reject. A timeout is returned as an error code.
- */
+/** Reads and writes share partition state. Failures, including timeouts, are returned as error codes. */
 export interface ShareStateStore {
   read(id: SharePartitionId, leaderEpoch: number): Promise<StateRead>;
   write(id: SharePartitionId, state: StateToStore): Promise<ErrorCode>;

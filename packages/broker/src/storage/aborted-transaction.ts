@@ -1,8 +1,8 @@
 // Aborted transactions, which the log tracks for read_committed consumers.
 
 /**
- * One `.txnindex` entry. The transaction's records are in [firstOffset, lastOffset), interleaved with other
- * records.
+ * One entry of the aborted-transaction index (Kafka's `.txnindex`). The transaction's records are in the
+ * offset range [firstOffset, lastOffset), interleaved with other records.
  */
 export interface AbortedTransaction {
   readonly producerId: number;

@@ -116,7 +116,7 @@ const FAILURE_DESCRIPTIONS: Partial<Record<BatchFailure, string>> = {
   'unknown-magic': 'unknown batch format',
 };
 
-/** The maximum number of bytes to search for the next valid batch. */
+/** How far `findNextValidBatch` searches, in bytes. */
 const RESYNC_BYTES = 64 * 1024 * 1024;
 const RESYNC_BLOCK_BYTES = 1024 * 1024;
 

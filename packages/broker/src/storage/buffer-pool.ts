@@ -37,7 +37,7 @@ const CLASSES_PER_DOUBLING = 4;
 
 interface SizeClass {
   readonly idle: Buffer[];
-  /** The value of the allocation counter when this class was last used. */
+  /** The value of `BufferPool`'s `#allocationCount` when a buffer of this size class was last allocated. */
   lastUsed: number;
 }
 

@@ -22,9 +22,9 @@ export interface BatchChunk {
 export const EMPTY_SLICE: LogSlice = { buffers: [], byteLength: 0 };
 
 /**
- * Returns the chunk's batches that fit the limits, starting with the batch that contains `offset`. Adds a
- * buffer reference, which the reader must release. `complete` is true if the slice reaches the end of the
- * chunk.
+ * Returns the chunk's batches that fit the limits, starting with the batch that contains `offset`. A
+ * non-empty slice holds a reference to the chunk's pooled buffer, and the reader must release that reference.
+ * `complete` is true if the slice reaches the end of the chunk.
  */
 export function sliceChunk(
   chunk: BatchChunk,
@@ -141,8 +141,8 @@ export class ChunkCache<Source, Chunk extends BatchChunk> {
 // - The buffer of a dropped chunk is released.
 
 /**
- * When all prefetch slots are in use, only every Nth prefetch evicts a chunk, and the others are skipped.
- * This limits wasted reads to one in N.
+ * When the maximum number of chunks has been prefetched, only one in this many prefetches evicts the oldest
+ * chunk. The other prefetches are skipped, which limits the number of wasted reads.
  */
 const EVICT_OLDEST_EVERY = 32;
 
@@ -160,8 +160,8 @@ export class ReadAhead<Source, Chunk extends BatchChunk> {
   }
 
   /**
-   * Prefetches the chunk that starts at `position`, if a slot is available. Errors are ignored, because the
-   * actual read will report them.
+   * Prefetches the chunk that starts at `position`. The prefetch is usually skipped if the maximum number of
+   * chunks has been prefetched. Errors are ignored, because the actual read will report them.
    */
   prefetch(source: Source, position: number, read: () => Promise<Chunk | undefined>): void {
     if (this.#chunks.get(source)?.position === position) return;

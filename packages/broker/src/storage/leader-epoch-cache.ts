@@ -54,8 +54,9 @@ export class LeaderEpochCache {
   }
 
   /**
-   * Returns the end offset of the largest known epoch at or below `epoch` (KIP-101). The latest epoch ends at
-   * `logEnd`.
+   * Returns the largest known epoch at or below `epoch`, with its end offset (KIP-101). The latest epoch ends
+   * at `logEnd`. Returns undefined if the cache is empty, or if `epoch` is negative or above the latest
+   * epoch.
    */
   endOffsetFor(epoch: number, logEnd: number): { epoch: number; endOffset: number } | undefined {
     const latest = this.latest;

@@ -31,8 +31,8 @@ export interface PartitionId {
 /** A record batch that is ready to be stored unchanged. */
 export interface AppendedBatch {
   /**
-   * The entire batch, including the header. The log does not copy these bytes. They must not change while the
-   * log retains `memory`, and must never change if `memory` is undefined.
+   * The entire batch, including the header. The log does not copy these bytes. If `memory` is set, they must
+   * not change until the log releases that buffer. Otherwise they must never change.
    */
   readonly bytes: Uint8Array;
   /** The pooled buffer that backs `bytes`, if any. The log retains it while the batch is in memory. */
@@ -100,7 +100,8 @@ export interface LogConfig {
 }
 
 /**
- * The last batch of an active producer. Compaction keeps this batch even if it removes all of its records.
+ * The position of an active producer's last batch. Compaction keeps the header of that batch even if it
+ * removes all of the batch's records.
  */
 export interface ProducerLastRecord {
   /** The last offset of the producer's last data batch, or -1 if only a marker is known. */
@@ -138,13 +139,15 @@ export interface LogObserver {
   /** Returns the position of the producer's last batch, or undefined if the producer is not active. */
   lastRecordForProducer(producerId: number): ProducerLastRecord | undefined;
   /**
-   * Returns the producer state at `offset`, the log end offset, or undefined if the state is empty. The log
-   * stores it as a snapshot. Called, for example, before a new segment starts and at checkpoints.
+   * Returns the encoded producer state, or undefined if that state is empty. The log stores the result as a
+   * snapshot. Called, for example, before a new segment starts and at checkpoints.
+   * @param offset the current log end offset
    */
   takeSnapshot(offset: number): Uint8Array | undefined;
   /**
-   * The first step of recovery. Resets the state to the snapshot taken at `offset`, or to empty if `snapshot`
-   * is undefined. Returns false if the snapshot is unusable, in which case the log tries an older one.
+   * The first step of recovery. Resets the producer state to the snapshot taken at `offset`, or empties it if
+   * `snapshot` is undefined. Returns false if the snapshot is unusable, in which case the log tries an older
+   * one.
    */
   restore(snapshot: Uint8Array | undefined, offset: number): boolean;
   /**
@@ -191,8 +194,8 @@ export interface PartitionLog {
    */
   read(offset: number, limits: ReadLimits): LogSlice | Promise<LogSlice>;
   /**
-   * Starts the remote lookup that an upcoming `read` at `offset` will need. Returns false if that read needs
-   * no remote lookup, for example because the batches are in memory.
+   * Starts the lookup in remote storage that an upcoming `read` at `offset` will need. Returns false if that
+   * read needs no such lookup, for example because the batches are in memory.
    */
   prefetch?(offset: number): boolean;
   /**
@@ -202,8 +205,8 @@ export interface PartitionLog {
    */
   findByTimestamp(timestamp: number, fromOffset?: number): Promise<FoundBatch | undefined>;
   /**
-   * Returns the first batch with the largest max timestamp, or undefined if there is none. Ignores batches
-   * that end before `fromOffset`.
+   * Returns the batch with the largest timestamp, or undefined if there is none. If several batches have that
+   * timestamp, returns the first. Ignores batches that end before `fromOffset`.
    */
   findMaxTimestamp(fromOffset?: number): Promise<FoundBatch | undefined>;
   /**
@@ -235,7 +238,7 @@ export interface PartitionLog {
   deleteBefore(offset: number): Promise<void>;
   /**
    * Deletes segments that exceed time or size retention or are below the log start offset. Resolves to the
-   * number deleted.
+   * number of deleted segments.
    */
   applyRetention(nowMs: number): Promise<number>;
   /**
@@ -259,8 +262,8 @@ export interface LogStore {
   /**
    * Opens and recovers a log. Calls `observer.restore` and `observer.replay` before it resolves. Creates no
    * files until the first append.
-   * @param leaderEpoch the epoch in which this process leads the partition. Batches of other epochs are not
-   *   appended. The local engine ignores it.
+   * @param leaderEpoch the epoch in which this process leads the partition. The cluster engine does not
+   *   append batches of other epochs. The local engine ignores this parameter.
    * @throws LogError `FENCED` if the epoch is stale
    */
   open(id: PartitionId, config: LogConfig, observer: LogObserver, leaderEpoch: number): Promise<PartitionLog>;
@@ -270,7 +273,10 @@ export interface LogStore {
   listPartitions(): Promise<readonly PartitionId[]>;
   /** Returns the free and total bytes of the underlying disk. */
   space(): Promise<{ readonly free: number; readonly total: number }>;
-  /** Tests the write and read paths to remote storage. Never rejects. Local storage has no such method. */
+  /**
+   * Tests the write and read paths to remote storage, and resolves to the problems found. Never rejects. The
+   * local engine does not implement this method.
+   */
   checkHealth?(): Promise<readonly StorageProblem[]>;
   /**
    * True while appends arrive faster than they can be stored. Appends are still accepted, but the caller
@@ -314,8 +320,8 @@ export interface FollowedLogs<Log extends PartitionLog = PartitionLog> {
    */
   open(id: PartitionId, observer: LogObserver): Promise<Log | undefined>;
   /**
-   * Updates all given logs with one query. Resolves to the logs that can no longer be updated. The caller
-   * must close those logs.
+   * Replays the newly committed batches of all given logs to their observers. Resolves to the logs that can
+   * no longer be updated. The caller must close those logs.
    * @throws LogError `IO`
    */
   catchUp(logs: readonly Log[]): Promise<readonly Log[]>;

@@ -16,7 +16,10 @@ import assert from 'node:assert/strict';
 import type { PooledBuffer } from './buffer-pool.ts';
 import type { AppendedBatch, LogSlice, ReadLimits } from './partition-log.ts';
 
-/** Evicted slots are removed from the front of the array once their number reaches this threshold. */
+/**
+ * Evicted slots are removed from the front of the array once there are at least this many and they make up at
+ * least half of the array.
+ */
 const TRIM_THRESHOLD = 256;
 
 export class Tail {
@@ -44,8 +47,9 @@ export class Tail {
   }
 
   /**
-   * Returns the index of the batch that contains `offset`, or of the first batch after it. Returns undefined
-   * if the tail is empty or starts after `offset`.
+   * Returns the index of the batch that contains `offset`, or else of the first batch after `offset`. Returns
+   * `end` if all batches end before `offset`. Returns undefined if the tail is empty or starts after
+   * `offset`.
    */
   find(offset: number): number | undefined {
     if (this.evicted === this.end || this.at(this.evicted).baseOffset > offset) {
@@ -168,12 +172,13 @@ export interface TailLimits {
    */
   readonly tailMaxBytes: number;
   /**
-   * Backpressure starts when the unwritten bytes exceed this value and stops when they fall to half of it.
+   * Backpressure starts when the unwritten bytes exceed this value, and stops when they fall to half of this
+   * value.
    */
   readonly pressureBytes: number;
   /**
-   * Appends are rejected when the unwritten bytes exceed this value. Protects against callers that ignore
-   * `pressure`.
+   * Appends are rejected when the unwritten bytes exceed this value. This limit protects against callers that
+   * ignore backpressure (`TailMemory.pressure`).
    */
   readonly unwrittenMaxBytes: number;
 }
@@ -189,7 +194,10 @@ interface CommitEntry<Owner extends TailOwner> {
   readonly upTo: number;
 }
 
-/** Finished entries are removed from the front of the queue once their number reaches this threshold. */
+/**
+ * Entries whose batches have been evicted are removed from the front of the queue once there are at least
+ * this many and they make up at least half of the queue.
+ */
 const QUEUE_TRIM_THRESHOLD = 1024;
 
 export class TailMemory<Owner extends TailOwner> {
@@ -254,8 +262,9 @@ export class TailMemory<Owner extends TailOwner> {
   }
 
   /**
-   * Records that a tail has dropped `held` bytes, of which `unwritten` were not yet in a segment. This
-   * happens, for example, when a partition is removed or compacted.
+   * Records that a tail has dropped batches, for example because the partition was removed or compacted.
+   * @param held the total size of the dropped batches
+   * @param unwritten the size of the dropped batches that were not yet in a segment
    */
   released(held: number, unwritten: number): void {
     this.#held -= held;

@@ -75,8 +75,9 @@ function aclsFromOptions(options: AclOptions): readonly Required<Acl>[] {
 }
 
 /**
- * Rejects a resource name such as `orders-*` in an option. In a sentence, the `*` marks a prefix. In an
- * option it would be part of a literal name, as in Kafka, and the ACL would match nothing.
+ * Rejects a resource name such as `orders-*` in an option. A trailing `*` marks a prefix only in an ACL that
+ * is written as a sentence. In an option it would be part of a literal name, as in Kafka, so the ACL would
+ * not match the intended resources.
  */
 function rejectTrailingWildcard(name: string, { prefixed }: AclOptions): void {
   if (name === '*' || !name.endsWith('*')) return;

@@ -122,8 +122,8 @@ async function fetchPolicy(admin: Admin, context: CommandContext): Promise<Autho
 }
 
 /**
- * Evaluates every operation on the resource, for `user` or for all principals that have an ACL on this
- * resource type.
+ * Evaluates every operation on the resource for `user`. Without `user`, evaluates them for all super users
+ * and for all principals that have an ACL on this resource type.
  */
 export function explainAcls(
   acls: readonly Required<Acl>[],

@@ -16,7 +16,7 @@ export function addBrokersQuorum(parent: Command): void {
         each.id === leader ? 'leader' : role,
         each.logEndOffset,
         Math.max(0, highWatermark - each.logEndOffset),
-        // The leader does not fetch, so it has no caught-up time.
+        // The leader does not fetch from other members, so `lastCaughtUp` does not apply to it.
         each.id === leader || each.lastCaughtUp === undefined
           ? undefined
           : `${formatDuration(Math.max(0, now - each.lastCaughtUp))} ago`,

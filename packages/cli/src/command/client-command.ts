@@ -33,7 +33,7 @@ export interface CommonOptions extends ConnectionOptions {
 export interface CommandContext {
   readonly output: Output;
   readonly terminal: Terminal;
-  /** Aborted by Ctrl-C. */
+  /** Aborted by Ctrl-C or SIGTERM. */
   readonly signal: AbortSignal;
   /**
    * The resolved connection config. Reading it does not connect.
@@ -122,8 +122,8 @@ export function commandAction<Options>(run: CommandHandler<Options>): (...args: 
 }
 
 /**
- * Returns true if the error stands for Ctrl-C. At a prompt, readline reads Ctrl-C as a key and throws an
- * AbortError. No signal is raised.
+ * Returns true for an AbortError. That is how Ctrl-C at a prompt is detected: readline reads it as a key and
+ * throws an AbortError, so the process receives no SIGINT.
  */
 function isInterrupted(error: unknown): boolean {
   return error instanceof Error && error.name === 'AbortError';
@@ -142,8 +142,8 @@ export function reportFailure(
 }
 
 /**
- * Prints an error as plain text. With -o json or -o yaml, prints it as one line of JSON, which is also valid
- * YAML.
+ * Prints an error as plain text. With -o json or -o yaml, prints it as one line of JSON instead, which is
+ * also valid YAML.
  */
 function writeFailure(
   { message, code, hint, exitCode }: ErrorExplanation,

@@ -6,9 +6,8 @@
 
 import { EXIT, type ExitCode } from './exit-code.ts';
 
-// REPLACEMENTS translates the client library's hints to CLI flags. For example, `tls: { ca }` becomes
-// `--tls-ca`.
-//
+// REPLACEMENTS rewrites the client library's hints so that they name CLI flags instead of library options.
+// For example, `tls: { ca }` becomes `--tls-ca`.
 // Invariant: every backquoted option in the library's connection and authentication hints has an entry here.
 // cli-hints.test.ts checks this against the library's source.
 
@@ -193,7 +192,8 @@ function explainKafkaError(error: KafkaErrorShape): ErrorExplanation {
       exitCode: EXIT.unreachable,
     };
   }
-  // The client's hint for TRANSACTIONAL_ID_NOT_FOUND only repeats the id.
+  // The client's hint for TRANSACTIONAL_ID_NOT_FOUND only repeats the transactional id, so use the fallback
+  // hint for that code too.
   const useFallback = error.hint === undefined || error.code === 'TRANSACTIONAL_ID_NOT_FOUND';
   const hint = useFallback ? HINTS[error.code] : toCliHint(error.hint);
   return { message: withCause(error), code: error.code, hint, exitCode: toExitCode(error.code) };
@@ -210,7 +210,10 @@ function toExitCode(code: string): ExitCode {
   return EXIT.failed;
 }
 
-/** Returns the message without its trailing hint and full stop. The hint is printed on its own line. */
+/**
+ * Returns the error's message. If the message ends with the hint, removes the hint and the full stop before
+ * it, because the hint is printed on its own line.
+ */
 function withoutHint({ message, hint }: KafkaErrorShape): string {
   if (hint === undefined || !message.endsWith(` ${hint}`)) return message;
   return message.slice(0, -hint.length - 1).replace(/\.$/, '');
@@ -220,8 +223,8 @@ function withoutHint({ message, hint }: KafkaErrorShape): string {
 const SYSTEM_CODE = /\((?:E[A-Z]{3,}|[A-Z0-9]+(?:_[A-Z0-9]+)+)(?:\/[A-Z_]+)?\)/;
 
 /**
- * Returns the error's message followed by its innermost cause, which names the address and the reason. The
- * cause is omitted if the message already contains it.
+ * Returns the error's message followed by its innermost cause, which usually names the address and the
+ * reason. The cause is omitted if the message already contains it or names a system error code.
  */
 function withCause(error: KafkaErrorShape): string {
   const message = withoutHint(error);
@@ -237,7 +240,8 @@ function withCause(error: KafkaErrorShape): string {
     .split('\n');
   // The client's message already explains this Node.js error in plainer words.
   if (reason.includes('before secure TLS connection was established')) return message;
-  // Strip the error code and the broker address, which the message also contains.
+  // Check whether the message already contains the cause. For this comparison, strip the leading error code
+  // and the trailing broker address from the cause.
   const bareReason = reason.replace(/^[A-Z_]+: /, '').replace(/ \([^)]*\)$/, '');
   return bareReason === '' || message.includes(bareReason) ? message : `${message} Cause: ${reason}`;
 }

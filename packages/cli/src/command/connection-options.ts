@@ -115,7 +115,7 @@ function parseMechanism(text: string): SaslMechanism {
 /** The fully resolved connection config, with certificate files already read. */
 export interface ConnectionConfig {
   readonly brokers: readonly string[];
-  /** Where `brokers` came from, for use in messages. */
+  /** The origin of `brokers`, such as `--brokers` or `profile prod`, for use in messages. */
   readonly source: string;
   readonly clientId: string;
   readonly timeout: number;

@@ -11,8 +11,8 @@ import { connectionChannel, type ConnectionMessage } from '@moldau/client/diagno
 import { explainError, isRetriable } from './command-failure.ts';
 
 /**
- * Failures are ignored for this many ms after the command starts. The brokers might be starting at the same
- * time.
+ * Connection failures are not reported during this many ms after the command starts, because the brokers
+ * might still be starting.
  */
 export const GRACE_PERIOD_MS = 1000;
 

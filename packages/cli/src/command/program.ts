@@ -73,7 +73,8 @@ function rewriteHelpCommand(argv: readonly string[]): readonly string[] {
 }
 
 /**
- * Moves common options that precede the command name to after it, so that `moldau -b host topics list` works.
+ * Moves output and connection options from before the command name to after it, so that `moldau -b host
+ * topics list` works.
  */
 export async function moveCommandFirst(
   table: CommandTable,
@@ -122,8 +123,8 @@ export async function runProgram(
   } catch (error) {
     if (!(error instanceof CommanderError)) throw error;
     process.exitCode = error.exitCode === 0 ? EXIT.ok : EXIT.usage;
-    // No hint is needed after --help or --version, or after a command group without a subcommand has printed
-    // its help.
+    // No hint is needed after --help or --version. Nor is it needed if the user named only a command group,
+    // because commander has then printed the group's help.
     if (error.exitCode === 0 || error.code === 'commander.help') return;
     const { suggestCommandLine } = await import('./suggestions.ts');
     const suggestion = suggestCommandLine(argv);
@@ -162,7 +163,10 @@ async function addLeaf(parent: Command, name: string, leaf: CommandLeaf): Promis
     command.description(`${leaf.summary[0]!.toUpperCase()}${leaf.summary.slice(1)}.`);
 }
 
-/** Sorts the command's own options before the common ones, because help lists options in array order. */
+/**
+ * Sorts the command's own options before the output and connection options, because help lists options in
+ * array order.
+ */
 function sortOptions(command: Command): void {
   const sortRank = (option: Option): number => (option.helpGroupHeading === undefined ? 0 : 1);
   (command.options as Option[]).sort((a, b) => sortRank(a) - sortRank(b));

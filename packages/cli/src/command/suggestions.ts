@@ -27,7 +27,7 @@ const COMMAND_RULES: readonly RewriteRule[] = [
   [/^security (user|acl) /, '$1s '],
   [/^users create /, 'users set '],
   [/^profile create /, 'profile add '],
-  // kcat: the command is an option.
+  // kcat: an option such as -L selects the command.
   [/^(-.*|)-L(?= |$)/, 'topics list $1'],
   [/^(-.*|)-C(?= |$)/, 'consume $1'],
   [/^(-.*|)-P(?= |$)/, 'produce $1'],

@@ -91,7 +91,8 @@ async function findCandidates(
       return pendingOption.argChoices.map((word) => ({ word, summary: '' }));
     return findOptionValues(pendingOption.attributeName(), command, options);
   }
-  // For --output=js, zsh and fish expect the whole word. bash sends and expects only the part after "=".
+  // For a word such as `--output=js`, zsh and fish send the whole word and expect whole words as candidates.
+  // bash sends only the part after `=`, which is handled above through `pendingOption`.
   const [, long, prefix] = /^(--[a-z-]+)=(.*)$/.exec(typed) ?? [];
   const option = command.options.find((each) => each.long === long);
   if (option !== undefined && prefix !== undefined) {

@@ -19,7 +19,7 @@ export function addConfigsSet(parent: Command): void {
     .action(
       commandAction<{ append?: Record<string, string>; subtract?: Record<string, string>; dryRun?: boolean }>(
         async (context, options, type: string, operand: string | undefined, rest: string[]) => {
-          // The resource type "brokers" takes no name, so its second operand is already a config.
+          // The resource type "brokers" takes no name, so the operand after it is the first name=value pair.
           const takesName = type !== 'brokers';
           const words = takesName || operand === undefined || operand === '' ? rest : [operand, ...rest];
           const set = words.reduce<Record<string, string>>((all, word) => parsePair(word, all), {});

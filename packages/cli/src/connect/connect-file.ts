@@ -67,7 +67,7 @@ export function parseConnectFile(text: string, file: string): Readonly<Record<st
 function parsePropertiesFile(text: string, file: string): unknown {
   const { entries, errors } = parseProperties(text);
   if (errors.length > 0) throw usageFailure(`${file}, ${errors[0]}.`);
-  // Kafka's config parser trims every value.
+  // Trim every value, as Kafka's config parser does.
   return Object.fromEntries(entries.map(({ key, value }) => [key, value.trim()]));
 }
 

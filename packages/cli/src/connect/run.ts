@@ -33,8 +33,8 @@ export function addConnectRun(parent: Command): void {
         };
         let running: RunningConnectors;
         try {
-          // Validate before connecting. Without --check, warnings are muted here because runConnectors() logs
-          // them again.
+          // Validate the configs before connecting. Without --check, mute the warnings here, because
+          // runConnectors() logs the same warnings.
           await checkConnectors({ ...runOptions, ...(options.check === true ? {} : { log: () => {} }) });
           if (options.check === true) {
             context.note(`${file}: all configs are valid.`);

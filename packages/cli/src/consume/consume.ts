@@ -37,8 +37,9 @@ type RecordPrinter = (record: RecordBytes) => Promise<void> | undefined;
 const LINE_END = Buffer.from('\n');
 const EMPTY = Buffer.alloc(0);
 /**
- * The size limit for a record that is formatted. The limit bounds memory use, because escaping can make a
- * record six times as large and a compressed batch can hold a record of 128 MiB.
+ * The maximum size of a record's key plus value, unless only the raw value is printed. The limit bounds
+ * memory use: a compressed batch can hold a record of 128 MiB, and escaping can make that record six times as
+ * large.
  */
 const MAX_FORMATTED_BYTES = 32 * 1024 * 1024;
 
@@ -97,9 +98,8 @@ function formatBytes(bytes: Uint8Array): string {
 }
 
 // `watchStalls` reports a stalled consumer. The consumer itself silently retries an unreadable partition or
-// an unavailable broker forever. `watchStalls` prints the reason after one second. It fails the command after
-// `timeoutMs` without records.
-//
+// an unavailable broker forever. `watchStalls` prints the reason after one second. If the stall lasts for
+// `timeoutMs` and no records arrive in that time, it aborts its signal, which fails the command.
 // Invariant: a stall is reported once. It is reported again only after the consumer has recovered.
 
 const STALL_POLL_INTERVAL_MS = 250;
@@ -248,8 +248,8 @@ async function consume(
       if (lastProcessed !== undefined) consumer.processed(lastProcessed);
       if (printed === options.count) break;
       const firstPastEnd = batch.records.find(({ offset }) => offset >= end);
-      // Leave records that were produced after startup for the next run. Without the seek, requesting another
-      // batch would mark them as processed.
+      // With --exit, leave records that were produced after startup for the group's next run. Without the
+      // seek, requesting another batch would mark them as processed.
       if (firstPastEnd !== undefined) {
         consumer.pause([batch]);
         consumer.seek(batch, firstPastEnd.offset);
@@ -303,7 +303,7 @@ async function openConsumer(
     selectedPartitions.map(({ topic, partition }, at) => [`${topic} ${partition}`, latest[at]!]),
   );
   const kafka = await context.kafka();
-  // This run will exit soon, so it should not wait long for an empty fetch.
+  // With --exit or --count, use a short fetch wait, so that an empty fetch does not delay the exit.
   const fetch = options.exit === true || options.count !== undefined ? { maxWait: SHORT_WAIT_MS } : {};
   if (options.group !== undefined) {
     const patterns = topicArgs.map((text) => (isPattern(text) ? globToRegExp(text) : text));

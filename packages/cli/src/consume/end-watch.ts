@@ -1,10 +1,10 @@
 // Detects when `consume --exit` has read everything that existed at startup. It compares the consumer's
-// positions with the end offsets. Waiting for the last record would not work, because transaction markers and
-// compacted offsets are never delivered as records.
+// positions with the end offsets. Waiting for a record at the last offset would not work, because that offset
+// can hold a transaction marker or can have been removed by compaction.
 //
-// A group member can receive its assignment late or incrementally. If it has finished its assigned partitions
-// but was not assigned all partitions, it waits for `ASSIGNMENT_WAIT_MS`. Partitions that it has not received
-// by then are assumed to belong to other members.
+// A group member can receive its assignment late or incrementally. If the member has finished its assigned
+// partitions but was not assigned all partitions, it waits for `ASSIGNMENT_WAIT_MS`. Partitions that it has
+// not received by then are assumed to belong to other members.
 
 import type { Consumer } from '@moldau/client';
 

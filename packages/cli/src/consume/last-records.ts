@@ -9,7 +9,7 @@ export interface OffsetRange {
   readonly topic: string;
   readonly partition: number;
   readonly start: number;
-  /** The offset after the last one in the range. */
+  /** The exclusive end offset of the range. */
   readonly end: number;
 }
 

@@ -1,8 +1,9 @@
 // Detects that the reader of stdout has closed the pipe, as in `moldau consume orders | head -2`.
 //
 // Node.js notices a closed pipe only on the next write, which might never happen on an idle topic. GNU tail
-// notices a closed pipe even while it is idle, so we start a `tail -f /dev/null` that shares our stdout and
-// watch for its exit. Without GNU tail, the command exits on the next record.
+// notices a closed pipe even when it has nothing to write. So we start a `tail -f /dev/null` that shares our
+// stdout, and watch for its exit. Without GNU tail, `moldau consume` exits only when it prints the next
+// record.
 import { spawn } from 'node:child_process';
 import { fstatSync } from 'node:fs';
 

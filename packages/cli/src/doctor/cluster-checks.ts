@@ -30,7 +30,7 @@ const ADVICE = "Set the broker's advertised.listeners to an address that clients
 
 /**
  * Checks that clients can use the address that the broker advertises.
- * @param bootstrap the hosts of the bootstrap servers
+ * @param bootstrap the host names or IP addresses of the bootstrap servers
  */
 export function checkAdvertisedAddress(broker: BrokerAddress, bootstrap: readonly string[]): Finding {
   const { id, host, port } = broker;
@@ -215,7 +215,7 @@ export function checkClockSkew(
 //
 // Invariants: nothing is written and no group is joined. Record contents are never shown.
 
-/** The maximum number of partitions to read. Larger clusters are sampled evenly. */
+/** The maximum number of partitions to read. If the cluster has more, an evenly spaced sample is read. */
 const MAX_PARTITIONS = 200;
 /**
  * The check stops after this many failures, because during an outage every fetch may run into its timeout.
@@ -278,8 +278,8 @@ export async function checkReads(context: CommandContext, topics: readonly Topic
 }
 
 /**
- * Fetches the partition's oldest and newest batch. Returns the name of the error, or undefined if both are
- * readable.
+ * Fetches the partition's oldest and newest batch. Returns the name of the first error, or undefined if both
+ * batches are readable or the partition is empty.
  */
 async function fetchOldestAndNewest(
   context: CommandContext,

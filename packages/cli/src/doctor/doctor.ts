@@ -36,7 +36,10 @@ interface DoctorOptions {
   readonly data?: string;
   readonly repair?: readonly string[];
   readonly acceptDataLoss?: boolean;
-  /** The former spelling of --repair with --accept-data-loss. */
+  /**
+   * The partitions given with --give-up, an older option that is equivalent to --repair plus
+   * --accept-data-loss.
+   */
   readonly giveUp?: readonly string[];
 }
 
@@ -151,8 +154,8 @@ async function checkCluster(
 }
 
 /**
- * Checks the brokers' storage with DescribeLogDirs. A Moldau cluster tests its write path when it receives
- * that request.
+ * Checks the brokers' storage with DescribeLogDirs. A Moldau broker in cluster mode tests its write path when
+ * it receives that request.
  */
 async function checkLogDirs(context: CommandContext): Promise<readonly Finding[]> {
   const { logDirs } = await context.admin();

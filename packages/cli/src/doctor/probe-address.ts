@@ -14,8 +14,8 @@ const DAY_MS = 86_400_000;
 /** Warn about certificates that expire within this many days. */
 const EXPIRY_WARNING_DAYS = 30;
 /**
- * A connection that takes longer than this to open suggests that one of the host's IP addresses does not
- * respond.
+ * A TCP connect that takes at least this long gets a warning. A likely cause is that one of the host's IP
+ * addresses does not respond.
  */
 const SLOW_CONNECT_MS = 1000;
 

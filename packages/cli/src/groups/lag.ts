@@ -18,9 +18,8 @@ import { renderView, type View } from '../output/output.ts';
  * Converts a share group's offsets to the structure that is used for a consumer group's lag. The
  * share-partition start offset takes the place of the committed offset.
  *
- * Some records after the start offset might already be acknowledged. The lag therefore comes from the broker
- * (Kafka 4.2 and later) and can be less than the end offset minus the start offset.
- *
+ * The lag is not computed here. The broker reports it (Kafka 4.2 and later). It can be less than the end
+ * offset minus the start offset, because some records after the start offset might already be acknowledged.
  * @param getEndOffset returns the partition's log end offset, or undefined if it is unknown
  */
 export function toShareGroupLag(
@@ -110,7 +109,11 @@ export function addGroupsLag(parent: Command): void {
     );
 }
 
-/** Returns the exit code for --max. Unknown lag counts as a failure, so that monitoring scripts notice it. */
+/**
+ * Returns the exit code for --max: EXIT.different if a group's lag exceeds `max`, otherwise EXIT.partial if
+ * the lag of a partition is unknown, otherwise EXIT.ok. Unknown lag is an error so that monitoring scripts
+ * notice it.
+ */
 function checkMaxLag(context: CommandContext, lags: readonly GroupLag[], max: number): ExitCode {
   if (lags.some(({ total }) => total > max)) return EXIT.different;
   const unknown = lags

@@ -1,8 +1,8 @@
 // Formats numbers, sizes, durations, timestamps and name lists for display.
 
 /**
- * Formats a count as `1,234,567`. Intl is avoided because its first call takes 20 ms, which is a tenth of the
- * run time of a short command.
+ * Formats a count as `1,234,567`. Does not use Intl, because the first Intl call takes about 20 ms and would
+ * noticeably slow a short command.
  */
 export function formatCount(value: number): string {
   return Math.round(value)

@@ -10,8 +10,8 @@
 import { createRequire } from 'node:module';
 import type stringWidth from 'string-width';
 
-// `displayWidth` measures text in terminal columns. The string-width library takes 60 ms to load, which is
-// half the run time of a short command, so it is loaded only for non-ASCII text.
+// `displayWidth` measures text in terminal columns. The string-width library takes about 60 ms to load, which
+// would noticeably slow a short command. It is therefore loaded only for non-ASCII text.
 
 const require = createRequire(import.meta.url);
 let measureWidth: typeof stringWidth | undefined;
@@ -29,8 +29,8 @@ interface Column {
   /** The alignment of the column. Default: right if all cells are numbers, otherwise left. */
   readonly align?: 'left' | 'right';
   /**
-   * The minimum width to which the column can be narrowed to fit the terminal. By default it is never
-   * narrowed.
+   * The minimum width to which the column can be narrowed to fit the terminal. If this is not set, the column
+   * is never narrowed.
    */
   readonly shrinkTo?: number;
 }

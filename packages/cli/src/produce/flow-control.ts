@@ -30,7 +30,9 @@ export class RateLimiter {
 
 /** Maximum number of unacknowledged sends. */
 const MAX_IN_FLIGHT = 20_000;
-/** Maximum total size of unacknowledged sends. A larger record is sent on its own. */
+/**
+ * The total size of unacknowledged sends at which the caller must wait. A single record can exceed this size.
+ */
 const MAX_IN_FLIGHT_BYTES = 32 * 1024 * 1024;
 const SLICE_SENDS = 1024;
 const SLICE_BYTES = 1024 * 1024;
@@ -94,8 +96,8 @@ export class SendWindow<Sent> {
   }
 
   /**
-   * Returns the earliest failed send. If that send failed only because another send did (the `cause` of its
-   * error), returns that other send instead. Call this after idle().
+   * Returns the failed send with the lowest line number, or undefined if no send failed. If the `cause` of
+   * that send's error is the error of another send, returns the other send instead. Call this after idle().
    */
   async failure(): Promise<SendFailure | undefined> {
     const failures: SendFailure[] = [];
@@ -136,7 +138,7 @@ export class SendWindow<Sent> {
     this.#inFlight--;
     if (++slice.completed === slice.sends.length) {
       this.#bytes -= slice.bytes;
-      // The slice's bytes have been released, so it must not accept more sends.
+      // The slice's size has been subtracted from `#bytes`, so the slice must not accept more sends.
       if (slice === this.#slice) this.#slice = undefined;
     }
     const wake = this.#wake;

@@ -43,7 +43,7 @@ export interface SendOutcome {
    * record.
    */
   readonly bytes: number | undefined;
-  /** The first failure. `where` names the input line that caused it, if any. */
+  /** The error that ended the run, if any. If a send failed, `where` names its input line. */
   readonly failure: { readonly error: unknown; readonly where: string | undefined } | undefined;
 }
 

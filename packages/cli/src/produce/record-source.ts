@@ -38,7 +38,7 @@ export interface SourceOptions {
 /** The hint for a user who passes a value instead of a file name. */
 const VALUE_HINT = 'To send a value, use standard input: echo hello | moldau produce TOPIC';
 
-/** Returns the total size of the files, or undefined for standard input and pipes. */
+/** Returns the total size of the files, or undefined if any input is standard input or a pipe. */
 export function totalFileBytes(files: readonly string[]): number | undefined {
   if (files.length === 0) return undefined;
   let sum = 0;
@@ -69,7 +69,7 @@ export class RecordSource {
   readonly #files: readonly string[];
   readonly #options: SourceOptions;
   readonly #parse: (line: Buffer) => RecordInput;
-  /** The files opened so far, each with the number of lines read before it. */
+  /** The files opened so far, each with the total number of lines in the files before it. */
   readonly #openedFiles: { readonly name: string; readonly linesBefore: number }[] = [];
   #linesRead = 0;
 
@@ -103,7 +103,7 @@ export class RecordSource {
       }
       const stream: Readable = file === '-' ? process.stdin : createReadStream(file);
       for await (const lines of splitLines(readChunks(stream, this.#options))) {
-        // Discard a partial line if reading was aborted.
+        // If reading was aborted, the last line might be incomplete, so discard these lines.
         if (this.#options.signal.aborted) return;
         this.#linesRead += lines.length;
         yield lines;

@@ -48,6 +48,7 @@ export interface ProfileSasl {
 }
 
 export interface ProfileFile {
+  /** The name of the default profile, if there is one. */
   readonly use?: string;
   readonly profiles: Readonly<Record<string, Profile>>;
 }

@@ -61,8 +61,8 @@ function createFieldGetter(subject: string): (record: RecordBytes) => Field {
     return (record) => {
       const value = fieldAt(tryParseJsonValue(record.value), path);
       const number = unwrapRawNumber(value);
-      // A number beyond the safe integer range is compared as text, because different large numbers, such as
-      // consecutive ids, can round to the same double.
+      // A number beyond the safe integer range is treated as text. Otherwise `=` could match a different
+      // large number, such as the next id, that rounds to the same double.
       if (typeof number === 'number' && Math.abs(number) <= Number.MAX_SAFE_INTEGER) return number;
       return value === undefined || typeof value === 'string' ? value : JSON.stringify(value);
     };

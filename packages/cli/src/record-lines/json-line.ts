@@ -46,7 +46,10 @@ function parseExactJson(text: string): unknown {
   );
 }
 
-/** Converts a raw number from `parseExactJson` to the nearest double. Returns other values unchanged. */
+/**
+ * Converts a number that `parseExactJson` kept as raw JSON text to the nearest double. Returns other values
+ * unchanged.
+ */
 export function unwrapRawNumber(value: unknown): unknown {
   return isRawJSON(value) ? Number(value.rawJSON) : value;
 }

@@ -1,4 +1,4 @@
-// The output template of `consume -f`. It supports kcat's placeholders and some longer ones in braces.
+// The output template of `consume -f`. It supports kcat's placeholders, plus named placeholders in braces.
 //
 //   %t topic   %p partition   %o offset   %k key   %s value   %h headers (a=1,b=2)
 //   %T timestamp in ms   %K key size   %S value size   %% a percent sign
@@ -7,7 +7,7 @@
 //
 // No newline is added, so a template usually ends with `\n`.
 //
-// Invariant: keys and values are written byte for byte, except that control characters are escaped on a
+// Invariant: %k and %s write the key and value byte for byte, except that control characters are escaped on a
 // terminal.
 
 import { usageFailure } from '../command/command-failure.ts';

@@ -1,6 +1,7 @@
 // Parses text lines as records. A line is either a value or `key<separator>value`.
 //
-// With `tombstones`, an empty value becomes null, so `o-1:` deletes the key o-1 from a compacted topic.
+// With `tombstones`, an empty value becomes null. For example, if the separator is a colon, the line
+// `order-1:` deletes the key `order-1` from a compacted topic.
 
 import { CommandFailure } from '../command/command-failure.ts';
 import { EXIT } from '../command/exit-code.ts';

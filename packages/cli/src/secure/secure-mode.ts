@@ -4,8 +4,8 @@
 // The broker gets TLS with its own certificate, SCRAM authentication, deny-by-default ACLs and the super user
 // "admin".
 //
-// Invariant: configs that the user sets override these defaults. The exception is the listener, which
-// --secure always defines.
+// Invariant: configs that the user sets override these defaults. The exceptions are `listeners` and
+// `advertised.listeners`, which the user must not set with --secure.
 import { createHmac } from 'node:crypto';
 import { ensureUser, type RunningBrokers } from '@moldau/broker';
 import type { BrokerConfig } from '@moldau/broker/config';
@@ -117,9 +117,10 @@ export interface SecureMode {
   /** `key=value` defaults that the user's configs override. */
   readonly config: readonly string[];
   /**
-   * Creates the admin user and the client configs. Call it once the brokers are running. No client can
-   * authenticate until it has completed.
-   * @throws Error if the admin user already exists and its password is not in the security directory
+   * Creates the admin user if it does not exist, writes the client configs and schedules certificate renewal.
+   * Call it once the brokers are running.
+   * @throws Error if the admin user already exists and its password was not in the security directory at
+   *   startup
    */
   onStarted(running: RunningBrokers): Promise<void>;
 }
@@ -182,8 +183,8 @@ const missingAdminPasswordMessage = ({ path }: SecurityDirectory): string =>
   `Otherwise, write the password to ${path}/admin.password. Then restart the broker.`;
 
 /**
- * Periodically renews the broker certificate if it is near expiry. The broker reloads it when the file
- * changes.
+ * Periodically renews the broker certificate if it is near expiry. The broker reloads the certificate when
+ * broker.pem changes.
  */
 function scheduleRenewal(
   directory: SecurityDirectory,

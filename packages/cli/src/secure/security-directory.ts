@@ -65,7 +65,8 @@ export class SecurityDirectory {
   }
 
   /**
-   * Creates any missing files.
+   * Creates the directory, the CA and the admin password if they are missing. Also issues a broker
+   * certificate if one is needed (see `renew`).
    * @returns true if a new CA was created
    */
   prepare(hosts: readonly string[], nowMs: number): boolean {
@@ -85,7 +86,7 @@ export class SecurityDirectory {
   }
 
   /**
-   * Undoes `prepare` by removing the admin password file.
+   * Removes the admin password file. Use it to undo a `prepare` call that generated the password.
    * @param includeCa also remove the CA and the broker certificate
    */
   rollBack(includeCa: boolean): void {
@@ -94,8 +95,8 @@ export class SecurityDirectory {
   }
 
   /**
-   * Issues a new broker certificate if the current one is near expiry or lacks one of `hosts`, or if `force`
-   * is true.
+   * Issues a new broker certificate if the current one is missing, is near expiry or does not cover all of
+   * `hosts`, or if `force` is true.
    * @returns true if a certificate was issued
    */
   renew(hosts: readonly string[], nowMs: number, force = false): boolean {
@@ -138,7 +139,10 @@ export function normalizeHost(host: string): string {
   return isIP(host) === 6 ? new URL(`http://[${host}]`).hostname.slice(1, -1) : host.toLowerCase();
 }
 
-/** Returns all host names and IP addresses of this machine, plus `extraHosts`. */
+/**
+ * Returns this machine's host name and IP addresses, plus `localhost` and `extraHosts`. Wildcard addresses
+ * and the machine's IPv6 link-local addresses are omitted.
+ */
 export function getLocalHosts(...extraHosts: readonly (string | undefined)[]): readonly string[] {
   const addresses = Object.values(networkInterfaces())
     .flat()

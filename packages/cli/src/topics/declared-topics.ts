@@ -41,7 +41,10 @@ export function parseDeclaredTopics(text: string, file: string): readonly Declar
   return declared;
 }
 
-/** Accepts a map from topic name to declaration, or a list of declarations with a `name`. */
+/**
+ * Converts the `topics` section to [name, declaration] pairs. The section is either a map from topic name to
+ * declaration, or a list of declarations that each have a `name`.
+ */
 function toTopicEntries(topics: unknown, file: string): readonly (readonly [string, unknown])[] {
   if (isObject(topics)) return Object.entries(topics);
   if (!Array.isArray(topics)) {

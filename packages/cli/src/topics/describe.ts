@@ -128,8 +128,9 @@ function toView(topics: readonly DescribedTopic[]): View {
 }
 
 /**
- * Formats the topic's record count. The count is an upper bound, because it includes transaction markers and
- * records that compaction has removed.
+ * Formats the topic's record count, computed as the sum of each partition's end offset minus its start
+ * offset. This can overstate the count, because it includes transaction markers and records that compaction
+ * has removed.
  */
 function formatRecordCount({ offsets }: DescribedTopic): string {
   const known = offsets.flatMap(({ start, end }) => (start === null || end === null ? [] : [end - start]));

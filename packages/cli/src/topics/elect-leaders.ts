@@ -6,7 +6,7 @@ import { clientCommand, addYesOption, commandAction } from '../command/client-co
 import { batchExitCode } from '../command/batch-results.ts';
 import { resolvePartitions } from './topic-arguments.ts';
 
-/** Error codes which mean that the partition already has the right leader. */
+/** Error codes that mean that the partition does not need an election. */
 const NOT_NEEDED_CODES = new Set(['ELECTION_NOT_NEEDED']);
 
 export function addTopicsElectLeaders(parent: Command): void {

@@ -1,5 +1,5 @@
-// Identifies offline partitions. Commands skip them, because the client would retry requests for them until
-// it times out.
+// Identifies offline partitions. Commands that query offsets skip these partitions, because the client would
+// retry the requests until the call times out.
 
 interface PartitionState {
   readonly leader: number;

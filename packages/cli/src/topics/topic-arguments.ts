@@ -4,7 +4,7 @@
 import type { Admin, TopicPartition } from '@moldau/client';
 import { notFound } from '../command/command-failure.ts';
 
-/** Returns true if the text contains * or ?, which topic names cannot contain. */
+/** Returns true if the text contains * or ?. Neither character is legal in a topic name. */
 export function isPattern(text: string): boolean {
   return /[*?]/.test(text);
 }
@@ -63,15 +63,19 @@ export async function filterExistingTopics(
   return existing;
 }
 
-/** Parses `orders:3`. Returns undefined for a plain topic name, which cannot contain a colon. */
+/**
+ * Parses a `topic:partition` argument such as `orders:3`. Returns undefined for any other text, such as a
+ * plain topic name.
+ */
 export function parsePartition(text: string): TopicPartition | undefined {
   const match = /^([^:]+):(\d{1,9})$/.exec(text);
   return match === null ? undefined : { topic: match[1]!, partition: Number(match[2]) };
 }
 
 /**
- * Expands the arguments to partitions. A topic name means all its partitions.
- * @throws KafkaError if a topic does not exist
+ * Expands `topic` and `topic:partition` arguments to partitions. A topic name stands for all partitions of
+ * that topic.
+ * @throws KafkaError if a topic that is given without a partition does not exist
  */
 export async function resolvePartitions(
   admin: Admin,

@@ -1,8 +1,7 @@
 // Decodes the requests and responses that pass through the trace proxy.
 //
-// Invariants:
-// - A message that cannot be decoded is forwarded unchanged and reported as undecodable.
-// - Passwords and tokens are never printed.
+// The proxy reports a message that cannot be decoded, and forwards it unchanged. Decoded messages still
+// contain secrets. summary.ts masks the fields in SECRET_FIELDS before a message is printed.
 
 import {
   APIS,
@@ -110,7 +109,10 @@ export async function decodeResponse(frame: Uint8Array, request: DecodedMessage)
   }
 }
 
-/** Encodes a response frame, including its length prefix. */
+/**
+ * Encodes a response frame, including its length prefix. Returns undefined if the response has no decoded
+ * body or its API has no codec.
+ */
 export async function encodeResponse(response: DecodedMessage): Promise<Uint8Array | undefined> {
   const codecs = await loadCodecs(response.apiKey);
   if (codecs === undefined || response.message === undefined) return undefined;

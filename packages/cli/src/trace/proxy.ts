@@ -7,9 +7,10 @@
 //   client <──frame── rewrite <── decode <── broker         addresses rewritten
 //
 // The proxy rewrites responses in two ways:
-// - Broker addresses are replaced with the proxy's, in Metadata, FindCoordinator and DescribeCluster
-//   responses and in the endpoints of Produce, Fetch and share responses.
-// - ApiVersions is capped at the versions that our codecs support, so that every message can be decoded.
+// - Each broker address is replaced with the address of that broker's proxy listener. This applies to the
+//   APIs in APIS_WITH_ADDRESSES.
+// - The maximum versions in ApiVersions responses are lowered to those that our codecs support, so that
+//   clients choose versions that the proxy can decode.
 //
 // Invariants:
 // - Bytes keep their order in each direction.
@@ -91,7 +92,9 @@ interface ConnectionEvents {
   response(response: DecodedMessage, ms: number): void;
   /** Reports a frame that is not a Kafka message, such as a SASL token after SaslHandshake v0. */
   opaque(bytes: number, direction: 'request' | 'response'): void;
-  /** Rewrites a response before it is forwarded. Returns true if it changed. */
+  /**
+   * Rewrites a response in place before it is forwarded. Returns true if the response must be encoded again.
+   */
   rewrite(response: DecodedMessage): Promise<boolean>;
 }
 

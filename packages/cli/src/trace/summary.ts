@@ -40,7 +40,7 @@ export function summarizeMessage(
   return parts.filter((part) => part !== '').join('  ');
 }
 
-/** Counts each non-zero error code anywhere in the message. */
+/** Returns how often each non-zero error code occurs in the message, including in nested fields. */
 export function countErrors(
   value: unknown,
   found: Map<number, number> = new Map(),
@@ -152,8 +152,9 @@ function formatPartitionDetail(partition: Record<string, unknown>): string {
 }
 
 /**
- * Converts a message for JSON output. Byte arrays are replaced by their length, and UUIDs by their text form.
- * Secrets are masked, and empty tagged fields are omitted.
+ * Converts a message for JSON output. UUIDs are replaced by their text form, other byte arrays by their
+ * length, and non-zero error codes by their names. Fields in SECRET_FIELDS are masked, and an empty
+ * `unknownTaggedFields` is omitted.
  */
 export function toJson(value: unknown, name = ''): unknown {
   if (SECRET_FIELDS.has(name)) return '***';

@@ -120,8 +120,9 @@ async function findOpenTransaction(
 }
 
 /**
- * Checks that no coordinator knows the producer's transaction in this partition.
- * @throws CommandFailure if a coordinator knows the transaction and will complete it
+ * Checks that the producer's open transaction in this partition is hanging, which means that no coordinator
+ * knows about it.
+ * @throws CommandFailure if a coordinator knows about the transaction
  */
 async function assertHanging(
   context: CommandContext,

@@ -1,5 +1,6 @@
-// `moldau users set`: sets a user's SCRAM password. The password is typed, generated, or read from a file or
-// the environment. It is never accepted on the command line, where other users could see it.
+// `moldau users set`: sets a user's SCRAM password. The password is entered at a prompt, generated, or read
+// from a file or an environment variable. It is never accepted on the command line, where other users of the
+// machine could see it.
 
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';

@@ -49,13 +49,14 @@ import type {
  *     await kafka.admin.topics.create({ topic: 'orders', partitions: 12 });
  *     const lag = await kafka.admin.groups.lag('billing');
  *
- * Called with a single item, a method returns the item's value or throws a KafkaError. Called with an array,
- * it returns `Results`, which holds a value or an error for each item. Use `orThrow()` to require that all
- * items succeed. If the entire call fails, the method throws in both forms.
+ * Many methods accept either a single item or an array. Called with a single item, such a method returns the
+ * item's value or throws a KafkaError. Called with an array, it returns `Results`, which holds a value or an
+ * error for each item. Use `orThrow()` to require that all items succeed. If the entire call fails, the
+ * method throws in both forms.
  *
  * Every method accepts `{ signal, timeout }`. The timeout is in milliseconds and defaults to 60,000. Until it
- * expires, the client retries after a change of leader, coordinator or controller, a lost connection, or a
- * quota violation.
+ * expires, the client retries requests that fail because of a lost connection, a quota violation, or a change
+ * of leader, coordinator or controller.
  */
 export interface Admin {
   readonly topics: TopicsAdmin;

@@ -30,8 +30,8 @@ import { type AclOperation, decodeOperations } from './security/operations.ts';
 export interface ClusterDescription {
   readonly clusterId: string | null;
   /**
-   * The broker ID of the controller, or -1 if there is none. In KRaft mode, this is an arbitrary broker that
-   * forwards requests to the controller.
+   * The broker ID of the controller, or -1 if there is none. In KRaft mode, this is instead the ID of an
+   * arbitrary broker, which forwards requests to the real controller.
    */
   readonly controller: number;
   readonly brokers: readonly (BrokerInfo & { readonly fenced: boolean })[];
@@ -118,7 +118,9 @@ export interface Feature {
   readonly name: string;
   /** The feature's finalized, cluster-wide level. 0 means that the feature is disabled. */
   readonly level: number;
-  /** The levels that the queried broker supports. Undefined if it does not know the feature. */
+  /**
+   * The range of levels that the queried broker supports. Undefined if that broker does not know the feature.
+   */
   readonly supported: { readonly min: number; readonly max: number } | undefined;
 }
 

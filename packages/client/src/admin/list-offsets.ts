@@ -1,4 +1,4 @@
-// The `admin.offsets` API. It sends one ListOffsets request per partition leader.
+// The `admin.offsets` API. It groups the partitions by leader and sends ListOffsets to each leader.
 
 import { ErrorCode } from '@moldau/protocol';
 import {
@@ -85,7 +85,8 @@ export function listOffsets(
       ...toTimestamp(at),
     }));
     const isolationLevel = options.isolation === 'read_committed' ? 1 : 0;
-    // Use one minimum version for the entire call, so that it fails if any item needs a newer broker.
+    // Use the highest minimum version of any item for all requests, so that the entire call fails if a broker
+    // is too old for one item.
     const minVersion = Math.max(0, ...items.map((item) => item.minVersion), isolationLevel * 2);
     const results = await executeBatch(
       context,
@@ -172,7 +173,10 @@ interface Indexed<Item> {
   readonly index: number;
 }
 
-/** Splits the items into rounds in which each partition occurs at most once. */
+/**
+ * Splits the items into rounds, each of which is sent as one request. A partition occurs at most once in a
+ * round.
+ */
 function distinctRounds<Item extends TopicPartition>(items: readonly Item[]): Indexed<Item>[][] {
   const rounds: Indexed<Item>[][] = [];
   const seen = new Map<string, number>();

@@ -23,7 +23,7 @@ interface LogDir {
   readonly path: string;
   /** KAFKA_STORAGE_ERROR if the directory is offline, otherwise undefined. */
   readonly error: KafkaError | undefined;
-  /** The size of the volume in bytes, or -1 before Kafka 3.3. */
+  /** The size in bytes of the volume that holds the directory, or -1 before Kafka 3.3. */
   readonly totalBytes: number;
   readonly usableBytes: number;
   /** Whether the directory is excluded from new replica placement (KIP-1066, Kafka 4.3). */
@@ -33,7 +33,8 @@ interface LogDir {
     readonly size: number;
     /**
      * The number of offsets by which the replica's log end offset lags the partition's high watermark. For a
-     * future replica, the lag is measured against the current replica instead.
+     * future replica (see `isFuture`), the lag is measured against the log end offset of the replica that it
+     * will replace.
      */
     readonly offsetLag: number;
     /** Whether this is a future replica, which is being moved here from another directory. */
@@ -57,8 +58,10 @@ export interface LogDirsAdmin {
   /**
    * Moves replicas between the log directories of a broker.
    *
-   * Per-replica errors: LOG_DIR_NOT_FOUND, KAFKA_STORAGE_ERROR, REPLICA_NOT_AVAILABLE. REPLICA_NOT_AVAILABLE
-   * means that the replica is not on the broker yet, and will be created in the given directory.
+   * Per-replica errors: LOG_DIR_NOT_FOUND, KAFKA_STORAGE_ERROR, REPLICA_NOT_AVAILABLE.
+   *
+   * REPLICA_NOT_AVAILABLE means that the broker does not host the replica yet. If the replica is later
+   * assigned to the broker, it is created in the given directory.
    */
   readonly move: OneOrMany<ReplicaMove, void, CallOptions>;
 }

@@ -38,7 +38,10 @@ interface QuorumReplica {
   /** The ID of the metadata log directory of the replica. Undefined before Kafka 3.9. */
   readonly directoryId: string | undefined;
   readonly logEndOffset: number;
-  /** The time of the last fetch, in milliseconds since the Unix epoch. Undefined if it is unknown. */
+  /**
+   * The time of the replica's last fetch from the quorum leader, in milliseconds since the Unix epoch.
+   * Undefined if it is unknown.
+   */
   readonly lastFetch: number | undefined;
   readonly lastCaughtUp: number | undefined;
 }
@@ -87,9 +90,9 @@ export interface QuorumAdmin {
    * Promotes an observer controller to a voter, and resolves when the promotion is complete (KIP-853).
    * Requires Kafka 3.9.
    *
-   * @throws KafkaError DUPLICATE_VOTER, REQUEST_TIMED_OUT (the controller is unreachable or not caught up),
-   *   UNSUPPORTED_VERSION (the quorum is static because `kraft.version` is 0), INVALID_REQUEST (a listener is
-   *   missing) or CLUSTER_AUTHORIZATION_FAILED
+   * @throws KafkaError DUPLICATE_VOTER, REQUEST_TIMED_OUT (the new voter is unreachable or has not caught
+   *   up), UNSUPPORTED_VERSION (the quorum is static because `kraft.version` is 0), INVALID_REQUEST (a
+   *   listener is missing) or CLUSTER_AUTHORIZATION_FAILED
    */
   addVoter(
     voter: Voter & { readonly listeners: readonly VoterListener[] },

@@ -19,8 +19,8 @@ import type { AdminContext } from './core/admin-context.ts';
 import { oneOrMany, type OneOrMany } from './core/results.ts';
 
 /**
- * The subject of a quota: a user, a client ID, both, or an IP address. Null selects the default entity of
- * that type.
+ * The entity that a quota applies to: a user, a client ID, a user together with a client ID, or an IP
+ * address. A null field selects the default entity of that type, such as the default user.
  */
 export interface QuotaEntity {
   readonly user?: string | null;
@@ -37,8 +37,10 @@ type QuotaValues = Readonly<Record<string, number>>;
 interface QuotaFilter {
   /**
    * The user to match: a name, null for the default user, or `{ any: true }` for every user. `client-id` and
-   * `ip` work the same way. An omitted field matches anything, unless `strict` is set. With `strict`, an
-   * entity is excluded if it has a field that the filter omits.
+   * `ip` work the same way.
+   *
+   * By default, a field that the filter omits matches anything. With `strict`, an entity matches only if it
+   * also lacks that field.
    */
   readonly user?: string | null | { readonly any: true };
   readonly 'client-id'?: string | null | { readonly any: true };

@@ -180,8 +180,8 @@ const ELECTION_TYPE_MIN_VERSION = 1;
 const electLeadersApi = { request: electLeadersRequest, response: electLeadersResponse };
 
 /**
- * Elects leaders for the given partitions, or for all partitions that need an election. Partitions that do
- * not need one are omitted from the results.
+ * Elects leaders for the given partitions, or with `'all'` for every partition that needs an election.
+ * Partitions that do not need an election are omitted from the results.
  *
  * Per-partition errors: PREFERRED_LEADER_NOT_AVAILABLE, ELIGIBLE_LEADERS_NOT_AVAILABLE,
  * UNKNOWN_TOPIC_OR_PARTITION, CLUSTER_AUTHORIZATION_FAILED.

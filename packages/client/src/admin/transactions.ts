@@ -44,7 +44,10 @@ import {
 } from './core/executor.ts';
 import { oneOrMany, type OneOrMany } from './core/results.ts';
 
-/** The new producer ID and epoch of a transactional ID. Producers with an earlier epoch are fenced. */
+/**
+ * The producer ID and epoch that a transactional ID has after `fence`. Producers with an earlier epoch are
+ * fenced.
+ */
 export interface FencedProducer {
   readonly producerId: number;
   readonly producerEpoch: number;
@@ -53,7 +56,7 @@ export interface FencedProducer {
 const initProducerIdApi = { request: initProducerIdRequest, response: initProducerIdResponse };
 /**
  * The transaction timeout to send in InitProducerId when fencing. It matches the Java client's default, and
- * applies until the next producer with this transactional ID sets its own.
+ * applies until the next producer with this transactional ID sets its own timeout.
  */
 const TRANSACTION_TIMEOUT_MS = 60_000;
 /** The highest stable version of InitProducerId. */
@@ -79,7 +82,7 @@ export function fenceProducers(context: AdminContext): OneOrMany<string, FencedP
           if (errorCode === ErrorCode.NOT_COORDINATOR)
             context.cluster.invalidateCoordinator('transaction', id);
         },
-        // Each request covers one transactional ID.
+        // InitProducerId accepts only one transactional ID, so send one request per ID.
         send: (target, batch, requestOptions) =>
           Promise.all(
             batch.map(async (transactionalId) => {
@@ -110,7 +113,7 @@ export interface ActiveProducer {
   readonly producerId: number;
   readonly producerEpoch: number;
   readonly lastSequence: number;
-  /** The timestamp of the last record, in ms since the Unix epoch. */
+  /** The timestamp of the producer's last record in this partition, in ms since the Unix epoch. */
   readonly lastTimestamp: number;
   /**
    * The epoch of the coordinator that wrote the producer's last transaction marker, or -1 if no marker was
@@ -129,8 +132,10 @@ export interface DescribeProducersOptions extends CallOptions {
 }
 
 /**
+ * Creates the `admin.transactions.describeProducers` method.
+ *
  * Per-partition errors: UNKNOWN_TOPIC_OR_PARTITION, TOPIC_AUTHORIZATION_FAILED, and NOT_LEADER_OR_FOLLOWER if
- * `broker` has no replica of the partition.
+ * `options.broker` has no replica of the partition.
  */
 export function describeProducers(
   context: AdminContext,
@@ -211,9 +216,9 @@ export type TransactionToAbort = TopicPartition &
 const writeTxnMarkersApi = { request: writeTxnMarkersRequest, response: writeTxnMarkersResponse };
 
 /**
- * Aborts a hanging transaction with WriteTxnMarkers (KIP-664). Use this only as a last resort. It is not
- * needed for a transaction that the coordinator still knows, because the coordinator aborts such a
- * transaction on timeout, or when a new producer uses the transactional ID.
+ * Aborts a hanging transaction with WriteTxnMarkers (KIP-664). Use this only as a last resort. If the
+ * coordinator still tracks the transaction, this call is not needed. The coordinator aborts the transaction
+ * when it times out, or when a new producer uses the transactional ID.
  *
  * @throws KafkaError INVALID_ARGUMENT (no transaction starts at that offset), INVALID_PRODUCER_EPOCH,
  *   TRANSACTION_COORDINATOR_FENCED or CLUSTER_AUTHORIZATION_FAILED
@@ -299,7 +304,11 @@ const describeTransactionsApi = {
   response: describeTransactionsResponse,
 };
 
-/** Per-ID errors: TRANSACTIONAL_ID_NOT_FOUND, TRANSACTIONAL_ID_AUTHORIZATION_FAILED. */
+/**
+ * Creates the `admin.transactions.describe` method.
+ *
+ * Per-ID errors: TRANSACTIONAL_ID_NOT_FOUND, TRANSACTIONAL_ID_AUTHORIZATION_FAILED.
+ */
 export function describeTransactions(
   context: AdminContext,
 ): OneOrMany<string, TransactionDescription, CallOptions> {
@@ -373,8 +382,8 @@ const PATTERN_FILTER_MIN_VERSION = 2;
  * Sends ListTransactions (Kafka 3.0) to every broker, because each reports only the transactional IDs that it
  * coordinates.
  *
- * @throws KafkaError INVALID_ARGUMENT (unknown state), INVALID_REGULAR_EXPRESSION, or the error of a broker
- *   that did not respond in time
+ * @throws KafkaError INVALID_ARGUMENT if `states` contains an unknown state, or INVALID_REGULAR_EXPRESSION.
+ *   Also throws if any broker does not respond in time, because the list would be incomplete.
  */
 export async function listTransactions(
   context: AdminContext,
@@ -426,8 +435,8 @@ export async function listTransactions(
 }
 
 /**
- * A transaction that has been open in a partition for longer than the maximum transaction timeout, and that
- * no coordinator tracks for that partition (KIP-664). It blocks the partition's read_committed consumers.
+ * A transaction that is open in a partition, but that no coordinator tracks for that partition (KIP-664). It
+ * blocks the partition's read_committed consumers.
  */
 export interface HangingTransaction extends TopicPartition {
   readonly producerId: number;
@@ -442,8 +451,8 @@ export interface FindHangingOptions extends CallOptions {
   /** The topics to check. Defaults to all. */
   readonly topics?: readonly string[];
   /**
-   * The minimum time since a transaction's last record, in milliseconds. More recent transactions are not
-   * checked. Defaults to 20 minutes: the maximum transaction timeout of 15 minutes plus a margin.
+   * Checks only transactions whose last record is older than this many milliseconds. Defaults to 20 minutes,
+   * which is Kafka's default maximum transaction timeout of 15 minutes plus a margin.
    */
   readonly olderThan?: number;
 }
@@ -481,8 +490,8 @@ export async function findHanging(
     listed.map(({ transactionalId }) => transactionalId),
     call,
   );
-  // TRANSACTIONAL_ID_NOT_FOUND means that the coordinator no longer tracks the transaction. Any other error
-  // leaves it unknown whether the transaction is hanging, so the call fails.
+  // TRANSACTIONAL_ID_NOT_FOUND means that the coordinator no longer tracks the transaction. After any other
+  // error, we cannot determine whether the transaction is hanging, so the call fails.
   const failure = described.errors.find(
     ({ errorCode }) => errorCode !== ErrorCode.TRANSACTIONAL_ID_NOT_FOUND,
   );

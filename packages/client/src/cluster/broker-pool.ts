@@ -1,12 +1,15 @@
 // Manages the connections to the bootstrap addresses and to the brokers listed in metadata.
+//
 // The client can have several connections to one broker. A request's connection key selects one of them, and
 // `main` is the default. A link (`BrokerLink`) manages the connection for one broker and key.
+//
 //   request for broker 3   ──> the link for its connection key ──> connection
-//   request for any broker ──> the least loaded open connection, or else the first to connect
-//                              (known brokers are tried in turn, then bootstrap addresses)
+//   request for any broker ──> the least loaded open `main` connection, or else the first to connect
+//                              (known brokers are tried in random order, then bootstrap addresses)
 //
 // Invariants:
-// - Every request is submitted to a connection, queued until its link is ready, or handed back with an error.
+// - Every request is submitted to a connection, queued until its link is ready, rejected, or passed to
+//   `onUnreachable`.
 // - At most one connection is in use per broker and connection key.
 
 import { backoff, type BackoffPolicy } from '@moldau/primitives';
@@ -18,13 +21,16 @@ import { sameEndpoint } from './cluster-image.ts';
 import type { BrokerInfo, RequestOptions } from './cluster.ts';
 
 // The state of a BrokerLink. A link connects on demand and reconnects with backoff.
+//
 //   idle ──request──> connecting ──> connected ──disconnect──> idle
 //                         | failure
 //                         v
 //                     backing off ──> connecting if requests are queued, else idle
+//
 // The backoff ends early when another connection to the same address succeeds.
 //
-// Invariant: every queued request is passed to a connection or to `onFailed`, or is returned by close().
+// Invariant: every queued request that has not settled is passed to a connection or to `onFailed`, or is
+// returned by close().
 
 export type LinkState = 'idle' | 'connecting' | 'connected' | 'backing off';
 
@@ -100,7 +106,7 @@ export class BrokerLink {
     this.#endBackoff();
   }
 
-  /** Closes the link permanently. Returns the queued requests, which the caller must complete. */
+  /** Closes the link permanently. Returns the queued requests, which the caller must reject or reroute. */
   close(error: KafkaError): PendingRequest[] {
     this.#closed = true;
     this.#timer?.cancel();
@@ -180,7 +186,8 @@ export interface BrokerPoolOptions {
   /** Opens a connection. Rejects with a KafkaError. */
   connect(broker: number, host: string, port: number): Promise<KafkaConnection>;
   /**
-   * Called when connecting to a known broker fails. `waiting` holds the requests queued for that connection.
+   * Called when connecting to a known broker fails, or when a broker with queued requests is removed or
+   * changes its address. `waiting` holds the requests that were queued for the affected link.
    */
   onUnreachable(error: KafkaError, waiting: PendingRequest[]): void;
   /** Called when a connection to a known broker is lost. */
@@ -213,8 +220,8 @@ export class KnownBroker {
   }
 
   /**
-   * Drops the link for this key if it is idle. Each group member has its own connection key, so unused links
-   * would otherwise accumulate.
+   * Drops the link for this key if it is idle. The `main` link is never dropped. Each group member has its
+   * own connection key, so unused links would otherwise accumulate.
    */
   removeIdleLink(connectionKey: ConnectionKey): void {
     if (connectionKey !== 'main' && this.#links.get(connectionKey)?.state === 'idle')
@@ -236,12 +243,13 @@ export class BrokerPool {
   readonly #known = new Map<number, KnownBroker>();
   readonly #bootstrap: KnownBroker[];
   /**
-   * Brokers that were removed from the metadata or changed their address, but still have open connections.
+   * Brokers that were removed from the metadata or changed their address while requests were pending on their
+   * connections. Each stays in this set until those connections close.
    */
   readonly #retired = new Set<KnownBroker>();
   /** Connected `main` links. */
   readonly #ready = new Set<BrokerLink>();
-  /** Whether any broker has ever been reached. */
+  /** Whether a connection to any address has ever succeeded. */
   #everReached = false;
   #waitingForAny: PendingRequest[] = [];
   #parallelConnectTimer: Timer | undefined;
@@ -264,8 +272,9 @@ export class BrokerPool {
   }
 
   /**
-   * The connection error if no broker is reachable, otherwise undefined. If no advertised address has ever
-   * worked, the cluster counts as unreachable even if a bootstrap address works.
+   * The connection error if no broker is reachable, otherwise undefined. The cluster also counts as
+   * unreachable if a connection to an advertised address has failed and no advertised address has ever
+   * worked, even if a bootstrap address works.
    */
   get unreachable(): KafkaError | undefined {
     if (this.#lastError !== undefined) return this.#lastError;
@@ -290,7 +299,10 @@ export class BrokerPool {
     return true;
   }
 
-  /** Sends a request over the least loaded connection, or queues it until any broker is connected. */
+  /**
+   * Sends a request over the least loaded `main` connection. If there is none, queues the request until a
+   * `main` connection to any broker opens.
+   */
   submitAny(request: PendingRequest): void {
     const connection = this.#leastLoadedConnection();
     if (connection !== undefined) {
@@ -337,7 +349,10 @@ export class BrokerPool {
     }
   }
 
-  /** Reuses a bootstrap connection for a broker that has the same address. */
+  /**
+   * If a connected bootstrap entry has the same address as `info`, converts it into the entry for that broker
+   * and returns it. A new, unconnected entry replaces it in the bootstrap list.
+   */
   #reuseBootstrapConnection(info: BrokerInfo): KnownBroker | undefined {
     const index = this.#bootstrap.findIndex(
       (entry) => sameEndpoint(entry.info, info) && entry.main.connection !== undefined,
@@ -385,8 +400,8 @@ export class BrokerPool {
    * before.
    */
   #refineError(broker: KnownBroker, error: KafkaError): KafkaError {
-    // If Kafka has responded at this address before, the port is correct and a non-Kafka response is
-    // transient. For example, a load balancer might respond while the broker restarts.
+    // If a Kafka broker has responded at this address before, the port is correct, so we treat a non-Kafka
+    // response as transient. For example, a load balancer might respond while the broker restarts.
     if (error.code === 'PROTOCOL_ERROR' && this.#hasKafkaResponded(broker))
       return withDetails(error, { retriable: true });
     const { id, host, port } = broker.info;
@@ -401,8 +416,8 @@ export class BrokerPool {
   }
 
   /**
-   * Whether a Kafka broker has responded at this address before. For a bootstrap address, reaching any broker
-   * counts.
+   * Whether a Kafka broker has responded at this address before. For a bootstrap address, it is enough that a
+   * broker has responded at any address.
    */
   #hasKafkaResponded({ reached, info }: KnownBroker): boolean {
     return reached || (info.id < 0 && this.#everReached);
@@ -451,7 +466,10 @@ export class BrokerPool {
     }
   }
 
-  /** Closes idle bootstrap connections, which are not needed once an advertised address works. */
+  /**
+   * Closes the bootstrap connections that have no pending requests. Bootstrap connections are not needed once
+   * an advertised address works.
+   */
   #closeBootstrapConnections(): void {
     for (const { main } of this.#bootstrap) {
       const { connection } = main;

@@ -3,6 +3,7 @@
 //
 // kafka.close() first closes the consumers, which get up to 7/8 of the timeout. The producers get the
 // remaining time. The connections are closed last.
+//
 // Invariant: closing takes at most `timeout` ms, even if a step hangs.
 
 import type { Clock } from '@moldau/runtime';

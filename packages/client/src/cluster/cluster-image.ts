@@ -1,4 +1,5 @@
-// Merges Metadata responses and leader hints into the client's metadata image.
+// Merges Metadata responses and leader hints into the client's metadata image. A leader hint is the new
+// partition leader that a Produce or Fetch response names (KIP-951).
 //
 // Invariants:
 // - A partition's leader epoch never decreases for the same topic id, even if a lagging broker reports an old
@@ -104,7 +105,7 @@ export function mergeTopic(previous: TopicInfo | undefined, topic: MetadataRespo
   return {
     name: topic.name ?? '',
     // Copy the id, because a view into the response would keep the whole response in memory. `Buffer.slice()`
-    // returns a view.
+    // would not work here, because it also returns a view.
     id: new Uint8Array(topic.topicId),
     internal: topic.isInternal,
     partitions,
@@ -112,8 +113,8 @@ export function mergeTopic(previous: TopicInfo | undefined, topic: MetadataRespo
 }
 
 /**
- * Applies a leader hint from a Produce or Fetch response (KIP-951). Returns the same image if the hint is
- * stale.
+ * Applies a leader hint from a Produce or Fetch response (KIP-951). Returns `image` unchanged if the hint is
+ * stale, the partition is not cached, or the new leader's address is unknown.
  *
  * @param inPlace mutates the topic map of `image` instead of copying it. This saves time, because one
  *   response can name thousands of leaders. Set it only if no listener has seen `image` yet.

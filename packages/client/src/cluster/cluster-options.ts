@@ -57,9 +57,9 @@ export interface ClusterOptions {
    */
   readonly clusterCheck?: boolean;
   /**
-   * Maximum duration of `close()` in ms. It includes waiting for running handlers, final commits and
-   * unacknowledged records. Default: 8,000, because Docker kills a process ten seconds after SIGTERM by
-   * default.
+   * Maximum duration of `close()` in ms. It includes the time spent waiting for running handlers, final
+   * commits and outstanding produce acknowledgements. The default is 8,000, because Docker normally kills a
+   * process ten seconds after SIGTERM.
    */
   readonly closeTimeout?: number;
   /**
@@ -71,7 +71,10 @@ export interface ClusterOptions {
   readonly maxResponseBytes?: number;
   /** Maximum number of in-flight requests per connection. Further requests are queued. Default: 100. */
   readonly maxInFlight?: number;
-  /** Closes the client gracefully when aborted, like `close()`. Pass the application's shutdown signal. */
+  /**
+   * When this signal is aborted, the client closes as if `close()` had been called. Pass the application's
+   * shutdown signal.
+   */
   readonly signal?: AbortSignal | undefined;
   /** Replaces the clock, random source or network. Intended for tests. */
   readonly runtime?: { readonly clock?: Clock; readonly random?: Random; readonly network?: Dialer };

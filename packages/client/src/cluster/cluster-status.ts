@@ -16,14 +16,18 @@ export interface BrokerStatus {
   readonly connections: number;
   /** Number of requests that are queued or in flight on the broker's open connections. */
   readonly inFlight: number;
-  /** The error of the last connection attempt, or undefined if it succeeded. */
+  /**
+   * The error of a failed connection attempt to this broker. Undefined if the latest attempt of each of its
+   * connections succeeded, or if no attempt has completed.
+   */
   readonly lastError: KafkaError | undefined;
 }
 
 export interface ClusterStatus {
   /**
-   * `idle` means that no request has been made yet. `unreachable` means that no connection is open and the
-   * last attempt failed.
+   * `idle` means that no connection is open or being opened, for example before the first request.
+   * `unreachable` means that no connection is open and the last attempt to connect to at least one broker
+   * failed.
    */
   readonly state: 'idle' | 'connecting' | 'connected' | 'unreachable' | 'closed';
   readonly clusterId: string | null;
@@ -63,7 +67,7 @@ function toBrokerStatus({ info, main, links }: KnownBroker): BrokerStatus {
 // The health check sends one small Metadata request to any broker.
 
 const metadataApi = { request: metadataRequest, response: metadataResponse };
-/** The first Metadata version that can request no topics and disable auto-creation. */
+/** The first Metadata version that can disable topic auto-creation. */
 const METADATA_MIN_VERSION = 4;
 
 export interface ClusterHealth {

@@ -37,7 +37,10 @@ export type Target =
 export type DedicatedConnectionKey = `${'fetch' | 'group'} ${number}`;
 
 export interface RequestOptions {
-  /** Rejects the request with ABORTED. The broker might still execute a request that was already written. */
+  /**
+   * Aborting this signal rejects the request with ABORTED. The broker might still execute a request that was
+   * already written to the socket.
+   */
   readonly signal?: AbortSignal | undefined;
   /** Total timeout in ms for connecting, sending and receiving. Default: the client's `requestTimeout`. */
   readonly timeout?: number;
@@ -58,15 +61,15 @@ export interface RequestOptions {
    * Selects one of several connections to the broker, so that a long poll does not block other requests.
    * Default: `main`.
    *
-   * Group requests use `group`. Each consumer has a dedicated connection for Fetch. Each group member has a
-   * dedicated connection for JoinGroup and SyncGroup, because these requests wait for other members, possibly
-   * of the same client.
+   * Most group requests use `group`. Each consumer has a dedicated connection for Fetch. Each group member
+   * has a dedicated connection for JoinGroup and SyncGroup, because these requests wait for other members,
+   * which might belong to the same client.
    */
   readonly connectionKey?: 'main' | 'group' | DedicatedConnectionKey;
   /**
-   * Closes the connection if the request times out or is aborted after it was handed to the connection.
-   * Responses arrive in order, so the missing response would block later requests. The connection might also
-   * be dead. Default: false.
+   * Closes the connection if the request times out or is aborted after it was submitted to that connection.
+   * Responses arrive in order, so the outstanding response would otherwise block later requests. A timeout
+   * can also mean that the connection is dead. Default: false.
    */
   readonly disconnectOnTimeout?: boolean;
 }
@@ -137,10 +140,12 @@ export interface Cluster {
   /**
    * Sends one request and waits for the response. `message` can be a function of the negotiated version. The
    * caller must check the error codes in the response.
-   * A request that has not been written to a socket is rerouted until it times out. The exception is a
-   * request whose target is the id of an unreachable broker. That request fails with CONNECTION_FAILED after
-   * the next metadata update, so that the caller can choose another broker.
-   * @throws KafkaError CONNECTION_FAILED (retriable), TIMED_OUT (retriable), ABORTED, CLOSED,
+   *
+   * If the target broker is unreachable, a request that has not been written to a socket is rerouted until it
+   * times out. The exception is a request whose target is a broker id. That request fails with
+   * CONNECTION_FAILED after the next metadata update, so that the caller can choose another broker.
+   *
+   * @throws KafkaError CONNECTION_FAILED (usually retriable), TIMED_OUT (retriable), ABORTED, CLOSED,
    *   UNSUPPORTED_BY_BROKER, PROTOCOL_ERROR or a SASL error
    */
   request<Request, Response>(
@@ -160,15 +165,19 @@ export interface Cluster {
     options?: RequestOptions,
   ): Promise<number | undefined>;
 
-  /** Returns the finalized level of a feature, such as `group.version`, as last reported by a broker. */
+  /**
+   * Returns the finalized level of a feature, such as `group.version`. The level comes from the connection
+   * handshake that reported the highest features epoch. Returns 0 if the level is unknown.
+   */
   feature(name: string): number;
 
   /**
-   * Returns topic metadata, fetching it if it is not cached or is older than `metadataMaxAge`. The topics are
-   * refreshed until they have been unused for `metadataIdle` ms.
+   * Returns topic metadata, fetching it if it is not cached or is older than `metadataMaxAge`. The client
+   * then keeps refreshing these topics until they have been unused for `metadataIdle` ms.
    *
-   * With `allowMissing`, unknown topics are omitted. Otherwise the call retries, in case the topic is still
-   * being created. It throws UNKNOWN_TOPIC_OR_PARTITION when it times out.
+   * With `allowMissing`, unknown topics are omitted. Without it, the call retries an unknown topic, in case
+   * the topic is still being created. If the topic is still unknown at the timeout, the call throws
+   * UNKNOWN_TOPIC_OR_PARTITION.
    */
   topics(
     names: readonly string[],
@@ -185,7 +194,7 @@ export interface Cluster {
   topicName(id: Uint8Array): string | undefined;
   /**
    * Requests a metadata refresh, for example after NOT_LEADER_OR_FOLLOWER. Concurrent calls share one
-   * request. Resolves with the next image.
+   * request. Resolves with the image from a request that was sent after this call.
    */
   refreshMetadata(): Promise<ClusterImage>;
   /**

@@ -3,8 +3,9 @@
 // on a shared connection.
 //
 // Invariants:
-// - A key has at most one holder at a time.
-// - Released keys are reused, so the number of keys never exceeds the peak number of holders.
+// - A key is leased to at most one consumer or group member at a time.
+// - Released keys are reused, so the number of keys never exceeds the peak number of concurrent leases of
+//   each kind.
 
 import type { Cluster, DedicatedConnectionKey } from './cluster.ts';
 

@@ -6,8 +6,9 @@
 //                           v
 //                        exponential backoff ──> in flight
 //
-// `metadataMaxAge` is measured from the last full refresh (a request for all tracked topics) or the last
-// permanent failure. Requests for individual topics do not reset it.
+// The periodic refresh is due `metadataMaxAge` after the last full refresh (a request for all tracked
+// topics), or after the last failed refresh that was not retried. Requests for individual topics do not
+// postpone it.
 //
 // Invariants:
 // - At most one refresh is in flight.
@@ -83,13 +84,19 @@ export class MetadataCache {
   #refreshing = false;
   /** Whether the image contains leader hints that `onImage` has not reported yet. */
   #publishPending = false;
-  /** Whether the next request is waiting for its backoff timer. */
+  /**
+   * Whether the next request is being delayed because refreshes came in quick succession. It is not set
+   * during the backoff after a failure.
+   */
   #backingOff = false;
   #timer: Timer | undefined;
   #failures = 0;
   #rapidRefreshes = 0;
   #refreshedAt = -Infinity;
-  /** Monotonic time of the last full refresh. */
+  /**
+   * Monotonic time from which the periodic refresh is scheduled, in ms. This is normally the start of the
+   * last full refresh. The first request, and a failed refresh that is not retried, also set it.
+   */
   #lastFullRefreshAt = -Infinity;
   #failingSince: number | undefined;
   #lastError: KafkaError | undefined;
@@ -181,8 +188,8 @@ export class MetadataCache {
     this.#options.onLeaderMoved(image);
     if (this.#publishPending) return;
     this.#publishPending = true;
-    // One response can name thousands of leaders. Notify listeners only once, because each listener scans all
-    // topics.
+    // One response can name thousands of leaders. Notify listeners once for all of these hints, because each
+    // listener scans all topics.
     queueMicrotask(() => {
       if (this.#publishPending && !this.#closed) this.#publish(this.#image);
     });
@@ -195,7 +202,8 @@ export class MetadataCache {
   }
 
   #start(): void {
-    // A refresh of specific topics skips the backoff, because its callers are blocked until it completes.
+    // A refresh of specific topics skips the delay between rapid refreshes, because its callers are blocked
+    // until it completes.
     const urgent = this.#topicsToRefresh.size > 0 || this.#topicsToCreate.size > 0;
     if (this.#closed || (this.#refreshing && !(this.#backingOff && urgent))) return;
     this.#refreshing = true;
@@ -256,7 +264,8 @@ export class MetadataCache {
           () => void this.#runRefresh(),
         );
       } else if (!this.#closed) {
-        // No caller is waiting, and an immediate retry would fail too. Schedule the next periodic refresh.
+        // No caller is waiting, and an immediate retry would probably fail too. Schedule the next periodic
+        // refresh instead.
         this.#lastFullRefreshAt = clock.monotonic();
         this.#schedulePeriodicRefresh();
       }
@@ -358,7 +367,7 @@ export interface TopicLookupOptions {
 export class TopicLookup {
   readonly #cluster: Pick<Cluster, 'clock' | 'random' | 'requestTimeout' | 'retryBackoff' | 'closed'>;
   readonly #metadata: MetadataCache;
-  /** Returns the connection error if no broker is reachable. */
+  /** Returns the connection error if no broker is reachable, otherwise undefined. */
   readonly #unreachable: () => KafkaError | undefined;
   #nameIndex: { readonly image: ClusterImage; readonly byId: ReadonlyMap<string, string> } | undefined;
 

@@ -83,7 +83,10 @@ class ConnectedCluster implements OpenCluster {
   readonly #listeners = new Set<(image: ClusterImage) => void>();
   readonly #router: RequestRouter;
   readonly #topics: TopicLookup;
-  /** The ApiVersions response with the highest features epoch seen so far. `feature()` reads from it. */
+  /**
+   * The ApiVersions response with the highest `finalizedFeaturesEpoch` seen so far. `feature()` reads the
+   * feature levels from it.
+   */
   #newestBrokerVersions: BrokerVersions | undefined;
 
   constructor(config: ClusterConfig, options: ClusterOptions) {

@@ -1,4 +1,5 @@
-// Resolves a request's target to a broker, and reroutes the request if that broker is unreachable.
+// Resolves a request's target to a broker, and handles the request if that broker is unreachable. The
+// behavior depends on the target:
 //
 // - Broker id: if the broker is unreachable, metadata is refreshed and the request fails with
 //   CONNECTION_FAILED, so the caller can choose another broker. If no broker responds to the refresh, the
@@ -40,17 +41,19 @@ interface Lookup {
 
 export interface CoordinatorCacheOptions {
   readonly cluster: Pick<Cluster, 'request' | 'clock' | 'random' | 'retryBackoff'>;
-  /** Called with the requests that were waiting for the coordinator. */
+  /** Called when a coordinator has been found. `waiting` holds the requests that were queued for it. */
   onFound(coordinator: BrokerInfo, waiting: readonly PendingRequest[]): void;
 }
 
 /**
- * Finds and caches the coordinators of groups, transactional ids and share partitions. Keys requested in the
- * same tick share one FindCoordinator request (version 4 or later).
+ * Finds and caches the coordinators of groups, transactional ids and share partitions. Keys of the same type
+ * that are requested in the same tick share one FindCoordinator request, if the broker supports version 4 or
+ * later.
  *
  * Invariants:
  * - At most one lookup per key is in flight.
- * - Waiting requests are forwarded when the lookup succeeds and rejected when it fails permanently.
+ * - Waiting requests are passed to `onFound` when the lookup succeeds, and rejected when it fails
+ *   permanently.
  * - A lookup stops retrying once no request is waiting for it.
  */
 export class CoordinatorCache {
@@ -110,7 +113,7 @@ export class CoordinatorCache {
       );
       for (const lookup of lookups) this.#handleResponse(lookup, message, version);
     } catch (error) {
-      // An old broker needs one request per key.
+      // Before FindCoordinator version 4, each key needs its own request.
       if (lookups.length > 1 && error instanceof KafkaError && error.code === 'UNSUPPORTED_BY_BROKER') {
         for (const lookup of lookups) void this.#sendFindCoordinator(type, [lookup]);
       } else {
@@ -203,7 +206,8 @@ export class RequestRouter {
     if (request.settled || route === undefined) return;
     const { target, connectionKey } = route;
     const { brokers, coordinators, cluster } = this.#options;
-    // Record the connection error now, so that a timeout before the next connection attempt can report it.
+    // Record the pool's connection error now. If the request times out before the next connection attempt,
+    // its timeout error can then report that cause.
     request.failure ??= brokers.unreachable;
     if (target === 'any') {
       brokers.submitAny(request);

@@ -1,7 +1,7 @@
 // Cancellable waits: for a promise with a deadline, or for a fixed delay. A wait ends early if the caller's
 // signal is aborted or the client closes.
 //
-// Invariants: no timer or signal listener remains after a wait has settled.
+// Invariant: no timer or signal listener remains after a wait has settled.
 
 import { sleep } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';

@@ -4,7 +4,8 @@ import { APIS } from '@moldau/protocol';
 import type { ApiVersionsResponse } from '@moldau/protocol/messages/api-versions';
 import { clientError, type KafkaError } from '../errors/kafka-error.ts';
 
-// The first Kafka release that supports each API, for error hints. APIs present in Kafka 2.1 are omitted.
+// The first Kafka release that supports each API. Error hints quote these releases. APIs present in Kafka 2.1
+// are omitted.
 
 const API_RELEASES: Readonly<Record<string, string>> = {
   ElectLeaders: '2.2',

@@ -108,7 +108,9 @@ const TLS_ALERTS: Readonly<Record<string, Omit<FailureReason, 'retriable'>>> = {
   },
 };
 
-/** Wraps a connection failure in a KafkaError. Returns an existing KafkaError unchanged. */
+/**
+ * Wraps a connection failure in a KafkaError. If `cause` is already a KafkaError, it is returned unchanged.
+ */
 export function connectError(cause: unknown, { host, port }: Address): KafkaError {
   if (cause instanceof KafkaError) return cause;
   const { description, hint, retriable } = describeFailure(cause);
@@ -126,7 +128,10 @@ export function messageWithoutHint({ code, message, hint }: KafkaError): string 
   return text.slice(0, -hint.length - 1).replace(/\.$/, '');
 }
 
-/** Returns a copy of the error with some details replaced. */
+/**
+ * Returns a new error that has the code, message and hint of `error`, and has `error` as its cause. Fields in
+ * `details` override these. Other details of `error` are not copied.
+ */
 export function withDetails(error: KafkaError, details: KafkaErrorDetails): KafkaError {
   return new KafkaError(error.code, {
     message: messageWithoutHint(error),
@@ -175,8 +180,8 @@ function systemErrorCode(cause: unknown): string | undefined {
 }
 
 /**
- * Creates the error for a request that cannot be encoded. The request has either an invalid value, or a field
- * that the broker's API version lacks.
+ * Creates the error for a request that cannot be encoded. Either the request contains an invalid value, or it
+ * sets a field that does not exist in the negotiated API version.
  */
 export function requestEncodingError(cause: EncodeError, api: string, broker: string): KafkaError {
   const tooOld = cause.reason.includes('this version');
@@ -191,7 +196,10 @@ export function requestEncodingError(cause: EncodeError, api: string, broker: st
   );
 }
 
-/** Creates the error for a response that cannot be decoded. A KafkaError keeps its code and hint. */
+/**
+ * Creates the error for a response that cannot be decoded. If `cause` is a KafkaError, the new error has the
+ * same code and hint.
+ */
 export function responseDecodingError(cause: unknown, broker: string): KafkaError {
   if (cause instanceof KafkaError) return withDetails(cause, { broker });
   return clientError('PROTOCOL_ERROR', `cannot decode the broker's response: ${(cause as Error).message}`, {

@@ -1,7 +1,7 @@
 // Tracks the deadlines of all pending requests with a single timer. A timer per request would cost more than
 // the rest of the request's bookkeeping, and requests rarely time out.
 //
-// Invariants: every tracked request completes by its deadline. `close()` rejects all of them.
+// Invariant: every tracked request settles, at the latest when its deadline passes or `close()` is called.
 
 import type { Clock, Timer } from '@moldau/runtime';
 

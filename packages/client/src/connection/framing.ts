@@ -1,12 +1,15 @@
 // Reads and writes Kafka frames, each prefixed with a 4-byte length. The socket delivers chunks of bytes that
 // do not align with frames:
+//
 //   chunk:  [ ..frame n ][ length ][ frame n+1 ][ length ][ frame n+2, first part.. ]
 //
 // A received frame is allocated once at its full size and filled as chunks arrive, so a response is copied
-// only once. Records are later exposed as views of the frame, so a record keeps the frame's memory alive. For
-// that reason, only small frames come from Node's shared Buffer pool.
-// Invariants: reading takes time linear in the number of bytes. An invalid length is rejected before any
-// allocation.
+// only once. Records are later exposed as views of the frame, so a record keeps the frame's entire underlying
+// buffer alive. For that reason, only small frames come from Node's shared Buffer pool.
+//
+// Invariants:
+// - Reading takes time linear in the number of bytes.
+// - An invalid length is rejected before the frame is allocated.
 
 import { type Codec, requestHeaderVersion, Writer } from '@moldau/protocol';
 import { clientError, type KafkaError } from '../errors/kafka-error.ts';
@@ -14,13 +17,16 @@ import { clientError, type KafkaError } from '../errors/kafka-error.ts';
 const LENGTH_SIZE = 4;
 /** Every response contains at least a correlation id. */
 const MIN_FRAME_BYTES = 4;
-/** Frames below this size, in bytes, are allocated from Node's shared Buffer pool, which is cheaper. */
+/**
+ * Frames below this size, in bytes, are allocated from Node's shared Buffer pool, which is cheaper than a
+ * separate allocation.
+ */
 const POOLED_FRAME_LIMIT = 2048;
 
 export class FrameReader {
   readonly #maxBytes: number;
   readonly #onFrame: (frame: Uint8Array) => void;
-  /** Number of length-prefix bytes read so far. `#length` holds their value. */
+  /** Number of length-prefix bytes read so far. `#length` accumulates the length from these bytes. */
   #lengthBytes = 0;
   #length = 0;
   /** The frame being filled. */

@@ -1,18 +1,19 @@
 // A pipelined connection to one broker. Responses arrive in request order and are checked by correlation id.
+//
 //   submit ──> [ queue ] ──encode──> [ outgoing ] ──one write per tick──> socket
 //                 ^                                                        |
 //                 | blocked by maxInFlight, throttling                     v
 //                 | or reauthentication                      [ in flight ] <── responses
 //
-// The connection closes if the oldest in-flight request gets no response within `requestTimeout`, or within
-// that request's own timeout if that is longer. The time counts from when the request became the oldest in
-// flight. A request whose own timeout is shorter is rejected when that timeout expires, and its late response
-// is discarded.
+// The connection closes if the oldest in-flight request gets no response in time. The limit is
+// `requestTimeout` plus the request's `brokerWaitMs`, or the request's own timeout if that is longer. It is
+// measured from when the request became the oldest in flight. If a request's own deadline passes first, the
+// request is rejected and its late response is discarded.
 //
 // Invariants:
 // - Every submitted request completes.
 // - No request is sent twice.
-// - No callback runs after the connection has closed.
+// - After the connection has closed, none of its timers fires and no response is processed.
 
 import assert from 'node:assert/strict';
 import { Fifo } from '@moldau/primitives';
@@ -65,7 +66,7 @@ export class PendingRequest {
    */
   failure: KafkaError | undefined;
 
-  // The remaining public fields are set by the connection that sends the request.
+  // The next five fields are set by the connection that sends the request.
   connection: KafkaConnection | undefined;
   correlationId = 0;
   version = 0;
@@ -148,7 +149,7 @@ export class PendingRequest {
     }
     this.#onAbort = () => {
       this.reject(abortedError(signal, this.api));
-      // An abort does not indicate a broker failure.
+      // An abort does not indicate a broker failure, so mark the disconnect as intentional.
       if (this.disconnectOnTimeout && this.connection !== undefined) this.connection.closedByClient = true;
       this.#maybeDisconnect(`${this.api} was aborted`);
     };
@@ -169,10 +170,10 @@ export class PendingRequest {
   }
 }
 
-// Publishes a connection's requests to the diagnostics channel, with one context per request.
+// Publishes a connection's requests to the diagnostics channel, with one context per request. Requests are
+// traced only while the channel has subscribers.
 //
-// Invariants: tracing costs nothing without subscribers. Every started request is ended exactly once, even if
-// the connection is lost.
+// Invariant: every trace that start() begins is ended exactly once, even if the connection is lost.
 
 export class RequestTrace {
   readonly #connection: KafkaConnection;
@@ -182,7 +183,7 @@ export class RequestTrace {
     this.#connection = connection;
   }
 
-  /** Called when the request is written. */
+  /** Called when the request has been encoded, before it is written to the socket. */
   start({ api, version, correlationId }: PendingRequest, requestBytes: number): void {
     const { broker, options } = this.#connection;
     const { clientId, host, port } = options;
@@ -243,7 +244,10 @@ export class KafkaConnection implements ConnectionHandler {
   versions: BrokerVersions | undefined;
   /** The broker id, or -1 for a bootstrap address. */
   broker: number;
-  /** Whether the client closed the connection on purpose, because it was idle or a request was aborted. */
+  /**
+   * Whether the client closed the connection on purpose, because the connection was idle or a request with
+   * `disconnectOnTimeout` was aborted.
+   */
   closedByClient = false;
   /** Called once on close, with the error that pending requests were rejected with. */
   onClosed: ((error: KafkaError) => void) | undefined;
@@ -317,7 +321,10 @@ export class KafkaConnection implements ConnectionHandler {
     this.#sendVersion(request, version);
   }
 
-  /** Queues new requests until `resume()`. In-flight requests continue. */
+  /**
+   * Pauses sending. Requests passed to `submit()` are queued until `resume()` is called. In-flight requests
+   * are not affected.
+   */
   pause(): void {
     this.#paused = true;
   }
@@ -353,6 +360,7 @@ export class KafkaConnection implements ConnectionHandler {
 
   drain(): void {}
 
+  /** Called by the network layer when the socket has closed. Rejects all pending requests. */
   closed(error: Error | undefined): void {
     if (this.#closeError !== undefined) return;
     const { description, hint, retriable } = describeDisconnect(error);
@@ -443,8 +451,9 @@ export class KafkaConnection implements ConnectionHandler {
         queueMicrotask(this.#flush);
       }
     }
-    // The watchdog might be armed for the idle timeout, which can be later than this request's timeout. If an
-    // earlier request is in flight, the watchdog fires in time for that request and then rearms itself.
+    // The watchdog might be armed for the idle timeout, which can expire later than this request's timeout,
+    // so bring it forward if necessary. This is not needed if an earlier request is in flight. The watchdog
+    // is then armed for that request, and rearms itself when it fires.
     if (this.#inFlight.length <= 1) {
       const stalledAt = now + request.responseTimeout;
       if (stalledAt < this.#watchdogAt) this.#armWatchdog(stalledAt);
@@ -503,7 +512,10 @@ export class KafkaConnection implements ConnectionHandler {
     if (this.#queue.length > 0) this.#sendQueued();
   };
 
-  /** Stops sending for the throttle time (KIP-219). The broker has already muted the connection. */
+  /**
+   * Stops sending for the throttle time (KIP-219). The broker does not read from the connection during that
+   * time anyway.
+   */
   #throttle(ms: number): void {
     const { clock } = this.options;
     const until = clock.monotonic() + ms;

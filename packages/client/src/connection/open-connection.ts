@@ -7,7 +7,9 @@
 // Reauthentication (KIP-368) uses the same connection. In-flight requests complete first, and new requests
 // wait until reauthentication ends.
 //
-// Invariants: a failed attempt leaves no open connection. A connection is returned only when it is ready.
+// Invariants:
+// - A failed attempt leaves no open connection.
+// - A connection is returned only when it is ready.
 
 import { ApiKey, type Codec, ErrorCode, type Reader } from '@moldau/protocol';
 import {
@@ -30,7 +32,11 @@ const CLIENT_SOFTWARE_NAME = 'moldau';
 /** The client's version. It must match package.json, which a test checks. */
 export const CLIENT_SOFTWARE_VERSION = '0.1.0';
 
-/** Decodes an UNSUPPORTED_VERSION response as version 0. All versions start with the error code. */
+/**
+ * An ApiVersions response codec that decodes an UNSUPPORTED_VERSION response as version 0, because brokers
+ * send that error in version 0. The codec can peek at the error code because it is the first field in every
+ * version.
+ */
 const apiVersionsResponseCodec: Codec<ApiVersionsResponse> = {
   ...apiVersionsResponse,
   decode(reader: Reader, version: number): ApiVersionsResponse {
@@ -87,8 +93,8 @@ async function negotiate(
 }
 
 /**
- * The versions of the ApiVersions request to try, in order. The next one is tried if the broker closes the
- * connection.
+ * The versions of the ApiVersions request to try, in order. If the broker closes the connection without
+ * responding, the client reconnects and tries the next version.
  */
 const HANDSHAKE_VERSIONS: readonly number[] = [5, 3, 0];
 
@@ -103,7 +109,7 @@ export interface ConnectOptions extends Omit<KafkaConnectionOptions, 'usesSasl'>
   readonly expectedBroker?: ExpectedBroker | undefined;
   /** Timeout in ms for TCP, TLS and authentication. */
   readonly connectTimeout: number;
-  /** Cancels the attempt when aborted. */
+  /** Aborted when the client closes, which cancels the connection attempt. */
   readonly closed: AbortSignal;
 }
 
@@ -183,7 +189,8 @@ class ConnectionAttempt {
       try {
         connection.versions = await negotiate(connection, version, this.#options.expectedBroker);
       } catch (error) {
-        // A clean close without a response can mean that the broker does not support this version.
+        // A clean close without a response can mean that the broker does not support this version of
+        // ApiVersions.
         const closedWithoutResponse =
           error instanceof KafkaError && error.code === 'CONNECTION_FAILED' && error.cause === undefined;
         if (closedWithoutResponse && this.#failure === undefined && index < HANDSHAKE_VERSIONS.length - 1)
@@ -222,8 +229,9 @@ class ConnectionAttempt {
   }
 
   /**
-   * Schedules reauthentication at a random point between 85% and 95% of the session lifetime. This leaves
-   * time for a slow exchange and spreads the load.
+   * Schedules reauthentication at a random point between 85% and 95% of the session lifetime. The margin
+   * leaves time for a slow SASL exchange. The randomness keeps connections from reauthenticating all at the
+   * same time.
    */
   #scheduleReauthentication(
     connection: KafkaConnection,

@@ -1,7 +1,13 @@
 // The state of one assigned partition: its fetch position, buffer, processed offset and committed offset. It
 // corresponds to `TopicPartitionState` in the Java client.
+//
+// Phases:
+//
 //   finding ──committed offset──> validating ──> ready ──offset out of range──> resetting
 //      └─────no committed offset──> resetting ──> ready
+//
+// Usual order of the offsets:
+//
 //   committed ≤ processed ≤ position (next to deliver) ≤ fetchOffset (next to fetch)
 //
 // Invariants:
@@ -16,7 +22,9 @@ import type { ByteBudget } from './fetch/byte-budget.ts';
 import { PartitionBuffer, type ReadRecords, type RecordSerdes } from './fetch/partition-buffer.ts';
 import type { OwnedPartition } from './record-source.ts';
 
-// A handle to an assigned partition. The handle is valid until the next seek, reset or revocation.
+// A handle to an assigned partition. The handle is invalidated when the partition is revoked, or when the
+// position is moved after records were delivered through the handle.
+//
 //   assigned ──> OwnedPosition ──seek, rewind, truncation, topic recreated──> new OwnedPosition ──> revoked
 //
 // Code that processes records holds this handle instead of the partition. Calls with an invalidated handle
@@ -68,7 +76,7 @@ export type PositionPhase =
   /**
    * The offset is being looked up with ListOffsets.
    * - `to` is the reset target, and defaults to the consumer's `from` option.
-   * - `outOfRangeOffset` is the position that was out of range.
+   * - `outOfRangeOffset` is the position that was out of range, if that caused the reset.
    * - `end` is the log end offset, which is fetched before a timestamp lookup.
    */
   | {
@@ -77,7 +85,7 @@ export type PositionPhase =
       readonly outOfRangeOffset?: number;
       readonly end?: number;
     }
-  /** The leader is being checked for log truncation (KIP-320). */
+  /** The position is being validated against the leader's log to detect log truncation (KIP-320). */
   | { readonly phase: 'validating' }
   | { readonly phase: 'ready' };
 
@@ -90,8 +98,8 @@ export interface AssignedPartitionOptions {
   readonly maxDecompressedSize: number;
   readonly onReadable: (partition: AssignedPartition) => void;
   /**
-   * Called before a seek or reset, so that the application's `for await` loops can return their undelivered
-   * records to the buffer.
+   * Called before a seek, reset or truncation, so that the application's `for await` loops can return their
+   * undelivered records to the buffer.
    */
   readonly beforeSeek?: (partition: AssignedPartition) => void;
 }
@@ -104,7 +112,7 @@ export class AssignedPartition {
   state: PositionPhase = { phase: 'finding' };
   /** Whether the application paused the partition. */
   paused = false;
-  /** Whether the record processor paused the partition for backpressure. */
+  /** Whether a record processor, such as `run()`, has paused the partition for backpressure. */
   backpressured = false;
   /** Whether the partition is being revoked. No more records are delivered. */
   revoking = false;
@@ -121,8 +129,8 @@ export class AssignedPartition {
   lastStableOffset = -1;
   logStartOffset = -1;
   /**
-   * The monotonic time at which the open transaction began to hold back the last stable offset. Undefined if
-   * no transaction holds it back, or with `read_uncommitted`.
+   * The monotonic time, in ms, since which an open transaction has held the last stable offset at its current
+   * value. Undefined if no transaction holds it back, and always undefined with `read_uncommitted`.
    */
   blockedByTransactionSince: number | undefined;
   /** Incremented on every seek, reset or truncation. */
@@ -132,13 +140,17 @@ export class AssignedPartition {
   failures = 0;
   /** The last error, or undefined after recovery. */
   lastError: KafkaError | undefined;
-  /** Size of a batch that arrived truncated. The next fetch requests at least this many bytes. */
+  /**
+   * The size in bytes of a batch that arrived truncated, or an estimate if its header was truncated too. The
+   * next fetch requests at least this many bytes. 0 if there is no such batch.
+   */
   oversizedBatchBytes = 0;
   preferredReplica = -1;
   preferredUntil = 0;
   /**
    * Whether the application reads this partition slowly. Set if the fetcher delayed a fetch to let this
-   * buffer drain, and it did not drain in time. Later fetches are not delayed for this partition.
+   * partition's buffer drain, and the buffer did not drain in time. While this is set, no fetch is delayed
+   * for this partition. It is cleared once the buffer has space again.
    */
   slow = false;
   readonly #controller = new AbortController();
@@ -164,8 +176,8 @@ export class AssignedPartition {
   }
 
   /**
-   * The handle through which processors access the partition. A seek or reset replaces it if any record was
-   * delivered through it.
+   * The handle through which record processors access the partition. A seek or reset replaces the handle if
+   * any record was delivered through it.
    */
   get owned(): OwnedPosition {
     return this.#owned;
@@ -206,7 +218,9 @@ export class AssignedPartition {
     return this.#epochs.findLast(({ from }) => from < this.#processed)?.epoch ?? this.offsetEpochAtStart;
   }
 
-  /** Leader epoch of the last record before the start position, or -1 if unknown. */
+  /**
+   * Leader epoch of the last record before the offset that was last passed to `startAt()`, or -1 if unknown.
+   */
   offsetEpochAtStart = -1;
 
   /** Whether `poll()` can return records now. */
@@ -235,9 +249,9 @@ export class AssignedPartition {
   }
 
   /**
-   * Handles log truncation at `offset` by discarding the buffer. Records that are being processed stay valid
-   * if they are all still in the log. Otherwise consumption restarts from the first unprocessed record, or
-   * from `offset` if that is earlier.
+   * Handles log truncation at `offset` by discarding the buffered records that have not been delivered. If
+   * all delivered records are still in the log, their processing continues. Otherwise consumption restarts
+   * from the first unprocessed record, or from `offset` if that is earlier.
    */
   truncateTo(offset: number, offsetEpoch: number): void {
     this.#beforeSeek(this);
@@ -256,8 +270,8 @@ export class AssignedPartition {
     this.#epochs = this.#epochs.filter(({ from }) => from < position);
     this.offsetEpoch = this.#epochs.at(-1)?.epoch ?? this.offsetEpochAtStart;
     this.buffer.discardUnread();
-    // Release the processed batches now, because no later call does. Otherwise they would count against the
-    // buffer limit and block fetching forever.
+    // Release the processed batches now, because `done()` might not be called again. Unreleased batches would
+    // count against the buffer limit and block fetching forever.
     this.buffer.done(this.#processed);
     this.clearError();
     this.retryAt = 0;
@@ -343,7 +357,10 @@ export class AssignedPartition {
     this.#delivered = Math.max(this.#processed, this.buffer.position);
   }
 
-  /** Skips the record that caused a DESERIALIZATION_FAILED error. The record counts as delivered. */
+  /**
+   * Skips the record that caused a DESERIALIZATION_FAILED error, and counts it as delivered. Returns the
+   * offset after that record, or undefined if `error` is not the buffer's current failure.
+   */
   skip(error: KafkaError): number | undefined {
     const next = this.buffer.skip(error);
     if (next === undefined) return undefined;

@@ -1,9 +1,10 @@
 // Commits processed offsets: periodically, on request, before revocation and on close.
 //
 // Invariants:
-// - Commits are serialized, so an older offset never overwrites a newer one.
-// - Only processed offsets of assigned partitions are committed.
-// - Offsets whose commit failed are included in the next commit.
+// - Commits are serialized, so an earlier commit never overwrites a later one.
+// - Only processed offsets of assigned partitions are committed, unless the caller passes explicit offsets to
+//   `commit()`.
+// - If a commit of processed offsets fails, the next such commit includes those partitions again.
 // - If an auto-commit fails, the error appears in the consumer's `status`. If an explicit commit fails, its
 //   promise rejects.
 
@@ -131,8 +132,9 @@ export class Committer {
   }
 
   /**
-   * Returns false if the partition's topic was deleted. Its offset must not be committed then, because it
-   * could apply to a recreated topic and skip that topic's first records.
+   * Returns false if the partition's topic was deleted or recreated. The partition's offset must not be
+   * committed then. It could apply to the recreated topic, and the group would skip that topic's first
+   * records.
    */
   #topicStillExists({ topic, topicId }: AssignedPartition): boolean {
     if (topicId === undefined) return true;

@@ -13,7 +13,9 @@ import type { RunOptions } from './run/run-options.ts';
 /** Cancellation and timeout for a call. */
 export interface CallOptions {
   readonly signal?: AbortSignal;
-  /** Timeout in ms. Default: the client's `requestTimeout`. */
+  /**
+   * Timeout in ms. Default: the client's `requestTimeout`. `commit()` and `committed()` ignore this option.
+   */
   readonly timeout?: number;
 }
 
@@ -66,10 +68,11 @@ interface TopicPartitionStream<R extends ConsumerRecord> extends TopicPartition,
  *
  * A record counts as processed when the `for await` loop requests the next record or batch. Only processed
  * records are committed. If the loop exits with `break` or `throw`, its last record is redelivered to the
- * next loop or the partition's next owner. Call `processed(record)` to prevent that.
+ * next loop or the partition's next owner. To prevent that, call `processed(record)` before exiting the loop.
  *
- * Only one reader can be active at a time: a loop, a `run()` call or a set of partition streams. Starting a
- * new reader ends any partition streams that are still open, and their current records are redelivered.
+ * Only one reader can be active at a time. A reader is a loop over records, batches or `partitionStreams()`,
+ * or a `run()` call. Individual partition streams can stay open after the loop over `partitionStreams()` has
+ * ended. Starting a new reader ends those streams, and the records that they were processing are redelivered.
  */
 export interface Consumer<R extends ConsumerRecord = ConsumerRecord>
   extends AsyncIterable<R, undefined>, AsyncDisposable {
@@ -121,7 +124,7 @@ export interface Consumer<R extends ConsumerRecord = ConsumerRecord>
   position(partition: TopicPartition): number | undefined;
   /**
    * Moves the position to an offset, `earliest`, `latest` or a timestamp. Buffered records are discarded.
-   * Later commits do not include the offsets of records delivered before the seek.
+   * Records that were delivered before the seek no longer advance the committed offset.
    *
    * @throws KafkaError INVALID_STATE if the partition is not assigned
    */
@@ -133,7 +136,8 @@ export interface Consumer<R extends ConsumerRecord = ConsumerRecord>
 
   readonly assignment: readonly TopicPartition[];
   /**
-   * Replaces the partitions of a consumer created with `assign`. Retained partitions keep their positions.
+   * Replaces the assignment of a consumer that was created with the `assign` option. A partition that stays
+   * assigned keeps its position, unless its entry has an `offset`.
    *
    * @throws KafkaError INVALID_STATE if the consumer was created with `topics`
    */
@@ -164,13 +168,16 @@ export interface Consumer<R extends ConsumerRecord = ConsumerRecord>
   /**
    * Ends all loops, commits processed offsets (with `autoCommit`) and leaves the group. Safe to call more
    * than once.
+   *
    * Closing takes at most `timeout` ms. Running handlers get two thirds of that time, and the rest is for the
    * final commit and for leaving the group. Uncommitted records are redelivered to the partition's next
    * owner.
    *
    * With `leave: false`, the coordinator is not notified. The partitions stay assigned to this member until
    * its session times out.
-   * @throws KafkaError TIMED_OUT if the final commit did not complete. Only the first caller gets the error.
+   *
+   * @throws KafkaError TIMED_OUT or another retriable error if the final commit or leaving the group failed.
+   *   Only the first close() call from outside a `run()` handler gets the error.
    */
   close(options?: CloseOptions & { readonly leave?: boolean }): Promise<void>;
 }

@@ -33,15 +33,15 @@ export interface ConsumerDeps {
   readonly manual: boolean;
   readonly createMembership: MembershipFactory;
   /**
-   * Called if the client closes before the consumer. The client holds this callback as a listener, which also
-   * keeps a started consumer from being garbage collected.
+   * Called if the client closes before the consumer does. The client holds this callback as a listener, which
+   * also keeps a started consumer from being garbage collected.
    */
   readonly onClientClosed: () => void;
 }
 
 /**
- * The deadlines for running handlers and for the final commit, as fractions of the close timeout. The
- * remaining time is for leaving the group.
+ * The deadlines for running handlers and for the final commit, as fractions of the close timeout. Both are
+ * measured from the start of the close. The remaining time is for leaving the group.
  */
 const HANDLER_TIMEOUT_FRACTION = 2 / 3;
 const COMMIT_TIMEOUT_FRACTION = 5 / 6;
@@ -167,8 +167,8 @@ export class ConsumerCore {
   }
 
   /**
-   * Ends the loops over partition streams that are still open after `partitionStreams()` has ended. Their
-   * current records are redelivered to the next reader.
+   * Ends the loops over partition streams that are still open after `partitionStreams()` has ended. The
+   * records that those loops were processing are redelivered to the next reader.
    */
   endDeliveries(): void {
     for (const delivery of this.deliveries) delivery.end();
@@ -190,7 +190,10 @@ export class ConsumerCore {
     for (const watcher of this.watchers) watcher();
   }
 
-  /** Commits processed offsets and leaves the group after a fatal error, without closing. Never rejects. */
+  /**
+   * Commits processed offsets, leaves the group and drops the assignment after a fatal error. It does not
+   * close the consumer. Never rejects.
+   */
   async abandon(): Promise<void> {
     await this.finalCommit().catch(() => {});
     await this.membership?.leave().catch(() => {});
@@ -222,8 +225,8 @@ export class ConsumerCore {
     this.closed = true;
     this.cluster.closed.removeEventListener('abort', this.#onClientClosed);
     this.source.close();
-    // Stop delivering. Further records could not be committed, and their partition might already belong to
-    // another member.
+    // Stop delivering records. The offsets of further records could not be committed, and their partitions
+    // might already belong to another member.
     for (const partition of this.assignments.partitions.values()) this.interrupt(partition);
     for (const watcher of this.watchers) watcher();
     this.committer.stop();
@@ -240,8 +243,8 @@ export class ConsumerCore {
     await waitAtMost(clock, remaining(1), fetcherClosed);
     this.#stopListening();
     this.assignments.clear('the consumer was closed');
-    // Report only retriable errors. A non-retriable error such as fencing means that the member has nothing
-    // to commit and no group to leave.
+    // Report only retriable errors. A non-retriable error, such as fencing, usually means that the consumer
+    // is no longer a group member, so it has nothing to commit and no group to leave.
     if (failure instanceof KafkaError && failure.retriable) throw failure;
   }
 
@@ -299,8 +302,8 @@ export class ConsumerCore {
       onTopicRecreated: (partition) => {
         const { fetchOffset } = partition;
         partition.onTopicRecreated();
-        // Every record in the recreated topic is new, so read from the start. With `from: 'error'`, the
-        // application decides instead.
+        // Every record in the recreated topic is new, so read from the start. With `from: 'error'`, treat the
+        // old position as out of range instead, so that the application gets an error.
         if (this.config.from === 'error') partition.resetTo(undefined, fetchOffset);
         else partition.resetTo('earliest');
       },

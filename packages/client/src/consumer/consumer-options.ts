@@ -35,11 +35,12 @@ export interface RebalanceListener {
   /** Called with newly assigned partitions. */
   assigned?(partitions: readonly TopicPartition[]): void;
   /**
-   * Called before partitions are revoked. The rebalance waits for the returned promise, then commits offsets
-   * unless the listener threw.
+   * Called before partitions are revoked. The consumer waits for the returned promise and then, with
+   * `autoCommit`, commits offsets unless the listener threw.
    *
-   * `deadline` is aborted shortly before `rebalanceTimeout`. The partitions are then released without a
-   * commit, and the consumer's status is `stalled` until the promise settles.
+   * `deadline` is aborted shortly before `rebalanceTimeout` expires. If the promise is still pending then,
+   * the partitions are released without a commit, and the consumer's status is `stalled` until the promise
+   * settles.
    */
   revoked?(partitions: readonly TopicPartition[], deadline: AbortSignal): void | Promise<void>;
   /**
@@ -60,8 +61,9 @@ export interface CommonConsumerOptions {
    * Where to start if a partition has no committed offset (`auto.offset.reset`). Default: `latest`, as in
    * Kafka.
    *
-   * With `error`, the consumer fails with NO_COMMITTED_OFFSET or OFFSET_OUT_OF_RANGE. The consuming guide
-   * describes how out-of-range positions are handled.
+   * With `error`, the consumer fails with NO_COMMITTED_OFFSET if there is no committed offset, or with
+   * OFFSET_OUT_OF_RANGE if the position is outside the log. The consuming guide describes how out-of-range
+   * positions are handled.
    */
   readonly from?: StartPosition;
   /**
@@ -91,9 +93,9 @@ export interface CommonConsumerOptions {
     readonly maxBytesPerPartition?: number;
   };
   /**
-   * Memory limit for all fetched but unprocessed records, compressed and decompressed. If the application is
-   * waiting for a partition's records, that partition is allowed to exceed the limit by one batch. Default:
-   * 32 MiB.
+   * Memory limit for all fetched but unprocessed records, counting both their compressed and their
+   * decompressed bytes. If the application is waiting for a partition's records, that partition is allowed to
+   * exceed the limit by one batch. Default: 32 MiB.
    */
   readonly bufferBytes?: number;
   /** Maximum decompressed size of one batch. A larger batch is an error. Default: 128 MiB. */
@@ -167,7 +169,7 @@ export interface ConsumerConfig {
 }
 
 const MIB = 1024 * 1024;
-/** The largest value that the request fields can hold. */
+/** The largest value that an int32 request field can hold. */
 const MAX_INT32 = 2 ** 31 - 1;
 
 /**
@@ -234,8 +236,8 @@ function checkInteger(name: string, value: number, min: number, max = Number.MAX
 }
 
 /**
- * Throws unless the value is undefined or a non-empty string. Without this check, the error would not appear
- * until the first request.
+ * Throws unless the value is undefined or a non-empty string. Without this check, an invalid value would not
+ * be reported until the first request.
  */
 function checkString(name: string, value: string | undefined): void {
   if (value === undefined || (typeof value === 'string' && value !== '')) return;

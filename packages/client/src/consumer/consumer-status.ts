@@ -19,7 +19,7 @@ export type ConsumerStatus =
   | { readonly state: 'rebalancing' }
   /** The consumer is retrying or waiting for the application. `reason` describes the cause. */
   | { readonly state: 'stalled'; readonly reason: string; readonly error?: unknown }
-  /** The consumer has failed permanently. Every call throws `error`. */
+  /** The consumer has failed permanently. Every attempt to read records throws `error`. */
   | { readonly state: 'failed'; readonly error: unknown }
   | { readonly state: 'closed' };
 

@@ -42,7 +42,7 @@ import { Subscription } from './subscription.ts';
 export interface ConsumerContext {
   /** Replaces the group membership implementation, for tests. */
   readonly createMembership?: MembershipFactory;
-  /** Provides the dead-letter producer if `deadLetter` does not specify one. */
+  /** Provides the dead-letter producer if the `deadLetter` option of `run()` does not specify one. */
   readonly deadLetters?: NonNullable<RunContext['deadLetters']>;
 }
 
@@ -70,7 +70,10 @@ class ClusterConsumer implements Consumer {
   /** Describes the active reader, such as a `for await` loop or `run()`. */
   #activeReader: string | undefined;
   #running: Promise<void> | undefined;
-  /** True once a `close()` caller has received the close result. */
+  /**
+   * Whether a `close()` call has already been given the outcome of closing. Later calls do not throw its
+   * error.
+   */
   #closeReported = false;
   /** Tracks the stuck handlers of the active `run()`, for `status`. */
   #stalledWork: StallTracker | undefined;
@@ -183,7 +186,8 @@ class ClusterConsumer implements Consumer {
   processed(record: TopicPartition & { readonly offset: number }): void {
     checkOffset(record);
     const partition = this.#core.assignments.get(record);
-    // Ignore a record that has not been delivered since the last seek.
+    // Ignore a record at or after the current position. Such a record has not been delivered since the last
+    // seek.
     if (partition !== undefined && record.offset < partition.position)
       this.#core.source.done(partition.owned, record.offset + 1);
   }

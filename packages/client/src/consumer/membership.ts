@@ -42,8 +42,8 @@ export interface MembershipHandler {
   /** Called with newly assigned partitions. */
   assigned(partitions: readonly TopicPartition[]): void;
   /**
-   * Finishes processing these partitions, commits their offsets and stops fetching them. The group waits
-   * until `deadline` (monotonic ms).
+   * Finishes processing these partitions, commits their offsets and stops fetching them. The group waits for
+   * the returned promise, but not beyond `deadline` (monotonic ms).
    */
   revoke(partitions: readonly TopicPartition[], deadline: number): Promise<void>;
   /** Stops consuming these partitions immediately, without a commit. */

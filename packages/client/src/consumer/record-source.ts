@@ -52,7 +52,7 @@ export interface RawRecord extends TopicPartition {
 export interface SkippedRecord {
   readonly partition: OwnedPartition;
   readonly record: RawRecord;
-  /** The offset after the record, as in `FetchedRecords`. */
+  /** The offset after the record and after any transaction markers or compacted offsets that follow it. */
   readonly nextOffset: number;
 }
 
@@ -94,8 +94,9 @@ export interface RecordSource<R = ConsumerRecord> {
   /** Seeks to `offset`. Discards buffered and polled records and aborts `partition.signal`. */
   rewind(partition: OwnedPartition, offset: number): void;
   /**
-   * Adds a listener that runs before partitions are revoked. It must resolve once their records are no longer
-   * being processed. `deadline` is aborted when time runs out. Returns a function that removes the listener.
+   * Adds a listener that runs before partitions are revoked. The listener must resolve once their records are
+   * no longer being processed. `deadline` is aborted when the revocation times out. Returns a function that
+   * removes the listener.
    */
   onRevoke(
     listener: (partitions: readonly OwnedPartition[], deadline: AbortSignal) => Promise<void>,

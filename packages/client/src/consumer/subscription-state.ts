@@ -41,7 +41,10 @@ export class RebalanceListeners {
   readonly #clock: Clock;
   readonly #onError: (error: unknown) => void;
   readonly #listeners = new Set<RebalanceListener>();
-  /** Timed-out `revoked` calls that are still pending, with their status messages. */
+  /**
+   * Calls of `revoked` listeners that have timed out but are still running, each with its message for the
+   * consumer's status.
+   */
   readonly #overdue = new Map<object, string>();
 
   constructor(clock: Clock, onError: (error: unknown) => void) {
@@ -146,7 +149,10 @@ export interface SubscriptionStateHooks {
   waitForProcessing(partitions: readonly AssignedPartition[], deadline: AbortSignal): Promise<void>;
   /** Commits the processed offsets if auto-commit is enabled. */
   commit(partitions: readonly AssignedPartition[], signal: AbortSignal): Promise<void>;
-  /** Reports an error from a rebalance listener or from the commit. */
+  /**
+   * Reports an error from a rebalance listener or from another step of a revocation, such as its offset
+   * commit.
+   */
   onError(error: unknown): void;
 }
 
@@ -204,7 +210,10 @@ export class SubscriptionState {
     return partitions;
   }
 
-  /** Revokes partitions. Waits until `deadline` (monotonic ms) for the records that are being processed. */
+  /**
+   * Revokes partitions. Waits for the records that are being processed, but not beyond `deadline` (monotonic
+   * ms).
+   */
   async revoke(revoked: readonly TopicPartition[], deadline: number): Promise<void> {
     const partitions = this.#findAssigned(revoked);
     for (const partition of partitions) partition.revoking = true;

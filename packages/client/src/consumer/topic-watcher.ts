@@ -83,7 +83,7 @@ export class TopicWatcher {
     this.#timer = undefined;
     let delayMs = interval;
     try {
-      // Cached metadata may be minutes old and miss new partitions or a recreated topic.
+      // Cached metadata may be minutes old, so it might not show new partitions or a recreated topic.
       if (this.#pollCount++ > 0) await cluster.refreshMetadata();
       const hasPatterns = subscription.patterns.length > 0;
       const existing = hasPatterns ? await cluster.allTopics({ signal }) : [];

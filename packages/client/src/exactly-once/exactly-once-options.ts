@@ -26,7 +26,10 @@ export interface ExactlyOnceOptions {
   readonly producer: ExactlyOnceProducer;
   /** Maximum number of input records per transaction. Default: 1,000. */
   readonly maxRecords?: number;
-  /** Maximum time in ms to collect records for a transaction, from its first record. Default: 100. */
+  /**
+   * Maximum time in ms to collect records for a transaction, measured from the arrival of its first record.
+   * Default: 100.
+   */
   readonly maxWait?: number;
   /**
    * How a failed transaction is retried. If the handler throws, the transaction is aborted and its records

@@ -178,7 +178,10 @@ class OpenBatch<R extends ConsumerRecord> {
     this.extend(partition, records[0]?.offset ?? nextOffset, nextOffset, records.at(-1)?.leaderEpoch ?? -1);
   }
 
-  /** Extends the partition's range to `next`, creating it from `first` if necessary. */
+  /**
+   * Extends the partition's range to `next`. If the partition has no range yet, creates one that starts at
+   * `first`.
+   */
   extend(partition: OwnedPartition, first: number, next: number, leaderEpoch: number): OffsetRange {
     const existing = this.#ranges.find((range) => range.partition === partition);
     if (existing === undefined) {
@@ -328,7 +331,10 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
   #batch: OpenBatch<R> | undefined;
   /** Stops collecting records for the current batch. */
   #collectAbort: AbortController | undefined;
-  /** Aborts the open transaction when one of its partitions is lost or its revocation times out. */
+  /**
+   * Aborts the open transaction when one of its partitions is lost or changes its position, or when a
+   * revocation times out.
+   */
   #transactionAbort: AbortController | undefined;
   /** Resolves when the current batch has ended. */
   #batchEnded: Promise<void> = Promise.resolve();
@@ -403,8 +409,8 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
   }
 
   /**
-   * Processes one batch, in one transaction or, after repeated failures, in several. Uncommitted records are
-   * rewound.
+   * Processes one batch, in one transaction or, after repeated failures, in several. Afterwards, rewinds the
+   * batch's partitions to their first uncommitted records.
    */
   async #process(first: FetchedRecords<R> | Undecodable): Promise<Failure | undefined> {
     const batch = new OpenBatch<R>(this.#consumer.source);
@@ -557,7 +563,8 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
         batch.add(more);
       }
     } catch {
-      // The next poll throws the error again, after the earlier records are committed.
+      // Ignore the poll error for now. The first poll of the next batch throws it again, after this batch has
+      // been processed.
     } finally {
       timer.cancel();
       this.#collectAbort = undefined;
@@ -620,7 +627,7 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
         causedByHandler ? this.#handlerFailures : ++this.#otherFailures,
       );
     if (delay === undefined) throw error;
-    // If the wait is aborted, the loop sees the stop signal.
+    // The sleep rejects if the stop signal is aborted. Ignore that, because `run()` checks the signal next.
     await cancellableSleep(this.#context, delay, this.#stopSignal, 'exactlyOnce').catch(() => {});
   }
 }

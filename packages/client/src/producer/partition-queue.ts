@@ -14,6 +14,8 @@
 // - restarting: the sequence is broken from some batch onward. Earlier batches finish under their old
 //   sequences. Once nothing is in flight, the rest restart from 0 under a new epoch.
 //
+// The sequence is broken if the broker might expect a different sequence number than the queue would send.
+//
 // A batch's ordinal is its position in send order. Unlike its sequence, the ordinal never changes.
 //
 // Invariants:
@@ -71,7 +73,10 @@ export class PartitionQueue {
   inFlight = 0;
   /** Uncompressed size of recent batches, used as the initial size of the next one. */
   typicalSize = 0;
-  /** Maximum batch size, if the topic has rejected batches of `batchSize`. */
+  /**
+   * Maximum batch size in bytes. It is Infinity until the broker rejects a batch of this partition as too
+   * large, and is then set to half of that batch's uncompressed size.
+   */
   batchLimit = Infinity;
   /** Consecutive failures, for the backoff. */
   failures = 0;
@@ -86,7 +91,7 @@ export class PartitionQueue {
   #unresolvedAt = NONE;
   /** Ordinal from which batches get new sequences, or NONE. */
   #restartAt = NONE;
-  /** Ordinal of the last batch acknowledged since the sequence started, or NONE. */
+  /** The highest ordinal that has been acknowledged since the last `resetBrokerState()`, or NONE. */
   #lastAcknowledged = NONE;
   /**
    * Ordinal of the last batch whose sequence was rejected although the broker may have stored the batch, or
@@ -119,8 +124,8 @@ export class PartitionQueue {
   }
 
   /**
-   * Returns the batch that can be sent now, or the earliest time at which to retry. The batch is not
-   * necessarily closed or compressed yet. `markInFlight()` assigns its sequence.
+   * Returns the batch that can be sent now, or the earliest time at which to call `pick()` again. The batch
+   * is not necessarily closed or compressed yet. `markInFlight()` assigns its sequence.
    */
   pick(conditions: PickConditions): PickResult {
     const first = this.unacked[0];
@@ -242,8 +247,8 @@ export class PartitionQueue {
   }
 
   /**
-   * Makes the batch after `batch` the next one to retry, which shows whether `batch` was stored. Returns
-   * false if there is no later batch.
+   * Makes the batch after `batch` the next one to retry. The response to that retry shows whether `batch` was
+   * stored. Returns false if there is no later batch.
    */
   probeWithNext(batch: ProducerBatch): boolean {
     if (!this.unacked.some(({ ordinal }) => ordinal > batch.ordinal)) return false;

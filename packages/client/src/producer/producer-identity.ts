@@ -57,8 +57,8 @@ export interface ProducerIdentity {
   /** Called when a batch is acknowledged. */
   acknowledged(topic: string, partition: number): void;
   /**
-   * Called when a batch fails permanently. `mayBeStored` is true if the outcome is unknown. After any such
-   * failure, a transactional producer must abort and needs a new epoch.
+   * Called when a batch fails permanently. `mayBeStored` is true if the broker might have stored the batch
+   * anyway. In either case, a transactional producer must abort its transaction and needs a new epoch.
    */
   failed(topic: string, partition: number, error: KafkaError, mayBeStored: boolean): void;
   /**
@@ -83,8 +83,8 @@ export interface ProducerIdentity {
 //
 // Invariants:
 // - An old epoch is never used again.
-// - A permanent error, such as a missing ACL, fails every send. Other errors, such as failed authentication,
-//   fail only the waiting batches.
+// - If InitProducerId fails with a fatal error, such as a missing ACL, every later send fails. Other
+//   non-retriable errors, such as failed authentication, fail only the batches that are waiting for the id.
 
 const MAX_EPOCH = 32_767;
 /**
@@ -103,7 +103,10 @@ export class IdempotentIdentity implements ProducerIdentity {
   #current: IdAndEpoch | undefined;
   #initializing = false;
   #sendError: KafkaError | undefined;
-  /** The last non-fatal error. InitProducerId is not sent again before `#retryAt`. */
+  /**
+   * The last InitProducerId error that was neither retriable nor fatal. Until `#retryAt`, `ready()` throws
+   * this error instead of sending InitProducerId again.
+   */
   #failure: KafkaError | undefined;
   #failures = 0;
   #retryAt = 0;

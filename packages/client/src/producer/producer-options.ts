@@ -211,7 +211,10 @@ function resolveLevel(codec: string, level: number | undefined): number | undefi
   );
 }
 
-/** Validates a count or size. Fractional sizes would make the memory accounting drift. */
+/**
+ * Validates a count or size, which must be an integer or Infinity. Fractional sizes would cause rounding
+ * errors in the memory accounting.
+ */
 function integerOption(name: string, input: number | undefined, fallback: number, min: number): number {
   const value = numberOption(name, input, fallback, min);
   if (value === Infinity || Number.isInteger(value)) return value;

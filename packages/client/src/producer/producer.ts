@@ -54,8 +54,8 @@ import { Sender } from './sender/sender.ts';
 
 // Waits for pending records on behalf of `flush()` and `close()`.
 //
-// Invariants: records sent after the call are not waited for. While a flush is pending, batches are sent even
-// if they are not full.
+// Invariants: a flush does not wait for records that are sent after it has started. While a flush is pending,
+// batches are sent even if they are not full.
 
 /**
  * Waits until every record sent so far is acknowledged or has failed.
@@ -350,7 +350,10 @@ export class BatchingProducer implements Producer, RecordSink {
     return found.get(name)?.partitions ?? [];
   }
 
-  /** Fails all queued records and all batches that were never sent, for a transaction abort. */
+  /**
+   * Fails all records that are not yet in a batch, and all batches that have no sequence yet. Called when a
+   * transaction is aborted.
+   */
   abortUnsent(error: KafkaError): void {
     this.#waitQueue.clear(error);
     for (const entry of this.#metadata.waiting()) rejectRecord(entry, error);
@@ -461,8 +464,9 @@ export class BatchingProducer implements Producer, RecordSink {
       (stored) => group.stored(stored.partition, stored.offset, 1),
       (error: KafkaError) => group.failed(error, 1),
     );
-    // With tracing enabled, backpressure waits for all outstanding records of this `sendMany()` call or
-    // stream.
+    // With tracing enabled, there is no promise for the append alone. If any record is waiting for memory or
+    // metadata, make the caller wait until all outstanding records of this `sendMany()` call or stream have
+    // completed.
     return this.#waitQueue.length === 0 && topic.waiting.length === 0 ? undefined : group.settled();
   }
 

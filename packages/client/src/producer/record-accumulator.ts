@@ -1,7 +1,7 @@
 // Appends records to per-partition batches, like `RecordAccumulator` in the Java client.
-// - If the partition's open batch has space, the record is appended to it.
-// - Otherwise that batch becomes sendable, and a new batch is allocated at about the size of the partition's
-//   recent batches.
+// - If the partition's open batch has space or can move to a larger buffer, the record is appended to it.
+// - Otherwise that batch is closed for sending, and a new batch is allocated at about the size of the
+//   partition's recent batches.
 // - If no memory is available, the record is not appended and the caller must wait.
 //
 // Invariants: a record is appended completely or not at all. A partition's batches are filled in order.

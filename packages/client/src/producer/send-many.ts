@@ -12,12 +12,9 @@ import type { AnyTopic } from '../topic.ts';
 import type { RecordGroup } from './batch/record-group.ts';
 import type { AnyRecord } from './record-serialization.ts';
 
-// Stops waiting for a promise when a signal is aborted. The operation continues, so its records might still
-// be stored.
-
 /**
  * Settles like `promise`, or rejects with ABORTED when `signal` is aborted. The abort listener is removed
- * afterwards.
+ * afterwards. Aborting does not cancel the send, so the records might still be stored.
  */
 export function withAbort<T>(
   promise: Promise<T>,
@@ -125,7 +122,8 @@ async function* untilAborted<R>(records: AsyncIterable<R>, signal: AbortSignal):
       suspended = false;
     }
   } finally {
-    // Do not await `return()` after an abort. A blocked iterator handles it only after its next record.
+    // Do not await `return()` after an abort. A blocked iterator handles `return()` only after it has
+    // produced its next record.
     if (signal.aborted) iterator.return?.().catch(() => {});
     else if (suspended) await iterator.return?.();
   }

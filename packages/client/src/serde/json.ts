@@ -142,8 +142,8 @@ const MAX_DEPTH = 1000;
 
 /** @throws RangeError if parsing the text would exceed MAX_VALUES or MAX_DEPTH */
 export function checkJsonLimits(text: string): void {
-  // Each value and each nesting level takes at least two characters, so a short text cannot exceed the limits
-  // and needs no scan.
+  // Each value and each nesting level takes at least two characters, so a short text cannot exceed the
+  // limits. The full scan is skipped for such a text, and for a medium-sized text with few opening brackets.
   if (text.length <= 2 * MAX_DEPTH) return;
   if (text.length <= 2 * MAX_VALUES && count(text, '[') + count(text, '{') <= MAX_DEPTH) return;
   let [depth, values, inString] = [0, 0, false];

@@ -146,7 +146,10 @@ export class HeldRecords {
     }
   }
 
-  /** Returns the next record whose lock is still valid, if any. */
+  /**
+   * Returns the next undelivered record whose lock is still valid, if any. Drops the expired records before
+   * it.
+   */
   poll(now: number): HeldRecord | undefined {
     while (this.#next < this.#undelivered.length) {
       const held = this.#undelivered[this.#next++]!;

@@ -114,7 +114,7 @@ export class ShareBrokerSession {
   }
 
   /**
-   * Fetches these partitions and sends all pending acknowledgements.
+   * Fetches from the `requested` partitions, and sends all pending acknowledgements in the same request.
    *
    * @throws KafkaError if the request fails
    */
@@ -195,7 +195,8 @@ export class ShareBrokerSession {
     try {
       response = (await this.#send(sent, request)).message;
     } catch (error) {
-      // Brokers before Kafka 4.2 cannot renew locks. These acknowledgements fail, but the consumer continues.
+      // Brokers before Kafka 4.2 cannot renew locks. All acknowledgements in this request fail, but the
+      // consumer continues.
       if (renews && error instanceof KafkaError && error.code === 'UNSUPPORTED_BY_BROKER') return;
       throw error;
     }

@@ -1,5 +1,5 @@
-// The share consumer (KIP-932). Several members process one partition, and each record is acknowledged
-// individually.
+// The share consumer (KIP-932). Several members can process the same partition, and each record is
+// acknowledged individually.
 //
 //   ShareMembership ──assignment──> ShareFetcher
 //                                        │
@@ -9,9 +9,10 @@
 //        └──────────────────── accept, release, reject, renew ─────────────┘
 //
 // Invariants:
-// - Heartbeats do not depend on the application.
+// - Heartbeats are sent even while the application is not reading records.
 // - Fetching stops while the consumer holds `maxRecords` records that are acquired but not acknowledged.
-// - Every acknowledgement is sent within its linger time or with the next fetch, and its result is reported.
+// - Every acknowledgement is sent with the next fetch, or on its own after `acknowledgeLinger` ms. Its result
+//   is always reported.
 
 import { uuidToString } from '@moldau/protocol';
 import type { Timer } from '@moldau/runtime';
@@ -189,7 +190,10 @@ export interface ShareConsumer<T extends AnyTopic | string = AnyTopic | string>
   close(options?: CloseOptions): Promise<void>;
 }
 
-/** Fraction of the close timeout for the final acknowledgements. The rest is for leaving the group. */
+/**
+ * Fraction of the close timeout that may be spent sending the final acknowledgements. The rest is reserved
+ * for leaving the group.
+ */
 const ACKNOWLEDGE_TIMEOUT_FRACTION = 3 / 4;
 
 /**

@@ -117,7 +117,7 @@ export class ShareFetcher {
   readonly #partitionBackoff: BackoffTracker<string>;
   #timers = new Set<Timer>();
   #lockCheckScheduled = false;
-  /** Monotonic time at which acknowledgements are sent even without a fetch. */
+  /** Monotonic time at which pending acknowledgements are sent, even if no fetch is due to carry them. */
   #flushAt = Infinity;
   #idleWaiters: (() => void)[] = [];
   #collectors = new Set<AcknowledgeResult[]>();
@@ -233,7 +233,7 @@ export class ShareFetcher {
         try {
           if (!broker.busy) await broker.acknowledge(true);
         } catch {
-          // The locks expire on the broker anyway.
+          // Ignore the failure. The broker releases the records anyway when their acquisition locks expire.
         }
         broker.abandon(clientError('CLOSED', 'the share consumer was closed'));
       }),
@@ -315,7 +315,8 @@ export class ShareFetcher {
   ): void {
     const now = this.#cluster.clock.monotonic();
     let isMetadataStale = false;
-    // The response omits partitions that have nothing new.
+    // The response omits partitions that have no new records, so every requested partition counts as healthy
+    // unless the response has an error for it.
     const healthy = new Set(requested.map(sharePartitionKey));
     for (const { topicId, partition: partitionIndex, data, lockMs } of results) {
       const partition = { topicId, partition: partitionIndex };
@@ -393,7 +394,8 @@ export class ShareFetcher {
   }
 
   #wakeAfter(delay: number, callback: () => void = () => {}): void {
-    // Add 1 ms, because a timer that fired early would find nothing due and would not be set again.
+    // Add 1 ms, because a timer can fire slightly early. `sendRequests()` would then find nothing due, and no
+    // new timer would be set.
     const timer = this.#cluster.clock.setTimer(delay + 1, () => {
       this.#timers.delete(timer);
       callback();

@@ -90,7 +90,7 @@ export class ShareMembership {
     try {
       await this.#send(LEAVE_EPOCH, LEAVE_TIMEOUT_MS);
     } catch {
-      // The session expires anyway.
+      // Ignore the failure. The coordinator removes the member anyway when its session expires.
     }
   }
 
@@ -165,8 +165,8 @@ export class ShareMembership {
   }
 
   /**
-   * Creates the error for brokers that have the API (since Kafka 4.1) but have not enabled share groups as a
-   * cluster feature.
+   * Creates the error for brokers that implement ShareGroupHeartbeat (since Kafka 4.1) but have not enabled
+   * share groups as a cluster feature.
    */
   #disabledError(cause: KafkaError): KafkaError {
     return clientError('UNSUPPORTED_BY_BROKER', 'share groups are disabled on the brokers', {

@@ -36,7 +36,10 @@ export interface ShareConsumerOptions<T extends AnyTopic | string = AnyTopic | s
   readonly onAcknowledged?: (results: readonly AcknowledgeResult[]) => void;
   /** Maximum number of acquired, unacknowledged records. Fetching pauses at this limit. Default: 500. */
   readonly maxRecords?: number;
-  /** Maximum size of a fetch response, in bytes. A larger record is still returned. Default: 8 MiB. */
+  /**
+   * Maximum size of a fetch response, in bytes. A record that exceeds this limit is still returned. Default:
+   * 8 MiB.
+   */
   readonly maxBytes?: number;
   /** Maximum time in ms that the broker waits for records. Default: 500. */
   readonly maxWait?: number;

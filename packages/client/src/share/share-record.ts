@@ -41,8 +41,8 @@ export interface ShareRecord<Name extends string = string, K = unknown, V = unkn
    */
   reject(): void;
   /**
-   * Extends the acquisition lock (KIP-1222). The record must still be acknowledged later. Before Kafka 4.2
-   * the renewal fails with UNSUPPORTED_BY_BROKER.
+   * Extends the acquisition lock (KIP-1222). The record must still be acknowledged later. Brokers before
+   * Kafka 4.2 cannot renew locks, in which case `onAcknowledged` receives an UNSUPPORTED_BY_BROKER error.
    *
    * @throws KafkaError INVALID_STATE if it was already accepted, released or rejected
    */

@@ -47,7 +47,10 @@ export class ShareSession {
     return this.#partitions.has(sharePartitionKey(partition));
   }
 
-  /** Returns the session fields of a fetch for these partitions. */
+  /**
+   * Returns the session epoch and the added and forgotten partitions for a ShareFetch of the `requested`
+   * partitions. The session's partition set changes only when `succeeded()` is called.
+   */
   fetch(requested: readonly SharePartition[]): SessionRequest {
     const next = new Map(requested.map((partition) => [sharePartitionKey(partition), partition]));
     this.#requested = next;

@@ -200,7 +200,9 @@ export const ARCHIVE_SINK = {
 
 /** Whether the configured converter yields JSON values without a schema. */
 function isSchemalessJson(raw: RawConfig): boolean {
-  // A config for Kafka Connect often relies on the worker's converter, which is unknown here.
+  // A config that was written for Kafka Connect often relies on the default converter of its Kafka Connect
+  // worker, which is unknown here. Such a config is recognized by `file.conventions`, which
+  // `archiveDefaults()` sets for Confluent's class names.
   if (raw['value.converter'] === undefined && raw['file.conventions'] !== undefined) return false;
   const converter = toConfigString(raw['value.converter'] ?? 'json') ?? '';
   const schemasEnabled = raw['value.converter.schemas.enable'] ?? converter !== 'json';

@@ -49,7 +49,10 @@ export function formatBySchema(
   compatibility: Compatibility = 'NONE',
 ): (record: SinkRecord) => FileFormat {
   const formats = new Map<string, FileFormat>();
-  /** The preferred version of each schema, by topic and schema name. */
+  /**
+   * The preferred version of each schema, by topic and schema name. It is the oldest version seen with
+   * FORWARD, and the newest with BACKWARD or FULL.
+   */
   const preferred = new Map<string, DataSchema>();
   let cachedChars = 0;
   const formatFor = memoizeBySchema((schema) => {

@@ -46,7 +46,7 @@ import {
 // - The FileStore lets only one worker create a given link, so a zombie worker cannot publish the same
 //   records again. Old links are deleted, so a worker also checks that no newer link exists.
 // - A link that is read from the FileStore is untrusted, because anything that can write into the archive can
-//   forge one. A link never moves a file out of the archive or into it.
+//   forge one. A link is rejected if one of its paths could point outside the archive.
 
 /** An uploaded file and its final path. */
 export interface Draft {
@@ -57,7 +57,10 @@ export interface Draft {
 interface Link {
   /** The offset after the last record in the archive. */
   readonly next: number;
-  /** Identifies the attempt that created the link. */
+  /**
+   * The id that was passed to `add()`. A worker that retries uses it to distinguish its own link from another
+   * worker's.
+   */
   readonly by: string;
   readonly files: readonly Draft[];
 }
@@ -146,8 +149,8 @@ export class ArchiveChain {
   }
 
   /**
-   * Completes the renames of a link. A file whose draft is missing has already been published, and readers of
-   * the archive might have moved or deleted it since.
+   * Completes the renames of a link. If a draft is missing, its file has already been published. The final
+   * path is not required to exist, because readers of the archive might have moved or deleted the file since.
    */
   async #rename(link: Link, names: readonly string[]): Promise<void> {
     for (const file of link.files)
@@ -354,13 +357,18 @@ export class ArchiveWriter implements PartitionWriter {
   readonly #options: ArchiveOptions;
   readonly #partition: TopicPartition;
   readonly #chain: ArchiveChain;
-  /** Open files, and the same files by directory. */
+  /**
+   * The staged files that are not sealed yet. `#byDirectory` groups the same files by their final directory.
+   */
   #files: StagedFile[] = [];
   readonly #byDirectory = new Map<string, StagedFile[]>();
   readonly #sealed: SealedFiles[] = [];
   #records = 0;
   #memory = 0;
-  /** Monotonic and wall-clock times at which the open files are due. */
+  /**
+   * Monotonic time at which the open files reach `rotation.ageMs`. `#scheduledAt` is the wall-clock time at
+   * which `rotation.schedule` makes them due.
+   */
   #dueAt = Infinity;
   #scheduledAt = Infinity;
   #firstRecordTime = 0;
@@ -405,7 +413,8 @@ export class ArchiveWriter implements PartitionWriter {
           await this.#seal(record.offset + 1);
         else if (this.#memory > limit) {
           await this.#write('all');
-          // The remaining memory holds metadata, which is released only when a file is sealed.
+          // The memory that is still in use after the write holds file metadata, which is released only when
+          // the file is sealed.
           if (this.#memory > limit / 2 || this.#isFull()) await this.#seal(record.offset + 1);
         }
       }

@@ -18,8 +18,8 @@ import { type FileStore, rethrowClassified } from './file-store.ts';
 
 const LOCK = 'lock';
 /**
- * Error codes that mean that another connector considered the new directory abandoned before this connector
- * locked it.
+ * Error codes that indicate a lost race. Another connector found the new directory before this connector had
+ * locked it, and is deleting or has deleted it as abandoned.
  */
 const LOST_RACE_CODES: ReadonlySet<string> = new Set(['LOCKED', 'NOT_FOUND']);
 
@@ -82,8 +82,8 @@ async function removeIfAbandoned(disk: Disk, path: string): Promise<void> {
 
 export interface ArchiveSinkOptions extends Omit<ArchiveOptions, 'store' | 'staging' | 'memoryLimit'> {
   /**
-   * Returns the storage of the archive. Called for each partition, because the storage might be unavailable
-   * when the connector starts.
+   * Returns the storage of the archive. It is called each time a partition is opened, rather than once at
+   * startup, because the storage might be unavailable when the connector starts.
    */
   readonly store: () => FileStore | Promise<FileStore>;
   /** The local directory under which files are staged. */

@@ -30,7 +30,8 @@ const CODECS = {
 export interface AvroOptions {
   readonly codec: keyof typeof CODECS;
   /**
-   * Returns random bytes for the sync marker. The marker is random so that it does not occur in the records.
+   * Returns random bytes for the sync marker. The marker is random so that it is unlikely to occur in the
+   * records.
    */
   readonly randomBytes: (count: number) => Uint8Array;
 }
@@ -104,8 +105,8 @@ function avroDefault({ kind, schema }: StorageType): unknown {
 }
 
 /**
- * Returns the index of `null` in an optional type's union. The first branch of a union must have the type of
- * the default value.
+ * Returns the index of `null` in an optional type's union. Avro requires the first branch to have the type of
+ * the default value, so `null` comes second if the field has a non-null default.
  */
 function nullBranch(type: StorageType): 0 | 1 {
   return type.schema.default === undefined || avroDefault(type) === undefined ? 0 : 1;
@@ -157,7 +158,7 @@ function recordSchema(
   const parts = name.split('.').map(identifier);
   const simple = names.unique(parts.pop()!);
   const fieldNames = new UniqueNames();
-  // Valid names are reserved first, so that only invalid ones change.
+  // Reserve the field names that are valid in Avro first, so that only fields with invalid names are renamed.
   for (const [field] of fields) if (identifier(field) === field) fieldNames.unique(field);
   return {
     type: 'record',

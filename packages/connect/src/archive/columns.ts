@@ -103,8 +103,8 @@ function cast({ schema, value }: Data, column: DataSchema): unknown {
   }
   if (getLogicalType(schema)?.kind === 'decimal') return conform(column, decimalValue(schema!, value));
   const temporal = getTemporalType(column);
-  // Convert temporal values through text, which preserves the unit. A plain number of microseconds would be
-  // read as milliseconds.
+  // Convert between temporal types through text, so that the source's unit is respected. As a plain number, a
+  // count of microseconds could be read as milliseconds.
   const source = temporal !== undefined && getTemporalType(schema) ? temporalText(schema!, value) : value;
   if (typeof source !== 'string') return conform(column, source);
   if (column.type === 'bytes' && column.name === undefined) return fromBase64(source);

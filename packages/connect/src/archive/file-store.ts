@@ -155,7 +155,10 @@ export class DirectoryStore implements FileStore {
     await this.#disk.syncDirectory(directory);
   }
 
-  /** Creates the directory of a file, and syncs its ancestors up to the archive. */
+  /**
+   * Creates the parent directory of `file`, and syncs that directory's ancestors up to the archive's root.
+   * Returns the parent directory.
+   */
   async #makeParent(file: string): Promise<string> {
     const directory = parentDirectory(file);
     // A retention job may have removed the directory since it was cached.

@@ -1,5 +1,6 @@
-// Writes files with one line per record: JSON, CSV, text or raw bytes. With gzip, each write is a separate
-// gzip member. RFC 1952 defines a sequence of members as one file.
+// Writes files with one line per record: JSON, CSV, text or raw bytes. With gzip, each chunk that `drain()`
+// returns is compressed separately, as one gzip member. Concatenated members form a valid gzip file (RFC
+// 1952).
 
 import { gzipSync } from 'node:zlib';
 import type { SinkRecord } from '../connector.ts';

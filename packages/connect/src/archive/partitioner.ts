@@ -187,7 +187,10 @@ export class TimeZone {
     return this.#offset;
   }
 
-  /** Returns the next instant after `time` that is a multiple of `intervalMs` after local midnight. */
+  /**
+   * Returns the first instant after `time` at which the time since local midnight is a multiple of
+   * `intervalMs`. The midnight is that of the day of `time`.
+   */
   nextScheduled(time: number, intervalMs: number): number {
     const local = time + this.offsetAt(time);
     const sinceMidnight = local - Math.floor(local / MILLIS_PER_DAY) * MILLIS_PER_DAY;

@@ -65,8 +65,8 @@ export interface FormatLimits {
 type Compiled = readonly [shape: Shape, leaves: number, convert: StorageType['convert']];
 
 /**
- * Maximum nesting depth of a schema. Parquet and Avro readers limit the nesting, so deeper values are stored
- * as JSON text.
+ * Maximum nesting depth of a storage type. Parquet and Avro readers limit the nesting, so structs, arrays and
+ * maps that are nested more deeply are stored as JSON text.
  */
 const MAX_NESTING = 30;
 const MAX_LEAVES = 5000;

@@ -68,13 +68,16 @@ export interface ValidationOptions {
    * callback, an unknown config is an error.
    */
   readonly warnUnknown?: ((message: string) => void) | undefined;
-  /** Receives warnings about valid configs. */
+  /** Receives warnings about config values that are valid but not fully applied. */
   readonly warn?: (warning: string) => void;
   /** Returns errors for the local paths in a converter's or transform's configs. */
   readonly checkPaths?: (configDef: ConfigDef, values: ParsedConfig<ConfigDef>) => readonly string[];
 }
 
-/** Parses `raw` and appends validation errors to `errors`. An invalid config has no value in the result. */
+/**
+ * Parses `raw` and appends validation errors to `errors`. A key whose value is invalid is undefined in the
+ * result.
+ */
 export function parseConfig<S extends ConfigDef>(
   configDef: S,
   raw: RawConfig,

@@ -116,7 +116,8 @@ export function createTransport(
   const proxy = configsWithPrefix(prefixes.proxy, PROXY_CONFIG_DEF, values) as ProxyConfig;
   if ((tls['truststore.location'] ?? tls['keystore.location'] ?? tls.protocol ?? proxy.host) === undefined)
     return undefined;
-  // Idle sockets do not keep the process alive, and the timeout closes them. The agents need no cleanup.
+  // The agents need no cleanup, because their idle sockets do not keep the process alive and are closed after
+  // `timeout`.
   const options = { keepAlive: true, timeout: 5000, proxyEnv: proxyEnvironment(proxy) };
   const plain = new http.Agent(options);
   let secure: Promise<http.Agent> | undefined;
@@ -264,9 +265,10 @@ export async function exchange(
   return { status: response.status, text: Buffer.concat(chunks, Math.min(size, maxBytes)).toString() };
 }
 
-/** The reasons for rejecting the keystore, truststore and proxy configs of Java connectors. */
+/** The reason given when a Java connector's keystore or truststore configs are rejected. */
 export const TLS_UNSUPPORTED =
   'Java key stores and client certificates cannot be used. To trust a private CA, set NODE_EXTRA_CA_CERTS to its PEM file';
+/** The reason given when a Java connector's proxy configs are rejected. */
 export const PROXY_UNSUPPORTED = 'set NODE_USE_ENV_PROXY=1 and HTTPS_PROXY for the worker instead';
 
 /** Creates the error for an endpoint that does not respond. */

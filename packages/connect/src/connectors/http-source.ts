@@ -132,7 +132,8 @@ async function collect(request: IncomingMessage, { maxBodyBytes, store }: Collec
 }
 
 function respond(request: IncomingMessage, response: ServerResponse, status: number): void {
-  // An unread body would keep the connection busy.
+  // Close the connection if the request body has not fully arrived. Otherwise the rest of the body would keep
+  // the connection busy.
   if (!request.complete) response.setHeader('connection', 'close');
   response.writeHead(status).end();
 }

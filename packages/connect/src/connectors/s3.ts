@@ -143,7 +143,8 @@ export const s3 = defineSink({
       min: -1,
       max: 9,
     }),
-    // Overrides the default in ARCHIVE_CONFIG_DEF, because an object must fit in memory for its upload.
+    // Overrides the default in ARCHIVE_CONFIG_DEF, because each object is read into memory before it is
+    // uploaded.
     'flush.bytes': integer('object size, in bytes, at which staged files are uploaded and published', {
       default: 33_554_432,
       min: 1,

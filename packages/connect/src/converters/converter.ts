@@ -50,8 +50,8 @@ export function defineConverter<const S extends ConfigDef>(
 const NO_REGISTRY = 'this converter does not use a schema registry';
 
 /**
- * Configs that belong to other converters, but are often left in config files. They are ignored, as in Kafka
- * Connect.
+ * Schema registry configs. They are often left in the config of a converter that uses no registry. Such a
+ * converter ignores them, as in Kafka Connect.
  */
 export const NO_REGISTRY_CONFIGS = { 'schema.registry.': NO_REGISTRY, 'basic.auth.': NO_REGISTRY };
 export const NO_ENVELOPE_CONFIGS = { 'schemas.enable': 'only the JSON converter has an envelope' };

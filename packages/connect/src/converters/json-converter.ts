@@ -27,7 +27,8 @@ import { defineConverter, NO_REGISTRY_CONFIGS, SchemaCache } from './converter.t
 const ENVELOPE_TYPES = SCHEMA_TYPES.filter((type) => type !== 'json');
 
 /**
- * Validates a parsed schema. Like Kafka Connect, it ignores attributes of the wrong type.
+ * Validates the parsed JSON of an envelope's schema, and returns it as a DataSchema. As in Kafka Connect,
+ * optional attributes of the wrong type are ignored.
  *
  * @throws DataError if the schema is invalid
  */

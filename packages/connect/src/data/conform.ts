@@ -38,7 +38,10 @@ import {
 interface Mode {
   /** Whether the input is the payload of a JSON envelope, in which bytes and decimals are base64 strings. */
   readonly isPayload: boolean;
-  /** Whether an explicit null is replaced by the schema's default. An absent field is always replaced. */
+  /**
+   * Whether an explicit null in an optional field is replaced by the schema's default. An absent value, or a
+   * null in a required field, is always replaced if the schema has a default.
+   */
   readonly replaceNull: boolean;
   /** Limits the size of the result, which absent fields and defaults can make larger than the input. */
   readonly budget: ValueBudget;
@@ -182,8 +185,8 @@ const namesLength = memoizeBySchema(({ fields = [] }) =>
 );
 
 /**
- * Like isPlainObject(), but also true for class instances, which source connectors are allowed to send as
- * structs.
+ * Like isPlainObject(), but also true for instances of user-defined classes, which source connectors are
+ * allowed to send as structs.
  */
 export function isFieldHolder(value: unknown): value is object {
   return isPlainObject(value) || Object.prototype.toString.call(value) === '[object Object]';

@@ -8,12 +8,18 @@
 const MAX_QUOTED_LENGTH = 100;
 const MAX_PATH_STEPS = 12;
 
-/** A record's key or value cannot be decoded, converted or stored exactly. Kafka Connect: `DataException`. */
+/**
+ * A record's key or value cannot be decoded, converted or stored exactly. The equivalent in Kafka Connect is
+ * `DataException`.
+ */
 export class DataError extends Error {
   override readonly name = 'DataError';
   /** The message without the path. */
   readonly reason: string;
-  /** Field names and array indexes from the root to the value. Empty for the root. */
+  /**
+   * The field names and array indexes that lead to the offending value. Empty if the error concerns the whole
+   * key or value.
+   */
   readonly path: readonly (string | number)[];
 
   constructor(reason: string, options: ErrorOptions & { readonly path?: readonly (string | number)[] } = {}) {

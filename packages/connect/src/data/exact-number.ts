@@ -2,7 +2,8 @@
 // representations.
 //
 // Invariants:
-// - A conversion returns the same numeric value or throws a DataError. It never rounds.
+// - A conversion returns the same numeric value or reports a failure. Only valueOf() and shortestFloat32()
+//   round.
 // - Digits and exponents are bounded by MAX_DIGITS, which bounds the memory that a conversion allocates.
 
 import { DataError, describeValue, mismatch } from './data-error.ts';
@@ -14,8 +15,8 @@ const { rawJSON } = JSON as unknown as { readonly rawJSON: (text: string) => unk
 const NUMBER = /^(-?)(0|[1-9]\d*)(?:\.(\d+))?(?:[eE]([+-]?\d+))?$/;
 
 /**
- * A number that keeps its text: a 19-digit id, a decimal, or `10.0`. `JSON.stringify` writes it as a JSON
- * number, `String(x)` returns its digits, and arithmetic uses the nearest `number`.
+ * A number that keeps its exact text, such as a 19-digit id, a decimal, or `10.0`. `JSON.stringify` writes it
+ * as a JSON number, `String(x)` returns its digits, and arithmetic uses the nearest `number`.
  */
 export class ExactNumber {
   /** The number in JSON syntax. */
@@ -208,7 +209,7 @@ export function bigIntFromBytes(bytes: Uint8Array): bigint {
 }
 
 /**
- * Encodes big-endian two's complement.
+ * Encodes an integer as big-endian two's complement.
  *
  * @param size the number of bytes. Default: as few as possible.
  * @throws DataError if the value needs more than `size` bytes

@@ -94,7 +94,10 @@ function numberSchema(value: Numeric): DataSchema {
   return scale > MAX_DIGITS ? JSON_VALUE : optional(decimalSchema(Math.max(0, scale)));
 }
 
-/** Returns a schema for the values of two inferred schemas. Returns `a` itself if it needs no change. */
+/**
+ * Merges two inferred schemas into one that describes the values of both. Returns `a` itself if it needs no
+ * change.
+ */
 export function mergeSchemas(a: DataSchema, b: DataSchema): DataSchema {
   if (a === b || isUnknown(b)) return a;
   if (isUnknown(a)) return b;

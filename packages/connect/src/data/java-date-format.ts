@@ -38,7 +38,7 @@ interface DateFields {
    * d comes later in the pattern.
    */
   dayOfYear?: number | undefined;
-  /** Set if the pattern has a week year or a week. */
+  /** True if the pattern has a week year (letter Y) or a week of the year (letter w). */
   weekBased?: boolean;
 }
 

@@ -36,7 +36,8 @@ const LOSSLESS = {
 };
 
 /**
- * Like JSON.parse, but a number that would not print as the same text becomes an ExactNumber.
+ * Like JSON.parse, but a number becomes an ExactNumber if a `number` would not print as the same text, or if
+ * it is outside the safe integer range.
  *
  * @throws DataError if the text is not JSON, or exceeds one of the limits in limits.ts
  */
@@ -79,7 +80,10 @@ function isPlainNumber(text: string): boolean {
   return Math.abs(number) <= Number.MAX_SAFE_INTEGER && String(number) === text;
 }
 
-/** Checks the limits, and returns whether JSON.parse keeps every number. Does not check the syntax. */
+/**
+ * Checks the limits on nesting depth and value count, and returns whether JSON.parse would preserve every
+ * number. Does not check the syntax.
+ */
 function scan(text: string): boolean {
   let exact = true;
   let depth = 0;

@@ -42,12 +42,15 @@ export class ValueBudget {
     return this.#used;
   }
 
-  /** Counts text that is not in the encoded record, such as a field name or a decimal's padding. */
+  /**
+   * Charges the budget for `length` characters that are not in the encoded record, such as a field name or a
+   * decimal's padding.
+   */
   reserveText(length: number): void {
     this.reserve(Math.floor(length / CHARACTERS_PER_VALUE));
   }
 
-  /** Counts `count` more values, and throws a DataError if they exceed the limit. */
+  /** Charges the budget for `count` more values. Throws a DataError if the total exceeds the limit. */
   reserve(count: number): void {
     this.#used += count;
     if (this.#used > this.#limit)

@@ -1,5 +1,5 @@
-// Encodes values as JSON. The default style is that of Kafka Connect's JsonConverter. The READABLE style is
-// for destinations that do not see the schema.
+// Encodes values as JSON. toPayload() defaults to the style of Kafka Connect's JsonConverter. stringifyJson()
+// defaults to the READABLE style, which is for destinations that do not see the schema.
 //
 //     type               JsonConverter                       READABLE
 //     dates and times    the physical value                  ISO 8601
@@ -32,8 +32,9 @@ export interface PayloadStyle {
   /** Writes decimals as numbers. Default: false. */
   readonly plainDecimals?: boolean;
   /**
-   * With plainDecimals, writes a negative scale as an exponent (`12E+2`). Kafka Connect derives the scale
-   * from the text, and cannot write a decimal whose scale differs from the schema's scale. Default: false.
+   * With `plainDecimals`, writes a negative scale as an exponent (`12E+2`). When Kafka Connect reads the
+   * number, it derives the scale from the text. If that differs from the schema's scale, Kafka Connect later
+   * fails to serialize the value. Default: false.
    */
   readonly javaScale?: boolean;
   /** Writes dates and times in ISO 8601. Default: false. */

@@ -1,4 +1,5 @@
-// Compares values by content, for use as keys of a Map or Set.
+// Converts values to strings that can be the keys of a Map or Set, so that the values are compared by
+// content.
 //
 // Invariants: two values have the same key if and only if they are equal. Numbers are equal by numeric value
 // (10 and 10.0, 0 and -0, NaN and NaN). The order of fields and map entries does not matter.

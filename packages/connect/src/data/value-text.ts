@@ -75,8 +75,8 @@ function timeText(value: unknown, schema: DataSchema): string {
 }
 
 /**
- * Formats a number like Java's Double.toString(). The text always has a fraction, and has an exponent if the
- * magnitude is below 0.001 or at least 10,000,000.
+ * Formats a number like Java's Double.toString(). The text of a finite number always has a fraction. It has
+ * an exponent if the magnitude is non-zero and below 0.001, or at least 10,000,000.
  */
 function javaFloat(value: number): string {
   if (!Number.isFinite(value)) return String(value);

@@ -72,8 +72,8 @@ export class ConnectorChanges {
    * @throws RestError if the connector does not exist or the result is invalid
    */
   async patch(name: string, changes: RawConfig): Promise<void> {
-    // Start from the masked config, so that put() recognizes the stored secrets and checks where they would
-    // be sent.
+    // Start from the masked config, so that put() recognizes the stored secrets and rejects a change that
+    // would send them to a new destination.
     const config = maskConnectorConfig(
       this.#views.requireConnector(name).config,
       this.#worker.options.plugins,

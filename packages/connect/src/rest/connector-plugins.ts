@@ -189,7 +189,10 @@ function toConfigInfos(
   });
 }
 
-/** Attributes each error to the first config that its message names. */
+/**
+ * Groups the errors by config. An error belongs to the first name in double quotes in its message, or to
+ * `connector.class` if there is none.
+ */
 function groupByConfig(errors: readonly string[]): ReadonlyMap<string, readonly string[]> {
   return Map.groupBy(errors, (error) => /"([^"]+)"/.exec(error)?.[1] ?? 'connector.class');
 }

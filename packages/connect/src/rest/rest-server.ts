@@ -25,8 +25,8 @@ import type { RestResponse, Route } from './routes.ts';
 // - DNS rebinding: the page's own host name resolves to the worker, so the browser treats requests as
 //   same-origin.
 //
-// The Host header is always checked. A client that sends no Origin header is not a browser, and needs only a
-// valid Host.
+// The Host header is always checked. The check for cross-site request forgery applies only to a POST with an
+// Origin header, because browsers send that header with every cross-site POST.
 
 /** Returns the lower-case host of `host:port`, without IPv6 brackets or a trailing dot. */
 function hostName(address: string): string {
@@ -152,8 +152,8 @@ export class RestServer {
   }
 
   /**
-   * Forwards a request to the leader. As in Kafka Connect, the `forward` parameter is true on the first hop
-   * and false on the second.
+   * Forwards a request to the leader. As in Kafka Connect, the `forward` query parameter specifies whether
+   * the receiving worker may forward the request again. It is true on the first hop and false on the second.
    */
   async #forward(method: string, url: URL, body: string): Promise<RestResponse> {
     const { leader } = this.#worker.connectors;

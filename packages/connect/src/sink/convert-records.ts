@@ -13,8 +13,8 @@ import type { Transform } from '../transforms/transform.ts';
 import type { RejectedRecord } from './dead-letters.ts';
 import type { ConvertedBatch } from './partition-pipeline.ts';
 
-// HeaderList wraps the headers that a transform has changed, so that they have the same interface as the
-// headers of a consumed record.
+// HeaderList wraps a record's headers after a transform has changed them, so that they have the same
+// interface as the headers of a consumed record.
 
 type Pair = readonly [name: string, value: Uint8Array | null];
 

@@ -37,7 +37,10 @@ type Header = readonly [string, Uint8Array | string | null];
 
 /** The changes that are made to a dead letter after the dead-letter topic has rejected an earlier attempt. */
 interface Alterations {
-  /** Limit for each of key, value, original headers, error message and stack trace, in bytes. */
+  /**
+   * The size limit, in bytes. It applies separately to the key, the value, the original headers as a whole,
+   * the error message and the stack trace.
+   */
   readonly maxBytes: number;
   readonly dropTimestamp: boolean;
   readonly addKey: boolean;
@@ -132,8 +135,8 @@ export class DeadLetters {
   }
 
   /**
-   * Creates the dead-letter topic with one partition, as Kafka Connect does, so that it does not depend on
-   * automatic topic creation.
+   * Creates the dead-letter topic with one partition, as Kafka Connect does, so that the sink does not depend
+   * on automatic topic creation.
    */
   async #createTopic(topic: string): Promise<void> {
     const { kafka, config } = this.#options;
@@ -242,7 +245,8 @@ function toSendError(topic: string, { record, reason }: RejectedRecord, error: u
     `The record of ${location(record)} cannot be written to the dead-letter topic ${topic} ` +
     `("errors.deadletterqueue.topic.name"): ${asSentence(errorMessage(error))} The record was ` +
     `originally rejected with: ${asSentence(errorMessage(reason).slice(0, MAX_MESSAGE_LENGTH))}`;
-  // A missing topic is not retried, because the producer has already waited for it to appear.
+  // Do not retry the send if the topic is missing, because the producer has already waited for the topic to
+  // appear.
   const missing = error instanceof KafkaError && error.code === 'UNKNOWN_TOPIC_OR_PARTITION';
   return isRetriableKafkaError(error) && !missing
     ? new RetriableError(message, { cause: error })

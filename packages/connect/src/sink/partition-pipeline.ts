@@ -94,8 +94,8 @@ export class PartitionPipeline {
     const fatal = await this.#withWriter(async () => {
       const writer = (this.#writer ??= await this.#retry(() => this.#options.open(this.#signal)));
       const { records, rejected } = await this.#retry(() => convert(writer.position));
-      // If a rejected record fails the task, the records before it are still delivered and committed. An
-      // operator can then skip exactly that record.
+      // If a record that failed conversion must fail the task, the records before it are still delivered and
+      // committed. An operator can then skip exactly that record.
       const firstFatal = this.#options.deadLetters.canSkip ? undefined : rejected[0];
       const end = firstFatal?.record.offset ?? next;
       if (firstFatal === undefined) this.#rejected = this.#rejected.concat(rejected);
@@ -129,7 +129,8 @@ export class PartitionPipeline {
   }
 
   /**
-   * Flushes everything before the partition is revoked. Does not retry, and does not wait past the deadline.
+   * Flushes all buffered records before the partition is revoked. Does not retry, and does not wait past the
+   * deadline. Flushes nothing if an operation is being retried or has failed permanently.
    *
    * @throws any error from the writer
    */
@@ -142,7 +143,7 @@ export class PartitionPipeline {
     await Promise.race([flush, whenAborted(deadline)]);
   }
 
-  /** Drops all buffered records that have not been flushed. */
+  /** Closes the pipeline, and drops all buffered records that have not been flushed. */
   async discard(): Promise<void> {
     if (!this.#abortController.signal.aborted)
       this.#abortController.abort(new Error('the partition was revoked'));
@@ -168,7 +169,10 @@ export class PartitionPipeline {
     return retry(this.#retryOptions, this.#signal, attempt);
   }
 
-  /** Runs an operation on the writer, unless an earlier one has failed. */
+  /**
+   * Queues an operation on the writer. If an earlier operation has failed or the pipeline is closed, rejects
+   * without running it.
+   */
   #withWriter<T>(operation: () => Promise<T>): Promise<T> {
     return this.#enqueue(async () => {
       if (this.#failure !== undefined) throw this.#failure.error;

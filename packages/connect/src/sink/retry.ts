@@ -109,14 +109,17 @@ export function errorMessage(error: unknown): string {
   return error.message.includes(causeMessage) ? error.message : `${error.message}: ${causeMessage}`;
 }
 
-/** Appends a full stop if the text has none. */
+/**
+ * Appends a full stop, unless the text already ends with a full stop, an exclamation mark or a question mark.
+ */
 export function asSentence(text: string): string {
   return /[.!?]$/.test(text) ? text : `${text}.`;
 }
 
 /**
  * Probes a destination when a sink starts, so that a wrong address or wrong credentials are reported
- * immediately. A RetriableError is only logged, because the first write retries. Other errors are thrown.
+ * immediately. A RetriableError is only logged, because the sink retries when it writes its first records.
+ * Other errors are thrown.
  */
 export async function probeDestination(
   probe: () => Promise<unknown>,

@@ -120,7 +120,7 @@ export class SinkTask {
     });
   }
 
-  /** Numbers of consumed and of skipped records. */
+  /** The number of records that this task has consumed, and the number that it has skipped. */
   get counts(): { readonly records: number; readonly skipped: number } {
     return { records: this.#recordCount, skipped: this.#deadLetters.count };
   }
@@ -233,8 +233,8 @@ export class SinkTask {
   }
 
   #onError(pipeline: PartitionPipeline, error: unknown): void {
-    // The errors of a revoked partition are irrelevant, because its next owner starts from the committed
-    // offset.
+    // Ignore the error if the pipeline is closed. The partition was revoked or is being rewound, so its
+    // records will be read again.
     if (pipeline.isClosed) return;
     if (error instanceof RewindError)
       this.#rewind(pipeline, error).catch((fatal: unknown) => this.#fail(fatal));
@@ -278,7 +278,7 @@ export class SinkTask {
     const name = partitionKey(partition);
     const existing = this.#pipelines.get(name);
     if (existing?.partition === partition) return existing;
-    // The partition was rewound, or revoked and assigned again.
+    // If there is an old pipeline, the partition was rewound, or was revoked and assigned again.
     void existing?.discard();
     this.#errors.delete(name);
     const { topic, partition: number } = partition;
@@ -299,7 +299,8 @@ export class SinkTask {
     const [end] = await this.#consumer.endOffsets([partition], { signal }).catch((error: unknown) => {
       throw isRetriableKafkaError(error) ? new RetriableError(errorMessage(error), { cause: error }) : error;
     });
-    // If the destination is ahead of the partition's end offset, new records would be skipped as duplicates.
+    // If the destination's offset is beyond the partition's end offset, fail the task. Otherwise new records
+    // would be skipped as duplicates.
     if (end !== undefined && end.offset < writer.position)
       throw new ConnectorFailure(
         `The destination has ${partition.topic}-${partition.partition} up to offset ${writer.position}, ` +

@@ -45,7 +45,9 @@ export class SourceOffsetStore {
     return this.#entriesFor(connector).map(({ partition, offset }) => ({ partition, offset }));
   }
 
-  /** Returns the record that stores an offset. A null offset gives a tombstone. */
+  /**
+   * Returns the offsets-topic record that stores an offset. If `offset` is null, the record is a tombstone.
+   */
   entry(connector: string, sourcePartition: SourcePartition, offset: unknown): TopicEntry {
     return [
       this.#find(connector, sourcePartition)?.key ?? JSON.stringify([connector, sourcePartition]),

@@ -27,7 +27,8 @@ const FLOAT = /^[+-]?(?:(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?[fFdD]?|NaN|Infi
 export function castValue(value: unknown, schema: DataSchema | undefined, to: CastType): unknown {
   if (value === null || value === undefined) return null;
   const result = castScalar(value, schema, to);
-  // Without a schema, a whole number must be written as `10.0`, or it would be mistaken for an integer.
+  // If there is no schema, a float without a fraction must be written as `10.0`. Otherwise it would be
+  // mistaken for an integer.
   const isSchemalessFloat =
     schema === undefined && (to === 'float' || to === 'double') && Number.isFinite(result);
   return isSchemalessFloat ? toPayload({ type: to }, result) : result;
@@ -82,7 +83,10 @@ const TYPES: ReadonlyMap<string, CastType> = new Map([
   ['string', 'string'],
 ]);
 
-/** Maps field names to types. The empty name stands for the whole key or value. */
+/**
+ * Parses `spec` into a map from field name to type. The empty name stands for the whole key or value. An
+ * unknown type is mapped to undefined.
+ */
 function parseCasts(spec: readonly string[]): ReadonlyMap<string, CastType | undefined> {
   return new Map(
     spec.map((item) => {
@@ -141,7 +145,10 @@ export const cast = definePartTransform({
   },
 });
 
-/** Returns the schema of a value after a cast to `type`. The new schema has no logical type. */
+/**
+ * Returns the schema of a value after a cast to `type`. The new schema has no logical type. If `type` is
+ * undefined, returns `schema` unchanged.
+ */
 function castSchema(schema: DataSchema, type: CastType | undefined): DataSchema {
   if (type === undefined) return schema;
   const bare: DataSchema = { type, ...(schema.optional === true ? { optional: true } : {}) };

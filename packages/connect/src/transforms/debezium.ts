@@ -119,7 +119,7 @@ export const extractNewRecordState = defineTransform({
   },
 });
 
-/** The name of ExtractNewRecordState before Debezium 0.10. */
+/** The ExtractNewRecordState transform under the name that it had before Debezium 0.10. */
 export const unwrapFromEnvelope = defineTransform({
   name: 'UnwrapFromEnvelope',
   className: 'io.debezium.transforms.UnwrapFromEnvelope',

@@ -198,8 +198,8 @@ export const replaceField = definePartTransform({
     renames: list('new names, as old:new', { default: [] }),
     ...NULL_TO_DEFAULT,
   },
-  // Kafka 4.0 ignores these old names, and so silently keeps the fields that they were meant to remove. This
-  // transform still supports the old names.
+  // Kafka 4.0 ignores the old names `blacklist` and `whitelist`, so it silently keeps the fields that those
+  // configs should remove. This transform still supports both names.
   aliases: { blacklist: 'exclude', whitelist: 'include' },
   check({ renames }) {
     const invalid = renames.find((item) => !/^[^:]+:[^:]+$/.test(item));
@@ -278,7 +278,7 @@ function maskValue(value: unknown, schema: DataSchema | undefined, replacement: 
     if (value instanceof Map) return new Map();
     if (isPlainObject(value) && schema?.type !== 'struct') return {};
   }
-  // The message must not reveal the value.
+  // The error message must not reveal the value that was to be masked.
   const type =
     schema?.type ??
     (typeof value === 'object' ? describeValue(value).replace(/^the date.*/, 'a date') : typeof value);

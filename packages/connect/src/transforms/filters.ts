@@ -1,5 +1,5 @@
 // The transforms that drop records: Filter and TombstoneHandler. Filter drops every record that matches its
-// predicate.
+// predicate, or all records if it has no predicate.
 
 import { oneOf } from '../config/config-def.ts';
 import { DataError } from '../data/data-error.ts';

@@ -31,7 +31,7 @@ export function anchored(pattern: RegExp): RegExp {
   return new RegExp(`^(?:${pattern.source})$`, pattern.flags.replace('m', ''));
 }
 
-/** Equivalent to Java's Matcher.javaReplace, or to Matcher.replaceAll if the pattern has the `g` flag. */
+/** Equivalent to Java's Matcher.replaceFirst, or to Matcher.replaceAll if the pattern has the `g` flag. */
 export function javaReplace(text: string, pattern: RegExp, replacement: string): string {
   return text.replace(pattern, (...found: readonly unknown[]) => {
     const last = found.at(-1);

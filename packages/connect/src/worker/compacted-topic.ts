@@ -39,7 +39,7 @@ const MAX_POLL_RECORDS = 1000;
 export class CompactedTopic {
   readonly topic: string;
   readonly partitions: number;
-  /** Settles when the read loop stops. Resolves after close(), and otherwise rejects with the error. */
+  /** Settles when the read loop stops. Resolves after close(), and rejects if the read loop fails. */
   readonly ended: Promise<void>;
   readonly #producer: Producer;
   readonly #consumer: Consumer;
@@ -168,7 +168,7 @@ export class CompactedTopic {
     try {
       if (value instanceof Uint8Array) parsed = JSON.parse(Buffer.from(value).toString());
     } catch {
-      // Ignore a record that is not JSON. Neither Moldau nor Kafka Connect wrote it.
+      // Ignore a record whose value is not JSON. Neither Moldau nor Kafka Connect writes such records.
       return;
     }
     this.#onRecord(Buffer.from(key).toString(), parsed, this.#isReplay);

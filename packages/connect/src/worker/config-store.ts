@@ -31,7 +31,7 @@ export interface RestartRequest {
   readonly connector: string;
   readonly includeTasks: boolean;
   readonly onlyFailed: boolean;
-  /** The id of the only task to restart, if any. */
+  /** The id of the task to restart. If it is undefined, the request is not limited to one task. */
   readonly task?: number;
 }
 

@@ -11,7 +11,10 @@ export type State = 'RUNNING' | 'PAUSED' | 'STOPPED' | 'FAILED' | 'UNASSIGNED' |
 
 export interface StoredState {
   readonly state: State;
-  /** The error of a failed task, or the error that a running task is retrying. */
+  /**
+   * The error of a failed connector or task, or the error that a running task is retrying. Null if there is
+   * none.
+   */
   readonly trace: string | null;
   /** The worker's address, as host:port. */
   readonly worker_id: string;
@@ -57,7 +60,7 @@ export class StoredStates {
     return this.#state(taskKey(connector, task));
   }
 
-  /** Returns the status keys of a connector's active topics, by topic name. */
+  /** Returns a map from each of a connector's active topics to the key of its record in the status topic. */
   topics(connector: string): ReadonlyMap<string, string> {
     const keys = [...this.#values.keys()].filter((key) => connectorFromTopicKey(key) === connector);
     return new Map(

@@ -93,10 +93,10 @@ export function slotForTask(assignment: SlotAssignment, tasks: ReadonlyMap<numbe
 // records.
 
 export interface Leader {
-  /** The leader's address, which is also its worker id. */
+  /** The leader's address, which is also the leader's worker id. */
   readonly worker: string;
   readonly assignment: SlotAssignment;
-  /** Returns the number of tasks that a connector needs, or an error message if it cannot run. */
+  /** Returns the number of tasks that a connector needs, or an error message if the connector cannot run. */
   readonly taskCount: (connector: StoredConnector) => number | string;
 }
 

@@ -126,7 +126,7 @@ export class WorkerGroup {
       name: 'moldau-connect',
       userData: Buffer.from(worker),
       assign: (topics, members) => {
-        // Workers with the same id cannot be distinguished, so only the first one gets slots.
+        // Workers with the same id cannot be distinguished, so only the first of them gets slots.
         const memberIdByWorker = new Map(
           members.toReversed().map((member) => [workerId(member), member.memberId]),
         );

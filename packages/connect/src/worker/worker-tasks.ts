@@ -27,7 +27,10 @@ export interface WorkerTasksOptions {
 export class WorkerTasks {
   readonly #options: WorkerTasksOptions;
   readonly #tasks = new Map<string, WorkerTask>();
-  /** Tasks that were closed and have not stopped yet. */
+  /**
+   * A promise for each task that was closed but has not stopped yet, by task id. It resolves when the task
+   * has stopped.
+   */
   readonly #stopping = new Map<string, Promise<void>>();
 
   constructor(options: WorkerTasksOptions) {
@@ -46,6 +49,9 @@ export class WorkerTasks {
     for (const [name, task] of specsById) if (!this.#tasks.has(name)) this.#startTask(name, task);
   }
 
+  /**
+   * Restarts the tasks on this worker that the request selects. Does nothing unless `includeTasks` is true.
+   */
   restart({ connector, includeTasks, onlyFailed, task }: RestartRequest): void {
     if (!includeTasks) return;
     for (const workerTask of this.all) {

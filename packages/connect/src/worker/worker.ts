@@ -119,7 +119,10 @@ export class ConnectWorker {
     return this.options.kafka.cluster.clock;
   }
 
-  /** Returns true if this worker is the leader. Waits a limited time for a rebalance in progress. */
+  /**
+   * Returns true if this worker is the leader. If a rebalance is in progress, first waits up to
+   * REBALANCE_WAIT_MS for it to complete.
+   */
   async isLeader(): Promise<boolean> {
     if (!this.#group.running) await this.#waitAtMost(REBALANCE_WAIT_MS, this.#group.waitUntilStable());
     return this.#group.isLeader;
@@ -302,7 +305,7 @@ export class ConnectWorker {
     }
   }
 
-  /** Returns the number of tasks that a connector needs, or an error message if it cannot run. */
+  /** Returns the number of tasks that a connector needs, or an error message if the connector cannot run. */
   #taskCount({ config }: StoredConnector): number | string {
     const found = findRegisteredConnector(config['connector.class'], this.options.plugins);
     if (typeof found === 'string') return found;
@@ -328,7 +331,8 @@ export class ConnectWorker {
   }
 
   /**
-   * Validates a connector's config, with the worker's default converters applied.
+   * Validates a connector's config, with the worker's default converters applied, and returns the plan from
+   * which the connector can be opened.
    *
    * @throws ConfigError with every validation error
    */

@@ -51,7 +51,8 @@ export function createAdmin(config: KafkaConfig, options: AdminConfig, logger: L
       await connection.connect();
       return await call(connection.client);
     } catch (error) {
-      // Throw broker errors unwrapped, as the KafkaJS admin does, because applications check their `type`.
+      // Throw a broker's error without wrapping it, as the KafkaJS admin does, because applications check the
+      // error's `type`.
       const converted = asKafkaJSError(error);
       if (converted instanceof KafkaJSProtocolError) throw converted;
       throw asFinalError(error, connection.retry.retries, connection.retry.initialRetryTime);

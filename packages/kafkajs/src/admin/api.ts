@@ -35,9 +35,9 @@ export interface ReplicaAssignment {
 
 export interface ITopicConfig {
   topic: string;
-  /** Default: the broker's num.partitions. */
+  /** The number of partitions. Default: the broker's `num.partitions`. */
   numPartitions?: number;
-  /** Default: the broker's default.replication.factor. */
+  /** The number of replicas of each partition. Default: the broker's `default.replication.factor`. */
   replicationFactor?: number;
   replicaAssignment?: ReplicaAssignment[];
   configEntries?: IResourceConfigEntry[];

@@ -25,7 +25,10 @@ export async function fetchTopicOffsets(
   }));
 }
 
-/** Returns the first offset at or after `timestamp` in each partition, or the end offset if there is none. */
+/**
+ * Returns, for each partition, the offset of the first record whose timestamp is at or after `timestamp`.
+ * Returns the partition's end offset if there is no such record, or if `timestamp` is undefined.
+ */
 export async function fetchTopicOffsetsByTimestamp(
   client: Client,
   topic: string,

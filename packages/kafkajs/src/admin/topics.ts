@@ -100,7 +100,7 @@ const isSpecified = (value: number | undefined): boolean =>
 
 /**
  * Waits until each topic has at least the number of partitions in `counts`, and every partition has a leader.
- * Returns without an error after `timeout`.
+ * If that takes longer than `timeout` ms, returns without an error.
  */
 async function awaitLeaders(
   client: Client,
@@ -186,7 +186,12 @@ function toTopicMetadata({ name, partitions }: TopicDescription): ITopicMetadata
   };
 }
 
-/** @throws KafkaJSDeleteTopicRecordsError */
+/**
+ * Deletes the records before the given offset in each partition. Offset -1 deletes all records of the
+ * partition.
+ *
+ * @throws KafkaJSDeleteTopicRecordsError if the deletion fails for any partition
+ */
 export async function deleteTopicRecords(
   client: Client,
   topic: string,

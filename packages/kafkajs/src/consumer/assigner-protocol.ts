@@ -3,7 +3,7 @@
 //   MemberMetadata    version int16 | topics [string] | user data bytes
 //   MemberAssignment  version int16 | [topic string | partitions [int32]] | user data bytes
 //
-// Fields that later versions append are ignored.
+// The decoders ignore the fields that later protocol versions append.
 
 import { Reader, Writer } from '@moldau/protocol';
 

@@ -36,7 +36,7 @@ export type Cluster = any;
 
 export type PartitionAssigner = (config: { cluster: Cluster; groupId: string; logger: Logger }) => Assigner;
 
-/** The protocol name of KafkaJS's assigner in JoinGroup. */
+/** The protocol name of KafkaJS's round-robin assigner in JoinGroup requests. */
 export const ROUND_ROBIN = 'RoundRobinAssigner';
 
 const { MemberMetadata, MemberAssignment } = AssignerProtocol;
@@ -44,7 +44,7 @@ const NO_USER_DATA = Buffer.alloc(0);
 
 /**
  * The round-robin assigner. This implementation runs only if a custom assigner delegates to it. A consumer
- * that is configured with it uses the client's built-in assignor instead.
+ * that lists `PartitionAssigners.roundRobin` in its config uses the client's built-in assignor instead.
  */
 const roundRobin: PartitionAssigner = ({ cluster }) => ({
   name: ROUND_ROBIN,

@@ -61,7 +61,9 @@ export class BatchScheduler {
     this.#delayed.set(task, timer);
   }
 
-  /** Schedules the batches that are no longer paused. */
+  /**
+   * Call this after partitions have been resumed. Schedules the waiting batches that are no longer paused.
+   */
   resumed(): void {
     const resumed = [...this.#paused].filter((task) => !this.#hooks.isPaused(task));
     for (const task of resumed) {

@@ -56,8 +56,8 @@ export class BatchTask {
   }
 
   /**
-   * Returns a task for the unprocessed records, or undefined if the application resolved an offset outside
-   * the batch.
+   * Returns a new task for the unprocessed records. Returns undefined if no record remains, or if the
+   * application resolved an offset before the batch.
    */
   rest(): BatchTask | undefined {
     const records = this.fetched.records.filter(({ offset }) => offset >= this.next);
@@ -68,7 +68,10 @@ export class BatchTask {
     return rest;
   }
 
-  /** @throws any error from the handler */
+  /**
+   * Calls `handler` for each record. Stops early if the consumer stops, the batch becomes stale, or the
+   * partition is paused or being revoked. Rethrows any error from the handler.
+   */
   async eachMessage(handler: EachMessageHandler): Promise<void> {
     const { topic, partition } = this.fetched.partition;
     const heartbeat = (): Promise<void> => this.#heartbeat();
@@ -83,7 +86,7 @@ export class BatchTask {
     }
   }
 
-  /** @throws any error from the handler */
+  /** Calls `handler` once with the whole batch. Rethrows any error from the handler. */
   async eachBatch(handler: EachBatchHandler): Promise<void> {
     const { topic, partition } = this.fetched.partition;
     await handler({
@@ -103,8 +106,8 @@ export class BatchTask {
   }
 
   /**
-   * Publishes a span for each message to the diagnostics channel that @moldau/otel subscribes to, as the
-   * client's `run` does.
+   * Calls the handler for one message, and publishes the call to the diagnostics channel from which
+   * @moldau/otel creates spans. The Moldau consumer's `run()` does the same.
    */
   #callWithTracing(record: FetchedBytes['records'][number], call: () => Promise<void>): Promise<void> {
     const { clientId, groupId: group } = this.#host;
@@ -135,7 +138,8 @@ export class BatchTask {
    * Implements the `heartbeat()` that handlers receive. The client sends heartbeats in the background, so
    * this only reports a revocation, as KafkaJS applications expect.
    *
-   * @throws KafkaJSProtocolError with type REBALANCE_IN_PROGRESS if the partition is being revoked
+   * @throws KafkaJSProtocolError with type REBALANCE_IN_PROGRESS if the partition is being revoked or was
+   *   lost
    */
   async #heartbeat(): Promise<void> {
     if (this.revoking || this.stale) {

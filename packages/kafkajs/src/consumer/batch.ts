@@ -12,9 +12,9 @@ export type Batch = {
   isEmpty(): boolean;
   firstOffset(): string | null;
   lastOffset(): string;
-  /** The number of messages in the partition after the batch's last message. */
+  /** The number of offsets after the batch's last offset, up to the high watermark. */
   offsetLag(): string;
-  /** The number of messages in the partition after the batch's first message. */
+  /** The number of offsets after the batch's first offset, up to the high watermark. */
   offsetLagLow(): string;
 };
 

@@ -92,14 +92,17 @@ function toConsumerOptions(config: ConsumerConfig): Omit<CommonConsumerOptions, 
 // Stopping a consumer waits for its handlers, so a handler that stops its own consumer needs special
 // treatment:
 //
-// - `void consumer.disconnect().then(exit)` works as in KafkaJS. The handler returns, everything is
+// - `void consumer.disconnect().then(exit)` works as in KafkaJS. The handler returns, the offsets are
 //   committed, and then the promise resolves.
-// - `await consumer.disconnect()` would deadlock, as it does in KafkaJS. Here the promise resolves after a
-//   grace period, and the consumer stops once the handler has returned.
+// - `await consumer.disconnect()` deadlocks in KafkaJS. Here the promise resolves after a grace period, and
+//   the consumer stops once the handler has returned.
 //
 // The two cases differ only in whether the handler is still running after the grace period.
 
-/** A handler that is still running after this long is assumed to be awaiting the shutdown. */
+/**
+ * If a handler is still running this long after it stopped its own consumer, it is assumed to be awaiting
+ * that shutdown.
+ */
 const HANDLER_GRACE_MS = 1_000;
 
 /**
@@ -205,7 +208,7 @@ interface ActiveRun {
   /** Seeks requested before the group was joined. */
   readonly pendingSeeks: Map<string, TopicPartition & { readonly offset: number }>;
   joined: boolean;
-  /** When this join started, as a Unix timestamp in ms. */
+  /** When the run started to join the group, in ms since the Unix epoch. */
   joinStartedAt: number;
 }
 
@@ -367,8 +370,8 @@ class KafkaJSConsumer {
       ...toConsumerOptions(this.#options),
       assignors: this.#assignors,
       topics,
-      // If `fromBeginning` differs by topic, start at earliest and seek the other topics to latest on
-      // assignment.
+      // If `fromBeginning` differs by topic, start at earliest. On assignment, #startAtEnd() moves the
+      // partitions of topics without `fromBeginning` to latest.
       from: fromBeginning === false ? 'latest' : 'earliest',
       onRebalance: { assigned: (partitions) => this.#onAssigned(running, partitions) },
     }) as unknown as BytesConsumer;
@@ -435,8 +438,8 @@ class KafkaJSConsumer {
   }
 
   /**
-   * Seeks the partitions without a committed offset to latest. They are paused until the committed offsets
-   * are known.
+   * Seeks to latest in each of `partitions` that has no committed offset. All of `partitions` are paused
+   * until the committed offsets are known.
    */
   async #startAtEnd({ consumer }: ActiveRun, partitions: readonly TopicPartition[]): Promise<void> {
     consumer.pause(partitions);

@@ -44,6 +44,7 @@ export class OffsetTracker {
     this.#resolvedSinceCommit += messageCount;
   }
 
+  /** Whether the partition has a resolved offset, committed or not. */
   has(topicPartition: TopicPartition): boolean {
     return this.#entries.has(partitionKey(topicPartition));
   }

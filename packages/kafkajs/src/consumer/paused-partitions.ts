@@ -1,8 +1,9 @@
 // The topics and partitions that the application has paused. The state persists across rebalances.
 //
 // Invariants:
-// - The latest `pause` or `resume` that covers a partition determines its state.
-// - A topic without a partition list means all its partitions, including future ones.
+// - The latest `pause` or `resume` that covers a partition determines the partition's state.
+// - A selection without a partition list covers all partitions of its topic, including any that are added
+//   later.
 
 import { KafkaJSNonRetriableError } from '../errors.ts';
 
@@ -51,7 +52,7 @@ export class PausedPartitions {
   }
 }
 
-/** @throws KafkaJSNonRetriableError */
+/** @throws KafkaJSNonRetriableError if a selection has an invalid topic name or partition list */
 export function checkSelections(selections: readonly TopicSelection[]): void {
   for (const selection of selections) {
     if (typeof selection?.topic !== 'string' || selection.topic === '')

@@ -1,16 +1,17 @@
 // One run of a consumer, from `run` until `stop` or a crash. It polls batches from the @moldau/client
 // consumer, passes them to the application's handler, and retries failed messages. As in KafkaJS, an offset
 // is "resolved" once the application has processed its message.
-//
 //   poll ──> hold the partition ──> eachMessage / eachBatch ──> done ──> release
 //                                        └ threw ──> back off, retry from the failed message
 //                                                            └ retries exhausted ──> crash
 //
 // While a partition is held, no further batch is polled from it.
+//
 // Invariants:
 // - At most one batch per partition is processed at a time, and at most `partitionsConsumedConcurrently`
-//   overall.
-// - Before a partition is revoked, its running batch is awaited and committed.
+//   batches overall.
+// - Before a partition is revoked, the run waits for the partition's running batch. With `autoCommit`, the
+//   run then commits the resolved offsets. Both waits end at the revocation deadline.
 // - No handler is called after `stop`.
 
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -37,9 +38,8 @@ import { type FetchedBytes, toBatch } from './batch.ts';
 import { OffsetTracker, type ResolvedOffset, toStringOffsets } from './offset-tracker.ts';
 import type { PausedPartitions, TopicSelection } from './paused-partitions.ts';
 
-// AutoCommitter commits resolved offsets, one commit at a time. Calls made while a commit is in flight share
-// the next commit.
-//
+// AutoCommitter commits resolved offsets, one commit at a time. All calls to `commit()` that are made while a
+// commit is in flight share the next commit.
 // Invariants:
 // - An offset whose commit fails stays uncommitted and is included in the next commit.
 // - A failed auto-commit does not interrupt processing.
@@ -109,9 +109,8 @@ export interface ConsumerRunDeps {
 
 // StartOffsetCommitter commits the start offsets of partitions that have no committed offset. A start offset
 // is the position at which this member begins to read. Without this commit, the partition's next owner would
-// start at the latest offset. It would skip the records that failed, or that arrived while no member was
-// running.
-//
+// by default start at the latest offset. That owner would skip the records that this member failed to
+// process, and the records that arrived while no member was running.
 // Invariant: a start offset is recorded only for a partition that has no resolved offset.
 
 const POSITION_POLL_INTERVAL_MS = 50;
@@ -159,8 +158,8 @@ export class StartOffsetCommitter {
   }
 
   /**
-   * Records the partition's start offset in the tracker. Returns false if a start offset is needed but not
-   * known yet.
+   * Records the partition's start offset in the tracker, unless the partition is no longer assigned or
+   * already has a resolved offset. Returns false if a start offset is needed but not known yet.
    */
   #tryResolve(topicPartition: TopicPartition): boolean {
     const key = partitionKey(topicPartition);
@@ -253,8 +252,8 @@ export class ConsumerRun implements BatchTaskHost {
   }
 
   /**
-   * Commits the start offsets of newly assigned partitions that have no committed offset.
-   *
+   * With `autoCommit`, commits the start offsets of newly assigned partitions that have no committed offset.
+   * The commit runs in the background.
    * @param positioned resolves once the partitions are at their start positions
    */
   commitStartOffsets(partitions: readonly TopicPartition[], positioned: Promise<void>): void {
@@ -270,7 +269,9 @@ export class ConsumerRun implements BatchTaskHost {
     this.#startOffsetCommits.add(startCommit);
   }
 
-  /** Waits for running batches, then commits. */
+  /**
+   * Stops polling and waits for the running batches. With `autoCommit`, it then commits the resolved offsets.
+   */
   async stop(): Promise<void> {
     this.#stopping.abort();
     this.#scheduler.stop();
@@ -411,7 +412,8 @@ export class ConsumerRun implements BatchTaskHost {
     const { partition, nextOffset } = task.fetched;
     const rest = task.finished || task.stale || task.revoking ? undefined : task.rest();
     if (rest !== undefined) {
-      // Always use a timer. A handler that resolves nothing would otherwise starve the event loop.
+      // Use a timer even if `delayMs` is 0. Otherwise, a handler that never resolves an offset would starve
+      // the event loop.
       this.#scheduler.addLater(rest, delayMs);
       return;
     }

@@ -1,5 +1,5 @@
-// KafkaJS partitioners. A partitioner is a factory for a function that is called for every message.
-//
+// KafkaJS partitioners. A partitioner is a factory that returns a function. The producer calls that function
+// to choose the partition of each message.
 // - DefaultPartitioner uses the message's explicit partition if it has one. Otherwise it hashes the key as
 //   the Java client does. Messages without a key go round-robin to the partitions that have a leader.
 // - LegacyPartitioner does the same with the key hash of KafkaJS 1, for topics that were written with that

@@ -41,16 +41,17 @@ import {
 
 // Implements a KafkaJS transaction, which stays open between calls. A transaction of the client lasts for one
 // callback, so the adapter passes a callback that waits until the application calls `commit` or `abort`.
+//
 //   transaction() ──> callback runs ──> open ──commit──> callback returns ──> committed
 //                                         └────abort───> callback throws ──> aborted
 //
-// A client producer has fixed compression, but KafkaJS sets it per send. The first send's compression applies
-// to the whole transaction. If that compression differs from the producer's, the still-empty transaction is
-// ended and restarted on a new producer with the same transactional id.
+// A client producer has fixed compression, but KafkaJS sets it per send. The whole transaction uses one
+// codec. If the transaction's first operation is a send that requests a different codec, the adapter ends the
+// still-empty transaction. It then begins another on a new client producer with the same transactional id.
 //
 // Invariants:
 // - `commit` resolves only after the transaction is committed, and `abort` only after it is aborted.
-// - An ended transaction rejects all further calls.
+// - After the transaction has ended, every method except `isActive` rejects.
 
 /** Thrown inside the client's transaction callback to abort the transaction. */
 class AbortRequested extends Error {
@@ -58,7 +59,10 @@ class AbortRequested extends Error {
 }
 
 interface TransactionHooks {
-  /** Returns a producer with this compression, replacing the previous one if necessary. */
+  /**
+   * Returns a transactional producer that uses `codec`. If the current producer uses another codec, it is
+   * closed and replaced.
+   */
   producer(codec: CodecName): Promise<TransactionalProducer>;
   send(sender: BatchSender, batch: ProducerBatch): Promise<RecordMetadata[]>;
   readonly onEnded: () => void;
@@ -72,7 +76,8 @@ interface OpenTransaction {
 }
 
 /**
- * Begins a transaction that compresses with `codec`, unless its first send specifies another codec.
+ * Begins a transaction that compresses with `codec`, unless its first operation is a send that requests
+ * another codec.
  * @throws KafkaError if the transaction cannot begin
  */
 async function beginTransaction(codec: CodecName, hooks: TransactionHooks): Promise<Transaction> {
@@ -107,7 +112,10 @@ function toKafkaJSTransaction(
   let active = true;
   let codecFixed = false;
   let current = Promise.resolve(first);
-  /** Returns the client transaction for an operation. The first operation determines the compression. */
+  /**
+   * Returns the client transaction for a send or for `sendOffsets`. The first call fixes the transaction's
+   * codec, and later calls ignore `requested`.
+   */
   const acquire = (requested: CodecName): Promise<OpenTransaction> => {
     if (!codecFixed && requested !== codec) {
       current = current.then(async ({ completed, end }) => {
@@ -139,8 +147,8 @@ function toKafkaJSTransaction(
       const offsets = topics.flatMap(({ topic, partitions }) =>
         partitions.map(({ partition, offset }) => ({ topic, partition, offset: parseOffset(offset) })),
       );
-      // KafkaJS passes only the group id, so the coordinator cannot verify that this member still owns the
-      // partitions.
+      // KafkaJS passes only the group id, so the group coordinator cannot verify that the consumer still owns
+      // the partitions.
       const group = { groupId: consumerGroupId, generationId: -1, memberId: '', groupInstanceId: null };
       await withErrorMapping(async () => (await acquire(codec)).tx.sendOffsets(group, offsets));
     },

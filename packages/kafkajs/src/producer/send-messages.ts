@@ -26,14 +26,18 @@ interface SentRange {
 const CODECS = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const;
 export type CodecName = (typeof CODECS)[number];
 
-/** @throws KafkaJSNonRetriableError */
+/** @throws KafkaJSNonRetriableError if the compression type is unknown */
 export function toCodecName(compression: CompressionTypes = CompressionTypes.None): CodecName {
   const codec = CODECS[compression];
   if (codec !== undefined) return codec;
   throw new KafkaJSNonRetriableError(`Unknown compression type ${String(compression)}; see CompressionTypes`);
 }
 
-/** @throws KafkaJSNonRetriableError */
+/**
+ * Validates `acks` and applies the default of -1.
+ *
+ * @throws KafkaJSNonRetriableError if `acks` is invalid, or if `idempotent` is true and `acks` is not -1
+ */
 export function resolveAcks(acks: number | undefined, idempotent: boolean): -1 | 0 | 1 {
   if (acks === undefined || acks === null || acks === -1) return -1;
   if (idempotent)

@@ -38,8 +38,8 @@ export interface Codec {
    */
   decompress(bytes: Uint8Array, maxSize: number): Uint8Array;
   /**
-   * Like `compress`, but runs off the event loop unless the codec has fallen back to JavaScript. `bytes` must
-   * not change until the promise resolves.
+   * Like `compress`, but runs off the event loop. The exception is the JavaScript fallback, which a codec
+   * uses if its native library is unavailable. `bytes` must not change until the promise resolves.
    */
   compressAsync(bytes: Uint8Array, level?: number): Promise<Uint8Array>;
   /**
@@ -48,8 +48,9 @@ export interface Codec {
    */
   decompressAsync(bytes: Uint8Array, maxSize: number): Promise<Uint8Array>;
   /**
-   * Decompresses in chunks, without holding the full output in memory. A chunk is valid only until the next
-   * one is requested. Producing a chunk blocks the event loop for about a millisecond at most.
+   * Decompresses in chunks, so that the full output need not be in memory. A chunk is valid only until the
+   * next one is requested. Producing a chunk normally blocks the event loop for about a millisecond at most.
+   * Snappy yields one chunk per block, regardless of the block's size.
    * @throws CompressionError
    */
   decompressChunks(bytes: Uint8Array, maxSize: number): AsyncIterable<Uint8Array> | Iterable<Uint8Array>;

@@ -53,8 +53,9 @@ export function decompress(
 }
 
 /**
- * Like `compress`, but runs off the event loop unless the codec has fallen back to JavaScript. It is worth
- * using for inputs above about 100 KB. `bytes` must not change until the promise resolves.
+ * Like `compress`, but runs off the event loop. The exception is the JavaScript fallback, which a codec uses
+ * if its native library is unavailable. This function is worth using for inputs above about 100 KB. `bytes`
+ * must not change until the promise resolves.
  */
 export async function compressAsync(
   codec: CodecName,
@@ -76,8 +77,9 @@ export async function decompressAsync(
 }
 
 /**
- * Decompresses in chunks, for callers that read the data only once. Only a few chunks are in memory,
- * regardless of the output size. A chunk is valid only until the next one is requested.
+ * Decompresses in chunks, for callers that read the data only once. Only a few chunks are in memory at a
+ * time. A chunk is valid only until the next one is requested. Uncompressed data and raw (unframed) Snappy
+ * data are yielded as a single chunk.
  * @throws CompressionError
  */
 export async function* decompressChunks(

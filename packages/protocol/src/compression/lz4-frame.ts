@@ -18,16 +18,16 @@
 import { corrupt, tooLarge } from './codec.ts';
 import { xxh32, Xxh32 } from './xxh32.ts';
 
-// Decodes one LZ4 block. A block is a series of sequences. The last sequence ends after its literals.
-//
+// The LZ4 block format. A block is a series of sequences, each with the four parts below. The last sequence
+// ends after its literals.
 //   token      4 bits of literal length, 4 bits of match length minus 4.
 //              15 means that more length bytes follow, up to the first that is not 255
 //   literals   copied to the output
 //   offset     uint16, little-endian, at least 1: the distance back to the start of the match
 //   match      copied from earlier output. It repeats if it overlaps the bytes being written
 //
-// We decode in JavaScript instead of a native library, because decoding must stop exactly at the output
-// limit, whatever the block declares.
+// We decode in JavaScript, not with a native library, because decoding must stop exactly at the output limit,
+// regardless of the lengths that the block declares.
 
 const MIN_MATCH = 4;
 /** Up to this many bytes, a loop is faster than `copyWithin` or `set`. */

@@ -88,7 +88,9 @@ export function encodeLz4Frame(bytes: Uint8Array): Uint8Array {
   return output.slice(0, out + 4);
 }
 
-/** Frames up to this size decode in at most 2 ms, even at the maximum compression ratio. */
+/**
+ * A frame of up to this many compressed bytes decodes in at most 2 ms, even at the maximum compression ratio.
+ */
 const SMALL_FRAME_BYTES = 16 * 1024;
 
 function asBuffer(bytes: Uint8Array): Buffer {

@@ -14,7 +14,8 @@ let requireNative: Require | undefined;
 
 /**
  * Creates a `require` relative to this file, or to the main script if a CommonJS bundle has left
- * `import.meta` empty. We avoid a static import so that bundlers do not try to include native code.
+ * `import.meta` empty. The libraries are not imported statically, so that bundlers do not try to include
+ * native code.
  */
 function nativeRequire(): Require {
   const { createRequire } = process.getBuiltinModule('node:module');

@@ -60,8 +60,8 @@ export function compressSnappyBlock(bytes: Uint8Array): Uint8Array {
 }
 
 /**
- * Decompresses a raw block. The caller must first validate the declared size.
- *
+ * Decompresses a raw block. This function allocates the decompressed size that the block declares, so the
+ * caller must validate that size first.
  * @throws Error if the block is corrupt
  */
 export function decompressSnappyBlock(bytes: Uint8Array): Uint8Array {

@@ -69,7 +69,10 @@ async function* zlibChunks(
   }
 }
 
-/** Selects zlib's default level (6). The other levels are 1 to 9, as in Kafka's `compression.gzip.level`. */
+/**
+ * -1 selects zlib's default level, which is 6. Explicit levels range from 1 to 9, as in Kafka's
+ * `compression.gzip.level`.
+ */
 const GZIP_DEFAULT_LEVEL = -1;
 
 function gunzipOptions(bytes: Uint8Array, maxSize: number): ZlibOptions {

@@ -1,6 +1,5 @@
-// Reads and patches the header of a v2 record batch in place. The produce and fetch paths use only this
-// header. Fields are big-endian, at these positions from the start of the batch:
-//
+// Reads and patches the header of a v2 record batch in place. Fields are big-endian, at these positions from
+// the start of the batch:
 //    0  int64   base offset              offset of the first record. Producers send 0; the broker assigns it
 //    8  int32   length                   bytes after this field, so the batch size is 12 + length
 //   12  int32   partition leader epoch   assigned by the broker
@@ -16,13 +15,14 @@
 //   53  int32   base sequence            sequence of the first record. Wraps from 2^31-1 to 0
 //   57  int32   record count
 //   61          records                  compressed together if the batch has a codec
-//
 // The CRC excludes the base offset and leader epoch, so the broker can assign them without recomputing the
 // CRC.
 //
-// Each function takes `(bytes, at)`, where the batch starts at `at`. The caller must ensure that all 61
-// header bytes are present, for example with `checkBatch`. The functions do not allocate. They return int64
-// fields as numbers, and `checkBatch` rejects values that are not safe integers.
+// Each accessor takes `(bytes, at)`, where the batch starts at `at`. The caller must ensure that all 61
+// header bytes are present, for example with `checkBatch`. The accessors do not allocate.
+//
+// int64 fields are returned as numbers. `checkBatch` rejects values that are not safe integers. In a batch
+// from a producer, it does not check the base offset or the max timestamp, because the broker sets both.
 
 import { crc32c } from '../crc32c.ts';
 

@@ -49,7 +49,10 @@ export function completeBatchesSize(bytes: Uint8Array, at = 0, end: number = byt
   }
 }
 
-/** Whether the range is long enough for the functions in `batch-header.ts`. */
+/**
+ * Whether the range `[at, end)` is long enough for a v2 batch header, which the functions in
+ * `batch-header.ts` require.
+ */
 export function hasCompleteHeader(at: number, end: number): boolean {
   return end - at >= RECORD_BATCH_OVERHEAD;
 }

@@ -1,13 +1,10 @@
-// Validates a produced or stored batch by its header and CRC, without decoding records. Accepts any input and
-// never throws.
-//
+// Validates a produced or stored batch by its header and CRC, without decoding records. The checks never
+// throw, whatever bytes they are given.
 // The checks run in this order, and each relies on the previous ones:
-//
 //   size     the header is complete, and the batch fits into the available bytes
 //   magic    is 2
 //   CRC      matches the content
 //   fields   are consistent. A batch from a producer must meet additional rules
-//
 // The rules follow Kafka's LogValidator and DefaultRecordBatch. We also reject some invalid batches that
 // Kafka accepts: an unknown codec, a producer ID without an epoch, a transaction without a producer ID, and
 // int64 values that are not safe integers.
@@ -113,7 +110,10 @@ export const BATCH_FAILURE_ERRORS: Readonly<
  */
 export type BatchOrigin = 'producer' | 'log';
 
-/** Validates the batch in `bytes[at, end)`, including its CRC. Returns undefined if it is valid. */
+/**
+ * Validates the batch that starts at `at`, including its CRC. The batch must end at or before `end`. Returns
+ * undefined if the batch is valid.
+ */
 export function checkBatch(
   bytes: Uint8Array,
   at: number,

@@ -14,7 +14,8 @@ export const MAX_RECORD_HEADERS = 65_536;
 const decoder = new TextDecoder();
 
 /**
- * Decodes the `count` headers in `RecordCursor.headerBytes`. The values are views of `bytes`.
+ * Decodes `count` headers from `bytes`, which must come from `RecordCursor.headerBytes`. The header values
+ * are views of `bytes`.
  * @throws RecordError if `count` exceeds MAX_RECORD_HEADERS
  */
 export function readRecordHeaders(bytes: Uint8Array, count: number): RecordHeader[] {

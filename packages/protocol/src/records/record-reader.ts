@@ -112,9 +112,8 @@ export class RecordCursor {
   }
 
   /**
-   * Like `next`, but reads only `offset` and `timestamp`. It skips the rest of the record, which can contain
-   * millions of headers.
-   *
+   * Like `next`, but updates only `offset` and `timestamp`. It does not parse the rest of the record, which
+   * is slow for a record with millions of headers. Do not read the key, value or headers after this call.
    * @throws RecordError
    */
   nextTimestamp(): boolean {

@@ -23,7 +23,7 @@ export interface RecordRules {
   readonly requiresKey: boolean;
   /**
    * The allowed timestamp range, in ms. A missing timestamp (-1) is always allowed. A timestamp that is not a
-   * safe integer is always rejected.
+   * safe integer is always outside the range.
    */
   readonly minAllowedTimestamp: number;
   readonly maxAllowedTimestamp: number;
@@ -70,8 +70,10 @@ const MIN_INT32 = -(2 ** 31);
 const MAX_VARINT_SIZE = 5;
 const MAX_VARLONG_SIZE = 10;
 /**
- * Skips the headers at `at` and returns their end position. Handles only counts that fit into one byte, and
- * only short keys and values. For any other input, returns a position other than `end`.
+ * Skips the headers at `at` and returns their end position. Handles only a header count whose varint is one
+ * byte, and key and value lengths whose varints are at most two bytes. For any other input, returns a
+ * position other than `end`.
+ * @param end the end of the record
  * @param zigzagCount the first byte of the zigzag-encoded header count
  */
 function skipHeaders(bytes: Uint8Array, at: number, end: number, zigzagCount: number): number {
@@ -234,8 +236,8 @@ export class RecordValidator {
         this.#recordBytesLeft -= skipped;
         at += skipped;
       }
-      // Complete a record as soon as its last byte is consumed. Any other state at the end of a chunk is
-      // handled by the next chunk or by `finish`.
+      // Complete a record as soon as its last byte is consumed. If the chunk ends inside a record, the next
+      // chunk continues that record. If there is no next chunk, `finish` throws.
       if (this.#bytesToSkip === 0 && this.#state === RECORD_END) {
         this.#endRecord();
         return at;

@@ -2,8 +2,8 @@
 //
 // Invariants:
 // - Timers are unref'd unless `keepAlive` is set, so pending timers do not prevent the process from exiting.
-// - `defer` runs its callback after the event loop's current poll phase. Group commit relies on this to
-//   include the appends from all readable sockets.
+// - `defer` runs its callback after the event loop's current poll phase. The broker relies on this to write
+//   the log appends from all readable sockets to disk together (group commit).
 
 import type { Clock, Timer } from '../clock.ts';
 

@@ -2,7 +2,7 @@
 // connection attempt.
 //
 // Invariants:
-// - `closed` is called exactly once, as the last callback.
+// - The handler's `closed` callback is called exactly once, and no other callback follows it.
 // - After `end` or `destroy`, the handler receives only `closed`.
 
 import type net from 'node:net';
@@ -111,7 +111,7 @@ interface SocketInternals {
 export class NodeConnection implements Connection {
   /**
    * Receives the connection's events. Undefined until the `accept` callback of `listen`, or the `open`
-   * callback of `connect`, has returned it.
+   * callback of `connect`, has returned a handler.
    */
   handler: ConnectionHandler | undefined;
   tlsPeer: TlsPeer | undefined;
@@ -166,6 +166,7 @@ export class NodeConnection implements Connection {
     return this.#chunkedWriter !== undefined && (this.#socket.isPaused() || this.#socket.readableLength > 0);
   }
 
+  /** Passes received bytes to the handler. Discards them after `end` or `destroy`. */
   received(bytes: Uint8Array): void {
     if (!this.#ended) {
       this.handler?.data(bytes);

@@ -47,9 +47,9 @@ const LOCK_TIMEOUT_MS = 500;
 const PRIMARY_RESULT_CODE = 0xff;
 
 export async function acquireNodeLock(path: string, timeoutMs = LOCK_TIMEOUT_MS): Promise<DiskLock> {
-  // Create the file here, so that a missing directory or permission gives a specific error instead of
-  // SQLite's "unable to open". The `wx` flag avoids opening an existing file, because closing it would
-  // release a lock that this process holds.
+  // Create the file here, so that a missing directory or missing permission gives a specific error instead of
+  // SQLite's "unable to open". The `wx` flag avoids opening an existing file. This process might already hold
+  // a lock on that file, and closing the file would release the lock.
   await diskCall(path, 'create the lock file', (done) => {
     fs.writeFile(path, '', { flag: 'wx' }, (error) =>
       done(error?.code === 'EEXIST' ? null : error, undefined),

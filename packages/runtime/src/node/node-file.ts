@@ -26,7 +26,10 @@ export const MAX_BUFFERS_PER_WRITE = 1024;
 /** Linux writes at most 2^31 - 4096 bytes per call, and larger writes are no faster. */
 const MAX_BYTES_PER_WRITE = 1 << 30;
 
-/** The minimum size of one part of a durable write. Writes are split only at buffer boundaries. */
+/**
+ * A durable write is split into at most one part per this many bytes. Writes are split only at buffer
+ * boundaries.
+ */
 export const MIN_PART_BYTES = 1 << 20;
 /**
  * The maximum number of concurrent parts of one durable write. The libuv thread pool has four threads, and we
@@ -156,7 +159,8 @@ export class NodeFile implements DiskFile {
           await this.#fdatasync();
         }
       } catch (error) {
-        // Release the space. If that also fails, report the original error.
+        // Truncate the file to its old size, to free the space. If the truncation also fails, report the
+        // original error.
         await diskCall(this.path, 'truncate', (done) =>
           fs.ftruncate(this.#fd, oldSize, (error) => done(error, undefined)),
         ).catch(() => {});
@@ -289,8 +293,8 @@ export function splitIntoParts(buffers: readonly Uint8Array[], position: number)
 }
 
 /**
- * The arguments of one writev call. It starts at byte `offset` of buffer `index` and stays within the
- * per-call limits.
+ * The arguments of one writev call. The call starts at byte `offset` of the caller's buffer number `index`.
+ * `parts` holds the buffers to pass to writev, within MAX_BUFFERS_PER_WRITE and MAX_BYTES_PER_WRITE.
  */
 interface WritevCall {
   readonly parts: readonly Uint8Array[];

@@ -1,19 +1,16 @@
 // Implements Network with TCP through node:net.
-//
 // By default, Node allocates 64 KB for each read. We use its `onread` option to read into our own buffer,
 // which halves both receive CPU time and resident memory (docs/decisions/network-reads.md). `net.connect`
 // accepts that option but `net.createServer` does not, so we move the handle of each accepted socket to a new
 // `net.Socket`. The handle is undocumented. If it is missing, the connection falls back to `data` events.
-//
 // If the handler supplies a buffer (`ConnectionHandler.readBuffer`), data is read directly into it. This
 // saves a copy for large requests.
-//
 // On POSIX systems, all connections share one read buffer, because libuv reads and calls back synchronously.
 // On Windows, reads complete asynchronously, so each connection has its own buffer.
 //
 // Invariants:
-// - `data` returns before its buffer is reused.
-// - `closed` is called exactly once, as the last callback.
+// - A read buffer is not reused until the handler's `data` callback has returned.
+// - The handler's `closed` callback is called exactly once, and no other callback follows it.
 
 import net from 'node:net';
 import type { SecureContext } from 'node:tls';

@@ -1,6 +1,5 @@
 // Implements Random with the cryptographic generator of the operating system. A weaker generator is not
-// enough, because topic IDs, member IDs and producer epochs must not repeat across processes.
-//
+// enough, because random IDs such as topic IDs and member IDs must not repeat across processes.
 // A client uses random integers only to pick a partition, a broker or a backoff, so those integers do not
 // need to be secure. `NodeClientRandom` takes them from Math.random(). Most clients then never load
 // node:crypto, which uses 3 MB of memory.

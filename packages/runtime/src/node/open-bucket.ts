@@ -32,8 +32,9 @@ export interface BucketOptions extends S3Options {
    */
   readonly endpoint?: string | undefined;
   /**
-   * The region of the bucket. Defaults to `AWS_REGION`, the AWS profile or the region that the bucket
-   * reports, in that order.
+   * The region to try first. Defaults to `AWS_REGION`, `AWS_DEFAULT_REGION`, the AWS profile or us-east-1, in
+   * that order. If the server responds that the bucket is in another region, `openBucket` uses that region
+   * instead.
    */
   readonly region?: string | undefined;
   /**
@@ -101,9 +102,10 @@ function bucketUrl(bucket: string, endpoint: string | undefined, region: string)
 }
 
 /**
- * Checks that the bucket exists, and creates it if necessary.
+ * Checks that the bucket exists. Creates a missing bucket, or throws if `mustExist` is set.
  *
- * @returns the bucket's region if it differs from `region`, otherwise undefined
+ * @returns the bucket's region if the server rejects the request and names a region other than `region`,
+ *   otherwise undefined
  */
 async function ensureBucket(
   client: S3Client,

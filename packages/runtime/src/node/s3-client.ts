@@ -227,7 +227,7 @@ export interface S3Request {
   readonly query?: Record<string, string>;
   readonly headers?: Record<string, string>;
   readonly body?: readonly Uint8Array[];
-  /** The number of bytes sent or requested. */
+  /** The number of body bytes to send or receive. Used only to extend the timeout. */
   readonly bytes?: number;
   /** Disables retries. */
   readonly noRetry?: boolean;

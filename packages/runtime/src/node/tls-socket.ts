@@ -12,11 +12,11 @@ import type { NodeConnection } from './node-connection.ts';
 
 // Wraps an accepted socket in a TLSSocket that reads into our own buffer.
 //
-// Node allocates a buffer for each decrypted record, and garbage-collecting those costs twice as much as the
-// rest of the receive path (docs/decisions/network-reads.md). The `onread` option avoids that, but works only
-// for a TLSSocket that does not wrap another socket. So we pass no socket to the constructor, and inject the
-// accepted socket through two undocumented methods that the constructor calls. If those methods change, we
-// fall back to `data` events.
+// Node allocates a buffer for each decrypted TLS record. Garbage-collecting those buffers costs twice as much
+// as the rest of the receive path (docs/decisions/network-reads.md). The `onread` option avoids the
+// allocations, but works only for a TLSSocket that does not wrap another socket. So we pass no socket to the
+// constructor, and inject the accepted socket through two undocumented methods that the constructor calls. If
+// a Node version lacks those methods or changes their number of parameters, we fall back to `data` events.
 
 /** The maximum size of a TLS record. */
 export const TLS_RECORD_BYTES = 16 * 1024;
@@ -118,8 +118,9 @@ export function upgradeToTls(accepted: net.Socket, connection: NodeConnection, o
 
 /**
  * Limits the rate of TLS 1.3 KeyUpdate messages. Such a message is only 27 bytes, but processing it costs the
- * broker as much as a large request. No other limit applies, because the message carries no application data.
- * Node exposes key updates only as `keylog` events, so we count those events and ignore their content.
+ * broker as much as a large request. The broker's other limits do not count these messages, because they
+ * carry no application data. Node exposes key updates only as `keylog` events, so we count those events and
+ * ignore their content.
  */
 function limitKeyUpdates(socket: tls.TLSSocket, connection: NodeConnection): void {
   let keyUpdates = 0;

@@ -1,13 +1,16 @@
 // A Clock that a test advances manually.
-//
 //   setTimer(5, a)   setTimer(5, b)   setTimer(0, c)   defer(d)          advance(5):  c, d, a, b
 //
 // Callbacks run in time order. At the same instant, timers run first, in creation order, followed by deferred
-// callbacks. Simulated I/O completes through timers, so deferred callbacks run after the ready I/O, as
-// `defer` promises. A callback that is added during `advance` runs in the same call if it becomes due.
+// callbacks. Simulated I/O completes through timers, so deferred callbacks run after the ready I/O, as the
+// Clock interface requires. A callback that is added during `advance` runs in the same call if it becomes
+// due.
+//
 // `advance` is synchronous, so promises do not settle between callbacks. To test asynchronous code, use
 // SimulatedScheduler, which calls `runOne` and lets promises settle after each callback.
-// Time is stored as integer microseconds, so that equal times compare as equal.
+//
+// Time is stored as integer microseconds, so that floating-point rounding cannot make equal times differ.
+//
 // Invariants:
 // - The same calls always produce the same callback order.
 // - `monotonic` never decreases.

@@ -1,11 +1,10 @@
 // Simulated connections. A SimulatedConnection is one end of a connection, and a SimulatedPipe carries the
 // bytes in one direction. Each end has these states:
-//
 //   opening --handler set--> open --end()--> ending --all sent--> closed
 //                             |  \--peer closed, reset, destroy()------^
 //
-// Invariants: `closed` is called exactly once, as the last callback, and never synchronously from a
-// Connection method.
+// Invariant: the handler's `closed` callback is called exactly once, unless the process at that end crashes.
+// It is the last callback, and it is never called synchronously from a Connection method.
 
 import type { Address, Connection, ConnectionHandler } from '../network.ts';
 import type { SeededRandom } from './seeded-random.ts';

@@ -1,5 +1,5 @@
-// An in-memory Disk that provides only the guarantees of the interface. All faults are derived from a seed.
-//
+// An in-memory Disk that provides only the guarantees of the Disk interface. All faults are derived from a
+// seed.
 // Power loss (`powerCut`) affects all changes since the last sync, independently for each file:
 // - Each 512-byte sector reverts to its durable content, or to its content after any one of the writes to it.
 //   So writes can be kept, lost, torn at sector boundaries or reordered across sectors.
@@ -9,26 +9,23 @@
 //   names are independent: a synced file can lose its name, and a name can refer to an empty file.
 //   `makeDirectory` does not sync the parent.
 // - A random prefix of each in-flight write is applied. That prefix counts as unsynced.
-//
 // A process crash (`processCrash`) keeps all written data, but does not sync it, so a later power loss can
 // still drop it. A random prefix of each in-flight write is applied.
-//
 // After a power loss or a crash, calls from the old process have no effect and never settle, and its locks
 // are released. `restart` returns the disk for the next process.
 //
 // Runtime faults (`faults`) can be scheduled for any operation or occur at a given rate:
-// - A failed write applies a random prefix.
-// - After a failed sync, a random subset of the unsynced sectors is on the device, as after a power loss. All
-//   of them are marked clean anyway, so the next sync succeeds without writing them. Reads return either the
-//   cached bytes or the bytes on the device.
-// - On a full disk (`setCapacity`), a write that grows a file can write a prefix before it fails. Overwrites
-//   always succeed. A file uses its full size, including holes. A removed file uses space until it is closed.
-// - A flipped bit (`flipBit`) is permanent, and reads do not report it.
+// - A failed write applies a random prefix of its bytes.
+// - After a failed sync, a random subset of the unsynced sectors is on the device, as after a power loss. The
+//   other sectors are marked clean too, so the next sync succeeds without writing them. Reads return either
+//   the cached bytes or the bytes on the device.
+// - On a full disk (`setCapacity`), a write that grows a file can write a prefix before it fails. An
+//   overwrite never runs out of space. A file uses its full size, including holes. A removed file uses space
+//   until it is closed.
+// - A flipped bit (`flipBit`) is permanent. Reads return the corrupt byte without an error.
 // - Latencies can be set and scaled.
-//
 // With a scheduler, each operation takes effect after a random latency, so concurrent operations complete in
 // any order. Without one, operations complete in call order after one microtask.
-//
 // Invariant: data covered by a successful sync survives every power loss.
 
 import assert from 'node:assert/strict';

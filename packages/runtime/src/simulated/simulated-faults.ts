@@ -1,5 +1,5 @@
 // Fault injection for a simulated device or service: scheduled failures, random failures at a given rate, and
-// latency. Subclasses define the operations and error codes.
+// latency. The type parameters define the operations and error codes of that device or service.
 
 import type { SeededRandom } from './seeded-random.ts';
 import type { Latency } from './simulated-scheduler.ts';

@@ -211,9 +211,9 @@ export class SimulatedFileContent {
   }
 
   /**
-   * Fails a sync that covers all changes up to `sequence`. A random part of those changes reaches the device,
-   * as in a power loss. All of them are marked clean, so no later sync writes them.
-   * @param evicted whether the page cache drops the changes. If false, reads still return them.
+   * Fails a sync that covers all changes up to `sequence`. A random part of the covered changes reaches the
+   * device, as in a power loss. The rest is marked clean too, so no later sync writes it.
+   * @param evicted whether the page cache drops the covered changes. If false, reads still return them.
    */
   failSync(sequence: number, random: SeededRandom, evicted: boolean): void {
     const covered = this.#takePending(sequence);

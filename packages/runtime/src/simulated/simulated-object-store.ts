@@ -121,8 +121,9 @@ export class SimulatedObjectStore implements ObjectStore {
         throw new ObjectStoreError('EXISTS', `Object ${key} already exists (simulated)`);
       }
       const digest = hash('sha1', sent);
-      // Only unconditional writes are checked. Conditional writers compete for a key with different bytes. A
-      // late conditional write can then succeed if the winner's object has since been deleted.
+      // Check for key reuse only in unconditional writes. Conditional writers race to create the same key
+      // with different bytes. If the winner's object is deleted, a late write from another writer can still
+      // succeed, which is not a caller bug.
       if (options.ifAbsent !== true)
         assert.equal(
           this.#digestsByKey.get(key) ?? digest,
@@ -186,8 +187,10 @@ export class SimulatedObjectStore implements ObjectStore {
   }
 
   /**
-   * @param effect applies the request. If `complete` is false, it is free to apply only a part of the
-   *   request.
+   * Simulates one request, with its latency and any injected fault.
+   *
+   * @param effect applies the request to the store. Its `complete` argument is false for a LOST or LATE
+   *   request, in which case `effect` may apply only part of the request.
    */
   #request<T>(operation: ObjectOperation, key: string, effect: (complete: boolean) => T): Promise<T> {
     this.requests[operation] += 1;

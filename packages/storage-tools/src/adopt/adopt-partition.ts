@@ -1,16 +1,14 @@
 // Imports ("adopts") one Kafka partition (the source) into a Moldau data directory (the target), and builds
 // the partition's entry for Moldau's checkpoint file.
-//
 //   *.log                            copied or hard-linked. Moldau appends only to new segments
 //   *.index *.timeindex *.txnindex   rebuilt from the batches
 //   *.snapshot                       the two newest that are readable and not beyond the log end are copied
 //   leader-epoch-checkpoint          the epochs up to the log end are copied
 //   *.cleaned *.deleted ...          skipped
 //
-// After a clean shutdown of Kafka, any invalid byte or unexpected end offset is corruption. After an unclean
-// shutdown, the log is truncated at the first invalid batch, as in Kafka's own recovery, but never below the
-// recovery point.
-//
+// If Kafka shut down cleanly, the import fails at an invalid batch, or if the log ends before the recorded
+// end offset. After an unclean shutdown, the imported log is truncated at the first invalid batch, as in
+// Kafka's own recovery. If that batch is below the recovery point, the import fails instead.
 // Invariants:
 // - The source is never modified.
 // - All written files and directory entries are synced before `adoptPartition` resolves.
@@ -577,8 +575,9 @@ class PartitionImporter {
   }
 
   /**
-   * Returns the partition's leader epochs. Uses Kafka's `leader-epoch-checkpoint` if it agrees with the
-   * batches. Otherwise derives the epochs from the batches.
+   * Returns the partition's leader epochs. Uses Kafka's `leader-epoch-checkpoint` if that file is valid and
+   * its last epoch before `endOffset` is at least the last epoch in the batches. Otherwise derives the epochs
+   * from the batches.
    */
   async #epochs(endOffset: number): Promise<readonly EpochEntry[]> {
     const fromBatches = this.scan.epochs.entries;

@@ -1,15 +1,12 @@
-// `moldau adopt` imports the topics of a stopped Kafka node (the source) into a data directory (the target)
-// and preserves their offsets.
-//
+// `moldau adopt` imports the topics of one or more stopped Kafka nodes (the source) into a data directory
+// (the target) and preserves their offsets.
 // 1. Lock the source directories, read their metadata and build a plan.
 // 2. Lock the data directory. Check for conflicting topics and for free space.
 // 3. Write and sync every partition under `<data>/adopting/`.
 // 4. Add the partitions to `logs/checkpoint` and move their directories into `logs/`.
 // 5. Create all topics in one metadata change. This commits the adoption.
-//
 // If the command is interrupted before step 5, the next broker startup removes the staged files and any
 // partitions that have no topic.
-//
 // Invariants:
 // - The source is never modified.
 // - After a crash at any point, the target has either all of the topics or none.
@@ -94,9 +91,9 @@ const SPACE_RESERVE_BYTES = 64 * 1024 * 1024;
 const DEFAULT_INDEX_INTERVAL_BYTES = 4096;
 
 /**
- * Imports the selected topics.
+ * Imports the selected topics. If the import fails before it creates the topics, the target has none of them.
  *
- * @throws AdoptError, DataDirectoryError, MetadataError, LogError or DiskError. The target is then unchanged.
+ * @throws AdoptError, DataDirectoryError, MetadataError, LogError or DiskError
  */
 export async function adopt(options: AdoptOptions): Promise<AdoptReport> {
   const { disk, from, data } = options;
@@ -130,8 +127,8 @@ function checkPaths(from: readonly string[], data: string): void {
 }
 
 /**
- * Reads each node's copy of the KRaft metadata log, and returns the metadata of the copy with the highest end
- * offset.
+ * Reads the KRaft metadata log in each of `dirs` that has one, and returns the metadata from the log with the
+ * highest end offset. Returns undefined if all nodes ran in ZooKeeper mode and there is no such log.
  */
 async function newestMetadata(
   disk: Disk,

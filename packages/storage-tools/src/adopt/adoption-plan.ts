@@ -20,7 +20,10 @@ export interface AdoptionSelection {
   readonly withoutGroups: boolean;
   /** If true, a partition that is in none of the directories is created empty. */
   readonly allowMissing: boolean;
-  /** If true, missing segments are also accepted in topics that are not compacted. */
+  /**
+   * If true, an offset gap between two segments is accepted in any topic. Otherwise it is accepted only in
+   * compacted topics.
+   */
   readonly allowGaps: boolean;
 }
 

@@ -17,7 +17,10 @@ export class CommittedGroups {
     return this.#commits.size;
   }
 
-  /** Reads the segments of one partition in offset order. Undecodable records are skipped. */
+  /**
+   * Reads the segments of one partition in offset order. If a record cannot be decoded, the rest of its batch
+   * is skipped.
+   */
   async read(disk: Disk, directory: string): Promise<void> {
     if (!(await disk.exists(directory))) return;
     const segmentNames = (await disk.list(directory))

@@ -152,7 +152,8 @@ const SKIP_REASONS: Readonly<Record<string, string>> = {
 };
 
 /**
- * Takes a shared lock that keeps Kafka from starting, without writing to the directory.
+ * Takes a shared lock on the directory's `.lock` file, which keeps Kafka from starting. Never writes to the
+ * directory, so it takes no lock if that file does not exist.
  * @throws DiskError, or AdoptError `RUNNING` if Kafka is running
  */
 export async function lockKafkaLogDir(disk: Disk, path: string): Promise<DiskLock> {

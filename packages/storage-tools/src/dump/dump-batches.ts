@@ -288,7 +288,11 @@ class WalDump {
     return this.#corruptions;
   }
 
-  /** Returns the header at `position` if it is valid and belongs to the file's current epoch. */
+  /**
+   * Returns the frame header at `position`, or undefined if it is invalid or stale. A header is stale if its
+   * epoch differs from that of the last dumped frame, or if its sequence number is not higher than that
+   * frame's.
+   */
   async #readHeader(position: number): Promise<FrameHeader | undefined> {
     const fixed = new Uint8Array(FRAME_FIXED_BYTES);
     if ((await this.#file.read(fixed, position)) < fixed.length) return undefined;

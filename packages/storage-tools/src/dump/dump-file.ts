@@ -134,7 +134,8 @@ class IndexEntryReader {
         ? [block.readUInt32BE(at), block.readUInt32BE(at + 4)]
         : [block.readUInt32BE(at + 8), Number(block.readBigInt64BE(at))];
     // Consecutive entries of a time index can be equal, because Kafka sometimes repeats the last entry when
-    // it closes a segment. The first entry of a time index can also have offset 0.
+    // it closes a segment. The first entry can have relative offset 0, so it counts as unused space only if
+    // both of its fields are 0.
     const isInOrder =
       this.#kind === 'index'
         ? offset > this.#offset && positionOrTimestamp > this.#positionOrTimestamp

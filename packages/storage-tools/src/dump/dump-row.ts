@@ -57,7 +57,10 @@ function toJsonValue(value: DumpValue | undefined): unknown {
 
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-/** Decodes the bytes if they are UTF-8 without control characters. */
+/**
+ * Returns the bytes as text. Returns undefined if they are not valid UTF-8, or if they contain an ASCII
+ * control character other than tab, line feed or carriage return.
+ */
 function decodeText(bytes: Uint8Array): string | undefined {
   try {
     const text = decoder.decode(bytes);

@@ -61,7 +61,10 @@ function withoutLeader({ leaderEpoch, replicas }: PartitionImage): PartitionImag
   return { leader: NO_LEADER, leaderEpoch, replicas, isr: [] };
 }
 
-/** Returns the changes for everything except topics. */
+/**
+ * Returns the metadata changes that `topicChanges` leaves out: configs, feature levels, quotas, ACLs,
+ * credentials, producer IDs and the cluster ID.
+ */
 function remainingMetadataChanges(source: MetadataImage, target: MetadataImage): MetadataChange[] {
   const levels = new Map([
     ...Array.from(target.features.keys(), (name) => [name, 0] as const),
@@ -248,8 +251,8 @@ class Migration {
     const partition = new Partition(id, { ...config, log: logConfig }, clock);
     const { leaderEpoch } = this.#image.topics.get(id.topic)!.partitions[id.partition]!;
     const open = () => logs.open(id, logConfig, partition.observer, leaderEpoch);
-    // Retry once if the open is fenced. A delayed SQL statement from an interrupted migration uses the same
-    // leader epoch, and might reach the database only now.
+    // Retry once if opening the log fails with FENCED. A delayed SQL statement from an interrupted migration
+    // might reach the database only now. It uses the same leader epoch, so it can fence this attempt.
     const opened = await open().catch((error: unknown) => {
       if (error instanceof LogError && error.code === 'FENCED') return open();
       throw error;

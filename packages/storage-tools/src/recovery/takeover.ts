@@ -43,8 +43,8 @@ const EPOCH_MARGIN = 1000;
 /** An upper bound on the number of producer ids that a cluster allocates during one generation. */
 const PRODUCER_IDS_PER_GENERATION = 2 ** 20;
 /**
- * How many generation intervals to wait for the old brokers to notice the takeover. They check the bucket
- * once per interval.
+ * How long to wait for the old cluster's brokers to notice the takeover, as a multiple of the interval
+ * between two generations. Those brokers check the bucket once per interval.
  */
 const FENCING_INTERVALS = 2;
 
@@ -70,8 +70,8 @@ export interface TakeoverReport {
   readonly databaseGeneration: number;
   readonly bucketGeneration: number;
   /**
-   * True if the takeover loses no records: the database already owns the bucket, or it has everything up to
-   * the old cluster's shutdown.
+   * True if the takeover loses no records. That is the case if the database already owns the bucket, or if
+   * the old cluster has shut down and the database has all of its records.
    */
   readonly lossless: boolean;
   /**
@@ -81,7 +81,11 @@ export interface TakeoverReport {
   readonly lost: readonly LostRange[];
   /** Hosts of the brokers that are running on this database. */
   readonly runningHosts: readonly string[];
-  /** The number of objects that only the old cluster referenced. They are deleted after a grace period. */
+  /**
+   * The number of objects that the takeover marked for deletion because this database does not reference
+   * them. They are deleted after a grace period. No objects are marked if another cluster shares the bucket
+   * prefix.
+   */
   readonly orphanedObjects: number;
 }
 
@@ -122,7 +126,8 @@ export async function takeOver(context: RecoveryContext, acceptDataLoss: boolean
     changes: epochAndProducerIdChanges(image, known, generation),
     response: undefined,
   }));
-  // Safety does not depend on this wait. It lets the old brokers exit before their objects are listed.
+  // Give the old cluster's brokers time to exit, so that the search for orphans below also finds the last
+  // objects that they wrote. Safety does not depend on this wait.
   if (head?.idle === false) await sleep(clock, FENCING_INTERVALS * head.intervalMs);
   const hasOtherClusters = (await otherClusters(objects, storeId)).length > 0;
   const orphanedObjects = hasOtherClusters ? 0 : await markOrphansForDeletion(database, objects);

@@ -32,8 +32,8 @@ const PAGE_ROWS = 1000;
 /** The maximum number of concurrent reads. It is low because one row can refer to 32 MB of batches. */
 const CONCURRENT_READS = 4;
 /**
- * The maximum number of attempts of one check. A single bad response does not prove that an object is
- * corrupt.
+ * The maximum number of times to read a range that appears truncated or corrupt. A single bad response does
+ * not prove that the object is damaged.
  */
 const READ_ATTEMPTS = 3;
 const SCAN_TIMEOUT_MS = 600_000;
@@ -117,7 +117,8 @@ const JOURNAL: Statement = {
 };
 
 /**
- * Reads the next page of `batches`. $1 and $2 are the log ID and base offset of the previous page's last row.
+ * Reads the next page of `batches`. $1 and $2 are the `partition_id` and `base_offset` of the previous page's
+ * last row.
  */
 const ROWS: Statement = {
   name: 'verify_rows',
@@ -340,8 +341,8 @@ interface PartitionRow {
 }
 
 /**
- * Converts findings to unreadable ranges. Joins adjacent findings that have the same problem, and omits
- * deleted offsets.
+ * Converts findings to unreadable ranges. Joins adjacent findings that have the same problem. Omits deleted
+ * partitions, and offsets below the log start offset.
  */
 function toRanges(
   findings: readonly Finding[],

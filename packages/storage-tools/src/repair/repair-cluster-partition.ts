@@ -71,7 +71,7 @@ interface InclusiveOffsetRange {
 }
 
 export interface UnreadableRow {
-  /** The partition's id in PostgreSQL, not its Kafka partition index. */
+  /** The partition's `id` in the PostgreSQL table `partitions`, called `logId` elsewhere in this file. */
   readonly partition: number;
   readonly row: Span & Pick<RowLocation, 'object'>;
   /** The row's bytes, as they are stored. Empty if the object is missing. */
@@ -167,8 +167,8 @@ const REBUILT_ROW_BYTES = 256 * 1024;
 
 const statement = (text: string): Statement => ({ name: '', text });
 /**
- * Locks the partition's row. This blocks compaction, retention and the background merging of rows in
- * `batches`.
+ * Locks the partition's entry in the `partitions` table. This blocks compaction, retention and the background
+ * merging of rows in `batches`.
  */
 const LOCK = statement(
   'select start_offset as start from partitions where id = $1 and not deleted for update',

@@ -35,7 +35,7 @@ export interface CorruptPartition {
   readonly endOffset: number;
   readonly lost: readonly OffsetSpan[];
   readonly problems: readonly string[];
-  /** True if the partition was repaired and is online again. */
+  /** True if the partition was repaired, so that the broker can serve it after the next startup. */
   readonly repaired: boolean;
 }
 

@@ -81,7 +81,10 @@ interface StorageStatus {
   readonly endedObjects: number;
   /** The size of the whole database, including indexes. */
   readonly databaseBytes: number;
-  /** The approximate number of PUT requests since PostgreSQL's statistics were reset. */
+  /**
+   * The approximate number of objects written to object storage since PostgreSQL's statistics were last
+   * reset.
+   */
   readonly objectsWritten: number;
   /** When PostgreSQL's statistics were last reset, in ms since the Unix epoch. Null if they never were. */
   readonly countedSinceMs: number | null;

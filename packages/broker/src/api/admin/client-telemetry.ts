@@ -20,7 +20,7 @@ import type { ClientIdentity } from '../../observability/client-metrics/subscrip
 import type { RequestContext } from '../context.ts';
 import { defineApi } from '../define-api.ts';
 
-/** Returns the client attributes that subscriptions match against. */
+/** Returns the client attributes that a client metrics subscription can match on. */
 function toClientIdentity(
   clientInstanceId: Uint8Array,
   { clientId, clientHost, connection }: RequestContext,

@@ -119,8 +119,8 @@ export const describeQuorum = defineApi<DescribeQuorumRequest, DescribeQuorumRes
   guard: requireClusterOperation(AclOperation.DESCRIBE, () => newDescribeQuorumResponse(CLUSTER_DENIAL)),
   async handle(broker, { apiVersion, connection }, { topics: requested }) {
     const noErrorFields = apiVersion >= QUORUM_NODES_VERSION ? { errorMessage: '' } : {};
-    // As in Kafka, the request must name only the metadata partition. Otherwise every requested partition
-    // fails.
+    // As in Kafka, the request must name only partition 0 of the metadata topic. Otherwise every requested
+    // partition fails.
     const [only] = requested;
     const metadataOnly =
       requested.length === 1 &&
@@ -173,8 +173,8 @@ function describeQuorumState({ metadata: { image }, clock }: BrokerContext, apiV
 }
 
 /**
- * Returns the node of the only voter. The node has the broker's address, because there is no controller
- * listener.
+ * Returns a list with one node, the only voter, or an empty list if no broker is registered. The node has the
+ * voter's broker address, because Moldau has no controller listener.
  */
 function getVoterNodes(image: MetadataImage) {
   const leader = image.brokers.get(getControllerId(image));
@@ -233,9 +233,8 @@ export const unregisterBroker = defineApi<UnregisterBrokerRequest, UnregisterBro
 
 // UnregisterController (Kafka 4.4) removes the registration of a decommissioned KRaft controller.
 //
-// Moldau has no controller registrations. DescribeQuorum reports one broker as the only voter, so the
-// responses are those of a Kafka cluster with one controller. No request succeeds, so there is no change to
-// audit.
+// Moldau has no controller registrations. DescribeQuorum reports one broker as the only voter, so this API
+// responds like a Kafka cluster with one controller. Every request fails, so there is no change to audit.
 
 export const unregisterController = defineApi<UnregisterControllerRequest, UnregisterControllerResponse>({
   request: unregisterControllerRequest,

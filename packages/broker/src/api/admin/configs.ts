@@ -362,7 +362,11 @@ interface ConfigResourceRef {
   readonly resourceName: string;
 }
 
-/** Topic and group configs need a permission on that resource. All other configs need one on the cluster. */
+/**
+ * Returns true if the client may perform `operation` on the resource's configs. For a topic or group, the
+ * client needs the permission on that topic or group. For any other resource, it needs the permission on the
+ * cluster.
+ */
 function isResourceAuthorized(
   acl: RequestAuthorizer,
   operation: number,
@@ -393,8 +397,9 @@ function toResourceDenial({ resourceType, resourceName }: ConfigResourceRef) {
 }
 
 /**
- * Creates the ACL check for a share group's dead-letter topic, as configured after the change. The API's
- * `guard` cannot do this check, because it sees only the request and not the resulting config.
+ * Creates the ACL check for the dead-letter topic that a share group will have after the config change. The
+ * API's `guard` cannot do this check, because a guard sees only the request and not the resulting config.
+ * Returns undefined if no authorizer is configured.
  */
 function createDeadLetterAuthorizer(
   { access, audit, config }: BrokerContext,

@@ -1,9 +1,8 @@
-// DescribeProducers (KIP-664): the active producers of a partition.
+// DescribeProducers (KIP-664): returns the active producers of a partition.
 //
-// Every replica responds, because `kafka-transactions.sh find-hanging --broker-id N` queries a broker for all
-// partitions that it replicates. In cluster mode, only the leader has the producer state, so a follower
-// forwards the request to the leader.
-//
+// Any replica of the partition can serve this request, because `kafka-transactions.sh find-hanging
+// --broker-id N` asks broker N about all partitions that it replicates. In cluster mode, only the leader has
+// the producer state, so a follower forwards the request to the leader.
 // Invariants: a request from another broker is never forwarded, so stale metadata cannot cause a loop.
 import { ErrorCode } from '@moldau/protocol';
 import {
@@ -66,8 +65,8 @@ export const describeProducers = defineApi<DescribeProducersRequest, DescribePro
 });
 
 /**
- * Asks the leaders about the partitions that this broker follows. Overwrites the NOT_LEADER_OR_FOLLOWER
- * errors in `partitions` with the leaders' responses.
+ * For each entry of `partitions` that has the error NOT_LEADER_OR_FOLLOWER although this broker is a replica,
+ * queries the partition's leader and overwrites the entry with the leader's response.
  */
 async function completeFromLeaders(
   { brokerId, metadata, peers }: BrokerContext,

@@ -49,8 +49,8 @@ export const describeTopicPartitions = defineApi<
     const { topics } = broker.metadata.image;
     const cursor = request.cursor;
     const response = newDescribeTopicPartitionsResponse();
-    // As in Kafka, an unknown topic does not count towards the request's `responsePartitionLimit`. It does
-    // count towards the broker's `max.request.partition.size.limit`.
+    // As in Kafka, an unknown topic does not count towards the request's `responsePartitionLimit`. An unknown
+    // topic does count as one partition towards the broker's `max.request.partition.size.limit`.
     let remainingBrokerLimit = broker.config.maxRequestPartitionSizeLimit;
     let remaining = Math.max(
       1,

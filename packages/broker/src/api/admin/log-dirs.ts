@@ -130,7 +130,10 @@ export const describeLogDirs = defineApi<DescribeLogDirsRequest, DescribeLogDirs
   },
 });
 
-/** Returns undefined if the directory is missing or unreadable. */
+/**
+ * Returns the free and total disk space of the log directory, or undefined if the directory is missing or
+ * unreadable.
+ */
 async function getDiskSpace({
   logs,
   logger,

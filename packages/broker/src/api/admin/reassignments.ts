@@ -1,5 +1,5 @@
 // AlterPartitionReassignments and ListPartitionReassignments (KIP-455), and ElectLeaders (KIP-183). See
-// controller/partitions.ts for how reassignment works in Moldau.
+// metadata/controller/partitions.ts for how reassignment works in Moldau.
 import {
   alterPartitionReassignmentsRequest,
   type AlterPartitionReassignmentsRequest,
@@ -109,7 +109,10 @@ export const listPartitionReassignments = defineApi<
 
 const TOP_LEVEL_ERROR_VERSION = 1;
 
-/** Elects the preferred replica (KIP-183), or any replica if the partition has no leader (KIP-460). */
+/**
+ * A preferred election makes the preferred replica the leader (KIP-183). An unclean election picks any
+ * replica for a partition that has no leader (KIP-460).
+ */
 export const electLeaders = defineApi<ElectLeadersRequest, ElectLeadersResponse>({
   request: electLeadersRequest,
   response: electLeadersResponse,

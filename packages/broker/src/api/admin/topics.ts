@@ -204,16 +204,18 @@ const DELETE_BY_ID_VERSION = 6;
 const DELETE_TOPICS_STRICT_QUOTA_VERSION = 5;
 
 /**
- * The ACL check. DELETE on the cluster covers all topics. A missing topic is reported as unknown only if the
- * client may describe it.
+ * The ACL check of DeleteTopics. DELETE on the cluster covers all topics. If the client may not delete a
+ * named topic and the topic does not exist, the topic is reported as unknown only if the client may describe
+ * it.
  */
 const deleteTopicsGuard: Guard<DeleteTopicsRequest, DeleteTopicsResponse> = (acl, request) => {
   const { topics, topicNamesById } = acl.broker.metadata.image;
   const canDeleteAny = acl.allowsCluster(AclOperation.DELETE);
   const canDelete = (name: string): boolean => canDeleteAny || acl.allowsTopic(AclOperation.DELETE, name);
   const canDescribe = (name: string): boolean => canDeleteAny || acl.allowsTopic(AclOperation.DESCRIBE, name);
-  // The guard reports a missing topic itself. If the name were passed to the handler, the topic could be
-  // created in the meantime and then deleted without permission.
+  // If the client may not delete a topic, the guard builds the error even if the topic does not exist. If the
+  // name were passed to the handler, the topic could be created in the meantime and then deleted without
+  // permission.
   const errorForName = (name: string) =>
     newDeletableTopicResult({
       ...(!topics.has(name) && canDescribe(name) ? UNKNOWN_NAME : TOPIC_DENIAL),

@@ -1,10 +1,12 @@
 // Delayed fetches (long polls), the equivalent of Kafka's fetch purgatory. A delayed fetch is woken by one of
 // its partitions or by its timeout.
+//
 // Invariants:
 // - A delayed fetch ends exactly once, and then holds no resources.
 // - At most `maxFetches` fetches wait. Any further fetch completes immediately with the available records.
-// - Once the waiting fetches watch `maxPartitions` partitions, a new fetch may wait only if it needs no more
-//   than an equal share of that limit.
+// - A fetch that would raise the total number of watched partitions above `maxPartitions` may wait only if
+//   its own partition count is at most `maxPartitions` divided by the number of waiting fetches, including
+//   itself.
 import type { Clock, Timer } from '@moldau/runtime';
 import type { PartitionWaiter } from '../../partition/partition-observer.ts';
 
@@ -70,8 +72,8 @@ export class DelayedFetch implements PartitionWaiter {
   readonly #onEnd: () => void;
   #wakeupScheduled = false;
   /**
-   * True if a wakeup arrived while the fetch was reading. The fetch must then read again, because the new
-   * records may be in a partition that it had already read.
+   * True if a wakeup arrived while the Fetch handler was reading partitions instead of awaiting `next()`. The
+   * handler must then read again, because the new records may be in a partition that it had already read.
    */
   #missedWakeup = false;
   #endReason: WakeReason | undefined;

@@ -19,7 +19,10 @@ import type { FetchLimits, FetchPass, TargetRead } from './read-targets.ts';
 /** From this version, the response can name the current leader (KIP-951). */
 const CURRENT_LEADER_VERSION = 16;
 
-/** Builds the response. If the caller sends the response, it must also call `recordResponseInSession`. */
+/**
+ * Builds the response. If the fetch has a session and the caller sends this response, the caller must also
+ * call `recordResponseInSession`.
+ */
 export async function buildFetchResponse(
   broker: BrokerContext,
   context: RequestContext,

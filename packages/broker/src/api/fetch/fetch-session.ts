@@ -51,20 +51,21 @@ export class FetchSession {
 
 // The fetch sessions of one broker. Sessions are only an optimization: a client without a session sends full
 // fetches, and a client whose session is evicted creates a new one. The broker can therefore drop a session
-// when its connection closes, and can limit the cache:
+// when the session's connection closes, and can limit the cache:
 // - The number of sessions is limited to `max.incremental.fetch.session.cache.slots` in total, and to
 //   MAX_SESSIONS_PER_CONNECTION for each connection.
-// - The number of partitions is limited to a total derived from `moldau.memory.max.bytes`. One session may
-//   hold a quarter of that total.
+// - The number of partitions in all sessions is limited to a total derived from `moldau.memory.max.bytes`.
+//   One session may hold at most a quarter of that total.
+//
 // Invariants:
 // - There are never more sessions than slots.
-// - A session used within the last two minutes is evicted for a smaller session only if its client holds more
-//   than a fair share of the slots (resources/fair-pool.ts).
+// - When all slots are taken, a new session evicts a larger session that was used within the last two minutes
+//   only if the larger session's client holds more than a fair share of the slots (resources/fair-pool.ts).
 // - When there are too many partitions, the largest session is evicted first.
 
 /**
- * Kafka's `min.incremental.fetch.session.eviction.ms`. Any new session may evict a session that has been idle
- * for this long.
+ * Kafka's `min.incremental.fetch.session.eviction.ms`. When all slots are taken, any new session may evict a
+ * session that has been idle for longer than this.
  */
 export const SESSION_EVICTION_MS = 120_000;
 /**
@@ -73,7 +74,7 @@ export const SESSION_EVICTION_MS = 120_000;
  */
 export const MAX_SESSIONS_PER_CONNECTION = 8;
 
-/** A session belongs to the connection that used it last. */
+/** The client connection that owns a fetch session. A session belongs to the connection that used it last. */
 export interface SessionOwner extends PoolClient {
   onClosed(callback: () => void): () => void;
 }
@@ -97,8 +98,9 @@ export class FetchSessionCache {
   readonly #sessionsByConnection = new Map<object, ConnectionSessions>();
   readonly #connectionBySession = new Map<FetchSession, object>();
   /**
-   * The weight that each session contributes to `#partitions`. A weight is memory use, in units of one
-   * partition. After a session changes, its entry is out of date until `touch` is called.
+   * The weight that each session contributes to `#partitions`. A session's weight is its memory use divided
+   * by the memory use of one partition. After a session changes, its entry is out of date until `touch` is
+   * called.
    */
   readonly #sizes = new Map<FetchSession, number>();
   readonly #slots = new FairPool<FetchSession>();
@@ -113,7 +115,10 @@ export class FetchSessionCache {
     return this.#sessions.size;
   }
 
-  /** The total weight of all sessions, in partitions. */
+  /**
+   * The total memory use of all sessions, expressed as a number of partitions. It can exceed the actual
+   * partition count, because topics also use memory.
+   */
   get partitions(): number {
     return this.#partitions;
   }

@@ -8,7 +8,10 @@ import type { FetchPartition, FetchRequest } from '@moldau/protocol/messages/fet
 
 /** The memory used per partition, measured and rounded up. */
 export const TARGET_BYTES = 320;
-/** The memory used per topic. The name is stored twice, with up to two bytes per character. */
+/**
+ * Returns the memory used by one topic, in bytes. The name is stored twice, with up to two bytes per
+ * character.
+ */
 const topicBytes = (name: string): number => 256 + 4 * name.length;
 
 /** From this version, topics are identified by ID. */
@@ -34,10 +37,16 @@ export interface FetchTarget {
   maxBytes: number;
   currentLeaderEpoch: number;
   lastFetchedEpoch: number;
-  /** The high watermark in the last response, or -1 before the first response. */
+  /**
+   * The high watermark that the broker last reported to the client for this partition, or -1 before the first
+   * response.
+   */
   reportedHighWatermark: number;
   reportedLogStartOffset: number;
-  /** True if the last response had an error. The next response then always includes the partition. */
+  /**
+   * True if the broker last reported an error for this partition. The next response then always includes the
+   * partition.
+   */
   reportedError: boolean;
 }
 
@@ -61,7 +70,10 @@ export class FetchTargets implements Iterable<FetchTarget> {
     return this.#order.size;
   }
 
-  /** The memory use, in units of one partition. */
+  /**
+   * The memory use of the partitions and their topics, in multiples of `TARGET_BYTES` (the memory use of one
+   * partition).
+   */
   get weight(): number {
     return this.size + Math.floor(this.#topicBytes / TARGET_BYTES);
   }
@@ -70,7 +82,10 @@ export class FetchTargets implements Iterable<FetchTarget> {
     return this.#order.values();
   }
 
-  /** Adds or updates the request's partitions. If a partition is listed twice, the last entry wins. */
+  /**
+   * Adds the request's partitions, or updates their fetch parameters if they are already present. If a
+   * partition is listed twice, the last entry wins.
+   */
   async update(request: FetchRequest, version: number, yieldIfNeeded: YieldIfNeeded): Promise<void> {
     let processed = 0;
     for (const requested of request.topics) {

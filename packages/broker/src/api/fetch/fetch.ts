@@ -38,8 +38,9 @@ function maxFetchBytesForQuota({ quotas }: BrokerContext, context: RequestContex
 }
 
 /**
- * Charges the response to the client's quota. If the quota is exceeded, undoes the charge, throttles the
- * client and returns true. The caller must then withhold the response.
+ * Charges the response to the client's quotas. If the request quota or the byte rate quota is exceeded,
+ * throttles the client, leaves the response's bytes uncharged and returns true. The caller must then withhold
+ * the response.
  */
 function chargeQuotaOrThrottle(
   { quotas, clock }: BrokerContext,
@@ -48,7 +49,7 @@ function chargeQuotaOrThrottle(
 ): boolean {
   if (!quotas.active) return false;
   const requestThrottleMs = context.applyRequestQuota();
-  // Without a byte rate quota, there is no need to compute the size.
+  // Without a byte rate quota, there is no need to compute the response size.
   if (quotas.maxFetchBytes(context) === Number.POSITIVE_INFINITY) return requestThrottleMs > 0;
   const bytes = encodedResponseSize(response, context.apiVersion);
   const nowMs = clock.monotonic();
@@ -121,7 +122,10 @@ function throttledResponse(
   return newFetchResponse();
 }
 
-/** Finds or creates the fetch session. An error code means that the client must start a new session. */
+/**
+ * Returns the partitions to fetch. Finds, creates or closes the fetch session, as the request's session epoch
+ * demands. Returns an error code if the client must start a new session.
+ */
 async function createFetchContext(
   broker: BrokerContext,
   context: RequestContext,
@@ -174,7 +178,8 @@ async function readUntilEnough(
   const delayedFetch = broker.delayedFetches.open(getReadPartitions(pass), maxWaitMs);
   if (delayedFetch === undefined) return pass;
   const unsubscribe = context.onClosed(() => delayedFetch.end('closed'));
-  // Records or a leader change may have arrived between the read and the start of the wait.
+  // Records may have been appended, or the leader may have changed, between the read and the start of the
+  // wait.
   if (broker.metadata.image !== image || pass.reads.some(isOutdated)) delayedFetch.wake();
   try {
     for (;;) {

@@ -1,9 +1,9 @@
-// Fetching from the closest replica (KIP-392). If the leader is not in the client's rack, it redirects the
-// client to a replica in that rack.
+// Fetching from the closest replica (KIP-392). If the leader is not in the client's rack but an in-sync
+// replica is, the leader redirects the client to that replica.
 //
 // Invariants: in cluster mode, compacted topics are read only from the leader, because followers are not
 // notified of compaction. A follower could otherwise report aborted transactions whose markers have been
-// removed. It could also serve cached records of an aborted transaction without reporting the abort.
+// removed. A follower could also serve cached records of an aborted transaction without reporting the abort.
 import { ErrorCode } from '@moldau/protocol';
 import type { MetadataImage, PartitionImage } from '../../metadata/image/image.ts';
 import { getTopicConfig } from '../../config/topic-config.ts';

@@ -81,9 +81,10 @@ function findEpochEndOffset(
     });
   }
   const { log, highWatermark } = resolved.partition;
-  // Kafka registers an epoch when its leader is elected, whereas this log knows only the epochs that have
-  // records. An epoch that began after the last record is therefore treated as ending at the end of the log.
-  // After data loss, this is how a consumer learns where the log was truncated (KIP-320).
+  // Kafka registers an epoch when its leader is elected, whereas Moldau's log knows only the epochs that have
+  // records. For an epoch that began after the last record was written, the broker therefore reports the high
+  // watermark as the end offset. After data loss, a consumer uses this end offset to find where the log was
+  // truncated (KIP-320).
   const isAfterLastRecord =
     requested.leaderEpoch > (log.latestEpoch ?? -1) && requested.leaderEpoch < resolved.image.leaderEpoch;
   const epochEnd = isAfterLastRecord

@@ -20,9 +20,9 @@ const MAX_PREFETCHED_PARTITIONS = 8;
 
 /**
  * Prefetches the next few partitions of a fetch while the current partition is being read. Partitions are
- * read sequentially, because each may use only the response bytes that the earlier ones left unused. Without
- * prefetching, each partition would wait for its own round trip to object storage. The prefetcher visits each
- * partition at most once.
+ * read sequentially, because each partition may use only the response bytes that the earlier partitions left
+ * unused. Without prefetching, each partition would wait for its own round trip to object storage. The
+ * prefetcher visits each partition at most once.
  */
 export class PartitionPrefetcher<Target> {
   readonly #targets: Iterator<Target>;
@@ -35,10 +35,10 @@ export class PartitionPrefetcher<Target> {
   }
 
   /**
-   * Call this when starting to read the partition at `position` (1-based).
+   * Call this when starting to read the partition at `position` (1-based) in the fetch's list of partitions.
    *
-   * @param remainingCapacity how many more partitions would fit in the response if each returned its maximum
-   *   bytes
+   * @param remainingCapacity how many more partitions would fit in the response if each one reached its
+   *   per-partition byte limit
    */
   onRead(position: number, remainingCapacity: number): void {
     const last = position + Math.min(MAX_PREFETCHED_PARTITIONS, Math.floor(remainingCapacity));
@@ -93,7 +93,7 @@ export interface FetchPass {
 }
 
 /**
- * The fetch yields to the event loop after a read of at least this size. Such a read takes almost a
+ * After a read of at least this many bytes, the fetch calls `yieldIfNeeded`. Such a read takes almost a
  * millisecond, and many consumers may fetch at the same time.
  */
 const LARGE_READ_BYTES = 256 * 1024;
@@ -177,7 +177,10 @@ function prefetch(broker: BrokerContext, target: FetchTarget, limits: FetchLimit
 export const didNotFit = ({ error, slice }: Pick<TargetRead, 'error' | 'slice'>): boolean =>
   error === ErrorCode.NONE && slice.byteLength === 0;
 
-/** Releases the pooled buffers of a pass. Call it once the response has been sent or dropped. */
+/**
+ * Releases the pooled buffers of a pass. Call it when the pass is discarded, or once the response built from
+ * the pass has been sent or dropped.
+ */
 export function releasePass(pass: FetchPass): void {
   for (const read of pass.reads) for (const memory of read.slice.memory ?? []) memory.release();
 }
@@ -300,7 +303,10 @@ function resolveTarget(broker: BrokerContext, target: FetchTarget, limits: Fetch
   return findReadablePartition(broker, name, target.index, limits.rack);
 }
 
-/** Detects log divergence (KIP-595): the client's last fetched epoch ended before its fetch offset. */
+/**
+ * Detects log divergence (KIP-595). The client has diverged if this log does not contain the client's last
+ * fetched epoch, or if that epoch ends before the client's fetch offset.
+ */
 function findDivergence(
   partition: Partition,
   target: FetchTarget,

@@ -86,8 +86,8 @@ export const joinGroup = defineApi<JoinGroupRequest, JoinGroupResponse>({
   ),
   handle(broker, context, request) {
     const response = broker.groups.joinGroup(request, context);
-    // Waiting for other members can take a long time, so release the memory reserved for the response. This
-    // also releases the request's slot in the broker's limit on concurrent large requests.
+    // Waiting for other members can take a long time, so release the memory reserved for the response. The
+    // request then also stops counting towards the broker's limit on concurrent large requests.
     void context.reserveResponseBytes(0);
     return response;
   },

@@ -5,8 +5,9 @@ import type { BrokerContext } from '../context.ts';
 const FEATURES = { consumer: GROUP_VERSION, share: SHARE_VERSION, streams: STREAMS_VERSION } as const;
 
 /**
- * Returns true if the protocol's feature flag is finalized (KIP-584) and the protocol is listed in
- * `group.coordinator.rebalance.protocols`. As in Kafka, share groups need only the feature flag.
+ * Returns true if the protocol is enabled. Its feature flag must be finalized (KIP-584). The consumer and
+ * streams protocols must also be listed in `group.coordinator.rebalance.protocols`. As in Kafka, share groups
+ * need only the feature flag.
  */
 export function isGroupProtocolEnabled(
   { metadata, config }: BrokerContext,

@@ -41,7 +41,7 @@ import { defineApi, succeeded } from '../define-api.ts';
 import { type Guard, type RequestAuthorizer, splitByAccess } from '../guard.ts';
 import type { BrokerContext } from '../context.ts';
 
-// The ACL checks test the group first, then each topic.
+// The ACL checks test the group before the topics. TxnOffsetCommit first tests the transactional ID.
 
 /** From these versions, topics are identified by ID. */
 const COMMIT_BY_ID_VERSION = 10;
@@ -267,10 +267,9 @@ export const offsetFetch = defineApi<OffsetFetchRequest, OffsetFetchResponse>({
 });
 
 /**
- * Returns false if another broker may have taken over as the groups' coordinator without this broker
- * noticing. This broker would then return stale offsets, which make a consumer reprocess records. Other
- * coordinator APIs need no such check, because they write records, and a replaced coordinator's writes are
- * fenced.
+ * Returns false if another broker may have become the coordinator of one of the groups without this broker
+ * noticing. Offsets from this broker could then be stale, and would make a consumer reprocess records.
+ * Coordinator APIs that write records need no such check, because a replaced coordinator's writes are fenced.
  */
 async function isStillCoordinator(
   { groups, partitions, metadata }: BrokerContext,

@@ -47,8 +47,9 @@ import { isGroupProtocolEnabled } from './group-protocols.ts';
 const MAX_REPORTED_FAILURES = 3;
 
 /**
- * Creates the repartition and changelog topics of a Kafka Streams application, subject to the member's ACLs
- * and quota. Resolves to a status message if any topic could not be created, and to undefined otherwise.
+ * Creates the missing repartition and changelog topics of a Kafka Streams application, subject to the
+ * member's ACLs and controller mutation quota. Resolves to an error message if any topic could not be
+ * created, and to undefined otherwise.
  */
 async function createStreamsInternalTopics(
   broker: BrokerContext,

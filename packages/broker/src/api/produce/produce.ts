@@ -46,8 +46,8 @@ const TOPIC_IDS_VERSION = 13;
 const produceGuard: Guard<ProduceRequest, ProduceResponse> = (acl, request) => {
   const { transactionalId } = request;
   const { topicNamesById } = acl.broker.metadata.image;
-  // As in Kafka, the transactional ID is checked only if the request has transactional batches. A client may
-  // send an empty ID to mean "none".
+  // As in Kafka, the transactional ID is checked only if the request has transactional batches. A
+  // non-transactional client may send an empty ID instead of null.
   const usesTransactionalId =
     transactionalId !== null &&
     request.topicData.some(({ partitionData }) =>
@@ -150,17 +150,16 @@ export const produce = defineApi<ProduceRequest, ProduceResponse>({
 });
 
 /**
- * For each connection with unfinished Produce requests, a promise that settles once the latest request has
- * passed all its batches to their partitions. The connection's next Produce request waits for that promise,
- * to preserve order.
+ * Maps a connection to a promise that settles once the connection's latest Produce request has passed all its
+ * batches to their partitions. The connection's next Produce request waits for that promise, so that batches
+ * are appended in order. The entry is removed when the promise settles.
  */
 const appending = new WeakMap<object, Promise<void>>();
 
 /**
- * Runs `step` until the work is finished, after the connection's earlier requests. The work completes
- * synchronously if it takes one step and no earlier request is pending. Otherwise this function yields to the
- * event loop between steps and returns a promise.
- *
+ * Calls `step` repeatedly until it returns true. The first call waits until the connection's earlier requests
+ * have finished their steps. Returns undefined if the work finished synchronously, in one step. Otherwise
+ * returns a promise, and may yield to the event loop between steps.
  * @param step does part of the work and returns true when finished
  */
 function runInOrder(

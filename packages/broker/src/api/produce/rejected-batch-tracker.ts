@@ -1,14 +1,12 @@
 // If a batch from an idempotent producer fails with a retriable error, this module makes the batches
 // pipelined after it fail with the same error.
 //
-// Suppose a client sends the batches R1, R2 and R3. The broker rejects R1 because it is not the leader yet,
-// and then becomes the leader. In Kafka, one of two things happens:
+// Suppose a client sends the batches R1, R2 and R3. The broker rejects R1 because the broker is not the
+// leader yet, and becomes the leader before R2 arrives. In Kafka, one of two things happens:
 // - R2 is rejected with OUT_OF_ORDER_SEQUENCE_NUMBER. librdkafka then bumps its epoch for all partitions,
 //   which duplicates batches that were stored but not yet acknowledged (librdkafka issue 4953).
-// - If the partition does not know the producer yet, R2 is accepted and R1 is lost.
-//
+// - If the partition has no state for the producer yet, R2 is accepted and R1 is lost.
 // Repeating R1's error makes every client resend all three batches in order.
-//
 // Invariants:
 // - Only retriable errors are repeated.
 // - An error is repeated for at most IN_FLIGHT_WINDOW_MS, and never for the retry of the failed batch itself.
@@ -32,8 +30,8 @@ const IN_FLIGHT_WINDOW_MS = 500;
  */
 const MAX_PARTITIONS = 1000;
 /**
- * The maximum length of a tracked `topic/partition` name. No valid name is longer, and a thousand invalid
- * names could take megabytes.
+ * The maximum length of a tracked `topic/partition` name. Longer names are invalid. They are not tracked,
+ * because `MAX_PARTITIONS` of them could take megabytes.
  */
 const MAX_NAME_LENGTH = 300;
 const SEQUENCE_MODULUS = 0x8000_0000;
@@ -48,11 +46,17 @@ export interface BatchIdentity {
 interface RejectedBatch extends BatchIdentity {
   readonly error: ErrorCode;
   readonly untilMs: number;
-  /** The maximum number of further batches that can still be in flight after this one. */
+  /**
+   * How many more batches may fail with this error. Starts at the number of batches that a producer can have
+   * in flight after the rejected one.
+   */
   remaining: number;
 }
 
-/** Identifies the first batch in `records`. Returns undefined if it is truncated or has no producer ID. */
+/**
+ * Identifies the first batch in `records`. Returns undefined if the batch header is truncated or has no
+ * producer ID.
+ */
 export function readBatchIdentity(records: Uint8Array): BatchIdentity | undefined {
   if (records.length < RECORD_BATCH_OVERHEAD) return undefined;
   const producerId = batchProducerId(records, 0);
@@ -63,7 +67,10 @@ export function readBatchIdentity(records: Uint8Array): BatchIdentity | undefine
 export class RejectedBatchTracker {
   readonly #byConnection = new WeakMap<object, Map<string, RejectedBatch>>();
 
-  /** Remembers that `batch` failed with `error`, if the error is retriable. */
+  /**
+   * Remembers that `batch` failed with `error`, if the error is retriable. If the rejection of an earlier
+   * batch from the same producer epoch is already remembered for the partition, keeps that rejection instead.
+   */
   record(connection: object, partition: string, batch: BatchIdentity, error: ErrorCode, nowMs: number): void {
     if (!isRetriable(error) || partition.length > MAX_NAME_LENGTH) return;
     let byPartition = this.#byConnection.get(connection);

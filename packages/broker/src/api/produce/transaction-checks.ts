@@ -47,9 +47,9 @@ export function validateTransactionalRequest(request: ProduceRequest): ErrorCode
 }
 
 /**
- * The backoff between retries while the producer's previous transaction is still completing. The retries take
- * about 127 ms in total, and then the producer gets an error. Kafka waits 100 ms
- * (`add.partitions.to.txn.retry.backoff.max.ms`).
+ * The backoff between attempts to verify a transaction while the producer's previous transaction is still
+ * completing. The retries take about 127 ms in total, and then the producer gets an error. Kafka retries for
+ * 100 ms (`add.partitions.to.txn.retry.backoff.max.ms`).
  */
 const BACKOFF = { initial: 1 };
 const MAX_RETRIES = 7;

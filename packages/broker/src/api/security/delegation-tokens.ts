@@ -57,7 +57,8 @@ import type { RequestContext, BrokerContext } from '../context.ts';
 
 const USER = 'User';
 /**
- * The value of the timestamp fields in a response if the request is rejected before any token is examined.
+ * The value of a response's timestamp fields if the client is not allowed to make the request, or names an
+ * invalid principal type. After other errors, the fields are 0.
  */
 const NO_TIMESTAMP = -1;
 
@@ -86,8 +87,8 @@ async function proposeTokenChange(
 ): Promise<DelegationToken | ErrorCode> {
   const { result, failure } = await propose(broker, (image): TokenProposal => {
     const nowMs = broker.clock.now();
-    // The client's user may have been deleted by a change that this broker had not seen when the request
-    // arrived. Check the credential against the image that `propose` passes in, which is always the newest.
+    // A metadata change may have deleted the client's user before this broker saw that change. Check the
+    // client's credential again, against the image that `propose` passes in, which is always the newest.
     if (connection.authenticator.credentialValidUntilMs(image) <= nowMs)
       return { changes: [], response: ErrorCode.DELEGATION_TOKEN_REQUEST_NOT_ALLOWED };
     return decide(image, nowMs);
@@ -237,8 +238,8 @@ export const describeDelegationToken = defineApi<
 
 /**
  * Returns true if the client has ALTER on the cluster. Unlike in Kafka, such a client may list and expire
- * every token. That gives the client no extra access, because the same permission lets it set passwords and
- * ACLs. Without an authorizer, every client is an administrator.
+ * every token. That gives the client no extra access, because ALTER on the cluster also lets it set passwords
+ * and ACLs. Without an authorizer, this function returns true for every client.
  */
 const isAdministrator = ({ access }: BrokerContext, context: RequestContext): boolean =>
   access.isAllowed(context, AclOperation.ALTER, ResourceType.CLUSTER, CLUSTER_NAME);

@@ -96,7 +96,7 @@ export const describeUserScramCredentials = defineApi<
   guard: requireClusterOperation(AclOperation.DESCRIBE, () =>
     newDescribeUserScramCredentialsResponse({
       ...CLUSTER_DENIAL,
-      // Kafka repeats the error in a result with an empty user name.
+      // Like Kafka, repeat the top-level error in one result that has an empty user name.
       results: [newDescribeUserScramCredentialsResult({ errorCode: CLUSTER_DENIAL.errorCode })],
     }),
   ),

@@ -2,7 +2,8 @@
 // available or the request times out.
 //
 // 1. Read each partition from its next available record, up to the request's limits.
-// 2. Acquire the records synchronously. If other members acquired them first, read again.
+// 2. Acquire the records that were read, in one synchronous step. If other members acquired those records
+//    first, read again.
 // 3. If no records are available, join each partition's wait queue. A member that leaves the queue wakes the
 //    next member.
 //
@@ -29,7 +30,10 @@ import { findAuthorizedPartition } from './share-session-request.ts';
 
 // Helpers that iterate over fetched batches and select those that contain acquired records.
 
-/** Yields the batches lazily, because a member usually needs only the first few. */
+/**
+ * Yields the offset range of each batch in `buffers`, and whether the batch is deliverable. The iteration is
+ * lazy, because a member usually needs only the first few batches.
+ */
 function* iterateBatches(
   buffers: readonly Uint8Array[],
   aborted: readonly AbortedTransaction[],
@@ -61,8 +65,8 @@ function isAborted(
 }
 
 /**
- * Returns the bytes of the batches that overlap any of the ranges. Adjacent batches are returned as one view.
- * Both inputs must be in offset order.
+ * Returns the bytes of the batches that overlap any of the ranges. Adjacent batches in the same buffer are
+ * returned as one view. Both inputs must be in offset order.
  */
 function selectBatchBytes(buffers: readonly Uint8Array[], ranges: readonly OffsetRange[]): Uint8Array[] {
   const views: Uint8Array[] = [];
@@ -149,8 +153,8 @@ export async function acquireRecords(
           context.onSent(() => releaseReads(pass, []));
           return results;
         }
-        // Other members acquired the records, or none were deliverable. Either way, the next read starts at a
-        // later offset.
+        // Other members acquired the records that were read, or none of those records were deliverable.
+        // Either way, the next read starts at a later offset.
         if (pass.byteLength > 0) {
           releaseReads(pass, []);
           continue;

@@ -86,8 +86,9 @@ export const shareFetch = defineApi<ShareFetchRequest, ShareFetchResponse>({
 });
 
 /**
- * Adds the requested partitions to the session and removes the forgotten ones. Returns the partitions that
- * are new to the session, or undefined if the partition limit is reached.
+ * Adds the requested partitions to the session and removes the partitions in `forgottenTopicsData`. Returns
+ * the partitions that are new to the session, or undefined if a requested partition would exceed the limit on
+ * partitions in share sessions.
  */
 async function updateSessionPartitions(
   { shares: { sessions }, scheduler }: BrokerContext,

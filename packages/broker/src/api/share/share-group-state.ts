@@ -43,7 +43,10 @@ interface StateRequest {
   }[];
 }
 
-/** Requires CLUSTER_ACTION. On denial, every partition in the request gets the error. */
+/**
+ * Requires CLUSTER_ACTION on the cluster. On denial, every partition in the request gets
+ * CLUSTER_AUTHORIZATION_FAILED.
+ */
 function shareStateGuard<Request extends StateRequest, Response>(
   ...[acl, request]: Parameters<Guard<Request, Response>>
 ): ReturnType<Guard<Request, Response>> {

@@ -93,7 +93,10 @@ export interface AcknowledgeResult {
 /** The number of partitions acknowledged concurrently. */
 const ACKNOWLEDGE_CONCURRENCY = 100;
 
-/** Applies the acknowledgements and resolves once they are durable. */
+/**
+ * Applies each partition's acknowledgements. Resolves once the accepted acknowledgements are durable, with
+ * one result for each partition that has acknowledgements.
+ */
 export async function acknowledge(
   broker: BrokerContext,
   context: RequestContext,

@@ -1,6 +1,7 @@
-// WriteTxnMarkers: the transaction coordinator writes commit or abort markers to partitions that this broker
-// leads. The broker responds only when every marker is durable, because the coordinator treats the
-// transaction as complete once it gets the response.
+// WriteTxnMarkers: the transaction coordinator asks this broker to write commit or abort markers to
+// partitions that this broker leads. The broker responds only when every marker is durable or has failed,
+// because the coordinator treats the transaction as complete once it gets a successful response.
+//
 // Markers for `__consumer_offsets` go through the group coordinator, which then applies or discards the
 // transaction's offsets.
 import { ErrorCode } from '@moldau/protocol';
@@ -27,7 +28,7 @@ export const writeTxnMarkers = defineApi<WriteTxnMarkersRequest, WriteTxnMarkers
   request: writeTxnMarkersRequest,
   response: writeTxnMarkersResponse,
   guard(acl, request) {
-    // ALTER lets administrators abort hanging transactions.
+    // ALTER on the cluster is also accepted, so that administrators can abort hanging transactions.
     if (acl.allowsCluster(AclOperation.ALTER) || acl.allowsCluster(AclOperation.CLUSTER_ACTION))
       return { allowed: request };
     const errorCode = ErrorCode.CLUSTER_AUTHORIZATION_FAILED;

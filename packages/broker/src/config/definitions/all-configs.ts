@@ -19,8 +19,9 @@ import {
 import { OTHER_TOPIC_CONFIGS, TOPIC_CONFIGS } from './topic-configs.ts';
 
 /**
- * Indexes definitions and marks them all as dynamic. Only broker configs have update modes, and every other
- * config can be changed at run time.
+ * Indexes definitions by name and marks them all as `cluster-wide`, which here means only that they can be
+ * changed at run time. Update modes matter only for broker configs, because topic, group and client metrics
+ * configs can always be changed.
  */
 const indexAsDynamic = (definitions: readonly ConfigDefinition[]) =>
   indexByName(definitions.map((definition) => ({ ...definition, dynamic: 'cluster-wide' })));

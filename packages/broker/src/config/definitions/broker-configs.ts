@@ -234,8 +234,8 @@ export const GENERAL_CONFIGS = {
 };
 
 /**
- * The configs that need further parsing. broker-config.ts and listeners.ts combine them into fields of
- * `BrokerConfig`.
+ * The broker configs that do not map directly to a field of `BrokerConfig`. Most are parsed further by
+ * broker-config.ts or listeners.ts.
  */
 export const NODE_CONFIGS = {
   nodeId: int('node.id', 0, {

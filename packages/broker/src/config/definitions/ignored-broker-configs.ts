@@ -1,9 +1,9 @@
 // Kafka's broker configs that Moldau validates, stores and describes, but ignores. A server.properties
 // written for Kafka therefore works, with one warning per ignored config. To add support for a config, remove
-// its row here and declare it in one of the other files in this directory.
+// its row here and declare the config in one of the other files in this directory.
 //
-// Each row has the name, type, default, valid values, update mode ('' for read-only), and 'internal' if the
-// config is described only when it is set.
+// Each row has the name, type, default, valid values ('' for any value) and update mode ('' for read-only).
+// The last column is 'internal' if DescribeConfigs lists the config only when the config is set.
 import type { DynamicScope, ConfigDefinition, ConfigType } from '../config-definition.ts';
 
 type Row = readonly [

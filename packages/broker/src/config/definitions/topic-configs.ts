@@ -4,7 +4,10 @@ import { boolean, double, int, list, long, MAX_LONG, oneOf } from '../config-def
 const MINUTE_MS = 60_000;
 const HOUR_MS = 3_600_000;
 
-/** Converts any negative retention to -1 (unlimited). Broker configs allow any negative value. */
+/**
+ * Converts any negative retention limit to -1 (unlimited). The broker-level retention configs accept any
+ * negative value, not only -1.
+ */
 const normalizeUnlimited = (limit: number): number => Math.max(-1, limit);
 
 /** Each entry becomes a field of `TopicConfig`. */

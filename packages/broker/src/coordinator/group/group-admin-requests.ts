@@ -43,7 +43,7 @@ import { getStreamsGroupState } from './streams/streams-group.ts';
 
 // DeleteGroups removes empty groups and all their offsets, including pending transactional offsets.
 
-/** One error per group, in request order. */
+/** One error name per group, in the order of the group IDs. NONE means that the group was deleted. */
 type DeleteGroupsResult = readonly ErrorName[];
 
 /**
@@ -188,8 +188,8 @@ function* listedGroups(state: GroupMetadataManager): Generator<ListedGroup> {
 }
 
 /**
- * Returns the IDs that belong to share groups. This reads the latest state, which might not be durable yet,
- * so `deleteGroups` checks the group type again.
+ * Returns those of the IDs that belong to share groups. This reads the shard's latest state, which might not
+ * be durable yet, so `deleteGroups` checks the group type again.
  */
 const filterShareGroups = (shards: GroupShards, groupIds: readonly string[]): string[] =>
   groupIds.filter((groupId) => shards.latestState(groupId).shareGroups.get(groupId) !== undefined);
@@ -202,8 +202,8 @@ export async function handleDeleteGroups(
   const shardResults = [...shards.byPartition(message.groupsNames)].map(
     async ([partition, groupIds]): Promise<DeletableGroupResult[]> => {
       try {
-        // If deleting a share group's partition state fails, that state is orphaned. Orphaned state is never
-        // read, and is removed when its topic is deleted.
+        // A share group's partition state is deleted first. If that fails, the group is deleted anyway and
+        // the state is orphaned. Orphaned state is never read, and is removed when its topic is deleted.
         await Promise.all(
           filterShareGroups(shards, groupIds).map((groupId) => deleteShareState(shards, persister, groupId)),
         );

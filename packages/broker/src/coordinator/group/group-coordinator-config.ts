@@ -71,17 +71,21 @@ export interface GroupCoordinatorConfig {
   readonly maxPendingMembers: number;
   /**
    * Memory limit for the members of all groups, in bytes. Above the limit, a new member is accepted only if
-   * it needs no more than the limit divided by the number of members. See member-memory.ts.
+   * its memory use is at most a fair share, which is the limit divided by the number of members. See
+   * member-memory.ts.
    */
   readonly maxMembersBytes: number;
   /**
-   * Memory limit for the groups and committed offsets of all partitions, in bytes. Above the limit, new
-   * groups and offsets are rejected.
+   * Memory limit for the groups and committed offsets of all `__consumer_offsets` partitions that this broker
+   * leads, in bytes. Above the limit, new groups and offsets are rejected.
    */
   readonly maxStoredBytes: number;
   /** Maximum number of pending requests per partition of `__consumer_offsets`. */
   readonly maxPendingRequests: number;
-  /** How long to wait before handling an expired timer again, after the write of its records has failed. */
+  /**
+   * If the records that result from an expired timer cannot be written, the coordinator waits this long
+   * before it handles the timer again.
+   */
   readonly retryDelayMs: number;
   /**
    * How long requests wait for a partition of `__consumer_offsets` to load before they fail with
@@ -130,7 +134,8 @@ export function createGroupCoordinatorConfig(
     ...DEFAULT_GROUP_COORDINATOR_CONFIG,
     consumer: {
       ...config.consumer,
-      // Unknown assignor names are assumed to be Java classes, which Moldau cannot load. They are ignored.
+      // Unknown assignor names are ignored. They are assumed to be Java classes, which Moldau cannot load. If
+      // no known name remains, the default assignors apply.
       assignors: assignors.length === 0 ? DEFAULT_GROUP_COORDINATOR_CONFIG.consumer.assignors : assignors,
       forGroup: (groupId) => consumers.get(groupId),
     },

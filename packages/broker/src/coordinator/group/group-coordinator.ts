@@ -139,7 +139,7 @@ export class GroupCoordinator {
   /**
    * Loads a partition of `__consumer_offsets` after this broker becomes its leader. Until the promise
    * resolves, requests may fail with COORDINATOR_LOAD_IN_PROGRESS. If the promise rejects, requests fail with
-   * NOT_COORDINATOR until the broker is elected again with a higher epoch.
+   * NOT_COORDINATOR until this broker becomes the partition's leader again, with a higher epoch.
    */
   onElection(partition: number, epoch: number, log: CoordinatorLog): Promise<void> {
     return this.#shards.onElection(partition, epoch, log);
@@ -151,8 +151,8 @@ export class GroupCoordinator {
   }
 
   /**
-   * Deletes the offsets of deleted topics, but not those of a new topic with the same name. Resolves once the
-   * deletion is durable. Failures are reported to `onError`.
+   * Deletes the committed offsets of deleted topics. Offsets of a new topic with the same name are kept.
+   * Resolves once the deletion is durable or has failed. Failures are reported to `onError`.
    */
   async onTopicsDeleted(topics: readonly DeletedTopic[]): Promise<void> {
     const results = await this.#shards.decideInAll<void>((state, context) =>

@@ -32,8 +32,8 @@ export type GroupChange =
 export type GroupDecision = Decision<GroupChange>;
 
 /**
- * The part of GroupMetadataManager that the decision functions of share and streams groups read. Importing
- * the manager there would create an import cycle, because the manager calls those functions when timers
+ * The part of GroupMetadataManager that the decision functions of share and streams groups read. Those
+ * functions cannot import the manager without an import cycle, because the manager calls them when timers
  * expire.
  */
 export interface GroupStateView {

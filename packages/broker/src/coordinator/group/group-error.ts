@@ -37,8 +37,8 @@ export const unknownMemberError = (groupId: string, memberId: string): GroupErro
  * Returns the FENCED_MEMBER_EPOCH error.
  *
  * @param receivedEpoch the member epoch in the request
- * @param previousMemberEpoch the member's previous epoch. Pass it only for share groups, because only their
- *   error message includes it.
+ * @param previousMemberEpoch the member's previous epoch. Pass it only for share groups, because Kafka
+ *   includes it only in the error message for share groups.
  */
 export function fencedEpochError(
   groupType: 'consumer' | 'share' | 'streams',

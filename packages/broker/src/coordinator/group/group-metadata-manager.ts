@@ -4,10 +4,10 @@
 // timer: records to append, in-memory changes and replies.
 //
 // Invariants:
-// - Only `apply` and `applyMarker` change persisted state. Only `applyChange` changes in-memory state, such
-//   as pending requests and deadlines.
-// - A classic group that is Empty or Stable matches its last record, except for two things that are not
-//   stored: pending member IDs, and each member's protocols other than the selected protocol.
+// - Only `apply` and `applyMarker` change persisted state. `applyChange` changes only state that is not
+//   persisted, such as pending requests and deadlines.
+// - A classic group that is Empty or Stable matches its last record, except for what records do not store,
+//   such as pending member IDs and each member's protocols other than the selected protocol.
 // - Every committed offset belongs to a group, even if that is an Empty group that no member has joined.
 import assert from 'node:assert/strict';
 import type { CoordinatorRecord, TransactionalProducer } from '../runtime/coordinator-log.ts';
@@ -120,14 +120,17 @@ export class GroupMetadataManager implements CoordinatorState<GroupChange>, Grou
     );
   }
 
-  /** Estimated memory used by groups (excluding members) and by committed and pending offsets. */
+  /**
+   * Estimated memory used by this shard's groups (excluding their members) and by its committed and pending
+   * offsets, in bytes.
+   */
   get storedBytes(): number {
     const ids =
       this.#idBytes + this.consumerGroups.idBytes + this.shareGroups.idBytes + this.streamsGroups.idBytes;
     return this.groupCount * GROUP_BYTES + ids + this.offsets.bytes + this.pendingOffsets.bytes;
   }
 
-  /** Bytes remaining before `maxStoredBytes` is reached. */
+  /** Bytes remaining before the total over all shards reaches `maxStoredBytes`. */
   get availableStoredBytes(): number {
     return this.config.maxStoredBytes - this.#totalStoredBytes();
   }
@@ -153,7 +156,10 @@ export class GroupMetadataManager implements CoordinatorState<GroupChange>, Grou
     );
   }
 
-  /** Returns the group if it is a consumer or streams group. Share groups do not commit offsets. */
+  /**
+   * Returns the consumer or streams group with this ID, as a view for the code that handles committed
+   * offsets. Returns undefined for a classic, share or unknown group. Share groups do not commit offsets.
+   */
   offsetGroup(groupId: string): OffsetGroup | undefined {
     const consumerGroup = this.consumerGroups.get(groupId);
     if (consumerGroup !== undefined) return consumerOffsetGroup(consumerGroup);
@@ -192,7 +198,8 @@ export class GroupMetadataManager implements CoordinatorState<GroupChange>, Grou
         : this.consumerGroups.apply(decoded)
           ? decoded.groupId
           : undefined;
-    // The new group replaces a classic group that existed only to hold offsets.
+    // If the record created a group, remove any classic group with the same ID. Such a classic group existed
+    // only to hold offsets.
     if (createdGroupId !== undefined) this.#classicGroups.delete(createdGroupId);
   }
 
@@ -202,7 +209,8 @@ export class GroupMetadataManager implements CoordinatorState<GroupChange>, Grou
     producer: TransactionalProducer | undefined,
   ): void {
     if (offset === undefined) {
-      // The tombstone also deletes pending transactional offsets, because they precede it in the log.
+      // The tombstone also deletes the partition's pending transactional offsets, because they precede the
+      // tombstone in the log.
       this.offsets.delete(groupId, topic, partition);
       this.pendingOffsets.delete(groupId, topic, partition);
       return;
@@ -219,8 +227,8 @@ export class GroupMetadataManager implements CoordinatorState<GroupChange>, Grou
     const transactionOffsets = this.pendingOffsets.end(producerId);
     if (transactionOffsets === undefined || !committed) return;
     for (const { groupId, topic, partition, offset } of transactionOffsets.all()) {
-      // The commit that was written later in the log wins. This matches compaction, which keeps the last
-      // record of a key.
+      // If the partition already has a committed offset, the offset whose record is later in the log wins.
+      // This matches compaction, which keeps the last record of a key.
       const other = this.offsets.get(groupId, topic, partition);
       if (other === undefined || other.recordOffset < offset.recordOffset)
         this.offsets.set(groupId, topic, partition, offset);

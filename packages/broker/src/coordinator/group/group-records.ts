@@ -34,13 +34,14 @@ import type { OffsetAndMetadata } from './offsets/committed-offsets.ts';
 import { decodeValue, encode } from '../runtime/record-codec.ts';
 
 /**
- * The key type of offsets written before Kafka 0.8.2. Its layout is the same as that of the current key type.
+ * The key type of offset records written before Kafka 0.8.2. Such a key has the same layout as a current
+ * offset key (type 1).
  */
 const LEGACY_OFFSET_COMMIT_TYPE = 0;
 const KEY_VERSION = 0;
 const GROUP_VALUE_VERSION = 3;
 const OFFSET_VALUE_VERSION = 4;
-/** The only version with an expiry timestamp. */
+/** The only version of OffsetCommitValue that has an expiry timestamp. */
 const EXPIRING_OFFSET_VALUE_VERSION = 1;
 
 /** A decoded record. */
@@ -84,8 +85,9 @@ export const groupMetadataRecord = (group: ClassicGroup): CoordinatorRecord => (
 });
 
 /**
- * Encodes a rebalancing group, so that the rebalance resumes after a restart. The record marks this state by
- * having members but no leader, a combination that Kafka never writes.
+ * Encodes a rebalancing group, so that the rebalance resumes after a restart. A record with members but no
+ * leader stands for PreparingRebalance. Kafka never writes that combination. Members that have not completed
+ * their first join are omitted.
  */
 export const rebalancingGroupRecord = (group: ClassicGroup): CoordinatorRecord =>
   groupMetadataRecord({

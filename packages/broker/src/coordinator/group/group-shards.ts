@@ -77,9 +77,8 @@ export class GroupShards {
   }
 
   /**
-   * Returns the latest state of the group's shard, which might not be durable yet. Use it only to prepare a
-   * request, never to build a response.
-   *
+   * Returns the latest state of the group's shard. That state might not be durable yet, so use it only for
+   * work that precedes a call to `decide`, never to build a response.
    * @throws CoordinatorError if this broker is not the group's coordinator or is still loading
    */
   latestState(groupId: string): GroupMetadataManager {

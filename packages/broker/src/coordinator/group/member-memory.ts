@@ -2,10 +2,11 @@
 // example, a protocol entry that takes four bytes in a JoinGroup request becomes an object, a string, a
 // buffer and two map entries.
 //
-// Clients choose their own session timeouts, so expiry alone does not bound the memory. All members therefore
-// share one memory limit. Above the limit, a member is rejected if it needs more than a fair share, which is
-// the limit divided by the number of members. Members that need less are still admitted. The total can
-// therefore exceed the limit, but the excess grows only logarithmically with the number of members.
+// Clients choose their own session timeouts, so session expiry alone does not bound the memory. All members
+// therefore share one memory limit. Above the limit, a new member is rejected if it needs more than a fair
+// share, which is the limit divided by the number of members. Members that need less are still admitted. The
+// total can therefore exceed the limit, but the excess grows only logarithmically with the number of members.
+//
 // Invariant: the limit is checked against the memory that a request adds to the coordinator's state, not
 // against the request size. A 100-byte heartbeat can cause a member to be assigned 10,000 partitions.
 
@@ -47,8 +48,8 @@ export function memberBytes(member: {
 const PENDING_BYTES_CACHE = new WeakMap<object, number>();
 
 /**
- * Estimates the memory of pending member IDs. It includes the length of each ID, because an ID starts with a
- * client ID of arbitrary length.
+ * Estimates the memory of pending member IDs. The estimate includes the length of each ID, because an ID
+ * starts with the client ID, whose length the client chooses.
  */
 function pendingBytes(memberIds: ReadonlySet<string>): number {
   if (memberIds.size === 0) return 0;
@@ -82,9 +83,10 @@ export function classicGroupMemory(group: ClassicGroup | undefined): MemberMemor
 export interface MemoryGrowth {
   readonly bytes: number;
   /**
-   * The value that is compared with the fair share: the group's memory per member after the change, or the
-   * added bytes if that is more. It includes the memory already in use, so that a member cannot exceed its
-   * share in many small steps.
+   * The size that is compared with the fair share (the memory limit divided by the number of members).
+   * `computeGrowth` uses the group's average memory per member after the change, or `bytes` if that is
+   * larger. Memory that is already in use is included, so that a member cannot exceed its fair share in many
+   * small steps.
    */
   readonly bytesPerMember: number;
   /** True if the change adds a member. */
@@ -101,8 +103,9 @@ export function computeGrowth(before: MemberMemory, after: MemberMemory): Memory
 }
 
 /**
- * Existing members may use this multiple of the fair share. A flood of new members shrinks the fair share to
- * the size of the smallest possible member, but existing members must still be able to rebalance.
+ * A change that adds no member may use up to this many times the fair share. A flood of new members shrinks
+ * the fair share to the size of the smallest possible member, but existing members must still be able to
+ * rebalance.
  */
 const EXISTING_MEMBER_SHARE_FACTOR = 4;
 

@@ -2,13 +2,17 @@
 //
 // - session: the member has not sent a heartbeat in time.
 // - revocation: the member has not revoked its partitions in time.
-// - join, sync: a classic member has not rejoined, or has not fetched its assignment, in time.
-// - delay: the group's initial rebalance delay is over. This timer uses the empty member ID.
+// - join: a member that uses the classic protocol has not rejoined in time.
+// - sync: a member that uses the classic protocol has not fetched its assignment in time.
+// - delay: the group's initial rebalance delay is over. This timer belongs to the group, so its member ID is
+//   the empty string.
 //
 // Timers are stored outside the groups for two reasons. A heartbeat should not have to modify the group. A
 // heartbeat must also extend the session even if a failed write rolls the group's state back.
-// The priority queue holds a lower bound on each group's next deadline. Heartbeats only move deadlines later,
-// so the bound is recomputed only when it becomes due.
+//
+// A priority queue holds one time per group, at which that group's timers are checked next. Heartbeats only
+// move session deadlines later, so the queued time may be earlier than the group's next deadline. The queued
+// time is recomputed when it becomes due, not on every heartbeat.
 
 import { PriorityQueue } from '@moldau/primitives';
 
@@ -52,7 +56,10 @@ export class MemberTimers {
     }
   }
 
-  /** Returns a lower bound on the group's next deadline, or undefined if it has no timers. */
+  /**
+   * Returns the monotonic time at which the group's timers are checked next, or undefined if no check is
+   * scheduled. That time may be earlier than the group's next deadline.
+   */
   nextCheckMs(groupId: string): number | undefined {
     return this.#queue.get(groupId);
   }
@@ -62,8 +69,8 @@ export class MemberTimers {
   }
 
   /**
-   * Returns up to MAX_EXPIRED_PER_BATCH expired timers, and remembers them so that `reschedule` can drop
-   * them. Any other expired timers become due again after `reschedule`.
+   * Returns up to MAX_EXPIRED_PER_BATCH of the group's expired timers, and remembers them so that
+   * `reschedule` can drop them. Any further expired timers remain due after `reschedule`.
    */
   expired(groupId: string, nowMs: number): { readonly memberId: string; readonly kind: TimerKind }[] {
     const due = [...(this.#deadlines.get(groupId) ?? [])].filter(([, atMs]) => atMs <= nowMs);
@@ -76,8 +83,8 @@ export class MemberTimers {
   }
 
   /**
-   * Postpones the deadline of the group that is due, so that other groups' deadlines are handled first.
-   * Returns false if no group is due.
+   * If the earliest group in the queue is due, postpones that group by `POSTPONE_MS`, so that other groups'
+   * deadlines are handled first. Returns false if no group is due.
    */
   postpone(nowMs: number): boolean {
     const due = this.earliest();
@@ -108,9 +115,12 @@ export class MemberTimers {
   }
 }
 
-/** The maximum number of expired timers handled at a time. The resulting records must fit in one batch. */
+/**
+ * The maximum number of expired timers handled at a time. The limit exists because the resulting records must
+ * fit in one record batch.
+ */
 const MAX_EXPIRED_PER_BATCH = 500;
-/** Delay before retrying a group whose records could not be written. */
+/** How long `postpone` delays a group's due timers after handling them failed with a non-retriable error. */
 export const POSTPONE_MS = 60_000;
 
 const parseMemberId = (key: string): string => key.slice(key.indexOf(' ') + 1);

@@ -1,6 +1,7 @@
 // The state, serialization and storage that share groups (KIP-932) and streams groups (KIP-1071) have in
-// common. A group is an immutable value. Consumer groups (KIP-848) also count as modern groups, but have
-// their own implementation in `consumer/`.
+// common. A group is an immutable value. Elsewhere, "modern group" means any non-classic group and so
+// includes consumer groups (KIP-848). Consumer groups do not use this module, and are implemented in
+// `consumer/`.
 import { type Codec, Reader } from '@moldau/protocol';
 import type { CoordinatorRecord } from '../runtime/coordinator-log.ts';
 import { type UndoLog, UndoMap } from '../runtime/undo-log.ts';
@@ -53,7 +54,8 @@ export function withoutMembers<Group extends ModernGroup<unknown>>(
     targets.delete(memberId);
   }
   const groupEpoch = group.groupEpoch + 1;
-  // An empty group has nothing to assign. Its next member does not wait for the assignment interval.
+  // An empty group has nothing to assign, so its target assignment is up to date. The next member to join is
+  // assigned without waiting for the assignment interval.
   const assignment = members.size === 0 ? { assignmentEpoch: groupEpoch, assignedAtMs: 0 } : {};
   return { ...group, members, targets, groupEpoch, ...assignment };
 }
@@ -228,7 +230,7 @@ export class ModernGroupSerde<Member, Group extends ModernGroup<Member>> {
       apply: (group) => {
         if (group === undefined && fields === undefined) return undefined;
         const members = new Map(group?.members);
-        // A removed member has several tombstones. The first one removes it.
+        // A removed member has one tombstone for each of its records. The first tombstone removes the member.
         if (fields === undefined) members.delete(memberId);
         else
           members.set(memberId, {
@@ -255,7 +257,10 @@ export class ModernGroupSerde<Member, Group extends ModernGroup<Member>> {
   }
 }
 
-/** Returns the record for `after`, or nothing if its serialized value is unchanged. */
+/**
+ * Returns a list with the record for `after`, or an empty list if `before` and `after` serialize to the same
+ * value.
+ */
 function recordIfChanged<State>(
   { encodeKey, write }: RecordType<State>,
   keyFields: Partial<RecordKey>,
@@ -332,8 +337,9 @@ export class ModernGroupStore<Member, Group extends ModernGroup<Member>> {
   }
 
   /**
-   * Returns the group's member count and estimated size. An empty group that still holds state counts as one
-   * member, so that a client cannot accumulate memory by repeatedly joining and leaving.
+   * Returns the group's member count and estimated size, for the memory limit on members. An empty group that
+   * still holds state counts as one member, so that a client cannot accumulate memory by repeatedly joining
+   * and leaving.
    */
   #measure(group: Group | undefined): MemberMemory {
     const bytes = group === undefined ? 0 : this.#estimateBytes(group);

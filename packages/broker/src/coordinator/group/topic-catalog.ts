@@ -11,7 +11,7 @@ export interface TopicCatalog {
   topicName(id: string): string | undefined;
   /** Returns the names of all topics. */
   names(): Iterable<string>;
-  /** A metadata version at or after the last topic creation or deletion. */
+  /** A metadata image version that is at least as new as the last topic creation or deletion. */
   readonly namesVersion: number;
   /** A token to compare by identity. It is replaced whenever topics, partitions or racks may have changed. */
   readonly version: object;
@@ -53,7 +53,7 @@ export const hasPartition = (topic: { readonly partitions: number }, partition: 
  * has been called.
  */
 export class CommitPartitions {
-  /** The requested partitions that exist. */
+  /** The requested partitions that exist in the topic catalog. */
   readonly known: CommitPartition[] = [];
   readonly #results: PartitionResult[] = [];
   readonly #catalog: TopicCatalog;

@@ -146,7 +146,7 @@ export function groupHash(hashes: ReadonlyMap<string, bigint>): bigint {
   const sorted = [...hashes].toSorted(([left], [right]) => (left < right ? -1 : 1));
   const bytes = Buffer.alloc(8 * sorted.length);
   for (const [at, [, hash]] of sorted.entries()) bytes.writeBigUInt64LE(hash, 8 * at);
-  // The record stores the hash as a signed integer.
+  // The group's record stores the hash as a signed integer.
   return BigInt.asIntN(64, xxh3(bytes));
 }
 

@@ -4,11 +4,12 @@
 import { type ErrorCode, errorName, type ErrorName } from '@moldau/protocol';
 
 /**
+ * Why a coordinator could not handle a request:
  * - `LOADING`: the state is being loaded from the log. The client retries.
  * - `NOT_COORDINATOR`: this broker does not lead the partition, or loading failed. The client rediscovers the
  *   coordinator.
- * - `UNAVAILABLE`: the write failed, or too many requests are pending. The state is unchanged and the client
- *   retries.
+ * - `UNAVAILABLE`: a write failed, or too many requests are pending. The failed write has no effect on the
+ *   state. The client retries.
  * - `TOO_LARGE`: the records do not fit in one batch. Not retriable.
  */
 export type CoordinatorErrorCode = 'LOADING' | 'NOT_COORDINATOR' | 'UNAVAILABLE' | 'TOO_LARGE';

@@ -80,8 +80,8 @@ export interface CoordinatorLog {
 /** Size of the v2 record batch header, in bytes. */
 const BATCH_OVERHEAD = 61;
 /**
- * Upper bound on the varint fields of a record: length, attributes, deltas, key and value lengths and header
- * count.
+ * Upper bound on the bytes that a record needs besides its key and value: length, attributes, timestamp and
+ * offset deltas, key and value lengths, and header count.
  */
 const RECORD_OVERHEAD = 32;
 

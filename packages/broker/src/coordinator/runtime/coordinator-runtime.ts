@@ -65,8 +65,8 @@ function splitIntoBatches(
 }
 
 /**
- * Holds requests for a limited time while the coordinator loads its state. Failing them at once would reach
- * the application, because most clients retry only a few times, within about 300 ms.
+ * Holds requests for a limited time while the coordinator loads its state. If they failed immediately, the
+ * application would see the error, because most clients stop retrying after about 300 ms.
  */
 export class DeferredRequests {
   readonly #max: number;
@@ -80,7 +80,9 @@ export class DeferredRequests {
     this.#max = max;
   }
 
-  /** Starts deferring requests. Each request is held for at most `ms` milliseconds. */
+  /**
+   * Starts deferring requests. Each request is held for at most `ms` milliseconds. Does nothing if `ms` is 0.
+   */
   begin(clock: Clock, ms: number): void {
     if (ms > 0) this.#timeout = { clock, ms };
   }
@@ -93,7 +95,8 @@ export class DeferredRequests {
     const timeout = this.#timeout;
     if (timeout === undefined || this.#waiting.length >= this.#max) return undefined;
     this.#timer ??= timeout.clock.setTimer(timeout.ms, () => {
-      // The held requests now fail with LOADING. The next request starts a new wait.
+      // end() resubmits the held requests, which now fail with LOADING. Restoring `#timeout` lets the next
+      // request start a new wait.
       this.end();
       this.#timeout = timeout;
     });
@@ -128,8 +131,8 @@ export interface DecisionContext {
   readonly monotonicMs: number;
   readonly random: Random;
   /**
-   * The ID of the request being handled. If a timeout or a leader change triggered the decision, no request
-   * has this ID.
+   * The ID of the request being handled, for use as `Reply.to`. If a timeout or a leader change triggered the
+   * decision, the ID belongs to no request.
    */
   readonly reply: ReplyId;
 }
@@ -142,7 +145,10 @@ export interface Decision<Change> {
   readonly records: readonly CoordinatorRecord[];
   /** In-memory state changes that are not written to the log. Applied after the records. */
   readonly changes: readonly Change[];
-  /** Responses to this request and to earlier pending ones. A request without a reply stays pending. */
+  /**
+   * Responses to the current request and to earlier pending requests. A request that gets no reply stays
+   * pending.
+   */
   readonly replies: readonly Reply[];
   /**
    * Side effects, such as sending markers. Passed to `onEffect` once this decision's records and all earlier
@@ -155,7 +161,7 @@ export interface Decision<Change> {
   readonly marker?: TransactionMarker;
   /**
    * True if the records are independent and may be split across batches. Otherwise they are written
-   * atomically. A splittable decision must put its effects in `parts`.
+   * atomically. A splittable decision must not set `effects`. It can have side effects only in its `parts`.
    */
   readonly splittable?: boolean;
   /**
@@ -195,8 +201,9 @@ export interface CoordinatorState<Change> {
   /** Handles the earliest deadline that is due. */
   expire(context: DecisionContext): Decision<Change>;
   /**
-   * Postpones the earliest deadline after a non-retriable failure, so that it does not block the others.
-   * Returns false if it cannot be postponed.
+   * Called when an internal decision, such as the one from `expire`, fails for a reason other than a log
+   * failure. Postpones the earliest deadline, so that it does not block the later deadlines. Returns false if
+   * the deadline cannot be postponed.
    */
   postponeDeadline?(context: DecisionContext): boolean;
 }
@@ -241,8 +248,8 @@ interface PendingAppend {
   /** The UndoLog's position before the batch was applied. */
   readonly position: number;
   /**
-   * The ID of the first request that can depend on the batch. If the batch is discarded, this request and all
-   * later ones fail.
+   * The ID of the first request that can depend on the batch. If the batch is discarded, all pending requests
+   * with this ID or a higher one fail.
    */
   readonly firstDependent: ReplyId;
   /** The replies to send once the batch is durable. */
@@ -333,8 +340,8 @@ export class CoordinatorRuntime<Change, State extends CoordinatorState<Change>> 
   /**
    * Runs `decide` on the latest state.
    * @returns the response, once the state it depends on is durable
-   * @throws CoordinatorError (as a rejection). The request has then had no effect, unless its decision has
-   *   `parts` or is `splittable` and was written in part.
+   * @throws CoordinatorError (as a rejection). A failed request has no effect, with one exception: a decision
+   *   that has `parts` or is `splittable` might have been partially written.
    */
   request<Response>(decide: (state: State, context: DecisionContext) => Decision<Change>): Promise<Response> {
     const deferred = this.#deferred.hold(() => this.request<Response>(decide));

@@ -88,8 +88,8 @@ export class PartitionCoordinatorLog implements CoordinatorLog {
   }
 
   /**
-   * Reads from the partition, and retries for as long as storage is unavailable, because a failed load is
-   * never restarted. A leader change closes the log, which ends the retries.
+   * Reads from the partition, and retries for as long as storage is unavailable. It must not give up, because
+   * the coordinator never restarts a failed load. A leader change closes the log, which ends the retries.
    */
   async #read(offset: number, limits: ReadLimits): Promise<LogSlice> {
     for (;;) {
@@ -163,8 +163,8 @@ function visitMarker(bytes: Uint8Array, position: number, from: number, visitor:
 }
 
 /**
- * A CoordinatorLog whose partition is still being opened. It lets the coordinator start loading, and
- * therefore hold requests, as soon as the metadata names this broker as leader. Otherwise those requests
+ * A CoordinatorLog whose partition is still being opened. It lets the coordinator start loading as soon as
+ * the metadata names this broker as leader. A loading coordinator holds incoming requests. Otherwise they
  * would fail with NOT_COORDINATOR, which some clients retry only three times.
  */
 export class OpeningCoordinatorLog implements CoordinatorLog {

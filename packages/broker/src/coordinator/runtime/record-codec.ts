@@ -8,6 +8,10 @@ import { type Codec, Reader, Writer } from '@moldau/protocol';
  */
 const INITIAL_BYTES = 128;
 
+/**
+ * Encodes `message` in version `version`, preceded by `prefix` as an int16. The prefix is the record type for
+ * a key, and the version for a value.
+ */
 export function encode<Message>(
   codec: Codec<Message>,
   prefix: number,

@@ -27,7 +27,7 @@ export class ShardRegistry<S extends Shard> {
     return this.#entries.size;
   }
 
-  /** Total size of the state of all shards. */
+  /** Estimated memory used by the state of all shards, in bytes. */
   get storedBytes(): number {
     let bytes = 0;
     for (const { shard } of this.#entries.values()) bytes += shard.state.storedBytes;

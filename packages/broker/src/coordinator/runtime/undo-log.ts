@@ -18,7 +18,7 @@ import assert from 'node:assert/strict';
 interface Change {
   readonly map: Restorable;
   readonly key: unknown;
-  /** The previous value, or ABSENT. */
+  /** The key's value before the change, or ABSENT if the key was not in the map. */
   readonly previous: unknown;
 }
 
@@ -32,7 +32,10 @@ export class UndoLog {
   #changes: Change[] = [];
   #firstRetained = 0;
 
-  /** The total number of changes. Pass it to `rollBackTo` later to return to the current state. */
+  /**
+   * The position of the next change, which is the number of truncated and retained changes. Pass it to
+   * `rollBackTo` later to return to the current state.
+   */
   get position(): number {
     return this.#firstRetained + this.#changes.length;
   }

@@ -1,15 +1,14 @@
 // The state machine of one `__share_group_state` partition, run by CoordinatorRuntime. It holds the delivery
 // state of the share partitions whose keys hash to that partition. Partition leaders write the state, and the
 // group coordinator initializes and deletes it.
-//
 //   initialize (snapshot) --> write (update, periodically a snapshot) ... --> delete (tombstone)
 //
 // Invariants:
 // - A replaced leader cannot write. Every write carries a leader epoch, and the stored epoch is raised when a
 //   new leader reads the state.
 // - A write with an older `stateEpoch` cannot overwrite a reinitialized partition.
-// - A share partition's state is its latest snapshot plus the updates after it. Records that precede the
-//   latest snapshot of every share partition are pruned periodically.
+// - A share partition's state is its latest snapshot plus the updates after it. The log is pruned
+//   periodically, up to the oldest snapshot that is still in use.
 import { ErrorCode } from '@moldau/protocol';
 import type { CoordinatorRecord } from '../runtime/coordinator-log.ts';
 import {
@@ -41,11 +40,15 @@ export interface ShareCoordinatorConfig {
   /** How often to delete obsolete records (`share.coordinator.state.topic.prune.interval.ms`). */
   readonly pruneIntervalMs: number;
   /**
-   * How many records a share partition's latest snapshot may lag behind the log end before a new one is
-   * written, so that older records can be deleted. The number of share partitions is added to this limit.
+   * How many records a share partition's latest snapshot may lag behind the log end. Beyond that, the
+   * coordinator writes a new snapshot, so that older records can be deleted. The effective limit is this
+   * value plus the number of share partitions in the shard.
    */
   readonly maxSnapshotLag: number;
-  /** Memory limit for the state of all share partitions. Above it, no new partition is initialized. */
+  /**
+   * Memory limit for the state of all share partitions, in bytes. Above it, no new share partition is
+   * initialized.
+   */
   readonly maxStoredBytes: number;
   /** Maximum number of pending requests per partition of `__share_group_state`. */
   readonly maxPendingRequests: number;
@@ -78,13 +81,14 @@ export interface PruneLog {
   readonly beforeOffset: number;
 }
 
+/** An in-memory change that schedules the next pruning run for the monotonic time `nextMs`. */
 export type ShareChange = { readonly kind: 'pruned'; readonly nextMs: number };
 export type ShareDecision = Decision<ShareChange>;
 
 const ENTRY_BYTES = 600;
 const BATCH_BYTES = 80;
 /**
- * Maximum number of snapshots that one pruning run writes. The same limit applies separately to tombstones.
+ * Maximum number of snapshots that one pruning run writes. A run can also write up to this many tombstones.
  */
 const MAX_SNAPSHOTS_PER_PRUNE = 500;
 
@@ -98,7 +102,7 @@ export class ShareCoordinatorShard implements CoordinatorState<ShareChange> {
   #nextPruneMs = Infinity;
   #prunedBefore = 0;
 
-  /** @param hasPartition whether the topic partition still exists */
+  /** @param hasPartition returns whether a topic partition still exists */
   constructor(
     config: ShareCoordinatorConfig,
     undo: UndoLog,
@@ -172,9 +176,10 @@ export class ShareCoordinatorShard implements CoordinatorState<ShareChange> {
   }
 
   /**
-   * Deletes the records that precede the latest snapshot of every share partition. Also replaces snapshots
-   * that lag too far behind, so that an idle group does not block pruning, and deletes the state of deleted
-   * partitions.
+   * Runs one round of pruning:
+   * - Deletes the log's records before the oldest snapshot that is still in use.
+   * - Rewrites snapshots that lag too far behind the log end, so that an idle group does not block pruning.
+   * - Deletes the state of share partitions whose topic partition no longer exists.
    */
   expire(context: DecisionContext): ShareDecision {
     const changes = [this.#nextPrune(context)];
@@ -277,8 +282,9 @@ export interface StateWrite extends SharePartitionId {
 }
 
 /**
- * Maximum number of state batches per partition and per write. All of them must fit in one snapshot record,
- * at 20 bytes each. A partition leader has at most one state batch per in-flight record.
+ * Maximum number of state batches that a share partition can store, and that one write can contain. All
+ * stored batches must fit in one snapshot record, at 20 bytes each. A partition leader has at most one state
+ * batch per in-flight record.
  */
 const MAX_BATCHES = 40_000;
 /** The limit on state batches per partition while the coordinator is at its memory limit. */
@@ -314,7 +320,8 @@ export function writeState(
 }
 
 /**
- * Whether the write stays within `maxBatches`. A write that does not increase the batch count always fits.
+ * Whether the share partition has at most `maxBatches` state batches after the write. A write that does not
+ * increase the count also fits, unless the write itself has more than MAX_BATCHES batches.
  */
 function fits(
   { batches: stored }: ShareEntry,
@@ -387,7 +394,10 @@ function buildStateRecord(
 
 export type ReadStateResult = ShareStateResult | { readonly entry: ShareEntry };
 
-/** Reads the state for a new leader and stores its epoch, which fences earlier leaders. */
+/**
+ * Responds with the share partition's state for a partition leader. If the leader's epoch is newer than the
+ * stored one, also stores it, which fences earlier leaders.
+ */
 export function readState(
   state: ShareCoordinatorShard,
   context: DecisionContext,

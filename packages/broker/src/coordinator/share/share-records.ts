@@ -1,12 +1,10 @@
 // Encodes and decodes the records of `__share_group_state`, in Kafka's formats.
-//
 //   type   key (group, topic ID, partition)   value
 //   0      ShareSnapshotKey                   ShareSnapshotValue: the partition's complete state
 //   1      ShareUpdateKey                     ShareUpdateValue: an incremental change
 //
 // A snapshot tombstone deletes the partition's state. Updates build on each other, so the topic is never
-// compacted. Instead, the coordinator deletes the records that precede the latest snapshot of every share
-// partition.
+// compacted. Instead, the coordinator deletes the records before the oldest snapshot that is still in use.
 import { type Codec, Reader, uuidFromString, uuidToString } from '@moldau/protocol';
 import {
   newShareSnapshotValue,

@@ -17,7 +17,9 @@ import type { PartitionVerifier, TransactionPartition } from './partition-verifi
 
 /** Maximum number of transactions in one request. The others wait for the next request. */
 const MAX_TRANSACTIONS_PER_REQUEST = 1_000;
-/** Maximum number of pending calls per broker. Further calls fail with NOT_ENOUGH_REPLICAS. */
+/**
+ * Maximum number of pending `verifyOrAdd` calls per broker. Further calls resolve with NOT_ENOUGH_REPLICAS.
+ */
 const MAX_WAITING = 100_000;
 
 export interface PartitionVerifierOptions {
@@ -33,7 +35,9 @@ export interface PartitionVerifierOptions {
 
 type Mode = 'verify' | 'add';
 
-/** All pending calls for one producer and mode. */
+/**
+ * The `verifyOrAdd` calls for one producer and mode that are sent together, as one transaction of a request.
+ */
 interface Batch {
   /** The argument of the first call, which supplies the transactional ID and the producer for the batch. */
   readonly first: TransactionPartition;
@@ -175,7 +179,8 @@ function toProducerError(error: ErrorCode, mode: Mode): ErrorCode {
     case ErrorCode.PRODUCER_FENCED:
       return ErrorCode.INVALID_PRODUCER_EPOCH;
     case ErrorCode.CONCURRENT_TRANSACTIONS:
-      // Clients that rely on the broker to add partitions (KIP-890) retry this error.
+      // Only clients that rely on the broker to add partitions (KIP-890) retry CONCURRENT_TRANSACTIONS. Older
+      // clients get NOT_ENOUGH_REPLICAS, which they do retry.
       return mode === 'add' ? error : ErrorCode.NOT_ENOUGH_REPLICAS;
     case ErrorCode.NETWORK_EXCEPTION:
     case ErrorCode.COORDINATOR_LOAD_IN_PROGRESS:

@@ -31,7 +31,7 @@ import type { TransactionMetadata } from './transaction-metadata.ts';
 /** Maximum number of partitions in one request. The remaining transactions wait for the next request. */
 const MAX_PARTITIONS_PER_REQUEST = 10_000;
 const RETRY_BACKOFF = { initial: 20, max: 1_000 };
-/** `onDelay` is called each time this many further attempts to write a marker have failed. */
+/** The number of failed attempts to write a marker between two calls of `onDelay`. */
 const ATTEMPTS_PER_WARNING = 30;
 
 /** The result of a partition leader lookup. */
@@ -272,8 +272,11 @@ const needsNoRetry = (code: number): boolean =>
   code === ErrorCode.NONE || code === ErrorCode.INVALID_PRODUCER_EPOCH;
 
 /**
- * Dequeues as many batches as fit in one request, and at least one. After a coordinator change, two
- * transactions can have the same producer ID. The later one then waits for the next request.
+ * Dequeues as many batches as fit in one request. The first batch is taken even if it exceeds the size limit.
+ * Batches of cancelled jobs are dropped.
+ *
+ * After a coordinator change, two queued transactions can have the same producer ID. The later one then waits
+ * for the next request.
  */
 function takeBatches(queue: BrokerQueue): MarkerBatch[] {
   const taken: MarkerBatch[] = [];

@@ -16,9 +16,12 @@ export interface TransactionCoordinatorConfig {
   readonly twoPhaseCommit: boolean;
   /** Maximum number of transactional IDs per partition of `__transaction_state`. */
   readonly maxIdsPerPartition: number;
-  /** Memory limit for the IDs and transactions of all partitions. Above it, new IDs are rejected. */
+  /**
+   * Memory limit, in bytes, for the transactional IDs and transactions of all `__transaction_state`
+   * partitions that this broker leads. Above it, new IDs are rejected.
+   */
   readonly maxStoredBytes: number;
-  /** Maximum number of pending requests per partition. */
+  /** Maximum number of pending requests per partition of `__transaction_state`. */
   readonly maxPendingRequests: number;
   /**
    * How long a client's request waits for a prepared transaction to complete. After this time, the request
@@ -26,8 +29,8 @@ export interface TransactionCoordinatorConfig {
    */
   readonly clientCompletionWaitMs: number;
   /**
-   * How long another broker's request waits for a prepared transaction to complete. It is shorter than
-   * `clientCompletionWaitMs`, because the wait delays all transactions in that request.
+   * How long a broker's AddPartitionsToTxn request waits for a prepared transaction to complete. It is
+   * shorter than `clientCompletionWaitMs`, because the wait delays all transactions in that request.
    */
   readonly brokerCompletionWaitMs: number;
   /** Delay before retrying a background write that failed. */

@@ -69,8 +69,8 @@ export function initProducerId(
   if (isPrepared(existing.status))
     return respondWith(context, resultWithoutProducer('CONCURRENT_TRANSACTIONS'));
   if (existing.status === 'Ongoing') {
-    // Abort the open transaction and bump the epoch. No producer receives the bumped epoch. The request is
-    // retried after the abort and gets the epoch after it.
+    // Abort the open transaction and bump the epoch, which fences the previous producer. No producer receives
+    // this epoch. The request is retried after the abort has completed, and then bumps the epoch again.
     const aborted = fenceProducer(state, existing, context.nowMs);
     return aborted === undefined
       ? respondWith(context, NEEDS_PRODUCER_ID)
@@ -91,7 +91,7 @@ export function initProducerId(
 
 /**
  * Whether InitProducerId accepts the request's producer ID. It accepts the current ID, and also the previous
- * ID if the request's epoch is exhausted. It accepts any ID if no epoch has been issued yet.
+ * ID if the request's epoch is exhausted. It accepts any ID if the transactional ID has no epoch yet.
  */
 function isValidProducerId(
   existing: TransactionMetadata,
@@ -147,7 +147,7 @@ export function addPartitions(
 
 /**
  * Responds with a function that returns NONE for each partition in the transaction, and an error for any
- * other.
+ * other partition. If the producer itself is rejected, the function returns that error for every partition.
  */
 export function verifyPartitions(
   state: TransactionStateManager,

@@ -100,7 +100,10 @@ export interface TransactionMetadata {
   readonly nextProducerId: number;
   /** The producer's current epoch, or -1 before the first InitProducerId. */
   readonly producerEpoch: number;
-  /** The epoch before the last bump that the producer requested, or -1. Not persisted, as in Kafka. */
+  /**
+   * The epoch before the last bump, which is used to recognize a retried InitProducerId. It is -1 if there is
+   * no such epoch to accept. Not persisted, as in Kafka.
+   */
   readonly lastProducerEpoch: number;
   readonly timeoutMs: number;
   readonly status: TransactionStatus;
@@ -259,7 +262,7 @@ export function prepareEnd(
   return transitionTo(transaction, status, nowMs, {
     ...bumped,
     nextProducerId,
-    // An empty transaction starts and ends at the same time.
+    // An aborted empty transaction has no start time yet, so it starts now.
     startMs: transaction.status === 'Ongoing' ? transaction.startMs : nowMs,
     clientTransactionVersion,
   });
@@ -295,8 +298,8 @@ const TOPIC_BYTES = 240;
 const PARTITION_BYTES = 30;
 
 /**
- * Estimates the memory used by a transactional ID and its transaction. The ID can be 32 KB long, and the
- * transaction can have any number of partitions.
+ * Estimates the memory used by a transactional ID and its transaction. The estimate includes the ID's length,
+ * which can reach 32 KB, and the transaction's partitions, whose number is unbounded.
  */
 export function transactionBytes(transaction: TransactionMetadata | undefined): number {
   if (transaction === undefined) return 0;

@@ -68,7 +68,7 @@ function toLogValue(transaction: TransactionMetadata, transactionVersion: number
         : [...partitions].map(([topic, numbers]) => ({ topic, partitionIds: [...numbers] })),
     transactionLastUpdateTimestampMs: transaction.lastUpdateMs,
     transactionStartTimestampMs: transaction.startMs,
-    // As in Kafka, version 0 does not store these fields.
+    // As in Kafka, these fields are not stored if `transaction.version` is 0.
     ...(transactionVersion >= 1 ? { previousProducerId, nextProducerId, clientTransactionVersion } : {}),
   });
 }

@@ -69,7 +69,7 @@ import {
 const FENCED_SINCE = { initProducerId: 4, addPartitions: 2, addOffsets: 2, endTxn: 2 } as const;
 /** From this version on, AddPartitionsToTxn is sent by brokers and can contain several transactions. */
 const BATCHED_ADD_VERSION = 4;
-/** From this version on, EndTxn bumps the epoch (KIP-890). */
+/** From this version on, EndTxn bumps the producer epoch (KIP-890). */
 const END_TXN_EPOCH_BUMP_VERSION = 5;
 
 /** The metadata that the transaction coordinator needs. */
@@ -310,7 +310,7 @@ async function addOrVerify(
     return topicResults;
   };
   const exists = (topic: string, partition: number): boolean => deps.catalog.hasPartition(topic, partition);
-  // The request is atomic. If any partition is unknown, none is added.
+  // A transaction's partitions are added atomically. If any of them is unknown, none is added.
   if (!topics.every(({ name, partitions: numbers }) => numbers.every((number) => exists(name, number))))
     return buildResults((topic, partition) =>
       exists(topic, partition) ? 'OPERATION_NOT_ATTEMPTED' : 'UNKNOWN_TOPIC_OR_PARTITION',
@@ -362,7 +362,8 @@ async function describe(shards: TransactionShards, transactionalId: string): Pro
 
 /**
  * Handles ListTransactions.
- * @param pause called between pattern matches to yield to the event loop
+ * @param pause called after each transactional ID is tested against the pattern. It returns a promise to
+ *   await if the handler should yield to the event loop.
  */
 export async function handleListTransactions(
   shards: TransactionShards,

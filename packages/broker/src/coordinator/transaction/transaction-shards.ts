@@ -40,7 +40,10 @@ export class CompletionWaiters {
     this.#clock = clock;
   }
 
-  /** Resolves with true if a transaction of the ID completes within `waitMs`. */
+  /**
+   * Resolves with true if a transaction with this transactional ID completes within `waitMs`, and otherwise
+   * with false.
+   */
   waitForCompletion(transactionalId: string, waitMs: number): Promise<boolean> {
     if (waitMs <= 0) return Promise.resolve(false);
     return new Promise((resolve) => {
@@ -149,8 +152,8 @@ export class TransactionShards {
   }
 
   /**
-   * Evicts idle transactional IDs, in batches, from each shard that uses more than an equal share of the
-   * eviction target.
+   * Evicts idle transactional IDs, in batches. The eviction target is divided equally among the shards, and
+   * only shards above their portion lose IDs.
    */
   async #evict(): Promise<void> {
     this.#isEvicting = true;
@@ -255,8 +258,8 @@ export class TransactionShards {
         const { clock, config } = this.#options;
         clock.setTimer(config.retryDelayMs, () => this.#complete(partition, shard, transaction));
       });
-    // The Complete record has been appended, so the records of the waiting requests will follow it in the
-    // log.
+    // `request` appends the Complete record synchronously, so the records of the waiting requests follow it
+    // in the log. If the append failed, those requests find the transaction still prepared.
     this.#completions.notifyCompleted(transaction.transactionalId);
   }
 }

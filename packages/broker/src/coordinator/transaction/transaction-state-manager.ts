@@ -40,7 +40,9 @@ import { readTransactionRecord, transactionRecord, transactionTombstone } from '
 // have been idle for longer than average. An ID with an open transaction is never removed. A producer whose
 // ID was removed gets INVALID_PRODUCER_ID_MAPPING and must reinitialize. Its committed data is not affected.
 
-/** Limits how long one eviction blocks the event loop. */
+/**
+ * Maximum number of transactional IDs that one decision evicts. It limits how long the event loop is blocked.
+ */
 const MAX_EVICTIONS_PER_DECISION = 500;
 
 function expireIds(state: TransactionStateManager, context: DecisionContext): TransactionDecision {
@@ -58,8 +60,9 @@ function expireIds(state: TransactionStateManager, context: DecisionContext): Tr
 }
 
 /**
- * Evicts idle IDs until the shard uses at most `targetBytes`. One call evicts at most
- * MAX_EVICTIONS_PER_DECISION IDs. Responds with the number of evicted IDs.
+ * Evicts idle transactional IDs to bring the shard's memory usage down to `targetBytes`. One call evicts at
+ * most MAX_EVICTIONS_PER_DECISION IDs, so it might not reach the target. Responds with the number of evicted
+ * IDs.
  */
 export function evictIdleIds(
   state: TransactionStateManager,
@@ -116,6 +119,7 @@ export const resultWithoutProducer = (error: ErrorName): ProducerResult => ({
 /**
  * Creates a decision that stores `next`. If `next` is prepared, its markers are sent once the record is
  * durable.
+ * @param responses the response to the current request. Omit it if no request triggered the decision.
  */
 export function storeTransaction(
   state: TransactionStateManager,
@@ -210,7 +214,7 @@ function endWithEpochBump(
   const { status } = transaction;
   if (isPrepared(status)) return respondWithCode('CONCURRENT_TRANSACTIONS');
   // Only transaction version 2 bumps the epoch on commit or abort. If the last transaction used an older
-  // version, the previous epoch belongs to a fenced producer.
+  // version, a request with the previous epoch is not a retry. It comes from a fenced producer.
   const wasEpochBumped = transaction.clientTransactionVersion >= EPOCH_BUMP_VERSION;
   const isRetryWithNewId =
     wasEpochBumped &&
@@ -367,9 +371,9 @@ export class TransactionStateManager implements CoordinatorState<TransactionChan
   }
 
   /**
-   * Whether there is enough memory for the transaction to grow to `next`. Above `maxStoredBytes` times
-   * PARTITION_HEADROOM_FACTOR, a transaction may grow only up to the average size of this shard's
-   * transactions.
+   * Whether there is enough memory for the transaction to grow to `next`. If total memory usage would exceed
+   * `maxStoredBytes` times PARTITION_HEADROOM_FACTOR, the transaction may grow only up to the average size of
+   * this shard's transactions.
    */
   hasMemoryFor(next: TransactionMetadata): boolean {
     const bytes = transactionBytes(next);

@@ -24,7 +24,7 @@ export function absentReplicas(image: MetadataImage): Set<number> {
 
 /**
  * Returns the changes that replace the departed brokers in all replica lists.
- * @param departed the brokers to replace. Those that are running are ignored.
+ * @param departed the IDs of the brokers to replace. IDs of running brokers are ignored.
  */
 export function replaceReplicas(image: MetadataImage, departed: ReadonlySet<number>): MetadataChange[] {
   const { brokers, topics } = image;
@@ -63,12 +63,13 @@ export function replaceReplicas(image: MetadataImage, departed: ReadonlySet<numb
 // Validates UnregisterBroker requests, which permanently remove a stopped broker.
 //
 // - A running broker is rejected, because it would register again immediately.
-// - For a stopped broker, its configs are deleted and running brokers replace it in replica lists. If no
-//   broker can replace it, the replication factor shrinks.
+// - A stopped broker's configs are deleted, and running brokers replace it in replica lists. If no broker can
+//   replace it, the replication factor shrinks, but a partition never loses its only replica.
 // - A broker that the metadata does not mention gets BROKER_ID_NOT_REGISTERED.
 //
-// A stopped broker leaves the live broker list automatically (`planMembershipChange`). Its replicas and
-// configs remain until it returns or is unregistered.
+// A stopped broker leaves the live broker list automatically (`planMembershipChange`). Its configs remain
+// until it is unregistered. It stays in replica lists until it is unregistered or replaced (see
+// replica-healer.ts).
 
 /**
  * Returns the changes and the response for an UnregisterBroker request, for use in `MetadataStore.propose`.

@@ -2,16 +2,17 @@
 // lease. All brokers share the same storage, so any broker can lead any partition. The "target count" is the
 // number of partitions that each broker should lead: all partitions divided by the number of live brokers.
 //
-// - A live leader keeps its partition, unless the preferred leader is back and leads fewer partitions than
+// - A live leader keeps its partition, unless the preferred leader is live and leads fewer partitions than
 //   the target count.
-// - If the leader is down, one of the less loaded live replicas becomes leader.
+// - If the leader is down, the preferred leader takes over. If that broker is down too, one of the less
+//   loaded live replicas becomes leader.
 // - If no replica is live, the partition gets new replicas.
 // - A new broker that leads fewer partitions than the target count takes partitions from the busiest brokers.
 //   A new broker that leads more hands the excess to the least loaded brokers.
 // - Replicas leave the ISR while their broker is down and rejoin when it returns.
+//
 // Only new brokers trigger balancing. A placement chosen by an administrator is kept as long as the brokers
 // do not change.
-//
 // Invariant: the leader epoch increases when the leader changes, and also when the leader's broker ID returns
 // after being absent. This fences in-flight writes from the broker's previous process.
 import type { MetadataChange } from '../image/change.ts';
@@ -38,7 +39,7 @@ interface LeaderAssignment {
 
 /**
  * Balancing makes one pass per threshold. A pass moves a partition only if the source broker leads at least
- * this many more partitions of the topic than the destination broker.
+ * `threshold` more partitions of that topic than the destination broker does.
  */
 const IMBALANCE_THRESHOLDS = [2, 1, -Infinity];
 
@@ -61,6 +62,7 @@ class LeaderBalancer {
     this.#target = total / brokers.length;
   }
 
+  /** Whether the broker is live. */
   has(id: number): boolean {
     return this.#loads.has(id);
   }
@@ -140,7 +142,8 @@ class LeaderBalancer {
 
   /**
    * Returns the replica list with `next` as the preferred leader. If `next` is not a replica yet, it replaces
-   * the first of these that exists: an absent broker, a broker in the same rack, the previous leader.
+   * another replica. In order of preference, that is an absent broker, a broker in the same rack as `next`,
+   * or the previous leader.
    */
   #withLeader({ replicas, leader }: LeaderAssignment, next: number): readonly number[] {
     if (replicas.includes(next)) return withPreferredLeader(replicas, next);
@@ -197,8 +200,9 @@ function decrement(counts: Map<number, number>, id: number): void {
 
 export interface MembershipChangeOptions {
   /**
-   * If true, a preferred leader regains leadership when it comes back, and `newcomers` get their portion of
-   * the partitions (`auto.leader.rebalance.enable`). Default: true.
+   * Whether to rebalance leadership (`auto.leader.rebalance.enable`). If true, a preferred leader that is
+   * below the target count regains leadership when it comes back, and `newcomers` are brought to the target
+   * count. Default: true.
    */
   readonly rebalance?: boolean;
   /** The brokers to bring to the target count. Default: the brokers that are not yet in the image. */

@@ -14,7 +14,7 @@ export const ElectionType = { PREFERRED: 0, UNCLEAN: 1 } as const;
 export interface ElectionRequest {
   /** An `ElectionType`. The handler has already rejected other values. */
   readonly electionType: number;
-  /** The partitions that need a leader election. Null means all partitions of all topics. */
+  /** The partitions for which an election is requested. Null means all partitions of all topics. */
   readonly topicPartitions:
     | readonly { readonly topic: string; readonly partitions: readonly number[] }[]
     | null;

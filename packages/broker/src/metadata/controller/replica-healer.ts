@@ -47,8 +47,8 @@ export class ReplicaHealer {
     const dueAtMs = clock.monotonic() + delayMs;
     const absent = [...absentReplicas(metadata.image)];
     this.#dueAtMs = new Map(absent.map((id) => [id, this.#dueAtMs.get(id) ?? dueAtMs]));
-    // Retry overdue brokers too. An earlier run may have found no broker to move their replicas to, and one
-    // may have joined since.
+    // Include brokers that are already overdue. An earlier run might have found no substitute for them, and a
+    // substitute might have joined since.
     this.#scheduleAt(Math.min(...this.#dueAtMs.values()));
   }
 

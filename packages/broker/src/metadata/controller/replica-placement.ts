@@ -19,7 +19,7 @@ import type { BrokerImage, MetadataImage, PartitionImage } from '../image/image.
 export class ReplicaPlacer {
   /** The live brokers, in the order of `interleaveRacks`. */
   readonly #brokers: readonly BrokerImage[];
-  /** Partition counts by preferred leader. */
+  /** The number of partitions for which each broker is the preferred leader, by broker ID. */
   readonly #leaderCounts: Map<number, number>;
 
   constructor(image: MetadataImage) {
@@ -31,7 +31,10 @@ export class ReplicaPlacer {
     return this.#brokers.length;
   }
 
-  /** Places `count` partitions, starting at index `from`. Returns an error if there are too few brokers. */
+  /**
+   * Places `count` new partitions, whose partition indexes start at `from`. Returns an error if there are
+   * fewer brokers than `replicationFactor`.
+   */
   place(count: number, replicationFactor: number, from = 0): readonly PartitionImage[] | Outcome {
     const size = this.#brokers.length;
     if (replicationFactor > size) {
@@ -67,8 +70,8 @@ export function interleaveRacks(brokers: readonly BrokerImage[]): readonly Broke
 }
 
 /**
- * Returns `leader` followed by its followers.
- * @param brokers in the order of `interleaveRacks`
+ * Returns `count` replicas: `leader`, then the followers chosen for it.
+ * @param brokers the live brokers, in the order of `interleaveRacks`
  * @param index the partition index, which rotates the choice of followers
  */
 export function chooseReplicas(

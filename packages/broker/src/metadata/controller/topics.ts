@@ -106,7 +106,7 @@ class TopicCreation {
   readonly #limits: PartitionLimits;
   /**
    * The names of the topics in `created`, keyed by `unifiedName` (the name with '.' replaced by '_'). Used to
-   * detect names that collide because they differ only in those two characters.
+   * detect names that collide because they differ only in '.' and '_'.
    */
   readonly #createdByUnifiedName = new Map<string, string>();
   readonly #requestError: Outcome | undefined;

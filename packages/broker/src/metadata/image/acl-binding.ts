@@ -2,7 +2,7 @@
 // principal and host.
 //
 // Invariants:
-// - Two bindings are equal if and only if their keys are equal.
+// - Two bindings are equal if and only if `aclKey` returns the same string for both.
 // - A binding stored in the metadata never contains ANY or UNKNOWN.
 
 /** Kafka's resource type codes. */

@@ -118,8 +118,8 @@ export class ImageDraft {
   readonly #topicNamesById: DraftMap<string, string>;
   readonly #topicNamesByUnified: DraftMap<string, string>;
   /**
-   * Partition counts by preferred leader. This map is always copied, because it has only one entry per
-   * broker.
+   * Partition counts by preferred leader. Every draft copies this map, which is cheap because it has only one
+   * entry per broker.
    */
   readonly #partitionsByLeader: Map<number, number>;
   readonly #configs: Record<ConfigResource, DraftMap<string, ConfigOverrides>>;

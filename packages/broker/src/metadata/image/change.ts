@@ -53,7 +53,7 @@ export type MetadataChange =
       readonly added: readonly AclBinding[];
       readonly removed: readonly AclBinding[];
     }
-  /** Adds or replaces credentials, and removes those with the given keys. */
+  /** Adds or replaces SCRAM credentials. `removed` lists the credentials to delete, by `scramKey`. */
   | {
       readonly kind: 'scram-credentials-changed';
       readonly added: readonly ScramCredential[];

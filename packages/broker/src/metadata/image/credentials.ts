@@ -16,9 +16,9 @@ export interface ScramCredential {
   readonly storedKey: string;
   readonly serverKey: string;
   /**
-   * The metadata version at which the credential was created. A password change keeps this version, so a
-   * different version means that the user was deleted and recreated. Absent in credentials created by earlier
-   * releases.
+   * The metadata image version at which the credential was created. A password change does not alter this
+   * value, so a different value means that the credential was deleted and created again. Absent in
+   * credentials created by earlier releases.
    */
   readonly createdVersion?: number | undefined;
 }

@@ -19,9 +19,9 @@ export const TRANSACTION_VERSION = 'transaction.version';
 export const GROUP_VERSION = 'group.version';
 
 /**
- * Level 1 enables share groups (KIP-932). In Kafka, level 2 adds dead-letter queues (KIP-1191). In Moldau,
- * level 1 enables them too, as it did in earlier Moldau releases. Otherwise an upgraded cluster would
- * silently stop writing to its dead-letter queues.
+ * Level 1 enables share groups (KIP-932). In Kafka, dead-letter queues (KIP-1191) require level 2. In Moldau,
+ * level 1 is enough for them, as it was in earlier Moldau releases. Requiring level 2 would make an upgraded
+ * cluster silently stop writing to its dead-letter queues.
  */
 export const SHARE_VERSION = 'share.version';
 

@@ -10,7 +10,7 @@
 //
 // Invariant: a map does not change once it is part of an image.
 
-/** From this size on, sharing is cheaper than copying. */
+/** The number of entries from which sharing a map is cheaper than copying it. */
 const SHARING_THRESHOLD = 1000;
 /**
  * The delta size at which the delta is merged into a new base. It is about the square root of the largest

@@ -15,8 +15,8 @@ export interface BrokerImage {
   readonly port: number;
   readonly rack: string | null;
   /**
-   * The broker's endpoints, by listener name. Absent if the broker's only listener is named PLAINTEXT. `host`
-   * and `port` are those of the first listener.
+   * The broker's endpoints, by listener name. Absent if the broker's only listener is named PLAINTEXT. The
+   * broker's own `host` and `port` fields repeat the endpoint of its first listener.
    */
   readonly endpoints?: Readonly<Record<string, { readonly host: string; readonly port: number }>>;
 }
@@ -60,10 +60,12 @@ export interface MetadataImage {
   readonly topicNamesById: ReadonlyMap<string, string>;
   /**
    * Topic names, keyed by `unifiedName` (the name with '.' replaced by '_'). Used to detect names that
-   * collide because they differ only in those two characters.
+   * collide because they differ only in '.' and '_'. Names that contain neither character are omitted.
    */
   readonly topicNamesByUnified: ReadonlyMap<string, string>;
-  /** Number of partitions per preferred leader. */
+  /**
+   * The number of partitions for which each broker is the preferred leader (the first replica), by broker ID.
+   */
   readonly partitionsByLeader: ReadonlyMap<number, number>;
   readonly topicConfigs: ReadonlyMap<string, ConfigOverrides>;
   /** Dynamic broker configs, keyed by broker id. The key '' holds the cluster-wide default (KIP-226). */
@@ -82,8 +84,8 @@ export interface MetadataImage {
   /** The delegation tokens, keyed by token ID. The map can include expired tokens. */
   readonly delegationTokens: ReadonlyMap<string, DelegationToken>;
   /**
-   * The number of times that the set of brokers has been replaced. DescribeQuorum reports it as the leader
-   * epoch.
+   * The number of times that the set of live brokers has been replaced. DescribeQuorum reports this number as
+   * the quorum's leader epoch.
    */
   readonly runs: number;
   /** The first producer id that has not been allocated to a broker. */
@@ -98,8 +100,9 @@ export interface Endpoint {
 }
 
 /**
- * Returns the broker's endpoint for a listener, or undefined if the broker does not have that listener.
- * Clients of that listener then do not see the broker.
+ * Returns the broker's endpoint for a listener. Returns undefined if the broker does not have that listener,
+ * in which case the listener's clients do not see the broker. For a broker without `endpoints`, returns its
+ * `host` and `port` whatever the listener.
  */
 export function findEndpoint(broker: BrokerImage, listener: string): Endpoint | undefined {
   return broker.endpoints === undefined ? broker : broker.endpoints[listener];

@@ -58,8 +58,8 @@ export interface LocalMetadataStoreOptions {
   /** Called once if changes can no longer be made durable. The process should exit and recover. */
   readonly onFatal?: (error: Error) => void;
   /**
-   * A new snapshot is written once the changes since the last snapshot reach both this many bytes and the
-   * size of that snapshot. Default: 1 MiB.
+   * The minimum size of the logged changes, in bytes, that triggers a new snapshot. The changes must also be
+   * at least as large as the previous snapshot. Default: 1 MiB.
    */
   readonly snapshotAfterBytes?: number;
   /**
@@ -252,8 +252,9 @@ class LocalMetadataStore implements MetadataStore {
       throw new SyncFailure(error);
     }
     this.#end += frame.length;
-    // Write a `mark` frame, which records that the frame just written is durable. Recovery uses it only to
-    // distinguish a corrupt frame from a torn write, so it is not synced and a failure is harmless.
+    // Write a `mark` frame, which records that the preceding frame is durable. Recovery uses the mark only to
+    // distinguish a corrupt frame from a torn write. The mark is therefore not synced, and failing to write
+    // it is harmless.
     await this.#file
       .write([encodeFrame('mark', version, new Uint8Array())], this.#end)
       .catch(() => undefined);
@@ -281,7 +282,7 @@ class LocalMetadataStore implements MetadataStore {
         this.#nextSnapshotPosition = this.#end + this.#snapshotAfterBytes;
         return;
       }
-      // It is now unknown which of the two files a restart would find, so writing to either is unsafe.
+      // A restart might now recover from either the old file or the new one, so writing to either is unsafe.
       this.#failPermanently(error);
       return;
     }

@@ -61,13 +61,13 @@ export interface RecoveredFile {
   readonly snapshotEnd: number;
   /**
    * The number of bytes at the end of the file that were never durable and must be truncated. A valid mark is
-   * not counted.
+   * not included in this number.
    */
   readonly tornBytes: number;
   /**
-   * The last frame, if no mark proves that it is durable. Its fsync may have failed. In that case, the page
-   * cache holds bytes that are not on the device, and no later fsync will write them. The caller must rewrite
-   * the frame.
+   * The last frame of changes, if no mark proves that it is durable. The caller must write this frame again,
+   * because its fsync might have failed. After a failed fsync, the page cache holds bytes that are not on the
+   * device, and no later fsync writes them.
    */
   readonly unproven: { readonly bytes: Uint8Array; readonly position: number } | undefined;
 }

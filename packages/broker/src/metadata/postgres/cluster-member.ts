@@ -100,8 +100,9 @@ export class LocalLease {
   }
 
   /**
-   * Records a granted lease.
-   * @param requestedAt when the request was sent, which is before PostgreSQL started the lease
+   * Records that PostgreSQL has granted or renewed the lease.
+   * @param requestedAt the monotonic time at which the request was sent. The local lease starts at this time,
+   *   so it expires no later than the lease in PostgreSQL.
    */
   extendFrom(requestedAt: number): void {
     this.stop();
@@ -111,8 +112,8 @@ export class LocalLease {
   }
 
   /**
-   * Records that the metadata is current again. It has no effect if the lease has expired again in the
-   * meantime.
+   * Records that this process has caught up with the metadata, which ends the lapsed state. Has no effect if
+   * the lease has expired again in the meantime.
    */
   markCaughtUp(): void {
     if (this.#clock.monotonic() < this.#expiresAt) this.#setLapsed(false);
@@ -133,12 +134,15 @@ const RENEWALS_PER_LEASE = 6;
 
 /** Delay between two steps of moving leadership to a new broker. */
 const REBALANCE_STEP_MS = 400;
-/** One step moves at most this many partitions, or a quarter of the remaining partitions if that is more. */
+/**
+ * The limit on the partitions that one rebalancing step moves. A step may move a quarter of the remaining
+ * partitions if that is more.
+ */
 const MOVES_PER_STEP = 6;
 
 export interface ClusterMemberDeps {
   readonly metadata: PostgresMetadataStore;
-  /** The id of the data directory. */
+  /** The ID of the data directory (not its path). */
   readonly directory: string;
   readonly host: string;
   /** Called after each renewal. */
@@ -261,8 +265,8 @@ export class ClusterMember implements Cluster {
   }
 
   async close(): Promise<void> {
-    // If the brokers never joined, startup failed. Leave now, so that other processes need not wait for the
-    // lease to expire.
+    // If the brokers never joined, startup has failed. Leave now, so that other processes need not wait for
+    // the lease to expire.
     if (this.#brokers.length === 0) await this.leave();
     await this.#stop();
     this.#renewalConnection.close();
@@ -314,7 +318,8 @@ export class ClusterMember implements Cluster {
       this.#outage.onSuccess();
       this.metadata.observeHead(renewed);
       const isSteady = this.#recordRenewal();
-      // A newer session has started in the meantime and has its own lease.
+      // This process has started a new session in the meantime. The renewal applied to the old one, so ignore
+      // it.
       if (session !== this.#session) return;
       if (renewed.renewals === null) this.#runInBackground(() => this.#rejoin());
       else {
@@ -385,11 +390,14 @@ export class ClusterMember implements Cluster {
     }
     this.#evicted = false;
     await this.#resumeAfterOutage();
-    // Other brokers keep leading until this process serves clients again.
+    // Rebalance last, so that other brokers keep leading until this process serves clients again.
     if (this.#needsRebalance) await this.#rebalanceLeaders();
   }
 
-  /** Catches up with the metadata before resuming, because leadership may have moved. */
+  /**
+   * Catches up with the metadata, because leadership might have moved during the outage. Then lets the
+   * process serve clients again.
+   */
   async #resumeAfterOutage(): Promise<void> {
     await this.metadata.propose(() => ({ changes: [], response: undefined }));
     this.#lease.markCaughtUp();
@@ -424,7 +432,8 @@ export class ClusterMember implements Cluster {
         renewals.set(other.id, other.renewals);
       }
       if (possiblyLive.length === 0) continue;
-      // Wait until each remaining session either expires or is renewed.
+      // Wait until each conflicting session either expires or is renewed. A renewal proves that its process
+      // is alive.
       await sleep(clock, leaseMs / RENEWALS_PER_LEASE);
     }
   }

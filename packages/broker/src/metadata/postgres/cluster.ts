@@ -41,12 +41,13 @@ export interface ClusterOptions {
    * The generation number of the last disaster recovery (`moldau cluster takeover`). Default: 0.
    *
    * To detect lost commits, the process compares the database with the state that it last saved in its data
-   * directory. It skips this check if that state was saved before this takeover.
+   * directory. It skips the comparison if the saved state predates the takeover with this generation number.
    */
   readonly takeover?: number;
   /**
-   * True if the database is a copy of another cluster's database. The brokers of the original are then
-   * removed from the metadata, and nothing is recorded in the data directory.
+   * True if the database is a copy of another cluster's database. Despite the name, the process still writes
+   * to the copy: it removes the original cluster's brokers from the metadata. It does not record the copy's
+   * cluster ID or metadata version in the data directory.
    */
   readonly readOnly?: boolean;
   /**
@@ -104,11 +105,12 @@ export interface Cluster {
 }
 
 /**
- * - `IN_USE`: another live process has these broker ids.
+ * Why the process cannot join or stay in the cluster:
+ * - `IN_USE`: another live process has this process's broker IDs.
  * - `FOREIGN`: the data directory belongs to another cluster.
  * - `OUTDATED`: the cluster's schema is newer than this release supports.
- * - `UNSAFE`: this PostgreSQL server may lose committed transactions.
- * - `LOST`: this PostgreSQL server has lost committed transactions.
+ * - `UNSAFE`: the PostgreSQL server's config allows it to lose committed transactions.
+ * - `LOST`: the PostgreSQL server has lost committed transactions.
  */
 export type ClusterErrorCode = 'IN_USE' | 'FOREIGN' | 'OUTDATED' | 'UNSAFE' | 'LOST';
 

@@ -45,7 +45,7 @@ export const NO_CIPHER: ConfigCipher = { encrypt: (_, value) => value, decrypt: 
 export function configCipher(key: Uint8Array, random: Random): ConfigCipher {
   return {
     encrypt(name, value) {
-      // Kafka also treats unknown configs as sensitive.
+      // Encrypt configs that have no definition too. Kafka also treats unknown configs as sensitive.
       const definition = findBrokerDefinition(name);
       if ((definition !== undefined && !isSensitive(definition)) || value.startsWith(PREFIX)) return value;
       const nonce = random.bytes(NONCE_BYTES);
@@ -109,8 +109,8 @@ const ignore =
   };
 
 /**
- * Returns the configs that are still encrypted in `image` because the key is missing or wrong. Each has the
- * form `broker/config`.
+ * Returns the names of the configs that are still encrypted in `image` because the key is missing or wrong.
+ * Each name has the form `broker/config`, where `broker` is a broker ID or `default`.
  */
 export function undecryptedConfigs({ brokerConfigs }: MetadataImage): string[] {
   return [...brokerConfigs].flatMap(([broker, configs]) =>

@@ -16,7 +16,8 @@ import { HEALTH_VERSION } from '../../storage/postgres/schema.ts';
 const POLL_MS = 1000;
 const RESULT_POLL_MS = 200;
 /**
- * How long to wait for results. It allows for one poll interval plus a check that runs until its own timeout.
+ * How long `requestHealth` waits for results. It covers one POLL_MS interval plus a storage check that runs
+ * until it times out.
  */
 const RESULT_TIMEOUT_MS = 20_000;
 
@@ -74,7 +75,9 @@ export interface HealthResponderOptions {
   check(): Promise<readonly string[]>;
 }
 
-/** Responds to requests until the returned function is called. */
+/**
+ * Polls for health requests to this process and responds to them. Returns a function that stops the polling.
+ */
 export function serveHealthRequests(options: HealthResponderOptions): () => void {
   const { database, clock } = options;
   let timer: Timer | undefined;

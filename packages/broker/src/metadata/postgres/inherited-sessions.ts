@@ -1,6 +1,7 @@
 // Cleans up a copy of a cluster's database by removing the sessions (one per broker process) and brokers that
-// it inherited from the original. Those brokers still run at the addresses in the metadata. If they stayed in
-// the metadata, clients and brokers of the copy would connect to the original cluster.
+// it inherited from the original. The original's brokers are still running at the addresses in the copied
+// metadata. If they stayed in that metadata, clients and brokers of the copy would connect to the original
+// cluster.
 import { sleep } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
 import type { Queries, Statement } from '../../storage/postgres/database.ts';

@@ -34,7 +34,7 @@ export interface PartitionRows {
 
 /**
  * Returns the rows to add, the rows whose leader epoch is raised and the rows to mark as deleted.
- * @param topics the names of the topics that differ in `next`
+ * @param topics the names of the topics that differ between `before` and `next`
  */
 export function diffPartitionRows(
   before: MetadataImage,
@@ -90,6 +90,7 @@ export interface StoredChanges extends ChainPosition {
 }
 
 export interface ChangesPage {
+  /** The head of the chain. It can be later than the last entry of `changes`. */
   readonly end: ChainPosition;
   readonly sizes: MetadataSizes;
   /** The changes after the requested version, in order. At most `PAGE_ROWS` rows are returned. */
@@ -152,8 +153,8 @@ const READ_SNAPSHOT: Statement = {
 };
 
 /**
- * Stores a snapshot. The changes since the previous snapshot are kept, so that a process that lags slightly
- * need not read the whole snapshot.
+ * Stores a snapshot, and deletes the changes that the previous snapshot covers. Later changes are kept, so
+ * that a process that lags slightly need not read the whole snapshot.
  */
 const WRITE_SNAPSHOT: Statement = {
   name: '',
@@ -173,8 +174,8 @@ const WRITE_SNAPSHOT: Statement = {
 };
 
 /**
- * Checks whether a position is in the chain. A version older than the retained changes is assumed to be in
- * it.
+ * Checks whether a position is in the chain. A position older than the retained changes cannot be checked,
+ * and is assumed to be in the chain.
  */
 const FIND: Statement = {
   name: '',
@@ -204,7 +205,10 @@ export async function readChanges(queries: Queries, from: number): Promise<Chang
   };
 }
 
-/** Appends after `from`. Returns undefined and changes nothing if `from` is no longer the head. */
+/**
+ * Appends `changes` to the chain and moves its head from `from` to `to`. Returns the new sizes. Returns
+ * undefined and changes nothing if `from` is no longer the head.
+ */
 export async function append(
   queries: Queries,
   from: ChainPosition,

@@ -33,6 +33,7 @@ import { type KnownSession, wasRolledBack } from './sessions.ts';
 interface ClusterIdentity {
   /** The cluster id, or '' before the directory has joined a cluster. */
   readonly cluster: string;
+  /** The data directory's ID (not its path). */
   readonly folder: string;
   readonly seen: ChainPosition;
   readonly session?: KnownSession | undefined;
@@ -76,16 +77,16 @@ class IdentityFile {
 }
 
 /**
- * How often the lease renewal count is saved, in ms. If PostgreSQL is restored from a backup that is newer
- * than the last save, the saved count does not reveal the lost commits. The ownership check on the object
- * storage bucket detects that case instead.
+ * How often the lease renewal count is saved to `cluster.json`, in ms. If PostgreSQL is restored from a
+ * backup that is newer than the last save, the saved count does not reveal the lost commits. The ownership
+ * check on the object storage bucket detects that case instead.
  */
 const SAVE_LEASE_INTERVAL_MS = 30_000;
 
 /**
  * Opens the cluster's metadata and registers this process. The schema must already be migrated. If another
- * session holds the broker ids, this waits until that session expires or proves to be alive.
- * @throws ClusterError, DatabaseError, MetadataError, DiskError (rejects)
+ * session holds the broker IDs, waits until that session expires. Fails with `IN_USE` if that session is
+ * renewed instead.
  */
 export async function openCluster(options: ClusterOptions): Promise<Cluster> {
   const { database, disk, directory, random, config } = options;
@@ -129,7 +130,8 @@ export async function openCluster(options: ClusterOptions): Promise<Cluster> {
 async function checkHistory(database: Database, { seen, session }: ClusterIdentity): Promise<void> {
   if (!(await containsPosition(database, seen)))
     throw lostHistoryError(database.name, `version ${seen.version} of the metadata`);
-  // Check the lease renewal count too. A restored backup can lack records even if its metadata is current.
+  // Check the lease renewal count too. A restored backup can lack produced records even if its metadata is
+  // current.
   if (await wasRolledBack(database, session)) throw lostHistoryError(database.name, 'the last lease renewal');
 }
 

@@ -113,10 +113,12 @@ interface QueuedProposal extends Proposal {
 interface PendingAppend {
   readonly id: string;
   /**
-   * - `new`: every attempt so far, if any, has a known outcome.
+   * What is known about the append's outcome:
+   * - `new`: no attempt has been made yet, or every attempt so far has a known outcome.
    * - `sent`: an attempt got no response, so the append may have been committed.
    * - `committed`: the append was found in the chain.
-   * - `unknown`: the chain was read from a snapshot, which cannot show whether the append was committed.
+   * - `unknown`: the append was `sent`, and the store then caught up from a snapshot, which cannot show
+   *   whether the append was committed.
    */
   state: 'new' | 'sent' | 'committed' | 'unknown';
 }
@@ -124,7 +126,10 @@ interface PendingAppend {
 const DEFAULT_SNAPSHOT_AFTER_BYTES = 1 << 20;
 const DEFAULT_RETRY_TIMEOUT_MS = 10_000;
 const RETRY_MS = 200;
-/** An append without a response after this long is retried, which reveals its outcome. */
+/**
+ * How long to wait for the response to an append. After this time the append is retried, and the retry
+ * reveals whether the first attempt was committed.
+ */
 const APPEND_TIMEOUT_MS = 4000;
 
 /**
@@ -137,7 +142,8 @@ export async function openPostgresMetadataStore(
   const { database } = options;
   let snapshot = await tables.readSnapshot(database);
   if (snapshot === undefined) {
-    // Store the initial image, because the empty image may differ between releases.
+    // Store the empty image as the first snapshot, so that all processes start from the same image.
+    // `emptyImage()` can differ between releases.
     await tables.writeSnapshot(database, tables.CHAIN_START, encodeStoredSnapshot(emptyImage(), options));
     snapshot = await tables.readSnapshot(database);
   }
@@ -234,7 +240,7 @@ export class PostgresMetadataStore implements MetadataStore {
     // Wait one microtask, so that proposals made together form one group.
     await Promise.resolve();
     while (this.#queue.length > 0 || (this.#needsCatchUp && !this.#closed)) {
-      // If this fails, the next notification or lease renewal retries it.
+      // If catching up fails, the next notification or lease renewal triggers another attempt.
       if (this.#needsCatchUp) await this.#catchUp().catch(() => undefined);
       const group = this.#nextGroup();
       if (group.length > 0) await this.#commitGroup(group);
@@ -243,8 +249,8 @@ export class PostgresMetadataStore implements MetadataStore {
   }
 
   /**
-   * Takes the queued proposals that precede the first one with a `Condition`. A proposal with a condition is
-   * committed in a group of its own.
+   * Dequeues the next group of proposals to commit together. A proposal with a `Condition` forms a group of
+   * its own. Otherwise the group is all queued proposals up to the first one with a condition.
    */
   #nextGroup(): readonly QueuedProposal[] {
     const firstConditionalIndex = this.#queue.findIndex(({ condition }) => condition !== undefined);
@@ -286,7 +292,9 @@ export class PostgresMetadataStore implements MetadataStore {
     return this.image === image;
   }
 
-  /** Appends the batch. Returns false if another append won, in which case the image has advanced. */
+  /**
+   * Appends the batch. Returns false if another process appended first, in which case the image has advanced.
+   */
   async #store(
     { changes, encoded, image }: ProposalBatch,
     condition: Condition | undefined,
@@ -319,8 +327,8 @@ export class PostgresMetadataStore implements MetadataStore {
         await this.#snapshotIfDue();
         return true;
       }
-      // Either another append won, or an earlier attempt of this append succeeded. A successful earlier
-      // attempt could also be why the condition failed.
+      // Either the head has moved or the condition has failed. The cause can be another process's append, or
+      // an earlier attempt of this append that succeeded. Catch up to find out which.
       await this.#catchUp();
       if (pendingAppend.state === 'committed') await tables.confirmReplicated(database);
       else if (pendingAppend.state === 'unknown') throw unavailable('its outcome is unknown');

@@ -74,8 +74,8 @@ export async function startServerMonitor(options: ServerMonitorOptions): Promise
     const sentAtMs = local.monotonic();
     const state = await checkServer(database);
     clusterClock.synchronize(state.nowMs, sentAtMs);
-    // This is only a warning, because copy-on-write file systems and some managed services are safe without
-    // full page writes.
+    // `full_page_writes=off` causes only a warning, because copy-on-write file systems and some managed
+    // services are safe without full page writes.
     if (state.fullPageWrites !== 'on' && fullPageWrites === 'on') {
       logger.warn(
         { event: 'postgres.full_page_writes_off', database: database.name },
@@ -95,7 +95,8 @@ export async function startServerMonitor(options: ServerMonitorOptions): Promise
   const pollAgain = async (): Promise<void> => {
     try {
       await poll();
-      // Call this for its side effect: it logs a clock jump now instead of when data next expires.
+      // Call `expiryLagMs` only for its side effect: a clock jump is logged now instead of when data next
+      // expires.
       guard.expiryLagMs();
     } catch (error) {
       if (error instanceof ClusterError) return closed ? undefined : onFatal(error);

@@ -37,8 +37,8 @@ export interface KnownSession {
 }
 
 /**
- * The maximum number of partition names stored in `unopened_names`. That column lists partitions that the
- * process leads but has not opened, and `unopened` holds their total count.
+ * The maximum number of partition names stored in the column `unopened_names`, which lists partitions that
+ * the process leads but has not opened. The column `unopened` holds the total number of such partitions.
  */
 const MAX_UNOPENED_NAMES = 5;
 
@@ -135,7 +135,7 @@ export async function acquireBrokerIds(
   return [...existing, ...allocated].map(({ id }) => id).toSorted((a, b) => a - b);
 }
 
-/** Frees the broker ID. Also blocks new sessions until the calling transaction ends. */
+/** Frees the broker ID. Also blocks new sessions from starting until the calling transaction ends. */
 export async function releaseBrokerId(queries: Queries, id: number): Promise<void> {
   await queries.query(LOCK_IDS);
   await queries.query({ name: '', text: 'delete from broker_ids where id = $1' }, [id]);
@@ -145,7 +145,10 @@ export function sessionsWithIds(queries: Queries, ids: readonly number[]): Promi
   return queries.query(WITH_IDS, [ids]);
 }
 
-/** Inserts the session. Returns false if the schema now requires a newer release. */
+/**
+ * Inserts the session. Returns false, and inserts nothing, if the database schema requires a newer Moldau
+ * release.
+ */
 export async function beginSession(queries: Queries, session: Session, leaseMs: number): Promise<boolean> {
   const { id, folder: directory, host, program, schemaVersion, brokerIds, secret } = session;
   const values = [id, directory, host, program, schemaVersion, brokerIds, secret, leaseMs];

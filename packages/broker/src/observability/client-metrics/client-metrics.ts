@@ -50,7 +50,10 @@ export interface ClientMetricsLimits {
   readonly maxNameLength?: number;
 }
 
-/** Metrics are dropped if any identity field, such as the client ID, is longer than this. */
+/**
+ * A push is dropped entirely if any field of the client's identity, such as the client ID, is longer than
+ * this.
+ */
 const MAX_IDENTITY_LENGTH = 512;
 const CLIENT_BYTES = 600;
 const VALUE_BYTES = 300;
@@ -92,7 +95,7 @@ export class RecentClientMetrics implements ClientMetrics {
   /**
    * Stores the data points of one push.
    *
-   * @param staleAfterMs how long the values remain visible
+   * @param staleAfterMs how long `read` keeps returning the client's values after this push
    */
   record(
     client: ClientIdentity,
@@ -150,7 +153,7 @@ export class RecentClientMetrics implements ClientMetrics {
     });
   }
 
-  /** Removes stale clients, then evicts clients until all limits hold. */
+  /** Removes stale clients, then evicts clients until all limits hold or only one client remains. */
   #enforceLimits(nowMs: number, newest: ClientEntry): void {
     const { maxClients, maxValues, maxBytes } = this.#limits;
     for (const [id, entry] of this.#clients) {

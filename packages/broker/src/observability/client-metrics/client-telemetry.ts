@@ -62,7 +62,8 @@ export class ClientInstance {
   }
 
   /**
-   * Validates a GetTelemetrySubscriptions request.
+   * Rate-limits a GetTelemetrySubscriptions request. If the request is allowed, records its time and returns
+   * NONE.
    *
    * @param nowMs monotonic time
    */
@@ -75,7 +76,7 @@ export class ClientInstance {
     return ErrorCode.NONE;
   }
 
-  /** Validates a PushTelemetry request. */
+  /** Validates and rate-limits a PushTelemetry request, and records its outcome for later requests. */
   onPush(push: PushInfo, nowMs: number, limits: PushLimits): ErrorCode {
     this.#lastError = this.#pushError(push, nowMs, limits);
     this.#terminating = push.terminating;
@@ -84,7 +85,8 @@ export class ClientInstance {
 
   #pushError(push: PushInfo, nowMs: number, { maxBytes, supportsCompression }: PushLimits): ErrorCode {
     if (this.#terminating) return ErrorCode.INVALID_REQUEST;
-    // The first push may come at any time, because clients add jitter to it.
+    // The first push after GetTelemetrySubscriptions may come at any time, because clients delay it by a
+    // random amount.
     const due =
       this.#lastGetMs > this.#lastPushMs || nowMs - this.#lastPushMs >= this.subscription.pushIntervalMs;
     if (due) this.#lastPushMs = nowMs;
@@ -95,7 +97,7 @@ export class ClientInstance {
   }
 }
 
-/** The memory used to track one client instance. */
+/** Estimated memory used to track one client instance, in bytes. */
 export const INSTANCE_BYTES = 600;
 export const MAX_DECOMPRESSED_PUSH_BYTES = 16 * 1024 * 1024;
 /** The maximum number of data points read from one push. Further points are skipped. */
@@ -122,7 +124,7 @@ export interface ClientTelemetryOptions {
    */
   readonly defaultIntervalMs: number;
   readonly decompression: Decompressor;
-  /** The memory limit. An eighth is for client instances, and the rest for their metrics. */
+  /** The memory limit, in bytes. An eighth is for client instances, and the rest for their metrics. */
   readonly maxBytes: number;
 }
 
@@ -133,7 +135,7 @@ export interface PushedMetrics {
   readonly metrics: Uint8Array;
 }
 
-/** A client instance and the subscriptions from which its merged subscription was computed. */
+/** A client instance, with the list of subscriptions that was current when the instance was created. */
 interface InstanceEntry {
   readonly instance: ClientInstance;
   readonly subscriptions: readonly ClientMetricsSubscription[];

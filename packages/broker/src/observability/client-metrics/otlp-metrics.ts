@@ -23,8 +23,8 @@ const LEN = 2;
 const START_GROUP = 3;
 
 /**
- * The number of fields that can still be read, shared by a message and its nested messages. The limit is
- * needed because a field can be as small as two bytes on the wire but still costs time and memory.
+ * The number of fields that can still be read. A message and its nested messages share one budget. The limit
+ * is needed because a field can be as small as two bytes on the wire but still costs time and memory.
  */
 interface FieldBudget {
   remaining: number;
@@ -131,7 +131,7 @@ class MetricsDecoder {
   readMetric(bytes: Uint8Array): void {
     const fields = new Fields(bytes, this.#budget);
     let name = '';
-    // Collect the values first, because the name may come after them.
+    // Collect the gauges and sums before decoding them, because the metric's name can come after them.
     const found: { readonly isSum: boolean; readonly body: Uint8Array }[] = [];
     while (fields.next()) {
       if (fields.number === 1) name = fields.value(LEN).string();
@@ -167,7 +167,7 @@ function temporality(sum: Uint8Array, budget: FieldBudget): number {
   return found;
 }
 
-/** Returns undefined if the data point has no value. */
+/** Decodes one data point. Returns undefined if it has no value. */
 function readPoint(
   bytes: Uint8Array,
   budget: FieldBudget,
@@ -198,7 +198,10 @@ function readAttribute(bytes: Uint8Array, budget: FieldBudget): [string, string]
   return [key, value];
 }
 
-/** Reads an AnyValue as a string. Arrays and maps, which clients do not use here, become empty strings. */
+/**
+ * Reads an attribute value (AnyValue) as a string. Arrays and maps, which Kafka clients do not use in
+ * attributes, become empty strings.
+ */
 function readAnyValue(bytes: Uint8Array, budget: FieldBudget): string {
   const fields = new Fields(bytes, budget);
   let text = '';

@@ -1,5 +1,5 @@
-// The handlers' entry point for ACL checks, always against the latest metadata. Without an authorizer
-// (`authorizer.class.name` is empty by default) everything is allowed, as in Kafka.
+// Request handlers check ACLs through this module. Every check uses the latest metadata. As in Kafka,
+// everything is allowed if no authorizer is configured (`authorizer.class.name` is empty by default).
 import {
   AclOperation,
   CLUSTER_NAME,

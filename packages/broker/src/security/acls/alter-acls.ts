@@ -18,8 +18,8 @@ import { validateAclFilter, isKnownCode, matchesFilter, type AclFilter } from '.
 /** The maximum number of ACLs per cluster. Every ACL is held in memory and in metadata snapshots. */
 const MAX_ACLS = 100_000;
 /**
- * The maximum number of filter-to-ACL comparisons per request. It allows five filters that each scan all
- * ACLs.
+ * The maximum number of filter-to-ACL comparisons per request. This is enough for five filters that each scan
+ * `MAX_ACLS` ACLs.
  */
 const MAX_COMPARISONS = 5 * MAX_ACLS;
 /** The maximum length of a resource name, principal or host. */

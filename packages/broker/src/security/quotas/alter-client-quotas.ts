@@ -19,7 +19,7 @@ import { validateQuotaValue } from './quota-limits.ts';
 export const MAX_QUOTA_ENTITIES = 10_000;
 const MAX_ENTITY_NAME_LENGTH = 32_767;
 
-/** One entry of the request. */
+/** One entry of an AlterClientQuotas request. */
 export interface QuotaAlteration {
   readonly entity: readonly { readonly entityType: string; readonly entityName: string | null }[];
   readonly ops: readonly { readonly key: string; readonly value: number; readonly remove: boolean }[];

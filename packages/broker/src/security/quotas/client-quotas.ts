@@ -76,8 +76,8 @@ export class ClientQuotas {
   }
 
   /**
-   * Returns the size of the largest fetch response that does not exceed the quota on its own, or Infinity if
-   * the client has no fetch quota.
+   * Returns the largest size, in bytes, that a single fetch response can have without exceeding the quota.
+   * Returns Infinity if the client has no fetch quota.
    */
   maxFetchBytes(client: QuotaClient): number {
     const quota = this.#limits.find(CONSUMER_BYTE_RATE, client);
@@ -88,7 +88,7 @@ export class ClientQuotas {
   /**
    * Records a fetch response and returns the throttle time in ms. The first fetch after an idle period is
    * never throttled, because the client could otherwise never read a batch larger than `maxFetchBytes`. That
-   * fetch still counts, so the client's next fetch can be throttled.
+   * fetch still counts towards the quota, so the client's next fetch can be throttled.
    */
   recordFetch(client: QuotaClient, bytes: number, nowMs: number): number {
     const quota = this.#limits.find(CONSUMER_BYTE_RATE, client);
@@ -116,8 +116,8 @@ export class ClientQuotas {
   }
 
   /**
-   * Records processing time without throttling this request. The time still counts when the next request is
-   * checked.
+   * Records request processing time without throttling this request. The time still counts towards the quota
+   * when the client's next request is checked.
    */
   recordRequestTimeUnthrottled(client: QuotaClient, processingMs: number, nowMs: number): void {
     const quota = this.#limits.find(REQUEST_PERCENTAGE, client);

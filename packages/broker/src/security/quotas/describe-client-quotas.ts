@@ -12,7 +12,7 @@ const MATCH_EXACT = 0;
 const MATCH_DEFAULT = 1;
 const MATCH_SPECIFIED = 2;
 
-/** One component of the request's filter. */
+/** One component of a DescribeClientQuotas filter. */
 export interface FilterComponent {
   readonly entityType: string;
   readonly matchType: number;

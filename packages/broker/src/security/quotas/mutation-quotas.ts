@@ -39,7 +39,7 @@ export class MutationQuotas {
     this.#clock = clock;
   }
 
-  /** Returns the quota for one request, or undefined if the client has none. */
+  /** Returns the mutation quota to apply to one request, or undefined if the client has no mutation quota. */
   forRequest(client: QuotaClient, strict: boolean): MutationQuota | undefined {
     const { clientQuotas } = this.#image();
     if (clientQuotas !== this.#quotas) {
@@ -104,7 +104,7 @@ export class MutationQuota {
     return undefined;
   }
 
-  /** The current throttle time. */
+  /** The throttle time for this request, in ms. It is 0 unless the request exceeded the quota. */
   get throttleMs(): number {
     return this.#exceeded ? Math.max(0, Math.ceil((-this.#tokens() / this.#policy.rate) * 1000)) : 0;
   }

@@ -23,7 +23,7 @@ export const CONSUMER_BYTE_RATE = 'consumer_byte_rate';
 export const REQUEST_PERCENTAGE = 'request_percentage';
 /** Partitions per second that a client may create or delete. */
 export const CONTROLLER_MUTATION_RATE = 'controller_mutation_rate';
-/** Connections per second that an address may open. */
+/** Connections per second that may be opened from one IP address. */
 const CONNECTION_CREATION_RATE = 'connection_creation_rate';
 
 /** The quotas that apply to users and client IDs. */
@@ -46,8 +46,8 @@ const ADDRESS_QUOTAS: ReadonlyMap<string, QuotaType> = new Map<string, QuotaType
 ]);
 
 /**
- * The maximum of each Java type. Long.MAX_VALUE is not representable as a double, so the nearest double is
- * accepted, as in Java.
+ * The maximum value of each Java numeric type. Long.MAX_VALUE is not representable as a double, so the
+ * nearest double is used as the maximum, as in Java.
  */
 const MAX_VALUE_BY_TYPE: Readonly<Record<QuotaType, number>> = {
   INT: 2 ** 31 - 1,

@@ -10,8 +10,8 @@
 // This matters because a broker can track thousands of rates.
 
 /**
- * The array offsets of a sample's fields: start time, time of the last update, and sum of the recorded
- * values.
+ * The positions of a sample's fields, relative to the sample's first array element: start time, time of the
+ * last update, and sum of the recorded values.
  */
 const START = 0;
 const LAST = 1;
@@ -22,7 +22,7 @@ export class SampledRate {
   readonly #windows: number;
   readonly #windowMs: number;
   readonly #samples: number[] = [];
-  /** The array index of the current sample. */
+  /** The array index of the current sample's first field. */
   #current = 0;
 
   /**
@@ -34,7 +34,10 @@ export class SampledRate {
     this.#windowMs = windowMs;
   }
 
-  /** Records `value`. A negative value undoes an earlier one. `nowMs` must never decrease. */
+  /**
+   * Adds `value` to the current sample. A negative value undoes an earlier call. `nowMs` must never decrease
+   * between calls.
+   */
   record(value: number, nowMs: number): void {
     const samples = this.#samples;
     if (samples.length === 0) this.#reset(0, nowMs);

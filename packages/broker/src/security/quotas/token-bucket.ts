@@ -1,6 +1,6 @@
-// A token bucket whose token count may go negative. Kafka uses one for controller mutations (KIP-599),
-// because a sampled rate handles bursts badly. A large burst stays in the sample windows and throttles the
-// client for too long.
+// A token bucket whose token count may go negative. Kafka uses a token bucket for controller mutations
+// (KIP-599), because a sampled rate handles bursts badly. With a sampled rate, a large burst stays in the
+// sample windows and throttles the client for too long.
 
 export class TokenBucket {
   #tokens: number;

@@ -7,7 +7,9 @@
 // Invariants: `#entries` is ordered by last use and has the same keys as `#pool`.
 import { FairPool } from '../../resources/fair-pool.ts';
 
-/** The measured size of one SampledRate with all its windows, excluding the entry's key. */
+/**
+ * The measured size of one SampledRate with all its windows, in bytes. The entry's key is counted separately.
+ */
 const ENTRY_BYTES = 700;
 const CHARACTER_BYTES = 2;
 /** An entry expires after this long without use, as in Kafka. */

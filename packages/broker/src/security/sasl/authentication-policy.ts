@@ -19,8 +19,8 @@ import { scramExchange, type ScramHash } from './scram.ts';
 
 const NONCE_BYTES = 24;
 /**
- * An unknown user gets a fake SCRAM credential, to hide that the user does not exist. Its salt length and
- * iteration count are copied from one of the first `SAMPLED_USERS` real users.
+ * An unknown user gets a fake SCRAM credential, to hide that the user does not exist. The fake credential's
+ * salt length and iteration count are copied from one of the first `SAMPLED_USERS` real users.
  */
 const SAMPLED_USERS = 32;
 

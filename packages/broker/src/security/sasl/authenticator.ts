@@ -79,8 +79,8 @@ export class SaslAuthenticator {
   }
 
   /**
-   * Returns when the credential stops being valid, in ms since the Unix epoch. See `validUntilMs`.
-   *
+   * Returns when the credential that the client authenticated with stops being valid, in ms since the Unix
+   * epoch (see `validUntilMs`). Returns Infinity if the client used no stored credential.
    * @param image the metadata to check against. Default: the current image. While computing a metadata
    *   change, pass the image that the change is based on, so that the check and the change are atomic.
    */
@@ -115,8 +115,8 @@ export class SaslAuthenticator {
   }
 
   /**
-   * Fails the SASL exchange that is in progress, which closes the connection. Returns false if no exchange
-   * was in progress.
+   * Fails the SASL exchange that is in progress. The connection must then be closed. Returns false if no
+   * exchange was in progress.
    */
   abortExchange(): boolean {
     if (this.#state.phase !== 'exchange') return false;

@@ -45,7 +45,7 @@ export class JwtValidator {
       });
     } catch (error) {
       if (!(error instanceof errors.JOSEError)) throw error;
-      // The error message is safe to log. It names the invalid claim and contains no part of the token.
+      // The error message is safe to log. It says which check failed, and does not contain the token.
       this.#deps.logger.info({ event: 'auth.jwt_rejected', reason: error.message }, 'JWT rejected');
       return undefined;
     }

@@ -11,8 +11,8 @@ import { type Salting, toSalting, toScramCredential } from '../scram-credentials
 import { rejected, type SaslExchange } from './exchange.ts';
 
 /**
- * Returns false for a wrong password. For a correct password, returns the credential stored in the metadata,
- * or true if the user is defined in the static config.
+ * Returns false if the user is unknown or the password is wrong. For a correct password, returns the
+ * credential stored in the metadata, or true if the user is defined in the static config.
  */
 export type CheckPassword = (user: string, password: string) => boolean | Promise<StoredCredential | false>;
 
@@ -82,7 +82,10 @@ export type SaltPassword = (password: string, salting: Salting) => Promise<Buffe
 export class StoredPasswordVerifier {
   readonly #image: () => MetadataImage;
   readonly #saltPassword: SaltPassword;
-  /** HMACs of verified passwords, keyed by credential. A password change replaces the credential object. */
+  /**
+   * HMACs of verified passwords, keyed by credential object. A password change replaces that object, so the
+   * old password is no longer found here.
+   */
   readonly #verified = new WeakMap<ScramCredential, Buffer>();
   readonly #key: Uint8Array;
   readonly #hashSemaphore = new FairSemaphore(1);

@@ -17,8 +17,8 @@ import type { SaslStep } from './exchange.ts';
 import { PEER_MECHANISM } from './peer-authentication.ts';
 
 /**
- * The minimum time between authentications on a connection. An earlier attempt gets ILLEGAL_SASL_STATE, as in
- * Kafka.
+ * The minimum time between the starts of two authentications on a connection. A reauthentication that starts
+ * sooner gets ILLEGAL_SASL_STATE, as in Kafka.
  */
 const MIN_REAUTHENTICATION_INTERVAL_MS = 1000;
 
@@ -71,7 +71,7 @@ export interface EnabledMechanisms {
   readonly mechanisms: ReadonlyMap<string, { readonly maxReauthMs: number }>;
 }
 
-/** The state on a listener that does not require SASL. */
+/** The initial state of a connection on a listener that does not require SASL. */
 export const SASL_NOT_REQUIRED: SaslState = {
   phase: 'authenticated',
   session: { user: 'ANONYMOUS', mechanism: '', usesDelegationToken: false, expiresAtMs: undefined },

@@ -116,9 +116,9 @@ function handleClientFinal(hash: ScramHash, state: ScramState, text: string): Sa
   const groups = CLIENT_FINAL.exec(text)?.groups as
     | Record<'withoutProof' | 'binding' | 'nonce' | 'proof', string>
     | undefined;
-  // librdkafka before 2.6 prepends its own nonce a second time. That is safe to accept, because the message
-  // still contains the full server nonce and the proof covers the nonce that was sent. Kafka has rejected the
-  // repeated nonce since 3.8.1. Earlier Kafka versions accepted any nonce (CVE-2024-56128).
+  // librdkafka before 2.6 prepends the client nonce a second time. That is safe to accept, because the
+  // message still contains the full server nonce, and the proof covers the nonce in the message. Kafka has
+  // rejected the repeated nonce since 3.8.1. Earlier Kafka versions accepted any nonce (CVE-2024-56128).
   if (groups === undefined || (groups.nonce !== state.nonce && groups.nonce !== state.repeatedNonce))
     return rejected();
   if (!GS2_HEADER.test(Buffer.from(groups.binding, 'base64').toString('utf8'))) return rejected();

@@ -106,7 +106,7 @@ export interface CertificateOptions {
 }
 
 const DAY_MS = 86_400_000;
-/** Certificates are backdated to tolerate clock skew. */
+/** Certificates are backdated by this much to tolerate clock skew. */
 const BACKDATE_MS = 3_600_000;
 const SERIAL_BYTES = 16;
 /** The size of an uncompressed P-256 public key. */

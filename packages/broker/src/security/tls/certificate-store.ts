@@ -27,8 +27,9 @@ export interface Certificates {
 }
 
 /**
- * The default cipher list. It puts AES-128 first, which overrides the clients' preference for AES-256.
- * AES-128 is strong enough and uses less CPU, which matters for a client JVM that has just started.
+ * The default cipher list. It puts AES-128 first, and the broker's order overrides a client's preference for
+ * AES-256. AES-128 is strong enough and uses less CPU. The difference matters for a client whose JVM has just
+ * started.
  */
 const DEFAULT_CIPHERS = `TLS_AES_128_GCM_SHA256:${constants.defaultCipherList}`;
 
@@ -49,8 +50,8 @@ export async function loadCertificates(config: TlsConfig, files: StoreFiles): Pr
   try {
     const context = createSecureContext({
       ...keys,
-      // Node adds the CA certificates of a PKCS12 keystore (`pfx`) to the trusted certificates. We disallow
-      // partial chains in that case, so that those certificates do not become trust anchors.
+      // Node adds the CA certificates of a PKCS12 keystore (`pfx`) to the trusted certificates. With such a
+      // keystore we disallow partial chains, so that those CA certificates do not become trust anchors.
       ...(ca === undefined ? {} : { ca, allowPartialTrustChain: keys.pfx === undefined }),
       minVersion: protocols.includes('TLSv1.2') ? 'TLSv1.2' : 'TLSv1.3',
       maxVersion: protocols.includes('TLSv1.3') && hasTls13Suite ? 'TLSv1.3' : 'TLSv1.2',

@@ -112,8 +112,8 @@ class Translator {
     const text = start.slice(0, start.length - this.#rest.length);
     const [, quantifier, mode] = this.#consume(/^([*+?]|\{\d+(?:,\d*)?\})([?+]?)/) ?? [];
     if (quantifier === undefined) return atom;
-    // Reject repeated groups whose captures would differ from Java's. JavaScript skips an empty iteration and
-    // clears captures on each iteration. Java does neither.
+    // Reject a repeated group if its captures could differ between JavaScript and Java. JavaScript skips an
+    // empty iteration and clears captures on each iteration. Java does neither.
     const groups = this.#groupCount - groupsBefore;
     if (quantifier !== '?' && groups > 0) {
       const hasNestedGroup = groups > 1 || !atom.startsWith('(?<g');
@@ -167,7 +167,7 @@ class Translator {
     const isNegated = this.#consume(/^\^/) !== undefined;
     let conditions = '';
     let members: string[] = [];
-    // A closing bracket is a literal if it comes first.
+    // A closing bracket is a literal if it is the first member of the class.
     while (members.length === 0 || !this.#consume(/^\]/)) {
       if (members.length > 0 && this.#consume(/^&&(?![&\]])/)) {
         conditions += `(?=${members.join('|')})`;

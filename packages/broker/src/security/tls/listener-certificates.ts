@@ -40,7 +40,7 @@ export class ListenerCertificates {
   readonly #deps: CertificateDeps;
   #lastAttempt: LoadAttempt;
   #current: Certificates;
-  /** The last reload error, so that it is logged only once. */
+  /** The message of the last reload error. Kept so that a repeated error is logged only once. */
   #lastError: string | undefined;
   #timer: Timer | undefined;
   #lastWarningMs = -Infinity;

@@ -70,8 +70,8 @@ function translateReplacement(replacement: string, { groupCount, groupNumbers }:
         const group = Number(digits?.slice(0, length));
         if (group <= groupCount) return reference(group) + digits?.slice(length);
       }
-      // Kafka treats the first reference to a nonexistent group as literal text, unless the pattern has no
-      // groups at all.
+      // Kafka treats the first reference to a nonexistent group as literal text, provided that the pattern
+      // has at least one group. Any other reference to a nonexistent group is an error.
       if (digits !== undefined && groupCount > 0 && ++missingGroups === 1) return `$$${digits}`;
       throw new SyntaxError(`"${token}" in the replacement does not refer to a group`);
     },
@@ -79,8 +79,8 @@ function translateReplacement(replacement: string, { groupCount, groupNumbers }:
 }
 
 /**
- * Returns a function that maps a client certificate to a user name. That function throws if no rule matches.
- *
+ * Returns a function that maps a client certificate to a user name. That function throws if the certificate
+ * is malformed, no rule matches, or the mapped name is empty.
  * @throws SyntaxError if the rules are invalid
  */
 export function createCertificateMapper(rules: string): (certificate: Uint8Array) => string {

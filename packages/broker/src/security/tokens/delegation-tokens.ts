@@ -18,11 +18,15 @@ import type { DelegationTokenConfig } from '../../config/definitions/security-co
  * very long names (see `SLOT_CHARACTERS`).
  */
 const MAX_SLOTS = 10_000;
-/** The maximum number of slots that one requester may hold. */
+/**
+ * The maximum number of slots that one requester may hold. The requester is the principal that created a
+ * token, and can differ from the token's owner.
+ */
 export const MAX_SLOTS_PER_REQUESTER = 1000;
 /**
- * The last `RESERVED_SLOTS` free slots are reserved for requesters that hold few slots. Valid tokens cannot
- * be evicted, so without this reserve a few requesters could prevent all others from creating tokens.
+ * The last `RESERVED_SLOTS` free slots are reserved. A requester can use them only up to a total of
+ * `MAX_RESERVED_SLOTS_PER_REQUESTER` slots. Valid tokens cannot be evicted, so without this reserve a few
+ * requesters could prevent all others from creating tokens.
  */
 const RESERVED_SLOTS = 2000;
 const MAX_RESERVED_SLOTS_PER_REQUESTER = 5;
@@ -85,10 +89,10 @@ const countSlots = (tokens: readonly TokenRequest[]): number =>
   tokens.reduce((sum, token) => sum + Math.ceil(namesLength(token) / SLOT_CHARACTERS), 0);
 
 /**
- * Extends a token's validity, at most up to its maximum lifetime.
+ * Sets a new expiry time for a token, capped at the token's maximum lifetime.
  *
- * @param periodMs how long the token stays valid from now. 0 or less selects
- *   `delegation.token.expiry.time.ms`.
+ * @param periodMs how long the token stays valid from now. The period is capped at
+ *   `delegation.token.expiry.time.ms`, which is also used if `periodMs` is 0 or less.
  */
 export function renewToken(
   image: MetadataImage,

@@ -43,7 +43,10 @@ export class TokenCredentials {
     this.#deps = deps;
   }
 
-  /** Resolves to undefined if the token does not exist or has expired. */
+  /**
+   * Returns the token and its SCRAM credential. Resolves to undefined if the token does not exist or has
+   * expired, or if no token key is configured.
+   */
   async find(id: string): Promise<TokenCredential | undefined> {
     const { clock, image, tokenKey } = this.#deps;
     const token = image().delegationTokens.get(id);

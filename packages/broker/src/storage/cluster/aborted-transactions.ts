@@ -24,7 +24,7 @@ export class AbortedTransactions {
   /** The number of entries at the front of `#recent` that have been saved. */
   #savedCount = 0;
 
-  /** The caller must `add` the transactions that were aborted after the snapshot. */
+  /** The caller must `add` the transactions that were aborted after the partition's producer snapshot. */
   constructor(sequencer: Pick<Sequencer, 'aborted'>, { logId, snapshot }: FollowedPartition) {
     this.#sequencer = sequencer;
     this.#logId = logId;
@@ -70,7 +70,7 @@ export class AbortedTransactions {
     this.#savedCount = saved.length;
   }
 
-  /** Returns the transactions that have records in [fromOffset, upToOffset), in marker order. */
+  /** Returns the aborted transactions that have records in [fromOffset, upToOffset), in marker order. */
   find(
     fromOffset: number,
     upToOffset: number,

@@ -20,8 +20,8 @@ import {
 } from '@moldau/protocol/records';
 
 /**
- * The suffix (40 bits, in hex) of the ID of every object with masked checksums. The IDs of unmasked objects
- * are fully random, and have a chance of 1 in 10^12 of ending in this suffix.
+ * The suffix (40 bits, in hex) of the ID of every object with masked checksums. The ID of an unmasked object
+ * is fully random, so its chance of ending in this suffix is about 1 in 10^12.
  */
 export const BOUND_SUFFIX = 'b0c4ec5001';
 

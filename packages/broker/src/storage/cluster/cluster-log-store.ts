@@ -139,7 +139,7 @@ export interface ClusterLogStoreOptions {
    * collection. Default: false.
    */
   readonly readOnly?: boolean;
-  /** Called once if PostgreSQL has lost data that it had confirmed. The process must stop. */
+  /** Called once if PostgreSQL has lost data that it had reported as committed. The process must stop. */
   readonly onFatal: (reason: LogError) => void;
 }
 
@@ -169,7 +169,7 @@ export interface ClusterLogTables {
   readonly database?: Database;
   /**
    * Resolves to true if every broker can read checksums that incorporate the object ID (see
-   * bound-checksum.ts). In that case, the call also prevents brokers of older releases from starting.
+   * bound-checksum.ts). When it resolves to true, it has also barred brokers of older releases from starting.
    */
   readonly supportsIdChecksums?: (() => Promise<boolean>) | undefined;
   close?(): void;
@@ -354,8 +354,8 @@ export class ClusterLogStore implements SharedLogStore {
   }
 
   /**
-   * Returns an empty list. The caller uses the list to remove leftover logs of deleted partitions. In this
-   * engine, the garbage collector removes them.
+   * Always returns an empty list. The caller uses this method only to find and remove leftover logs of
+   * deleted partitions. In this engine, the garbage collector removes those logs.
    */
   async listPartitions(): Promise<readonly PartitionId[]> {
     return [];
@@ -387,7 +387,7 @@ export class ClusterLogStore implements SharedLogStore {
     this.#commit.stop();
     this.#snapshots.stop();
     const maintenance = this.#stopMaintenance();
-    // A failure is harmless here. The next leader only has to replay more of the log.
+    // Failing to save the producer snapshots is harmless. The next leader only has to replay more of the log.
     if (this.#failure === undefined) await this.#snapshots.saveAll().catch(() => {});
     for (const log of this.#open.values()) log.terminate(new LogError('CLOSED', 'The log store is closed.'));
     await maintenance;

@@ -45,10 +45,11 @@ import type { SnapshotManager, SnapshotMember } from './snapshots.ts';
 import type { StoredBatches, StoredChunk } from './stored-batches.ts';
 import type { CommitMember } from './uploads.ts';
 
-// Retention treats rows the way Kafka treats segments. The oldest row is deleted if the log still has at
-// least `retention.bytes` without it, or if all of the row's records are older than `retention.ms`.
+// Retention treats the rows of the `batches` table the way Kafka treats segments. The oldest row is deleted
+// if the log still has at least `retention.bytes` without it, or if all of the row's records are older than
+// `retention.ms`.
 
-/** The maximum number of rows examined per retention check. */
+/** A retention check stops querying for more rows once it has found this many to delete. */
 const MAX_RETENTION_ROWS = 10_000;
 
 interface RetainedLog {
@@ -61,7 +62,8 @@ interface RetainedLog {
 }
 
 /**
- * Returns the new log start offset and the number of rows before it.
+ * Returns the log start offset that retention requires, and the number of rows that lie before that offset.
+ *
  * @throws DatabaseError
  */
 async function findRetentionStart(
@@ -106,7 +108,8 @@ interface SearchedLog {
 }
 
 /**
- * Returns the first batch at or after `fromOffset` that has a record with at least this timestamp.
+ * Returns the first batch at or after `fromOffset` that has a record whose timestamp is at least `timestamp`.
+ *
  * @throws LogError or DatabaseError
  */
 async function findByTimestamp(
@@ -146,8 +149,8 @@ async function findMaxTimestamp(
   const from = Math.max(start, row.baseOffset);
   const found = await findInRow(stored, log.logId, from, row.nextOffset, row.maxTimestamp);
   if (found !== undefined) return found;
-  // The row's max timestamp belongs to a batch before the start offset, so it does not count. Search the rest
-  // of this row, and all later rows.
+  // The row's max timestamp belongs to a batch before `start`, so it does not count. Search the rest of this
+  // row, and all later rows.
   let largest = (await sequencer.findMaxTimestamp(log.logId, row.nextOffset))?.maxTimestamp ?? -1;
   for await (const { bytes, starts } of readChunks(stored, log.logId, from, row.nextOffset))
     for (const at of starts) largest = Math.max(largest, recordsMaxTimestamp(bytes, at));
@@ -216,6 +219,10 @@ export class ClusterPartitionLog
   readonly openedMs: number;
   readonly offlineError = undefined;
   config: LogConfig;
+  /**
+   * The fencing token that each commit for this partition must carry. It is renewed after a commit is
+   * rejected or its outcome is unknown.
+   */
   claim: number;
   /** Bytes that have been appended but not yet picked up by a commit or an upload. */
   untakenBytes = 0;
@@ -314,6 +321,7 @@ export class ClusterPartitionLog
     if (this.#terminationError !== undefined) throw this.#terminationError;
   }
 
+  /** Called when the tail's batches before index `upTo` have been committed. Advances `durableEndOffset`. */
   committed(upTo: number): void {
     const { tail } = this;
     let bytes = 0;
@@ -328,6 +336,7 @@ export class ClusterPartitionLog
     this.#observer.durable(this.durableEndOffset);
   }
 
+  /** Terminates the log. Called when this process finds that it is no longer the partition's leader. */
   fenced(): void {
     this.terminate(this.#fencedError());
   }
@@ -445,15 +454,16 @@ export class ClusterPartitionLog
 
   /**
    * Advances the start offset in PostgreSQL. Retries until the outcome is known, because a failed call may
-   * still have deleted the records. If this log then kept its old start offset, consumers would find a gap.
+   * still have deleted the records. If this log kept its old start offset after such a deletion, consumers
+   * would find a gap. Resolves to undefined if this process has been fenced.
    */
   async #moveStart(offset: number): Promise<MoveStartResult | undefined> {
     const { sequencer, database, snapshots, commit } = this.#context;
     for (let attempt = 1; this.#terminationError === undefined; attempt++) {
       try {
         // Save a newer producer snapshot before deleting records beyond the current snapshot. The next leader
-        // replays from the snapshot. If a marker after the snapshot were deleted, its transaction would stay
-        // open forever.
+        // replays the log from the snapshot. If a transaction marker after the snapshot were deleted, that
+        // leader would consider the transaction open forever.
         if (offset > this.#snapshotOffset) await snapshots.saveNow(this, () => commit.next());
         if (!this.inactive) return await sequencer.moveStart(this, offset);
       } catch (error) {

@@ -13,11 +13,11 @@ export interface ClusterLogConfig extends TailLimits {
    * stalled. Batches beyond the limit are uploaded to object storage.
    */
   readonly inlineMaxBytes: number;
-  /** The maximum inline bytes per partition and commit. */
+  /** The maximum number of bytes that one commit stores inline for one partition. */
   readonly inlinePartitionMaxBytes: number;
   /**
-   * The sustained rate limit for inline bytes. Even when the limit is reached, each commit is still allowed
-   * to store a small amount inline.
+   * The sustained rate limit for inline bytes. Even when the limit is reached, each commit may still store a
+   * small number of bytes inline.
    */
   readonly inlineBytesPerSecond: number;
   /**
@@ -52,21 +52,21 @@ export interface ClusterLogConfig extends TailLimits {
   /** The initial backoff after a PostgreSQL or object storage failure. It doubles up to `maxRetryMs`. */
   readonly retryMs: number;
   readonly maxRetryMs: number;
-  /** A producer snapshot is saved after this many new bytes. */
+  /** A producer snapshot is saved after this many bytes have been appended to the log. */
   readonly snapshotBytes: number;
   /** A producer snapshot is also saved after this interval, if the log has changed. */
   readonly snapshotIntervalMs: number;
   /** The size of the read cache. */
   readonly readCacheBytes: number;
-  /** The size of the cache for byte ranges (blocks) downloaded from objects. */
+  /** The total size of the cache that holds byte ranges (blocks) downloaded from objects. */
   readonly objectBlockBytes: number;
   /** The size of the first read at a new position. */
   readonly firstReadBytes: number;
   /** The size of subsequent sequential reads. */
   readonly readAheadBytes: number;
   /**
-   * The maximum number of attempts for a read. A read is retried if its data fails verification, or if a
-   * merge has replaced its object.
+   * The maximum number of attempts for a read. A read is retried if the data fails verification, or if a
+   * merge has replaced the object that was being read.
    */
   readonly readAttempts: number;
   /** The interval between merge runs. */
@@ -86,7 +86,7 @@ export interface ClusterLogConfig extends TailLimits {
    * deletion.
    */
   readonly intentMs: number;
-  /** How long an unreferenced object is kept for in-flight reads. */
+  /** How long an unreferenced object is kept, so that in-flight reads of it can finish. */
   readonly graceMs: number;
   /**
    * The delay after which a deleted object is deleted a second time, in case a late upload has recreated it.

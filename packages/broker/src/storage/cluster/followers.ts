@@ -29,8 +29,8 @@ import { replay, type StoredBatches } from './stored-batches.ts';
 //   all offsets below `endOffset`.
 
 /**
- * A log is reopened once it holds more than this many aborted transactions in memory. Reopening frees the
- * older entries, which the leader has saved in PostgreSQL.
+ * A follower's log is reopened once it holds more than this many aborted transactions in memory. Reopening
+ * frees the older entries, which the leader has saved in PostgreSQL.
  */
 const MAX_ABORTED_IN_MEMORY = 10_000;
 
@@ -51,7 +51,10 @@ export class FollowedPartitionLog implements PartitionLog, StoredLog {
   readonly #deps: FollowedLogDeps;
   readonly #observer: LogObserver;
 
-  /** The caller must replay the batches between the snapshot and `found.nextOffset`. */
+  /**
+   * The caller must replay the batches between the producer snapshot (`found.snapshot`) and
+   * `found.nextOffset`.
+   */
   constructor(deps: FollowedLogDeps, id: PartitionId, found: FollowedPartition, observer: LogObserver) {
     this.#deps = deps;
     this.#observer = observer;

@@ -59,7 +59,10 @@ export class InlineBudget {
     this.#lastRefillMs = clock.monotonic();
   }
 
-  /** The number of bytes that the next commit may carry inline. */
+  /**
+   * The number of bytes that the next commit may carry inline. Reading this property also refills the token
+   * bucket.
+   */
   get availableBytes(): number {
     const { inlineMaxBytes, inlineBytesPerSecond } = this.#config;
     const now = this.#clock.monotonic();
@@ -93,8 +96,8 @@ export class UploadPacer {
   readonly #config: UploadPacerConfig;
   #inFlight = 0;
   /**
-   * When the last upload finished. If an upload starts while no other is in flight, this is reset to its
-   * start time.
+   * When the last upload finished, on the monotonic clock. If an upload starts while no other is in flight,
+   * this field is set to that upload's start time.
    */
   #lastProgressMs = -Infinity;
   #nextCheckMs = 0;
@@ -120,7 +123,7 @@ export class UploadPacer {
     this.#inFlight += 1;
   }
 
-  /** Records that `count` uploads have been acknowledged. */
+  /** Records that `count` uploads have finished and that the commit of their batches has been resolved. */
   onUploadsFinished(count: number): void {
     if (count === 0) return;
     this.#inFlight -= count;
@@ -129,7 +132,10 @@ export class UploadPacer {
     this.#bytesAtLastCheck = 0;
   }
 
-  /** Returns how many ms to linger with this many pending bytes. 0 means upload now. */
+  /**
+   * Returns how many ms to wait before uploading, given that `bytes` bytes are pending. 0 means upload now. A
+   * call can also update the pacer's state, which is used to detect that no more batches are arriving.
+   */
   lingerMs(bytes: number): number {
     const { objectBytes, uploadIdleMs, uploadWaitMs } = this.#config;
     if (bytes >= objectBytes) return 0;
@@ -145,7 +151,8 @@ export class UploadPacer {
 }
 
 /**
- * Under load, writes up to this size (offset commits, markers, single records) are still committed inline.
+ * When the pending batches exceed the inline budget, a partition's writes are still committed inline if they
+ * total at most this many bytes. Examples are offset commits, markers and single records.
  */
 const CONGESTED_INLINE_BYTES = 4 * 1024;
 
@@ -155,7 +162,7 @@ export interface GroupCommitDeps {
   readonly uploads: UploadQueue;
   readonly database: OutageTracker;
   readonly config: ClusterLogConfig;
-  /** Called if PostgreSQL has lost data that it had confirmed. The process must stop. */
+  /** Called if PostgreSQL has lost data that it had reported as committed. The process must stop. */
   readonly onFatal: (reason: LogError) => void;
 }
 
@@ -166,7 +173,10 @@ export class GroupCommit {
   #pending: CommitMember[] = [];
   #scheduled = false;
   #running = false;
-  /** True if more work arrived during the current run. */
+  /**
+   * True if another run is needed after the current one, because work arrived during the run or the run made
+   * a commit.
+   */
   #rerun = false;
   #stopped = false;
   #uploadTimer: Timer | undefined;
@@ -205,8 +215,8 @@ export class GroupCommit {
   }
 
   /**
-   * Resolves when the in-flight commit finishes. If none is in flight, resolves when the next commit
-   * finishes.
+   * Resolves when the current commit run finishes, or the next one if none is in progress. A run can finish
+   * without committing anything. Also resolves when `stop` is called.
    */
   next(): Promise<void> {
     return new Promise((resolve) => this.#waiters.push(resolve));
@@ -372,7 +382,9 @@ export class GroupCommit {
   }
 
   /**
-   * Takes new claims to learn whether these sections were committed, and notifies their logs of the result.
+   * Takes a new claim (fencing token) for each partition, to learn whether its sections were committed.
+   * Notifies the logs that were committed or fenced.
+   *
    * @throws DatabaseError, after which the caller retries
    */
   async #resolveOutcome(sections: ReadonlySet<Section>): Promise<void> {
@@ -393,7 +405,7 @@ export class GroupCommit {
 
   /**
    * Throws unless PostgreSQL's end offset equals the end offset that this process last committed. No other
-   * process may write in this leader epoch, so any other value means data loss.
+   * process may write to the partition in this leader epoch, so any other value means data loss.
    */
   #verifyEndOffset({ tail, logId, leaderEpoch }: CommitMember, nextOffset: number): void {
     const expected = tail.at(tail.durable).baseOffset;
@@ -413,8 +425,8 @@ export class GroupCommit {
 }
 
 /**
- * Takes up to `maxBytes` of pending batches, as sections sorted by log ID. The partitions then appear in the
- * same order in every object, which helps a consumer that reads many of them.
+ * Takes about `maxBytes` of pending batches, as sections sorted by log ID. Because of the sorting, partitions
+ * appear in the same order in every object, which helps a consumer that reads many partitions.
  */
 function takeSections(members: readonly CommitMember[], maxBytes: number): Section[] {
   const sections: Section[] = [];

@@ -55,7 +55,7 @@ export class ObjectIdAllocator {
     this.#ids = this.#ids.filter((id) => !this.isExpired(id));
     while (this.#ids.length === 0) await this.#reserve();
     const id = this.#ids.pop()!;
-    // Refill in the background.
+    // Reserve more IDs in the background.
     if (this.#ids.length < config.reservedObjects / 2) this.#reserve().catch(() => {});
     return id;
   }
@@ -66,7 +66,9 @@ export class ObjectIdAllocator {
   }
 
   /**
-   * Renews the reservation if it expired during the upload. Call this after the object has been written.
+   * Reserves the ID again if its reservation expired during the upload. Call this after the object has been
+   * written.
+   *
    * @throws DatabaseError
    */
   async confirmWritten(id: ObjectId): Promise<void> {

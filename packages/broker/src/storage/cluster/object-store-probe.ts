@@ -16,7 +16,7 @@ import { type Clock, type ObjectStore, ObjectStoreError, type Random } from '@mo
  */
 const PROBE_OBJECTS = 8;
 
-/** Probe objects older than this were left by a crashed process. */
+/** A probe object that is older than this is assumed to be a leftover, for example from a crashed process. */
 const STALE_AFTER_MS = 3_600_000;
 
 const ADVICE =

@@ -12,8 +12,9 @@ import type { ClusterLogConfig } from './config.ts';
 import type { StoredBatches, StoredChunk } from './stored-batches.ts';
 
 /**
- * Smaller chunks count as this size towards the cache limit, which bounds the number of chunks. Without this
- * minimum they could pile up, because follower fetching adds up to 50 small chunks per partition and second.
+ * A smaller chunk counts as this many bytes towards the cache limit, which bounds the number of chunks.
+ * Without this minimum, small chunks could accumulate, because follower fetching adds up to 50 of them per
+ * second for each partition.
  */
 const MIN_CHUNK_WEIGHT = 4 * 1024;
 
@@ -65,7 +66,11 @@ export class ReadCache {
     return chunk ?? this.#load(owner, offset);
   }
 
-  /** Starts loading a chunk that is about to be requested. */
+  /**
+   * Starts loading the chunk that contains `offset`, because a read is about to request it. Does nothing if
+   * the chunk is cached, if the log already has a prefetch in flight, or if `MAX_PREFETCHES` has been
+   * reached.
+   */
   prefetch(owner: ChunkOwner, offset: number): void {
     if (this.#prefetches.size >= MAX_PREFETCHES || this.#prefetches.has(owner)) return;
     if (this.find(owner, offset) !== undefined) return;
@@ -93,7 +98,9 @@ export class ReadCache {
     return ahead ?? this.#stored.read(owner.logId, offset, previous);
   }
 
-  /** Prefetches the chunk after `chunk`, if it starts below `endOffset`. */
+  /**
+   * Prefetches the chunk that follows `chunk`, provided that the following chunk starts below `endOffset`.
+   */
   readAhead(owner: ChunkOwner, chunk: StoredChunk, endOffset: number): void {
     const offset = chunk.toOffset;
     if (offset >= endOffset || this.find(owner, offset) !== undefined) return;
@@ -117,8 +124,8 @@ export interface StoredLog extends ChunkOwner {
   /** The first readable offset. */
   readonly firstOffset: number;
   /**
-   * The end of the range that is read from storage. Offsets at or after it are served from memory or do not
-   * exist yet.
+   * The end of the offset range that is read from PostgreSQL or object storage. Offsets at or after this one
+   * are served from memory or do not exist yet.
    */
   readonly storedEnd: number;
 }

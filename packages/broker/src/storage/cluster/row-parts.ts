@@ -15,7 +15,7 @@ const PART_BYTES = 256 * 1024;
 
 export interface RowPart {
   readonly offset: number;
-  /** The position of the part within the row. */
+  /** The byte position of the part within the row. */
   readonly position: number;
   /** The largest record timestamp in the part, or -1 if no record has a timestamp. */
   readonly maxTimestamp: number;
@@ -30,7 +30,10 @@ export class RowPartsBuilder {
     this.addBatches(batchBaseOffset(bytes, bytePosition), recordsMaxTimestamp(bytes, bytePosition), size);
   }
 
-  /** Adds `size` bytes of consecutive batches that start at `offset`. They all go into the same part. */
+  /**
+   * Adds `size` bytes of consecutive batches, the first of which has base offset `offset`. These batches all
+   * go into the same part.
+   */
   addBatches(offset: number, maxTimestamp: number, size: number): void {
     const last = this.#parts.at(-1);
     if (last === undefined || this.#end - last.position >= PART_BYTES)

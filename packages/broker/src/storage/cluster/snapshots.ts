@@ -129,7 +129,8 @@ export class SnapshotManager {
     try {
       while (await this.#save());
     } catch {
-      // The group commit logs the outage. The snapshots are saved once PostgreSQL is available again.
+      // Ignore the error, because the group commit logs PostgreSQL outages. The snapshots stay pending, and
+      // are saved once PostgreSQL is available again.
     }
     this.#timer = undefined;
     if (this.#changed.size > 0 || this.#pending.length > 0) this.#scheduleCheck();
@@ -137,7 +138,7 @@ export class SnapshotManager {
 
   #takePendingSnapshot(log: SnapshotMember): void {
     this.#changed.delete(log);
-    // An inactive (fenced or closed) log has already dropped its producer state.
+    // Skip an inactive (fenced or closed) log, because its producer state may already have been dropped.
     if (!log.inactive) this.#pending.push(this.#createSnapshot(log));
   }
 

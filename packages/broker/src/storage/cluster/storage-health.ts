@@ -83,8 +83,8 @@ export class StorageHealth {
 
   async #writeAndRead(): Promise<void> {
     const { objects, clock, random } = this.#deps;
-    // If this object is not deleted, the next startup probe removes it, because the key has the probe's
-    // format (object-store-probe.ts).
+    // If this object is not deleted below, a later startup probe removes it, because its key has the same
+    // format as the probe's keys (object-store-probe.ts).
     const key = `probe/${clock.now()}-${newObjectId(random)}/health`;
     const content = Buffer.from(key);
     await objects.put(key, [content]);

@@ -1,11 +1,11 @@
-// Pairs a database with the bucket prefix that holds its records. Without this check, a broker started with
-// another prefix would not find the cluster's records. Likewise, a new database on a prefix that is already
-// in use would start as an empty cluster.
-//
+// Checks that a database is paired with the bucket prefix that holds its records. Without this check, a
+// broker started with the wrong prefix would not find the cluster's records. Likewise, a new database on a
+// prefix that is already in use would start as an empty cluster.
 //   PostgreSQL: store.id  <-- must match -->  marker object cluster/<id>
 //
 // The first broker of a cluster creates both the store ID and the marker object. Copies of the database have
-// the same store ID, so this check cannot distinguish them. `BucketOwnership` does that.
+// the same store ID, so this check cannot distinguish a copy from the original. `BucketOwnership` makes that
+// distinction.
 import { ObjectStoreError, type ObjectStore } from '@moldau/runtime';
 import type { Queries, Statement } from '../postgres/database.ts';
 import { objectKey } from './object-ids.ts';
@@ -66,7 +66,8 @@ export async function checkStoreIdentity(database: Queries, objects: ObjectStore
 }
 
 /**
- * Returns true if the prefix contains this cluster's marker.
+ * Returns true if the bucket prefix contains the marker object for `storeId`.
+ *
  * @throws ObjectStoreError
  */
 export function hasMarker(objects: ObjectStore, storeId: string): Promise<boolean> {
@@ -74,7 +75,9 @@ export function hasMarker(objects: ObjectStore, storeId: string): Promise<boolea
 }
 
 /**
- * Returns the store IDs of other clusters in the prefix. Earlier versions allowed clusters to share a prefix.
+ * Returns the store IDs of the other clusters that have a marker object in the bucket prefix. Earlier Moldau
+ * releases allowed clusters to share a prefix.
+ *
  * @throws ObjectStoreError
  */
 export async function otherClusters(objects: ObjectStore, storeId: string): Promise<string[]> {

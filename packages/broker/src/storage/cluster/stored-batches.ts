@@ -42,7 +42,7 @@ import type { OpenedPartition, RowLocation, Sequencer, Span, StoredRow } from '.
 //   The caller therefore verifies every read, and evicts the block at the first failure.
 
 const BLOCK_BYTES = 1024 * 1024;
-/** Ranges of at least this size are cheaper to read directly. */
+/** Ranges of at least this size bypass the block cache, because reading them directly is cheaper. */
 const LARGE_BYTES = BLOCK_BYTES / 4;
 
 export class ObjectBlockCache {
@@ -120,9 +120,9 @@ export class ObjectBlockCache {
 /** The maximum number of rows per query. */
 const MAX_ROWS = 1000;
 /**
- * The maximum number of rows read concurrently. The number is also limited to a quarter of the number of
- * blocks that the block cache can hold. One read then does not evict the blocks that reads of other
- * partitions are likely to need.
+ * The maximum number of rows that one read fetches concurrently. That number is also limited to a quarter of
+ * the block cache's capacity, counted in blocks. These limits keep one read from evicting the blocks that
+ * reads of other partitions are likely to need.
  */
 const MAX_ROWS_PER_READ = 32;
 
@@ -130,7 +130,7 @@ export interface StoredChunk extends BatchChunk {
   /** The chunk holds all batches of the log in [fromOffset, toOffset). */
   readonly fromOffset: number;
   readonly toOffset: number;
-  /** Where to continue, if the last row was only partly read. */
+  /** The position at which the next read continues, if the chunk's last row was only partly read. */
   readonly rest: RowCursor | undefined;
 }
 
@@ -190,7 +190,10 @@ export class StoredBatches {
     }
   }
 
-  /** Returns cursors for the rest of the current row, plus enough following rows to reach `wantedBytes`. */
+  /**
+   * Returns cursors for enough rows to read `wantedBytes` from `offset`. If `rest` is given, it is the first
+   * cursor.
+   */
   async #cursorsFrom(
     logId: number,
     offset: number,
@@ -223,7 +226,10 @@ export class StoredBatches {
     });
   }
 
-  /** Keeps reading until it finds a batch at or after `offset`. */
+  /**
+   * Reads from the cursors until a chunk contains a batch at or after `offset`, and returns that chunk.
+   * Returns undefined if no rows are left.
+   */
   async #readChunk(
     logId: number,
     cursors: readonly RowCursor[],
@@ -405,7 +411,7 @@ export function verifyRow(logId: number, row: Span & RowLocation, bytes: Uint8Ar
   let next = row.baseOffset;
   for (let at = 0; at < row.length;) {
     const size = verifyBatch(bytes, at, row.length, next, row, at, seed);
-    // The whole row is available, so an incomplete batch is corrupt.
+    // `bytes` holds the whole row, so an incomplete batch means corruption.
     if (size === undefined) throw corruptRowError(row, at, 'invalid batch header');
     starts.push(at);
     next = batchLastOffset(bytes, at) + 1;
@@ -474,8 +480,9 @@ function readError(logId: number, offset: number, error: unknown): unknown {
 }
 
 /**
- * Rebuilds a partition's state when it is opened: restores the latest snapshot and replays the batches after
- * it. Returns the number of bytes read.
+ * Rebuilds a partition's state when the partition is opened. Restores the latest producer snapshot, and
+ * replays the batches after that snapshot. Returns the number of bytes read.
+ *
  * @throws LogError `CORRUPT` or `IO`
  */
 export async function replay(

@@ -37,7 +37,7 @@ export interface CommitMember {
    * those uploads.
    */
   uploads: number;
-  /** True once the log is fenced or closed. Its pending batches are not committed. */
+  /** True once the log is fenced or closed. Its pending batches will then never be committed. */
   readonly inactive: boolean;
   /** Called when all batches below tail index `upTo` are committed. */
   committed(upTo: number): void;
@@ -147,8 +147,10 @@ export class UploadQueue {
   }
 
   /**
-   * Takes sections to commit inline instead of waiting for their upload. Only the next uncommitted section of
-   * a partition qualifies.
+   * Selects sections of queued uploads that the caller will commit inline, without waiting for those uploads.
+   * A section qualifies only if all earlier batches of its partition are committed.
+   * @param maxBytes the maximum total size of the returned sections
+   * @param maxPartitionBytes the maximum size of one section
    */
   takeStuck(maxBytes: number, maxPartitionBytes: number): Section[] {
     const taken: Section[] = [];

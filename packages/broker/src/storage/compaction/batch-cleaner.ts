@@ -63,9 +63,10 @@ export class TransactionOutcomes {
   }
 
   /**
-   * Processes a control batch. In the result, `removable` is true if the marker's transaction has no data
-   * left. `aborted` is the aborted transaction that the marker ends. It is set only if some data of that
-   * transaction remains, which consumers must still skip.
+   * Processes a control batch. In the result:
+   * - `removable` is true if no data batch of the marker's transaction remains.
+   * - `aborted` is set if the marker aborts a transaction that still has data batches. Consumers need this
+   *   entry to skip those batches.
    */
   onControl(
     bytes: Uint8Array,
@@ -138,8 +139,8 @@ export class BatchCleaner {
   }
 
   /**
-   * Filters the batch at `at`. If the batch is an abort marker that consumers still need, also returns its
-   * transaction.
+   * Filters the batch at `at`. If the batch is the abort marker of a transaction that still has data batches,
+   * also returns that transaction as `aborted`.
    */
   async filter(
     bytes: Uint8Array,

@@ -62,7 +62,8 @@ export interface RecordBytes {
 }
 
 /**
- * Records up to this total size are compressed synchronously. Larger ones are compressed on the thread pool.
+ * The records of a batch are compressed synchronously if their total size is at most this value. Otherwise
+ * they are compressed on the thread pool.
  */
 const SYNC_COMPRESS_MAX_BYTES = 16 * 1024;
 

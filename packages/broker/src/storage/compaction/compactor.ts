@@ -93,7 +93,7 @@ export class Compactor {
   }
 
   async #run(): Promise<void> {
-    // Logs that failed or made no progress are not retried in this round.
+    // Logs whose compaction failed or made no progress. They are skipped for the rest of this run.
     const skipped = new Set<CompactableLog>();
     while (!this.#stopped && this.#deps.cleaner().enabled) {
       const dirtiest = await this.#dirtiest(skipped);
@@ -129,11 +129,14 @@ export class Compactor {
     return dirtiest;
   }
 
-  /** Handles a compaction error. Returns true if the round must end. */
+  /**
+   * Handles a compaction error. Returns true if the compactor must sleep for `backoffMs` before it tries any
+   * other log.
+   */
   #handleError(log: CompactableLog, error: Error): boolean {
     const code = error instanceof LogError ? error.code : 'IO';
     if (log.closed) return false;
-    // The engine has already logged the cause.
+    // The storage engine has already logged the cause.
     if (code === 'FAILED' || code === 'CLOSED' || isOutage(error)) return true;
     if (code === 'NO_SPACE') {
       this.#deps.logger?.warn(

@@ -49,7 +49,7 @@ export class Throttler {
     this.#bytes += bytes;
     const dueMs = (this.#bytes / this.#bytesPerSecond()) * 1000;
     const earlyMs = dueMs - (this.#clock.monotonic() - this.#since);
-    // Shorter sleeps are not worth a timer.
+    // A delay below 1 ms is not worth a timer.
     if (earlyMs >= 1) await sleep(this.#clock, earlyMs);
     if (this.#bytes > 64 * 1024 * 1024 || dueMs === 0) {
       this.#bytes = 0;

@@ -31,7 +31,10 @@ export interface PartitionCheckpoint {
   /** The entry count of the newest `.txnindex` file, if there is one. */
   readonly aborted?: AbortedMark | undefined;
   readonly epochs: readonly EpochEntry[];
-  /** The latest producer snapshot. `stored` is false if the state was empty and no file was written. */
+  /**
+   * The latest producer snapshot. `stored` is false if the producer state was empty, so that no snapshot file
+   * was written.
+   */
   readonly snapshot: { readonly offset: number; readonly stored: boolean } | undefined;
   /** Present if the log has ever been compacted. */
   readonly compaction?: CompactionMark | undefined;
@@ -47,7 +50,7 @@ export interface AbortedMark {
 
 /** The compaction progress of a log. */
 export interface CompactionMark {
-  /** The offset below which the log is compacted. The rest of the log is dirty. */
+  /** The offset below which the log is compacted. */
   readonly cleanedTo: number;
   /**
    * Offset gaps can occur only in segments that start below this offset. This value is made durable before a

@@ -21,7 +21,7 @@ import type { TailMemory, TailOwner } from '../tail.ts';
 import type { WalFiles } from './wal/wal-files.ts';
 
 /**
- * The number of partitions that are synced concurrently: the size of the thread pool, less one thread for
+ * The number of partitions that are synced concurrently. It leaves one thread of the thread pool free for
  * commits.
  */
 const SYNC_CONCURRENCY = 3;
@@ -52,8 +52,8 @@ export interface CheckpointerDeps {
   partitions(): readonly PartitionCheckpoint[];
   writeFailed(error: unknown): LogError;
   /**
-   * Returns the error if the engine has failed. A failed fsync must not be retried, because the retry can
-   * succeed without writing anything.
+   * Returns the error that stopped the storage engine, if any. No checkpoint may run after such an error,
+   * because a retried fsync can report success without writing anything.
    */
   failure(): LogError | undefined;
   /** Returns an error if the engine has failed or the disk is full. Background work pauses meanwhile. */
@@ -161,7 +161,10 @@ export class Checkpointer {
     });
   }
 
-  /** Writes the final checkpoint. Syncs partitions for as long as `hasTimeLeft` returns true. */
+  /**
+   * Writes the final checkpoint at shutdown. Before that, syncs dirty partitions for as long as `hasTimeLeft`
+   * returns true.
+   */
   async finish(hasTimeLeft: () => boolean): Promise<void> {
     this.#stopped = true;
     this.#hasTimeLeft = hasTimeLeft;
@@ -197,8 +200,9 @@ export class Checkpointer {
     try {
       this.#throwIfFailed();
       // Large commits bypass the WAL and go directly to the segments, so crash recovery has to reread those
-      // segments. After many such direct writes, sync all partitions. Otherwise sync only the partitions that
-      // still depend on a full WAL file.
+      // segments. Once these direct writes reach `directCheckpointBytes`, sync all dirty partitions.
+      // Otherwise sync only the partitions that still depend on a full WAL file, or that a caller is waiting
+      // for.
       const hasManyDirectWrites = commit.directBytes >= config.directCheckpointBytes;
       const syncUpToSequence = hasManyDirectWrites ? commit.nextSequence : wal.sealedUpTo;
       commit.directBytes = 0;

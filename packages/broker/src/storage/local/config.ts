@@ -33,12 +33,13 @@ export interface LocalLogConfig {
   /** In-memory batches are flushed to segments once the unwritten bytes exceed this value. */
   readonly flushBytes: number;
   /**
-   * Backpressure starts when the unwritten bytes exceed this value and stops when they fall to half of it.
+   * Backpressure starts when the unwritten bytes exceed this value, and stops when they fall to half of this
+   * value.
    */
   readonly pressureBytes: number;
   /**
-   * Appends fail with NO_SPACE when the unwritten bytes exceed this value. Protects against callers that
-   * ignore `pressure`.
+   * Appends fail with NO_SPACE when the unwritten bytes exceed this value. This limit protects against
+   * callers that ignore backpressure (`LogStore.pressure`).
    */
   readonly unwrittenMaxBytes: number;
   /**
@@ -46,7 +47,10 @@ export interface LocalLogConfig {
    * segments.
    */
   readonly directMinBytes: number;
-  /** Direct writes are used only for commits with at most this many partitions. 0 disables them. */
+  /**
+   * Only a commit with at most this many partitions can bypass the WAL. The value 0 disables such direct
+   * writes.
+   */
   readonly directMaxPartitions: number;
   /**
    * A checkpoint starts after this many directly written bytes, because crash recovery has to reread them.
@@ -58,8 +62,8 @@ export interface LocalLogConfig {
    */
   readonly idleMarkMs: number;
   /**
-   * The maximum number of partitions that crash recovery flushes to segments. If more partitions have batches
-   * in the WAL, the batches stay there.
+   * If more than this many partitions have batches in the WAL, crash recovery leaves the batches in the WAL
+   * instead of flushing them to segments.
    */
   readonly maxFlushedAtStartup: number;
   /** The maximum time that shutdown spends flushing. Unflushed batches stay in the WAL. */

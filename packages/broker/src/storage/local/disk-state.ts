@@ -41,8 +41,8 @@ export class DiskState {
   /** Classifies a failed write or fsync and updates the state. Returns the error to pass to waiters. */
   writeFailed(error: unknown): LogError {
     if (this.#writeError?.code === 'FAILED') return this.#writeError;
-    // These errors do not change the disk state. DAMAGED (corruption) takes only the affected partition
-    // offline.
+    // These LogErrors do not change the disk state. NO_SPACE has already been classified, and DAMAGED
+    // (corruption) takes only the affected partition offline.
     if (error instanceof LogError && (error.code === 'NO_SPACE' || error.code === 'DAMAGED')) return error;
     if (error instanceof DiskError && error.code === 'NO_SPACE') return this.#enterFullState(error);
     const writeError = new LogError(
@@ -152,8 +152,8 @@ export class SpaceReserve {
   }
 
   /**
-   * Call after recovery. Records whether the reserve file exists. Returns true if it is missing and there is
-   * too little space to create it.
+   * Call after recovery. Records whether the reserve file exists. Returns true if the file is missing and the
+   * free space is below `diskFullReserveBytes`.
    */
   async checkMissingOnFullDisk(): Promise<boolean> {
     this.#reserved = await this.#disk.exists(this.#path);

@@ -46,7 +46,7 @@ import { WalFiles } from './wal/wal-files.ts';
 /**
  * Removes a partition directory. First renames it with the suffix `-delete`, which makes the removal durable,
  * then deletes its files. The empty directory remains as a marker that stops recovery from replaying the
- * partition's WAL entries. The caller must keep the marker until a checkpoint records the removal.
+ * partition's batches from the WAL. The caller must keep the marker until a checkpoint records the removal.
  * @throws DiskError
  */
 async function removePartitionDirectory(disk: Disk, storeDirectory: string, id: PartitionId): Promise<void> {
@@ -104,7 +104,7 @@ export class TopicNameIndex {
     }
     const cleanup = known === undefined ? DONE : removeOthers();
     this.#set(id, id.topicId, cleanup);
-    // If the removal fails, the next call retries it.
+    // If the removal fails, the next call of `register` for this topic name retries it.
     cleanup.catch(() => this.#set(id, undefined));
     return cleanup;
   }
@@ -269,8 +269,8 @@ export class LocalLogStore implements LogStore {
   }
 
   /**
-   * Memory use in bytes, for metrics. `tails` is the size of all in-memory batches. `unwritten` is the part
-   * of it that has not been flushed to segments.
+   * Memory use in bytes, for metrics. `tails` is the size of all in-memory batches. `unwritten` is the size
+   * of those that have not been flushed to segments.
    */
   get memoryUse(): { readonly tails: number; readonly unwritten: number; readonly readCache: number } {
     return {
@@ -366,7 +366,8 @@ export class LocalLogStore implements LogStore {
     this.#fileCheckTimer?.cancel();
     this.#diskState.close();
     while (!this.#commit.idle && !this.#diskState.failed) await this.#commit.next();
-    // Record in the WAL that the last commit is durable, in case there is no time to flush it to segments.
+    // Record in the WAL that the last commit is durable, in case there is no time to flush that commit to
+    // segments.
     await this.#commit.writeIdleMark();
     this.#commit.stop();
     for (const log of this.#open.values()) log.close();
@@ -377,7 +378,8 @@ export class LocalLogStore implements LogStore {
       const deadline = this.#options.clock.monotonic() + this.#config.closeTimeoutMs;
       const hasTimeLeft = (): boolean => this.#options.clock.monotonic() < deadline;
       await this.#checkpointer.finish(hasTimeLeft);
-      // It is safe to skip this step, because missing index entries are rebuilt from the segment later.
+      // Indexes can safely be left unwritten when time runs out, because missing index entries are rebuilt
+      // from the segment later.
       for (const log of this.#open.values()) if (hasTimeLeft()) await log.writeAllIndexes();
     }
     await this.#reserve.close();

@@ -58,7 +58,10 @@ function deferTruncation({ segments }: LogState): void {
   if (segments.active !== undefined) segments.active.trimLater = true;
 }
 
-/** Applies a WAL batch while the scan is still in progress. */
+/**
+ * Applies a batch from the WAL while the WAL is still being scanned. If the batch starts a new segment,
+ * defers the truncation of that segment.
+ */
 function recoverBatch(
   log: LocalPartitionLog,
   batch: AppendedBatch,
@@ -135,8 +138,9 @@ async function recoverDirectWrite(
 }
 
 /**
- * Rewrites directly written data. After a failed fsync, the kernel can treat pages as clean although they are
- * not on disk. Another fsync alone would not write them.
+ * Reads the batches of a direct write from the segment and writes them again. After a failed fsync, the
+ * kernel can treat pages as clean although they are not on disk. Another fsync alone would not write those
+ * pages.
  * @throws DiskError
  */
 async function rewriteDirectWrite(log: LogState, section: SegmentSection): Promise<void> {
@@ -224,8 +228,8 @@ async function writeCarryOverFrame(
 ): Promise<WalFile> {
   const frame = new FrameWriter();
   // Pass 0 as the durable sequence number, so that the new frame does not confirm any earlier frame as
-  // durable. If the process crashes before the next checkpoint, recovery must be able to truncate the same
-  // torn write again.
+  // durable. The last earlier frame might be torn. If the process crashes before the next checkpoint, the
+  // next recovery must still treat that frame as a torn write and not as corruption.
   frame.begin(sequence, 0, epoch);
   for (const log of logs) {
     frame.beginBatchSection(log);
@@ -347,7 +351,10 @@ export async function recoverStore(options: RecoveryOptions): Promise<RecoveredS
   };
 }
 
-/** Deletes undersized files, such as an earlier carry-over file, because they would never be reused. */
+/**
+ * Deletes the WAL files that are smaller than `minBytes`, such as an earlier carry-over file, because they
+ * would never be reused. Returns the remaining files.
+ */
 async function dropUndersizedFiles(
   disk: Disk,
   files: readonly WalFile[],
@@ -437,13 +444,13 @@ class StoreRecovery {
 
   /**
    * Verifies that directly written batches are in their segment. Returns a description of the problem, or
-   * undefined.
+   * undefined if there is no problem.
    */
   async checkSegment(section: SegmentSection, id: PartitionId | undefined): Promise<string | undefined> {
     if (id === undefined) return `partition ${section.walNumber} is not defined`;
     if (this.#removed.has(partitionKey(id))) return undefined;
     // Skip the check if a checkpoint covers these batches, because compaction may have replaced the segment
-    // since.
+    // after that checkpoint.
     const covered = this.partitions.get(partitionKey(id))?.endOffset ?? 0;
     if (section.batches.every((batch) => batch.lastOffset < covered)) return undefined;
     const path = `${this.#options.directory}/${partitionDirectoryName(id)}/${offsetName(section.segmentBase)}.log`;

@@ -98,9 +98,12 @@ function tooFewConnections(
 }
 
 /**
- * Returns true if each connection has a server session of its own. A pooler that reuses the most recent
- * session gives two clients the same backend. A pooler that rotates its sessions gives one client different
- * backends. Querying the connections in order and then in reverse order detects both kinds of pooler.
+ * Returns true if each connection has a server session of its own. Sessions are identified by their backend
+ * process ID.
+ *
+ * A pooler that reuses the most recent session gives two connections the same ID. A pooler that rotates its
+ * sessions gives one connection different IDs. Querying the connections in order and then in reverse order
+ * detects both kinds of pooler.
  */
 async function hasOwnSessions(connections: readonly Connection[]): Promise<boolean> {
   const backends = new Map<Connection, number>();

@@ -41,8 +41,9 @@ export interface Statement {
 
 export interface Queries {
   /**
-   * Returns the rows, keyed by column name. int8 and numeric become numbers, bytea becomes bytes, and json is
-   * parsed. Selecting large values as `encode(bytes, 'base64')` is about three times cheaper.
+   * Returns the rows. Each row is an object keyed by column name. int8 and numeric become numbers, bytea
+   * becomes bytes, and json is parsed. For a large bytea value, selecting `encode(bytes, 'base64')` costs
+   * about a third as much as selecting the column itself.
    * @throws DatabaseError
    */
   query<Row extends object>(statement: Statement, values?: readonly SqlValue[]): Promise<readonly Row[]>;
@@ -52,9 +53,9 @@ export interface Database extends Queries {
   /** The host, port and database name, for messages. Contains no credentials. */
   readonly name: string;
   /**
-   * Runs `work` in a transaction, and reruns it after a conflict. `UNKNOWN` is thrown only if the commit
-   * itself got no response. Prefer a single statement, because a process that pauses inside a transaction
-   * blocks other processes for seconds.
+   * Runs `work` in a transaction, and reruns it after a conflict. `UNKNOWN` is thrown only if the outcome of
+   * the COMMIT statement is unknown. Prefer a single statement to a transaction, because a process that
+   * pauses inside a transaction blocks other processes for seconds.
    * @throws DatabaseError, or the error from `work`
    */
   transaction<Result>(work: (queries: Queries) => Promise<Result>): Promise<Result>;
@@ -66,8 +67,8 @@ export interface Database extends Queries {
   ordered(): OrderedQueries;
   /**
    * Calls `listener` for each notification on the channel. Also calls it each time the connection is
-   * established, because a notification might have been missed. NOTIFY serializes commits, so use it only for
-   * rare events.
+   * established, because a notification might have been missed. Use notifications only for rare events,
+   * because PostgreSQL commits transactions that contain NOTIFY one at a time.
    * @returns a function that unsubscribes
    */
   listen(channel: string, listener: () => void): () => void;

@@ -19,8 +19,10 @@ const LOCK = {
 };
 /**
  * Creates the schema and the `migrations` table. The role needs permission to create a schema only if the
- * schema is missing. The short lock timeout keeps a migration from blocking other statements. If the lock
- * timeout expires, the transaction is retried.
+ * schema is missing.
+ *
+ * Also sets a short lock timeout, because a migration that waits for a table lock blocks other statements on
+ * that table. If the timeout expires, the transaction is retried.
  */
 const PREPARE = {
   name: '',
@@ -44,11 +46,14 @@ const OLDER_HOSTS = {
   name: '',
   text: `select string_agg(distinct host, ', ') as hosts from sessions where schema_version < $1 and lease_end > clock_timestamp()`,
 };
-/** Keeps other processes from starting a session. Starting a session takes the same table lock. */
+/**
+ * Keeps other processes from adding a row to `sessions` until the transaction ends. A process takes the same
+ * table lock before it adds its row.
+ */
 const BLOCK_NEW_SESSIONS = { name: '', text: 'lock table broker_ids in share row exclusive mode' };
 /**
- * Raises `needs` to $1, unless a process with an older schema version has a session. Sessions with an expired
- * lease count too, because the lease can still be renewed.
+ * Raises `needs` to $1, unless `sessions` has a row for a process with an older schema version. Rows with an
+ * expired lease count too, because the lease can still be renewed.
  */
 const RAISE_NEEDS = {
   name: '',
@@ -81,9 +86,8 @@ export function migrate(database: Database, steps: readonly Migration[] = MIGRAT
 }
 
 /**
- * Completes a rolling upgrade. If every process that has a session supports schema `version`, prevents
+ * Completes a rolling upgrade. If every process in the `sessions` table supports schema `version`, prevents
  * processes that do not support it from ever starting again.
- *
  * @returns true if it is now safe to write data in a format that only `version` and later can read
  * @throws DatabaseError
  */

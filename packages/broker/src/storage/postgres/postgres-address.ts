@@ -41,13 +41,13 @@ async function resolveAddress(url: string): Promise<PostgresAddress> {
 
 async function parseClientConfig(url: string): Promise<ClientConfig> {
   const { parseIntoClientConfig } = await import('pg-connection-string');
-  // pg treats all of these modes as verify-full, and logs a warning because they are less strict in psql.
-  // Passing verify-full explicitly avoids the warning.
+  // pg treats `prefer`, `require` and `verify-ca` as `verify-full`, and logs a warning because these modes
+  // are less strict in psql. Passing `verify-full` explicitly avoids the warning.
   const strict = url.replace(/([?&]sslmode=)(?:prefer|require|verify-ca)(?=&|$)/, '$1verify-full');
   try {
     return parseIntoClientConfig(strict);
   } catch (error) {
-    // Do not attach the error as a cause, because it may contain the URL.
+    // Do not attach the original error as a cause, because it may contain the URL, including the password.
     const { path } = error as { path?: unknown };
     if (typeof path !== 'string') throw invalidUrlError();
     throw new DatabaseError('REFUSED', `Cannot read the file ${path}, which the PostgreSQL URL refers to.`);

@@ -49,7 +49,8 @@ const CODES_BY_SQLSTATE: Readonly<Record<string, DatabaseErrorCode>> = {
   '40': 'CONFLICT',
   '55P03': 'CONFLICT',
   '26000': 'CONFLICT',
-  // Out of memory, disk or connections; I/O error; timeout; or the server has become a standby.
+  // The server is out of memory, disk space or connections, had an I/O error, hit a timeout, or has become a
+  // standby.
   '53': 'UNAVAILABLE',
   '58': 'UNAVAILABLE',
   '57014': 'UNAVAILABLE',
@@ -128,9 +129,9 @@ const CLIENT_TIMEOUT_MARGIN_MS = 1000;
 const KEEP_ALIVE_AFTER_MS = 10_000;
 
 /**
- * Sets synchronous_commit for the session, so that a config reload cannot weaken it. The value is normally
- * `on`. It is `remote_apply`, the only stronger value, if the server, database or role is configured that way
- * (`reset_val`).
+ * Sets synchronous_commit for the session, so that a config reload cannot weaken it. The value is `on`,
+ * unless the server, database or role is configured with `remote_apply` (see `reset_val`). That value is
+ * kept, because it is stronger than `on`.
  */
 const SET_SYNCHRONOUS_COMMIT = `set_config('synchronous_commit', (
   select case reset_val when 'remote_apply' then reset_val else 'on' end
@@ -233,7 +234,7 @@ class PostgresConnection implements Connection {
     this.#refreshedAtMs = clock.monotonic();
     this.#database = database;
     this.#client = client;
-    // Pending queries also receive the error.
+    // The error need not be reported here, because pg also rejects the pending queries with it.
     client.on('error', () => this.close());
     client.on('end', () => this.close());
     client.on('notice', ({ routine }) => {
@@ -252,8 +253,8 @@ class PostgresConnection implements Connection {
     if (this.#clock.monotonic() - this.#refreshedAtMs >= REFRESH_INTERVAL_MS) {
       this.#refreshedAtMs = this.#clock.monotonic();
       const refresh = this.#run(REFRESH_SYNCHRONOUS_COMMIT, []);
-      // On a pipelined connection, waiting here would let later statements overtake this one. If the refresh
-      // fails, the previous synchronous_commit value stays in effect.
+      // On a pipelined connection, do not await the refresh, because later statements could overtake this
+      // call's statement. If the refresh fails, the previous synchronous_commit value stays in effect.
       if (this.#pipelined) refresh.catch(() => {});
       else await refresh;
     }

@@ -48,7 +48,7 @@ class NotificationListener {
     this.#connection?.close();
   }
 
-  /** Never rejects. */
+  /** Opens a connection and subscribes to the channel. On failure, schedules a retry instead of rejecting. */
   async #connectAndListen(): Promise<void> {
     try {
       const connection = await this.#connect(false);
@@ -111,7 +111,10 @@ export class ConnectionPool {
   readonly #clock: Clock;
   readonly #connect: Connect;
   readonly #config: PoolConfig;
-  /** Idle connections, used as a stack so that surplus connections age out. */
+  /**
+   * Idle connections. The most recently used one is reused first, so that surplus connections reach the idle
+   * timeout.
+   */
   readonly #idle: IdleConnection[] = [];
   /**
    * Callers that wait for a connection, in FIFO order. A caller receives either a connection or undefined.

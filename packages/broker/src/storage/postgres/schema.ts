@@ -24,18 +24,18 @@
 // The journal tables. A writer is a broker process that leads partitions. A commit of many partitions writes
 // one `journal` row and advances `writers.turn`, the writer's fencing token. A later step, called
 // materialization, moves many commits into `batches` and updates `partitions`.
-//
 // The token also advances when the writer loses a partition or a partition's leader epoch changes. A writer
 // that commits with the current token has therefore seen every change to its partitions. See
 // `FencedSequencer`.
 //
 // Invariants:
-// - Rows are locked in this order: `writers`, `journal`, `partitions`, each by ID.
+// - Rows are locked in this order: `writers`, `journal`, `partitions`. Within a table, they are locked in ID
+//   order.
 // - `writers` rows are never deleted, and tokens only increase. Otherwise a paused process could recreate its
-//   row with a lower token than the readers of its journal have already seen.
+//   row with a token below one that readers of its journal have already seen.
 // - Fencing advances a token by a random amount. If PostgreSQL fails over to a standby that lacks some
-//   commits, the tokens of those commits are not issued again. The writer's next commit therefore detects the
-//   loss.
+//   commits, fencing therefore does not reissue the tokens of those commits. The writer's next commit then
+//   has a token that does not match, which reveals the loss.
 /** The SQL expression for a writer's token after it is fenced. */
 export const FENCED_TOKEN = 'turn + 1 + floor(random() * 1e9)::bigint';
 
@@ -75,8 +75,8 @@ const JOURNAL_SCHEMA = `
     when (old.leader_epoch <> new.leader_epoch or old.deleted <> new.deleted) execute function end_turn();
 `;
 
-// The tables for bucket ownership, which determines the one database that is allowed to use an object storage
-// bucket. See docs/internals/bucket-ownership.md for the protocol.
+// The tables for bucket ownership. Only one database, the owner, is allowed to use an object storage bucket.
+// See docs/internals/bucket-ownership.md for the protocol.
 
 const OWNERSHIP_SCHEMA = `
   create table ownership (
@@ -291,8 +291,8 @@ export const MIGRATIONS: readonly Migration[] = [
   {
     version: 6,
     name: 'a journal: one row for a commit of many partitions',
-    // This migration locks out older versions, because they would ignore the journal when they become a
-    // partition's leader.
+    // This migration locks out processes with an older schema version. Such a process would ignore the
+    // journal when it became a partition's leader.
     needs: 6,
     sql: JOURNAL_SCHEMA,
   },
@@ -317,8 +317,8 @@ export const MIGRATIONS: readonly Migration[] = [
   {
     version: HEALTH_VERSION,
     name: 'health requests, and checksums that are bound to their object',
-    // `lockOutOlder` raises this value to `HEALTH_VERSION` before the first checksum of the new kind is
-    // written.
+    // `lockOutOlder` raises this migration's `needs` in the database to `HEALTH_VERSION` before the first
+    // checksum that depends on an object ID is written.
     needs: 6,
     sql: `
       alter table sessions

@@ -1,9 +1,8 @@
 // The clock of a cluster process: PostgreSQL's wall clock, extrapolated with the local monotonic clock.
 //
-// The whole broker uses this clock, not only the code that deletes expired data. A broker whose own clock is
-// slow would otherwise write commit and append timestamps that are too old, and a healthy broker would expire
-// that data early after a failover.
-//
+// The whole broker uses this clock, not only the code that deletes expired data. Otherwise a broker whose own
+// clock is behind would write commit and append timestamps that are too old. After a failover, a broker with
+// a correct clock would then expire that data early.
 // Invariants: now() differs from PostgreSQL's clock by at most the last round trip plus AGREEMENT_MS,
 // whatever the local wall clock does.
 import type { Clock, Timer } from '@moldau/runtime';
@@ -44,7 +43,8 @@ export class ClusterClock implements Clock {
   synchronize(serverMs: number, sentAtMs: number): void {
     const monotonicMs = this.#local.monotonic();
     const localMs = this.#local.now();
-    // The server read its clock during the round trip, so its current time is within this interval.
+    // The server read its clock during the round trip, so its current time is between `serverMs` and
+    // `serverMs` plus the round-trip time.
     const clampToRoundTrip = (ms: number): number =>
       Math.min(Math.max(ms, serverMs), serverMs + monotonicMs - sentAtMs);
     // Correct the estimate as little as possible, so that a slow response does not disturb it.

@@ -15,7 +15,7 @@ import type { Logger } from '../../observability/logger.ts';
 const MAX_HOLDS = 64;
 
 export interface JumpLimits {
-  /** `moldau.clock.jump.threshold.ms`: smaller steps are accepted immediately. */
+  /** `moldau.clock.jump.threshold.ms`: a clock change of at most this size does not count as a jump. */
   readonly thresholdMs: number;
   /** `moldau.clock.jump.delay.ms`: how long a jump is ignored for deletion. 0 disables the guard. */
   readonly delayMs: number;
@@ -24,11 +24,11 @@ export interface JumpLimits {
 interface Hold {
   /** Size of the jump, in milliseconds. */
   readonly lagMs: number;
-  /** How much longer the broker must run until the jump is accepted, in milliseconds. */
+  /** The time until the hold ends, in milliseconds. Only time during which the broker runs counts. */
   readonly remainingMs: number;
 }
 
-/** A reference time from an independent source: the previous run, or another machine. */
+/** A reference time from an independent source: the broker's previous run, or another machine. */
 export interface ClockCheckpoint {
   /** Milliseconds since the Unix epoch. */
   readonly wallMs: number;
@@ -120,8 +120,8 @@ export class JumpGuard implements Clock {
   }
 
   /**
-   * Handles a backward step of the clock by `backMs`. The step is subtracted from the holds, newest first. A
-   * hold whose lag falls to `thresholdMs` or less is canceled.
+   * Handles a backward step of the clock by `backMs`. The step is subtracted from the `lagMs` of the holds,
+   * newest first. A hold whose `lagMs` falls to `thresholdMs` or less is canceled.
    */
   #cancel(backMs: number): void {
     if (this.#holds.length === 0) {

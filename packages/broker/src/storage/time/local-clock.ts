@@ -17,8 +17,8 @@ import type { Logger } from '../../observability/logger.ts';
 import { JumpGuard, type ClockCheckpoint, type JumpLimits } from './jump-guard.ts';
 
 /**
- * How many times the checkpoint is saved per `thresholdMs`. The checkpoint must be recent enough that a crash
- * and a quick restart do not look like a clock jump.
+ * How many times the checkpoint is saved within each period of `thresholdMs`. The checkpoint must be recent
+ * enough that a crash and a quick restart do not look like a clock jump.
  */
 const SAVES_PER_THRESHOLD = 6;
 

@@ -189,8 +189,8 @@ function assertNoSensitiveConfigs(
  * Applies one config operation to `values`, as a broker would.
  *
  * @param values the resource's config overrides, by name
- * @param inherited the effective value if the resource does not override the config. APPEND and SUBTRACT
- *   start from this value.
+ * @param inherited the config's effective value. APPEND and SUBTRACT start from it if `values` has no
+ *   override for the config.
  */
 export function applyOperation(
   values: Map<string, string | null>,

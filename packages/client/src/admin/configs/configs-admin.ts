@@ -67,8 +67,9 @@ export interface ConfigsAdmin {
    */
   readonly describe: OneOrMany<ConfigResource, ReadonlyMap<string, ConfigEntry>, DescribeConfigsOptions>;
   /**
-   * Sets or resets configs, and appends or removes values in list configs (KIP-339). Other configs keep their
-   * values.
+   * Sets or resets configs, and adds values to or removes values from list configs (KIP-339). Configs that
+   * the change does not name keep their values.
+   *
    * Per-resource errors: INVALID_CONFIG, INVALID_REQUEST, UNKNOWN_TOPIC_OR_PARTITION, POLICY_VIOLATION,
    * TOPIC_AUTHORIZATION_FAILED, CLUSTER_AUTHORIZATION_FAILED.
    */

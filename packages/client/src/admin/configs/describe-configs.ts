@@ -27,8 +27,8 @@ const RESOURCE_TYPE_IDS = {
 export type ConfigResourceType = keyof typeof RESOURCE_TYPE_IDS;
 
 /**
- * A resource that has configs. A `broker` with an empty name is the cluster-wide default. A `broker-logger`
- * holds the log levels of a broker.
+ * A resource that has configs. A `broker` resource with an empty name holds the cluster-wide default broker
+ * configs. A `broker-logger` resource holds the log levels of a broker.
  */
 export interface ConfigResource {
   readonly type: ConfigResourceType;

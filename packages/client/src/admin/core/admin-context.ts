@@ -40,7 +40,10 @@ export class AdminContext {
     this.#createdAt.delete(name);
   }
 
-  /** Whether the topic was created so recently that its metadata may not have reached all brokers. */
+  /**
+   * Whether this admin client created the topic so recently that its metadata might not have reached all
+   * brokers.
+   */
   isNewTopic(name: string): boolean {
     const createdAtMs = this.#createdAt.get(name);
     return createdAtMs !== undefined && this.cluster.clock.monotonic() - createdAtMs < NEW_TOPIC_GRACE_MS;

@@ -1,4 +1,4 @@
-// Validates the arguments of admin calls before any request is sent.
+// Helpers that validate and group the arguments of admin calls.
 
 import { uuidFromString } from '@moldau/protocol';
 import { clientError } from '../../errors/kafka-error.ts';

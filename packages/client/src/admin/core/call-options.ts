@@ -30,8 +30,8 @@ export class Deadline {
 }
 
 /**
- * Returns call options for an operation that consists of several admin calls. Each read of their `timeout`
- * gives the time that remains for the entire operation.
+ * Returns call options for an operation that consists of several admin calls. The returned `timeout` is a
+ * getter that gives the time left for the entire operation.
  */
 export function withSharedDeadline(clock: Clock, call: CallOptions): CallOptions {
   const deadline = new Deadline(clock, call);

@@ -1,5 +1,5 @@
-// Executes an admin call on many items. It sends one request per broker and retries each item that fails with
-// a retriable error.
+// Executes an admin call on many items, such as topics, groups or partitions. It sends one request per target
+// broker and retries each item that fails with a retriable error.
 //
 //   items --route--> target per item --group--> one request per target --send--> outcome per item
 //     ^                                                                               |
@@ -55,7 +55,10 @@ export interface BatchOperation<Item, Value> {
     items: readonly Item[],
     options: RequestOptions & { readonly timeout: number },
   ) => Promise<readonly Outcome<Value>[]>;
-  /** Called before an item is retried, so that the caller can invalidate a cached coordinator. */
+  /**
+   * Called before an item that failed with an error code is retried, so that the operation can invalidate a
+   * cached coordinator. It is not called if `route` or `send` threw.
+   */
   readonly onRetry?: (item: Item, errorCode: number) => void;
   /** Returns the details to attach to the error of an item. */
   readonly errorDetails?: (item: Item) => Pick<KafkaErrorDetails, 'topic' | 'partition' | 'group' | 'hint'>;
@@ -269,7 +272,7 @@ function stripRequestDump(message: string | null): string | null {
   return message?.replace(/^Request Request\(.*\) (?=needs |is not )/, 'The request ') ?? null;
 }
 
-// Routing of items to partition leaders, group coordinators and transaction coordinators.
+// The following functions route items to partition leaders, group coordinators and transaction coordinators.
 
 const KEY_TYPE: Readonly<Record<CoordinatorType, number>> = { group: 0, transaction: 1, share: 2 };
 
@@ -314,8 +317,8 @@ export function unknownTopic(context: AdminContext, topic: string): { errorCode:
 
 /**
  * Routes each item to its coordinator. With Kafka 3.0 or later, one FindCoordinator request resolves all
- * keys, so that items with the same coordinator can be batched. For a single item, the coordinator cache is
- * used instead.
+ * keys, so that items with the same coordinator can be batched. For a single item or an older broker, each
+ * key is resolved separately through the client's coordinator cache.
  */
 export function routeToCoordinators<Item>(
   context: AdminContext,
@@ -347,8 +350,8 @@ export function routeToCoordinators<Item>(
 
 const findCoordinatorApi = { request: findCoordinatorRequest, response: findCoordinatorResponse };
 
-// Fan-out to all brokers, for data that each broker reports only for itself: groups, transactions and log
-// directories.
+// The following functions fan out to all brokers. They are used for data that each broker reports only for
+// itself: groups, transactions and log directories.
 
 /** Fetches the IDs of the current brokers. */
 export async function fetchBrokerIds(
@@ -367,7 +370,7 @@ export async function fetchBrokerIds(
     },
     call,
   );
-  // Requests are routed by cached metadata, so refresh it if a broker is new.
+  // Requests are routed with cached metadata, so refresh the cache if it lacks one of these brokers.
   if (ids.some((id) => !context.cluster.image.brokers.has(id))) await context.cluster.refreshMetadata();
   return ids;
 }

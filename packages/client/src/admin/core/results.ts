@@ -1,4 +1,4 @@
-// The results of admin calls. All admin methods follow the same convention:
+// The results of admin calls. Admin methods that accept one item or many follow this convention:
 //
 //   single item    returns its value or throws its error       await admin.topics.delete('a')
 //   array          returns a value or an error for each item   await admin.topics.delete(['a', 'b'])
@@ -16,8 +16,8 @@ export type ItemResult<Item, Value> =
   | { readonly item: Item; readonly value?: undefined; readonly error: KafkaError };
 
 /**
- * Thrown when several items fail. `errors` lists them. `code` is their common code, or SEVERAL_ERRORS if they
- * differ.
+ * Thrown by `Results.orThrow()` when several items have failed. `errors` holds the error of each failed item.
+ * `code` is the code that all these errors share, or SEVERAL_ERRORS if their codes differ.
  */
 export class ItemErrors extends KafkaError {
   override readonly name = 'ItemErrors';

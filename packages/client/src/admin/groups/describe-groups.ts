@@ -1,6 +1,6 @@
 // Lists and describes groups of any type. Each type has its own describe API, and not all brokers can report
-// a group's type in advance. We therefore try each API that the coordinator supports, and move on to the next
-// one after GROUP_ID_NOT_FOUND:
+// a group's type in advance. We therefore try the APIs that the coordinator supports in the order below.
+// After GROUP_ID_NOT_FOUND or UNSUPPORTED_VERSION, we move on to the next API.
 //
 //   ConsumerGroupDescribe --> ShareGroupDescribe --> StreamsGroupDescribe --> DescribeGroups
 //   (KIP-848)                 (KIP-932)              (KIP-1071)               (classic)
@@ -61,7 +61,7 @@ export interface ListedGroup {
   readonly group: string;
   /** The group state, for example `Stable`, `Empty` or `PreparingRebalance`. Undefined before Kafka 2.6. */
   readonly state: string | undefined;
-  /** The group type. Undefined before Kafka 3.7, when all groups were classic. */
+  /** The group type. Undefined if the broker is too old to report it (before ListGroups version 5). */
   readonly type: GroupType | undefined;
   /**
    * The protocol type, for example `consumer` or `connect`. Empty for a group that only has committed
@@ -325,7 +325,10 @@ function describeShare(group: DescribedShareGroup): GroupDescription {
   };
 }
 
-/** Describes a streams group. Each task is reported as a partition whose topic is the subtopology ID. */
+/**
+ * Describes a streams group. In the assignments, each active task is reported as a TopicPartition whose
+ * `topic` is the task's subtopology ID.
+ */
 function describeStreams(group: DescribedStreamsGroup): GroupDescription {
   const tasks = (
     ids: readonly { subtopologyId: string; partitions: readonly number[] }[],

@@ -25,8 +25,8 @@ interface PartitionLag extends TopicPartition {
   /** The offset after the last record that the group can read, or undefined if it could not be fetched. */
   readonly end: number | undefined;
   /**
-   * The number of records from `committed` to `end`, excluding deleted records. Undefined if either offset is
-   * unknown.
+   * The number of offsets from `committed` to `end`. If `committed` is below the log start offset, the count
+   * begins at `start` instead. Undefined if `committed` or `end` is unknown.
    */
   readonly lag: number | undefined;
   readonly metadata: string;
@@ -34,7 +34,10 @@ interface PartitionLag extends TopicPartition {
 
 export interface GroupLag {
   readonly group: string;
-  /** All partitions of the topics for which the group has committed offsets. */
+  /**
+   * All partitions of the topics in the `topics` option, or by default of the topics for which the group has
+   * committed offsets.
+   */
   readonly partitions: readonly PartitionLag[];
   /** The sum of all known partition lags. */
   readonly total: number;
@@ -141,8 +144,8 @@ export function computeLag(
   ends: ReadonlyMap<string, number>,
 ): GroupLag {
   const byKey = new Map(committed.map((offset) => [partitionKey(offset.topic, offset.partition), offset]));
-  // Also include partitions of deleted topics that still have committed offsets. The metadata no longer lists
-  // them.
+  // Also include the partitions of deleted topics that still have committed offsets. Such partitions appear
+  // in `committed` but not in `partitions`.
   const all = new Map<string, TopicPartition>();
   for (const partition of [...partitions.filter(({ topic }) => topics.has(topic)), ...committed]) {
     all.set(partitionKey(partition.topic, partition.partition), partition);

@@ -60,6 +60,10 @@ const offsetFetchApi = { request: offsetFetchRequest, response: offsetFetchRespo
 const BATCHED_FETCH_MIN_VERSION = 8;
 /** The last OffsetFetch version that uses topic names instead of topic IDs. */
 const FETCH_BY_NAME_MAX_VERSION = 9;
+/**
+ * The first OffsetFetch version that supports `requireStable`. It is also the last version with the
+ * single-group request format, so fetchOne() uses it as its maximum version.
+ */
 const REQUIRE_STABLE_MIN_VERSION = 7;
 
 export function committedOffsets(
@@ -169,7 +173,7 @@ function toOffsetsOutcome(
   for (const { name, partitions } of topics) {
     for (const partition of partitions) {
       // If a partition has a pending transactional commit, the fetch is retried for the entire group. A
-      // partition is skipped if its topic was deleted or the caller is not authorized to access it.
+      // partition with any other error, such as a deleted topic or a failed authorization, is skipped.
       if (partition.errorCode === ErrorCode.UNSTABLE_OFFSET_COMMIT) return { errorCode: partition.errorCode };
       if (partition.errorCode !== 0 || partition.committedOffset < 0) continue;
       offsets.push({

@@ -212,8 +212,9 @@ export interface GroupsAdmin {
    * Returns the committed offsets of groups. Partitions without a committed offset are omitted. For an
    * unknown group, the list is empty.
    *
-   * Per-group errors: GROUP_AUTHORIZATION_FAILED, GROUP_ID_NOT_FOUND (not a consumer group),
-   * UNSTABLE_OFFSET_COMMIT (after the timeout).
+   * Per-group errors: GROUP_AUTHORIZATION_FAILED, GROUP_ID_NOT_FOUND (the group is not a consumer group),
+   * UNSTABLE_OFFSET_COMMIT (with `requireStable`, a transactional commit is still pending when the call times
+   * out).
    */
   readonly committed: OneOrMany<string, readonly CommittedOffset[], CommittedOffsetsOptions>;
   /**
@@ -238,7 +239,9 @@ export interface GroupsAdmin {
     options?: CallOptions,
   ): Promise<Results<TopicPartition, void>>;
   /**
-   * Deletes committed offsets (KIP-496). The group must not be subscribed to their topics.
+   * Deletes a group's committed offsets for the given partitions (KIP-496). The group must not be subscribed
+   * to the topics of these partitions.
+   *
    * Per-partition errors: GROUP_SUBSCRIBED_TO_TOPIC, UNKNOWN_TOPIC_OR_PARTITION, GROUP_ID_NOT_FOUND,
    * GROUP_AUTHORIZATION_FAILED.
    */

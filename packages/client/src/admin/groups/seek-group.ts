@@ -45,8 +45,8 @@ export type SeekTarget =
 
 export interface SeekOptions extends CallOptions {
   /**
-   * The topics or partitions to reset. Defaults to the partitions in an `offsets` target, or else to all
-   * topics with committed offsets.
+   * The topics or partitions to reset. If the target is `{ offsets }`, the default is the partitions that it
+   * lists. Otherwise, the default is all topics for which the group has committed offsets.
    */
   readonly topics?: readonly (TopicName | TopicPartition)[];
   /** Returns the plan without committing it. Defaults to false. */
@@ -234,8 +234,8 @@ function targetOffset(
 }
 
 /**
- * Describes the group, or returns undefined if it does not exist. In that case, committing the new offsets
- * creates the group.
+ * Describes the group, or returns undefined if it does not exist. A missing group is not an error, because
+ * committing the new offsets creates it.
  */
 async function findGroup(
   context: AdminContext,

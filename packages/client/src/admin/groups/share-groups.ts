@@ -52,7 +52,7 @@ export interface ShareGroupsAdmin {
     offsets: readonly (TopicPartition & { readonly offset: number })[],
     options?: CallOptions,
   ): Promise<Results<TopicPartition, void>>;
-  /** Deletes the offsets of the given topics from an empty group. */
+  /** Deletes a share group's start offsets for the given topics. The group must have no members. */
   deleteOffsets(
     group: string,
     topics: readonly string[],

@@ -24,7 +24,7 @@ import type { AdminContext } from '../core/admin-context.ts';
 import { oneOrMany, type OneOrMany } from '../core/results.ts';
 import { OPERATIONS, type AclOperation } from './operations.ts';
 
-// Each list is indexed by the protocol value.
+// In each of the following lists, the index of a name is its protocol value.
 const RESOURCE_TYPES = [
   'unknown',
   'any',
@@ -46,8 +46,8 @@ export type { AclOperation };
 export interface Acl {
   readonly resourceType: AclResourceType;
   /**
-   * A resource name, a prefix with `pattern: 'prefixed'`, or `*`. The cluster resource is named
-   * `kafka-cluster`.
+   * The resource name, or `*` for all resources of this type. With `pattern: 'prefixed'`, it is a name
+   * prefix. The cluster resource is named `kafka-cluster`.
    */
   readonly resourceName: string;
   /** The pattern type, which says how `resourceName` is matched. Defaults to `literal`. */
@@ -88,7 +88,10 @@ export interface AclsAdmin {
    * Per-ACL errors: SECURITY_DISABLED, INVALID_REQUEST, CLUSTER_AUTHORIZATION_FAILED.
    */
   readonly create: OneOrMany<Acl, void, CallOptions>;
-  /** Deletes the ACLs that match each filter and returns them. The empty filter `{}` deletes all ACLs. */
+  /**
+   * Deletes the ACLs that match each filter and returns the deleted ACLs. The empty filter `{}` deletes all
+   * ACLs.
+   */
   readonly delete: OneOrMany<AclFilter, readonly Required<Acl>[], CallOptions>;
 }
 

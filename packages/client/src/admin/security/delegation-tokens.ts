@@ -1,5 +1,5 @@
-// The `admin.tokens` API (KIP-48). A delegation token is a temporary secret that authenticates as its owner.
-// Only a client that authenticated with SASL can create one.
+// The `admin.tokens` API (KIP-48). A delegation token is a temporary secret with which a client can
+// authenticate as the token's owner. Only an authenticated client can create one.
 
 import {
   createDelegationTokenRequest,
@@ -29,7 +29,10 @@ import type { AdminContext } from '../core/admin-context.ts';
 
 export interface DelegationToken {
   readonly tokenId: string;
-  /** The secret. Use it as the SCRAM password, with the token ID as the username. */
+  /**
+   * The token's secret. To authenticate, use its base64 encoding as the SCRAM password and the token ID as
+   * the username.
+   */
   readonly hmac: Uint8Array;
   /** The principal that the token authenticates as, for example `User:alice`. */
   readonly owner: string;
@@ -48,7 +51,7 @@ interface CreateTokenOptions extends CallOptions {
   readonly renewers?: readonly string[];
   /** The maximum lifetime in milliseconds. Defaults to the broker's `delegation.token.max.lifetime.ms`. */
   readonly maxLifetime?: number;
-  /** The owner of the token. Defaults to the caller. Requires Kafka 3.3 (KIP-373). */
+  /** The owner of the token. Defaults to the caller. Setting this option requires Kafka 3.3 (KIP-373). */
   readonly owner?: string;
 }
 

@@ -26,7 +26,7 @@ export type AclOperation = Exclude<(typeof OPERATIONS)[number], 'unknown' | 'any
 /** The operations that an ACL can allow or deny. */
 export const ACL_OPERATIONS: readonly AclOperation[] = OPERATIONS.filter(isAclOperation);
 
-/** The value when authorized operations were not requested or are unavailable. */
+/** The value of an authorized-operations field if the operations were not requested or are unavailable. */
 const AUTHORIZED_OPERATIONS_OMITTED = -(2 ** 31);
 
 /** Decodes a bit set of operations. Returns undefined if the broker omitted it. */

@@ -30,7 +30,7 @@ const DIGESTS = {
   'SCRAM-SHA-256': { name: 'sha256', bytes: 32 },
   'SCRAM-SHA-512': { name: 'sha512', bytes: 64 },
 } as const;
-/** The iteration range that Kafka accepts. */
+/** Kafka accepts SCRAM iteration counts from MIN_ITERATIONS to MAX_ITERATIONS. */
 const MIN_ITERATIONS = 4_096;
 const MAX_ITERATIONS = 16_384;
 const SALT_BYTES = 20;
@@ -65,11 +65,13 @@ export interface UsersAdmin {
   readonly describe: OneOrMany<string, ScramUser, CallOptions>;
   /**
    * Creates or replaces SCRAM credentials. A call must not list the same user twice.
+   *
    * Per-user errors: UNACCEPTABLE_CREDENTIAL, CLUSTER_AUTHORIZATION_FAILED.
    */
   readonly set: OneOrMany<UserToSet, void, CallOptions, string>;
   /**
-   * Deletes the credential of a user for one mechanism. Fails with RESOURCE_NOT_FOUND if it does not exist.
+   * Deletes the credential of a user for one mechanism. Fails with RESOURCE_NOT_FOUND if that credential does
+   * not exist. A call must not list the same user twice.
    */
   readonly delete: OneOrMany<UserToDelete, void, CallOptions, string>;
 }

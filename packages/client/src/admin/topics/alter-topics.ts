@@ -43,8 +43,10 @@ export interface NewPartitions {
 const createPartitionsApi = { request: createPartitionsRequest, response: createPartitionsResponse };
 
 /**
- * Per-topic errors: INVALID_PARTITIONS (the total is not an increase), UNKNOWN_TOPIC_OR_PARTITION,
- * INVALID_REPLICA_ASSIGNMENT, REASSIGNMENT_IN_PROGRESS.
+ * Creates the `admin.topics.addPartitions` method.
+ *
+ * Per-topic errors: INVALID_PARTITIONS (`total` is not above the current partition count),
+ * UNKNOWN_TOPIC_OR_PARTITION, INVALID_REPLICA_ASSIGNMENT, REASSIGNMENT_IN_PROGRESS.
  */
 export function addPartitions(
   context: AdminContext,
@@ -96,6 +98,8 @@ const deleteTopicsApi = { request: deleteTopicsRequest, response: deleteTopicsRe
 const DELETE_BY_ID_MIN_VERSION = 6;
 
 /**
+ * Creates the `admin.topics.delete` method.
+ *
  * Per-topic errors: UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, TOPIC_DELETION_DISABLED,
  * TOPIC_AUTHORIZATION_FAILED.
  */
@@ -170,8 +174,11 @@ const HIGH_WATERMARK = -1;
 const deleteRecordsApi = { request: deleteRecordsRequest, response: deleteRecordsResponse };
 
 /**
- * Per-partition errors: OFFSET_OUT_OF_RANGE (past the end), POLICY_VIOLATION (the cleanup policy lacks
- * `delete`), UNKNOWN_TOPIC_OR_PARTITION, TOPIC_AUTHORIZATION_FAILED.
+ * Creates the `admin.topics.deleteRecords` method.
+ *
+ * Per-partition errors: OFFSET_OUT_OF_RANGE (`before` is above the high watermark), POLICY_VIOLATION (the
+ * topic's `cleanup.policy` does not include `delete`), UNKNOWN_TOPIC_OR_PARTITION,
+ * TOPIC_AUTHORIZATION_FAILED.
  */
 export function deleteRecords(
   context: AdminContext,

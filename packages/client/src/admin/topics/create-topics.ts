@@ -100,8 +100,8 @@ export interface CreatedTopic {
   /** The topic ID. Undefined before Kafka 2.8 and with `validateOnly`. */
   readonly id: string | undefined;
   /**
-   * The number of partitions. It is -1 if the broker's default was used and the caller is not authorized to
-   * describe the topic's configs.
+   * The number of partitions. It is -1 if the broker's default was used and the response omits the count, for
+   * example because the caller is not authorized to describe the topic's configs.
    */
   readonly partitions: number;
   readonly replicationFactor: number;
@@ -112,6 +112,8 @@ const createTopicsApi = { request: createTopicsRequest, response: createTopicsRe
 const BROKER_DEFAULTS_MIN_VERSION = 4;
 
 /**
+ * Creates the `admin.topics.create` method.
+ *
  * Per-topic errors: TOPIC_ALREADY_EXISTS, INVALID_TOPIC_EXCEPTION, INVALID_PARTITIONS,
  * INVALID_REPLICATION_FACTOR, INVALID_REPLICA_ASSIGNMENT, INVALID_CONFIG, POLICY_VIOLATION,
  * TOPIC_AUTHORIZATION_FAILED.
@@ -153,7 +155,9 @@ export function createTopics(
   });
 }
 
-/** Fills in the defaults if the broker is too old to apply them. */
+/**
+ * Fills in the default partition count and replication factor if the broker is too old to apply them itself.
+ */
 async function fillDefaultsIfNeeded(
   context: AdminContext,
   target: Target,

@@ -87,7 +87,8 @@ export function describeTopics(
       {
         description: 'describing topics',
         items,
-        // Names and IDs need different APIs, so they go into separate requests.
+        // Topics given by name and topics given by ID are described in separate requests, because they can
+        // need different APIs.
         send: async (target, batch, requestOptions) => {
           const names = batch.filter((item) => !item.byId).map((item) => item.text);
           const ids = batch.filter((item) => item.byId).map((item) => item.text);
@@ -277,7 +278,7 @@ function toTopicDescription(
     id: isZeroUuid(topic.topicId) ? undefined : uuidToString(topic.topicId),
     internal: topic.isInternal,
     partitions: partitions.toSorted((a, b) => a.partition - b.partition),
-    // Newer brokers return the operations even if they were not requested.
+    // Newer brokers return the authorized operations even if they were not requested.
     ...(options.authorizedOperations === true
       ? { authorizedOperations: decodeOperations(topic.topicAuthorizedOperations) }
       : {}),

@@ -2,7 +2,7 @@
 //
 // Invariants:
 // - A topic is deleted only if it is declared with `absent: true`.
-// - A lower partition count is rejected.
+// - A declaration with fewer partitions than the topic has is rejected.
 // - Undeclared configs are kept unless `removeOtherConfigs` is set.
 // - The plan is empty if the topic matches its declaration.
 
@@ -54,7 +54,10 @@ export type TopicStep =
       readonly from: readonly number[];
       readonly to: readonly number[];
     }
-  /** The declaration cannot be satisfied. If a plan contains this step, none of its steps is executed. */
+  /**
+   * The declaration cannot be satisfied. If a plan contains a `rejected` step, no step of that plan is
+   * executed.
+   */
   | { readonly step: 'rejected'; readonly topic: string; readonly reason: string };
 
 /** The current state of a topic. */
@@ -125,8 +128,10 @@ function replicaSteps(
 }
 
 /**
- * Resizes a replica list. The first replicas are kept, so the preferred leader does not change. New replicas
- * go to the brokers that host the fewest replicas of this topic.
+ * Returns a replica list of length `count`. The leading replicas of `current` are kept, so the preferred
+ * leader does not change. New replicas go to the brokers that host the fewest replicas of this topic.
+ *
+ * @param replicaCounts the number of replicas of this topic on each broker. This function updates it.
  */
 function resizeReplicas(
   current: readonly number[],

@@ -30,7 +30,8 @@ const SEPARATOR = '\u0001';
  *
  *   client: n,,^Aauth=Bearer TOKEN^Akey=value^A^A
  *   broker: an empty message on success, or JSON with a `status` on failure
- *   client: ^A after a failure, to which the broker returns an error
+ *   client: (only after a failure) ^A
+ *   broker: (only after a failure) an error response
  *
  * @throws KafkaError INVALID_ARGUMENT if the token or an extension contains invalid characters
  */
@@ -69,7 +70,7 @@ function plain(username: string, password: string): SaslExchange {
  * The maximum number of messages that the client sends in one SASL exchange. No known mechanism needs more.
  */
 const MAX_MESSAGES = 5;
-/** A token is refreshed when it expires within this many ms. */
+/** A cached OAUTHBEARER token is not reused if it expires within this many ms. */
 const TOKEN_REFRESH_MARGIN_MS = 60_000;
 const MECHANISMS: readonly string[] = ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512', 'OAUTHBEARER'];
 

@@ -1,6 +1,9 @@
 // Public SASL types: options for the built-in mechanisms, and the interface for custom ones.
 
-/** The client side of one SASL exchange. The connection transports the messages. */
+/**
+ * The client side of one SASL exchange. It only creates and checks the SASL messages. The client's connection
+ * sends and receives them.
+ */
 export interface SaslExchange {
   /** Returns the client's initial message. */
   first(): Uint8Array;
@@ -30,8 +33,8 @@ export interface SaslPasswordOptions {
   readonly username: string;
   readonly password: string;
   /**
-   * Set to authenticate with a delegation token (KIP-48, SCRAM only). `username` is then the token id and
-   * `password` its HMAC. Default: false.
+   * Set to true to authenticate with a delegation token (KIP-48, SCRAM only). `username` is then the token
+   * id, and `password` is the token's base64-encoded HMAC. Default: false.
    */
   readonly delegationToken?: boolean;
 }

@@ -1,16 +1,16 @@
-// SCRAM-SHA-256 and SCRAM-SHA-512 (RFC 5802, RFC 7677). Both sides prove that they know the password without
-// sending it.
+// SCRAM-SHA-256 and SCRAM-SHA-512 (RFC 5802, RFC 7677). The client proves that it knows the password, and the
+// broker proves that it has the user's credentials. The password itself is never sent.
 //
 //   client-first:  n,,n=<user>,r=<client nonce>
 //   server-first:  r=<client nonce + server nonce>,s=<salt>,i=<iterations>
 //   client-final:  c=biws,r=<nonce>,p=<proof>
 //   server-final:  v=<signature>           proves that the broker has the credentials
 //
-// Invariants: the client rejects
-// - a nonce that does not extend its own;
-// - an iteration count that is low enough to allow brute-forcing the password, or high enough to stall the
-//   client;
-// - a wrong server signature.
+// Invariants:
+// - The client rejects a server nonce that does not extend the client nonce.
+// - The client rejects an iteration count that is low enough to allow brute-forcing the password, or high
+//   enough to stall the client.
+// - The client rejects a wrong server signature.
 
 import type * as Crypto from 'node:crypto';
 import { promisify } from 'node:util';
@@ -83,8 +83,8 @@ export type ScramHash = 'sha256' | 'sha512';
 /** The lowest iteration count that the client accepts. RFC 7677 and Kafka require this minimum. */
 const MIN_ITERATIONS = 4_096;
 /**
- * The highest iteration count that the client accepts, which takes about one second to compute. Kafka allows
- * at most 16,384.
+ * The highest iteration count that the client accepts. PBKDF2 takes about one second at this count. Kafka
+ * allows at most 16,384.
  */
 const MAX_ITERATIONS = 1_000_000;
 const NONCE_BYTES = 24;
@@ -129,7 +129,7 @@ export function scram(
   return scramWithNonce(hash, { username, password, delegationToken }, createNonce(random), passwords);
 }
 
-/** Like `scram()` with a fixed nonce, for the RFC test vectors. */
+/** Like `scram()`, but the caller supplies the client nonce. Tests use this to check the RFC test vectors. */
 export function scramWithNonce(
   hash: ScramHash,
   { username, password, delegationToken = false }: ScramOptions,

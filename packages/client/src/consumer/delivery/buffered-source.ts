@@ -22,7 +22,10 @@ import {
 } from '../record-source.ts';
 
 export interface SourceHooks {
-  /** Called after records were read from a buffer. The freed space might allow another fetch. */
+  /**
+   * Called after a partition's records were read or processed, or its backpressure was released. Another
+   * fetch might then be possible.
+   */
   onDrained(partition: AssignedPartition): void;
   /** Called when a reader starts waiting for records. */
   onWaiting(): void;
@@ -78,8 +81,8 @@ export class BufferedSource implements RecordSource {
       partition.queued = true;
       this.#queue.push(partition);
     }
-    // Wake waiters even if the partition was already queued, because single-partition readers bypass the
-    // queue.
+    // Wake waiters even if the partition was already queued, because a reader of a single partition reads its
+    // buffer directly and does not use the queue.
     this.#wake();
   }
 
@@ -87,7 +90,7 @@ export class BufferedSource implements RecordSource {
     return this.pollPartition(undefined, maxRecords, signal);
   }
 
-  /** Like `poll()`, optionally for one partition. Also returns undefined if that partition is revoked. */
+  /** Like `poll()`. If `only` is set, reads just that partition, and returns undefined once it is revoked. */
   async pollPartition(
     only: AssignedPartition | undefined,
     maxRecords: number,
@@ -196,7 +199,10 @@ export class BufferedSource implements RecordSource {
     this.#hooks.onDrained(assigned);
   }
 
-  /** Resolves when the partitions' records are no longer being processed, or at the deadline. */
+  /**
+   * Calls the revoke listeners and waits for them. Each listener should resolve when it has stopped
+   * processing these partitions' records, or when `deadline` is aborted.
+   */
   async waitForRevocation(partitions: readonly AssignedPartition[], deadline: AbortSignal): Promise<void> {
     const owned = partitions.map((partition) => partition.owned);
     await Promise.allSettled([...this.#revokeListeners].map(async (listener) => listener(owned, deadline)));

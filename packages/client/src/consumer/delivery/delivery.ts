@@ -21,7 +21,10 @@ export class Delivery {
   readonly #source: BufferedSource;
   readonly #only: AssignedPartition | undefined;
   #slice: PolledSlice | undefined;
-  /** The deliverable records of `#slice`. `deliveredCount` of them have been delivered. */
+  /**
+   * The records of `#slice`, or an empty list after interrupt(). The first `deliveredCount` of them have been
+   * delivered.
+   */
   records: readonly FetchedRecord[] = NO_RECORDS;
   deliveredCount = 0;
   /**
@@ -55,7 +58,9 @@ export class Delivery {
     this.#clear();
   }
 
-  /** Returns the next slice if one is buffered. */
+  /**
+   * Returns the next slice if one is buffered. Always returns undefined for a loop over a single partition.
+   */
   tryPoll(max: number): PolledSlice | undefined {
     if (this.#only !== undefined || this.#ended) return undefined;
     return this.#begin(this.#source.tryPoll(max));
@@ -70,7 +75,7 @@ export class Delivery {
     return undefined;
   }
 
-  /** Notes that the whole slice was delivered as one batch. */
+  /** Records that the whole slice was delivered as one batch. */
   markBatchDelivered(): void {
     this.#deliveredAsBatch = true;
   }
@@ -83,7 +88,10 @@ export class Delivery {
       this.#source.done(this.#slice.partition, current.offset);
   }
 
-  /** Returns the next offset to deliver if the slice belongs to this partition. */
+  /**
+   * Returns the offset of the next undelivered record in the slice. Returns undefined if there is none, or if
+   * the slice belongs to another partition.
+   */
   nextOffsetFor(topicPartition: TopicPartition): number | undefined {
     const slice = this.#slice;
     if (
@@ -176,7 +184,8 @@ export class Delivery {
 
   async #onRevoke(partitions: readonly OwnedPartition[], deadline: AbortSignal): Promise<void> {
     const partition = this.#slice?.partition.assigned;
-    // Wait even after a seek, so that the next owner does not process the current record concurrently.
+    // Match by partition, not by handle, so that the revocation waits for the current record even after a
+    // seek. Otherwise the next owner could process that record concurrently.
     if (partition === undefined || !partitions.some((owned) => isHandleFor(owned, partition))) return;
     this.interrupt(partition);
     if (this.#slice === undefined || deadline.aborted) return;

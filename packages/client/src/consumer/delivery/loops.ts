@@ -12,8 +12,8 @@ import type { PolledSlice } from './buffered-source.ts';
 import type { Delivery } from './delivery.ts';
 
 /**
- * The maximum number of records that one poll decodes. These records form a slice. Larger values are not
- * faster.
+ * The maximum number of records that one poll decodes. These records form a slice. Raising the limit does not
+ * improve throughput.
  */
 const SLICE_RECORDS = 256;
 
@@ -146,7 +146,10 @@ interface TopicRecordBatch<R extends ConsumerRecord> {
   readonly nextOffset: number;
   /** The partition's high watermark at fetch time. */
   readonly highWatermark: number;
-  /** Aborted on revocation or seek. The batch's offsets are then not committed. */
+  /**
+   * Aborted when the partition is revoked or its position is moved by a seek or reset. The batch's offsets
+   * are then not committed.
+   */
   readonly signal: AbortSignal;
 }
 

@@ -14,7 +14,7 @@ import {
 export interface CompleteBatches {
   /**
    * Byte position after the last complete batch. If a batch has an invalid length, this is the end of the
-   * fetched bytes instead, so that reading the bytes reports the corruption.
+   * fetched bytes instead. The corrupt batch is then kept, and reading it reports the error.
    */
   readonly end: number;
   /** The offset after the last complete batch, or undefined if there is none. */

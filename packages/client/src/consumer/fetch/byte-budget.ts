@@ -8,7 +8,7 @@
 // A chunk is one partition's part of a response. A response counts in full until its last chunk is released,
 // because any chunk keeps the whole response buffer in memory.
 //
-// Invariants: a fetch is always allowed when nothing is used or reserved, so a record larger than the limit
+// Invariant: a fetch is always allowed when nothing is used or reserved, so a record larger than the limit
 // can still be read.
 
 import assert from 'node:assert/strict';

@@ -1,7 +1,7 @@
 // Decides which partitions to fetch from each broker, and how many bytes of each.
 //
-// A partition is included if it has a valid position, has buffer space and is not backing off. A partition
-// with a full buffer joins a later fetch.
+// A partition is included if it has a valid position and a known leader, has buffer space, and is neither
+// paused nor backing off. A partition with a full buffer joins a later fetch.
 //
 // Invariant: each partition has its own allowance, which is its portion of the consumer's byte budget. Slow
 // partitions with full buffers therefore never block the others.
@@ -15,9 +15,12 @@ import type { PartitionToFetch } from './fetch-session.ts';
 export interface BrokerPlan {
   readonly requested: Map<string, PartitionToFetch>;
   readonly partitions: Map<string, AssignedPartition>;
-  /** Partitions whose buffer is full, but which the application is reading. They should have space soon. */
+  /**
+   * Partitions that are left out because their buffers are full, but that the application is reading. Their
+   * buffers should have space soon.
+   */
   draining: AssignedPartition[];
-  /** Whether all topics have ids. */
+  /** Whether every topic in `requested` has a topic id. */
   hasTopicIds: boolean;
 }
 
@@ -29,7 +32,10 @@ export interface FetchPlan {
   readonly nextRetry: number;
 }
 
-/** Minimum allowance of a partition, regardless of the partition count. */
+/**
+ * The minimum number of bytes that a partition can request per fetch, however many partitions are assigned.
+ * `fetch.maxBytesPerPartition` takes precedence if it is lower.
+ */
 const MIN_ALLOWANCE_BYTES = 8 * 1024;
 /**
  * The number of chunks that a partition is allowed to hold: one being read and one waiting. A chunk is the
@@ -38,8 +44,8 @@ const MIN_ALLOWANCE_BYTES = 8 * 1024;
 const CHUNKS_PER_PARTITION = 2;
 /**
  * A chunk keeps its whole response in memory. If the response is more than this many times larger than the
- * chunk, the chunk is copied instead. The ratio is slightly above 2, so that a response with two chunks of
- * roughly equal size needs no copy.
+ * chunk, the chunk is copied out of the response. The ratio is slightly above 2, so that a response with two
+ * chunks of roughly equal size needs no copy.
  */
 export const MAX_RETENTION_RATIO = 2.5;
 

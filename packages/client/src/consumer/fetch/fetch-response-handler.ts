@@ -3,7 +3,7 @@
 // Invariants:
 // - Buffered bytes are charged to the consumer's byte budget before the next fetch is sent.
 // - A partition's part of a response (a chunk) is copied if it is a small fraction of the response. Otherwise
-//   a slow partition would keep other partitions' records in memory.
+//   one slowly read partition would keep the whole response in memory.
 
 import { backoff, fixedJitter, type JitterSource } from '@moldau/primitives';
 import { ErrorCode, uuidToString } from '@moldau/protocol';
@@ -25,9 +25,14 @@ type FetchOutcome =
   | 'records'
   /** The broker redirects the consumer to a preferred read replica. */
   | 'other-replica'
-  /** The broker is not the leader. Find the leader and retry. */
+  /**
+   * The broker cannot serve the partition, usually because it is no longer the leader. Find the leader and
+   * retry.
+   */
   | 'leader-moved'
-  /** The topic is unknown or has another id. Refresh metadata and retry. */
+  /**
+   * The broker does not know the topic or partition, or the topic id has changed. Refresh metadata and retry.
+   */
   | 'topic-moved'
   | 'out-of-range'
   /** Retry after a backoff. */
@@ -141,7 +146,8 @@ export class FetchResponseHandler {
       for (const data of partitions) {
         const key = `${name}:${data.partitionIndex}`;
         const partition = this.#partitions.get(key);
-        // Skip a partition that was revoked and reassigned since the request.
+        // Skip a partition that was revoked after the request was sent, even if it has since been assigned
+        // again.
         if (partition === undefined || partition !== plan.partitions.get(key)) continue;
         if (partition.closed || positionVersions.get(key) !== partition.positionVersion) continue;
         // Skip a partition whose position is being validated after a leader change. Its records are fetched
@@ -153,7 +159,7 @@ export class FetchResponseHandler {
     responseBuffer.release();
   }
 
-  /** Records a retriable error for these partitions and refreshes metadata. */
+  /** Records `error` as the last error of these partitions, and refreshes metadata. */
   recordFailure(partitions: Iterable<AssignedPartition>, error: KafkaError): void {
     for (const partition of partitions) {
       partition.failures++;
@@ -273,7 +279,8 @@ export class FetchResponseHandler {
     });
     partition.fetchOffset = next;
     // Use the last batch's leader epoch. If the response spans a leader change, the first batch's epoch ends
-    // before the fetch offset. Validating the position with that epoch would wrongly detect log truncation.
+    // before the new fetch offset. Validating the position with that older epoch would wrongly detect log
+    // truncation.
     partition.offsetEpoch = Math.max(partition.offsetEpoch, leaderEpoch);
     if (fetchChannel.hasSubscribers) this.#publish(partition, bytes, data.highWatermark);
     this.#events.onReceived(partition);
@@ -297,7 +304,7 @@ export class FetchResponseHandler {
         ? undefined
         : { id: leaderId, host: endpoint.host, port: endpoint.port, rack: endpoint.rack },
     );
-    // Retry immediately the first time. Back off if the hinted leader keeps failing.
+    // After the first failure, retry on the new leader immediately. Back off if the partition keeps failing.
     if (partition.failures > 0) this.#backOff(partition, toFetchError(partition, data.errorCode, undefined));
     else partition.failures++;
   }

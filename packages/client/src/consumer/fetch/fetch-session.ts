@@ -5,7 +5,8 @@
 //    ^                                                   │
 //    └── session error, lost connection ─────────────────┘
 //
-// Invariants: either the broker's session state equals `#sent`, or the next request is a full fetch.
+// Invariant: either the broker's session contains exactly the partitions in `#sent`, or the next request is a
+// full fetch.
 
 import { ErrorCode, uuidEquals } from '@moldau/protocol';
 import {

@@ -1,18 +1,20 @@
 // Adapts the maximum response size to the average record size of the last response.
 //
 // Decoding a large response of small records triggers several young-generation collections. V8 then promotes
-// the response buffer and frees it only in a full collection. Responses of small records are therefore kept
-// smaller:
+// the response buffer to the old generation, and frees it only in a full collection. Responses of small
+// records are therefore limited to about RECORDS_PER_RESPONSE records:
 //
 //     record size      response limit
 //     100 B            1.7 MiB (16,384 records)
 //     256 B or more    `fetch.maxBytes`, 4 MiB by default
 //
 // A response is also limited to twice the allowance, which is the number of bytes that one partition can
-// request. A partition's records then fill about half of the response, and need not be copied out of it. With
-// many partitions, the allowance is small. The limit is then MIN_RESPONSE_BYTES, and the records are copied.
+// request. One partition's records then fill about half of the response, so they need not be copied out of it
+// (see MAX_RETENTION_RATIO). With many partitions, twice the allowance is below MIN_RESPONSE_BYTES. The limit
+// is then MIN_RESPONSE_BYTES, and each partition's records are copied out of a full response.
 //
-// Invariant: the limit never exceeds `fetch.maxBytes`, and is never so small that request overhead dominates.
+// Invariant: the limit never exceeds `fetch.maxBytes`. It is at least MIN_RESPONSE_BYTES if `fetch.maxBytes`
+// allows, so that request overhead stays small.
 
 import type { FetchResponse } from '@moldau/protocol/messages/fetch';
 import { concatRecords } from '@moldau/protocol/records';

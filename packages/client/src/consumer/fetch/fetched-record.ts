@@ -1,8 +1,8 @@
 // The record object that the application receives. Its fields are plain own properties, so it can be spread,
 // logged and compared. All records have the same shape, which keeps property access fast in V8.
 //
-// Invariant: a record does not keep the fetched bytes in memory, provided that the deserializers copy their
-// input (string, JSON, numbers). The exception is a record with headers that were never read.
+// Invariant: a record keeps the fetched bytes in memory only if it has headers that were never read, or if a
+// deserializer returned a view of its input. The string, JSON and number deserializers do not return views.
 
 import { MAX_RECORD_HEADERS, readRecordHeaders } from '@moldau/protocol/records';
 import { CLIENT_CODES, KafkaError } from '../../errors/kafka-error.ts';

@@ -1,20 +1,23 @@
 // Prefetches records while the application processes earlier ones. Each broker has at most one fetch in
 // flight. A fetch is sent when a partition has buffer space and the byte budget (the consumer's memory limit)
 // allows it.
+//
 //             wake()                 ┌────────── response ───────────┐
 //               v                    v                               │
 //   partitions ──> plan ──> per broker: in flight? budget? ──> Fetch (session)
 //
 // A partition is draining if its buffer is full but the application is reading it. A fetch is delayed by a
-// few ms so that it can include such a partition. Otherwise the partition would have to wait for the whole
-// long poll. If the buffer does not drain in time, the partition is marked as slow.
+// few ms so that it can include such a partition. Otherwise the partition could not be fetched until that
+// fetch's long poll ended. If the buffer does not drain in time, the partition is marked as slow.
 //
 // When the budget is exhausted, a partition is still fetched if its buffer is empty and a reader is waiting
 // for it. Each such partition exceeds the budget by at most one batch. Without this exception the consumer
 // could deadlock, because the application might not read the other buffers until that reader gets records.
+//
 // Invariants:
-// - A response is ignored for partitions whose position changed after the request.
-// - No fetch waits for a slow, paused or backpressured partition, or for the memory that it uses.
+// - A response is ignored for partitions whose position changed after the request was sent.
+// - A slow, paused or backpressured partition never holds up the fetches of other partitions, even if its
+//   buffer uses up the budget.
 // - After `close()`, only the requests that close the fetch sessions are sent.
 
 import { backoff } from '@moldau/primitives';
@@ -64,18 +67,24 @@ interface BrokerFetchState {
   inFlight: boolean;
   retryAt: number;
   failures: number;
-  /** Monotonic time since which a fetch has been waiting for draining partitions. */
+  /**
+   * Monotonic time since which the next fetch has been delayed for draining partitions. Undefined if it is
+   * not delayed.
+   */
   waitingSince: number | undefined;
 }
 
 const fetchApi = { request: fetchRequest, response: fetchResponse };
 /** Maximum time that a fetch waits for draining partitions. */
 const DRAIN_WAIT_MS = 10;
-/** Cap on `fetch.max.wait.ms` while a partition with a full buffer is left out of the fetch. */
+/** Cap on `fetch.max.wait.ms` while a draining or slow partition is left out of the fetch. */
 const SHORT_MAX_WAIT_MS = 50;
 /** The last Fetch version that identifies topics by name. */
 const LAST_VERSION_WITH_NAMES = 12;
-/** A fetch is not worth sending with less free budget than this. */
+/**
+ * With fewer free bytes than this, the budget counts as exhausted, because a fetch would be too small to be
+ * worthwhile.
+ */
 const MIN_FREE_BYTES = 16 * 1024;
 const CLOSE_TIMEOUT_MS = 1000;
 
@@ -152,11 +161,11 @@ export class Fetcher {
     if (closingRequest === undefined) return;
     const request = this.#buildRequest(closingRequest, 0, 1);
     try {
-      // Use the main connection, so that the request does not wait for a long poll. Sessions are not tied to
-      // a connection.
+      // Use the main connection, so that the request does not wait for a long poll on the fetch connection.
+      // Fetch sessions are not tied to a connection.
       await this.#cluster.request(broker, fetchApi, request, { timeout: CLOSE_TIMEOUT_MS, minVersion: 7 });
     } catch {
-      // The broker evicts the session eventually.
+      // Ignore the error. The broker evicts an unused session eventually.
     }
   }
 
@@ -281,8 +290,8 @@ export class Fetcher {
   }
 
   /**
-   * Whether a slow partition is left out of this fetch because its buffer is full. The long poll must then be
-   * short, so that the partition can join the next fetch soon.
+   * Whether a slow partition is left out of this fetch, typically because its buffer is full. The long poll
+   * must then be short, so that the partition can join the next fetch soon.
    */
   #hasSlowPartition(plan: BrokerPlan): boolean {
     for (const partition of this.#partitions.values()) {

@@ -2,15 +2,17 @@
 //
 // A response buffer is stored outside the V8 heap. V8 runs a minor GC (about 1 ms) when the young generation
 // is full, and a full GC (about 25 ms of CPU) after about 30 MB of external allocations.
-// - Small records fill the young generation, so a minor GC frees their buffer.
-// - Large records allocate few objects, so their buffers wait for a full GC.
+// - Decoding small records creates many objects. These fill the young generation, so a minor GC frees the
+//   response buffer.
+// - Decoding large records creates few objects, so the response buffer is not freed until a full GC.
 //
 // For large records, this class allocates short-lived garbage so that the young generation fills anyway. With
 // 10 KB records, this saves a third of the CPU time and 25 MB of memory. The number of full GCs per 1.5 GB
 // fetched drops from 55 to at most three.
 //
-// Invariants: no garbage is allocated if decoding the records already allocates enough. The amount of garbage
-// is a fraction of the bytes received.
+// Invariants:
+// - No garbage is allocated if decoding the records already fills the young generation fast enough.
+// - The total garbage is at most HEAP_BYTES_PER_RESPONSE_BYTE times the bytes received.
 
 import type { FetchResponseSize } from './fetch-sizer.ts';
 
@@ -33,7 +35,10 @@ export class MinorGcTrigger {
     this.#allocate = allocate;
   }
 
-  /** Accounts for a received response. */
+  /**
+   * Called for each Fetch response. Allocates garbage if decoding its records will not allocate enough heap
+   * memory.
+   */
   onResponse({ bytes, records }: FetchResponseSize): void {
     this.#deficit = Math.max(
       0,
@@ -45,7 +50,7 @@ export class MinorGcTrigger {
   }
 }
 
-/** Makes the arrays escape, so that V8 cannot optimize the allocation away. */
+/** Storing each array here makes it escape, so that V8 cannot optimize the allocation away. */
 const sink: { array: unknown } = { array: undefined };
 
 function allocateGarbage(bytes: number): void {

@@ -1,15 +1,19 @@
 // Buffers the fetched but unprocessed data of one partition. The batches from one Fetch response form a
 // chunk. Records are decoded lazily as they are read. Records that were read but not delivered can be put
 // back.
+//
 //     processed, freed │ read, unprocessed │ put back │ open batch ▸ unread batches │ ...
 //                      └──── chunk ────────┴──────────┴──── chunk ────────────┘ └── chunk ──┘
 //                                          ^ position
+//
 // Reading skips transaction markers, aborted and empty batches, and records before the position. Large
 // compressed batches are decompressed off the event loop, one batch ahead of the reader.
 //
 // Invariants:
-// - Records are returned in offset order, without duplicates.
-// - A chunk is released exactly when all its records are processed, because records can be views of it.
+// - Records are returned in offset order. A record is returned again only if it was put back or the buffer
+//   was reset.
+// - A chunk is not released until all its records are processed or discarded, because records can be views of
+//   it.
 // - An error is thrown only after all earlier records were returned. Every read throws it again until the
 //   position changes.
 
@@ -174,7 +178,10 @@ export class BatchOpener {
     if (failure !== undefined) throw new CorruptBatchError(failure);
   }
 
-  /** Opens a batch synchronously without charging the budget. The caller must not retain the records. */
+  /**
+   * Opens a batch synchronously. Any bytes that it decompresses are not charged to the budget, so the caller
+   * must not keep them.
+   */
   openSync(bytes: Uint8Array, at: number): RecordCursor {
     const start = at + RECORD_BATCH_OVERHEAD;
     const end = at + batchSizeInBytes(bytes, at);
@@ -199,7 +206,10 @@ export class BatchOpener {
     return prefetched.cursor;
   }
 
-  /** Starts decompressing the batch at `at` if it is large. */
+  /**
+   * Starts decompressing the batch at byte position `at`, if it is a large compressed batch and the budget
+   * has free space.
+   */
   prefetch(chunk: BatchBytes, at: number): void {
     const { bytes } = chunk;
     if (at >= bytes.length || batchCodecId(bytes, at) === 0 || this.#options.budget.free === 0) return;
@@ -257,8 +267,8 @@ class CorruptBatchError extends Error {
 }
 
 /**
- * The maximum number of record bytes that one read() decodes. Deserializing can multiply their size by
- * twenty.
+ * One read() stops after decoding this many record bytes, because deserialized records can take twenty times
+ * as much memory as their encoded form.
  */
 const MAX_READ_BYTES = 4 * 1024 * 1024;
 
@@ -476,7 +486,10 @@ export class PartitionBuffer {
     return { ...pending, records, nextOffset: this.#position };
   }
 
-  /** Decodes records from the cursor. Returns the remainder of `bytesLeft`. */
+  /**
+   * Decodes records from the cursor and appends them to `records`. Returns `bytesLeft` minus the size of
+   * those records.
+   */
   #fill(cursor: RecordCursor, records: FetchedRecord[], max: number, bytesLeft: number): number {
     const { topic, partition, serdes } = this.#options;
     const epoch = this.#cursorEpoch;

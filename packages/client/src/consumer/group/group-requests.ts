@@ -72,8 +72,8 @@ const LEAVE_ATTEMPT_TIMEOUT_MS = 2_000;
 const MAX_HEARTBEAT_TIMEOUT_MS = 10_000;
 
 /**
- * Returns the request options for a heartbeat. The timeout is short enough to leave time for retries. A retry
- * uses a new connection, because the old one may be dead.
+ * Returns the request options for a heartbeat. The timeout is short enough to allow retries before the
+ * session expires. After a timeout, the retry uses a new connection, because the old one may be dead.
  */
 export const heartbeatRequestOptions = ({ sessionTimeout }: GroupOptions): RequestOptions => ({
   timeout: Math.min(sessionTimeout / 3, MAX_HEARTBEAT_TIMEOUT_MS),
@@ -111,8 +111,8 @@ export class GroupRequests {
   }
 
   /**
-   * Sends the request that leaves the group. Failures are retried on a new connection, because the group
-   * would otherwise wait for the session timeout. Never throws.
+   * Sends the request that leaves the group. Retriable failures are retried on a new connection, because the
+   * group would otherwise wait for the session timeout. Never throws.
    */
   async sendLeave<Request, Response extends { readonly errorCode: number }>(
     api: ApiCodecs<Request, Response>,
@@ -154,7 +154,7 @@ export class GroupRequests {
   }
 }
 
-/** Wraps an unexpected exception as a non-retriable error. */
+/** Returns a KafkaError unchanged, and wraps any other exception in a non-retriable KafkaError. */
 export const asKafkaError = (error: unknown): KafkaError =>
   error instanceof KafkaError
     ? error

@@ -16,7 +16,7 @@ export class HeartbeatSchedule {
   #interval: number;
   #delayMs = INITIAL_DELAY_MS;
 
-  /** @param interval the interval in ms to use until the coordinator sends one */
+  /** @param interval the heartbeat interval in ms, used until the coordinator specifies its own */
   constructor(interval: number) {
     this.#interval = interval;
   }

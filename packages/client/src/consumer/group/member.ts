@@ -12,7 +12,10 @@ export interface Member {
   /** Whether OffsetFetch must carry the member id and epoch (KIP-848). */
   readonly validatesOffsetFetch: boolean;
   subscribe(topics: readonly string[]): void;
-  /** Handles a commit that was rejected with a membership error. */
+  /**
+   * Handles an OffsetCommit or OffsetFetch that was rejected with a membership error, such as
+   * UNKNOWN_MEMBER_ID.
+   */
   onCommitRejected(errorCode: number, member: GroupMetadata): void;
   /** Stops the member. If `notify` is set, resolves after the attempt to notify the coordinator. */
   leave(notify: boolean): Promise<void>;

@@ -40,7 +40,7 @@ import { byTopicAndPartition, partitionsByTopic } from './partition-set.ts';
 
 // Builds and parses OffsetCommit and OffsetFetch for all versions.
 
-/** The first version in which both APIs identify topics by id. */
+/** The first version of OffsetCommit and OffsetFetch that identifies topics by id. */
 const TOPIC_IDS_VERSION = 10;
 const GROUP_LIST_VERSION = 8;
 const REQUIRE_STABLE_VERSION = 7;
@@ -237,7 +237,8 @@ export interface OffsetStore {
 }
 
 /**
- * How long a commit is retried. For an offset fetch, the limit applies only to unknown topics.
+ * How long a commit is retried, in ms. An offset fetch uses this limit only when it fails because a topic is
+ * unknown.
  *
  * The value equals the default of Java's `default.api.timeout.ms`. It is long enough for a coordinator
  * failover, regardless of `requestTimeout`. Callers can stop earlier with a signal.
@@ -377,8 +378,9 @@ export class GroupOffsets implements OffsetStore {
       const { found, pending, error } = await this.tryFetchCommitted(remaining, signal);
       for (const offset of found) all.push(offset);
       if (error === undefined) return all;
-      // The deadline applies only to unknown topics: a topic that is still unknown by then has been deleted.
-      // Other retriable errors, such as an open transaction, are retried without a time limit.
+      // The deadline applies only to unknown topics. A topic that is still unknown at the deadline is treated
+      // as deleted. Other retriable errors, such as those caused by a pending transactional commit, are
+      // retried without a time limit.
       if (isUnknownTopic(error.errorCode) && this.#cluster.clock.monotonic() >= deadline) throw error;
       remaining = pending;
       await this.#sleepBackoff(++failures, signal);

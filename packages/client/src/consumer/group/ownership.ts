@@ -79,7 +79,7 @@ export class Ownership {
     return [{ type: 'revoke', revocation: id, partitions, deadline }];
   }
 
-  /** Completes the revocation with this id. Returns false if it is no longer the current one. */
+  /** Completes the revocation with this id. Returns false if that revocation is no longer in progress. */
   completeRevocation(revocation: number): boolean {
     if (this.#revocation?.id !== revocation) return false;
     this.#remove(this.#revocation.partitions);

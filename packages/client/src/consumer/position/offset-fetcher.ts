@@ -1,11 +1,11 @@
-// Initializes, resets and validates fetch positions, like `OffsetFetcher` in the Java client. Failures are
-// retried with backoff, and the partition is not fetched meanwhile.
+// Initializes, resets and validates fetch positions, like `OffsetFetcher` in the Java client. Non-fatal
+// failures are retried with backoff, and the partition is not fetched meanwhile.
 //
 //   finding ─────> one OffsetFetch for all partitions; only those with a pending transaction are retried
 //   resetting ───> one ListOffsets per leader; each partition proceeds when its leader responds
 //   validating ──> one OffsetForLeaderEpoch per partition
 //
-// Invariants: a response is ignored if the partition's position changed after the request.
+// Invariants: a response is ignored if the partition's position changed after the request was sent.
 
 import { backoff, fixedJitter, type JitterSource } from '@moldau/primitives';
 import {
@@ -88,9 +88,9 @@ async function fetchEpochEnd(
 }
 
 /**
- * Chooses where to resume after OFFSET_OUT_OF_RANGE. Kafka's consumers apply the reset policy, so `latest`
- * skips all remaining records. This client never skips records that still exist. Each column is a reset
- * policy (`from`):
+ * Chooses where to resume after OFFSET_OUT_OF_RANGE. Other Kafka clients always apply the reset policy, so
+ * with `latest` they skip all remaining records. If the position is below the log start, this client resumes
+ * at the log start instead. Each column is a reset policy (`from`):
  *
  *   position            │ earliest     latest, time     error
  *   below the log start │ log start    log start        the consumer fails
@@ -289,9 +289,8 @@ export class OffsetFetcher {
       }
       const { topic, partition: partitionIndex, positionVersion } = partition;
       // For an out-of-range position, look up the log start first, to learn whether the position is below or
-      // above the log. For a timestamp, look up the log end first, as the fallback if no record matches.
-      // Looking up the log end after the timestamp would skip records that were produced between the two
-      // lookups.
+      // above the log. For a timestamp, look up the log end first, as the fallback if no record matches. If
+      // the log end were looked up second, records produced between the two lookups would be skipped.
       const firstLookup =
         outOfRangeOffset !== undefined
           ? 'earliest'

@@ -65,12 +65,16 @@ export function deadLetter(
   return { ...options, kind: 'dead-letter', topic: typeof topic === 'object' ? topic.name : topic };
 }
 
-/** Longer error messages and stack traces are truncated to these numbers of characters. */
+/**
+ * Maximum lengths of the error message and the stack trace in a dead letter, in characters. Longer text is
+ * truncated.
+ */
 const MAX_MESSAGE_LENGTH = 1_000;
 const MAX_STACK_LENGTH = 4_000;
 /**
  * Maximum number of headers copied from the original record. The limit leaves space for the added headers, so
- * that the dead letter itself is not rejected. If the record has more headers, none are copied.
+ * that the dead letter itself is not rejected. If the record exceeds the limit, none of its headers are
+ * copied.
  */
 const MAX_COPIED_HEADERS = MAX_RECORD_HEADERS - 1024;
 

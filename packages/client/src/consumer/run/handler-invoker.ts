@@ -32,8 +32,8 @@ export class HandlerCall implements ProcessingContext {
   }
 
   /**
-   * Whether the handler accessed a signal that has been aborted. If so, an error from the handler counts as
-   * an interruption, not as a failure of the record.
+   * Whether the handler has accessed `signal` or `stopSignal`, and that signal is now aborted. If so, an
+   * error from the handler counts as an interruption, not as a failure of the record.
    */
   get interrupted(): boolean {
     return this.#signal.wasAccessedAndAborted || this.#stopSignal.wasAccessedAndAborted;
@@ -130,7 +130,10 @@ const DEFAULT_WATCHDOG_MS = 300_000;
 /** A failed handler call. */
 export interface CallFailure {
   readonly error: unknown;
-  /** Whether the handler threw after it was asked to stop. That is not a record failure. */
+  /**
+   * Whether the handler had accessed `signal` or `stopSignal`, and that signal was aborted when the handler
+   * threw. Such an error does not count as a failure of the record.
+   */
   readonly interrupted: boolean;
 }
 
@@ -142,8 +145,8 @@ export class HandlerInvoker<R extends ConsumerRecord> {
   readonly #watchdog: ProcessingWatchdog<Task<RunRecord<R>>>;
   readonly #calls = new Map<Task<RunRecord<R>>, HandlerCall>();
   /**
-   * The consumer's record source and the client's `Cluster`. If a handler closes its own consumer or client,
-   * `close()` does not wait for the handlers.
+   * The consumer's record source and the client's `Cluster`. Handlers run in a scope that belongs to both, so
+   * that `close()` can detect a call from a handler and avoid waiting for that handler.
    */
   readonly #owners: readonly object[];
   #stopRequest: { readonly reason: unknown } | undefined;

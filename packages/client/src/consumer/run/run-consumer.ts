@@ -54,7 +54,7 @@ class ConsumerRun<R extends ConsumerRecord> {
   readonly #failureHandler: FailureHandler<R>;
   readonly #invoker: HandlerInvoker<R>;
   readonly #backoffs = new Map<Task<RunRecord<R>>, Timer>();
-  /** The known partitions, each with a function that removes its abort listener. */
+  /** The partitions whose abort signal the run listens to, each with a function that removes the listener. */
   readonly #partitions = new Map<OwnedPartition, () => void>();
   readonly #stopping = new AbortController();
   /**
@@ -166,8 +166,8 @@ class ConsumerRun<R extends ConsumerRecord> {
     try {
       if (task.state === 'running') await this.#attempt(task);
     } catch (error) {
-      // Either a dead letter could not be sent, or this is a bug. Handler errors do not reach this point. The
-      // record is unprocessed, so the run must stop.
+      // A dead letter could not be sent, a callback such as `retryIf` threw, or there is a bug. Handler
+      // errors do not reach this point. The record is unprocessed, so the run must stop.
       this.#scheduler.abandon(task);
       this.#end({ error });
     }

@@ -10,14 +10,15 @@ import type { ProcessingOrder, SchedulerLimits } from './task-scheduler.ts';
 /** The context of one handler call. */
 export interface ProcessingContext {
   /**
-   * Aborted when the result will be ignored: the partition was lost, the time to revoke it ran out, or its
-   * position changed (reason POSITION_MOVED). Pass it to cancellable operations.
+   * Aborted when the handler's result will be ignored: the partition was lost, its revocation timed out, its
+   * position changed (reason POSITION_MOVED), or the handler exceeded `drainTimeout`. Pass it to cancellable
+   * operations.
    */
   readonly signal: AbortSignal;
   /**
    * Aborted when the partition is being revoked or the run is stopping. The handler is still allowed to
-   * finish, and its record then counts as processed. If the handler throws instead, the record is redelivered
-   * to the partition's next owner.
+   * finish, and its record then counts as processed. If a handler that has accessed this signal throws after
+   * the abort, the record is redelivered to the partition's next owner.
    */
   readonly stopSignal: AbortSignal;
   /** The attempt number, starting at 1. */
@@ -25,8 +26,9 @@ export interface ProcessingContext {
 }
 
 /**
- * Detects slow handlers. `report` publishes an event on `moldau.processing` and sets the consumer's status to
- * `stalled`. `leave` also fails the run and leaves the group.
+ * Options of the watchdog, which detects slow handlers. The action `report` publishes an event on
+ * `moldau.processing` and sets the consumer's status to `stalled`. The action `leave` also fails the run and
+ * leaves the group.
  */
 export interface WatchdogOptions {
   /**
@@ -84,7 +86,7 @@ interface BatchRunOptions<R> extends CommonRunOptions {
    */
   readonly handler: (records: readonly R[], context: ProcessingContext) => unknown;
   readonly batch: {
-    /** Maximum batch size. The run never waits to fill a batch. */
+    /** Maximum number of records per batch. The run never waits to fill a batch. */
     readonly records: number;
   };
 }

@@ -53,7 +53,7 @@ class CompletedPrefix<E extends PendingOffset> {
     return this.#next;
   }
 
-  /** Number of records after the prefix: running, queued or finished out of order. */
+  /** Number of records after the completed prefix: running, queued or finished out of order. */
   get size(): number {
     return this.#entries.length;
   }
@@ -130,9 +130,12 @@ export interface Task<R> {
 
 export class OrderedQueue<R> {
   readonly partition: PartitionTasks<R>;
-  /** The record key, or empty if the partition has a single queue. */
+  /** An id derived from the record key, or the empty string if the key is null or the order is not `key`. */
   readonly id: string;
-  /** Whether a task from this queue is running or awaiting a retry, which blocks the next one. */
+  /**
+   * Whether a task from this queue has started and not ended, which blocks the next task. Always false with
+   * order `none`.
+   */
   busy = false;
   /** Whether the queue is in the scheduler's ready set. */
   ready = false;
@@ -304,7 +307,7 @@ export class TaskScheduler<R> {
     return effects;
   }
 
-  /** Adds polled records. Records of a stopped partition are ignored. */
+  /** Adds polled records. They are ignored if `stopPartition()` has been called for their partition. */
   add(polled: FetchedRecords<R>): void {
     const owned = polled.partition;
     if (this.#stopped || this.#closed.has(owned) || owned.signal.aborted) return;
@@ -339,7 +342,10 @@ export class TaskScheduler<R> {
     this.#startReadyTasks();
   }
 
-  /** Parks a failed task until its retry. This frees its slot but keeps its queue blocked. */
+  /**
+   * Puts a failed task into the `waiting` state until its retry. This frees its slot but keeps its queue
+   * blocked. If the partition is stopping, ends the task instead.
+   */
   backOff(task: Task<R>): void {
     if (task.state === 'ended') return;
     assert(task.state === 'running');
@@ -352,7 +358,7 @@ export class TaskScheduler<R> {
     this.#startReadyTasks();
   }
 
-  /** Makes a parked task ready after its backoff. */
+  /** Makes a `waiting` task ready after its backoff. */
   retry(task: Task<R>): void {
     if (task.state !== 'waiting') return;
     task.state = 'ready';
@@ -418,8 +424,8 @@ export class TaskScheduler<R> {
   }
 
   /**
-   * Handles a position change. Polled records are discarded, and new ones wait for the tasks that are still
-   * running.
+   * Handles a position change. Queued records are discarded. Unless the order is `none`, a record from the
+   * new position waits for any unfinished task that has the same queue id.
    */
   moved(owned: OwnedPartition): void {
     this.stopPartition(owned);
@@ -432,7 +438,7 @@ export class TaskScheduler<R> {
     this.#startReadyTasks();
   }
 
-  /** Stops waiting for tasks from earlier positions. */
+  /** Ends the tasks that started before a position change, without waiting for their handlers. */
   dropOutdated(): void {
     for (const task of this.#outdated) this.#end(task);
   }

@@ -4,8 +4,9 @@
 // moves to the next size when that buffer is full. A record larger than `batchSize` gets a buffer of its
 // exact size, which is not pooled. Used and pooled bytes together stay within the limit.
 //
-// Invariants: a buffer is released as `reusable` only after a response, or if it was never sent. Otherwise a
-// dying connection could send the buffer after another batch has overwritten it.
+// Invariants: a buffer is released as `reusable` only if it was never sent, or after the broker has responded
+// to it. Otherwise a connection that still holds the buffer could send it after another batch has overwritten
+// it.
 
 const MIN_BUFFER_BYTES = 2048;
 const GROWTH_FACTOR = 4;

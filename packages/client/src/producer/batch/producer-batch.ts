@@ -112,7 +112,7 @@ export class RecordPromises {
 //
 // Invariants: a record is written completely or not at all, and never past the limit.
 
-/** Upper bound of a record's varint overhead. */
+/** Upper bound of a record's encoded size without the bytes of its key, value and headers. */
 const RECORD_OVERHEAD_BOUND = 5 + 1 + 10 + 5 + 5 + 5 + 5;
 
 /** Returns an upper bound of a record's encoded size. */
@@ -217,7 +217,7 @@ export class ProducerBatch {
   /** The batch's position among the sequenced batches of its partition. */
   ordinal = -1;
   inFlight = false;
-  /** Whether the current request has been handed to a connection. */
+  /** Whether the request of the batch's current attempt has been handed to a connection. */
   written = false;
   /** Number of requests with this batch that were sent or are waiting to be sent. */
   attempts = 0;
@@ -235,7 +235,8 @@ export class ProducerBatch {
   #runs: Run[] = [];
   #promises: RecordPromises | undefined;
   /**
-   * After the batch is split: each record's promise in the smaller batch that now holds it, by record index.
+   * Set when the batch is split. Maps a record's index in this batch to its promise in the smaller batch that
+   * now holds the record.
    */
   #partPromises: Map<number, Promise<StoredRecord>> | undefined;
   #watchers: ((error: KafkaError | undefined) => void)[] | undefined;
@@ -359,7 +360,10 @@ export class ProducerBatch {
     this.#complete(error);
   }
 
-  /** Calls `watcher` once when the batch settles. */
+  /**
+   * Calls `watcher` once when the batch settles. If the batch has already settled, calls `watcher`
+   * immediately without an error, even if the batch failed.
+   */
   whenSettled(watcher: (error: KafkaError | undefined) => void): void {
     if (this.settled) watcher(undefined);
     else (this.#watchers ??= []).push(watcher);

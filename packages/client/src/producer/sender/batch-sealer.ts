@@ -52,7 +52,10 @@ export class BatchSealer {
     else this.#setCompressed(batch, compress(this.#codec, batch.recordBytes, this.#level));
   }
 
-  /** Returns the batch's memory to the pool. */
+  /**
+   * Returns the batch's memory to the pool. Does nothing while the batch is being compressed, so the caller
+   * must call this method again when compression has finished.
+   */
   release(batch: ProducerBatch): void {
     if (this.#compressing.has(batch)) return;
     const { bytes } = batch.records;

@@ -74,8 +74,8 @@ export class ClusterTransport implements ProduceTransport {
     let unsent = true;
     const buildRequest = (): ProduceRequest => {
       // A batch can expire while the request waits for a connection. The producer has then reported to the
-      // application that the batch is not stored, so the request must not be sent. The other batches are
-      // retried.
+      // application that the batch is not stored, so the request must not be sent. The other batches in the
+      // request are retried.
       if (outgoing.some(({ batch }) => batch.settled && !batch.uncertain)) throw expiredBeforeSendError();
       unsent = false;
       for (const { batch } of outgoing) batch.written = true;

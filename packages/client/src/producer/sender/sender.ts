@@ -93,14 +93,17 @@ export class BatchOutcomeHandler {
   }
 
   /**
-   * Fails a batch whose delivery timeout has passed. The batch stays in its queue while it is in flight. The
-   * batch is still retried if the broker might have stored it and later batches depend on its sequence.
+   * Reports the failure to the callers of a batch whose delivery timeout has passed, and removes the batch
+   * from its queue. There are two exceptions to the removal:
+   * - A batch that is in flight stays until its request completes.
+   * - A batch that the broker might have stored keeps being retried while later batches depend on its
+   *   sequence (see `#mustResend()`).
    */
   expire(queue: PartitionQueue, batch: ProducerBatch, error: KafkaError): void {
     const possiblyStored = batch.possiblyStored;
     this.#failCallers(queue, batch, error, possiblyStored);
     if (!batch.inFlight && !this.#mustResend(queue, batch)) this.#drop(queue, batch, possiblyStored);
-    // Drop earlier batches that were kept only for this one.
+    // Drop already failed batches that were kept only because this batch depended on their sequences.
     for (const earlier of queue.unacked.toReversed())
       if (earlier.settled && !earlier.inFlight && !this.#mustResend(queue, earlier))
         this.#drop(queue, earlier, earlier.uncertain);
@@ -195,8 +198,9 @@ export class BatchOutcomeHandler {
   }
 
   /**
-   * Handles a rejected sequence for a batch that the broker may already have stored. After a crash, Kafka
-   * remembers only each producer's last batch. If the broker accepts a later sequence, this batch was stored.
+   * Handles OUT_OF_ORDER_SEQUENCE_NUMBER for a batch that the broker may already have stored. After a crash,
+   * Kafka remembers only each producer's last batch, so it does not recognize a retry of an earlier batch as
+   * a duplicate. If the broker accepts a later batch, this batch was stored.
    *
    * Returns false if the caller must resequence the batch. Otherwise this method has completed the batch,
    * scheduled a retry, or arranged for the next batch to be sent first as a probe.
@@ -212,7 +216,11 @@ export class BatchOutcomeHandler {
     return true;
   }
 
-  /** Handles a rejected sequence by retrying or restarting the partition's sequences. */
+  /**
+   * Handles a rejected sequence. Retries the batch if an earlier batch is outstanding or a restart is already
+   * pending for it. Otherwise restarts the partition's sequences, or fails the batch if the identity cannot
+   * be renewed.
+   */
   #resequence(queue: PartitionQueue, batch: ProducerBatch, error: KafkaError, newProducerId: boolean): void {
     if (queue.followsUnacked(batch)) {
       this.#retry(queue, batch, error);

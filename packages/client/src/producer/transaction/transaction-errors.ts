@@ -77,7 +77,8 @@ export function classifyTransactionError(
       errorCode,
       lookUp: kind === 'commit-offsets' && errorCode === E.REQUEST_TIMED_OUT,
     };
-  // An error for one partition does not make the producer unusable.
+  // Treat the remaining AddPartitionsToTxn errors as abortable, because an error for one partition does not
+  // make the producer unusable.
   if (
     kind === 'add-partitions' &&
     errorCode !== E.TRANSACTIONAL_ID_AUTHORIZATION_FAILED &&

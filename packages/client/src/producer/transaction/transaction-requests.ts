@@ -194,7 +194,7 @@ async function commitOffsets(
       }),
     ),
   });
-  // Like the Java producer, fall back to names if the metadata cache lacks the id of any topic.
+  // Like the Java producer, fall back to topic names if any topic id is missing from the metadata cache.
   const hasIds = message.topics.every(({ topicId }) => !isZeroUuid(topicId));
   const { message: response } = await cluster.request(
     { coordinator: 'group', key: groupId },

@@ -1,5 +1,5 @@
-// The state machine of a transactional producer. It performs no I/O. It receives application calls and
-// responses, and returns the next coordinator request, one at a time.
+// The state machine of a transactional producer. It performs no I/O. Its inputs are the application's calls
+// and the coordinator's responses. It returns the coordinator requests to send, one at a time.
 //
 //   new ──begin──> starting ──InitProducerId──> open
 //   idle ──begin──> open, or starting if a new epoch is needed
@@ -65,8 +65,8 @@ export class TransactionState {
   /** The cause of the `failed` or `fatal` phase. */
   #error: KafkaError | undefined;
   /**
-   * Whether the coordinator knows of the transaction. `maybe` means that a response is outstanding or was
-   * lost.
+   * Whether the coordinator knows of the transaction. `maybe` means that a request that would start the
+   * transaction may have been sent, but no successful response has arrived.
    */
   #started: 'no' | 'maybe' | 'yes' = 'no';
   /** Whether the next transaction needs a new epoch. */
@@ -110,8 +110,9 @@ export class TransactionState {
   }
 
   /**
-   * Updates the protocol version, unless the transaction has already sent something. The cluster's features
-   * are known only after the first response.
+   * Updates the protocol version, unless a request or batch of the transaction has already been sent. The
+   * version passed to `begin()` can be wrong, because the client learns the cluster's features only when a
+   * broker first responds.
    */
   setProtocol(protocol: 1 | 2): void {
     if (this.#started === 'no' && this.#added.size === 0) this.#protocol = protocol;
@@ -221,7 +222,8 @@ export class TransactionState {
 
   #succeeded(request: TransactionRequest, id: IdAndEpoch | undefined): void {
     if (request.kind === 'init') {
-      // Keep the id for the next transaction even if the caller has stopped waiting.
+      // Keep the producer id for the next transaction, even if the current one was aborted while it was
+      // starting.
       this.#id = id;
       this.#needsNewEpoch = false;
       if (this.#phase === 'starting') this.#phase = 'open';

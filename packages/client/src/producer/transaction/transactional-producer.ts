@@ -56,7 +56,10 @@ export interface Transaction {
     consumer: GroupMetadata | { readonly groupMetadata: GroupMetadata | undefined },
     offsets: readonly OffsetInTransaction[],
   ): Promise<void>;
-  /** A signal that is aborted when the transaction can no longer commit. */
+  /**
+   * A signal that is aborted when the transaction can no longer commit. It is also aborted just before the
+   * commit starts, because no more records can be sent from then on.
+   */
   readonly signal: AbortSignal;
 }
 
@@ -214,8 +217,8 @@ class TransactionRunner {
   }
 
   /**
-   * Aborts the transaction and returns the error to throw. An application error takes precedence over a
-   * failed abort.
+   * Aborts the transaction and returns the error to throw, which is normally `error`. If the abort fails and
+   * `error` is a KafkaError, returns the abort's error instead.
    */
   async #abort(error: unknown): Promise<unknown> {
     // The client closed during the commit, so the outcome is unknown and cannot be changed.
@@ -341,7 +344,7 @@ class OpenTransaction implements Transaction {
 }
 
 function ignore(): void {
-  // Each failure already reaches its caller and the transaction.
+  // Each failure is already reported through the promise of the failed call, and recorded by the transaction.
 }
 
 export interface TransactionalProducerOptions extends ProducerOptions {

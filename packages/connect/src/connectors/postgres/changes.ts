@@ -22,8 +22,9 @@ export interface ChangeRules {
   readonly tableName: (record: SinkRecord) => string;
   readonly keyMode: 'none' | 'kafka' | 'record_key' | 'record_value';
   /**
-   * Names of the key fields. If the list is empty, all fields are used, or KAFKA_KEY_NAMES if `keyMode` is
-   * `kafka`.
+   * Names of the primary key's fields. If the list is empty, the primary key consists of all fields of the
+   * record's key or value, depending on `keyMode`. With `keyMode` `kafka`, the names then default to
+   * KAFKA_KEY_NAMES.
    */
   readonly keyNames: readonly string[];
   /** The config that sets `keyNames`, for error messages. */
@@ -33,7 +34,7 @@ export interface ChangeRules {
   readonly deletes: boolean;
   /** Whether names are folded to lower case, as PostgreSQL does with unquoted identifiers. */
   readonly foldsCase: boolean;
-  /** Whether null is replaced by the default of the field's schema. */
+  /** Whether a null field is replaced by the default value from its schema. */
   readonly replacesNull: boolean;
   /** Assigns a logical type to a field that has none, and can convert its value. */
   readonly retype?: (field: string, data: Data) => Data;

@@ -218,8 +218,8 @@ function checkPrecision(nanos: bigint, precision: number, value: unknown): void 
 }
 
 /**
- * The column type for instants. The Confluent and Debezium JDBC sinks create `timestamp`, which holds the
- * time in `db.timezone`.
+ * The type of a new column for instants. The Confluent and Debezium JDBC sinks create `timestamp` columns,
+ * which store the wall-clock time in the zone that `db.timezone` names.
  */
 export type InstantType = 'timestamp' | 'timestamptz';
 
@@ -247,7 +247,7 @@ export function newColumn(
 ): Column | undefined {
   const element =
     schema?.type === 'array' && schema.items !== undefined ? typeName(schema.items, instants) : 'jsonb';
-  // PostgreSQL's arrays must be rectangular, so only arrays of scalars get an array type. Others become
+  // PostgreSQL's arrays must be rectangular, so only arrays of scalars get an array type. Other arrays become
   // jsonb.
   const array = element !== 'jsonb';
   let name: string | undefined = element;
@@ -393,15 +393,16 @@ function encodeScalar(
     case 'char':
       return checkLength(checkText(toText(value, schema)), column);
     default:
-      // The type's own input function parses the string: uuid, inet, xml, enums, ranges, extensions.
+      // For all other types, such as uuid, inet, xml, enums, ranges and extension types, PostgreSQL parses
+      // the string with the type's input function.
       if (typeof value !== 'string') throw mismatch("a string in the column type's input syntax", value);
       return checkText(value);
   }
 }
 
 /**
- * Converts a value to a number. A temporal value becomes its number of time units, such as days or
- * microseconds. The JDBC sinks store Debezium's temporal values that way, in bigint columns.
+ * Converts a value to a number. A temporal value becomes a count of its unit, such as days or microseconds.
+ * The JDBC sinks store Debezium's temporal values that way, in bigint columns.
  */
 function toNumber(value: unknown, schema: DataSchema | undefined): Numeric {
   if (getLogicalType(schema)?.kind === 'decimal') return decimalValue(schema!, value);

@@ -27,7 +27,7 @@ export interface ConnectionUrl {
   readonly options: string | undefined;
   readonly applicationName: string;
   readonly connectTimeoutMs: number;
-  /** Time limit of one statement. Zero disables it. */
+  /** The time limit of one statement. Zero means no limit. */
   readonly socketTimeoutMs: number;
   readonly keepAlive: boolean;
   readonly ssl: {
@@ -62,7 +62,8 @@ const DRIVER_TUNING = new Set([
   'tcpnodelay',
   // The sink always casts strings to the column's type, which is what `stringtype=unspecified` requests.
   'stringtype',
-  // These belong to MySQL's driver. pgjdbc ignores them, and they are often left over in copied URLs.
+  // The remaining parameters belong to MySQL's driver. pgjdbc ignores them, and they are often left over in
+  // copied URLs.
   'autoreconnect',
   'characterencoding',
   'servertimezone',

@@ -220,8 +220,8 @@ function changeRules(config: DebeziumConfig): ChangeRules {
  */
 function eventToChange(record: SinkRecord, rules: ChangeRules, config: DebeziumConfig): Change | undefined {
   const { value, valueSchema } = record;
-  // A tombstone has no `source` field, so it is skipped if the table name depends on that field. The
-  // preceding delete event has already deleted the row.
+  // Skip a tombstone if the table name depends on the `source` field, which a tombstone lacks. The preceding
+  // delete event has already deleted the row.
   if (value === null)
     return rules.deletes && !tableFormat(config).includes('${source.') ? toChange(record, rules) : undefined;
   if (valueSchema?.name?.endsWith('SchemaChangeValue') === true)

@@ -20,13 +20,15 @@ import type { ConnectionUrl } from './connection-url.ts';
 //     ConnectorFailure   credentials, privileges, the table's definition, and every unknown SQLSTATE
 
 /**
- * SQLSTATEs that a record causes: cardinality, data exception, integrity constraint, view check option,
- * program limit (row size, index entry size, column count, nesting depth), and RAISE or ASSERT in a trigger.
+ * The SQLSTATEs that a record can cause: cardinality violation, data exception, integrity constraint
+ * violation, violation of a view's check option, exceeded limit (row size, index entry size, column count,
+ * nesting depth), and RAISE or ASSERT in a trigger.
  */
 const RECORD_STATES = /^(?:21|22|23|44|54|P0001|P0004)/;
 /**
- * Retriable SQLSTATEs: connection, transaction state, lost prepared statement, rollback, resources, locks,
- * shutdown, I/O.
+ * The retriable SQLSTATEs: connection failure, invalid transaction state, lost prepared statement,
+ * transaction rollback, insufficient resources, unavailable lock, object in use, shutdown or cancellation,
+ * and I/O error.
  */
 const RETRIABLE_STATES = /^(?:08|25|26|40|53|55P03|55006|57|58)/;
 const CERTIFICATE_ERRORS = /CERT|SELF_SIGNED|UNABLE_TO_VERIFY|^ERR_OSSL/;
@@ -47,7 +49,8 @@ export function sqlState(error: unknown): string | undefined {
 }
 
 /**
- * Converts a driver error to a RecordError, RetriableError or ConnectorFailure.
+ * Converts a driver error to a RecordError, RetriableError or ConnectorFailure. A TypeError or RangeError is
+ * returned unchanged, unless it reports a password or TLS problem.
  *
  * @param address host, port and database, without credentials
  * @param phase when the error occurred. An error during `connect` is never a RecordError.
@@ -89,12 +92,12 @@ function classifyError(error: unknown, address: string, phase: 'connect' | 'quer
 export interface DatabaseOptions {
   readonly url: ConnectionUrl;
   /**
-   * The user name. A `user` or `password` parameter in the URL takes precedence over these options, as in the
-   * JDBC driver.
+   * The user name. As in the JDBC driver, the URL's `user` parameter overrides this option, and its
+   * `password` parameter overrides the `password` option.
    */
   readonly user?: string | undefined;
   readonly password?: string | undefined;
-  /** The size of the pool. Default: 10. */
+  /** The maximum number of connections in each pool. Default: 10. */
   readonly maxConnections?: number | undefined;
   /** Time after which an idle connection is closed. Default: 10 seconds. */
   readonly idleTimeoutMs?: number | undefined;
@@ -176,7 +179,8 @@ export class PostgresDatabase {
     const { connection, address, server } = await this.#connect();
     const query: Query = (text, values) =>
       connection.query(text, values as unknown[] | undefined).catch((error: unknown) => {
-        // This server is a standby, so the retry goes to the next one.
+        // This server is read-only, usually because it is a standby. The next call of use() tries the next
+        // server first.
         if (sqlState(error) === READ_ONLY_TRANSACTION)
           this.#currentServer = (server + 1) % this.#servers.length;
         throw classifyError(error, address, 'query');

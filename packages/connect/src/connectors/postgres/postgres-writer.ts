@@ -62,7 +62,10 @@ export interface WriterOptions extends RowOptions {
    * @throws RecordError or DataError
    */
   readonly toChange: (record: SinkRecord) => Change | undefined;
-  /** The error hint that explains how to enable table creation. Undefined if table creation is enabled. */
+  /**
+   * Advice that is appended to the error for a missing table. It explains how to enable table creation.
+   * Undefined if table creation is enabled.
+   */
   readonly creationHint: string | undefined;
 }
 
@@ -71,7 +74,7 @@ interface Pending {
   readonly change: Change;
 }
 
-/** The result of encoding the pending changes for the tables as they are now. */
+/** The pending changes, encoded for the current table definitions. */
 interface Batch {
   readonly plans: ReadonlyMap<string, TablePlan>;
   readonly rows: readonly { readonly pending: Pending; readonly row: Row }[];
@@ -249,8 +252,10 @@ class PostgresWriter implements PartitionWriter {
   }
 
   /**
-   * Advances the partition's stored offset within the transaction. If an earlier attempt was committed but
-   * its response was lost, rolls back and returns false.
+   * Advances the partition's stored offset within the transaction, and returns true. If an earlier attempt
+   * was committed but its response was lost, rolls back and returns false.
+   *
+   * @throws RewindError if another worker has changed the stored offset
    */
   async #advanceOffset(query: Query): Promise<boolean> {
     const where = 'where connector = $1 and topic = $2 and "partition" = $3';
@@ -271,7 +276,7 @@ class PostgresWriter implements PartitionWriter {
   /**
    * Writes the rows in `part` under a savepoint.
    *
-   * @throws RecordError after rolling back to the savepoint
+   * @throws RecordError if PostgreSQL rejects a row. The transaction is first rolled back to the savepoint.
    */
   async #write(query: Query, part: Batch['rows'], plans: Batch['plans']): Promise<void> {
     await query('savepoint part');
@@ -297,7 +302,10 @@ class PostgresWriter implements PartitionWriter {
   }
 }
 
-/** Deletes the stored offsets of `partitions`, or all offsets of the connector. */
+/**
+ * Deletes the connector's stored offsets for `partitions`. If `partitions` is undefined, deletes all of the
+ * connector's offsets.
+ */
 export async function deleteOffsets(
   database: PostgresDatabase,
   table: string,

@@ -16,8 +16,12 @@ import { type Column, quoteIdentifier, quoteTable, type TableDefinition } from '
 
 export interface RowOptions {
   readonly zone: TimeZone;
+  /** The PostgreSQL type of the columns that the sink creates for timestamps. */
   readonly instants: InstantType;
-  /** The error hint that explains how to let the sink add columns. Undefined if adding columns is enabled. */
+  /**
+   * Advice that is appended to the error for a missing column. It explains how to let the sink add columns.
+   * Undefined if adding columns is enabled.
+   */
   readonly evolutionHint: string | undefined;
 }
 
@@ -31,7 +35,10 @@ export interface Row {
   readonly keyCount: number;
   /** The value of each column, in PostgreSQL's text input format. */
   readonly values: readonly (string | null)[];
-  /** A string that is equal for rows with the same table and primary key. Undefined if the row has no key. */
+  /**
+   * Identifies the row by its table and primary key. Changes to the same row have the same string. Undefined
+   * if the row has no key.
+   */
   readonly identity: string | undefined;
 }
 
@@ -41,7 +48,10 @@ const SYSTEM_COLUMNS = new Set(['tableoid', 'xmin', 'cmin', 'xmax', 'cmax', 'cti
 
 /** A table as it is in the database, plus the columns that must be added for the rows encoded so far. */
 export class TablePlan {
-  /** The columns to add, or to create the table with. */
+  /**
+   * The columns to add to the existing table. If the table does not exist, all columns of the table to
+   * create.
+   */
   readonly added = new Map<string, Column>();
   /**
    * The primary key of the table to create. Undefined if the table exists, or if no row has been encoded for
@@ -198,7 +208,8 @@ export function writeStatement(
   const selected = casts.map((cast, index) => `${cast} as ${names[index]}`).join(', ');
   const from = `from unnest(${columns.map((_, index) => `$${index + 1}::text[]`).join(', ')}) with ordinality as u(${columns.map((_, index) => `c${index}`).join(', ')}, position)`;
   const selectAll = `select ${selected} ${from}`;
-  // The last row of each key wins. PostgreSQL compares the keys, with the equality of the column's type.
+  // If several rows have the same key, select only the last one. PostgreSQL compares the keys, so the
+  // equality rules of the column's type apply.
   const selectLatest = `select distinct on (${keyCasts}) ${selected} ${from} order by ${keyCasts}, u.position desc`;
   const sameKey = keys.map((key) => `t.${key} = r.${key}`).join(' and ');
   const assign = (source: string): string =>

@@ -5,7 +5,9 @@ import type { Query } from './postgres-database.ts';
 
 /** The type of a column, or of the elements of an array column. */
 export interface ColumnType {
-  /** `pg_type.typname` of a built-in type, such as `int8`. Other types are `user-defined`. */
+  /**
+   * The `pg_type.typname` of a built-in type, such as `int8`. For any other type, the string `user-defined`.
+   */
   readonly name: string;
   /** The type modifier: precision, scale or length in PostgreSQL's encoding. -1 if there is none. */
   readonly modifier: number;
@@ -14,7 +16,10 @@ export interface ColumnType {
 }
 
 export interface Column extends ColumnType {
-  /** The type as SQL for a cast. It has no modifier, because a cast to `varchar(n)` truncates silently. */
+  /**
+   * The SQL type name to use in a cast. It has no modifier, because a cast to `varchar(n)` truncates
+   * silently.
+   */
   readonly cast: string;
   /** The type as the user declared it, for error messages. */
   readonly declared: string;

@@ -4,7 +4,8 @@
 //     {"index":{"_index":"clicks","_id":"clicks+0+17","version":17,"version_type":"external_gte"}}
 //     {"page":"/books"}
 //
-// The offset is the document's version, so a request that arrives late cannot replace a newer document.
+// By default, the record's offset is the document's version, so a request that arrives late cannot replace a
+// newer document.
 //
 // Invariants:
 // - An id that is derived from the offset is unique, even if several topics are routed to one index.
@@ -16,7 +17,7 @@ import { READABLE, toPayload } from '../../data/payload.ts';
 import { getField, isPlainObject } from '../../data/schema.ts';
 
 export interface BulkOptions {
-  /** The index name. `{topic}`, `{day}` and `{month}` are replaced. */
+  /** The index name. It can contain the placeholders `{topic}`, `{day}` and `{month}`. */
   readonly index: string;
   /** The index names for individual topics, keyed by topic. They override `index`. */
   readonly indexes: ReadonlyMap<string, string>;
@@ -38,6 +39,7 @@ export interface BulkOptions {
   readonly nullKeys: 'offset' | 'fail';
   /** The record header that holds the document version. If undefined, the offset is the version. */
   readonly versionHeader: string | undefined;
+  /** How to handle a record whose value is null. */
   readonly nulls: 'delete' | 'ignore' | 'fail';
   /** How a document is written. `upsert` keeps the fields of the stored document that the record lacks. */
   readonly method: 'insert' | 'upsert';
@@ -92,8 +94,8 @@ export function toAction(record: SinkRecord, options: BulkOptions): BulkAction |
   let type: BulkAction['type'] = options.method === 'upsert' ? 'update' : 'index';
   if (record.value === null) type = 'delete';
   else if (options.usesDataStreams) type = 'create';
-  // Upserts get no version. The search engine increments the version on each update, so a later delete cannot
-  // use the offset as its version either.
+  // With `upsert`, no action gets a version, not even a delete. The search engine increments the stored
+  // version on each update, so that version cannot be compared with an offset.
   const versioned = id !== undefined && !options.usesDataStreams && options.method === 'insert';
   return {
     record,

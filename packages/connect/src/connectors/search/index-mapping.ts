@@ -40,7 +40,10 @@ export interface MappingNode {
 }
 
 export interface DocumentOptions {
-  /** Whether new fields get the types of the record's schema. If false, the sink maps only numeric fields. */
+  /**
+   * Whether new fields get the types of the record's schema. If false, the sink maps only numeric fields, and
+   * leaves the others to dynamic mapping.
+   */
   readonly usesSchema: boolean;
   /**
    * Whether a map with string keys is encoded as an object. If false, it is encoded as an array of `{key,
@@ -111,7 +114,10 @@ export function encodeDocument(
   return { source, newFields: encoder.newFields };
 }
 
-/** Returns the body of a request that maps the new fields of documents, or undefined if there are none. */
+/**
+ * Returns the body of a request that adds the documents' new fields to the mapping. Returns undefined if the
+ * sink has no field to map.
+ */
 export function mappingUpdate(documents: readonly EncodedDocument[]): MappingNode | undefined {
   const fields = new Map<string, NewField>();
   for (const { newFields } of documents) for (const [path, field] of newFields) addField(fields, path, field);

@@ -41,8 +41,8 @@ export class SearchEngine {
   }
 
   /**
-   * Sends a request and returns the response. A response with a client error, such as invalid content or a
-   * missing privilege, is returned like any other.
+   * Sends a request and returns the response. A response with a permanent client error other than 401, such
+   * as invalid content or a missing privilege, is also returned.
    *
    * @throws RetriableError if the search engine is unavailable or overloaded
    * @throws ConnectorFailure if the search engine rejects the credentials
@@ -132,8 +132,8 @@ export class IndexCatalog {
   }
 
   /**
-   * Returns the mapping of an index, and creates the index if it is missing. For an alias or a data stream it
-   * returns the mapping of the newest index.
+   * Returns the mapping of an index. A missing index is created, unless the `creates` option is `nothing`.
+   * For an alias or a data stream, returns the mapping of the newest index.
    *
    * @throws RecordError if the search engine rejects the name
    */

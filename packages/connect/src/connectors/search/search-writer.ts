@@ -35,8 +35,11 @@ import {
 import { type IndexCatalog, requireJson, type SearchEngine } from './search-engine.ts';
 
 /**
- * The reason that a record is not stored. For each reason, a connector config selects how the record is
- * handled.
+ * The reason that a record is not stored. The connector's config determines how each reason is handled.
+ * - `null`: the value is null, and either null values are not allowed or the delete is invalid.
+ * - `invalid`: the record has no valid document id, version or index name.
+ * - `malformed`: the index cannot store the document.
+ * - `conflict`: the stored document has a higher version.
  */
 export type RejectionReason = 'null' | 'invalid' | 'malformed' | 'conflict';
 
@@ -167,10 +170,11 @@ export class SearchWriter implements SinkWriter {
   async #store(items: readonly BulkItem[], reject: RejectHandler, signal: AbortSignal): Promise<void> {
     const results = await this.#send(items, signal);
     const failures: (readonly [RejectionReason, SinkRecord, Error])[] = [];
-    // The conflicting items to resend with the stored version, by document id. The version is the record's
-    // offset, and offsets of different partitions are not comparable. So a higher version does not prove that
-    // the stored document is newer. Overwriting is also safe during a replay, because the newer record is
-    // replayed too and restores the document.
+    // The conflicting items, by document id. They are resent with the stored version, so that they overwrite
+    // the stored document. By default, the version is the record's offset, and offsets of different
+    // partitions are not comparable. So a higher version does not prove that the stored document is newer.
+    // Overwriting is also safe during a replay, because the newer record is replayed too and restores the
+    // document.
     const overwrites = new Map<string | undefined, BulkItem>();
     for (const [position, result] of results.entries()) {
       const item = items[position]!;
@@ -213,8 +217,8 @@ export class SearchWriter implements SinkWriter {
 function documentsIntroducingFields(encoded: readonly Encoded[]): readonly EncodedDocument[] {
   const seen = new Map<string, string | undefined>();
   const objects = new Set<string>();
-  // A field is either an object or a scalar. If documents disagree, the first use wins. Mapping a later use
-  // would make the search engine reject the earlier documents.
+  // A field is either an object or a scalar. If the documents disagree, the first document with the field
+  // decides. A mapping taken from a later document would make the search engine reject the earlier ones.
   const hasNoConflict = (path: string): boolean =>
     !objects.has(path) && !parentPaths(path).some((parent) => seen.has(parent));
   return encoded.flatMap(({ document }) => {

@@ -293,7 +293,8 @@ function rejectionPolicy(config: SearchConfig, logger: ConnectorLogger): SearchW
   const hasDeadLetters = (config as Partial<SinkConfig>)['errors.deadletterqueue.topic.name'] !== undefined;
   return (kind, record, error, reject) => {
     const behavior = behaviors[kind];
-    // Confluent's sink also sends skipped records to the dead-letter queue.
+    // If a dead-letter queue is configured, also reject the records that would be skipped, so that they reach
+    // the queue as with Confluent's sink. Version conflicts are the exception.
     if (behavior === 'fail' || behavior === 'report' || (hasDeadLetters && kind !== 'conflict'))
       reject(record, error);
     else if (behavior === 'warn') {

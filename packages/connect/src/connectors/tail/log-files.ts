@@ -31,7 +31,10 @@ export interface LogFiles extends Pick<Disk, 'list' | 'exists'> {
 
 const WILDCARD = /[*?[{]/;
 
-/** Returns the part of a pattern before the first path segment with a wildcard. */
+/**
+ * Returns the part of a pattern before the first path segment with a wildcard. A pattern without wildcards is
+ * returned unchanged.
+ */
 export function patternRoot(pattern: string): string {
   const wildcard = pattern.search(WILDCARD);
   return wildcard < 0 ? pattern : pattern.slice(0, pattern.lastIndexOf('/', wildcard) + 1) || '.';
@@ -39,8 +42,8 @@ export function patternRoot(pattern: string): string {
 
 export interface LogLocations {
   /**
-   * The directories that a file must be in after its symbolic links are resolved. If undefined, links are
-   * followed to any location.
+   * The directories that a file must be in after its symbolic links are resolved. If undefined, only
+   * `allowedPaths` limits where a link can point.
    */
   readonly roots: readonly string[] | undefined;
   /** The paths that the worker allows (`--allow-path`). If undefined, every path is allowed. */

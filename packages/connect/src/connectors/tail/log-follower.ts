@@ -41,7 +41,7 @@ export interface LogPosition {
   /** The read position, in bytes. */
   readonly position: number;
   /**
-   * The hash that identifies the file. It is undefined if Kafka Connect's file source stored the position.
+   * The hash that identifies the file. Undefined if the position was stored by Kafka Connect's file source.
    * Such a position applies to whichever file is at the path.
    */
   readonly mark?: string | undefined;
@@ -49,7 +49,10 @@ export interface LogPosition {
   readonly midLine?: true | undefined;
 }
 
-/** The source offset of a log. The top-level position belongs to the file at the path, if there is one. */
+/**
+ * The source offset of a log. The top-level fields describe the file at the path, and are absent if there is
+ * no such file. `rotated` has the positions in the rotated files.
+ */
 export interface LogState extends Partial<LogPosition> {
   readonly rotated?: readonly LogPosition[];
 }
@@ -88,7 +91,9 @@ export class FollowedLog {
   #current: TrackedFile | undefined;
   #rotated: readonly TrackedFile[];
 
-  /** @param fromEnd skip the file's existing lines, unless `state` shows that it was read before */
+  /**
+   * @param fromEnd whether to skip the file's existing lines. It is ignored if `state` has a stored position.
+   */
   constructor(path: string, reader: LogReader, state: LogState, fromEnd: boolean) {
     this.path = path;
     this.#reader = reader;
@@ -128,8 +133,8 @@ export class FollowedLog {
   }
 
   /**
-   * Step 2: opens a file that has appeared at the path. If it is a rotated file of one of `logs`, reading
-   * resumes at the position that was reached in it.
+   * Step 2: opens a file that has appeared at the path. If one of `logs` already tracks that file as a
+   * rotated file, reading resumes at the tracked position.
    */
   async openNewFile(logs: readonly FollowedLog[]): Promise<void> {
     if (this.#current !== undefined) return;
@@ -187,8 +192,8 @@ export class FollowedLog {
   }
 
   /**
-   * Returns a rotated file with an open handle, under whichever name it now has. Returns undefined if the
-   * file cannot be found.
+   * Finds a rotated file, which might have been renamed or copied, and returns it with an open handle.
+   * Returns undefined if the file cannot be found.
    */
   async #locate(tracked: TrackedFile): Promise<TrackedFile | undefined> {
     if (tracked.file !== undefined && (await hasSameMark(tracked.file, tracked))) return tracked;
@@ -228,9 +233,10 @@ export class FollowedLog {
   }
 
   /**
-   * Reads and stores the complete lines in the next buffer of a file.
+   * Reads up to one buffer from a file, and stores the complete lines.
    *
-   * @param isFinal the file will not grow, so its last line needs no newline
+   * @param isFinal whether the file has stopped growing, so that a last line without a newline counts as
+   *   complete
    */
   async #readLines(
     tracked: TrackedFile,

@@ -93,7 +93,8 @@ function parseClient(
 ): { vhost: string | null; host: string; proxies: string | null; user: string } | undefined {
   const words = text.split(' ');
   const [first = '', second = ''] = words;
-  // Without a vhost, the second word is the ident, which is "-" or a user name.
+  // The second word is the host if the line starts with a vhost. Otherwise it is usually the ident, which is
+  // "-" or a user name.
   const isSecondWordHost = second.includes('.') || second.includes(',') || isIP(second) !== 0;
   const isForwardedForEmpty =
     second === '-' && words[2] === '-' && /^[^:]*[a-z][^:]*(?::\d+)?$/i.test(first.slice(0, 300));
@@ -116,7 +117,10 @@ function parseClient(
   };
 }
 
-/** Reads ` "text"` at the start of `text`. Returns the unescaped content and the remainder. */
+/**
+ * Reads a space and a quoted string at the start of `text`. Returns the unescaped content and the rest of
+ * `text`, or undefined if `text` does not start that way.
+ */
 function readQuoted(text: string): readonly [content: string, rest: string] | undefined {
   if (!text.startsWith(' "')) return undefined;
   for (let index = 2; index < text.length; index += text[index] === '\\' ? 2 : 1)
@@ -134,8 +138,8 @@ const ESCAPES: Readonly<Record<string, string>> = { b: '\b', n: '\n', r: '\r', t
  * nothing is lost.
  */
 function unescape(text: string): string {
-  // The repetition limit keeps the regular expression's stack small. The limit is divisible by 2, 3 and 4, so
-  // it does not split a character in a run of UTF-8 sequences of equal length.
+  // The repetition limit of 12,000 bytes keeps the regular expression's stack small. It is divisible by 2, 3
+  // and 4, so it does not split a character if all characters in the match have the same length in UTF-8.
   return text.replaceAll(/\\(["\\bnrtv])|(?:\\x[0-9a-fA-F]{2}){1,12000}/g, (escape, letter?: string) => {
     if (letter !== undefined) return ESCAPES[letter] ?? letter;
     try {

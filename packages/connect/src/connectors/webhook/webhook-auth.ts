@@ -35,7 +35,7 @@ export class OAuthClient {
   /**
    * Returns the value of the Authorization header.
    *
-   * @param refresh whether to request a new token
+   * @param refresh whether to request a new token even if one is cached
    */
   async authorization(refresh: boolean, signal: AbortSignal): Promise<string> {
     if (refresh || this.#token === undefined) this.#token = await this.#requestToken(signal);
@@ -80,8 +80,8 @@ export class OAuthClient {
   }
 }
 
-// Signs requests according to the Standard Webhooks specification, which has verification libraries in most
-// languages:
+// The rest of this file signs requests according to the Standard Webhooks specification, which has
+// verification libraries in most languages:
 //
 //     webhook-id: clicks+0+17+42
 //     webhook-timestamp: 1797768000

@@ -1,6 +1,6 @@
 // The configs of the `webhook` sink. They are the union of the configs of Aiven's and Confluent's HTTP sink
-// connectors. With `http.api.url`, Confluent's defaults apply. With `http.url` and a Java class name, Aiven's
-// defaults apply.
+// connectors. If `http.api.url` is set, Confluent's defaults apply. Otherwise, if `connector.class` is a Java
+// class name, Aiven's defaults apply.
 
 import {
   boolean,
@@ -260,8 +260,8 @@ export function replacements(config: WebhookConfig): readonly (readonly [RegExp,
 }
 
 /**
- * Defines a config for a URL with placeholders. The host cannot have a placeholder, because record data must
- * not decide where credentials are sent.
+ * Defines a config for a URL with placeholders. The host must not contain a placeholder, because record data
+ * must not decide where credentials are sent.
  */
 function urlTemplate(doc: string): ConfigKey<string> {
   return {

@@ -1,4 +1,4 @@
-// Delivers records to an HTTP receiver, and classifies its responses.
+// Delivers records to an HTTP receiver, and classifies its responses. With the default configs:
 //
 //     2xx                               delivered
 //     408, 425, 429, 5xx, no response   the receiver is unavailable: retried
@@ -93,8 +93,8 @@ export class WebhookRequests {
   }
 
   /**
-   * Groups messages into batches of one request each. Only consecutive messages are grouped, which preserves
-   * the order of the records.
+   * Groups messages into batches. Each batch is sent as one request. Only consecutive messages are grouped,
+   * which preserves the order of the records.
    */
   toBatches(messages: readonly Message[]): readonly (readonly Message[])[] {
     const batches: Message[][] = [];
@@ -156,8 +156,8 @@ function placeholderValue(
 }
 
 /**
- * The maximum length of one placeholder's value. Common servers reject a request line that is longer than
- * this.
+ * The maximum length of one placeholder's value after percent-encoding. Common servers reject a request line
+ * that is longer than this.
  */
 const MAX_URL_PART_LENGTH = 8000;
 
@@ -256,9 +256,11 @@ export class WebhookWriter implements SinkWriter {
   }
 
   /**
-   * Sends one request and records its outcome.
+   * Sends one request. If it succeeds, stores the response as the outcome of each record in `batch`.
    *
-   * @throws RecordError if a record of the batch is at fault
+   * @throws RecordError if the receiver rejects the records
+   * @throws RetriableError if the request must be retried
+   * @throws ConnectorFailure if the connector must stop
    */
   async #deliver(batch: readonly Message[], signal: AbortSignal): Promise<void> {
     const { config, oauth } = this.#options;
@@ -361,7 +363,7 @@ export class WebhookWriter implements SinkWriter {
   }
 }
 
-/** The size at which a response body is truncated. */
+/** The maximum number of bytes that are kept of a response body. */
 const MAX_RESPONSE_BYTES = 65_536;
 
 function isTransient(status: number): boolean {

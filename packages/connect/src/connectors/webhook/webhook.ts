@@ -20,8 +20,8 @@ import {
 import { WebhookRequests, WebhookWriter } from './webhook-writer.ts';
 
 /**
- * One write() call can take at least this many records, even if each request holds fewer. Offsets are
- * committed between write() calls.
+ * The lower bound of the record limit for one write() call. It applies even if each request holds fewer
+ * records. Offsets are committed between write() calls.
  */
 const MIN_RECORDS_PER_WRITE = 100;
 

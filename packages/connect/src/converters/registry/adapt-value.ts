@@ -1,5 +1,6 @@
-// Adapts a value to the registered schema that it is written with (`target`). With `use.latest.version`, that
-// schema can differ from the value's own schema (`source`), for example in the unit of a timestamp.
+// Adapts a value to `target`, the registered schema that the value is written with. With
+// `use.latest.version`, `target` can differ from `source`, the value's own schema, for example in the unit of
+// a timestamp.
 //
 // Invariants:
 // - If the source and the target use different time units, a numeric time value is converted to the target's

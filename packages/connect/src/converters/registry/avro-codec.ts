@@ -130,7 +130,7 @@ class AvroReader {
     return Math.abs(count);
   }
 
-  /** Consumes `length` bytes and returns their position. */
+  /** Consumes `length` bytes and returns the position of the first one. */
   #advance(length: number): number {
     if (length < 0 || length > this.remaining)
       throw new DataError(`Invalid Avro data: a value needs ${length} bytes, but ${this.remaining} remain.`);
@@ -184,8 +184,8 @@ export class AvroWriter {
   }
 
   /**
-   * Reserves `length` bytes and returns their position. This can replace `#bytes`, so callers must read that
-   * field only after the call.
+   * Reserves `length` bytes and returns the position of the first one. This can replace `#bytes`, so callers
+   * must read that field only after the call.
    */
   #reserve(length: number): number {
     const position = this.#length;
@@ -203,15 +203,13 @@ const UUID = /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}$/i;
 
 export interface AvroOptions {
   /**
-   * Whether the struct field for a named union branch gets the type's full name instead of its short name.
-   * Default: false.
+   * In the struct that represents a union, whether the field for a named type is named after the type's full
+   * name instead of its short name. Default: false.
    */
   readonly qualifiedUnionFields?: boolean;
   /** Whether generated schemas have `connect.*` attributes. Default: true. */
   readonly metadata?: boolean;
-  /**
-   * Whether null is replaced by the default in the value's own schema before it is written. Default: false.
-   */
+  /** Whether the encoder replaces null with the default from the value's own schema. Default: false. */
   readonly replaceNull?: boolean;
 }
 

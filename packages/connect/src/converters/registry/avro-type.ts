@@ -120,7 +120,8 @@ export class AvroSchemaParser {
   readonly #qualifiedUnionFields: boolean;
 
   /**
-   * @param qualifiedUnionFields whether the struct field for a named union branch gets the type's full name
+   * @param qualifiedUnionFields in the struct that represents a union, whether the field for a named type is
+   *   named after the type's full name instead of its short name
    */
   constructor(qualifiedUnionFields: boolean) {
     this.#qualifiedUnionFields = qualifiedUnionFields;
@@ -247,8 +248,8 @@ function scalar(kind: keyof typeof PRIMITIVES, attributes: Attributes): AvroScal
   if (type === 'bytes' && logicalType === 'decimal') {
     const digits =
       Number.isSafeInteger(precision) && (precision as number) > 0 ? (precision as number) : undefined;
-    // Confluent's converter writes precision 64 if the Connect schema has no precision. So that this value is
-    // not taken for a declared precision, `connect.parameters` takes priority over the Avro attributes.
+    // Confluent's converter writes precision 64 if the Connect schema has no precision. `connect.parameters`
+    // takes priority over the Avro attributes, so that this 64 is not mistaken for a declared precision.
     const hasConnectParameters =
       declared.name === DECIMAL && declared.parameters?.['scale'] === String(scale);
     const schema = hasConnectParameters
@@ -413,7 +414,10 @@ export function avroSchemaFor(schema: DataSchema, includeConnectAttributes = tru
 
 class AvroSchemaBuilder {
   readonly #includeConnectAttributes: boolean;
-  /** The definitions of the records so far, by name. Avro allows each name to be defined once. */
+  /**
+   * The definitions of the Avro record types that have been built so far, by name. Avro allows each name to
+   * be defined only once.
+   */
   readonly #records = new Map<string, string>();
 
   constructor(includeConnectAttributes: boolean) {
@@ -513,7 +517,10 @@ function logicalAttributes(schema: DataSchema): Record<string, unknown> {
   return { logicalType: CONNECT_LOGICAL_TYPES.entries().find(([, name]) => name === schema.name)?.[0] };
 }
 
-/** Returns a scalar's default in Avro's JSON encoding, or undefined. */
+/**
+ * Returns the schema's default in Avro's JSON encoding. Returns undefined if the schema has no default or is
+ * not a scalar.
+ */
 function defaultJson(schema: DataSchema): unknown {
   if (!hasDefault(schema) || ['array', 'map', 'struct', 'json'].includes(schema.type)) return undefined;
   const payload = toPayload(schema, getDefault(schema));

@@ -5,7 +5,7 @@ import { type DataSchema, isPlainObject } from '../../data/schema.ts';
 
 type Metadata = Pick<DataSchema, 'name' | 'version' | 'parameters'>;
 
-/** Reads the attributes of a registered type. Malformed ones are ignored. */
+/** Reads the `connect.*` attributes of a type in a registered schema. Malformed attributes are ignored. */
 export function readConnectAttributes(attributes: Readonly<Record<string, unknown>>): Metadata {
   const { 'connect.name': name, 'connect.version': version, 'connect.parameters': parameters } = attributes;
   const hasValidParameters =

@@ -160,8 +160,8 @@ const fieldIndexes = memoizeBySchema(
 
 /**
  * Returns a schema that can represent `value` exactly. That is `schema` itself if possible. Otherwise it is a
- * copy with added fields for undeclared properties, and with the type `json` for values that do not match
- * their declared type.
+ * copy in which undeclared properties become fields, null or missing values become optional, and values that
+ * do not match their declared type get the type `json`.
  *
  * @throws DataError if that takes more than MAX_WIDENINGS changes
  */
@@ -301,7 +301,8 @@ export function jsonSchemaFormat(options: JsonSchemaOptions = {}): SchemaFormat 
         new JsonSchemaReader(references, nesting).toDataSchema(document, document),
       );
       const validate = lazyValidator(registered);
-      // A schema that Kafka Connect did not generate has no logical types, so times are written as text.
+      // If Kafka Connect did not generate the registered schema, the schema has no logical types. Dates and
+      // times are then written as ISO 8601 text.
       const isGeneratedByConnect = registered.text.includes('"connect.type"');
       return {
         read(bytes) {

@@ -1,9 +1,9 @@
 // Decodes and encodes Protobuf messages with the writer's schema. protobuf-type.ts describes how Protobuf
 // types map to DataSchema. In a record, the message is preceded by the position of its type in the .proto
-// file:
+// file. The position is a count followed by that many indexes, all as zigzag varints:
 //
-//     2, 1, 0    a count and indexes, as zigzag varints: the first message inside the second message
-//     0          the first message of the file
+//     2, 1, 0    the first message inside the second message of the file
+//     0          shorthand for the first message of the file
 //
 // protobufjs parses the schema and reads and writes the wire types. Its generated decoders are not used. They
 // allocate without a limit, and they mishandle fields that have the name of a built-in JavaScript property.
@@ -55,9 +55,7 @@ export interface ProtobufOptions {
    * true.
    */
   readonly flattenUnions?: boolean;
-  /**
-   * Whether null is replaced by the default in the value's own schema before it is written. Default: false.
-   */
+  /** Whether the encoder replaces null with the default from the value's own schema. Default: false. */
   readonly replaceNull?: boolean;
 }
 
@@ -303,7 +301,7 @@ function readScalar(reader: protobuf.Reader, { type }: ProtoScalar): unknown {
   return type === 'string' ? decodeUtf8(reader.bytes()) : reader[type]();
 }
 
-/** Returns the bytes between the tags of a group. */
+/** Returns the bytes between the start tag and the end tag of a Protobuf group. */
 function readGroup(reader: protobuf.Reader, tag: number): Uint8Array {
   const start = reader.pos;
   for (;;) {
@@ -447,8 +445,8 @@ class Encoder {
 
 function adaptWellKnown(value: unknown, source: DataSchema | undefined, target: DataSchema): unknown {
   if (target.type === 'json') return toPayload(source, value, READABLE);
-  // A struct target is a VariableScaleDecimal. Its encode() also accepts a plain number, so the value needs
-  // no adaptation.
+  // A struct target is a VariableScaleDecimal. Its encode() also accepts a plain number, so a value that is
+  // not a struct needs no adaptation.
   if (target.type === 'struct' && (source?.type !== 'struct' || value === null)) return value;
   return adaptScalar(value, source, target);
 }
@@ -470,7 +468,7 @@ function writeScalar(
   const bits = type.endsWith('64') ? 64 : 32;
   if (/^(?:uint|fixed)/.test(type) && BigInt.asUintN(bits, integer) !== integer)
     throw new DataError(`The integer ${describeValue(value)} is outside the range of ${type}.`);
-  // protobufjs takes the halves of a 64-bit integer as an object.
+  // protobufjs takes a 64-bit integer as an object with the low and high 32 bits.
   const halves = { low: Number(BigInt.asIntN(32, integer)), high: Number(BigInt.asIntN(32, integer >> 32n)) };
   writer[type]((bits === 64 ? halves : Number(integer)) as number);
 }

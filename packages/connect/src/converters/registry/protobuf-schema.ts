@@ -1,7 +1,7 @@
 // Parses and generates .proto files.
 //
-// Confluent's serializers do not register Protobuf's well-known types, `google.type.*` or `confluent.*` as
-// references, so their definitions are built in.
+// Protobuf's well-known types, `google.type.*` and `confluent.*` are built into this module, because
+// Confluent's serializers do not register them as references.
 
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';

@@ -32,7 +32,7 @@ import { type DataSchema, DATE, decimalSchema, type FieldSchema, isPlainObject }
 import { originalName } from './protobuf-schema.ts';
 import type { RecordNesting } from './record-nesting.ts';
 
-// Known types are the Protobuf messages that represent a single value:
+// In this module, a "known type" is a Protobuf message type that is converted to a single value:
 //
 //     google.protobuf.Timestamp                  RFC 3339 text with up to 9 fraction digits
 //     google.protobuf.Int32Value etc.            the optional scalar
@@ -157,15 +157,15 @@ function decimal(parameters: ReadonlyMap<string, string>): KnownType {
       const { unscaled, scale } = decimalParts(
         hasFixedScale || !isNumeric(value) ? decimalValue(schema, value) : value,
       );
-      // The second field is the precision. Confluent's reader rounds the value to that precision unless it is
-      // 0.
+      // The second field is the precision. Confluent's reader rounds the value to that many digits, unless
+      // the precision is 0.
       return [bigIntToBytes(unscaled), String(unscaled).replace('-', '').length, scale];
     },
   };
 }
 
 /**
- * Returns the conversion for a message type, or undefined for an ordinary message.
+ * Returns the conversion for a known type, or undefined for an ordinary message.
  *
  * @param signature the message's full name, and the types of its fields in the order of their numbers
  * @param parameters the `confluent.field_meta` parameters of the field that has this type
@@ -247,8 +247,8 @@ export interface ProtoField {
   /** The key type, if the field is a map. */
   readonly key: ProtoScalar | undefined;
   /**
-   * The name of the struct that represents the field's oneof if oneofs are not flattened. Undefined if the
-   * field is not in a oneof.
+   * The name of the struct field that represents this field's oneof when oneofs are not flattened. Undefined
+   * if the field is not in a oneof.
    */
   readonly union: string | undefined;
 }
@@ -328,7 +328,10 @@ function metaParameters({ parsedOptions }: protobuf.Field): ReadonlyMap<string, 
   return new Map(entries.filter(isPlainObject).map(({ key, value }) => [String(key), String(value)]));
 }
 
-/** Returns the schema of one value of a field. */
+/**
+ * Returns the schema of a Protobuf scalar or message. For a repeated or map field, that is the schema of one
+ * element.
+ */
 export function toDataSchema(
   value: ProtoValue,
   flattenUnions: boolean,

@@ -42,7 +42,10 @@ export class RecordNesting {
     this.#enclosingTypes.pop();
   }
 
-  /** Counts the fields that a schema builder has expanded. */
+  /**
+   * Adds `count` to the number of fields that the schema builder has expanded. Throws if the total exceeds
+   * MAX_SCHEMA_FIELDS. expandSchema() catches that error and retries with a lower `typedDepth`.
+   */
   countFields(count: number): void {
     this.#fieldCount += count;
     if (this.#fieldCount > MAX_SCHEMA_FIELDS) throw new TooManyFields();

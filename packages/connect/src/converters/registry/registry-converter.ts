@@ -21,7 +21,10 @@ export interface Codec {
 }
 
 export interface SchemaFormat {
-  /** Creates the codec for a registered schema. If the schema is invalid, it throws an error of any type. */
+  /**
+   * Creates the codec for a registered schema. Throws if the schema is invalid. The error need not be a
+   * DataError.
+   */
   createCodec(schema: Pick<RegisteredSchema, 'text' | 'references'>): Codec;
   /**
    * Returns the text of the schema to register for a source connector's data.
@@ -77,8 +80,8 @@ export class RegistryConverter implements Converter {
         `The record does not start with the magic byte 0 and a schema id. Check that "${this.#options.part}.converter" matches the producer's serializer.`,
       );
     const id = new DataView(bytes.buffer, bytes.byteOffset).getUint32(1);
-    // Schema ids are positive int32s. For a larger id, a registry returns the same error as for a wrong URL,
-    // and that error would fail the task. Check the id here, so that only the record is rejected.
+    // Schema ids are positive int32s. For an id above that range, a registry returns the same error as for a
+    // wrong URL, and that error would fail the task. Check the id here, so that only the record is rejected.
     if (id >= 2 ** 31) throw new DataError(`The record has the invalid schema id ${id}.`);
     const codec = this.#readers.get(id, async () => this.#createCodec(await this.#registry.schema(id)));
     const body = bytes.subarray(HEADER_BYTES);

@@ -4,8 +4,9 @@
 // should not have to copy the group. A heartbeat must also stay in effect when a failed write rolls the group
 // back.
 //
-// A group's entry in the queue is a lower bound on its next deadline. Heartbeats only move session deadlines
-// later, so the entry is recomputed when it becomes due and not on every heartbeat.
+// A priority queue holds one time per group, at which that group's deadlines are checked next. Heartbeats
+// only move session deadlines later, so the queued time may be earlier than the group's next deadline. The
+// queued time is recomputed when it becomes due, not on every heartbeat.
 import { PriorityQueue } from '@moldau/primitives';
 import type { ClassicGroup } from './classic-group.ts';
 import { POSTPONE_MS } from '../member-timers.ts';
@@ -45,7 +46,10 @@ export class ClassicGroupDeadlines {
       .map(([memberId]) => memberId);
   }
 
-  /** Drops the deadlines that have been handled and schedules the group's next one. */
+  /**
+   * Drops the session deadlines that have passed or whose member has left the group. Then schedules the
+   * group's next deadline, if it has one.
+   */
   reschedule(group: ClassicGroup, nowMs: number): void {
     const sessions = this.#sessions.get(group.groupId);
     let next = Math.min(group.joinDeadline?.atMs ?? Infinity, group.syncDeadlineMs ?? Infinity);
@@ -59,7 +63,10 @@ export class ClassicGroupDeadlines {
     else this.#queue.set(group.groupId, next);
   }
 
-  /** Starts a session for each member that lacks one, such as a member restored by a rollback. */
+  /**
+   * Starts a session for each member that lacks one, such as a member restored by a rollback. Also schedules
+   * the group's join and sync deadlines.
+   */
   restore(group: ClassicGroup, nowMs: number): void {
     const sessions = this.#sessions.get(group.groupId);
     const missing: SessionStart[] = [];
@@ -72,8 +79,8 @@ export class ClassicGroupDeadlines {
   }
 
   /**
-   * Postpones the deadline of the group that is due, so that other groups' deadlines are handled first.
-   * Returns false if no group is due.
+   * If the earliest group in the queue is due, postpones that group by `POSTPONE_MS`, so that other groups'
+   * deadlines are handled first. Returns false if no group is due.
    */
   postpone(nowMs: number): boolean {
     const due = this.earliest();

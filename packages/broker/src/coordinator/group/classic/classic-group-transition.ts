@@ -27,7 +27,7 @@ export interface JoinGroupResult {
   readonly leader?: string;
   /** If true, the leader must not compute a new assignment (KIP-814). */
   readonly skipAssignment?: boolean;
-  /** All members and their protocol metadata. Sent only to the leader. */
+  /** All members and their protocol metadata. Only the leader receives this list. */
   readonly members?: readonly JoinedMember[];
 }
 
@@ -112,16 +112,16 @@ export class ClassicGroupTransition {
   }
 
   /**
-   * Responds to the member's pending JoinGroup. Returns false if it has none. The caller must clear
-   * `awaitingJoin`.
+   * Responds to the member's pending JoinGroup. Returns false if no JoinGroup is pending. The caller must
+   * clear `awaitingJoin`.
    */
   replyToJoin(member: ClassicMember, response: JoinGroupResult): boolean {
     return this.#replyTo(member.awaitingJoin, response);
   }
 
   /**
-   * Responds to the member's pending SyncGroup. Returns false if it has none. The caller must clear
-   * `awaitingSync`.
+   * Responds to the member's pending SyncGroup. Returns false if no SyncGroup is pending. The caller must
+   * clear `awaitingSync`.
    */
   replyToSync(member: ClassicMember, response: SyncGroupResult): boolean {
     return this.#replyTo(member.awaitingSync, response);

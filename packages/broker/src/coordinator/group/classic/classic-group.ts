@@ -42,13 +42,18 @@ export interface ClassicMember {
   readonly protocols: readonly MemberProtocol[];
   readonly assignment: Uint8Array;
   /**
-   * True until the member completes its first join phase. A new member cannot send heartbeats yet, so its
-   * session can expire even while its JoinGroup is pending.
+   * True until the member completes its first join phase. Unlike an established member, a new member is
+   * removed when its session expires, even while its JoinGroup is pending.
    */
   readonly isNew: boolean;
-  /** The pending JoinGroup request, which waits for the join phase to complete. */
+  /**
+   * The ID of the member's pending JoinGroup request, if any. The request waits for the join phase to
+   * complete.
+   */
   readonly awaitingJoin: ReplyId | undefined;
-  /** The pending SyncGroup request, which waits for the leader's assignment. */
+  /**
+   * The ID of the member's pending SyncGroup request, if any. The request waits for the leader's assignment.
+   */
   readonly awaitingSync: ReplyId | undefined;
 }
 
@@ -62,7 +67,10 @@ export interface ClassicMember {
 //
 // Aggregates that the protocol needs often, such as the number of waiting members, are updated incrementally.
 
-/** The overlay is merged when its size exceeds both this value and the square root of the base's size. */
+/**
+ * The overlay of changes is merged into a new base map when the overlay's size exceeds both this value and
+ * the square root of the base's size.
+ */
 const MIN_CHANGES_TO_MERGE = 16;
 
 interface Counts {
@@ -164,8 +172,9 @@ export class GroupMembers {
     const before = this.get(memberId);
     if (before === undefined) return this;
     const changes = new Map(this.#changes);
-    // Keep a removal marker only for members of the base. A member that is only in the overlay is deleted
-    // from it, because a marker would give the member its old position in the join order if it rejoined.
+    // If the member is in the base, mark it as removed in the overlay. If it is only in the overlay, delete
+    // its entry instead. A leftover entry would give the member its old position in the join order if it
+    // rejoined.
     if (this.#base.has(memberId)) changes.set(memberId, undefined);
     else changes.delete(memberId);
     return this.#next(changes, this.size - 1, recount(this.#counts, before, undefined));
@@ -276,7 +285,7 @@ export interface ClassicGroup {
   readonly pendingSync: ReadonlySet<string>;
   /** True if the group was empty when this join phase began. */
   readonly initialRebalance: boolean;
-  /** True if a member joined since the initial delay was last extended. */
+  /** True if a member has joined since the initial rebalance delay was started or last extended. */
   readonly newMemberAdded: boolean;
   readonly joinDeadline: JoinDeadline | undefined;
   /**
@@ -353,7 +362,10 @@ export function supportsProtocols(
   return protocols.some(({ name }) => group.members.countSupporting(name) === group.members.size);
 }
 
-/** Selects, by vote, a protocol that all members support. Returns undefined if they have none in common. */
+/**
+ * Selects a protocol that all members support. Each member votes for the first such protocol in its own list,
+ * and the protocol with the most votes wins. Returns undefined if the members have no protocol in common.
+ */
 export function selectProtocol(group: ClassicGroup): string | undefined {
   const members = [...group.members.values()];
   const votes = new Map<string, number>();
@@ -369,7 +381,10 @@ export function selectProtocol(group: ClassicGroup): string | undefined {
   return selected;
 }
 
-/** Returns the member's metadata for the protocol, or empty bytes if the member does not support it. */
+/**
+ * Returns the member's metadata for the protocol, or empty bytes if the member does not support that
+ * protocol.
+ */
 export const memberMetadata = (member: ClassicMember, protocolName: string | null): Uint8Array =>
   member.protocols.find(({ name }) => name === protocolName)?.metadata ?? NO_ASSIGNMENT;
 

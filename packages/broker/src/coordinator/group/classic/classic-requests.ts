@@ -61,7 +61,7 @@ export interface ClientContext {
   readonly clientHost: string;
 }
 
-/** From this version, the protocol name may be null. */
+/** From this version, the protocol name in a JoinGroup response may be null. */
 const NULLABLE_PROTOCOL_NAME_VERSION = 7;
 /** From this version on, SyncGroup must include the protocol type and name. */
 const SYNC_REQUIRES_PROTOCOL_VERSION = 5;
@@ -147,8 +147,8 @@ export function decideJoin(
 }
 
 /**
- * The longest protocol type, in characters, that the fixed memory estimate per group covers. A longer
- * protocol type is checked against the memory limit, because a group retains its protocol type even when it
+ * A protocol type of up to this many characters is covered by the fixed memory estimate per group. A longer
+ * protocol type is checked against `maxStoredBytes`, because a group retains its protocol type even when it
  * has no members.
  */
 const TYPICAL_PROTOCOL_TYPE_LENGTH = 100;
@@ -157,7 +157,8 @@ function fitsMemoryLimits(state: GroupMetadataManager, before: ClassicGroup, aft
   const length = after.protocolType === before.protocolType ? 0 : (after.protocolType?.length ?? 0);
   if (length > TYPICAL_PROTOCOL_TYPE_LENGTH && length > state.availableStoredBytes) return false;
   const growth = computeGrowth(classicGroupMemory(before), classicGroupMemory(after));
-  // A pending member ID that becomes a member counts as a new member.
+  // When a pending member ID joins, the count in `growth` does not change, because it includes pending IDs.
+  // Treat that join as adding a member anyway.
   return state.hasMemoryFor({
     ...growth,
     addsMember: growth.addsMember || after.members.size > before.members.size,

@@ -1,13 +1,12 @@
 // Handles JoinGroup for classic groups. The behaviour depends on the IDs in the request:
 //
 // - No member ID and no instance ID: from v4, the client gets a member ID and must retry with it
-//   (MEMBER_ID_REQUIRED, KIP-394). If the client disconnects before retrying, no abandoned member delays the
-//   rebalance. Clients that use older versions join immediately.
-// - An instance ID only: the client joins with a new member ID and replaces the member that held the instance
-//   ID.
-// - A member ID: a pending ID (one that was issued but not yet used) becomes a member, and an existing member
-//   rejoins.
-//
+//   (MEMBER_ID_REQUIRED, KIP-394). A client that disconnects before retrying therefore never becomes a
+//   member. Clients that use older versions join immediately.
+// - An instance ID only: the client joins with a new member ID. If another member holds the instance ID, the
+//   client replaces that member.
+// - A member ID: if the ID is pending (issued but not yet used), the client becomes a member. If the ID
+//   belongs to an existing member, that member rejoins.
 // The response is sent immediately if no rebalance is needed, and otherwise when the join phase ends.
 import type { ErrorName } from '@moldau/protocol';
 import type { Random } from '@moldau/runtime';
@@ -51,8 +50,9 @@ export function newUuid(random: Random): string {
   return `${hex.slice(0, 8)}-${hex.slice(8, 12)}-${hex.slice(12, 16)}-${hex.slice(16, 20)}-${hex.slice(20)}`;
 }
 
-// Static membership (KIP-345). A restarted client joins with its instance ID but no member ID. It replaces
-// the old member under a new member ID and inherits its assignment. The old member ID is fenced.
+// Static membership (KIP-345). A restarted client joins with its instance ID but no member ID. The client
+// gets a new member ID, replaces the old member and inherits the old member's assignment. The old member ID
+// is fenced.
 
 /** From this version on, the response can instruct the leader to skip the assignment (KIP-814). */
 const SKIP_ASSIGNMENT_VERSION = 9;
@@ -116,8 +116,8 @@ function swapMember(
 }
 
 /**
- * Completes the replacement without a rebalance. Stores the new member ID and responds with the current
- * generation.
+ * Completes the replacement of a static member without a rebalance. Stores the group with the new member ID
+ * and responds with the current generation.
  */
 function keepGeneration(
   transition: ClassicGroupTransition,
@@ -137,8 +137,8 @@ function keepGeneration(
     generationId: group.generationId,
     protocolType: group.protocolType,
     protocolName: group.protocolName,
-    // A client without KIP-814 would compute a needless assignment if it saw itself as the leader, so it gets
-    // the previous leader ID.
+    // A client that does not support KIP-814 would compute a needless assignment if it saw its own ID as the
+    // leader. Such a client therefore gets the leader ID from before the replacement.
     leader: (supportsSkipAssignment ? group.leaderId : previousLeaderId) ?? '',
     skipAssignment,
     members: skipAssignment ? joinedMembers(group) : [],
@@ -197,7 +197,8 @@ function validateJoin(transition: ClassicGroupTransition, request: JoinRequest):
 
 /**
  * Returns true if the group has capacity for the member. During a join phase, only the members that have
- * rejoined are counted. If `group.max.size` was lowered, the last members to rejoin are therefore rejected.
+ * rejoined are counted. So if `group.max.size` was lowered below the group's size, the last members to rejoin
+ * are rejected.
  */
 function acceptsJoiningMember(group: ClassicGroup, memberId: string, maxGroupSize: number): boolean {
   if (group.state === 'Empty') return true;
@@ -271,7 +272,8 @@ function rejoin(transition: ClassicGroupTransition, request: JoinRequest): void 
       rebalanceOrCompleteJoin(transition);
       return;
     case 'CompletingRebalance':
-      // An identical request probably means that the client lost the response.
+      // If the member's protocols are unchanged, the client probably lost the JoinGroup response, so send the
+      // response again.
       if (!changed) transition.reply(buildJoinResult(group, member));
       else rejoinAndRebalance(transition, member, request);
       return;

@@ -1,10 +1,11 @@
 // A compact set of names that uses about as much memory as the names did on the wire.
 //
 // A Set adds 60 bytes per entry, which is twelve times the size of a short name. That overhead matters for a
-// classic group's subscribed topics. The coordinator also computes those topics on timeouts and during
-// loading, when it cannot enforce its memory limit by rejecting a request.
-//   #text   ordersparcelspayments     sorted
-//   #ends         6      13      21
+// classic group's subscribed topics, because the coordinator also computes them on timeouts and during
+// loading. At those times, there is no request that it could reject to enforce its memory limit.
+//
+//   #text   ordersparcelspayments     the names, sorted and concatenated
+//   #ends         6      13      21   the position in #text at which each name ends
 
 /** The size of one entry of `#ends`, in bytes. */
 const END_ENTRY_BYTES = 8;

@@ -23,7 +23,10 @@ export function rebalanceOrCompleteJoin(transition: ClassicGroupTransition): voi
   else prepareRebalance(transition);
 }
 
-/** Ends the join phase once all members have joined. An initial rebalance always waits for its delay. */
+/**
+ * Ends the join phase if all members have joined. Does nothing during the initial rebalance of a previously
+ * empty group, because that rebalance waits for `group.initial.rebalance.delay.ms`.
+ */
 export function maybeCompleteJoin(transition: ClassicGroupTransition): void {
   const { group } = transition;
   if (group.state === 'PreparingRebalance' && !group.initialRebalance && allMembersJoined(group))
@@ -69,8 +72,9 @@ function failPendingSyncs(transition: ClassicGroupTransition): void {
 
 /**
  * Ends the join phase. Removes dynamic members that have not rejoined. Static members remain until their
- * sessions expire. If no members remain, the group is stored as Empty. Otherwise the coordinator responds to
- * the pending joins and waits for the leader's SyncGroup.
+ * sessions expire. If no members remain, the group is stored as Empty. If members remain but none has
+ * rejoined, the join phase is extended. Otherwise the coordinator responds to the pending JoinGroup requests
+ * and waits for the leader's SyncGroup.
  */
 function completeJoin(transition: ClassicGroupTransition): void {
   transition.update({ joinDeadline: undefined });
@@ -170,8 +174,8 @@ export function expireDeadlines(transition: ClassicGroupTransition, expiredSessi
   });
   if (expired.length > 0) {
     transition.remove(new Set(expired));
-    // As in Kafka, a session expiry (unlike a leave) ends the initial join phase if all remaining members
-    // have joined.
+    // As in Kafka, a session expiry ends the join phase if all remaining members have joined, even during the
+    // initial rebalance delay. A LeaveGroup does not cut that delay short.
     if (state === 'PreparingRebalance') {
       if (allMembersJoined(transition.group)) completeJoin(transition);
     } else if (state !== 'Empty' && transition.group.members !== members) prepareRebalance(transition);

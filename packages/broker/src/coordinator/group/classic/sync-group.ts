@@ -1,7 +1,7 @@
 // Handles SyncGroup, Heartbeat and LeaveGroup for classic groups.
 //
-// The leader's SyncGroup supplies all assignments and makes the group Stable. The generation is then stored,
-// and the members receive their assignments once the record is durable.
+// The leader's SyncGroup supplies all assignments and makes the group Stable. The coordinator then writes the
+// group's record, and the members receive their assignments once that record is durable.
 import type { ErrorName } from '@moldau/protocol';
 import type { ClassicGroupTransition, SyncGroupResult } from './classic-group-transition.ts';
 import { type ClassicGroup, findMember, isLeader, NO_ASSIGNMENT } from './classic-group.ts';
@@ -94,8 +94,8 @@ export interface ClassicHeartbeatRequest {
 }
 
 /**
- * Handles Heartbeat. Extends the member's session and reports whether it must rejoin. Never changes the
- * group.
+ * Handles Heartbeat. Extends the member's session and reports whether the member must rejoin. Never changes
+ * the group.
  */
 export function heartbeat(transition: ClassicGroupTransition, request: ClassicHeartbeatRequest): ErrorName {
   const { group } = transition;
@@ -110,12 +110,14 @@ export function heartbeat(transition: ClassicGroupTransition, request: ClassicHe
 // LeaveGroup removes one or more members and triggers a single rebalance. An administrator may identify a
 // static member by its instance ID alone.
 //
-// Unlike Kafka, the coordinator persists the departure. Otherwise a restart during the rebalance would
-// restore the member and wait for its session to expire.
+// Unlike Kafka, the coordinator writes the group's record as soon as a member leaves, unless the group is
+// large (see `MAX_STORED_MEMBERS`). Without that record, a restart during the rebalance would restore the
+// member, and the group would wait for the member's session to expire.
 
 /**
- * A departure is persisted only if the group has at most this many members. Each record lists all members, so
- * the bytes written would be quadratic in the group size if all members left one by one.
+ * The coordinator writes a record when a member leaves only if the group had at most this many members. Each
+ * record lists all members, so the bytes written would be quadratic in the group size if all members left one
+ * by one.
  */
 const MAX_STORED_MEMBERS = 100;
 

@@ -16,7 +16,10 @@ function assignRanges(
   const subscribers = new Map<string, number>();
   for (const { topicIds } of sorted)
     for (const topicId of topicIds) subscribers.set(topicId, (subscribers.get(topicId) ?? 0) + 1);
-  /** Per topic, the number of subscribers served so far and the start of the next range. */
+  /**
+   * For each topic, the number of subscribers that already have their range, and the first partition of the
+   * next range.
+   */
   const progressByTopic = new Map<string, { members: number; next: number }>();
   return new Map(
     sorted.map(({ memberId, topicIds }) => {
@@ -63,8 +66,9 @@ const compare = (left: string, right: string): number => (left < right ? -1 : le
 //                        a    b    c
 
 /**
- * The maximum number of rounds. If members have different subscriptions, one round can enable further moves
- * in the next. Two or three rounds usually suffice.
+ * The maximum number of balancing rounds of the `uniform` assignor. If members have different subscriptions,
+ * the moves of one round can make further moves possible in the next round. Two or three rounds usually
+ * suffice.
  */
 const MAX_ROUNDS = 16;
 
@@ -144,9 +148,9 @@ function balanceTopic(topicId: string, topicSubscribers: readonly MemberLoad[], 
 }
 
 /**
- * Computes each subscriber's quota: the number of the topic's partitions that it should own. If the
- * partitions do not divide evenly, the remainder goes first to subscribers that would otherwise have to give
- * up a partition.
+ * Computes each subscriber's quota: the number of the topic's partitions that the subscriber should own. If
+ * the partitions do not divide evenly, the leftover partitions go first to subscribers that would otherwise
+ * lose a partition that they already own.
  */
 function computeQuotas(topicId: string, topicSubscribers: readonly MemberLoad[], total: number): number[] {
   const owned = topicSubscribers.map((memberLoad) => memberLoad.byTopic.get(topicId)?.size ?? 0);
@@ -155,8 +159,9 @@ function computeQuotas(topicId: string, topicSubscribers: readonly MemberLoad[],
   let remaining = total;
   let filledCount = 1;
   let level = sorted[0] ?? 0;
-  // A subscriber's base load is its number of partitions of other topics. Raise the level to the next higher
-  // base load while enough partitions remain.
+  // A subscriber's base load is the number of partitions that it owns in other topics. `level` is the total
+  // load that the `filledCount` least loaded subscribers are raised to. Raise `level` to the next higher base
+  // load while enough of this topic's partitions remain.
   while (filledCount < sorted.length && remaining >= ((sorted[filledCount] ?? 0) - level) * filledCount) {
     remaining -= ((sorted[filledCount] ?? 0) - level) * filledCount;
     level = sorted[filledCount] ?? 0;

@@ -1,6 +1,6 @@
 // Turns each consumer group request into a decision: the records to write, the in-memory changes to apply and
-// the replies to send. Each function finds or creates the group, runs the protocol logic and checks the
-// memory limits.
+// the replies to send. A request that can make the group use more memory is also checked against the memory
+// limit.
 import { type DecisionContext, respondWith } from '../../runtime/coordinator-runtime.ts';
 import type { JoinRequest } from '../classic/join-group.ts';
 import type { LeaveGroupResult, LeavingMember, SyncRequest } from '../classic/sync-group.ts';
@@ -51,9 +51,10 @@ export function decideConsumerHeartbeat(
 }
 
 /**
- * Returns the heartbeat interval for the response. The interval is shortened, with jitter, if the session of
- * another member is due to expire before the next heartbeat. That other member is probably unresponsive, and
- * an earlier heartbeat lets the remaining members take over its partitions right after the expiry.
+ * Returns the heartbeat interval for the response. If a session in the group may expire before this member's
+ * next heartbeat, the interval is shortened, with jitter, so that the heartbeat arrives just after the
+ * expiry. The owner of that session is probably unresponsive, and the earlier heartbeat lets this member
+ * receive its share of the freed partitions promptly.
  */
 function nextHeartbeatIntervalMs(
   { consumerGroups }: GroupMetadataManager,
@@ -170,8 +171,9 @@ export function decideClassicLeave(
 }
 
 /**
- * Starts a transition (a set of pending changes) on the existing consumer group or on a new one. Returns an
- * error if the group neither exists nor can be created.
+ * Starts a transition (a set of pending changes) on the consumer group. If there is no such group and
+ * `isJoining` is true, the transition creates the group, or converts the classic group with this ID. Returns
+ * an error if the consumer group does not exist and cannot be created.
  */
 function beginTransition(
   state: GroupMetadataManager,

@@ -97,8 +97,9 @@ export class ConsumerGroupStore {
   }
 
   /**
-   * Returns true if the group has already been checked against this version of the topic metadata. Returns
-   * false if the records from that check were rolled back.
+   * Returns true if the group's subscriptions have already been checked against this version of the topic
+   * metadata. A check does not count if the group epoch has since been rolled back below the epoch at the
+   * time of the check.
    */
   hasCheckedMetadata(groupId: string, version: object): boolean {
     const checkedMetadata = this.#checkedMetadata.get(groupId);
@@ -107,8 +108,8 @@ export class ConsumerGroupStore {
   }
 
   /**
-   * Starts timers for the members that have none. Called after loading, and after a rollback, which can
-   * restore removed members.
+   * Starts each member's session and revocation timers, where they are needed and not already running. Called
+   * after loading, and after a rollback, which can restore removed members.
    */
   restoreTimers(nowMs: number, config: ConsumerCoordinatorConfig): void {
     for (const { groupId, members } of this.#groups.values()) {
@@ -182,8 +183,8 @@ function applyAssignment(
   if (value !== undefined)
     group.members.set(memberId, { ...(member ?? newConsumerMember(memberId)), ...value });
   else if (member !== undefined) {
-    // The member is being removed. The tombstone of its metadata record comes later in the log and deletes
-    // it.
+    // The member is being removed. Only clear its partitions here. The tombstone of the member's metadata
+    // record comes later in the log and deletes the member.
     group.members.set(memberId, { ...member, assigned: NO_PARTITIONS, revoking: NO_PARTITIONS });
   }
 }

@@ -45,11 +45,17 @@ export class ConsumerGroupTransition {
   readonly timers: TimerStart[] = [];
   /** The stored group, without this transition's changes. */
   readonly before: ConsumerGroup;
-  /** The changed members. In this overlay and the next two, an undefined value marks a removed entry. */
+  /**
+   * The changed members, by member ID. Here and in `#targets` and `#patterns`, an undefined value marks a
+   * removed entry.
+   */
   readonly #members = new Map<string, ConsumerMember | undefined>();
   readonly #targets = new Map<string, TargetPartitions | undefined>();
   readonly #patterns = new Map<string, ResolvedPattern | undefined>();
-  /** Changed owners, by topic ID and partition. An undefined value means that the partition has no owner. */
+  /**
+   * The new owner's member ID for each partition whose owner changed, keyed by topic ID and partition. An
+   * undefined value means that the partition has no owner.
+   */
   readonly #owners = new Map<string, string | undefined>();
   #epochs: GroupEpochs;
   #size: number;
@@ -143,6 +149,7 @@ export class ConsumerGroupTransition {
 
   /**
    * If the member's assignment changed, updates the member, adds a record of its assignment and returns true.
+   * Otherwise does nothing and returns false.
    */
   putAssignment(member: ConsumerMember): boolean {
     const before = this.member(member.memberId);

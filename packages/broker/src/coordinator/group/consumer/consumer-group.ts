@@ -43,8 +43,8 @@ export interface GroupEpochs {
    */
   readonly assignedAtMs: number;
   /**
-   * True if the log contains the obsolete partition metadata record that Kafka wrote before version 4.1. That
-   * record must be deleted.
+   * True if the log contains this group's ConsumerGroupPartitionMetadata record, an obsolete record type that
+   * Kafka wrote before version 4.1. The record is deleted at the next group epoch bump.
    */
   readonly hasTopicsRecord: boolean;
 }
@@ -52,7 +52,7 @@ export interface GroupEpochs {
 /** The topics that a regular expression matched. */
 export interface ResolvedPattern {
   readonly topics: readonly string[];
-  /** The metadata version that the regular expression was matched against. */
+  /** The version of the metadata image that the regular expression was matched against. */
   readonly version: number;
   readonly resolvedAtMs: number;
 }
@@ -80,7 +80,7 @@ export class ConsumerGroup {
   readonly #instances = new Map<string, string>();
 
   /**
-   * @param onResize called with the difference whenever the group's member count or memory use changes, so
+   * @param onResize called with the change in member count and in bytes whenever either may have changed, so
    *   that the caller can keep totals over all groups
    */
   constructor(groupId: string, undo: UndoLog, onResize?: (members: number, bytes: number) => void) {
@@ -127,7 +127,7 @@ export class ConsumerGroup {
     return memberId === undefined ? undefined : this.members.get(memberId);
   }
 
-  /** Whether any member subscribes to the topic. */
+  /** Whether any member subscribes to the topic, by name or by regular expression. */
   isSubscribedTo(topic: string): boolean {
     for (const { topics } of this.patterns.values()) if (topics.includes(topic)) return true;
     for (const { subscribedTopics } of this.members.values())

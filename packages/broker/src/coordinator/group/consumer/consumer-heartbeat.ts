@@ -1,10 +1,12 @@
 // Implements ConsumerGroupHeartbeat. Members use it to join (epoch 0), stay alive, change their subscription,
-// report their partitions and leave (epoch -1, or -2 for a static member that will return).
+// report their partitions and leave (epoch -1, or -2 for a static member that will return). Leaving is
+// implemented in consumer-leave.ts.
 //
-// Each heartbeat runs these steps:
+// A heartbeat from a member that is not leaving runs these steps:
 // - Find or create the member and validate its epoch.
 // - Bump the group epoch if the subscription or the topic metadata has changed.
-// - Compute a new target assignment if the current one is older than the group epoch.
+// - Compute a new target assignment if the current one is older than the group epoch and the assignment
+//   interval has passed.
 // - Reconcile the member's assignment one step towards its target.
 import {
   fencedEpochError,
@@ -99,7 +101,8 @@ export function consumerHeartbeat(
   return {
     memberId: reconciled.memberId,
     memberEpoch: reconciled.memberEpoch,
-    // A member whose assignment is about to change gets a shorter heartbeat interval.
+    // A member whose assignment is about to change gets a shorter heartbeat interval, unless it is waiting
+    // for a member that uses the classic protocol.
     heartbeatIntervalMs:
       (isReconciledTo(reconciled, transition.epochs.groupEpoch) && !isPatternUnresolved) ||
       awaitsClassicMember(transition, reconciled)
@@ -113,9 +116,9 @@ export function consumerHeartbeat(
 }
 
 /**
- * Returns true if the member is waiting for a member that uses the classic protocol to release a partition. A
- * shorter heartbeat interval would not help, because the coordinator cannot make the classic member heartbeat
- * sooner.
+ * Returns true if this member is waiting for a partition that is still owned by a classic-protocol member. A
+ * shorter heartbeat interval would not help, because the coordinator cannot make the classic-protocol member
+ * send its heartbeats sooner.
  */
 function awaitsClassicMember(
   transition: ConsumerGroupTransition,
@@ -130,8 +133,9 @@ function awaitsClassicMember(
 }
 
 /**
- * Returns true if the request sets all fields, which a member does when it joins or has lost a response. The
- * response then contains the member's full assignment.
+ * Returns true if the member is joining, or if the request sets the rebalance timeout, the subscription and
+ * the owned partitions. A member sends all of these after it has lost a response. The response then contains
+ * the member's full assignment.
  */
 const isFullRequest = (request: ConsumerHeartbeat): boolean =>
   request.memberEpoch === 0 ||
@@ -209,7 +213,8 @@ function validateMemberEpoch(member: ConsumerMember, request: ConsumerHeartbeat)
   const { memberEpoch: receivedEpoch, reported } = request;
   // A fenced member rejoins with epoch 0 and keeps its ID.
   if (receivedEpoch === 0 || receivedEpoch === member.memberEpoch) return undefined;
-  // Accept the previous epoch, because the response with the new epoch may have been lost.
+  // Accept the previous epoch, because the response with the new epoch may have been lost. This applies only
+  // if all partitions that the member reports as owned are still assigned to it.
   if (
     receivedEpoch === member.previousMemberEpoch &&
     receivedEpoch < member.memberEpoch &&
@@ -226,7 +231,9 @@ const reportsOnlyAssigned = (member: ConsumerMember, reported: TargetPartitions 
   );
 
 /**
- * Stores the member's metadata and bumps the group epoch if needed. Returns true if a subscription changed.
+ * Stores the member's metadata and the regular expression matches. Returns true if the member's subscription
+ * changed, or if the topics that match one of the group's regular expressions changed. Bumps the group epoch
+ * in those cases, and also if the metadata of the subscribed topics changed.
  */
 export function updateSubscription(
   transition: ConsumerGroupTransition,
@@ -239,8 +246,8 @@ export function updateSubscription(
   const patternChanged = getPattern(before) !== getPattern(member);
   if (patternChanged) removeUnusedPattern(transition, getPattern(before));
   const matchesChanged = applyPatterns(transition, matched);
-  // As in Kafka, if the member had no regular expression before, a new one counts as a subscription change
-  // only once it matches a topic.
+  // As in Kafka, if the member had no regular expression before, its new regular expression counts as a
+  // subscription change only once the expression matches a topic.
   const matchesNothing = (transition.pattern(getPattern(member) ?? '')?.topics.length ?? 0) === 0;
   const isPatternRelevant = patternChanged && !(getPattern(before) === undefined && matchesNothing);
   const changed = isPatternRelevant || !sameTopics(before.subscribedTopics, member.subscribedTopics);

@@ -1,5 +1,6 @@
 // Removes members from a consumer group when they leave or time out. Their partitions are released
-// immediately and reassigned on the next heartbeat of any remaining member.
+// immediately. The partitions are reassigned when a later heartbeat of a remaining member triggers a new
+// target assignment.
 import type { DecisionContext } from '../../runtime/coordinator-runtime.ts';
 import type { GroupCoordinatorConfig } from '../group-coordinator-config.ts';
 import { type GroupDecision, toDecision } from '../group-decision.ts';
@@ -40,7 +41,10 @@ export function leaveTemporarily(transition: ConsumerGroupTransition, member: Co
   });
 }
 
-/** Resets the assignment epochs to 0, so that the returning member can commit offsets with any epoch. */
+/**
+ * Sets the assignment epoch of each partition to 0. When the static member that owns the partitions rejoins,
+ * their old assignment epochs then cannot cause its offset commits to be rejected.
+ */
 export const resetAssignmentEpochs = (owned: OwnedPartitions): OwnedPartitions =>
   new Map(
     [...owned].map(([topicId, partitions]) => [
@@ -58,7 +62,7 @@ function removeMembers(transition: ConsumerGroupTransition, memberIds: ReadonlyS
   for (const member of removed) transition.removeMember(member);
   for (const pattern of new Set(removed.map(getPattern))) removeUnusedPattern(transition, pattern);
   transition.bumpEpoch(computeMetadataHash(transition));
-  // An empty group has nothing to assign.
+  // An empty group has nothing to assign, so its target assignment is up to date.
   if (transition.size === 0) transition.markTargetCurrent(0);
 }
 
@@ -103,7 +107,8 @@ export function expireMembers(
   const removed = new Set<string>();
   for (const { memberId, kind } of state.consumerGroups.timers.expired(groupId, context.monotonicMs)) {
     const member = transition.member(memberId);
-    // A rollback may have undone the revocation that started the timer.
+    // Ignore a revocation timer if the member is no longer UNREVOKED. A rollback may have undone the
+    // revocation that started the timer.
     if (member !== undefined && (kind !== 'revocation' || member.state === 'UNREVOKED'))
       removed.add(memberId);
   }

@@ -40,8 +40,8 @@ interface ClassicMemberMetadata {
 export interface CurrentAssignment {
   readonly memberEpoch: number;
   /**
-   * The epoch before `memberEpoch`. The member still sends this epoch if the response with the new one was
-   * lost.
+   * The member's epoch before its last assignment change. The member still sends this epoch if the response
+   * that carried `memberEpoch` was lost.
    */
   readonly previousMemberEpoch: number;
   readonly state: MemberState;
@@ -159,8 +159,8 @@ export interface ReconcileInput {
   readonly assignmentEpoch: number;
   readonly target: TargetPartitions;
   /**
-   * Returns true if the member subscribes to the topic. This is needed because `target` might predate a
-   * subscription change.
+   * Returns true if the member subscribes to the topic. The check is needed because `target` may have been
+   * computed before a subscription change.
    */
   readonly subscribes: (topicId: string) => boolean;
   readonly subscriptionChanged: boolean;
@@ -168,11 +168,16 @@ export interface ReconcileInput {
   readonly isTaken: (topicId: string, partition: number) => boolean;
   /** The partitions that the member reports as owned, or undefined if the request omits them. */
   readonly reported: TargetPartitions | undefined;
-  /** The member's epoch while it is revoking. Defaults to its current epoch. */
+  /**
+   * The epoch that the member gets when it enters the UNREVOKED state. By default, the member keeps its
+   * current epoch.
+   */
   readonly revokingEpoch?: number;
 }
 
-/** Returns the member with its next assignment. */
+/**
+ * Moves the member's assignment one step towards its target, if possible, and returns the resulting member.
+ */
 export function reconcile<Member extends CurrentAssignment>(member: Member, input: ReconcileInput): Member {
   const isUnchanged =
     member.state === 'STABLE'

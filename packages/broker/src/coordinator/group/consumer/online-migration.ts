@@ -1,13 +1,15 @@
-// Online migration between the classic and consumer protocols. This module upgrades and downgrades groups,
-// and serves the members of a consumer group that still use the classic protocol.
+// Online migration between the classic and consumer protocols. This module upgrades and downgrades groups. It
+// also serves classic members, which are the members of a consumer group that still use the classic protocol.
 //
-// For such a classic member, there is no group leader, and JoinGroup does not wait for the other members.
-// Each JoinGroup immediately performs one step of reconciliation towards the member's target assignment. The
+// A consumer group has no leader, and a classic member's JoinGroup does not wait for the other members. Each
+// JoinGroup immediately performs one step of reconciliation towards the member's target assignment. The
 // Heartbeat response signals when the member has to rejoin for the next step.
+//
 //   JoinGroup     reports the owned partitions in the subscription; the generation is the member epoch
 //   SyncGroup     returns the member's current assignment
 //   Heartbeat     returns REBALANCE_IN_PROGRESS while another reconciliation step is due
-// A member that does not join or sync in time is removed, as on session expiry.
+//
+// A member that does not send JoinGroup or SyncGroup in time is removed, as if its session had expired.
 import { type Codec, DecodeError, type ErrorName, Reader } from '@moldau/protocol';
 import {
   consumerProtocolAssignment,
@@ -161,7 +163,10 @@ export function classicJoin(
   };
 }
 
-/** Whether the joining member has a protocol in common with all other classic members. */
+/**
+ * Returns true if the request's protocol type is `consumer` and at least one of its protocols is supported by
+ * every classic member of the group.
+ */
 function supportsClassicProtocols(
   transition: ConsumerGroupTransition,
   { protocolType, protocols }: JoinRequest,
@@ -218,8 +223,9 @@ export function classicSync(transition: ConsumerGroupTransition, request: SyncRe
   const differs = (name: string | null, actual: string | undefined) => name !== null && name !== actual;
   if (differs(protocolType, CONSUMER_PROTOCOL_TYPE) || differs(protocolName, protocol?.name))
     return { error: 'INCONSISTENT_GROUP_PROTOCOL' };
-  // An UNREVOKED member (one that still has partitions to revoke) is not asked to rejoin yet. It first needs
-  // to receive its assignment and revoke those partitions.
+  // A member whose epoch is older than the assignment epoch must rejoin. The exception is an UNREVOKED member
+  // (one that still has partitions to revoke), which must first receive its assignment and revoke those
+  // partitions.
   if (transition.epochs.assignmentEpoch > memberEpoch && state !== 'UNREVOKED') {
     scheduleJoinTimeout(transition, member);
     return { error: 'REBALANCE_IN_PROGRESS' };
@@ -247,7 +253,7 @@ export function classicHeartbeat(transition: ConsumerGroupTransition, request: C
 function needsRejoin(transition: ConsumerGroupTransition, member: ConsumerMember): boolean {
   if (member.memberEpoch < transition.epochs.assignmentEpoch || member.state === 'UNREVOKED') return true;
   if (member.state === 'STABLE') return false;
-  // The member should rejoin once the previous owners have released all of its target partitions.
+  // The member is UNRELEASED. It should rejoin once no other member owns any of its target partitions.
   return [...eachPartition(transition.target(member.memberId))].every(
     ([topicId, partition]) =>
       hasPartition(member.assigned, topicId, partition) ||
@@ -372,8 +378,8 @@ function* failPendingRequests(classic: ClassicGroup): Generator<Reply> {
  * Returns the transition that creates the classic group, or undefined if the group must remain a consumer
  * group.
  *
- * @param removed the IDs of the members that are leaving. It is empty when called for a classic JoinGroup, in
- *   which a static member may have replaced the last consumer-protocol member.
+ * @param removed the IDs of the members that are leaving. The set is empty for a classic JoinGroup. Such a
+ *   JoinGroup causes a downgrade if the joining static member has replaced the last consumer-protocol member.
  */
 export function downgrade(
   transition: ConsumerGroupTransition,

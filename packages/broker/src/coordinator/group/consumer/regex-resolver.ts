@@ -1,12 +1,13 @@
-// Resolves the regular expressions of consumer groups to topic names, before the coordinator handles the
-// heartbeat. There can be a million topics, so matching yields to the event loop. As in Kafka, the engine is
-// RE2, which runs in linear time.
-// An expression is resolved when it is new, when topics are created or deleted, and every
+// Resolves the regular expressions of consumer groups to topic names. This happens during a heartbeat
+// request, before the coordinator handles that heartbeat. There can be a million topics, so matching yields
+// to the event loop. As in Kafka, the engine is RE2, which runs in linear time.
+//
+// An expression is resolved when it is new, after topics are created or deleted, and every
 // `group.consumer.regex.refresh.interval.ms` to pick up ACL changes.
 //
 // Kafka responds to the heartbeat first and resolves a new expression later, so the member needs another
-// heartbeat to get its partitions. Moldau does the same only if the member also subscribes to topics by name,
-// because clients expect the named topics to be assigned first.
+// heartbeat to get its partitions. Moldau defers a new expression to a later heartbeat only if the member
+// also subscribes to topics by name, because clients expect the named topics to be assigned first.
 import type { Clock } from '@moldau/runtime';
 import type { ConsumerGroupHeartbeatRequest } from '@moldau/protocol/messages/consumer-group-heartbeat';
 import { compileBoundedPattern } from '../../../resources/bounded-pattern.ts';
@@ -16,7 +17,10 @@ import { groupError, type GroupError } from '../group-error.ts';
 import type { ResolvedPattern } from './consumer-group.ts';
 import { getPattern } from './consumer-member.ts';
 
-/** Minimum time between refreshes caused by topic changes, which often arrive in bursts. */
+/**
+ * After topics are created or deleted, an expression is resolved again only if its last result is older than
+ * this. Such changes often arrive in bursts.
+ */
 const MIN_REFRESH_INTERVAL_MS = 10_000;
 /** The number of topic names to test between calls to `yieldIfNeeded`. */
 const NAMES_PER_YIELD = 100;
@@ -25,7 +29,10 @@ const MAX_CACHED_PATTERNS = 100;
 
 /** The client on whose behalf expressions are resolved. */
 export interface PatternClient {
-  /** Returns true if the client has DESCRIBE on the topic. Without that permission, a topic never matches. */
+  /**
+   * Returns true if the client has DESCRIBE on the topic. Topics that the client may not describe are left
+   * out of the matches.
+   */
   mayDescribe(topic: string): boolean;
   /** Yields to the event loop if the current time slice is used up. */
   yieldIfNeeded(): Promise<void> | undefined;
@@ -37,7 +44,7 @@ export class RegexResolver {
   readonly #topics: TopicCatalog;
   readonly #clock: Clock;
   /**
-   * The matching topic names by expression. They are valid while the catalog's `namesVersion` equals
+   * The matching topic names, keyed by expression. The entries are valid while `#topics.namesVersion` equals
    * `#version`.
    */
   readonly #matches = new Map<string, Promise<readonly string[]>>();

@@ -57,7 +57,7 @@ export function applyPatterns(
   let changed = false;
   for (const [pattern, resolved] of matched) {
     const before = transition.pattern(pattern);
-    // Another request has stored a newer result in the meantime.
+    // Skip this result if another request has stored a newer one in the meantime.
     if (before !== undefined && before.resolvedAtMs > resolved.resolvedAtMs) continue;
     if (countPatternSubscribers(transition, pattern) === 0) continue;
     if (!sameTopics(before?.topics ?? [], resolved.topics)) changed = true;
@@ -77,8 +77,9 @@ export function removeUnusedPattern(transition: ConsumerGroupTransition, pattern
 }
 
 /**
- * Computes a new target assignment if the group epoch has advanced, at most once per
- * `group.consumer.assignment.interval.ms`. Changes within the interval are picked up by a later heartbeat.
+ * Computes a new target assignment if the group epoch is newer than the assignment epoch, but at most once
+ * per `group.consumer.assignment.interval.ms`. Changes within the interval are picked up by a later
+ * heartbeat.
  */
 export function maybeUpdateTargetAssignment(transition: ConsumerGroupTransition): void {
   const { groupEpoch, assignmentEpoch, assignedAtMs } = transition.epochs;
@@ -106,8 +107,8 @@ export function maybeUpdateTargetAssignment(transition: ConsumerGroupTransition)
 }
 
 /**
- * Returns the assignor requested by the largest number of members, or the first configured assignor if no
- * member requests one.
+ * Returns the configured assignor that the largest number of members request. A tie goes to the assignor that
+ * comes earlier in the config. If no member requests an assignor, returns the first configured one.
  */
 export function preferredAssignor(group: {
   members(): Iterable<{ readonly serverAssignor: string | null }>;

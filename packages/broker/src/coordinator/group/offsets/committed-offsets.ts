@@ -8,7 +8,10 @@ export interface OffsetAndMetadata {
   /** Arbitrary text supplied by the client. */
   readonly metadata: string;
   readonly commitTimestampMs: number;
-  /** Expiry time requested by a client older than 2.1. -1 means that the broker's retention applies. */
+  /**
+   * The expiry time that results from a retention requested by a client older than Kafka 2.1. -1 means that
+   * the broker's retention applies.
+   */
   readonly expireTimestampMs: number;
   /**
    * The topic ID (base64url) at commit time. It distinguishes the topic from a later one with the same name.
@@ -36,7 +39,7 @@ export class CommittedOffsets {
   readonly #onResize: (bytes: number) => void;
   #bytes = 0;
 
-  /** @param onResize called with every change in `bytes` */
+  /** @param onResize called whenever `bytes` changes, with the difference (negative if `bytes` decreased) */
   constructor(undo: UndoLog, onResize: (bytes: number) => void = () => {}) {
     this.#undo = undo;
     this.#onResize = onResize;

@@ -27,16 +27,22 @@ export interface CommitRequest {
   readonly memberId: string;
   readonly groupInstanceId: string | null;
   readonly generationId: number;
-  /** The retention that clients before v5 may request. -1 means that the broker's retention applies. */
+  /**
+   * The offset retention that the client requested, which is possible before OffsetCommit v5. -1 means that
+   * the broker's retention applies.
+   */
   readonly retentionTimeMs: number;
   /** The requested partitions, excluding those that do not exist. */
   readonly partitions: readonly CommitPartition[];
 }
 
-/** One error per partition, in request order. */
+/** One result for each entry of the request's `partitions`, in the same order. 'NONE' means success. */
 export type CommitResult = readonly ErrorName[];
 
-/** From this version on, an unknown group returns GROUP_ID_NOT_FOUND. */
+/**
+ * From this OffsetCommit version on, a member that commits to an unknown group gets GROUP_ID_NOT_FOUND
+ * instead of ILLEGAL_GENERATION.
+ */
 const GROUP_ID_NOT_FOUND_VERSION = 9;
 
 export function commitOffsets(
@@ -122,7 +128,10 @@ function validateCommitWithoutGroup(state: GroupMetadataManager, request: Commit
   return validateNewGroup(state);
 }
 
-/** Checks the limits on creating a group. A commit to an unknown group creates it. */
+/**
+ * Checks the limits on creating a group. A commit with generation -1 creates its group if the group does not
+ * exist.
+ */
 export const validateNewGroup = (state: GroupMetadataManager): ErrorName =>
   state.groupCount >= state.config.maxGroupsPerPartition || state.availableStoredBytes <= 0
     ? 'POLICY_VIOLATION'
@@ -168,8 +177,8 @@ export type TxnCommitRequest = Pick<
 > & {
   readonly producer: TransactionalProducer;
   /**
-   * Whether the client understands GROUP_ID_NOT_FOUND. Clients before version 6 expect ILLEGAL_GENERATION for
-   * an unknown group (KIP-1319).
+   * Whether the client understands GROUP_ID_NOT_FOUND. Before TxnOffsetCommit v6, clients expect
+   * ILLEGAL_GENERATION for an unknown group (KIP-1319).
    */
   readonly supportsGroupIdNotFound: boolean;
 };
@@ -291,7 +300,7 @@ export interface DeleteTopic {
   readonly partitions: readonly number[];
 }
 
-/** One error for the whole request, or one per topic. */
+/** One error for the whole request, or one result per topic ('NONE' means success). */
 export type OffsetDeleteResult = ErrorName | readonly ErrorName[];
 
 export function deleteOffsets(

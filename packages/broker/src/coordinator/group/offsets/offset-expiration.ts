@@ -57,7 +57,10 @@ function expireClassicGroupOffsets(
   return expireGroupOffsets(state, group.groupId, expires, records);
 }
 
-/** Adds tombstones for the group's expired offsets. Returns true if the group has no offsets left. */
+/**
+ * Adds tombstones for the group's expired offsets to `records`. Returns true if all of the group's committed
+ * offsets have expired and the group has no pending offsets.
+ */
 function expireGroupOffsets(
   state: ExpirableOffsets,
   groupId: string,

@@ -1,7 +1,7 @@
 // A common view of consumer groups (KIP-848) and streams groups (KIP-1071) for offset management.
 //
-// A commit with an older member epoch is valid if the member has owned the partition since that epoch. The
-// member may not have received the new epoch yet.
+// A member might commit before it has received its new epoch. A commit with an older member epoch is
+// therefore valid if the member has owned every committed partition since that epoch.
 import type { ErrorName } from '@moldau/protocol';
 import type { CoordinatorRecord } from '../../runtime/coordinator-log.ts';
 import type { ConsumerGroup } from '../consumer/consumer-group.ts';
@@ -29,7 +29,7 @@ interface CommittingMember {
 export interface OffsetGroup {
   readonly groupId: string;
   readonly isEmpty: boolean;
-  /** Whether any member reads the topic. */
+  /** Whether any member of the group subscribes to the topic. */
   isSubscribedTo(topic: string): boolean;
   member(memberId: string): CommittingMember | undefined;
   /** Returns the tombstones that delete the group but not its offsets. */

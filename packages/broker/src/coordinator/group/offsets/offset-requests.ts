@@ -50,7 +50,7 @@ import {
 } from './offset-decisions.ts';
 import { validateOffsetFetch } from './offset-group.ts';
 
-/** From these versions on, requests identify topics by ID. */
+/** From these versions on, OffsetCommit and OffsetFetch identify topics by ID. */
 const COMMIT_BY_ID_VERSION = 10;
 const FETCH_BY_ID_VERSION = 10;
 /** From this version on, OffsetFetch can query several groups. */
@@ -170,7 +170,7 @@ async function fetchGroup(
     });
     if (typeof fetched === 'string')
       return newOffsetFetchResponseGroup({ groupId, errorCode: ErrorCode[fetched] });
-    // Kafka lists topics with unknown ids last.
+    // Like Kafka, list the topics with unknown IDs last.
     const topicResponses = [
       ...topics
         .filter((_, at) => resolvedTopics[at] !== undefined)

@@ -19,7 +19,10 @@ interface OpenTransaction {
 
 /** Estimated size of a transaction, excluding its offsets. */
 const TRANSACTION_BYTES = 300;
-/** Estimated size of a transaction's map for one group and its entry in `#producers`. */
+/**
+ * Estimated overhead of each group in a transaction: the group's offset map and the producer's entry in
+ * `#producers`.
+ */
 const GROUP_BYTES = 400;
 
 const transactionBytes = (open: OpenTransaction | undefined): number =>
@@ -84,8 +87,8 @@ export class TransactionalOffsets {
   ): void {
     let open = this.#open.get(producerId);
     if (open?.producerEpoch !== producerEpoch) {
-      // Any transaction with an older epoch has normally ended by now. If one is still open, the next marker
-      // ends it together with the new transaction.
+      // The producer's transaction from an older epoch has normally ended by now. If it is still open, its
+      // offsets are kept, and the next marker commits or aborts them together with the new offsets.
       open = { producerEpoch, offsets: open?.offsets ?? this.#newOffsets() };
       this.#open.set(producerId, open);
     }

@@ -23,15 +23,18 @@ import type { GroupShards } from '../group-shards.ts';
 import { CommitPartitions, type TopicCatalog } from '../topic-catalog.ts';
 import { type CommitResult, commitTransactionalOffsets, type TxnCommitRequest } from './offset-decisions.ts';
 
-/** From this version on, the broker adds the partition to the transaction (KIP-890). */
+/**
+ * From this TxnOffsetCommit version on, the broker adds the group's `__consumer_offsets` partition to the
+ * transaction. For older versions, it only verifies that the client has added the partition (KIP-890).
+ */
 const ADDS_PARTITION_VERSION = 5;
-/** The first version whose clients can handle COORDINATOR_LOAD_IN_PROGRESS in this response. */
+/** The first TxnOffsetCommit version whose clients can handle COORDINATOR_LOAD_IN_PROGRESS. */
 const LOADING_VERSION = 2;
-/** The first version whose clients can handle TRANSACTION_ABORTABLE. */
+/** The first TxnOffsetCommit version whose clients can handle TRANSACTION_ABORTABLE. */
 const ABORTABLE_VERSION = 4;
 /**
- * From this version on, topics are identified by ID, and clients handle STALE_MEMBER_EPOCH and
- * GROUP_ID_NOT_FOUND (KIP-1319).
+ * From this TxnOffsetCommit version on, topics are identified by ID, and clients handle STALE_MEMBER_EPOCH
+ * and GROUP_ID_NOT_FOUND (KIP-1319).
  */
 const TOPIC_IDS_VERSION = 6;
 
@@ -69,7 +72,10 @@ export async function handleTxnOffsetCommit(
   return newTxnOffsetCommitResponse({ topics });
 }
 
-/** Replaces errors that clients of this version cannot handle. */
+/**
+ * Replaces an error that clients of TxnOffsetCommit version `apiVersion` cannot handle. Returns other errors
+ * unchanged.
+ */
 function errorForVersion(apiVersion: number, error: ErrorName): ErrorName {
   if (error === 'COORDINATOR_LOAD_IN_PROGRESS' && apiVersion < LOADING_VERSION)
     return 'COORDINATOR_NOT_AVAILABLE';
@@ -131,14 +137,20 @@ const commitIf = (
     mayCommit(state) ? commitTransactionalOffsets(state, context, request) : respondWith(context, undefined),
   );
 
-/** The cast is safe because every ErrorCode has a name. */
+/** Returns the name of an error code. The cast is safe because every ErrorCode has a name. */
 const toErrorName = (code: ErrorCode): ErrorName => errorName(code) as ErrorName;
 
-/** Maps a retriable verification failure to an error that clients of all versions retry. */
+/**
+ * Maps the result of a failed verification to the error for the client. NOT_ENOUGH_REPLICAS, which signals a
+ * retriable failure, becomes an error that clients of all versions retry.
+ */
 const toVerificationError = (error: ErrorCode): ErrorName =>
   error === ErrorCode.NOT_ENOUGH_REPLICAS ? 'COORDINATOR_LOAD_IN_PROGRESS' : toErrorName(error);
 
-/** Returns the error if the append failed because the producer or the transaction coordinator is fenced. */
+/**
+ * Returns the partition's error if it rejected the append because the producer or the transaction coordinator
+ * is fenced, or because the transaction state is invalid. Returns undefined for any other failure.
+ */
 function findFencingError(error: unknown): ErrorName | undefined {
   const code = findAppendErrorCode(error);
   switch (code) {

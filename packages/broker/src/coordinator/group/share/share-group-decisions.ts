@@ -122,7 +122,10 @@ function validateMissingGroup(
       );
 }
 
-/** Whether the ID belongs to another group type. Call it only for IDs that are not share groups. */
+/**
+ * Whether `groupId` belongs to a classic, consumer or streams group. The caller must first check that it does
+ * not belong to a share group.
+ */
 export const isOtherGroupType = (state: GroupStateView, groupId: string): boolean =>
   state.classicGroup(groupId) !== undefined || state.isModernGroup(groupId);
 
@@ -183,7 +186,7 @@ export function expireShareMembers(
 
 /**
  * Starts deleting an empty group's share state for the given topics, or for all of its topics if `topicIds`
- * is undefined. Responds with the affected partitions or an error.
+ * is undefined. Responds with the partitions whose state the caller must delete, or with an error.
  */
 export function decideDeleteStateStart(
   state: GroupStateView,

@@ -395,8 +395,9 @@ export async function handleDeleteShareGroupOffsets(
 }
 
 /**
- * Deletes the share state of an empty group's topics, or of all topics if `topicIds` is undefined. Returns
- * the result for each topic that the group had state for.
+ * Deletes the share state that an empty group has for the topics in `topicIds`, or for all of its topics if
+ * `topicIds` is undefined. Returns an error code for each of those topics that had state, or one GroupError
+ * if the whole operation failed.
  */
 export async function deleteShareState(
   shards: GroupShards,
@@ -428,7 +429,10 @@ export async function deleteShareState(
   return writeError ?? outcomes;
 }
 
-/** Converts a CoordinatorError from `submit` to a GroupError. */
+/**
+ * Returns the result of `submit`. If `submit` throws a CoordinatorError, returns the corresponding GroupError
+ * instead.
+ */
 async function catchCoordinatorError<Response>(
   submit: () => Promise<Response>,
 ): Promise<Response | GroupError> {

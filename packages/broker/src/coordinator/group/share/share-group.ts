@@ -65,7 +65,10 @@ export interface ShareMember {
   /** The names of the subscribed topics, sorted and without duplicates. */
   readonly subscribedTopics: readonly string[];
   readonly memberEpoch: number;
-  /** The member's epoch before `memberEpoch`. The member may still send it if a response was lost. */
+  /**
+   * The member's epoch before `memberEpoch`. The coordinator still accepts it, because the response with the
+   * new epoch might have been lost.
+   */
   readonly previousMemberEpoch: number;
   readonly assigned: TargetPartitions;
 }
@@ -77,7 +80,10 @@ export type ShareTopics = ReadonlyMap<
 >;
 
 export interface ShareGroup extends ModernGroup<ShareMember> {
-  /** Partitions whose initialization was requested. The share coordinator may already have state for them. */
+  /**
+   * Partitions whose initialization has been requested but not yet confirmed. The share coordinator might
+   * already have state for them.
+   */
   readonly initializing: ShareTopics;
   readonly initialized: ShareTopics;
   /** The names of the topics whose state is being deleted, by topic ID. */

@@ -17,6 +17,7 @@ import type { ShareGroup, ShareMember, ShareTopics } from './share-group.ts';
 export interface ShareSubscriber {
   readonly memberId: string;
   readonly topicIds: ReadonlySet<string>;
+  /** The member's previous target assignment. */
   readonly current: TargetPartitions;
 }
 
@@ -70,8 +71,8 @@ export function assignShares(
     return leastLoaded !== undefined;
   };
   for (const load of loads) while (load.memberCount < membersPerPartition && assignToLeastLoaded(load));
-  // A member may still have no partition, because the other members kept all partitions or because
-  // subscriptions differ.
+  // A member can still be without a partition, because the other members kept all partitions or because
+  // subscriptions differ. Give such a member the subscribed partition that has the fewest members.
   for (const member of members.filter((candidate) => assignedCount(candidate) === 0)) {
     let leastLoaded: PartitionLoad | undefined;
     for (const load of loads)
@@ -105,16 +106,16 @@ export interface ShareGroupContext {
 export interface ShareGroupUpdate {
   readonly group: ShareGroup;
   readonly member: ShareMember;
-  /** The assignment to send to the member, or undefined if it is unchanged. */
+  /** The assignment to send to the member, or undefined if the member already has it. */
   readonly assigned: TargetPartitions | undefined;
   /** Subscribed partitions that must be initialized before they can be assigned. */
   readonly uninitialized: ShareTopics;
 }
 
 /**
- * For each group, the `TopicCatalog.version` at which it last needed no new assignment and no partition
- * initialization. With this cache, a heartbeat that changes nothing does not have to scan all members of the
- * group.
+ * Caches, for each group, the `TopicCatalog.version` at which the group was last found to be up to date. Up
+ * to date means that it needs neither a new assignment nor a partition initialization. With this cache, a
+ * heartbeat that changes nothing does not have to scan all members of the group.
  */
 const UP_TO_DATE_VERSIONS = new WeakMap<ShareGroup, object>();
 

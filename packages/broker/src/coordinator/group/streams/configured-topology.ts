@@ -10,9 +10,9 @@ import { status, type Status, type Topology } from './streams-group.ts';
 //
 // - A repartition topic has its configured count. If none is configured, it has as many partitions as the
 //   largest input topic of the subtopology that writes to it.
-// - Co-partitioned (joined) topics must have equal counts. Repartition topics are adjusted to match.
+// - Co-partitioned (joined) topics must have equal counts. Repartition topics without a configured count are
+//   adjusted to match.
 // - A changelog topic has one partition per task of its subtopology.
-//
 // An invalid topology produces an error. Conflicting partition counts produce a `Status` for the heartbeat
 // response instead, and no tasks are assigned until the conflict is resolved.
 
@@ -89,10 +89,12 @@ function resolveRepartitionTopics(
 }
 
 /**
- * Derives the partition counts of repartition sink topics from each subtopology's inputs. Kafka loops over
- * all subtopologies repeatedly and resolves a subtopology as soon as the partition count of one of its inputs
- * is known. This function reproduces that order with a priority queue and visits each subtopology once, which
- * avoids quadratic time.
+ * Derives the partition counts of repartition sink topics from each subtopology's inputs, and adds them to
+ * `resolved`.
+ *
+ * Kafka loops over all subtopologies repeatedly, which takes quadratic time. It resolves a subtopology's
+ * sinks as soon as the partition count of one of its inputs is known. This function uses a priority queue to
+ * resolve the subtopologies in the same order, but visits each of them only once.
  */
 function resolveSinks(
   subtopologies: Topology['subtopologies'],
@@ -174,6 +176,7 @@ export interface InternalTopic {
 }
 
 export interface Subtopology {
+  /** The number of tasks in the subtopology. */
   readonly tasks: number;
   /** Whether the subtopology has changelog topics. Only stateful subtopologies get standby tasks. */
   readonly isStateful: boolean;
@@ -183,13 +186,16 @@ export interface ConfiguredTopology {
   /** Hash of the metadata of all topics that the topology uses. */
   readonly metadataHash: bigint;
   /**
-   * The subtopologies, keyed and sorted by ID. Undefined if source topics are missing or partition counts
-   * conflict.
+   * The subtopologies, keyed and sorted by ID. Undefined if source topics are missing, partition counts
+   * conflict or the topology has too many tasks.
    */
   readonly subtopologies: ReadonlyMap<string, Subtopology> | undefined;
-  /** Partition counts of the source topics and internal topics. */
+  /**
+   * Partition counts of the source topics and internal topics, by topic name. Empty if `subtopologies` is
+   * undefined.
+   */
   readonly partitions: ReadonlyMap<string, number>;
-  /** The internal topics that do not exist yet. */
+  /** The internal topics that do not exist yet. Empty if `subtopologies` is undefined. */
   readonly missing: readonly InternalTopic[];
   /** The reason why tasks cannot be assigned yet, or undefined if they can. */
   readonly notReadyStatus: Status | undefined;

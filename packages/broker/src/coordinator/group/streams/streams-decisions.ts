@@ -286,8 +286,8 @@ export function expireStreamsTimers(
     const reassignedGroup = isGroupError(configured)
       ? after
       : maybeReassign(after, configured, createStreamsContext(state, context, groupId, false));
-    // Discard an assignment that exceeds the memory limit. The next heartbeat computes it again and returns
-    // the error to the member.
+    // Discard an assignment that exceeds the memory limit. The next heartbeat computes the assignment again
+    // and, if it still does not fit, fails with the memory limit error.
     if (state.hasMemoryFor(state.streamsGroups.growthTo(reassignedGroup))) after = reassignedGroup;
   }
   return { ...toStreamsDecision(context, before, after, [], true), replies: [] };

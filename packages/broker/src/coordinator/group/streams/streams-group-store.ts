@@ -162,7 +162,10 @@ interface OwnedLists {
   readonly warmupTasks: TaskIds[];
 }
 
-/** Only active tasks have assignment epochs, because only they commit offsets. */
+/**
+ * Converts a member's tasks to the lists that its assignment record stores. Only active tasks get assignment
+ * epochs, because only they commit offsets.
+ */
 function listTasksWithEpochs(tasks: OwnedPartitions): OwnedLists {
   const { activeTasks, standbyTasks, warmupTasks } = listTasks(tasks);
   const withoutEpochs = (ids: typeof standbyTasks): TaskIds[] =>
@@ -296,11 +299,14 @@ export const newStreamsGroupStore = (undo: UndoLog): StreamsGroupStore =>
     return bytes;
   });
 
-/** Ratio of heap size to serialized size. A string can double in size and also has object overhead. */
+/**
+ * Estimated ratio of a topology's heap size to its serialized size. On the heap, a string can take twice as
+ * many bytes and also has object overhead.
+ */
 const HEAP_EXPANSION_FACTOR = 4;
 /**
- * Estimated heap size of an object and its arrays. It is counted separately, because the serialized object
- * can be as small as three bytes.
+ * Estimated heap overhead of one object and its arrays. HEAP_EXPANSION_FACTOR does not cover this overhead,
+ * because a serialized object can be as small as three bytes.
  */
 const OBJECT_BYTES = 200;
 const SIZE_CACHE = new WeakMap<Topology | ReportedOffsets, number>();

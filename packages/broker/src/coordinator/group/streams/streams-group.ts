@@ -125,7 +125,10 @@ export interface StoredDescription {
 
 export interface StreamsGroup extends ModernGroup<StreamsMember> {
   readonly topology: Topology | undefined;
-  /** The topology epoch, if the topology's topics were valid when last checked. Otherwise -1. */
+  /**
+   * The epoch of the group's topology, if all of its topics existed with the right partition counts at the
+   * last check. -1 if that check failed.
+   */
   readonly validatedTopologyEpoch: number;
   /** The number of standby replicas used for the target assignment. A change triggers a new assignment. */
   readonly standbyReplicas: number | undefined;

@@ -75,7 +75,10 @@ export function validateStaticMember(
       );
 }
 
-/** Transfers the tasks of the instance's previous member, if any, to the joining member. */
+/**
+ * Replaces the instance's previous member, if any, with the joining member, which inherits its tasks. Returns
+ * an error if the previous member has not left.
+ */
 function withRejoinedInstance(
   group: StreamsGroup,
   memberId: string,
@@ -97,7 +100,7 @@ function withRejoinedInstance(
   return { ...group, members, targets, reportedOffsets };
 }
 
-/** Marks a member as temporarily absent. The tasks that it was revoking are released. */
+/** Marks a static member as temporarily absent. The tasks that it was revoking are released. */
 export function withAbsentMember(group: StreamsGroup, member: StreamsMember): StreamsGroup {
   // Reset the tasks' assignment epochs. The member that rejoins with this instance ID starts at epoch 0 and
   // must be able to commit offsets for these tasks.
@@ -177,12 +180,14 @@ function reconcileTasks(
 }
 
 /**
- * Returns a predicate that checks whether `self` must wait for a task to be released.
+ * Returns a predicate that checks whether a task is taken, which means that the member `self` must wait for
+ * its release.
  * - An active task is taken while it is active on another member.
  * - A task in any role is taken while another member of the same process holds it, or while `self` is
  *   revoking it.
  *
- * A task that is assigned to `self` can change roles without waiting.
+ * Being assigned to `self` does not make a task taken, so `self` does not have to release a task to change
+ * its role.
  */
 function createIsTaken(
   { members }: StreamsGroup,
@@ -214,7 +219,7 @@ export interface StreamsHeartbeat {
   /** The epoch that the member sent, or 0 if it is joining. */
   readonly memberEpoch: number;
   readonly instanceId: string | undefined;
-  /** The epoch of the endpoint information that the member has. */
+  /** The version of the endpoint mapping that the member last received (see `StreamsGroup.endpointEpoch`). */
   readonly endpointEpoch: number;
   readonly rackId: string | undefined;
   readonly clientId: string;
@@ -224,7 +229,7 @@ export interface StreamsHeartbeat {
   readonly processId: string | undefined;
   readonly userEndpoint: Endpoint | undefined;
   readonly clientTags: StreamsMember['clientTags'] | undefined;
-  /** The tasks that the member reports as owned. */
+  /** The tasks that the member reports as owned, or undefined if the request does not include them. */
   readonly reported: TargetPartitions | undefined;
   readonly taskOffsets: readonly TaskOffset[] | undefined;
   readonly taskEndOffsets: readonly TaskOffset[] | undefined;
@@ -394,8 +399,9 @@ function getOrCreateMember(
 }
 
 /**
- * Returns the group's topology, which the first member supplies. A member with an older topology remains in
- * the group and gets the STALE_TOPOLOGY status.
+ * Returns the group's topology, which the first member supplies. Returns an error if the request would change
+ * that topology, or if neither the group nor the request has one. A topology with an older epoch is not an
+ * error. Its member remains in the group and gets the STALE_TOPOLOGY status.
  */
 function resolveTopology(
   { topology }: StreamsGroup,
@@ -490,8 +496,9 @@ function maybeBumpEpoch(
 }
 
 /**
- * Computes a new target assignment if the group epoch has advanced, subject to the initial delay and the
- * assignment interval.
+ * Computes a new target assignment if the group epoch is ahead of the assignment epoch. If the initial
+ * rebalance delay or the assignment interval postpones the assignment, adds ASSIGNMENT_DELAYED to `statuses`
+ * and returns the group unchanged.
  */
 export function maybeReassign(
   group: StreamsGroup,
@@ -521,7 +528,7 @@ export function maybeReassign(
   return { ...group, targets, assignmentEpoch: groupEpoch, assignedAtMs: nowMs };
 }
 
-/** Removes members. The shutdown request is cleared when the last member is removed. */
+/** Removes members from the group. Removing the last member also clears `shutdownRequestedBy`. */
 export function removeStreamsMembers(group: StreamsGroup, memberIds: readonly string[]): StreamsGroup {
   const reportedOffsets = new Map(group.reportedOffsets);
   for (const memberId of memberIds) reportedOffsets.delete(memberId);

@@ -178,7 +178,9 @@ export const topologyTopicNames = ({
 
 export interface StreamsHeartbeatOutcome {
   readonly response: StreamsGroupHeartbeatResponse;
-  /** Internal topics to create, if the client is authorized to create them. */
+  /**
+   * The internal topics that do not exist yet. The caller creates them if the client is authorized to do so.
+   */
   readonly missing: readonly InternalTopic[];
 }
 

@@ -16,8 +16,8 @@ import { readTaskKey, taskKey, type TaskOffset, type TaskRole } from './streams-
 // processes and members, so min-heaps are used to find the least loaded ones.
 
 /**
- * A task and its assignment state. The state is stored here and not in separate maps, because there may be
- * many thousands of tasks.
+ * A task and its assignment state. For efficiency with many thousands of tasks, the state is stored in the
+ * task object instead of in separate maps.
  */
 interface Task {
   readonly subtopologyId: string;
@@ -91,8 +91,8 @@ class Workers {
   }
 
   /**
-   * Assigns the task to the least loaded process that does not have it yet. Returns the member's new task
-   * count, or undefined if every process has the task.
+   * Assigns the task to the least loaded member of the least loaded process that does not have the task yet.
+   * Returns that member's new task count, or undefined if every process has the task.
    */
   assignToLeastLoaded(task: Task, role: AssignedRole): number | undefined {
     const skipped: Process[] = [];
@@ -243,8 +243,9 @@ function rankByLocalState(
 }
 
 /**
- * Returns a member that previously held the task in `role` and can take a standby replica of it, if there is
- * one.
+ * Returns a member from `task.previousOwners[role]` that is below its quota and whose process does not have
+ * the task yet. Only the candidate that `minLoaded` picks is checked against the quota. Returns undefined if
+ * that check fails or there is no candidate.
  */
 function findStandbyCandidate(task: Task, role: AssignedRole, { perMember }: TaskQuota): Worker | undefined {
   const holder = minLoaded(
@@ -253,6 +254,10 @@ function findStandbyCandidate(task: Task, role: AssignedRole, { perMember }: Tas
   return holder !== undefined && holder.taskCount < perMember ? holder : undefined;
 }
 
+/**
+ * Picks a lightly loaded member. A later member replaces the current pick only if both its process load and
+ * its own task count are lower.
+ */
 const minLoaded = ([first, ...others]: readonly Worker[]): Worker | undefined =>
   first === undefined
     ? undefined
@@ -263,8 +268,8 @@ const minLoaded = ([first, ...others]: readonly Worker[]): Worker | undefined =>
       );
 
 /**
- * Tracks the per-member task quota. When a member reaches it, the quota is recomputed for the remaining
- * members.
+ * Tracks the per-member task quota. When a member reaches the quota, the quota is recomputed from the
+ * remaining tasks and members.
  */
 class TaskQuota {
   perMember: number;

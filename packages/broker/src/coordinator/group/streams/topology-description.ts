@@ -23,7 +23,7 @@ const DescriptionStatus = { NOT_STORED: 1, AVAILABLE: 3 } as const;
 
 /** The first version of StreamsGroupHeartbeat whose response can request the description. */
 const DESCRIPTION_VERSION = 1;
-/** How long one member has to upload the description before the coordinator requests it again. */
+/** How long the coordinator waits for a requested description before it requests the description again. */
 const REQUEST_BACKOFF_MS = 30_000;
 /** Estimated memory overhead of a node and of a string. */
 const NODE_BYTES = 300;

@@ -77,7 +77,10 @@ class CompactedRow {
     this.#wasCompacted &&= level === 2;
   }
 
-  /** False if this row is identical to the single, already compacted row that it would replace. */
+  /**
+   * True if this row must be stored. False if it is identical to the single, already compacted row that it
+   * would replace.
+   */
   get needsWrite(): boolean {
     return this.changed || this.replaces > 1 || !this.#wasCompacted;
   }
@@ -124,8 +127,8 @@ export interface CompactableRows extends OwnedPartition {
   readonly firstOffset: number;
   readonly openedMs: number;
   /**
-   * The offset up to which the log can be compacted. It is neither beyond the last stable offset nor beyond
-   * the latest saved producer snapshot.
+   * The offset up to which the log can be compacted. It is at most the last stable offset, and at most the
+   * offset of the latest saved producer snapshot.
    */
   readonly compactableEnd: number;
   readonly aborted: AbortedTransactions;
@@ -145,8 +148,8 @@ const MAX_SPANS = 100_000;
 const MAX_GROWTH = 8;
 /**
  * The maximum number of attempts per compaction. An attempt fails if the background merge of small rows
- * replaces rows while they are being compacted. Both jobs run on timers, so without immediate retries they
- * could collide every time.
+ * replaces rows while they are being compacted. Compaction and merging both run on timers, so without
+ * immediate retries they could conflict on every run.
  */
 const ATTEMPTS = 3;
 
@@ -265,9 +268,10 @@ class RowCompaction {
       mappedTo: upTo,
       endOffset: upTo,
       nowMs: this.#nowMs,
-      // After a forward clock jump, deletion uses a clock that lags the wall clock by `expiryLagMs`. A
-      // tombstone's delete horizon is stored as a wall-clock timestamp. Add the lag, so that the tombstone is
-      // still retained for the full period.
+      // After a forward clock jump, expiry is checked against a clock that lags the wall clock by
+      // `expiryLagMs`. A tombstone's delete horizon, however, is stored as a wall-clock timestamp. Add the
+      // lag to the retention time, so that the tombstone is still retained for the full
+      // `delete.retention.ms`.
       deleteRetentionMs:
         Math.max(0, this.#log.config.deleteRetentionMs) + (this.#deps.clock.expiryLagMs?.() ?? 0),
       lastOfProducer: (producerId: number) => this.#log.lastOfProducer(producerId),
@@ -323,7 +327,7 @@ class RowCompaction {
     return fullAt ?? endOffset;
   }
 
-  /** Rewrites all rows below `upTo`. Returns false if they were replaced concurrently. */
+  /** Rewrites all rows below `upTo`. Returns false if some of them were replaced concurrently. */
   async #rewrite(spans: readonly Span[], upTo: number, rules: FilterRules): Promise<boolean> {
     const { mergedMaxBytes } = this.#deps.config;
     const [first] = spans;

@@ -21,8 +21,8 @@ export interface DeletionPolicy {
    */
   graceMs(): number;
   /**
-   * Verifies that this database, and not a copy of it, owns the bucket. Returns the IDs of the objects that
-   * are safe to delete.
+   * Verifies that the bucket is owned by this database, and not by another copy of the database. Returns the
+   * IDs of the candidate objects that are safe to delete.
    */
   authorize(candidates: readonly string[]): Promise<readonly string[]>;
 }
@@ -54,7 +54,7 @@ export class GarbageCollector {
   #timer: Timer | undefined;
   #running: Promise<void> | undefined;
   #stopped = false;
-  /** Deleted partitions that had no rows in the previous run. */
+  /** The log IDs of the deleted partitions that had no rows left in the previous run. */
   #purged = new Set<number>();
 
   constructor(options: GarbageCollectorOptions) {
@@ -96,8 +96,8 @@ export class GarbageCollector {
       const candidates = await maintenance.listDeletable(limits, expiryNow(clock));
       const authorized = candidates.length === 0 ? [] : await deletion.authorize(candidates);
       if (authorized.length === 0) return;
-      // Check the candidates again. If this database became the owner of the bucket during authorization,
-      // their grace period might have restarted.
+      // Check the candidates again. If this database became the owner of the bucket during authorization, the
+      // candidates' grace period might have restarted.
       const stillDue = new Set(await maintenance.listDeletable(limits, expiryNow(clock)));
       const deletable = authorized.filter((id) => stillDue.has(id));
       if (deletable.length === 0) return;

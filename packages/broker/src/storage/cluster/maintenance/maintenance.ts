@@ -35,22 +35,31 @@ export interface Maintenance {
    * Returns the unmerged rows of the partitions and a few preceding merged rows, sorted by log ID and offset.
    */
   listUnmerged(partitions: readonly RowQuery[]): Promise<readonly UnmergedRow[]>;
-  /** Returns the bytes of the requested inline rows, in request order. */
+  /**
+   * Returns the bytes of the requested inline rows, in request order. Rows that no longer exist or are no
+   * longer inline are omitted.
+   */
   inlineBytes(
     rows: readonly { readonly logId: number; readonly baseOffset: number }[],
   ): Promise<readonly Uint8Array[]>;
-  /** Replaces several rows with one row in each partition. Safe to retry. */
+  /**
+   * For each partition in the replacement, replaces a range of consecutive rows with one new row. Safe to
+   * retry.
+   */
   replace(replacement: Replacement): Promise<ReplaceOutcome>;
   /** Marks expired intents and unreferenced objects for deletion. Returns the number of objects marked. */
   markForDeletion(limits: GcLimits): Promise<number>;
   /**
-   * Returns the objects that are due to be deleted from object storage.
+   * Returns the IDs of objects that are due to be deleted from object storage.
    *
-   * @param nowMs the grace period must have ended by this time (ms since the Unix epoch), and also by the
-   *   database's clock
+   * @param nowMs the caller's current time, in ms since the Unix epoch. An object's grace period must have
+   *   ended according to both this time and the database's clock.
    */
   listDeletable(limits: GcLimits, nowMs: number): Promise<readonly string[]>;
-  /** Records that the objects were deleted. After an object's second deletion, its row is dropped. */
+  /**
+   * Records that the objects were deleted from object storage. Each object is deleted twice (see
+   * `GcLimits.redeleteMs`). After the second deletion, its entry in the `objects` table is dropped.
+   */
   markRemoved(objects: readonly string[], limits: GcLimits): Promise<void>;
   /** Deletes up to `maxRows` rows of deleted topics. Returns false if there were none. */
   purge(maxRows: number): Promise<boolean>;
@@ -76,7 +85,10 @@ export interface Replacement {
   readonly rows: readonly ReplacingRow[];
   /** The bytes of the inline rows. */
   readonly inline: readonly Uint8Array[];
-  /** The reserved object that holds the other rows, if any. */
+  /**
+   * The ID of the object that holds the bytes of the rows that are not inline, if there are any. The ID must
+   * be reserved.
+   */
   readonly object: string | undefined;
   /**
    * The offsets of the abort markers that consumers still need. Set only by compaction, which covers a single
@@ -117,7 +129,7 @@ export interface GcLimits {
 
 const MAX_OBJECTS = 1000;
 
-/** $1: log IDs. $2: start offsets. */
+/** $1: log IDs. $2: each partition's `fromOffset`. */
 const UNMERGED: Statement = {
   name: 'log_unmerged',
   text: `
@@ -194,14 +206,16 @@ function buildReplaceSql(lock: string, extraClauses: string): string {
 }
 
 /**
- * A merge does not change the batches, so it stays correct even if leadership moves while it runs, provided
- * that the old rows still exist. It therefore takes only a `key share` lock, which does not block commits.
+ * A merge does not change the batches, so it stays correct even if leadership moves during the merge,
+ * provided that the old rows still exist. The statement therefore takes only a `key share` lock on the
+ * partition, which does not block commits.
  */
 const MERGE: Statement = { name: 'log_merge', text: buildReplaceSql('key share', '') };
 
 /**
- * Compaction changes the batches and the aborted transactions that consumers need, so it takes a stronger
- * lock that blocks leader changes. $16: the offsets of the surviving abort markers.
+ * Compaction changes the batches, and the aborted transactions that consumers need. The statement therefore
+ * takes a stronger lock than MERGE does, which blocks leader changes. $16: the offsets of the surviving abort
+ * markers.
  */
 const COMPACT: Statement = {
   name: 'log_compact',
@@ -255,7 +269,7 @@ const LIST_DELETABLE: Statement = {
 };
 
 /**
- * $1: object IDs. $2: the minimum time since the first deletion, in ms. That check prevents a late or
+ * $1: object IDs. $2: the minimum time since the first deletion, in ms. The minimum prevents a late or
  * repeated statement from being counted as the second deletion.
  */
 const MARK_REMOVED: Statement = {

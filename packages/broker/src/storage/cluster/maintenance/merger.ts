@@ -74,9 +74,11 @@ function fittingFrom(rows: Rows, from: number, { mergedMaxBytes }: MergeLimits):
 }
 
 /**
- * Chooses the rows to merge from a sequence that will never grow to `mergeMinRows` rows. Large rows are not
- * merged. The small rows before the first large row are merged if they hold more than `mergedInlineMaxBytes`
- * inline, or if the partition is idle and there are at least IDLE_MIN_ROWS of them.
+ * Chooses the rows to merge from a sequence that will never grow to `mergeMinRows` rows. Only the rows before
+ * the first large row (see `SMALL_ROW_BYTES`) are considered. They are merged in either of these cases:
+ *
+ * - Their inline bytes exceed `mergedInlineMaxBytes`.
+ * - The partition is idle, and there are at least `IDLE_MIN_ROWS` such rows.
  */
 function chooseFromShortRun(
   rows: Rows,
@@ -126,12 +128,15 @@ export function packBySize<Item extends { readonly length: number }>(
 // `readSources` reads the input rows of a merge from PostgreSQL and object storage. Rows that are close
 // together in one object are read with one request.
 
-/** Reading through a gap of up to this size is cheaper than another request. */
+/**
+ * Two rows of one object are read with one request if at most this many bytes lie between them. Reading the
+ * gap is cheaper than sending another request.
+ */
 const GAP_BYTES = 128 * 1024;
 const READ_CONCURRENCY = 4;
 /**
- * The maximum number of inline bytes per query. Parsing a PostgreSQL response blocks the event loop, so small
- * responses let commits run in between.
+ * The maximum number of inline bytes per query. Parsing a PostgreSQL response blocks the event loop, so
+ * responses are kept small to let commits run between them.
  */
 const INLINE_BYTES_PER_QUERY = 512 * 1024;
 
@@ -195,7 +200,7 @@ export interface MergeMember {
   readonly name: string;
   readonly firstOffset: number;
   readonly inactive: boolean;
-  /** An estimate of the rows committed since the last merge. */
+  /** An estimate of the number of rows committed since the last merge. */
   unmergedRows: number;
   /**
    * The number of bytes committed since the partition's last idle merge, which is a merge triggered by
@@ -349,9 +354,9 @@ export class Merger {
   }
 
   /**
-   * Merges each MergeRun, except those that contain a missing or corrupt row. Such rows are skipped from then
-   * on. Otherwise they would block all later merges of the partition, and its inline rows would pile up in
-   * PostgreSQL.
+   * Merges each MergeRun, except a run that contains a missing or corrupt row. All rows of such a run are
+   * skipped from then on. Otherwise they would block all later merges of the partition, and the partition's
+   * inline rows would accumulate in PostgreSQL.
    */
   async #mergeIntactRuns(runs: readonly MergeRun[]): Promise<void> {
     if (this.#stopped) return;

@@ -41,8 +41,8 @@ import {
 /** How many times per `intervalMs` a broker reads the database's state. */
 const POLLS_PER_INTERVAL = 6;
 /**
- * The length of the probation, in intervals. A live owner advances once per interval, so this allows for two
- * failed advances.
+ * The length of the probation, as a multiple of the head's `intervalMs`. A live owner advances once per
+ * interval, so this length allows for two failed advances.
  */
 const PROBATION_INTERVALS = 3;
 /**
@@ -52,9 +52,9 @@ const PROBATION_INTERVALS = 3;
 const ADVANCE_ATTEMPTS = 20;
 const BLOCK_ATTEMPTS = 5;
 /**
- * A generation's object can list the log end offsets of all partitions. A cluster with more partitions than
- * this lists them only in some generations, so that the bucket receives about this many offsets per
- * generation on average.
+ * A generation's object can list the log end offsets of all partitions. If a cluster has more partitions than
+ * this constant, only some generations list the offsets, so that a generation holds about this many offsets
+ * on average.
  */
 const ENDS_PER_GENERATION = 5000;
 const MAX_ENDS_GAP = 32;
@@ -72,10 +72,7 @@ export interface DisabledGuards {
    * acknowledged.
    */
   readonly acknowledged?: boolean;
-  /**
-   * If true, a promoted asynchronous standby is accepted even if some brokers did not survive to vouch for
-   * it.
-   */
+  /** If true, a promoted asynchronous standby is accepted even if some brokers have not vouched for it. */
   readonly survivorCheck?: boolean;
 }
 
@@ -99,7 +96,7 @@ export interface RunningBroker {
   /** The committed end offsets of the partitions that this process leads. */
   acknowledged(): readonly LogEnd[];
   topicName(topicId: string): string | undefined;
-  /** Reports that the database must not be used any more. Called at most once. The process must exit. */
+  /** Called at most once, when this process must stop using the database. The process must then exit. */
   onFatal(reason: Error): void;
 }
 
@@ -116,7 +113,7 @@ interface Probation {
   readonly unconfirmed: Set<string>;
   /**
    * The head's generation, and the monotonic time since which it has been unchanged. Reset to undefined when
-   * a request fails.
+   * a request to the bucket or the database fails.
    */
   watched: { readonly generation: number; readonly sinceMs: number } | undefined;
 }
@@ -130,7 +127,7 @@ export class BucketOwnership {
   /** The server instance that is known to have all data that this process acknowledged. */
   #verifiedInstance: string | undefined;
   #probation: Probation | undefined;
-  /** The database's generation, and when this process first saw it, in monotonic ms. */
+  /** The database's generation, and the monotonic time at which this process first saw that generation. */
   #seen = { generation: -1, sinceMs: 0 };
   #timer: Timer | undefined;
   #isAdvancing = false;
@@ -158,9 +155,8 @@ export class BucketOwnership {
   }
 
   /**
-   * Checks that the database is a copy, and then blocks it. Only read-only brokers can start on it
-   * afterwards.
-   *
+   * Checks that the database is a copy of the bucket's owner, and then blocks the database. Afterwards, only
+   * read-only brokers can start on it.
    * @throws OwnershipError `owner` or `takeover`, DatabaseError, ObjectStoreError
    */
   async admitReadOnly(): Promise<void> {
@@ -175,8 +171,10 @@ export class BucketOwnership {
   }
 
   /**
-   * Writes a generation and keeps advancing until `close()`. Call this after the broker has a session and
-   * before it serves clients. Any copy of the database that predates the session is then detectably stale.
+   * Writes a generation, and keeps advancing until `close()`. Call this after the broker has a session and
+   * before it serves clients. After this call, the protocol detects any copy of the database that predates
+   * the session as stale.
+   *
    * @throws OwnershipError, DatabaseError or ObjectStoreError
    */
   async start(broker: RunningBroker): Promise<void> {
@@ -200,7 +198,10 @@ export class BucketOwnership {
     return (await this.#winGeneration(candidates, false)) ?? [];
   }
 
-  /** Blocks the database because it has lost acknowledged commits. Never rejects. */
+  /**
+   * Blocks the database. Call this when the database is found to have lost acknowledged commits. Never
+   * rejects.
+   */
   async reportLoss(): Promise<void> {
     const { tables, logger } = this.#options;
     const acknowledged = this.#broker?.acknowledged() ?? [];
@@ -223,8 +224,8 @@ export class BucketOwnership {
   }
 
   /**
-   * Stops advancing. Writes one last generation, so that every backup taken before the shutdown is
-   * recognizably stale.
+   * Stops advancing. If this process was advancing, tries to write one last generation, so that the protocol
+   * detects every backup taken before the shutdown as stale.
    */
   async close(): Promise<void> {
     const wasRunning = !this.#stopped && this.#timer !== undefined;
@@ -285,8 +286,8 @@ export class BucketOwnership {
   }
 
   /**
-   * Advances until one of this call's tokens wins. Returns the deletable candidates, or undefined if no token
-   * won.
+   * Tries to advance until a token created by this call wins. Returns the candidates that may be deleted.
+   * Returns undefined during probation, or if no such token won in `ADVANCE_ATTEMPTS` attempts.
    */
   async #winGeneration(
     candidates: readonly string[],
@@ -301,7 +302,10 @@ export class BucketOwnership {
     return undefined;
   }
 
-  /** Makes one attempt to advance. Returns the deletable candidates if this call's own token won. */
+  /**
+   * Makes one attempt to advance. Returns the candidates that may be deleted if the token created by this
+   * call won, and undefined otherwise.
+   */
   async #advance(
     { state, head }: Inspection,
     candidates: readonly string[],
@@ -331,7 +335,11 @@ export class BucketOwnership {
     return Array.from(ends, (end) => ({ ...end, topic: this.#broker?.topicName(end.topicId) }));
   }
 
-  /** Compares the bucket with the database, and confirms a generation that the database has won. */
+  /**
+   * Compares the bucket's head with the database's state. If the head is a generation that the database has
+   * won but not yet confirmed, confirms it. Blocks the database and rejects if another database owns the
+   * bucket.
+   */
   async #inspect(): Promise<Inspection> {
     const { tables, generations } = this.#options;
     try {
@@ -352,8 +360,8 @@ export class BucketOwnership {
         else return { state, head, mayAdvance: await this.#checkProbation(state, head) };
       }
     } catch (error) {
-      // Restart the probation. The outage might have stopped a live owner too, so an unchanged head proves
-      // nothing.
+      // Restart the probation. The failure might also have kept a live owner from advancing, so an unchanged
+      // head would not prove that no other owner exists.
       if (this.#probation !== undefined) this.#probation.watched = undefined;
       throw error;
     }
@@ -370,8 +378,8 @@ export class BucketOwnership {
     const expected = this.#disabled.acknowledged ? [] : (this.#broker?.acknowledged() ?? []);
     if (expected.length > 0) {
       const stored = highestEnds(await tables.logEnds(true));
-      // Ignore partitions that the database lacks. Such a partition was either deleted, or its creation was
-      // lost, which the metadata log detects separately.
+      // Ignore partitions that the database lacks. Either such a partition was deleted, or the database lost
+      // its creation. The metadata log detects a lost creation separately.
       if (expected.some((end) => end.endOffset > (stored.get(partitionKey(end))?.endOffset ?? Infinity)))
         throw await this.#block(state, 'lost');
     }
@@ -386,9 +394,9 @@ export class BucketOwnership {
   /**
    * Starts or continues the probation, and returns true if this server instance is allowed to advance.
    *
-   * A physical copy of the database looks like the original after a restart or failover. But if the database
-   * is a copy, the original may still be advancing the head. A broker on a new server instance therefore
-   * watches the head first.
+   * A physical copy of the database cannot be distinguished from an original that has restarted or failed
+   * over. If the database is a copy, the original may still be advancing the head. A broker on a new server
+   * instance therefore watches the head before it advances.
    */
   async #checkProbation(state: OwnershipState, head: Generation): Promise<boolean> {
     const { tables, clock, logger } = this.#options;
@@ -411,8 +419,8 @@ export class BucketOwnership {
     if (probation.watched?.generation !== head.generation)
       probation.watched = { generation: head.generation, sinceMs: clock.monotonic() };
     if (clock.monotonic() - probation.watched.sinceMs < waitMs) return false;
-    // An asynchronous standby might lack commits made after the last generation. Only the brokers know what
-    // they acknowledged since then, so every broker has to vouch for the new instance.
+    // A promoted asynchronous standby might lack commits made after the last generation. Only the brokers
+    // know what they acknowledged since that generation, so every broker has to vouch for the new instance.
     const mayHaveLost = timeline !== head.server.timeline && !head.server.synchronous;
     if (mayHaveLost && probation.unconfirmed.size > 0 && !this.#disabled.survivorCheck)
       throw await this.#block(state, 'unproven');

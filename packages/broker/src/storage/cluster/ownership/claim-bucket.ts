@@ -10,19 +10,22 @@ import { isWrittenBy, type Generation, type Generations } from './generations.ts
 import { highestEnds, type LogEnd, type OwnershipState, type OwnershipTables } from './ownership-tables.ts';
 
 /**
- * The maximum number of attempts to write the next generation. A live owner writes one only every few
- * seconds, so it is very unlikely to win this many races in a row.
+ * The maximum number of attempts to write the next generation. A live owner writes a generation only every
+ * few seconds, so that owner is very unlikely to win this many races in a row.
  */
 const CLAIM_ATTEMPTS = 20;
 
-/** Offsets that were acknowledged and are not in the database. */
+/** A range of offsets that were acknowledged to producers but are missing from the database. */
 export interface LostRange {
   readonly topicId: string;
   readonly topic: string | undefined;
   readonly partition: number;
   /** The database's log end offset. Undefined if the database does not have the partition. */
   readonly fromOffset: number | undefined;
-  /** The highest known log end offset of the old cluster. The actual end offset might have been higher. */
+  /**
+   * The highest log end offset that the partition is known to have reached before the takeover. The actual
+   * end offset might have been higher.
+   */
   readonly toOffset: number;
 }
 
@@ -31,10 +34,16 @@ export interface TakeoverAssessment {
   readonly head: Generation | undefined;
   /** True if the database already owns the bucket, so that brokers can use it without a takeover. */
   readonly isOwner: boolean;
-  /** True only if the old cluster was shut down and the database has all data up to that shutdown. */
+  /**
+   * True only if the cluster that owns the bucket was shut down, and this database has all data up to that
+   * shutdown.
+   */
   readonly isLossless: boolean;
   readonly lost: readonly LostRange[];
-  /** The highest end offsets and leader epochs of the old cluster, by partitionKey(). */
+  /**
+   * The highest end offset and leader epoch that each partition is known to have reached before the takeover,
+   * keyed by `partitionKey()`.
+   */
   readonly known: ReadonlyMap<string, LogEnd>;
 }
 

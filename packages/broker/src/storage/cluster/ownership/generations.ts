@@ -17,7 +17,10 @@ import type { LogEnd, OwnershipState, ServerIdentity } from './ownership-tables.
  * the log end offsets (`ends`).
  */
 const KEPT_GENERATIONS = 64;
-/** Pruning waits for this many surplus generations and deletes them in one request. */
+/**
+ * Pruning waits until there are this many generations beyond `KEPT_GENERATIONS`, and then deletes them in one
+ * request.
+ */
 const PRUNE_BATCH = 32;
 const DIGITS = 16;
 /** The object store returns at most this many keys per request. */
@@ -40,8 +43,9 @@ export interface Generation {
   readonly preparedAtMs?: number | undefined;
   /**
    * The previous generation's `preparedAtMs`. Set only in the first generation after PostgreSQL restarted,
-   * failed over or was copied. Objects that were marked for deletion since that time may still be in use,
-   * because a copy of the database might have marked them while the original still owned the bucket.
+   * failed over or was copied. Objects that were marked for deletion since this time may still be in use. The
+   * reason is that this database might be a copy, which marked them while the original still owned the
+   * bucket.
    */
   readonly unownedSinceMs?: number | undefined;
   /**
@@ -54,8 +58,8 @@ export interface Generation {
 }
 
 /**
- * Returns true if the database wrote `head`, even if the writer crashed before confirming that generation in
- * the database.
+ * Returns true if `head` was written by the database whose state is `state`. This includes the case that a
+ * broker wrote `head` but has not confirmed it in the database, for example because the broker crashed.
  */
 export function isWrittenBy(head: Generation, state: OwnershipState): boolean {
   if (head.generation === state.generation) return head.token === state.token;
@@ -111,7 +115,10 @@ export class Generations {
     return [];
   }
 
-  /** Deletes all but the newest `KEPT_GENERATIONS` of the generations that the last listing found. */
+  /**
+   * Deletes all but the newest `KEPT_GENERATIONS` of the generations that the last listing found. Does
+   * nothing if fewer than `PRUNE_BATCH` generations would be deleted.
+   */
   async prune(): Promise<void> {
     if (this.#listed.length < KEPT_GENERATIONS + PRUNE_BATCH) return;
     await this.#objects.remove(this.#listed.slice(0, -KEPT_GENERATIONS));
@@ -138,8 +145,8 @@ export class Generations {
     } catch (error) {
       cause = error;
     }
-    // Report a corrupt response as a temporary error. It says nothing about ownership, so it must not stop
-    // the cluster.
+    // Report a corrupt response as a temporary error. Such a response says nothing about ownership, so it
+    // must not stop the cluster.
     throw new ObjectStoreError('UNAVAILABLE', `${this.#objects.name} returned corrupt content for ${key}.`, {
       cause,
     });

@@ -104,7 +104,7 @@ export interface OwnershipTables {
    * instance or the last takeover differs from `seen`.
    */
   block(seen: OwnershipState, reason: BlockReason, acknowledged: readonly LogEnd[]): Promise<void>;
-  /** The highest offsets that `block` has recorded since the last takeover. */
+  /** Returns each partition's highest end offset that `block` has recorded since the last takeover. */
   acknowledgedEnds(): Promise<readonly LogEnd[]>;
   /**
    * Returns the end offsets of all partitions that are not deleted.

@@ -39,9 +39,11 @@ const READ: Statement = {
 };
 
 /**
- * $1 generation, $2 instance, $3 token, $4 IDs of the objects to delete. The statement updates the row even
- * if `next_token` is already set, because only the response to a write proves that a synchronous standby has
- * that token.
+ * $1 generation, $2 server instance, $3 token, $4 IDs of candidate objects. The candidates that are marked
+ * for deletion are returned as `deletable`.
+ *
+ * The statement updates the row even if `next_token` is already set, because only the response to a write
+ * proves that a synchronous standby has that token.
  */
 const PREPARE: Statement = {
   name: 'ownership_prepare',
@@ -93,8 +95,8 @@ const ACKNOWLEDGED: Statement = {
 };
 
 /**
- * $1: whether to also read the journal, the table that holds the newest commits. Both tables are read in one
- * statement, so a commit that is being moved from the journal to its partitions cannot be missed.
+ * $1: whether to also read the journal, the table that holds the newest commits. `partitions` and `journal`
+ * are read in one statement, so a commit that is being moved out of the journal cannot be missed.
  */
 const LOG_ENDS: Statement = {
   name: 'ownership_log_ends',
@@ -116,7 +118,7 @@ const SESSIONS: Statement = {
 
 /**
  * $1 generation, $2 token. Also restarts the grace period of objects that are marked for deletion, because
- * backups of the old cluster might still reference objects that this database marked long ago.
+ * backups of the cluster that owned the bucket before the takeover might still reference those objects.
  */
 const FINISH_TAKEOVER: Statement = {
   name: '',

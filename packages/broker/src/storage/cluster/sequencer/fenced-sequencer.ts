@@ -58,7 +58,10 @@ import type {
 //   between them.
 // - An end offset is reported only once the data before it is as durable as an acknowledged write.
 
-/** The number of bytes to prefetch per poll, across all partitions. The rest is fetched on demand. */
+/**
+ * The maximum number of bytes to prefetch per poll, across all partitions. Rows beyond this limit are fetched
+ * on demand.
+ */
 const PREFETCH_BYTES = 4 * 1024 * 1024;
 
 interface PendingRow extends CommitRow, JournalPosition {
@@ -69,9 +72,11 @@ type Tables = Pick<SequencerTables, 'follow' | 'readJournalBytes' | 'awaitReplic
 
 export class FollowedJournal {
   readonly #tables: Tables;
-  /** By log ID: the rows that were still in the journal at the last poll, in offset order. */
+  /**
+   * Each partition's rows that were still in the journal at the last poll, in offset order. Keyed by log ID.
+   */
   #rows: ReadonlyMap<number, readonly PendingRow[]> = new Map();
-  /** By writer: the last fencing token seen. */
+  /** The fencing token of the last journal commit seen from each writer. Keyed by writer ID. */
   #fencingTokens: ReadonlyMap<string, number> = new Map();
   #ends: ReadonlyMap<number, OffsetRange> = new Map();
 
@@ -85,8 +90,8 @@ export class FollowedJournal {
    * @throws DatabaseError
    */
   async poll(logIds: readonly number[]): Promise<ReadonlyMap<number, OffsetRange>> {
-    // If a partition was added, read the whole journal again. Commits seen earlier may contain rows of that
-    // partition.
+    // If `logIds` includes a partition that the last poll did not cover, read the journal from the start
+    // again. Commits that earlier polls have already seen may contain rows of that partition.
     const hasNewPartition = logIds.some((logId) => !this.#rows.has(logId));
     const fencingTokens = new Map(hasNewPartition ? [] : this.#fencingTokens);
     const { materialized, commits } = await this.#tables.follow(logIds, fencingTokens);
@@ -161,7 +166,7 @@ export class FollowedJournal {
 
 interface CachedPartition extends HeldPartition {
   nextOffset: number;
-  /** The fencing token at the time PostgreSQL returned this state. */
+  /** The writer's fencing token at the time PostgreSQL returned this state. */
   readonly fencingToken: number;
 }
 
@@ -171,7 +176,10 @@ export class FencedSequencer implements Sequencer {
   readonly #held = new Map<number, CachedPartition>();
   /** This writer's current fencing token, or undefined while it is unknown. */
   #fencingToken: number | undefined;
-  /** The fencing token at the last `claim` call. */
+  /**
+   * The writer's fencing token as of the last `claim` call or, before any such call, as of the first
+   * successful `open`. It is -1 until then.
+   */
   #lastClaimToken = -1;
   readonly #followed: FollowedJournal;
   readonly materializer: JournalMaterializer;
@@ -246,8 +254,8 @@ export class FencedSequencer implements Sequencer {
         ? [group.heads, group.rows]
         : [group.heads.filter((head) => !isRejected(head)), group.rows.filter((row) => !isRejected(row))];
     const write = { rows, objects, bytes: Buffer.concat(group.inline) };
-    // The current token is unknown until the response arrives, because the commit increments it only if it
-    // succeeds.
+    // The writer's fencing token is unknown until the response arrives, because PostgreSQL increments the
+    // token only if the commit succeeds.
     this.#fencingToken = undefined;
     try {
       const { done, lostObjects } = await this.#tables.commit(this.#writer, fencingToken, write);

@@ -104,7 +104,10 @@ export function toStoredRow(row: CommitRow, bytes: Uint8Array | undefined): Stor
 // objects are unchanged. A run's bytes normally stay inline. Alternatively, the caller uploads all large runs
 // together as one new object.
 
-/** The size limit of an inline row. Inline rows are kept small because they are always read in full. */
+/**
+ * The size at which a run of inline rows is split. Inline rows are kept small because they are always read in
+ * full.
+ */
 const INLINE_ROW_BYTES = 256 * 1024;
 
 /**
@@ -144,7 +147,10 @@ export interface JournalRun {
   readonly buffers: Uint8Array[];
 }
 
-/** Groups one writer's entries, given in fencing token order, into runs sorted by log ID and offset. */
+/**
+ * Groups the rows of one writer's journal entries into runs, sorted by log ID and offset. `entries` must be
+ * in fencing token order.
+ */
 export function groupIntoRuns(entries: readonly JournalEntry[], maxBytes = INLINE_ROW_BYTES): JournalRun[] {
   const runs: JournalRun[] = [];
   const lastRuns = new Map<number, JournalRun>();

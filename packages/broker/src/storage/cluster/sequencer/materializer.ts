@@ -27,8 +27,8 @@ import {
 import type { SequencerTables } from './sequencer-tables.ts';
 
 /**
- * The bytes that each row counts towards `materializeBytes`, in addition to its inline bytes. A row in object
- * storage counts for more, because it cannot be combined with other rows.
+ * Each row counts this many bytes towards `materializeBytes`, in addition to its inline bytes. A row whose
+ * bytes are in object storage has a higher overhead, because it cannot be combined with other rows.
  */
 const INLINE_ROW_OVERHEAD = 100;
 const OBJECT_ROW_OVERHEAD = 1000;
@@ -38,8 +38,9 @@ const OBJECT_ROW_OVERHEAD = 1000;
  */
 const FULL_FACTOR = 3;
 /**
- * After a wasted upload, this many materializations skip the upload. An upload is wasted if its entries were
- * materialized inline in the meantime, because object storage is slow or readers constantly need the rows.
+ * After a wasted upload, the next `UPLOADS_TO_SKIP` background materializations do not upload. An upload is
+ * wasted if its entries were materialized inline while it was in progress. That happens if object storage is
+ * slow or if readers constantly need the rows.
  */
 const UPLOADS_TO_SKIP = 8;
 
@@ -86,16 +87,21 @@ export class JournalMaterializer {
     return this.#bytes >= FULL_FACTOR * this.#options.config.materializeBytes;
   }
 
-  /** Tracks a commit of this process. */
+  /**
+   * Remembers a successful commit of this process until it is materialized. Starts a background
+   * materialization once the remembered commits reach `materializeBytes`.
+   */
   track(entry: JournalEntry): void {
     this.#addEntry(entry);
-    // Ignore a failure here. The materialization is retried later, at the latest by the next read.
+    // Ignore a failure here. The materialization is retried later, at the latest by the next read that needs
+    // these rows.
     if (this.#bytes >= this.#options.config.materializeBytes && this.#backgroundRun === undefined)
       this.materializeInBackground().catch(() => {});
   }
 
   /**
-   * Materializes this process's commits so far.
+   * Materializes the commits that this process has made so far, without uploading anything.
+   *
    * @throws DatabaseError or LogError, like the other materialize methods
    */
   materializeOwn(): Promise<void> {
@@ -148,7 +154,10 @@ export class JournalMaterializer {
     }
   }
 
-  /** Stops waiting for uploads. The entries stay in the journal for the next leader. */
+  /**
+   * Stops waiting for an in-flight upload, and starts no further uploads. Unmaterialized entries stay in the
+   * journal for the next leader.
+   */
   stop(): void {
     this.#stopped = true;
     this.#abandonUpload?.();

@@ -191,12 +191,12 @@ interface AbortedRow {
   readonly last_stable_offset: number;
 }
 
-/** The approximate size limit of one journal read. */
+/** The approximate maximum number of bytes that one `journal` call returns. */
 const JOURNAL_BYTES = 8 * 1024 * 1024;
 
 export class PostgresSequencer implements SequencerTables {
   readonly #database: Database;
-  /** A dedicated connection, so that commits never wait for the pool. */
+  /** A dedicated connection for commits, so that they never wait for a connection from the pool. */
   readonly #commits: Queries & { close(): void };
 
   constructor(database: Database) {

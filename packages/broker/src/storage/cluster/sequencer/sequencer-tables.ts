@@ -31,7 +31,10 @@ export interface SequencerTables extends Omit<Sequencer, 'open' | 'claim' | 'com
    * partitions had a writer before, which means that nothing was ever committed to them.
    */
   assign(writer: string, requested: readonly PartitionToOpen[]): Promise<boolean>;
-  /** Claims partitions that are assigned to this writer and returns their state. */
+  /**
+   * Renews the claims of the requested partitions that are assigned to this writer, and returns the state of
+   * those partitions.
+   */
   open(writer: string, requested: readonly PartitionToOpen[]): Promise<OpenResult>;
   /** Advances the writer's fencing token, so that no commit sent earlier can still succeed. */
   advanceFencingToken(writer: string): Promise<void>;
@@ -45,11 +48,13 @@ export interface SequencerTables extends Omit<Sequencer, 'open' | 'claim' | 'com
   journalEnds(): Promise<readonly JournalPosition[]>;
   /** Returns a page of the writer's oldest journal entries, in order, up to and including `upTo`. */
   journal(upTo: JournalPosition): Promise<readonly JournalEntry[]>;
-  /** Atomically replaces journal entries with rows. */
+  /** Atomically replaces journal entries with rows of the `batches` table. */
   materialize(materialization: Materialization): Promise<MaterializeOutcome>;
   /**
-   * Returns a consistent snapshot of the partitions' materialized ranges and of the journal commits after the
-   * given fencing tokens.
+   * Returns each partition's materialized offset range, and the new journal commits of the partitions'
+   * writers. Both come from one database snapshot.
+   *
+   * @param fencingTokens the last fencing token seen from each writer. Only later commits are returned.
    */
   follow(logIds: readonly number[], fencingTokens: ReadonlyMap<string, number>): Promise<FollowResult>;
   /**

@@ -29,13 +29,13 @@ import type { EpochEntry } from '../../leader-epoch-cache.ts';
 
 export interface Sequencer {
   /**
-   * Claims the partitions for their leader epochs and returns their state. An element is undefined if the
-   * epoch does not match or the topic was deleted.
+   * Renews the claim of each partition in the requested leader epoch, and returns the partitions' state. An
+   * element is undefined if the epoch does not match or the topic was deleted.
    */
   open(requested: readonly PartitionToOpen[]): Promise<readonly (OpenedPartition | undefined)[]>;
   /**
-   * Returns the state of the partitions without claiming them. An element is undefined if the partition does
-   * not exist.
+   * Returns the state of the partitions without changing their claims. An element is undefined if the
+   * partition does not exist.
    */
   describe(requested: readonly PartitionToFollow[]): Promise<readonly (FollowedPartition | undefined)[]>;
   /**
@@ -44,7 +44,7 @@ export interface Sequencer {
    * process polls, and calls must not overlap.
    */
   follow(logIds: readonly number[]): Promise<ReadonlyMap<number, OffsetRange>>;
-  /** Returns true if the partition is still in this leader epoch. */
+  /** Returns true if the partition still exists and its leader epoch still equals `partition.leaderEpoch`. */
   isLeader(partition: OwnedPartition): Promise<boolean>;
   /** Renews the claims and returns them by log ID. Partitions that another process now leads are omitted. */
   claim(requested: readonly OwnedPartition[]): Promise<ReadonlyMap<number, Claim>>;
@@ -66,8 +66,8 @@ export interface Sequencer {
    */
   saveSnapshots(snapshots: readonly SnapshotToSave[]): Promise<void>;
   /**
-   * Returns the saved aborted transactions with markers in [fromOffset, endOffset). Stops after the first one
-   * whose last stable offset reaches `upToOffset`.
+   * Returns the saved aborted transactions with markers in [fromOffset, endOffset), in marker order. Stops
+   * after the first transaction whose last stable offset is at least `upToOffset`.
    */
   aborted(
     logId: number,
@@ -151,7 +151,7 @@ export interface FollowedPartition extends OffsetRange {
 
 export interface OpenedPartition extends Claim, FollowedPartition {}
 
-/** The state derived from all batches below `offset`. */
+/** A partition's producer state and leader epochs, as derived from all batches below `offset`. */
 export interface Snapshot {
   readonly logId: number;
   readonly offset: number;
@@ -199,8 +199,8 @@ export interface CommitOutcome {
   /** The IDs of objects whose reservation is no longer valid. If there are any, nothing was committed. */
   readonly lostObjects: readonly string[];
   /**
-   * Log IDs of the partitions that were rejected because their epoch, claim or offset did not match. All
-   * other partitions were committed.
+   * The log IDs of the partitions that were rejected, for example because their epoch, claim or offset did
+   * not match. All other partitions were committed.
    */
   readonly rejected: readonly number[];
 }

@@ -12,8 +12,8 @@ import type { Statement } from '../../postgres/database.ts';
 import { FENCED_TOKEN } from '../../postgres/schema.ts';
 
 /**
- * The timeout of a commit. It is needed because a connection can die silently. After the timeout, the writer
- * determines the commit's outcome on another connection.
+ * The timeout of a commit. It is needed because a connection can fail without being closed. After the
+ * timeout, the writer uses another connection to determine the commit's outcome.
  */
 const COMMIT_TIMEOUT_MS = 5_000;
 
@@ -83,8 +83,8 @@ export const DESCRIBE: Statement = {
 };
 
 /**
- * Returns each partition's materialized range and its writer's new commits. $1 log IDs, $2 writers, $3 the
- * last fencing token seen for each writer.
+ * Returns the offset range of each partition's materialized rows, and the new journal commits of the
+ * partitions' writers. $1 log IDs, $2 writers, $3 the last fencing token seen for each writer.
  */
 export const FOLLOW: Statement = {
   name: 'log_follow',
@@ -99,7 +99,7 @@ export const FOLLOW: Statement = {
     cross join lateral (select * from journal where writer = f.writer and turn > coalesce(seen.turn, -1) order by turn) as j`,
 };
 
-/** Per range: $1 writer, $2 fencing token, $3 position, $4 length. */
+/** Arrays with one element per requested byte range: $1 writer, $2 fencing token, $3 position, $4 length. */
 export const READ_JOURNAL_BYTES: Statement = {
   name: 'log_noted',
   text: `
@@ -190,8 +190,8 @@ export const JOURNAL_ENDS: Statement = {
 };
 
 /**
- * $1 writer, $2 last fencing token to return, $3 size limit. Each encoded row of a commit counts as an extra
- * 1 KB towards the limit, to account for the time needed to materialize it.
+ * $1 writer, $2 last fencing token to return, $3 size limit in bytes. Each encoded row of a commit counts as
+ * an extra 1 KB towards the limit, to account for the time needed to materialize the row.
  */
 export const JOURNAL: Statement = {
   name: 'log_journal',
@@ -360,9 +360,9 @@ export const FIND_MAX_TIMESTAMP: Statement = {
 };
 
 /**
- * $1 log ID, $2 leader epoch, $3 new start offset. Deletes any rows below the start offset, even if the start
- * offset is unchanged. The aborted transactions of those rows are kept until the next call, because a fetch
- * that has just read the rows still needs them.
+ * $1 log ID, $2 leader epoch, $3 new start offset. Deletes any rows below $3, even if the start offset is
+ * unchanged. The aborted transactions of the deleted rows are kept until this statement runs again, because a
+ * fetch that has just read those rows still needs the transactions.
  */
 export const MOVE_START: Statement = {
   name: 'log_move_start',

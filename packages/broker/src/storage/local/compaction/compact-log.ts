@@ -191,8 +191,8 @@ class CleanedSegmentWriter {
   }
 
   /**
-   * Runs a write and classifies its error. A full disk only aborts the compaction. Any other error stops the
-   * storage engine, unless the log has been closed or removed.
+   * Runs a write and classifies its error. A full disk aborts the compaction but does not stop the storage
+   * engine. Any other error stops the engine, unless the log has been closed or removed.
    */
   async #runWrite(work: () => Promise<void>): Promise<void> {
     try {
@@ -209,9 +209,9 @@ class CleanedSegmentWriter {
 // avoids many small files.
 //
 // A source segment is appended only if it would fit even uncompacted, because its compacted size is known
-// only after reading it. The segments that are already in the output count with their compacted size. Kafka
-// counts them with their uncompacted size, so Kafka merges the same segments one compaction later.
-//
+// only after reading it. For the source segments that are already in the output, `canMerge` uses the
+// compacted size. Kafka uses the uncompacted size, so it needs one more compaction to merge the same
+// segments.
 // Invariants: a merged segment respects the segment and index size limits, and its relative offsets fit in 31
 // bits.
 
@@ -339,8 +339,8 @@ class LogCompaction {
         mappedTo,
         endOffset,
         nowMs: this.#nowMs,
-        // The delete horizon is a wall-clock timestamp. `nowMs` may lag behind the wall clock, so add that
-        // lag.
+        // The delete horizon is computed as `nowMs + deleteRetentionMs` and must be a wall-clock timestamp.
+        // `nowMs` may lag behind the wall clock, so add that lag here.
         deleteRetentionMs:
           Math.max(0, log.config.deleteRetentionMs) + (log.context.clock.expiryLagMs?.() ?? 0),
         lastOfProducer: (producerId) => log.lastOfProducer(producerId),
@@ -365,8 +365,9 @@ class LogCompaction {
   }
 
   /**
-   * Waits for a checkpoint that covers all sealed segments and allows gaps below `endOffset`. Returns the
-   * offset at which the checkpointed sealed segments end.
+   * Waits for a checkpoint that covers all sealed segments and allows offset gaps below `endOffset`. Returns
+   * the base offset of the segment that held the newest durable batch when the call began. All earlier
+   * segments are checkpointed.
    */
   async #checkpointSealedSegments(endOffset: number): Promise<number> {
     const log = this.#log;

@@ -19,9 +19,9 @@ import { CLEANED_SUFFIX, SEGMENT_FILES, offsetName, parseOffsetName } from '../p
 type SegmentFile = (typeof SEGMENT_FILES)[number];
 
 export interface SwapRecord {
-  /** The base offset of the new segment and of the first replaced segment. */
+  /** The base offset of the new segment, which equals that of the first replaced segment. */
   readonly base: number;
-  /** The base offset of the first segment that is not replaced. */
+  /** The base offset of the segment that follows the replaced segments. */
   readonly end: number;
   /** The size of the new `.log` file. */
   readonly bytes: number;

@@ -26,7 +26,8 @@ import { encodeSwapRecord, swapRecordPath } from './swap-record.ts';
 export type SwapOutcome = 'not begun' | 'begun' | 'done';
 
 /**
- * The N in `.N.deleted`. It keeps the names unique, because old files of several swaps can await deletion.
+ * The N in the suffix `.N.deleted`. It keeps file names unique, because the old files of several swaps can
+ * await deletion at the same time.
  */
 let retiredNumber = 0;
 
@@ -114,7 +115,7 @@ async function moveFiles(log: LogState, replaced: readonly Segment[], cleaned: S
   }
 }
 
-/** Stops the storage engine, even if the cause is only a full disk. */
+/** Stops the storage engine, even if the cause is a full disk, which normally does not stop it. */
 function failEngine(log: LogState, error: unknown): LogError {
   const message = `replacing segments of ${log.directory} failed: ${(error as Error).message}`;
   return log.context.writeFailed(new Error(message, { cause: error }));

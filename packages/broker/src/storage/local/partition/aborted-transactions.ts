@@ -87,13 +87,14 @@ export class AbortedTransactions {
   #recentFrom = 0;
   /** The number of entries at the front of `#recent` that are in files. */
   #stored = 0;
-  /** The newest segment that has an index, with its entry count. */
+  /** The newest segment that has a transaction index, with the entry count of that index. */
   #newest: AbortedMark | undefined;
   /** The value of `#newest` in the checkpoint from which the log was opened. */
   readonly #expected: AbortedMark | undefined;
   /**
-   * The offset of the checkpoint's producer snapshot. Index entries below this offset are durable. If a newer
-   * snapshot exists, the entries below the offset of that snapshot are durable too.
+   * The offset of the producer snapshot in the checkpoint from which the log was opened. Index entries below
+   * this offset are durable. If a newer snapshot exists, the entries below the offset of that snapshot are
+   * durable too.
    */
   readonly #checkpointedOffset: number;
   #replayedFrom = 0;
@@ -113,7 +114,10 @@ export class AbortedTransactions {
     this.#checkpointedOffset = checkpoint.snapshot?.offset ?? 0;
   }
 
-  /** The newest segment that has an index, with its entry count. Stored in the checkpoint. */
+  /**
+   * The newest segment that has a transaction index, with the entry count of that index. Stored in the
+   * checkpoint.
+   */
   get mark(): AbortedMark | undefined {
     return this.#reconciled ? this.#newest : this.#expected;
   }
@@ -135,7 +139,11 @@ export class AbortedTransactions {
       this.#recent.pop();
   }
 
-  /** Reconciles the index files with the replay. Call this before compaction replaces any of these files. */
+  /**
+   * Reconciles the index files with the replay, unless that has been done: removes the entries that the
+   * replay has recreated in memory, and rebuilds missing files. Call this before compaction replaces any
+   * index file.
+   */
   ensureReconciled(): Promise<void> {
     return this.#reconciled ? Promise.resolve() : this.#io.run(() => this.#reconcile());
   }
@@ -153,7 +161,7 @@ export class AbortedTransactions {
   }
 
   /**
-   * Returns the transactions that have records in [fromOffset, upToOffset), in marker order.
+   * Returns the aborted transactions that have records in [fromOffset, upToOffset), in marker order.
    * @throws LogError `CORRUPT` or `IO`
    */
   find(
@@ -287,14 +295,18 @@ export class AbortedTransactions {
     const { count, valid } = exists
       ? await walkAborted(segment, from, () => void (replayedCount += 1))
       : { count: 0, valid: false };
-    // Compaction may have reduced the count, or removed the file if no entries remained.
+    // A count below `expected` is valid in a compacted segment. Compaction may have removed entries, or the
+    // whole file if no entries remained.
     const lost = count < expected && !(segment.compacted && (valid || !exists));
     if (lost || (exists && !valid && !this.#mayBeTorn(segment, from))) return this.#rebuild(segment, from);
     if (replayedCount > 0 || (exists && !valid)) await writeAborted(segment, count - replayedCount, []);
     return count - replayedCount;
   }
 
-  /** Returns true if invalid bytes could be a torn write of entries that the replay has recreated. */
+  /**
+   * Returns true if invalid bytes in the segment's index could come from an interrupted write of entries that
+   * the replay has recreated. Such bytes can be truncated without a rebuild.
+   */
   #mayBeTorn(segment: Segment, replayedFrom: number): boolean {
     return replayedFrom <= this.#checkpointedOffset && segment.baseOffset >= (this.#expected?.segment ?? 0);
   }

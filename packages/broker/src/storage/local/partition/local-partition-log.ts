@@ -39,10 +39,13 @@ import { dropSegments, findRetentionStart, hasSegmentBelowStart } from './retent
 const MAX_RELATIVE_OFFSET = 0x7fffffff;
 
 /**
- * A log with at least this many segments does not roll a segment that is smaller than `SMALL_SEGMENT_BYTES`.
+ * A log with at least this many segments does not roll a segment that is smaller than `SMALL_SEGMENT_BYTES`,
+ * unless relative offsets would overflow.
  */
 export const MANY_SEGMENTS = 1000;
-/** The minimum segment size in a log with many segments. */
+/**
+ * The size that a segment must reach before it is rolled, in a log with at least `MANY_SEGMENTS` segments.
+ */
 const SMALL_SEGMENT_BYTES = 64 * 1024;
 
 /**
@@ -82,8 +85,8 @@ function maxSegmentAgeMs(config: LogConfig): number {
 }
 
 /**
- * Returns the age of the active segment at `timestamp`. If its first record has no timestamp, the age is the
- * time since the log was opened.
+ * Returns the age of the active segment at `timestamp`. If the segment's first batch has no timestamp, the
+ * age is the time since the log was opened.
  */
 function segmentAgeMs(log: LogState, firstTimestamp: number, timestamp: number): number {
   return firstTimestamp >= 0 ? timestamp - firstTimestamp : log.context.clock.now() - log.openedMs;
@@ -194,6 +197,10 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
     return this.#writer.writeDirect(upTo, target);
   }
 
+  /**
+   * Called when WAL frame `sequence` is durable. Marks the batches below tail index `upTo` as durable. If
+   * `start` is given, it becomes the log start offset.
+   */
   committed(upTo: number, start: number | undefined, sequence: number): void {
     const { state, tail } = this;
     if (state.removed) return;
@@ -289,8 +296,8 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
   async #dropBelowStart(): Promise<number> {
     const { state } = this;
     if (!(await hasSegmentBelowStart(state))) return 0;
-    // Capture the start offset now. It can advance during the wait, but the checkpoint is only certain to
-    // include this value.
+    // Capture the start offset now. It can advance while we wait for the checkpoint, and the checkpoint might
+    // not include a later value.
     const start = state.startOffset;
     try {
       await state.context.awaitCheckpoint(this);
@@ -332,8 +339,8 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
   }
 
   /**
-   * Writes the pending entries of all index files. Segments too small to have an entry are skipped, because
-   * scanning them is cheap.
+   * Writes the pending index entries of all unfinished segments. Segments too small to have an entry are
+   * skipped, because scanning them is cheap.
    */
   async writeAllIndexes(): Promise<void> {
     if (this.state.offlineError !== undefined) return;
@@ -366,7 +373,7 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
     });
   }
 
-  /** Frees all memory. */
+  /** Closes the log, and frees its in-memory batches and its chunks in the read cache. */
   release(): void {
     this.close();
     const { context, segments } = this.state;

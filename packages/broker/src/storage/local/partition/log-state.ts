@@ -140,7 +140,7 @@ const KEPT_SNAPSHOTS = 2;
 
 export interface SnapshotMark {
   readonly offset: number;
-  /** False if the state was empty and no file was written. */
+  /** False if the producer state was empty, so that no snapshot file was written. */
   readonly stored: boolean;
 }
 
@@ -242,8 +242,8 @@ export class LogState {
    */
   dirtyFrom = 0;
   /**
-   * The first WAL frame that changed this log after the last sync began, or 0 if there is none. It becomes
-   * `dirtyFrom` when that sync completes.
+   * The next value of `dirtyFrom`, which takes effect when a sync completes. It is the sequence number of the
+   * first WAL frame that changed this log after the latest sync began, or 0 if there is none.
    */
   dirtyAfter = 0;
   /** Base offsets of the segments that have no batches on disk yet. */
@@ -291,7 +291,9 @@ export class LogState {
     return this.tail.written < this.tail.end ? this.tail.at(this.tail.written).baseOffset : this.endOffset;
   }
 
-  /** Records at or above this offset are not compacted. */
+  /**
+   * The last stable offset, capped at `durableEndOffset`. Records at or above this offset are not compacted.
+   */
   get stableEndOffset(): number {
     return Math.min(this.observer?.stableEndOffset() ?? 0, this.durableEndOffset);
   }

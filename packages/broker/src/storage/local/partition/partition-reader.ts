@@ -42,8 +42,8 @@ async function readOrTakeOffline(log: LogState, offset: number, limits: ReadLimi
   } catch (error) {
     if (!isCorruption(error)) throw readError(log, error);
   }
-  // Once offline, the partition stays offline until an operator repairs it. So first retry the read under the
-  // I/O mutex, to rule out a race with a file rename.
+  // Retry the read under the I/O mutex, to rule out a race with a file rename. A false alarm would be costly,
+  // because an offline partition stays offline until an operator repairs it.
   return log.io.run(async () => {
     if (log.offlineError !== undefined) throw log.offlineError;
     try {
@@ -105,7 +105,7 @@ async function readKnownSegments(
         throwOnGap(log, offset, next);
     } catch (error) {
       if (segment.replaced && !log.closed) return undefined;
-      // Retention deleted the segment during the read.
+      // The error is expected if retention deleted the segment or the log was closed during the read.
       if (segment.deleted || offset < log.startOffset || log.closed) return EMPTY_SLICE;
       throw error;
     }
@@ -219,7 +219,8 @@ function unflushedBatches(log: LogState): AppendedBatch[] {
   const batches: AppendedBatch[] = [];
   for (let i = log.tail.written; i < log.tail.durable; i++) {
     const batch = log.tail.at(i);
-    // This reference is never released, because the caller decodes the batch at an unknown later time.
+    // This reference to the batch's buffer is never released, because the caller of the timestamp lookup
+    // decodes the batch at an unknown later time.
     batch.memory?.retain();
     batches.push(batch);
   }

@@ -24,13 +24,16 @@ const FLUSH_BATCHES = 1024;
  * The maximum number of batches in a direct write, including earlier batches that have not been flushed yet.
  */
 const DIRECT_BATCHES = 4096;
-/** The target size of one write during a flush. The last batch of a write can take it over this size. */
+/** The target size of one write during a flush. A write can exceed this size by up to one batch. */
 const FLUSH_BYTES = 8 * 1024 * 1024;
 
 export class PartitionWriter {
   /** True if the partition directory exists. */
   directoryCreated: boolean;
-  /** True once a checkpoint has synced the parent directory. */
+  /**
+   * True once a checkpoint has synced the store's directory, which makes the entry of the partition directory
+   * durable.
+   */
   directoryDurable: boolean;
   readonly #log: LogState;
   #checkpointRequested = false;
@@ -90,8 +93,8 @@ export class PartitionWriter {
     const first = tail.at(Math.min(tail.written, from));
     if (first.baseOffset < segment.baseOffset || tail.end - tail.written > DIRECT_BATCHES) return undefined;
     if (!segment.entryDurable || !this.directoryDurable) {
-      // A direct write needs a segment file that is already durable. The file cannot be created for these
-      // batches, because they could still be discarded.
+      // A direct write needs a segment file whose directory entry is already durable. Do not create the file
+      // now, because these batches could still be discarded.
       this.#requestCheckpoint();
       return undefined;
     }
@@ -140,7 +143,8 @@ export class PartitionWriter {
     }
     const commit = (): void => {
       segment.commitWrite(batches, this.#log.config.indexIntervalBytes);
-      // The segment is fully synced. No flush can have written to it, because this write holds the I/O mutex.
+      // With `fsync` durability, the whole segment was synced above. No flush can have written to it since,
+      // because this write holds the I/O mutex.
       if (this.#log.context.config.durability === 'fsync') segment.dirty = false;
       this.#log.newSegments.delete(segment.baseOffset);
       tail.written = upTo;
@@ -166,7 +170,7 @@ export class PartitionWriter {
 
 /**
  * Builds a checkpoint entry for the part of the log that is in segments. The entry never refers to a segment
- * below the start offset, because that segment is about to be deleted.
+ * that lies entirely below the start offset, because such a segment is about to be deleted.
  */
 function buildCheckpointEntry(log: LogState): Omit<PartitionCheckpoint, 'snapshot' | 'aborted'> {
   const { id, startOffset, writtenEndOffset: endOffset, segments } = log;
@@ -199,8 +203,8 @@ function buildCheckpointEntry(log: LogState): Omit<PartitionCheckpoint, 'snapsho
 // - If a commit happens during the sync, the log stays dirty (see `dirtyFrom`).
 
 /**
- * The number of concurrent fsyncs: the size of the thread pool, less one thread for commits. Concurrent
- * fsyncs cost little more than one.
+ * The number of concurrent fsyncs. It leaves one thread of the thread pool free for commits. Several
+ * concurrent fsyncs take little longer than a single one.
  */
 const SYNC_CONCURRENCY = 3;
 

@@ -49,8 +49,8 @@ async function startOffsetByTime(log: LogState, nowMs: number): Promise<number> 
 }
 
 /**
- * Returns the offset at which the oldest run of deletable segments ends. Rolls the active segment if it is
- * deletable too.
+ * Returns the end offset of the consecutive deletable segments at the start of the log, or 0 if there are
+ * none. Rolls the active segment if it is deletable too.
  */
 async function endOfDeletableSegments(
   log: LogState,
@@ -79,8 +79,9 @@ export async function hasSegmentBelowStart(log: LogState): Promise<boolean> {
 }
 
 /**
- * Removes the segments below the offset `start` and returns their number. A checkpoint must already record
- * that start offset. The caller must hold the I/O mutex and must have flushed the log.
+ * Removes the segments that lie entirely below the offset `start`, and returns how many were removed. A
+ * checkpoint must already record that start offset. The caller must hold the I/O mutex and must have flushed
+ * the log.
  */
 export async function dropSegments(log: LogState, start: number): Promise<number> {
   const { context } = log;

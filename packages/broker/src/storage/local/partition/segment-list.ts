@@ -149,8 +149,8 @@ export class SegmentList {
     await forEachConcurrent(await disk.list(this.directory), SCAN_CONCURRENCY, async (entry) => {
       const parsed = parseOffsetName(entry.name);
       if (parsed === undefined) return;
-      // Look the segment up again for each file, as late as possible, because a new segment can start during
-      // the scan.
+      // Check for each file whether its segment is in the list, because a new segment can start during the
+      // scan.
       const known = this.find(parsed.offset)?.baseOffset === parsed.offset;
       if (parsed.suffix.endsWith('.deleted')) {
         await disk.remove(`${this.directory}/${entry.name}`);

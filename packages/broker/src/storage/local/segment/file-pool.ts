@@ -73,7 +73,8 @@ export class FilePool {
   async close(): Promise<void> {
     const files = [...this.#open];
     for (const file of files) this.untrack(file);
-    // Close concurrently, because one file may be waiting for another's slot.
+    // Close concurrently, because a file that is still being opened may be waiting for another file to free
+    // its slot.
     const outcomes = await Promise.allSettled(files.map((file) => file.close()));
     for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
   }
@@ -107,7 +108,7 @@ export class PooledFile {
   readonly #pool: FilePool;
   #handle: Promise<DiskFile> | undefined;
   #users = 0;
-  /** The number of writes so far. Used to detect writes that started after a sync began. */
+  /** The number of writes so far. An eviction uses it to detect writes that its sync does not cover. */
   #writes = 0;
   /** The eviction in progress, if any. */
   #evicting: Promise<void> | undefined;
@@ -201,7 +202,7 @@ export class PooledFile {
   }
 
   async #syncAndClose(): Promise<void> {
-    // Writes that start from here on wait for the file to reopen, so this sync does not cover them.
+    // Writes that start after this line wait for the file to reopen, so the sync below does not cover them.
     const writes = this.#writes;
     const file = await this.#takeHandle();
     if (file === undefined) return;
@@ -219,8 +220,8 @@ export class PooledFile {
   }
 
   /**
-   * Detaches the descriptor, which the caller must close. Returns undefined if the file is not open. A failed
-   * open has already released its slot.
+   * Detaches and returns the descriptor. The caller must close it and release its slot. Returns undefined if
+   * the file is not open or opening failed, in which case there is no slot to release.
    */
   #takeHandle(): Promise<DiskFile | undefined> {
     const handle = this.#handle;

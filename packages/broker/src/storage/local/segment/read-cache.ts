@@ -248,7 +248,7 @@ export class ReadCache {
   }
 }
 
-/** Returns the position of the next chunk. */
+/** Returns the scan position directly after `chunk`. */
 function positionAfter(chunk: SegmentChunk): ScanPosition {
   return { position: chunk.filePosition, lastOffset: undefined, baseOffset: chunk.lastOffset + 1 };
 }

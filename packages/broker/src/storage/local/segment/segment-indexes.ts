@@ -83,7 +83,7 @@ export class SegmentIndexes {
     return this.#toScanPosition(this.#offsets?.lookup(this.#times?.lookup(timestamp) ?? 0));
   }
 
-  /** Indexes the batch at `position`. The segment's `written` state must already include it. */
+  /** Indexes the batch at `position`. The segment's `written` state must already include that batch. */
   add(lastOffset: number, position: number): void {
     const { baseOffset, written } = this.#segment;
     this.#offsets!.append(lastOffset - baseOffset, position);
@@ -91,8 +91,9 @@ export class SegmentIndexes {
   }
 
   /**
-   * Writes the new entries to the files once there are `INDEX_WRITE_ENTRIES` of them. If `force` is true,
-   * adds the largest timestamp to the time index and writes the entries regardless of their number.
+   * Writes the new entries to the index files once there are `INDEX_WRITE_ENTRIES` of them. If `force` is
+   * true, first adds the segment's largest timestamp to the time index, and then writes all new entries,
+   * however few.
    */
   async write(force: boolean): Promise<void> {
     const offsetIndex = this.#offsets;
@@ -224,7 +225,10 @@ export class SegmentIndexes {
     this.#segment.written.bytesSinceIndex = progress.bytesSinceIndex;
   }
 
-  /** Scans the batches after the last time index entry for a larger timestamp. */
+  /**
+   * Scans the batches after the last time index entry, and raises the segment's `written.maxTimestamp` if one
+   * of them has a larger timestamp.
+   */
   async #findLargestFrom(relativeOffset: number): Promise<void> {
     const { written } = this.#segment;
     await scanSegment(this.#segment, {

@@ -1,12 +1,14 @@
 // One segment of a partition: its `.log` file, its offset and time indexes, and its transaction index file.
 //
-// - `planned` includes all appended batches. It decides when to roll, and is rolled back if a commit fails.
-// - `written` covers the batches that are in the file and the indexes. Only these are read.
+// A segment keeps two sets of running totals:
+// - `planned` covers all appended batches. It determines when the segment rolls, and is reset if a commit
+//   fails.
+// - `written` covers the batches that are in the `.log` file and the indexes. Only these batches are read.
 //
 // Invariants:
 // - Bytes below `written.size` never change.
-// - Bytes beyond `written.size` are ignored, and are truncated before the process first writes to the
-//   segment.
+// - Bytes beyond `written.size` are ignored. They are truncated before the next write, unless `trimLater` is
+//   set.
 import type { Disk } from '@moldau/runtime';
 import { RECORD_BATCH_OVERHEAD, batchMaxTimestamp } from '@moldau/protocol/records';
 
@@ -52,7 +54,7 @@ export class Segment {
   compacted = false;
   /** True once retention has removed the segment from the log. Compaction sets `replaced` instead. */
   deleted = false;
-  /** True if compaction has moved the surviving records to another segment. */
+  /** True once compaction has replaced this segment with a new segment that holds the surviving records. */
   replaced = false;
   readonly #disk: Disk;
   readonly #pathStem: string;
@@ -134,7 +136,7 @@ export class Segment {
       await this.sync();
       return;
     }
-    // All earlier bytes are durable, so only these need to be synced.
+    // All earlier bytes are durable, so only the new batches need to be synced.
     const trimmed = this.#trimmed;
     this.#trimmed = false;
     this.dirty = true;
@@ -162,7 +164,10 @@ export class Segment {
     }
   }
 
-  /** Creates the file if necessary, loads the indexes, and truncates bytes left by a crash. */
+  /**
+   * Creates the `.log` file if necessary and loads the indexes. Unless `trimLater` is set, also truncates
+   * bytes left by a crash or an abandoned write.
+   */
   async prepareToWrite(): Promise<void> {
     if (!this.created) {
       await this.log.create();

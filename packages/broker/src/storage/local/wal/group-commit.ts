@@ -34,14 +34,14 @@ export interface CommitMember extends WalPartition {
   /** Returns true if a new segment starts at this offset. */
   beginsSegment(offset: number): boolean;
   /**
-   * Called when frame `sequence` is durable. The frame covers the batches below index `upTo` of `tail` (the
-   * partition's in-memory batches), and the log start offset `start` if one is given.
+   * Called when frame `sequence` is durable.
+   * @param upTo the frame covers the batches below this index of `tail` (the partition's in-memory batches)
+   * @param start the new log start offset, if the frame contains one
    */
   committed(upTo: number, start: number | undefined, sequence: number): void;
   /**
    * Returns where a direct write would put the batches at or after tail index `from`. Returns undefined if a
-   * direct write is not possible, for example because these batches, together with earlier batches that are
-   * not yet in a segment, would span more than one segment.
+   * direct write is not possible. One example is that the unflushed batches would span more than one segment.
    */
   directTarget(from: number): DirectTarget | undefined;
   /**
@@ -226,8 +226,9 @@ export class GroupCommit {
   }
 
   /**
-   * Chooses direct writes if the commit has many bytes for few partitions and each partition has a target
-   * segment. Returns true in that case.
+   * Decides whether the commit uses direct writes. It does if it has many bytes for few partitions, and if
+   * `directTarget` succeeds for each partition that has batches. In that case, sets `target` in those entries
+   * and returns true.
    */
   #planDirectWrites(entries: readonly GroupEntry[], bytes: number): boolean {
     const { directMaxPartitions, directMinBytes } = this.#config;
@@ -302,8 +303,8 @@ export class GroupCommit {
   }
 
   /**
-   * Schedules the idle mark, an empty frame that is written once the WAL is idle. Recovery can then
-   * distinguish corruption of the last commit from a torn write.
+   * Schedules the idle mark, an empty frame that is written once the WAL is idle. The mark confirms that the
+   * last commit was durable. Recovery can then distinguish corruption of that commit from a torn write.
    */
   #scheduleIdleMark(): void {
     if (this.#config.durability !== 'fsync') return;
@@ -311,7 +312,10 @@ export class GroupCommit {
     this.#idleMarkTimer = this.#clock.setTimer(this.#config.idleMarkMs, () => void this.writeIdleMark());
   }
 
-  /** Writes an empty frame, which confirms that all earlier frames are durable. */
+  /**
+   * Writes an empty frame, which confirms that all earlier frames are durable. Does so only in `fsync` mode,
+   * after at least one frame has been written, and if no commit is pending or in flight.
+   */
   async writeIdleMark(): Promise<void> {
     this.#idleMarkTimer?.cancel();
     if (this.#untouched || this.#config.durability !== 'fsync') return;

@@ -85,7 +85,7 @@ export class WalFiles {
     return oldest?.epoch ?? this.#nextEpoch;
   }
 
-  /** True if a commit is waiting for a checkpoint. */
+  /** True if a commit is waiting for a checkpoint to free a WAL file. */
   get full(): boolean {
     return this.#waiting.length > 0;
   }
@@ -169,7 +169,10 @@ export class WalFiles {
     }
   }
 
-  /** Closes all files and deletes free files in excess of `walKeptBytes`. */
+  /**
+   * Closes all files. Keeps free files up to a total size of `walKeptBytes`, and deletes the other free
+   * files.
+   */
   async close(): Promise<void> {
     await this.#next?.then(
       (file) => this.#free.push(file),

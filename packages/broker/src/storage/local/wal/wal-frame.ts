@@ -57,7 +57,9 @@ const FLAG_BEGINS_SEGMENT = 1;
 export interface WalPartition {
   readonly id: PartitionId;
   readonly walNumber: number;
-  /** The epoch of the WAL file that holds this partition's definition. Updated by FrameWriter. */
+  /**
+   * The epoch of the last WAL file to which this partition's definition was written. FrameWriter updates it.
+   */
   definedInEpoch: number;
 }
 
@@ -95,7 +97,10 @@ export function alignUp(bytes: number): number {
   return Math.ceil(bytes / WAL_ALIGNMENT) * WAL_ALIGNMENT;
 }
 
-/** Returns an upper bound on the header size of a section with the given number of batches. */
+/**
+ * Returns an upper bound on the bytes that a section with the given number of batches adds to the frame
+ * header.
+ */
 export function sectionBytesBound(id: PartitionId, batches: number): number {
   return (
     SECTION_FIXED_BYTES + DEFINITION_FIXED_BYTES + id.topic.length * 3 + 20 + batches * BATCH_ENTRY_BYTES
@@ -137,7 +142,7 @@ export class FrameWriter {
     this.#at = putUint64(this.#header, this.#at, offset);
   }
 
-  /** Starts a section of batches. Call `batch` for each. */
+  /** Starts a section of batches. Then call `batch` for each batch of the section. */
   beginBatchSection(partition: WalPartition): void {
     this.#section(KIND_BATCHES, partition);
     this.#beginBatches();

@@ -49,10 +49,10 @@ export function matchesFrameEntry(bytes: Uint8Array, at: number, entry: FrameBat
 const COPY_BYTES = 1024 * 1024;
 
 /**
- * Copies a corrupt file to `quarantine/<directory>-<name>` in the store's directory, so that a later repair
- * cannot destroy the evidence. An existing copy is kept.
+ * Copies a corrupt file to `quarantine/<parent directory>-<file name>` in the store's directory, so that a
+ * later repair cannot destroy the evidence. Does not overwrite an existing copy.
  *
- * Returns a sentence for the corruption error, which says where the copy is or why copying failed.
+ * Returns a sentence to append to the corruption error. It says where the copy is or why copying failed.
  */
 async function quarantine(disk: Disk, storeDirectory: string, path: string): Promise<string> {
   const directory = `${storeDirectory}/quarantine`;
@@ -106,7 +106,7 @@ export interface WalScanOptions {
   readonly fromEpoch: number;
   /**
    * Verifies a direct write (batches that bypassed the WAL) against its segment. Returns a description of the
-   * problem, or undefined.
+   * problem, or undefined if there is no problem.
    */
   readonly checkSegment: (
     section: SegmentSection,
@@ -298,7 +298,10 @@ class WalScan {
     return undefined;
   }
 
-  /** Throws if a later frame confirms that the invalid frame was durable. */
+  /**
+   * Throws `CORRUPT` if a later frame confirms that the next expected frame, which is missing or invalid, was
+   * durable.
+   */
   async #throwIfConfirmedDurable(
     lastScannedFile: ScannedFile | undefined,
     stopPosition: number,

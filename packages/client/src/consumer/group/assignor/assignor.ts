@@ -1,6 +1,7 @@
 // The interface of classic-protocol partition assignors. The built-in ones produce the same results as the
 // Java assignors of the same name. An assignment therefore stays the same when group leadership moves between
-// a Java client and this client.
+// a Java client and this client. The exception is `cooperative-sticky`, whose result can differ from Java's
+// if the members have different subscriptions.
 //
 // Invariants:
 // - Every partition of a subscribed topic goes to exactly one of its subscribers. A cooperative assignor may
@@ -39,8 +40,8 @@ export interface Assignor {
   readonly cooperative: boolean;
   /**
    * Set if a group leader from another client library might disregard subscriptions when it runs this
-   * assignor. A member that receives partitions of a topic that it did not subscribe to then drops those
-   * partitions instead of rejoining.
+   * assignor. With this flag, a member drops assigned partitions whose topic it did not subscribe to. Without
+   * the flag, such an assignment makes the member rejoin.
    */
   readonly ignoresSubscriptions?: boolean;
   /** Returns the user data for the member's subscription. */
@@ -68,8 +69,10 @@ export function byInstanceThenMember(a: MemberSubscription, b: MemberSubscriptio
 export const compareStrings = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0);
 
 /**
- * Whether rack-aware assignment can help. It can if members and replicas share a rack, and not every
- * partition has a replica in every rack.
+ * Whether rack-aware assignment can help. That is the case if some member is in a rack that hosts a replica,
+ * and some partition has no replica in one of the racks that host replicas.
+ *
+ * @param partitions the replica racks of each partition
  */
 export function useRackAwareAssignment(
   memberRacks: ReadonlySet<string>,

@@ -46,8 +46,8 @@ function javaHash(text: string): number {
 
 const spread = (hash: number): number => hash ^ (hash >>> 16);
 
-// Rack information for the sticky assignor. Racks are ignored if no member has a rack, or if every partition
-// has a replica in every rack.
+// Rack information for the sticky assignor. Assignment is not rack-aware if no member shares a rack with a
+// replica, or if every partition has a replica in every rack.
 
 class MemberRacks {
   /** Whether the assignment is rack-aware. */
@@ -80,14 +80,20 @@ class MemberRacks {
     }
   }
 
-  /** Whether the member has a rack in which the partition has no replica. */
+  /**
+   * Whether the member has a rack in which the partition has no replica. Always false if the assignment is
+   * not rack-aware.
+   */
   isRackMismatch(memberId: string, partition: TopicPartition): boolean {
     if (!this.enabled) return false;
     const rack = this.#members.get(memberId);
     return rack !== undefined && this.#partitions.get(partitionKey(partition))?.has(rack) !== true;
   }
 
-  /** Whether the partition has a replica in the member's rack. */
+  /**
+   * Whether the partition has a replica in the member's rack. Always false if the assignment is not
+   * rack-aware.
+   */
   isRackLocal(memberId: string, partition: TopicPartition): boolean {
     if (!this.enabled) return false;
     const rack = this.#members.get(memberId);
@@ -140,14 +146,15 @@ function previousOwners(topics: GroupTopics, members: readonly MemberSubscriptio
 
 // Sticky assignment for members with different subscriptions.
 //
-//   1. Members keep the partitions of topics that they still subscribe to, unless the rack does not match.
+//   1. Members keep the partitions of topics that they still subscribe to. In a rack-aware assignment, a
+//      member does not keep a partition that has no replica in its rack.
 //   2. Each remaining partition goes to the least loaded subscriber, preferably a rack-local one. Partitions
 //      with the fewest subscribers are assigned first.
-//   3. A partition moves if its owner has at least two more partitions than another subscriber. Previously
-//      unowned partitions are tried first. This repeats until nothing moves.
+//   3. A partition moves if its owner has at least two more partitions than another subscriber. The
+//      partitions from step 2 are tried first. This repeats until nothing moves.
 //
-// Step 3 terminates because each move lowers the sum of squared loads. The result is balanced by the Java
-// assignor's definition, but can differ from Java's result.
+// Step 3 terminates because each move lowers the sum of the squares of the members' partition counts. The
+// result is balanced by the Java assignor's definition, but can differ from Java's result.
 
 function assignMixed(
   topics: GroupTopics,
@@ -257,18 +264,19 @@ class MixedSticky {
   }
 }
 
-// Sticky assignment for members with identical subscriptions. Loads differ by at most one, and partitions
-// move only when necessary.
+// Sticky assignment for members with identical subscriptions. The members' partition counts differ by at most
+// one, and partitions move only when necessary.
 //
-// Every member gets `minQuota` = floor(partitions / members). The remainder gives some members one extra
-// partition.
+// Every member gets `minQuota` = floor(partitions / members). If the division leaves a remainder, that many
+// members get one extra partition.
 //
 //   1. Members keep their owned partitions up to their quota.
 //   2. If the assignment is rack-aware, unassigned partitions go round-robin to rack-local members below
 //      quota.
 //   3. The rest go round-robin to members below `minQuota`, then one each to members at `minQuota`.
 //
-// Step 1 visits members in the order of Java's HashMap, so that the same members keep the extra partitions.
+// Step 1 visits members in the order of Java's HashMap, so that the same members keep the extra partitions as
+// with the Java assignor.
 
 interface StickyAssignment {
   readonly assignment: GroupAssignment;

@@ -1,4 +1,5 @@
 // Adapts an application's assignor (Java: `partition.assignment.strategy`) to the internal interface.
+//
 // Invariant: a result that assigns a partition twice, or to a member that does not subscribe to its topic, is
 // rejected with a descriptive error.
 //
@@ -16,7 +17,7 @@ export interface SubscribedMember {
   /** The instance id of a static member, otherwise null. */
   readonly groupInstanceId: string | null;
   readonly topics: readonly string[];
-  /** The `userData` of that member's assignor. */
+  /** The `userData` that this member's assignor sent in JoinGroup, or null if it sent none. */
   readonly userData: Uint8Array | null;
   readonly rack: string | null;
 }

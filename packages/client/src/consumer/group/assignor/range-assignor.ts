@@ -58,8 +58,8 @@ class TopicAssignmentState {
   readonly subscribers: readonly MemberSubscription[];
   readonly rackAware: boolean;
   /**
-   * Encodes the subscribers, their racks and the partition count. Topics with equal keys are assigned
-   * together.
+   * Encodes the subscribers, their racks and, if any subscriber has a rack, the partition count. The
+   * rack-aware pass assigns topics with equal keys together.
    */
   readonly groupingKey: string;
   /** The owner of each partition, or undefined while it is unassigned. */
@@ -67,7 +67,7 @@ class TopicAssignmentState {
   readonly #racks: readonly ReadonlySet<string>[];
   readonly #assignedCount = new Map<string, number>();
   readonly #minQuota: number;
-  /** How many more subscribers can get one partition more than `#minQuota`. */
+  /** The number of subscribers that can still get one extra partition on top of `#minQuota`. */
   #extraCount: number;
 
   constructor(

@@ -1,22 +1,25 @@
 // The state machine of a classic-protocol group member. It receives inputs and the current time, and returns
 // effects (actions for the caller to perform). It performs no I/O itself.
+//
 //               ┌──────────── error: retry with backoff ────────────┐
 //               v                                                   │
 //   idle ──> joining ──response──> (leader: finding topics) ──> syncing ──response──> stable
 //               ^                                                                       │
 //               └── revoked ── revoking <── rebalance, or changed subscription or topics┘
+//
 // An eager member revokes all its partitions before it joins. Before joining, a cooperative member revokes
-// only the partitions of topics that it no longer subscribes to. After SyncGroup, it revokes the partitions
-// that are missing from its new assignment, and rejoins. JoinRetry decides when JoinGroup and SyncGroup are
-// resent.
+// only the partitions of topics that it no longer subscribes to. If SyncGroup then returns an assignment that
+// lacks some of its partitions, the cooperative member revokes those and rejoins. JoinRetry decides when
+// JoinGroup and SyncGroup are resent.
 //
 // Heartbeats are sent in every state while the member has a generation, even while a JoinGroup is pending.
 // The session expires `sessionTimeout` after the last acknowledged heartbeat was sent. The member then loses
 // all its partitions, because the coordinator might have removed it.
 //
 // JoinGroup and SyncGroup responses do not prove that the session is alive. They might have been delayed, and
-// a SyncGroup to a stable group does not extend the session. The first heartbeat is therefore sent together
-// with the SyncGroup, and the assignment is applied only after both responses have arrived.
+// a SyncGroup to a stable group does not extend the session. The first heartbeat of a generation is therefore
+// sent right after the JoinGroup response. The assignment is applied only after both that heartbeat's
+// response and the SyncGroup response have arrived.
 //
 // Invariants:
 // - Every owned partition is either reported in the next JoinGroup, revoked before that JoinGroup, or lost.
@@ -74,10 +77,10 @@ export type ClassicInput =
       readonly sentAt: number;
       readonly errorCode: number;
     }
-  /** A request or the topic lookup failed. */
+  /** A JoinGroup request, a SyncGroup request or the `find topics` effect failed. */
   | { readonly type: 'failed'; readonly attempt: number; readonly error: KafkaError }
   | { readonly type: 'heartbeat failed'; readonly error: KafkaError }
-  /** The result of `find topics`. Topics that do not exist are omitted. */
+  /** The result of a `find topics` or `watch topics` effect. Topics that do not exist are omitted. */
   | {
       readonly type: 'topics';
       readonly attempt: number;
@@ -110,7 +113,10 @@ export type ClassicEffect =
       /** Runs a custom assignor on the topics that were found. The assignor can be asynchronous. */
       readonly assignAsync: (topics: GroupTopics) => Promise<GroupAssignment | undefined>;
     }
-  /** As the leader, watch `topics` for partition changes. An empty list stops watching. */
+  /**
+   * Asks the caller to watch `topics` for partition changes, which only the group leader does. An empty list
+   * stops watching.
+   */
   | { readonly type: 'watch topics'; readonly attempt: number; readonly topics: readonly string[] }
   | { readonly type: 'coordinator moved' }
   | { readonly type: 'state'; readonly state: MembershipState };
@@ -220,7 +226,8 @@ export class ClassicMember {
 
   /**
    * Monotonic time at which the member loses its partitions if it is still joining. If the coordinator has
-   * not received the member's JoinGroup by then, it removes the member, even if heartbeats arrive.
+   * not received the member's JoinGroup by then, it might remove the member, even if the member's heartbeats
+   * arrive.
    */
   get #ownershipDeadline(): number {
     const isJoining = this.#phase === 'joining' || this.#phase === 'waiting' || this.#phase === 'syncing';
@@ -315,8 +322,8 @@ export class ClassicMember {
     if (this.#now >= this.#joinRetry.due) {
       if (this.#phase === 'syncing' && this.#joinRetry.overdue) this.#rejoin('the group is rebalancing');
       else if (this.#phase === 'syncing') this.#sendSync();
-      // The JoinGroup response is overdue, so the group has moved on to a newer generation. The next leader
-      // would reassign the member's partitions, so drop them.
+      // The JoinGroup response is overdue, which means that the group has moved on to a newer generation. The
+      // group leader might have assigned this member's partitions to other members, so drop them.
       else if (this.#joinRetry.overdue) this.#resetAndRejoin('the JoinGroup response was lost');
       else this.#join();
     }
@@ -327,7 +334,11 @@ export class ClassicMember {
 
   // Joining
 
-  /** Revokes the partitions that must be released first, then sends JoinGroup. */
+  /**
+   * Revokes the partitions that the member must not keep while joining, then sends JoinGroup. An eager member
+   * revokes all partitions. A cooperative member revokes only those of topics that it no longer subscribes
+   * to.
+   */
   #rejoin(reason: string): void {
     this.#reason = reason;
     this.#joinRetry.cancel();
@@ -341,7 +352,8 @@ export class ClassicMember {
         this.#join();
         return;
       }
-      // The coordinator's rebalance timeout started no earlier than `lastStableAt`.
+      // The coordinator's rebalance timeout started no earlier than `lastStableAt`, so this revocation
+      // deadline is no later than the coordinator's deadline.
       this.#effects.push(
         ...this.ownership.revoke(toRevoke, this.#session.lastStableAt + this.#options.rebalanceTimeout),
       );
@@ -356,7 +368,8 @@ export class ClassicMember {
   #join(): void {
     this.#phase = 'joining';
     this.#topics.markSent();
-    // A JoinGroup without a member id gets an immediate response. Resending it would allocate another id.
+    // A dynamic member's JoinGroup without a member id gets an immediate response, so it is not resent on a
+    // timer. Resending it would make the coordinator allocate another member id.
     const mayBlock = this.#memberId !== '' || this.#options.groupInstanceId !== undefined;
     const attempt = this.#joinRetry.startAttempt(this.#now, mayBlock);
     const request = buildJoinGroupRequest(
@@ -430,7 +443,10 @@ export class ClassicMember {
     this.#effects.push({ type: 'sync', attempt, request: this.#syncRequest! });
   }
 
-  /** Applies the assignment once a heartbeat of its generation has succeeded. */
+  /**
+   * Applies the assignment if the SyncGroup response has arrived and a heartbeat of the same generation has
+   * been acknowledged. Otherwise does nothing.
+   */
   #applyAssignment(): void {
     if (this.#synced === undefined || !this.#session.confirmed) return;
     const { response, sentAt } = this.#synced;
@@ -490,8 +506,8 @@ export class ClassicMember {
       if (this.#phase === 'finding topics') this.#sendLeave();
       this.#fail(error);
     }
-    // The SyncGroup might have arrived, and resending it is harmless. Sending a JoinGroup instead would
-    // trigger another rebalance.
+    // The SyncGroup might have reached the coordinator, but resending it is harmless. Sending a JoinGroup
+    // instead would trigger another rebalance.
     else if (this.#phase === 'syncing') this.#joinRetry.scheduleRetry(this.#now, error.message);
     else this.#joinLater(error.message);
   }
@@ -514,7 +530,7 @@ export class ClassicMember {
         this.#applyAssignment();
         if (wasStable) this.#rejoin('the group is rebalancing');
         // The coordinator responds to pending SyncGroup requests when a new rebalance starts, so this
-        // member's response should have arrived by now.
+        // member's SyncGroup response should have arrived by now.
         else if (this.#phase === 'syncing' && this.#synced === undefined)
           this.#joinRetry.markOverdue(this.#now);
         break;

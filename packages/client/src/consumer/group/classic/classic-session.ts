@@ -18,7 +18,10 @@ export class ClassicSession {
   #confirmedAt = 0;
   #lastStableAt = 0;
 
-  /** Both durations are in ms. */
+  /**
+   * @param heartbeatInterval the time between heartbeats, in ms
+   * @param sessionTimeout the session timeout, in ms
+   */
   constructor(heartbeatInterval: number, sessionTimeout: number) {
     this.#interval = heartbeatInterval;
     this.#timeout = sessionTimeout;
@@ -30,8 +33,8 @@ export class ClassicSession {
   }
 
   /**
-   * Send time of the last request whose response reported no rebalance. Any rebalance in progress started
-   * after this time.
+   * Send time of the last JoinGroup or heartbeat whose response reported no rebalance. Any rebalance that the
+   * member has yet to join started after this time.
    */
   get lastStableAt(): number {
     return this.#lastStableAt;
@@ -47,8 +50,8 @@ export class ClassicSession {
 
   /** Starts a generation whose JoinGroup was sent at `joinedAt`. The first heartbeat is due immediately. */
   begin(joinedAt: number, now: number): void {
-    // A new member owns no partitions yet, so its session timeout can start now. An existing member keeps its
-    // current expiry time.
+    // A member without an open session owns no partitions, so its session timeout can safely start now. A
+    // member with an open session keeps its current expiry time.
     if (!this.#open) this.#confirmedAt = now;
     this.#open = true;
     this.#confirmed = false;
@@ -76,8 +79,9 @@ export class ClassicSession {
   }
 
   /**
-   * Called when a heartbeat of an earlier generation completes. That heartbeat might have delayed this
-   * generation's first heartbeat, which then becomes due immediately.
+   * Called when a heartbeat of an earlier generation completes. Only one heartbeat can be in flight, so it
+   * might have blocked the first heartbeat of the current generation. If the session is still unconfirmed,
+   * the next heartbeat becomes due immediately.
    */
   staleHeartbeatCompleted(now: number): void {
     this.#inFlight = false;

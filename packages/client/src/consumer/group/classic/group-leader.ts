@@ -37,7 +37,8 @@ export class GroupLeader {
   }
 
   /**
-   * Runs an asynchronous assignor. Returns undefined for a synchronous one or a skipped assignment.
+   * Runs an asynchronous assignor. Returns undefined if the assignor is synchronous, or if the coordinator
+   * asked the leader to skip the assignment.
    *
    * @throws KafkaError
    */
@@ -51,7 +52,8 @@ export class GroupLeader {
   }
 
   /**
-   * Returns the partitions to assign to each member, or an empty list if the assignment is skipped.
+   * Returns the partitions to assign to each member, or an empty list if the coordinator asked the leader to
+   * skip the assignment.
    * @param customAssignment the result of `assignAsync`
    */
   assign(

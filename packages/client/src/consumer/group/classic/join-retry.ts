@@ -8,12 +8,13 @@
 //            └──── backing off
 //
 // The coordinator delays JoinGroup and SyncGroup responses while it waits for other members, so a slow
-// response is normal. But waiting on a dead connection would block the whole group. Resending on a new
-// connection is harmless, because the coordinator responds to a duplicate with the group's current state.
+// response is normal. However, a member that keeps waiting on a dead connection would block the whole group.
+// Resending on a new connection is harmless, because the coordinator responds to a duplicate with the group's
+// current state.
 //
 // Invariants:
 // - Only the response to the latest attempt is used.
-// - The resend interval grows, so a long rebalance costs only a few connections.
+// - The resend interval grows, so even a long rebalance causes only a few reconnects.
 
 import { ErrorCode } from '@moldau/protocol';
 import { isRetriableGroupError } from '../group-requests.ts';
@@ -26,7 +27,8 @@ const INITIAL_RESEND_MS = 4_000;
 const MAX_RESEND_MS = 30_000;
 
 /**
- * How long to keep waiting for a response once a heartbeat has shown that the coordinator already sent it.
+ * How long to keep waiting for a JoinGroup or SyncGroup response after a heartbeat has shown that the
+ * coordinator already sent that response.
  */
 const IN_TRANSIT_GRACE_MS = 1_000;
 

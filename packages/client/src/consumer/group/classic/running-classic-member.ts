@@ -27,8 +27,9 @@ import { type ClassicEffect, type ClassicInput, ClassicMember } from './classic-
  */
 const WATCH_INTERVAL_MS = 30_000;
 
-/** The first versions that support `group.instance.id`: for JoinGroup, and for SyncGroup and Heartbeat. */
+/** The first JoinGroup version that supports `group.instance.id`. */
 const STATIC_JOIN_VERSION = 5;
+/** The first SyncGroup and Heartbeat version that supports `group.instance.id`. */
 const STATIC_SYNC_VERSION = 3;
 
 /**

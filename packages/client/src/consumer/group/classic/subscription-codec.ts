@@ -21,7 +21,7 @@ import type { MemberSubscription } from '../assignor/assignor.ts';
 import { partitionsByTopic } from '../partition-set.ts';
 
 /**
- * The subscription version that this client writes. It includes owned partitions, their generation and the
+ * The subscription version that this client writes. It includes the member's owned partitions, generation and
  * rack. Older clients ignore the fields they do not know.
  */
 const SUBSCRIPTION_VERSION = 3;

@@ -50,7 +50,7 @@ export type ConsumerMemberInput =
   | { readonly type: 'revoked'; readonly revocation: number }
   /** The cluster metadata changed, so unknown topic ids might now resolve to names. */
   | { readonly type: 'metadata' }
-  /** A commit by this member was rejected with a membership error. */
+  /** An OffsetCommit or OffsetFetch by this member was rejected with a membership error. */
   | {
       readonly type: 'commit rejected';
       readonly errorCode: number;
@@ -115,7 +115,10 @@ export class ConsumerProtocolMember {
   #failures = 0;
   /** Message of the last failure. */
   #lastFailureMessage = '';
-  /** A long-lasting error that is reported as `stalled` immediately. */
+  /**
+   * An error that is likely to persist. While it is set, the member reports `stalled` without waiting for
+   * `STALL_THRESHOLD` failures.
+   */
   #stallError: KafkaError | undefined;
   #heartbeatAt = Infinity;
   #confirmedAt = 0;
@@ -430,8 +433,8 @@ export class ConsumerProtocolMember {
   }
 
   /**
-   * Creates the error for brokers that have the API (since Kafka 3.7) but have not enabled the protocol as a
-   * cluster feature.
+   * Creates the error for brokers that implement ConsumerGroupHeartbeat (since Kafka 3.7) but have not
+   * enabled the consumer protocol as a cluster feature.
    */
   #disabledError(cause: KafkaError): KafkaError {
     return clientError('UNSUPPORTED_BY_BROKER', 'the consumer protocol is disabled on the brokers', {
