@@ -188,9 +188,9 @@ async function adoptSegment(
     }
     await copy?.sync();
     if (targetDirectory !== undefined && mode === 'link') {
-      // Do not link a corrupt segment. An invalid tail is normal only in the active segment, which is always
-      // copied.
+      // A link would include the invalid tail, and truncating it would change Kafka's file.
       if (problem === undefined) await link(disk, path, `${targetDirectory}/${name}.log`);
+      else await copyValidBatches(disk, file, `${targetDirectory}/${name}.log`);
     }
     if (targetDirectory !== undefined) {
       await indexes.write(disk, `${targetDirectory}/${name}`);
@@ -205,6 +205,19 @@ async function adoptSegment(
     return { size, fileSize, problem };
   } finally {
     await closeAll(file, copy);
+  }
+}
+
+/** Copies the batches that precede the first invalid one to a new file. */
+async function copyValidBatches(disk: Disk, from: DiskFile, to: string): Promise<void> {
+  const copy = await disk.open(to, { mode: 'create' });
+  try {
+    const writer = new BufferedWriter(copy);
+    await scanBatches(from, (bytes, at, _, length) => writer.add(bytes.subarray(at, at + length)));
+    await writer.flush();
+    await copy.sync();
+  } finally {
+    await copy.close();
   }
 }
 

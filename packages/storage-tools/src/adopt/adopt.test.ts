@@ -153,6 +153,18 @@ describe('adopt', () => {
     }
   });
 
+  it('copies the valid batches of a torn sealed segment when linking', async () => {
+    const disk = new SimulatedDisk();
+    const kafka = new KafkaLogDirBuilder(disk);
+    kafka.topic('orders');
+    kafka.segment('orders-0', 0, [batchAt(0, 10), batchAt(10, 4).subarray(0, 70)]);
+    kafka.segment('orders-0', 14, [batchAt(14, 5)]);
+    kafka.recoveryPoints.set('orders-0', 10);
+    await kafka.write(false);
+    await runAdopt(disk, { link: true });
+    assert.deepEqual(await readAdoptedBatches(disk, 'orders'), ['0-9']);
+  });
+
   it('rejects corruption below the recovery point, or anywhere after a clean shutdown', async () => {
     for (const clean of [true, false]) {
       const disk = new SimulatedDisk();
