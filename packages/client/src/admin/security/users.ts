@@ -200,7 +200,10 @@ async function toUpsertion(context: AdminContext, input: UserToSet): Promise<Scr
   };
 }
 
-/** Computes the SaltedPassword of RFC 5802. The password is normalized to NFKC, as SASLprep requires. */
+/**
+ * Computes the SaltedPassword of RFC 5802. Like Kafka's Java client, this hashes the password's UTF-8 bytes
+ * without SASLprep normalization.
+ */
 export async function saltPassword(
   password: string,
   salt: Uint8Array,
@@ -208,7 +211,7 @@ export async function saltPassword(
   mechanism: ScramMechanism,
 ): Promise<Uint8Array> {
   const { name, bytes } = DIGESTS[mechanism];
-  return derive(Buffer.from(password.normalize('NFKC'), 'utf8'), salt, iterations, bytes, name);
+  return derive(Buffer.from(password, 'utf8'), salt, iterations, bytes, name);
 }
 
 function mechanismId(mechanism: ScramMechanism): number {
