@@ -11,7 +11,8 @@
 // - A partition is paused while its batch is in flight, so memory is bounded by buffer.memory plus the
 //   writers' buffers.
 // - A slow partition does not block the others.
-// - A failure either is retried and shown in the status, or fails the task. It is never retried silently.
+// - A delivery failure is either retried and shown in the status, or fails the task. A failed periodic offset
+//   commit is not reported, and is retried at the next interval.
 
 import type { Consumer, Kafka, OwnedPartition, FetchedRecords, TopicPartition } from '@moldau/client';
 import type { Timer } from '@moldau/runtime';

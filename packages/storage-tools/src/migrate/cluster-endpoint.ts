@@ -28,7 +28,8 @@ export interface ClusterEndpointOptions extends BucketOptions {
 
 /**
  * The interval at which a cluster renews its ownership of the bucket. A migration does not renew the
- * ownership. It uses this value only to determine how long to wait after a restart of PostgreSQL.
+ * ownership. It needs this value only after a restart of PostgreSQL, when the ownership check waits to see
+ * whether another copy of the database still renews the ownership.
  */
 const OWNERSHIP_INTERVAL_MS = 6000;
 

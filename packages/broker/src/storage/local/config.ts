@@ -19,7 +19,7 @@ export interface LocalLogConfig {
    * The maximum size of the WAL files in use. At this size, commits wait for a checkpoint to free some files.
    */
   readonly walMaxBytes: number;
-  /** A checkpoint starts once the full WAL files reach this size. */
+  /** A checkpoint starts once the WAL files that have been filled total this many bytes. */
   readonly walCheckpointBytes: number;
   /** The total size of the free WAL files that a clean shutdown keeps for reuse. */
   readonly walKeptBytes: number;

@@ -1,9 +1,11 @@
 // The mutable state of one partition's log: offsets, tail, segments, leader epochs and snapshots. The code
 // that writes, reads, compacts and recovers the log operates on this object.
 //
-//        segments                           memory (the tail)
-//   [0 ...][1000 ...][2000 ... written] ....[.... written, durable, pending]
-//   startOffset                             writtenEndOffset      durableEndOffset      endOffset
+//   |   in segment files   |   durable, only in the WAL   |   not yet durable   |
+//   ^                      ^                              ^                     ^
+//   startOffset            writtenEndOffset               durableEndOffset      endOffset
+//
+// The tail holds the batches from `writtenEndOffset` on in memory, and also caches recently written batches.
 //
 // Invariants:
 // - State changes are synchronous.
@@ -55,7 +57,7 @@ export class CompactionProgress {
     return this.#gapsBelow === 0 ? undefined : { cleanedTo: this.#cleanedTo, gapsBelow: this.#gapsBelow };
   }
 
-  /** Makes the next checkpoint record that segments below `offset` may have gaps. */
+  /** Notes that segments below `offset` may have gaps. The next checkpoint stores this. */
   allowGapsBelow(offset: number): void {
     this.#gapsBelow = Math.max(this.#gapsBelow, offset);
   }
