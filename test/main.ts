@@ -146,6 +146,9 @@ if (name === undefined || name === '--help') {
   const program = `${import.meta.dirname}/${SUITES[name]!.program}`;
   process.argv.splice(1, 2, program);
   await import(`./${SUITES[name]!.program}`);
+  // Node.js 26 once spun forever in Environment::CleanupHandles after a suite had finished. process.exit()
+  // skips that teardown. The listener is added once the event loop is empty, so it runs after all others.
+  process.once('beforeExit', () => process.once('exit', (code) => process.exit(code)));
 } else {
   process.stderr.write(`Unknown suite "${name}". The suites are: ${Object.keys(SUITES).join(', ')}.\n`);
   process.exitCode = 2;
