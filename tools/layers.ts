@@ -25,8 +25,19 @@ const packages: Record<string, readonly string[]> = {
   testing: ['broker', 'primitives', 'protocol', 'runtime'],
   kafkajs: ['client', 'primitives', 'protocol', 'runtime'],
   otel: ['client'],
-  connect: ['client', 'primitives', 'runtime'],
-  cli: ['broker', 'client', 'connect', 'primitives', 'protocol', 'runtime', 'storage-tools', 'testing'],
+  http: ['primitives', 'runtime'],
+  connect: ['client', 'http', 'primitives', 'runtime'],
+  cli: [
+    'broker',
+    'client',
+    'connect',
+    'http',
+    'primitives',
+    'protocol',
+    'runtime',
+    'storage-tools',
+    'testing',
+  ],
 };
 
 /** Additional packages that tests may import, for a test broker, a test database and Kafka's log files. */

@@ -17,6 +17,12 @@ import { NodeDisk, openFileLimit, readUrl } from '@moldau/runtime/node/files';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { collect, parseAddress, parseDuration } from './command/option-values.ts';
 import type { SecureMode } from './secure/secure-mode.ts';
+import {
+  addHttpOptions,
+  type HttpOptions,
+  type HttpService,
+  startHttpService,
+} from './serve/http-service.ts';
 import { VERSION } from './version.ts';
 
 const DEFAULT_LEASE = '6s';
@@ -122,7 +128,7 @@ const DEFAULT_ADDRESS: Address = { host: '127.0.0.1', port: 9092 };
 const WILDCARD_ADDRESS = '0.0.0.0';
 const DEFAULT_DATA = './data';
 
-interface ServeOptions extends DeploymentOptions {
+interface ServeOptions extends DeploymentOptions, HttpOptions {
   readonly listen?: { host: string; port: number };
   readonly data?: string;
   readonly brokers: number;
@@ -169,6 +175,7 @@ export function addServe(program: Command): void {
     )
     .action((options: ServeOptions) => serve(options));
   addDeploymentOptions(command);
+  addHttpOptions(command);
 }
 
 function parseBrokers(text: string): number {
@@ -204,7 +211,9 @@ async function serve(options: ServeOptions): Promise<void> {
     return;
   }
   let running: RunningBrokers;
+  let http: HttpService | undefined;
   try {
+    http = await startHttpService(options, { clock, logger });
     running = await startBrokers({
       runtime: {
         clock,
@@ -230,6 +239,7 @@ async function serve(options: ServeOptions): Promise<void> {
       },
     });
     if (secureMode) await secureMode.onStarted(running);
+    http?.onStarted(running);
   } catch (error) {
     logger.debug({ event: 'broker.startup_failed', err: error }, 'broker startup failed');
     process.stderr.write(
@@ -238,7 +248,7 @@ async function serve(options: ServeOptions): Promise<void> {
     process.exit(1);
   }
   scheduleStartupGc();
-  stopOnSignal(running, logger);
+  stopOnSignal(running, http, logger);
   announce(running, options, location, logger);
 }
 
@@ -353,7 +363,7 @@ function scheduleStartupGc(): void {
   }, STARTUP_GC_DELAY_MS).unref();
 }
 
-function stopOnSignal(running: RunningBrokers, logger: Logger): void {
+function stopOnSignal(running: RunningBrokers, http: HttpService | undefined, logger: Logger): void {
   let stopping = false;
   const stop = (signal: NodeJS.Signals): void => {
     if (stopping) return;
@@ -365,7 +375,9 @@ function stopOnSignal(running: RunningBrokers, logger: Logger): void {
       );
       process.exit(1);
     }, SHUTDOWN_TIMEOUT_MS).unref();
-    running.stop().then(
+    http?.drain();
+    const stopped = running.stop().then(() => http?.close());
+    stopped.then(
       () => {
         logger.info({ event: 'broker.stopped', signal }, 'stopped');
         process.exit(0);

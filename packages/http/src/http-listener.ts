@@ -1,0 +1,339 @@
+// The HTTP listener of a process. It answers the two probes itself, and passes every other request to the
+// Hono app that is mounted at the longest matching path prefix.
+//
+//   request -> /healthz, /readyz
+//           -> find the mount -> authenticate -> Host and Origin -> authorize -> body limit -> load -> app
+//
+// Invariants:
+// - Hono and an app are loaded only when a request has passed all checks.
+// - The probes need no authentication and reveal only a state, such as "recovering".
+// - Connections, the time to send a request and the size of its body are limited.
+// - The listener's own errors have the form {"error_code":404,"message":"..."}, as in Kafka's REST APIs.
+import { once, setMaxListeners } from 'node:events';
+import type { IncomingMessage, Server, ServerResponse } from 'node:http';
+import type { AddressInfo, Socket } from 'node:net';
+import type { SecureContext } from 'node:tls';
+import type { HttpBindings } from '@hono/node-server';
+import type { Address, Clock } from '@moldau/runtime';
+import type { Hono } from 'hono';
+import { type Credentials, parseAuthorization } from './authorization.ts';
+import { findForeignHost, isCrossSitePost } from './browser-guard.ts';
+
+const MAX_CONNECTIONS = 512;
+/** How long a client may take for the TLS handshake and the request headers. */
+const HEADERS_TIMEOUT_MS = 10_000;
+/** How long a client may take to send a whole request. The response can take longer. */
+const REQUEST_TIMEOUT_MS = 60_000;
+/** How often Node.js checks the two timeouts. */
+const TIMEOUT_CHECK_INTERVAL_MS = 5000;
+/** Longer than the 60 seconds after which most load balancers close an idle connection. */
+const KEEP_ALIVE_TIMEOUT_MS = 65_000;
+const DEFAULT_MAX_BODY_BYTES = 1_048_576;
+/** How long close() waits for responses that are in progress. */
+const CLOSE_GRACE_MS = 1000;
+
+/** What the listener knows about a request. An app reads it from `c.env`. */
+interface RequestBindings extends HttpBindings {
+  /** The client's IP address. */
+  readonly clientAddress: string;
+  readonly tls: boolean;
+  /** True if the listener is bound to an address other than loopback. */
+  readonly exposed: boolean;
+  /** The authenticated user. Undefined if authentication is off or if the app does its own. */
+  readonly user: string | undefined;
+  /** Aborted when the process starts to shut down. A streaming response must then end. */
+  readonly shutdown: AbortSignal;
+}
+
+/** The type parameter of a mounted app: `new Hono<HttpEnv>()`. */
+export interface HttpEnv {
+  Bindings: RequestBindings;
+}
+
+export type HttpApp = Pick<Hono<HttpEnv>, 'fetch'>;
+
+export interface MountOptions {
+  /** True if the app authenticates requests itself, for example with a login page. */
+  readonly ownAuthentication?: boolean;
+  /** Returns the reason to reject an authenticated user with 403, or undefined to accept the user. */
+  readonly authorize?: (user: string, clientAddress: string) => string | undefined;
+  /**
+   * True for read-only endpoints that monitoring systems request under service names. If the listener is
+   * exposed, any Host header is accepted for them.
+   */
+  readonly monitoring?: boolean;
+  /** Default: 1 MiB. */
+  readonly maxBodyBytes?: number;
+}
+
+export interface Authenticator {
+  /** Returns the values of the WWW-Authenticate header. */
+  challenges(): readonly string[];
+  /**
+   * Resolves to the user name, or to undefined if the credentials are wrong.
+   *
+   * @throws HttpError if the credentials cannot be verified now
+   */
+  authenticate(credentials: Credentials, clientAddress: string): Promise<string | undefined>;
+}
+
+export interface ListenerOptions {
+  readonly address: Address;
+  /** True to bind a free port if the port of `address` is in use. */
+  readonly fallBackToFreePort?: boolean;
+  /** Enables TLS. It is called for each connection, so a renewed certificate takes effect immediately. */
+  readonly secureContext?: (() => SecureContext) | undefined;
+  /** The accepted names in the Host header, in addition to IP addresses, `localhost` and `address`. */
+  readonly allowedHosts: readonly string[];
+  /** The command-line flag that sets `allowedHosts`, for the error message. */
+  readonly allowHostFlag: string;
+  /** Undefined disables authentication. */
+  readonly authenticator?: Authenticator | undefined;
+  /** Returns why the process is not ready, such as `recovering`, or undefined if it is ready. */
+  readonly notReadyReason: () => string | undefined;
+  readonly clock: Pick<Clock, 'setTimer'>;
+  /** Called if an app cannot be loaded, or if accepting a connection or handling a request fails. */
+  readonly onError: (error: unknown) => void;
+}
+
+/** An error response of the listener. */
+export class HttpError extends Error {
+  override readonly name = 'HttpError';
+  readonly status: number;
+
+  constructor(status: number, message: string) {
+    super(message);
+    this.status = status;
+  }
+}
+
+interface Mount extends MountOptions {
+  /** The path prefix without a trailing slash. It is empty for the root. */
+  readonly prefix: string;
+  readonly load: () => Promise<HttpApp>;
+  app?: Promise<HttpApp> | undefined;
+}
+
+export class HttpListener {
+  readonly #options: ListenerOptions;
+  readonly #server: Server;
+  readonly #sockets = new Set<Socket>();
+  readonly #shutdown = new AbortController();
+  /** Ordered by prefix length, longest first. */
+  readonly #mounts: Mount[] = [];
+  #address: Address;
+
+  private constructor(options: ListenerOptions) {
+    this.#options = options;
+    this.#address = options.address;
+    setMaxListeners(0, this.#shutdown.signal);
+    // An ESM import of node:http would evaluate its lazy getters, which costs 15 MB.
+    this.#server = process.getBuiltinModule('node:http').createServer(
+      {
+        headersTimeout: HEADERS_TIMEOUT_MS,
+        requestTimeout: REQUEST_TIMEOUT_MS,
+        connectionsCheckingInterval: TIMEOUT_CHECK_INTERVAL_MS,
+        keepAliveTimeout: KEEP_ALIVE_TIMEOUT_MS,
+      },
+      (request, response) => {
+        this.#handle(request, response).catch((error: unknown) => this.#sendError(request, response, error));
+      },
+    );
+    this.#server.maxConnections = MAX_CONNECTIONS;
+    this.#server.on('connection', (socket) => {
+      this.#sockets.add(socket);
+      socket.once('close', () => this.#sockets.delete(socket));
+    });
+  }
+
+  /**
+   * Binds the address and starts to answer the probes.
+   *
+   * @throws Error with a code such as EADDRINUSE if the address cannot be bound
+   */
+  static async listen(options: ListenerOptions): Promise<HttpListener> {
+    const listener = new HttpListener(options);
+    const server = listener.#server;
+    const { host, port } = options.address;
+    try {
+      await once(server.listen(port, host), 'listening');
+    } catch (error) {
+      if (options.fallBackToFreePort !== true || (error as NodeJS.ErrnoException).code !== 'EADDRINUSE')
+        throw error;
+      await once(server.listen(0, host), 'listening');
+    }
+    server.on('error', options.onError);
+    const bound = server.address() as AddressInfo;
+    listener.#address = { host: bound.address, port: bound.port };
+    return listener;
+  }
+
+  /** The bound IP address and port. */
+  get address(): Address {
+    return this.#address;
+  }
+
+  get tls(): boolean {
+    return this.#options.secureContext !== undefined;
+  }
+
+  /** True if the listener is bound to an address other than loopback, so other machines can reach it. */
+  get exposed(): boolean {
+    return !/^(?:::1$|(?:::ffff:)?127\.)/.test(this.#address.host);
+  }
+
+  /** The URL for clients on this machine, without a trailing slash. */
+  get url(): string {
+    const { host, port } = this.#address;
+    const name = host === '0.0.0.0' || host === '::' ? '127.0.0.1' : host;
+    return `${this.tls ? 'https' : 'http'}://${name.includes(':') ? `[${name}]` : name}:${port}`;
+  }
+
+  /**
+   * Mounts an app at a path and everything below it. The longest matching prefix wins. The app sees the full
+   * path, including the prefix.
+   *
+   * @param load imports and creates the app. It is called at the first request, and again if it failed.
+   * @throws Error if an app is already mounted at the prefix
+   */
+  mount(prefix: string, load: () => Promise<HttpApp>, options: MountOptions = {}): void {
+    const mount = { ...options, prefix: prefix.replace(/\/$/, ''), load };
+    if (this.#mounts.some((other) => other.prefix === mount.prefix))
+      throw new Error(`An app is already mounted at ${prefix}.`);
+    this.#mounts.push(mount);
+    this.#mounts.sort((a, b) => b.prefix.length - a.prefix.length);
+  }
+
+  /** Starts the shutdown: /readyz fails, and `c.env.shutdown` is aborted. Requests are still served. */
+  drain(): void {
+    this.#shutdown.abort();
+  }
+
+  /** Stops listening. Responses in progress get one second to finish before their connections are closed. */
+  async close(): Promise<void> {
+    this.drain();
+    const timer = this.#options.clock.setTimer(CLOSE_GRACE_MS, () => {
+      for (const socket of this.#sockets) socket.destroy();
+    });
+    await new Promise((resolve) => this.#server.close(resolve));
+    timer.cancel();
+  }
+
+  async #handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    // Parse the path as the app will, so that `..` cannot select one mount's rules for another path.
+    const target = request.url ?? '/';
+    const path = URL.parse(target.startsWith('/') ? `http://listener${target}` : target)?.pathname ?? '';
+    if (path === '/healthz' || path === '/readyz') return this.#answerProbe(path, request, response);
+    const mount = this.#mounts.find(({ prefix }) => path === prefix || path.startsWith(`${prefix}/`));
+    const clientAddress = request.socket.remoteAddress?.replace(/^::ffff:(?=\d+\.)/, '') ?? '';
+    const user =
+      mount?.ownAuthentication === true ? undefined : await this.#authenticate(request, clientAddress);
+    this.#checkBrowserRequest(request, mount);
+    if (mount === undefined) throw this.#unmountedError();
+    const denial = user === undefined ? undefined : mount.authorize?.(user, clientAddress);
+    if (denial !== undefined) throw new HttpError(403, denial);
+    await limitBody(request, mount.maxBodyBytes ?? DEFAULT_MAX_BODY_BYTES);
+    const [app, { getRequestListener }] = await Promise.all([loadApp(mount), import('@hono/node-server')]);
+    const bindings: RequestBindings = {
+      incoming: request,
+      outgoing: response,
+      clientAddress,
+      tls: this.tls,
+      exposed: this.exposed,
+      user,
+      shutdown: this.#shutdown.signal,
+    };
+    // Other code in the process uses fetch(), so the adapter must not replace Request and Response.
+    const serve = getRequestListener((fetchRequest) => app.fetch(fetchRequest, bindings), {
+      overrideGlobalObjects: false,
+    });
+    await serve(request, response);
+  }
+
+  #answerProbe(path: string, { method }: IncomingMessage, response: ServerResponse): void {
+    if (method !== 'GET' && method !== 'HEAD') throw new HttpError(405, 'HTTP 405 Method Not Allowed');
+    const reason = path === '/readyz' ? this.#notReadyReason() : undefined;
+    response.statusCode = reason === undefined ? 200 : 503;
+    response.setHeader('content-type', 'text/plain; charset=utf-8').setHeader('cache-control', 'no-store');
+    response.end(`${reason ?? 'ok'}\n`);
+  }
+
+  #notReadyReason(): string | undefined {
+    return this.#shutdown.signal.aborted ? 'draining' : this.#options.notReadyReason();
+  }
+
+  /** Most apps are mounted when startup is complete, so an unknown path is not a 404 until then. */
+  #unmountedError(): HttpError {
+    const reason = this.#notReadyReason();
+    return reason === undefined
+      ? new HttpError(404, 'HTTP 404 Not Found')
+      : new HttpError(503, `The server is not ready: ${reason}.`);
+  }
+
+  async #authenticate({ headers }: IncomingMessage, clientAddress: string): Promise<string | undefined> {
+    const { authenticator } = this.#options;
+    if (authenticator === undefined) return undefined;
+    const credentials = parseAuthorization(headers.authorization);
+    const user = credentials && (await authenticator.authenticate(credentials, clientAddress));
+    if (user === undefined) throw new HttpError(401, 'User cannot access the resource.');
+    return user;
+  }
+
+  #checkBrowserRequest({ method, headers }: IncomingMessage, mount: Mount | undefined): void {
+    const { address, allowedHosts, allowHostFlag } = this.#options;
+    const acceptsAnyHost = mount?.monitoring === true && this.exposed;
+    const name = acceptsAnyHost ? undefined : findForeignHost(headers, [address.host, ...allowedHosts]);
+    if (name !== undefined)
+      throw new HttpError(
+        403,
+        `The Host header "${name}" is not a name of this server. If it should be, start the server with ${allowHostFlag} ${name}.`,
+      );
+    if (isCrossSitePost(method, headers))
+      throw new HttpError(403, `A request from ${headers.origin} must have content-type: application/json.`);
+  }
+
+  #sendError(request: IncomingMessage, response: ServerResponse, error: unknown): void {
+    const isExpected = error instanceof HttpError;
+    if (!isExpected && !request.socket.destroyed) this.#options.onError(error);
+    if (response.headersSent) return void response.destroy();
+    const status = isExpected ? error.status : 500;
+    const message = isExpected ? error.message : 'The request failed. See the log of the server.';
+    // If the request body has not been fully received, close the connection instead of waiting for the rest.
+    if (!request.complete) response.setHeader('connection', 'close');
+    if (status === 401)
+      response.setHeader('www-authenticate', this.#options.authenticator?.challenges() ?? []);
+    response.statusCode = status;
+    response.setHeader('content-type', 'application/json');
+    response.end(JSON.stringify({ error_code: status, message }));
+  }
+}
+
+function loadApp(mount: Mount): Promise<HttpApp> {
+  mount.app ??= mount.load().catch((error: unknown) => {
+    mount.app = undefined;
+    throw error;
+  });
+  return mount.app;
+}
+
+/**
+ * Enforces the body limit. A chunked body has no declared length, so it is read here. The adapter takes it
+ * from `rawBody`.
+ *
+ * @throws HttpError 413
+ */
+async function limitBody(request: IncomingMessage & { rawBody?: Buffer }, maxBytes: number): Promise<void> {
+  const check = (bytes: number): void => {
+    if (bytes > maxBytes)
+      throw new HttpError(413, `The request body exceeds the limit of ${maxBytes} bytes.`);
+  };
+  check(Number(request.headers['content-length'] ?? 0));
+  if (request.headers['transfer-encoding'] === undefined) return;
+  const chunks: Buffer[] = [];
+  let bytes = 0;
+  for await (const chunk of request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
+    check((bytes += chunk.length));
+    chunks.push(chunk);
+  }
+  request.rawBody = Buffer.concat(chunks);
+}
