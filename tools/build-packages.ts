@@ -62,10 +62,14 @@ interface PackageJson {
   readonly engines: object;
 }
 
-/** Builds each package into `target`/NAME. */
+/**
+ * Builds each package into `target`/NAME.
+ * @param commit recorded as `gitHead` in each package.json, where `moldau --version` reads it
+ */
 export async function buildPackages(
   target: string,
   names: readonly Published[] = PUBLISHED,
+  commit?: string,
 ): Promise<readonly Published[]> {
   rmSync(target, { recursive: true, force: true });
   const emitted = join(target, '.types');
@@ -79,7 +83,14 @@ export async function buildPackages(
     const fields =
       name === 'cli' ? await buildCli(directory) : await buildLibrary(name, manifest, emitted, directory);
     const { name: fullName, version, license, engines } = manifest;
-    const common = { name: fullName, version, description: DESCRIPTIONS[name], license, engines };
+    const common = {
+      name: fullName,
+      version,
+      description: DESCRIPTIONS[name],
+      license,
+      engines,
+      gitHead: commit,
+    };
     writeFileSync(join(directory, 'package.json'), json({ ...common, ...fields, files: ['dist', '*.txt'] }));
     copyFileSync(join(root, 'LICENSE'), join(directory, 'LICENSE'));
     if (existsSync(join(source, 'README.md')))

@@ -41,7 +41,7 @@ test('the help of every command has an example', async () => {
 });
 
 test('loads only the requested command', async () => {
-  const program = await createProgram(COMMANDS, ['topics', 'list'], '0');
+  const program = await createProgram(COMMANDS, ['topics', 'list'], () => '0');
   const topics = program.commands.find((command) => command.name() === 'topics')!;
   const options = (name: string): number =>
     topics.commands.find((command) => command.name() === name)!.options.length;
@@ -59,7 +59,7 @@ for (const [former, current, attribute, value] of [
 ] as const) {
   test(`accepts the former spelling "${former}" and hides it from the help`, async () => {
     const argv = former.split(' ');
-    const program = await createProgram(COMMANDS, argv, '0');
+    const program = await createProgram(COMMANDS, argv, () => '0');
     const path = [program];
     for (const name of current.split(' '))
       path.push(path.at(-1)!.commands.find((each) => each.name() === name)!);

@@ -37,5 +37,5 @@ process.stdout.on('error', (error: NodeJS.ErrnoException) => {
 
 const { runProgram } = await import('./command/program.ts');
 const { COMMANDS } = await import('./commands.ts');
-const { VERSION } = await import('./version.ts');
-await runProgram(COMMANDS, process.argv.slice(2), VERSION);
+const { describeVersion } = await import('./version.ts');
+await runProgram(COMMANDS, process.argv.slice(2), describeVersion);

@@ -36,11 +36,16 @@ export type CommandTable = Readonly<Record<string, CommandEntry>>;
 export async function createProgram(
   table: CommandTable,
   argv: readonly string[],
-  version: string,
+  describeVersion: () => string,
 ): Promise<Command> {
   const program = applyStyle(new Command('moldau'))
     .description('A Kafka-compatible broker, and tools for any Kafka cluster.')
-    .version(version, '-V, --version', 'print the version')
+    // commander's version() needs the text in advance, which would run git for every command in a checkout.
+    .option('-V, --version', 'print the version and the commit')
+    .on('option:version', () => {
+      process.stdout.write(`${describeVersion()}\n`);
+      throw new CommanderError(EXIT.ok, 'commander.version', 'printed the version');
+    })
     .helpOption('-h, --help', 'print this help')
     .helpCommand(false)
     .addHelpText(
@@ -113,10 +118,10 @@ export async function moveCommandFirst(
 export async function runProgram(
   table: CommandTable,
   rawArgv: readonly string[],
-  version: string,
+  describeVersion: () => string,
 ): Promise<void> {
   const argv = await moveCommandFirst(table, rewriteHelpCommand(rawArgv));
-  const program = await createProgram(table, argv, version);
+  const program = await createProgram(table, argv, describeVersion);
   try {
     if (argv.length === 0) program.outputHelp();
     else await program.parseAsync(argv, { from: 'user' });

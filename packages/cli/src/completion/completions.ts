@@ -33,7 +33,7 @@ export async function getCompletions(
   const current = words.at(-1) ?? '';
   const typed = current === '=' ? '' : current;
   const before = withoutHelp(words.slice(0, -1));
-  const program = await createProgram(table, before, '');
+  const program = await createProgram(table, before, () => '');
   const { command, operands, options, pendingOption } = parseWords(program, before);
   const found = await findCandidates(command, operands, options, pendingOption, typed);
   return found.filter(({ word }) => word.startsWith(typed));
