@@ -6,6 +6,7 @@
 // Invariants:
 // - No request is served before recovery is complete.
 // - A failed startup releases everything that it had acquired.
+import { MetricRegistry } from '@moldau/metrics';
 import type { Address, Clock, Disk, Network, Random } from '@moldau/runtime';
 import type { ProcessContext } from '../api/context.ts';
 import type { BrokerConfig } from '../config/broker-config.ts';
@@ -20,6 +21,7 @@ import type { RequestInterceptor } from '../network/dispatcher.ts';
 import type { ClientMetrics } from '../observability/client-metrics/client-metrics.ts';
 import { ClientTelemetry } from '../observability/client-metrics/client-telemetry.ts';
 import type { Logger } from '../observability/logger.ts';
+import { BROKER_METRICS, type BrokerMetrics } from '../observability/metrics/catalog.ts';
 import { BatchPreparer } from '../partition/batch-preparer.ts';
 import { PartitionManager } from '../partition/partition-manager.ts';
 import { ProducerMemory } from '../partition/producer-state-manager.ts';
@@ -129,6 +131,8 @@ export interface RunningBrokers {
   readonly brokers: readonly Broker[];
   /** The metrics that clients have pushed (KIP-714). */
   readonly clientMetrics: ClientMetrics;
+  /** The metrics of the process. */
+  readonly metrics: BrokerMetrics;
   /**
    * Shuts down gracefully: stops serving, makes appended records durable, closes files and unlocks the data
    * directory.
@@ -146,18 +150,24 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
   const { config, logger } = options;
   const cleanup = new CleanupStack(logger);
   const fileBudget = allocateFileDescriptors(options.runtime.openFiles, options.brokers);
+  const metrics = new MetricRegistry(BROKER_METRICS, {
+    clock: options.runtime.clock,
+    maxSeries: () => 1_000_000,
+    onError: (err) => logger.error({ event: 'metrics.collector_failed', err }, 'metrics collector failed'),
+  });
   return cleanup.cleanUpOnError(async () => {
     const open = options.storage ?? localStorageEngine(options.durability);
     const storage = await open({
       ...options.runtime,
       ...options,
+      metrics,
       maxOpenFiles: fileBudget.segments,
     });
     cleanup.push(() => storage.close());
     const { clock, metadata } = storage;
     cleanup.push(watchDynamicConfigs(storage, config, logger));
     const memoryBudget = createMemoryBudget(config);
-    const shared = createProcessContext(options, storage, memoryBudget);
+    const shared = createProcessContext(options, storage, memoryBudget, metrics);
     const { partitions } = shared;
     cleanup.push(async () => partitions.close());
     storage.reportUnopened?.(() => partitions.unopened());
@@ -205,7 +215,13 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
     });
     cleanup.push(async () => healer.close());
     await partitions.whenIdle();
-    return { addresses, brokers, clientMetrics: shared.telemetry.metrics, stop: () => cleanup.run() };
+    return {
+      addresses,
+      brokers,
+      clientMetrics: shared.telemetry.metrics,
+      metrics,
+      stop: () => cleanup.run(),
+    };
   });
 }
 
@@ -222,6 +238,7 @@ function createProcessContext(
   { runtime, config, logger }: StartOptions,
   storage: Storage,
   memoryBudget: MemoryBudget,
+  metrics: BrokerMetrics,
 ): ProcessContext {
   const { clock, metadata, logs } = storage;
   const image = (): MetadataImage => metadata.image;
@@ -233,6 +250,7 @@ function createProcessContext(
     ...storage,
     random: runtime.random,
     logger,
+    metrics,
     staticConfig: config,
     scheduler,
     decompression,

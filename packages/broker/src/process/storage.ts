@@ -6,6 +6,7 @@ import type { BrokerImage } from '../metadata/image/image.ts';
 import type { SharedLogStore } from '../storage/partition-log.ts';
 import type { BrokerConfig } from '../config/broker-config.ts';
 import type { Logger } from '../observability/logger.ts';
+import type { BrokerMetrics } from '../observability/metrics/catalog.ts';
 
 export interface Storage extends StorageContext {
   /** The same object as `logs`, typed with its cluster-only operations. Undefined for the local engine. */
@@ -54,6 +55,8 @@ export interface StorageOptions {
   readonly maxOpenFiles: number;
   readonly config: BrokerConfig;
   readonly logger: Logger;
+  /** The registry for the engine's collectors. Undefined in offline tools. */
+  readonly metrics?: BrokerMetrics;
   /** Called on a fatal storage error. The process must exit. Storage is recovered at the next startup. */
   readonly onFatal: (reason: Error) => void;
 }

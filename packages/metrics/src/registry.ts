@@ -1,0 +1,247 @@
+// Collects the metrics of a process on demand. Components count in plain numbers and Histograms, and register
+// a collector that copies the current values into a Collection. The result is plain data, which the
+// Prometheus endpoint, the OTLP exporter and in-process readers all use.
+//
+// Invariants:
+// - The registry keeps no series between collections, so a series disappears when its collector omits it.
+// - Concurrent callers share one collection.
+// - A collection has at most `maxSeries` series, plus the registry's own. The largest metrics are truncated
+//   first, so per-partition metrics cannot displace the small metrics that alerts depend on.
+// - A collector that throws or hangs does not affect the other collectors.
+import type { Clock } from '@moldau/runtime';
+import { type Catalog, type MetricDefinition, REGISTRY_METRICS } from './catalog.ts';
+import type { Histogram } from './histogram.ts';
+import { TimeSlicer } from './time-slicer.ts';
+
+/** How long a collection waits for one collector. */
+export const COLLECTOR_TIMEOUT_MS = 10_000;
+
+/** A label value. An empty string means that the series does not have the label, as in Prometheus. */
+export type LabelValue = string | number;
+
+type LabelValues<Names extends readonly string[]> = { -readonly [I in keyof Names]: LabelValue };
+type Value<Definition extends MetricDefinition> = Definition['type'] extends 'histogram' ? Histogram : number;
+
+/** All series of one metric. */
+export interface MetricFamily extends Omit<MetricDefinition, 'section'> {
+  readonly name: string;
+  /** One value per series. */
+  readonly values: readonly (number | Histogram)[];
+  /** The label values of all series, concatenated. Those of series `i` start at `i * labels.length`. */
+  readonly labelValues: readonly LabelValue[];
+}
+
+/** Receives the values of one scrape. Label values are passed in the order of the catalog's `labels`. */
+export interface Collection<C extends Catalog> {
+  /** Reports a series. The caller must not report the same name and labels twice. */
+  set<Name extends keyof C & string>(
+    name: Name,
+    value: Value<C[Name]>,
+    ...labels: LabelValues<C[Name]['labels']>
+  ): void;
+  /**
+   * Adds to a series, which starts at 0. Use it if several brokers of a process contribute to one series. It
+   * is slower than `set`. Do not use both methods for the same series.
+   */
+  add<Name extends keyof C & string>(
+    name: Name,
+    value: Value<C[Name]>,
+    ...labels: LabelValues<C[Name]['labels']>
+  ): void;
+  /** Reports a metric that is not in the catalog. It is ignored if its name is taken. */
+  addFamily(family: MetricFamily): void;
+  /** Returns a promise, which the caller must await, if the current time slice is used up. */
+  yieldIfNeeded(): Promise<void> | undefined;
+  /** Calls `report` for each item, and yields to the event loop whenever the time slice is used up. */
+  forEach<Item>(items: Iterable<Item>, report: (item: Item) => void): Promise<void>;
+}
+
+/** Reports current values. A collector that loops over partitions or groups must yield. */
+export type Collector<C extends Catalog> = (out: Collection<C>) => void | Promise<void>;
+
+/** The read side of a registry. */
+export interface MetricSource {
+  /** Returns the current value of every metric that has series. Never rejects. */
+  collect(): Promise<readonly MetricFamily[]>;
+}
+
+export interface RegistryOptions {
+  readonly clock: Clock;
+  /** Returns the maximum number of series. Each bucket of a histogram counts as a series. */
+  readonly maxSeries: () => number;
+  /** Called when a collector throws or times out. */
+  readonly onError: (error: unknown) => void;
+}
+
+export class MetricRegistry<C extends Catalog> implements MetricSource {
+  readonly #catalog: C;
+  readonly #options: RegistryOptions;
+  readonly #collectors = new Set<Collector<C>>();
+  #inProgress: Promise<readonly MetricFamily[]> | undefined;
+  #errors = 0;
+
+  constructor(catalog: C, options: RegistryOptions) {
+    this.#catalog = catalog;
+    this.#options = options;
+  }
+
+  /** Adds a collector, which runs once per collection. Returns a function that removes it. */
+  register(collector: Collector<C>): () => void {
+    this.#collectors.add(collector);
+    return () => void this.#collectors.delete(collector);
+  }
+
+  collect(): Promise<readonly MetricFamily[]> {
+    this.#inProgress ??= this.#collect().finally(() => (this.#inProgress = undefined));
+    return this.#inProgress;
+  }
+
+  async #collect(): Promise<readonly MetricFamily[]> {
+    const { clock, maxSeries, onError } = this.#options;
+    const startMs = clock.monotonic();
+    const out = new SeriesBuffer(this.#catalog, clock, maxSeries());
+    for (const collector of this.#collectors) {
+      try {
+        await out.yieldIfNeeded();
+        const running = collector(out);
+        if (running !== undefined) await withTimeout(running, clock);
+      } catch (error) {
+        this.#errors += 1;
+        onError(error);
+      }
+    }
+    const families = out.finish();
+    const own = new SeriesBuffer(REGISTRY_METRICS, clock, Infinity);
+    own.add('moldau_metrics_series', 0);
+    own.add('moldau_metrics_dropped_series', 0);
+    for (const { name, values, seriesPerValue, dropped } of families) {
+      own.add('moldau_metrics_series', values.length * seriesPerValue);
+      own.add('moldau_metrics_dropped_series', dropped * seriesPerValue);
+      if (dropped > 0 && Object.hasOwn(this.#catalog, name))
+        own.set('moldau_metrics_truncated_series', dropped * seriesPerValue, name);
+    }
+    own.set('moldau_metrics_collection_duration_seconds', (clock.monotonic() - startMs) / 1000);
+    own.set('moldau_metrics_collector_errors_total', this.#errors);
+    return [...families.filter(({ values }) => values.length > 0), ...own.finish()];
+  }
+}
+
+function withTimeout(running: Promise<void>, clock: Clock): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const timer = clock.setTimer(COLLECTOR_TIMEOUT_MS, () =>
+      reject(new Error(`a metrics collector did not finish within ${COLLECTOR_TIMEOUT_MS} ms`)),
+    );
+    void running.then(resolve, reject).finally(() => timer.cancel());
+  });
+}
+
+interface BufferedFamily extends MetricFamily {
+  readonly values: (number | Histogram)[];
+  readonly labelValues: LabelValue[];
+  /** 1, except for a histogram, which has a series for each bucket, the sum and the count. */
+  readonly seriesPerValue: number;
+  /** The number of values omitted because of the series limit. */
+  dropped: number;
+  /** The index in `values` of each series that `add` created, or -1 if the series was dropped. */
+  indexes?: Map<string, number>;
+}
+
+/** The series of one collection, in flat arrays so that a series allocates no object. */
+class SeriesBuffer<C extends Catalog> implements Collection<C> {
+  readonly #catalog: C;
+  readonly #slicer: TimeSlicer;
+  readonly #maxSeries: number;
+  #families = new Map<string, BufferedFamily>();
+
+  constructor(catalog: C, clock: Clock, maxSeries: number) {
+    this.#catalog = catalog;
+    this.#slicer = new TimeSlicer(clock);
+    this.#maxSeries = maxSeries;
+  }
+
+  set(name: string, value: number | Histogram, ...labels: LabelValue[]): void {
+    this.#append(this.#family(name, value), value, labels);
+  }
+
+  add(name: string, value: number | Histogram, ...labels: LabelValue[]): void {
+    const family = this.#family(name, value);
+    const key = labels.join('\0');
+    const index = (family.indexes ??= new Map<string, number>()).get(key);
+    if (index === undefined) {
+      family.indexes.set(key, this.#append(family, value, labels));
+    } else if (index >= 0) {
+      const previous = family.values[index]!;
+      family.values[index] =
+        typeof previous === 'number' ? previous + (value as number) : previous.plus(value as Histogram);
+    }
+  }
+
+  addFamily(family: MetricFamily): void {
+    const { name, values, labelValues } = family;
+    if (Object.hasOwn(this.#catalog, name) || this.#families.has(name)) return;
+    this.#families.set(name, {
+      ...family,
+      values: [...values],
+      labelValues: [...labelValues],
+      seriesPerValue: countSeries(values[0] ?? 0),
+      dropped: 0,
+    });
+  }
+
+  yieldIfNeeded(): Promise<void> | undefined {
+    return this.#slicer.yieldIfNeeded();
+  }
+
+  async forEach<Item>(items: Iterable<Item>, report: (item: Item) => void): Promise<void> {
+    for (const item of items) {
+      report(item);
+      const resumption = this.#slicer.yieldIfNeeded();
+      if (resumption !== undefined) await resumption;
+    }
+  }
+
+  /** Applies the series limit and returns the families. */
+  finish(): BufferedFamily[] {
+    const families = [...this.#families.values()];
+    // A collector that timed out may still be running. It must not change the result.
+    this.#families = new Map();
+    const size = (family: BufferedFamily): number => family.values.length * family.seriesPerValue;
+    let remaining = this.#maxSeries;
+    // Each family may use an equal share of what remains. Small families leave their surplus to the rest.
+    for (const [i, family] of families.toSorted((a, b) => size(a) - size(b)).entries()) {
+      const allowed = Math.floor(remaining / (families.length - i) / family.seriesPerValue);
+      if (family.values.length > allowed) {
+        family.dropped += family.values.length - allowed;
+        family.values.length = allowed;
+        family.labelValues.length = allowed * family.labels.length;
+      }
+      if (remaining !== Infinity) remaining -= size(family);
+    }
+    return families;
+  }
+
+  #family(name: string, value: number | Histogram): BufferedFamily {
+    let family = this.#families.get(name);
+    if (family === undefined) {
+      const { type, labels, help } = this.#catalog[name]!;
+      const seriesPerValue = countSeries(value);
+      family = { name, type, labels, help, values: [], labelValues: [], seriesPerValue, dropped: 0 };
+      this.#families.set(name, family);
+    }
+    return family;
+  }
+
+  /** Returns the index of the new series, or -1 if the family is full. */
+  #append(family: BufferedFamily, value: number | Histogram, labels: readonly LabelValue[]): number {
+    if (family.values.length * family.seriesPerValue >= this.#maxSeries) {
+      family.dropped += 1;
+      return -1;
+    }
+    for (const label of labels) family.labelValues.push(label);
+    // A histogram is copied, because it keeps changing while the collection is rendered.
+    return family.values.push(typeof value === 'number' ? value : value.plus()) - 1;
+  }
+}
+
+const countSeries = (value: number | Histogram): number =>
+  typeof value === 'number' ? 1 : value.counts.length + 2;
