@@ -115,6 +115,12 @@ const SUITES: Readonly<Record<string, Suite>> = {
     needs: `Python 3, ${SERVICES}, OpenSearch, HDFS`,
     short: '--clicks 6000 --targets table,bucket',
   },
+  console: {
+    program: 'console/main.ts',
+    description: 'Walks every view and action of the web console in a browser',
+    needs: `Chromium; for --on cluster and --on kafka: ${JAVA}, ${SERVICES}`,
+    short: '--on local',
+  },
   fuzz: {
     program: 'fuzz/main.ts',
     description: 'Sends malformed requests to a running broker',

@@ -30,6 +30,7 @@ import {
 import { dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
+import { buildWeb } from '../packages/console/gen/build-web.ts';
 import { bundlePackage, writeCommonJs } from './bundle-package.ts';
 import { collectTypes } from './collect-types.ts';
 import { collectLicenses, findThirdPartyDependencies } from './third-party.ts';
@@ -124,7 +125,7 @@ function emitTypes(emitted: string): void {
       typeRoots: [join(root, 'node_modules', '@types')],
     },
     include: [join(packages, '*', 'src')],
-    exclude: ['cli', 'storage-tools', '**/*.test.ts'].map((pattern) => join(packages, pattern)),
+    exclude: ['cli', 'console', 'storage-tools', '**/*.test.ts'].map((pattern) => join(packages, pattern)),
   };
   writeFileSync(config, JSON.stringify(tsconfig));
   const tsc = join(root, 'node_modules', '.bin', process.platform === 'win32' ? 'tsc.cmd' : 'tsc');
@@ -200,7 +201,10 @@ async function buildCli(directory: string): Promise<object> {
     Object.entries({ ...direct, ...inherited }).filter(([name]) => !BUNDLED_INTO_CLI.has(name)),
   );
   const external = Object.keys({ ...dependencies, ...optional });
-  writeLicenses(directory, await bundlePackage(root, 'cli', ['main'], dist, external));
+  writeLicenses(directory, [
+    ...(await bundlePackage(root, 'cli', ['main'], dist, external)),
+    ...(await buildWeb(join(dist, 'console-web'))),
+  ]);
   const file = join(dist, 'main.js');
   const code = readFileSync(file, 'utf8');
   writeFileSync(file, code.startsWith('#!') ? code : SHEBANG + code);

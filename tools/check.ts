@@ -52,6 +52,7 @@ const checks: readonly Check[] = [
     name: "types of the example's web pages",
     run: program(join(bin, 'tsc'), '-p', 'examples/shop/page'),
   },
+  { name: "types of the console's page", run: program(join(bin, 'tsc'), '-p', 'packages/console/web') },
   { name: 'layers', run: () => findLayerViolations(imports).join('\n') || undefined },
   { name: 'import cycles', run: () => findImportCycles(imports).join('\n') || undefined },
   { name: 'directory sizes', run: () => findOversizedDirectories(imports.keys()).join('\n') || undefined },

@@ -28,7 +28,9 @@ const packages: Record<string, readonly string[]> = {
   otel: ['client'],
   http: ['primitives', 'runtime'],
   connect: ['client', 'http', 'metrics', 'primitives', 'runtime'],
+  console: ['client', 'http', 'primitives', 'runtime'],
   cli: [
+    'console',
     'broker',
     'client',
     'connect',
@@ -46,6 +48,7 @@ const packages: Record<string, readonly string[]> = {
 const packagesInTests: Record<string, readonly string[]> = {
   broker: ['storage-tools'],
   connect: ['testing', 'broker'],
+  console: ['testing', 'broker'],
 };
 
 /** Each package's modules, top first. A module is a directory or a file under `src/`. */
@@ -98,7 +101,10 @@ export type ImportGraph = ReadonlyMap<string, readonly Import[]>;
 
 /** Reads the imports of all TypeScript files in packages/, test/, bench/ and tools/. */
 export function readImportGraph(): ImportGraph {
-  const files = globSync('{packages,test,bench,tools}/**/*.ts', { cwd: root, exclude: ['**/node_modules'] });
+  const files = globSync('{packages,test,bench,tools}/**/*.{ts,tsx}', {
+    cwd: root,
+    exclude: ['**/node_modules'],
+  });
   return new Map(
     files
       .map((file) => file.replaceAll(sep, '/'))

@@ -9,6 +9,7 @@ import { HttpListener } from '@moldau/http';
 import type { Address, Clock } from '@moldau/runtime';
 import { type Command, Option } from 'commander';
 import { collectList, parseAddress } from '../command/option-values.ts';
+import { mountConsole } from './console-service.ts';
 
 const DEFAULT_ADDRESS: Address = { host: '127.0.0.1', port: 9080 };
 
@@ -71,6 +72,7 @@ export async function startHttpService(
   return {
     onStarted(running) {
       brokers = running;
+      mountConsole(listener, running, logger);
       // Mount apps here: listener.mount('/metrics', async () => (await import(...)).createApp(running),
       // { monitoring: true }).
     },

@@ -1,0 +1,41 @@
+// The errors of the HTTP API, and the HTTP status of each Kafka error.
+import { KafkaError } from '@moldau/client';
+import { HTTPException } from 'hono/http-exception';
+import type { ContentfulStatusCode } from 'hono/utils/http-status';
+
+/** An expected failure. The HTTP client receives `{ code, message }` with the status. */
+export class ApiError extends Error {
+  override readonly name = 'ApiError';
+  readonly status: ContentfulStatusCode;
+  /** A Kafka error name, such as `TOPIC_ALREADY_EXISTS`, or a code of the console, such as `READ_ONLY`. */
+  readonly code: string;
+
+  constructor(status: ContentfulStatusCode, code: string, message: string, options?: ErrorOptions) {
+    super(message, options);
+    this.status = status;
+    this.code = code;
+  }
+}
+
+/** The first matching row wins. */
+const STATUS_BY_CODE: readonly (readonly [RegExp, ContentfulStatusCode])[] = [
+  [/_AUTHORIZATION_FAILED$/, 403],
+  [/^SASL_AUTHENTICATION_FAILED$/, 401],
+  [/^UNKNOWN_TOPIC_|_NOT_FOUND$/, 404],
+  [/_ALREADY_EXISTS$|^(?:NON_EMPTY_GROUP|GROUP_SUBSCRIBED_TO_TOPIC|UNKNOWN_MEMBER_ID)$/, 409],
+  [/^(?:MESSAGE|RECORD_LIST)_TOO_LARGE$/, 413],
+  [/^THROTTLING_QUOTA_EXCEEDED$/, 429],
+  [/^(?:UNSUPPORTED_BY_BROKER|UNSUPPORTED_VERSION|SECURITY_DISABLED)$/, 501],
+  [/^(?:UNKNOWN_SERVER_ERROR|PROTOCOL_ERROR)$/, 502],
+  [/^(?:CONNECTION_FAILED|TIMED_OUT|CLOSED|ABORTED)$/, 503],
+];
+
+/** Converts an expected failure to an ApiError. Returns undefined for any other error, which is a bug. */
+export function toApiError(error: unknown): ApiError | undefined {
+  if (error instanceof ApiError) return error;
+  if (error instanceof HTTPException) return new ApiError(error.status, 'INVALID_REQUEST', error.message);
+  if (!(error instanceof KafkaError)) return undefined;
+  const { code, message, retriable } = error;
+  const status = STATUS_BY_CODE.find(([pattern]) => pattern.test(code))?.[1] ?? (retriable ? 503 : 400);
+  return new ApiError(status, code, message.replace(`${code}: `, ''), { cause: error });
+}

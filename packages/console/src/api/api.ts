@@ -1,0 +1,58 @@
+// Assembles the HTTP API from its endpoint groups, and applies the rules that hold for all of them.
+//
+// Invariants:
+// - A GET request changes nothing. In read-only mode, every other request is rejected.
+// - Every error response is JSON with a `code` and a `message`.
+import type { Kafka } from '@moldau/client';
+import type { Clock } from '@moldau/runtime';
+import { ApiError, toApiError } from './api-error.ts';
+import { createEndpoints, type Endpoints } from './endpoint.ts';
+import { sessionEndpoints } from './session/session-endpoints.ts';
+import { topicEndpoints } from './topics/topic-endpoints.ts';
+
+export const API_PREFIX = '/api/v1';
+
+/** The timeout of each call to the cluster. It is short, so that the page reports an outage promptly. */
+const CALL_TIMEOUT_MS = 10_000;
+
+export interface ApiOptions {
+  readonly kafka: Kafka;
+  readonly clock: Clock;
+  readonly readOnly?: boolean;
+  readonly version: string;
+  readonly onError: (error: unknown) => void;
+}
+
+export function createApi({ kafka, clock, readOnly = false, version, onError }: ApiOptions): Endpoints {
+  const api = createEndpoints();
+  api.use(async (c, next) => {
+    c.header('cache-control', 'no-store');
+    c.header('x-content-type-options', 'nosniff');
+    if (readOnly && c.req.method !== 'GET' && c.req.method !== 'HEAD')
+      throw new ApiError(403, 'READ_ONLY', 'The console is read-only. Use the CLI or a Kafka client.');
+    c.set('kafka', kafka);
+    c.set('call', { signal: c.req.raw.signal, timeout: CALL_TIMEOUT_MS });
+    c.set('clock', clock);
+    await next();
+  });
+
+  api.route('/', sessionEndpoints({ readOnly, version }));
+  api.route('/', topicEndpoints());
+
+  api.doc31('/openapi.json', {
+    openapi: '3.1.0',
+    info: { title: 'Moldau HTTP API', version },
+    servers: [{ url: API_PREFIX }],
+  });
+  api.all('*', (c) => {
+    const hint = `${API_PREFIX}/openapi.json lists the endpoints.`;
+    throw new ApiError(404, 'NO_SUCH_ENDPOINT', `${c.req.method} ${c.req.path} does not exist. ${hint}`);
+  });
+  api.onError((error, c) => {
+    const known = toApiError(error);
+    if (known !== undefined) return c.json({ code: known.code, message: known.message }, known.status);
+    onError(error);
+    return c.json({ code: 'INTERNAL_ERROR', message: "The request failed. See the server's log." }, 500);
+  });
+  return api;
+}

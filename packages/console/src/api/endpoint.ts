@@ -1,0 +1,55 @@
+// What every endpoint shares: its context, and the builders for its OpenAPI description.
+import { OpenAPIHono, z } from '@hono/zod-openapi';
+import type { Kafka } from '@moldau/client';
+import type { Clock } from '@moldau/runtime';
+import { ApiError } from './api-error.ts';
+
+/** The context of a request, which a handler reads from `c.var`. */
+export interface ApiEnv {
+  Variables: {
+    /**
+     * A client that is authenticated as the requesting user. Endpoints reach the cluster only through it, so
+     * the broker's ACLs and audit log apply. Key any cache by this object.
+     */
+    kafka: Kafka;
+    /** Options for each call to `kafka`. The signal is aborted when the HTTP client disconnects. */
+    call: { readonly signal: AbortSignal; readonly timeout: number };
+    clock: Clock;
+  };
+}
+
+export type Endpoints = OpenAPIHono<ApiEnv>;
+
+/** Creates a group of endpoints that responds to invalid input with status 400. */
+export function createEndpoints(): Endpoints {
+  return new OpenAPIHono<ApiEnv>({
+    defaultHook: (result) => {
+      if (result.success) return;
+      const problems = result.error.issues
+        .slice(0, 3)
+        .map(({ path, message }) => (path.length === 0 ? message : `${path.join('.')}: ${message}`));
+      throw new ApiError(400, 'INVALID_REQUEST', `${problems.join('. ')}.`);
+    },
+  });
+}
+
+const ErrorResponse = z
+  .object({
+    code: z.string().describe('A Kafka error name, or a code of the console.'),
+    message: z.string(),
+  })
+  .openapi('Error');
+
+const ERROR = { description: 'An error.', content: { 'application/json': { schema: ErrorResponse } } };
+
+/** Describes a required JSON request body. */
+export const jsonBody = <Schema extends z.ZodType>(schema: Schema) => ({
+  required: true,
+  content: { 'application/json': { schema } },
+});
+
+/** Describes the responses of an endpoint that returns JSON with status 200. */
+export const returnsJson = <Schema extends z.ZodType>(description: string, schema: Schema) => ({
+  200: { description, content: { 'application/json': { schema } } },
+  default: ERROR,
+});

@@ -1,0 +1,38 @@
+// The console as one HTTP application.
+//
+//   /api/v1/...            the HTTP API (api/), described by /api/v1/openapi.json
+//   /assets/...            scripts, styles and fonts
+//   any other GET          the page, which selects a view from its URL
+//
+// Invariant: the console stores nothing. Every response is derived from the Kafka cluster.
+import { connect, type ConnectOptions } from '@moldau/client';
+import { NodeClock } from '@moldau/runtime/node';
+import { Hono } from 'hono';
+import { API_PREFIX, createApi } from './api/api.ts';
+import { createWebApp } from './web-app.ts';
+
+export interface ConsoleOptions {
+  /** How to reach the cluster. */
+  readonly connection: ConnectOptions;
+  /** Rejects every request that would change something. Default: false. */
+  readonly readOnly?: boolean;
+  /** The Moldau version, for the OpenAPI document and the page. */
+  readonly version: string;
+  /** Called with each unexpected error. The HTTP client gets status 500 without the details. */
+  readonly onError: (error: unknown) => void;
+}
+
+export interface RunningConsole {
+  readonly app: Hono;
+  /** Closes the connections to the cluster. */
+  close(): Promise<void>;
+}
+
+/** Creates the console. It connects to the cluster on the first API request. */
+export function createConsole(options: ConsoleOptions): RunningConsole {
+  const kafka = connect({ clientId: 'moldau-console', ...options.connection });
+  const app = new Hono();
+  app.route(API_PREFIX, createApi({ ...options, kafka, clock: new NodeClock() }));
+  app.route('/', createWebApp(options.onError));
+  return { app, close: () => kafka.close() };
+}

@@ -1,0 +1,2 @@
+// The web console and its HTTP API, for any Kafka cluster.
+export { createConsole } from './console.ts';

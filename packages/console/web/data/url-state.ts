@@ -1,0 +1,37 @@
+// Keeps the state of a view in the URL's query string, so that every view and filter can be linked to.
+import { useSearchParams } from 'wouter';
+
+/**
+ * Returns the query parameters named in `defaults`, and a function that changes some of them. A parameter
+ * that equals its default is left out of the URL. A change replaces the current history entry.
+ */
+export function useUrlState<Name extends string>(
+  defaults: Readonly<Record<Name, string>>,
+): [Record<Name, string>, (changes: Partial<Record<Name, string>>) => void] {
+  const [query, setQuery] = useSearchParams();
+  const state = Object.fromEntries(
+    Object.entries<string>(defaults).map(([name, fallback]) => [name, query.get(name) ?? fallback]),
+  ) as Record<Name, string>;
+  const update = (changes: Partial<Record<Name, string>>): void => {
+    // Read the location instead of `query`, which is stale after another update in the same event.
+    const next = new URLSearchParams(location.search);
+    for (const [name, value] of Object.entries<string | undefined>(changes))
+      if (value === undefined || value === defaults[name as Name]) next.delete(name);
+      else next.set(name, value);
+    setQuery(next, { replace: true });
+  };
+  return [state, update];
+}
+
+/**
+ * Returns a segment of the URL's path, decoded. For `/groups/a%2Fb`, segment 1 is `a/b`. The router's own
+ * parameters are decoded only partly, which is ambiguous for names that contain `%` or `/`.
+ */
+export function pathSegment(index: number): string {
+  const segment = location.pathname.split('/')[index + 1] ?? '';
+  try {
+    return decodeURIComponent(segment);
+  } catch {
+    return segment;
+  }
+}

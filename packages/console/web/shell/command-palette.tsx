@@ -1,0 +1,96 @@
+// The command palette: jumps to a section, topic or group, and changes preferences.
+import { Kbd, useMantineColorScheme } from '@mantine/core';
+import { Spotlight, type SpotlightActionData } from '@mantine/spotlight';
+import { Languages, Layers, Search, SunMoon, Users } from 'lucide-react';
+import { useState } from 'react';
+import { useLocation } from 'wouter';
+import type { ListPage } from '../../src/api/list.ts';
+import { path, useApi } from '../data/api.ts';
+import { defineMessages, locale, switchLocale } from '../i18n/locale.ts';
+import { SECTIONS } from './sections.ts';
+
+const t = defineMessages({
+  en: {
+    placeholder: 'Search topics, groups and commands',
+    nothing: 'Nothing found',
+    sections: 'Go to',
+    topics: 'Topics',
+    groups: 'Groups',
+    preferences: 'Preferences',
+    theme: 'Switch theme',
+    language: 'Switch language to 한국어',
+  },
+  ko: {
+    placeholder: '토픽, 그룹, 명령 검색',
+    nothing: '결과가 없습니다',
+    sections: '이동',
+    topics: '토픽',
+    groups: '그룹',
+    preferences: '환경 설정',
+    theme: '테마 전환',
+    language: '언어를 English로 전환',
+  },
+});
+
+const MAX_MATCHES = 6;
+
+export default function CommandPalette({ close }: { readonly close: () => void }) {
+  const [, navigate] = useLocation();
+  const { toggleColorScheme } = useMantineColorScheme();
+  const [search, setSearch] = useState('');
+  const useMatches = (section: string, Icon: typeof Layers): SpotlightActionData[] => {
+    const options = { enabled: search !== '', interval: false } as const;
+    const { data } = useApi<ListPage<{ name: string }>>(
+      `/${section}`,
+      { search, pageSize: MAX_MATCHES },
+      options,
+    );
+    return (search === '' ? [] : (data?.items ?? [])).map(({ name }) => ({
+      id: `${section}/${name}`,
+      label: name,
+      leftSection: <Icon size={17} />,
+      onClick: () => navigate(path`/${section}/${name}`),
+    }));
+  };
+  const sections = SECTIONS.map(({ segment, title, icon: Icon, shortcut }) => ({
+    id: `/${segment}`,
+    label: title,
+    leftSection: <Icon size={17} />,
+    rightSection: <Kbd size="xs">g {shortcut}</Kbd>,
+    onClick: () => navigate(`/${segment}`),
+  }));
+  const preferences = [
+    { id: 'theme', label: t.theme, leftSection: <SunMoon size={17} />, onClick: toggleColorScheme },
+    {
+      id: 'language',
+      label: t.language,
+      leftSection: <Languages size={17} />,
+      onClick: () => switchLocale(locale === 'en' ? 'ko' : 'en'),
+    },
+  ];
+  const groups = [
+    { group: t.sections, actions: sections },
+    { group: t.topics, actions: useMatches('topics', Layers) },
+    { group: t.groups, actions: useMatches('groups', Users) },
+    { group: t.preferences, actions: preferences },
+  ];
+  return (
+    <Spotlight
+      forceOpened
+      shortcut={null}
+      onSpotlightClose={close}
+      actions={groups.filter(({ actions }) => actions.length > 0)}
+      query={search}
+      onQueryChange={setSearch}
+      nothingFound={t.nothing}
+      scrollable
+      maxHeight={480}
+      attributes={{ content: { 'aria-label': t.placeholder } }}
+      searchProps={{
+        leftSection: <Search size={18} />,
+        placeholder: t.placeholder,
+        'aria-label': t.placeholder,
+      }}
+    />
+  );
+}

@@ -1,0 +1,24 @@
+// The sections of the console. Each is a directory in views/, and its code loads on the first visit.
+import { Layers, type LucideIcon } from 'lucide-react';
+import { type ComponentType, lazy } from 'react';
+import { defineMessages } from '../i18n/locale.ts';
+
+interface Section {
+  /** The first segment of the section's URLs. The view reads the others with `pathSegment()`. */
+  readonly segment: string;
+  readonly title: string;
+  readonly icon: LucideIcon;
+  /** The key that opens the section after `g`. */
+  readonly shortcut: string;
+  readonly View: ComponentType;
+}
+
+export const SECTIONS: readonly Section[] = [
+  {
+    segment: 'topics',
+    title: defineMessages({ en: 'Topics', ko: '토픽' }),
+    icon: Layers,
+    shortcut: 't',
+    View: lazy(() => import('../views/topics/topics.tsx')),
+  },
+];

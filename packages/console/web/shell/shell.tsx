@@ -1,0 +1,246 @@
+// The frame around every view: navigation, keyboard shortcuts, preferences and the outage warning.
+import {
+  ActionIcon,
+  Alert,
+  AppShell,
+  Badge,
+  Box,
+  Burger,
+  Button,
+  Group,
+  Kbd,
+  NavLink,
+  Text,
+  useComputedColorScheme,
+  useMantineColorScheme,
+} from '@mantine/core';
+import { useDisclosure, useHotkeys, useMediaQuery, useWindowEvent } from '@mantine/hooks';
+import { CircleAlert, Moon, Search, SearchX, Sun, Unplug } from 'lucide-react';
+import {
+  Component,
+  lazy,
+  type ReactNode,
+  Suspense,
+  useEffect,
+  useRef,
+  useState,
+  useSyncExternalStore,
+} from 'react';
+import { Link, useLocation } from 'wouter';
+import { EmptyState, LoadingState } from '../components/states.tsx';
+import { queryClient, RequestError } from '../data/api.ts';
+import { useSession } from '../data/session.ts';
+import { pathSegment } from '../data/url-state.ts';
+import { defineMessages, locale, switchLocale } from '../i18n/locale.ts';
+import { SECTIONS } from './sections.ts';
+
+const CommandPalette = lazy(() => import('./command-palette.tsx'));
+
+const t = defineMessages({
+  en: {
+    skip: 'Skip to content',
+    menu: 'Menu',
+    search: 'Search or jump to',
+    theme: 'Switch between the light and dark theme',
+    otherLanguage: '한국어',
+    readOnly: 'Read-only',
+    outage: 'The cluster is not responding. The data below may be out of date. Reconnecting…',
+    noPage: 'This page does not exist',
+    crashed: 'This view could not be shown',
+    reload: 'Reload the page',
+  },
+  ko: {
+    skip: '본문으로 건너뛰기',
+    menu: '메뉴',
+    search: '검색 또는 이동',
+    theme: '밝은 테마와 어두운 테마 전환',
+    otherLanguage: 'English',
+    readOnly: '읽기 전용',
+    outage: '클러스터가 응답하지 않습니다. 아래 데이터는 최신이 아닐 수 있습니다. 다시 연결하는 중…',
+    noPage: '존재하지 않는 페이지입니다',
+    crashed: '이 화면을 표시할 수 없습니다',
+    reload: '페이지 새로고침',
+  },
+});
+
+const ICON_URL = document.querySelector<HTMLLinkElement>('link[rel="icon"]')?.href;
+const SHORTCUT_TIMEOUT_MS = 1500;
+
+export function Shell() {
+  const [location, navigate] = useLocation();
+  const [isMenuOpen, menu] = useDisclosure();
+  const [isPaletteOpen, setPaletteOpen] = useState(false);
+  const isPhone = useMediaQuery('(max-width: 47.99em)');
+  const session = useSession();
+  const section = SECTIONS.find(({ segment }) => segment === pathSegment(0));
+  // Changes when the user opens another list or resource, but not another tab of the same resource.
+  const resource = location.split('/').slice(0, 3).join('/');
+  useShortcuts(navigate, () => setPaletteOpen(true));
+  useEffect(() => window.scrollTo(0, 0), [resource]);
+
+  return (
+    <AppShell
+      header={{ height: 52 }}
+      transitionDuration={0}
+      navbar={{ width: 208, breakpoint: 'sm', collapsed: { mobile: !isMenuOpen } }}
+      padding={{ base: 'sm', sm: 'lg' }}
+    >
+      <AppShell.Header>
+        <Button component="a" href="#content" className="skip-link">
+          {t.skip}
+        </Button>
+        <Group h="100%" px="md" gap="xs" wrap="nowrap">
+          <Burger opened={isMenuOpen} onClick={menu.toggle} hiddenFrom="sm" size="sm" aria-label={t.menu} />
+          <img src={ICON_URL} width={26} height={26} alt="" />
+          <Text fw={700} size="lg">
+            Moldau
+          </Text>
+          {session?.readOnly === true && <Badge color="yellow">{t.readOnly}</Badge>}
+          <Box flex={1} />
+          <Button
+            variant="default"
+            size="xs"
+            fw={400}
+            w={260}
+            justify="space-between"
+            visibleFrom="sm"
+            rightSection={<Kbd size="xs">Ctrl K</Kbd>}
+            onClick={() => setPaletteOpen(true)}
+          >
+            <Group gap={8} c="dimmed">
+              <Search size={14} />
+              {t.search}
+            </Group>
+          </Button>
+          <ActionIcon
+            variant="default"
+            size={30}
+            hiddenFrom="sm"
+            aria-label={t.search}
+            onClick={() => setPaletteOpen(true)}
+          >
+            <Search size={15} />
+          </ActionIcon>
+          <Preferences />
+        </Group>
+      </AppShell.Header>
+      <AppShell.Navbar p="xs" inert={isPhone && !isMenuOpen}>
+        <AppShell.Section grow>
+          {SECTIONS.map(({ segment, title, icon: Icon }) => (
+            <NavLink
+              key={segment}
+              component={Link}
+              href={`/${segment}`}
+              label={title}
+              leftSection={<Icon size={17} />}
+              aria-current={segment === section?.segment ? 'page' : undefined}
+              onClick={menu.close}
+              mb={2}
+            />
+          ))}
+        </AppShell.Section>
+        <Text c="dimmed" size="xs" p="xs">
+          {session?.version}
+        </Text>
+      </AppShell.Navbar>
+      <AppShell.Main id="content" tabIndex={-1}>
+        <Box maw={1400} mx="auto">
+          <OutageWarning />
+          <ViewBoundary key={section?.segment}>
+            <Suspense fallback={<LoadingState />}>
+              {section === undefined ? <EmptyState icon={SearchX} title={t.noPage} /> : <section.View />}
+            </Suspense>
+          </ViewBoundary>
+        </Box>
+      </AppShell.Main>
+      {isPaletteOpen && (
+        <ViewBoundary>
+          <Suspense>
+            <CommandPalette close={() => setPaletteOpen(false)} />
+          </Suspense>
+        </ViewBoundary>
+      )}
+    </AppShell>
+  );
+}
+
+/** Ctrl+K opens the command palette, `/` focuses the search field, and `g` plus a letter opens a section. */
+function useShortcuts(navigate: (url: string) => void, openPalette: () => void): void {
+  const prefixTime = useRef(-Infinity);
+  useHotkeys([['mod+K', openPalette]], []);
+  useWindowEvent('keydown', (event) => {
+    const isTyping =
+      (event.target as Element).closest('input, textarea, select, [contenteditable], [role="dialog"]') !==
+      null;
+    if (isTyping || event.ctrlKey || event.metaKey || event.altKey) return;
+    const section = SECTIONS.find(({ shortcut }) => shortcut === event.key);
+    if (section !== undefined && event.timeStamp - prefixTime.current < SHORTCUT_TIMEOUT_MS) {
+      prefixTime.current = -Infinity;
+      navigate(`/${section.segment}`);
+    } else if (event.key === 'g') {
+      prefixTime.current = event.timeStamp;
+    } else if (event.key === '/') {
+      event.preventDefault();
+      const field = document.querySelector<HTMLElement>('[data-search]');
+      if (field === null) openPalette();
+      else field.focus();
+    }
+  });
+}
+
+function Preferences() {
+  const { toggleColorScheme } = useMantineColorScheme();
+  const ThemeIcon = useComputedColorScheme() === 'dark' ? Sun : Moon;
+  const other = locale === 'en' ? 'ko' : 'en';
+  return (
+    <>
+      <Button variant="default" size="xs" fw={500} px="xs" lang={other} onClick={() => switchLocale(other)}>
+        {t.otherLanguage}
+      </Button>
+      <ActionIcon variant="default" size={30} aria-label={t.theme} onClick={toggleColorScheme}>
+        <ThemeIcon size={15} />
+      </ActionIcon>
+    </>
+  );
+}
+
+const queries = queryClient.getQueryCache();
+const subscribeToQueries = (onChange: () => void) => queries.subscribe(() => queueMicrotask(onChange));
+
+/** Warns while a view shows data that could not be refreshed. */
+function OutageWarning() {
+  const isStale = useSyncExternalStore(subscribeToQueries, () =>
+    queries
+      .findAll({ type: 'active' })
+      .some(
+        ({ state: { data, error } }) => data !== undefined && error instanceof RequestError && error.isOutage,
+      ),
+  );
+  return (
+    isStale && (
+      <Alert color="yellow" icon={<Unplug size={18} />} mb="md" py="xs">
+        {t.outage}
+      </Alert>
+    )
+  );
+}
+
+/** Catches a failure of a view, such as a script that could not be loaded during an outage. */
+class ViewBoundary extends Component<{ readonly children: ReactNode }, { readonly error?: Error }> {
+  override state: { readonly error?: Error } = {};
+
+  static getDerivedStateFromError(error: Error) {
+    return { error };
+  }
+
+  override render() {
+    if (this.state.error === undefined) return this.props.children;
+    return (
+      <EmptyState icon={CircleAlert} color="red" title={t.crashed} description={this.state.error.message}>
+        <Button variant="default" onClick={() => window.location.reload()}>
+          {t.reload}
+        </Button>
+      </EmptyState>
+    );
+  }
+}
