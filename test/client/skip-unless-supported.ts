@@ -19,7 +19,7 @@ export async function highestVersions(brokers: readonly string[]): Promise<Reado
   await using cluster = openCluster({ brokers: [...brokers] });
   const { message } = await cluster.request('any', API, newApiVersionsRequest(), { maxVersion: 2 });
   return new Map(
-    message.apiKeys.map(({ apiKey, maxVersion }) => [APIS[apiKey]?.name ?? String(apiKey), maxVersion]),
+    message.apiKeys.map(({ apiKey, maxVersion }) => [APIS.get(apiKey)?.name ?? String(apiKey), maxVersion]),
   );
 }
 

@@ -39,10 +39,12 @@ export interface Api {
   readonly latestVersionUnstable: boolean;
 }
 
-/** All APIs, indexed by API key. */
-export const APIS: readonly Api[] = [
+const API_LIST: readonly Api[] = [
 ${rows.join('\n')}
 ];
+
+/** All APIs by API key: those of Apache Kafka, and DescribeActivity, which is a Moldau extension. */
+export const APIS: ReadonlyMap<number, Api> = new Map(API_LIST.map((api) => [api.key, api]));
 `;
 }
 

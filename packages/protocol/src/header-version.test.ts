@@ -29,8 +29,8 @@ test('an unknown API key uses non-flexible headers', () => {
   }
 });
 
-test('lists all 95 APIs, indexed by key', () => {
-  assert.equal(APIS.length, 95);
+test('lists the 95 APIs of Kafka and the one extension by key', () => {
+  assert.deepEqual([...APIS.keys()], [...Array(95).keys(), 21000]);
   for (const [key, api] of APIS.entries()) {
     assert.equal(api.key, key);
     assert.equal(ApiKey[api.name], key);

@@ -17,6 +17,6 @@ export function responseHeaderVersion(apiKey: number, apiVersion: number): numbe
 }
 
 function isFlexible(apiKey: number, apiVersion: number): boolean {
-  const api = APIS[apiKey];
+  const api = APIS.get(apiKey);
   return api !== undefined && apiVersion >= api.flexibleFrom;
 }

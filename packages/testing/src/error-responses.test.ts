@@ -88,7 +88,7 @@ function roundTrip(codec: Codec<unknown>, message: unknown, version: number): un
 }
 
 describe('the error response', () => {
-  for (const { name, lowestVersion, highestVersion } of APIS) {
+  for (const { name, lowestVersion, highestVersion } of APIS.values()) {
     if (!isRejectable(name)) continue;
     it(`for ${name} carries the error code in every version`, async () => {
       const file = name.replaceAll(/(?<=[a-z])(?=[A-Z])/g, '-').toLowerCase();

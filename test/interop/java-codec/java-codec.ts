@@ -48,7 +48,10 @@ interface Probe {
 export async function runJavaCodec(
   seed: number = Math.floor(Math.random() * 2 ** 31),
 ): Promise<JavaCodecResult> {
-  const codecs = await loadGeneratedCodecs();
+  // Java does not know Moldau's extension.
+  const codecs = (await loadGeneratedCodecs()).filter(
+    ({ codec }) => !codec.name.startsWith('DescribeActivity'),
+  );
   const probes = codecs.flatMap((subject) => createProbes(subject, seed));
   const responses = await runInJava(probes.map(encodeProbe));
   const failures = new Map<string, string>();

@@ -27,7 +27,7 @@ export function addBrokersDescribe(parent: Command): void {
         const features = await admin.cluster.features(context.call);
         const apis = message.apiKeys
           .map(({ apiKey, minVersion, maxVersion }) => {
-            const known = APIS[apiKey];
+            const known = APIS.get(apiKey);
             const used = known === undefined ? -1 : Math.min(maxVersion, known.highestVersion);
             return {
               apiKey,

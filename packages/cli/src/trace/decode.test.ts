@@ -6,7 +6,7 @@ import { requestHeader } from '@moldau/protocol/messages/request-header';
 import { loadCodecs, decodeRequest } from './decode.ts';
 
 test('has codecs for every Kafka API', async () => {
-  for (const { key, name, lowestVersion, highestVersion } of APIS) {
+  for (const { key, name, lowestVersion, highestVersion } of APIS.values()) {
     const codecs = await loadCodecs(key);
     if (highestVersion < lowestVersion) continue;
     assert.equal(codecs?.request.name, `${name}Request`);

@@ -49,7 +49,7 @@ export async function decodeRequest(frame: Uint8Array): Promise<DecodedMessage |
   const view = new DataView(frame.buffer, frame.byteOffset, frame.length);
   const apiKey = view.getInt16(0);
   const version = view.getInt16(2);
-  const api = APIS[apiKey];
+  const api = APIS.get(apiKey);
   if (api === undefined) return undefined;
   const codecs = await loadCodecs(apiKey);
   const reader = new Reader(frame);

@@ -74,7 +74,7 @@ function* findEndpoints(value: unknown): Generator<{ host: string; port: number 
 function limitVersions(message: Record<string, unknown>): boolean {
   const apis = message.apiKeys as { apiKey: number; minVersion: number; maxVersion: number }[];
   for (const api of apis) {
-    const known = APIS[api.apiKey];
+    const known = APIS.get(api.apiKey);
     if (known !== undefined)
       api.maxVersion = Math.max(api.minVersion, Math.min(api.maxVersion, known.highestVersion));
   }

@@ -184,7 +184,7 @@ export function toJson(value: unknown, name = ''): unknown {
 /** Finds an API key by name, ignoring case, "-" and "_". */
 export function findApiKey(name: string): number | undefined {
   const normalizedName = name.replace(/[-_]/g, '').toLowerCase();
-  for (const api of Object.values(APIS))
+  for (const api of APIS.values())
     if (api !== undefined && api.name.toLowerCase() === normalizedName) return api.key;
   return undefined;
 }

@@ -110,7 +110,7 @@ export class BrokerVersions {
 
   /** Creates the error for a `highest()` call that returned undefined. */
   unsupportedError({ apiKey, min, max }: RequiredVersions, broker: string): KafkaError {
-    const api = APIS[apiKey]?.name ?? `API ${apiKey}`;
+    const api = APIS.get(apiKey)?.name ?? `API ${apiKey}`;
     const range = this.#ranges[apiKey];
     const required = min === max ? `version ${min}` : `one of versions ${min} to ${max}`;
     if (range === undefined) {

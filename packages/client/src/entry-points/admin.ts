@@ -1,5 +1,10 @@
-// The admin client without the producer or consumer, for the CLI. Not a public API.
+// The admin client without the producer or consumer, for the CLI and the console. Not a public API.
 
+export {
+  describeActivity,
+  type DescribeActivityRequest,
+  type DescribeActivityResponse,
+} from '../admin/activity.ts';
 export { createAdmin } from '../admin/admin.ts';
 export { type ConfigEntry, type ConfigResource, RESOURCE_TYPES } from '../admin/configs/describe-configs.ts';
 export type { CallOptions } from '../admin/core/call-options.ts';

@@ -5,6 +5,7 @@
 // - Every error response is JSON with a `code` and a `message`.
 import type { Kafka } from '@moldau/client';
 import type { Clock } from '@moldau/runtime';
+import { Activity } from '../activity/activity.ts';
 import { ApiError, toApiError } from './api-error.ts';
 import { createEndpoints, type Endpoints } from './endpoint.ts';
 import { sessionEndpoints } from './session/session-endpoints.ts';
@@ -28,12 +29,15 @@ export function createApi({ kafka, clock, readOnly = false, version, onError }: 
   api.use(async (c, next) => {
     c.header('cache-control', 'no-store');
     c.header('x-content-type-options', 'nosniff');
-    if (readOnly && c.req.method !== 'GET' && c.req.method !== 'HEAD')
+    const isChange = c.req.method !== 'GET' && c.req.method !== 'HEAD';
+    if (readOnly && isChange)
       throw new ApiError(403, 'READ_ONLY', 'The console is read-only. Use the CLI or a Kafka client.');
     c.set('kafka', kafka);
     c.set('call', { signal: c.req.raw.signal, timeout: CALL_TIMEOUT_MS });
     c.set('clock', clock);
+    c.set('activity', Activity.of(kafka, clock));
     await next();
+    if (isChange) c.var.activity.invalidate();
   });
 
   api.route('/', sessionEndpoints({ readOnly, version }));

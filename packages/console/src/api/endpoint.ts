@@ -2,6 +2,7 @@
 import { OpenAPIHono, z } from '@hono/zod-openapi';
 import type { Kafka } from '@moldau/client';
 import type { Clock } from '@moldau/runtime';
+import type { Activity } from '../activity/activity.ts';
 import { ApiError } from './api-error.ts';
 
 /** The context of a request, which a handler reads from `c.var`. */
@@ -14,6 +15,8 @@ export interface ApiEnv {
     kafka: Kafka;
     /** Options for each call to `kafka`. The signal is aborted when the HTTP client disconnects. */
     call: { readonly signal: AbortSignal; readonly timeout: number };
+    /** Sizes, rates, lag and history, as the requesting user may see them. */
+    activity: Activity;
     clock: Clock;
   };
 }

@@ -453,4 +453,9 @@ export const API_CODECS: Readonly<Record<number, () => Promise<ApiCodecs>>> = {
       await import('./unregister-controller.ts');
     return { request, response };
   },
+  21000: async () => {
+    const { describeActivityRequest: request, describeActivityResponse: response } =
+      await import('./describe-activity.ts');
+    return { request, response };
+  },
 };

@@ -101,6 +101,7 @@ export const ApiKey = {
   DeleteShareGroupOffsets: 92,
   StreamsGroupTopologyDescriptionUpdate: 93,
   UnregisterController: 94,
+  DescribeActivity: 21000,
 } as const;
 
 export type ApiName = keyof typeof ApiKey;
@@ -120,8 +121,7 @@ export interface Api {
   readonly latestVersionUnstable: boolean;
 }
 
-/** All APIs, indexed by API key. */
-export const APIS: readonly Api[] = [
+const API_LIST: readonly Api[] = [
   {
     key: 0,
     name: 'Produce',
@@ -977,4 +977,16 @@ export const APIS: readonly Api[] = [
     listeners: ['broker', 'controller'],
     latestVersionUnstable: false,
   },
+  {
+    key: 21000,
+    name: 'DescribeActivity',
+    lowestVersion: 0,
+    highestVersion: 0,
+    flexibleFrom: 0,
+    listeners: ['broker'],
+    latestVersionUnstable: false,
+  },
 ];
+
+/** All APIs by API key: those of Apache Kafka, and DescribeActivity, which is a Moldau extension. */
+export const APIS: ReadonlyMap<number, Api> = new Map(API_LIST.map((api) => [api.key, api]));

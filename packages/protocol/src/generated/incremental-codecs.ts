@@ -104,4 +104,5 @@ export const INCREMENTAL_CODECS: Readonly<Record<number, () => Promise<Increment
     (await import('./incremental/streams-group-topology-description-update.ts'))
       .streamsGroupTopologyDescriptionUpdateIncremental,
   94: async () => (await import('./incremental/unregister-controller.ts')).unregisterControllerIncremental,
+  21000: async () => (await import('./incremental/describe-activity.ts')).describeActivityIncremental,
 };

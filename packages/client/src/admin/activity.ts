@@ -1,0 +1,45 @@
+// Sends DescribeActivity, a Moldau extension that the console uses. It is not part of the public API. See
+// docs/internals/console.md.
+
+import {
+  type DescribeActivityRequest,
+  describeActivityRequest,
+  type DescribeActivityResponse,
+  describeActivityResponse,
+  newDescribeActivityRequest,
+} from '@moldau/protocol/messages/describe-activity';
+import type { Cluster } from '../cluster/cluster.ts';
+import { AdminContext } from './core/admin-context.ts';
+import type { CallOptions } from './core/call-options.ts';
+import { executeOnBrokers, fetchBrokerIds } from './core/executor.ts';
+import type { Results } from './core/results.ts';
+
+export type { DescribeActivityRequest, DescribeActivityResponse };
+
+const DESCRIPTION = 'describing activity';
+const api = { request: describeActivityRequest, response: describeActivityResponse };
+
+/**
+ * Asks every broker. A broker that does not support the API, such as Apache Kafka, has the result undefined.
+ * Of the brokers in one process, only the first reports anything.
+ *
+ * Per-broker errors: CLUSTER_AUTHORIZATION_FAILED, TIMED_OUT.
+ */
+export async function describeActivity(
+  cluster: Cluster,
+  sections: Partial<DescribeActivityRequest>,
+  call: CallOptions,
+): Promise<Results<number, DescribeActivityResponse | undefined>> {
+  const context = new AdminContext(cluster);
+  return executeOnBrokers<DescribeActivityResponse | undefined>(
+    context,
+    DESCRIPTION,
+    await fetchBrokerIds(context, DESCRIPTION, call),
+    async (broker, options) => {
+      if ((await cluster.version(broker, api, options)) === undefined) return { value: undefined };
+      const { message } = await context.request(broker, api, newDescribeActivityRequest(sections), options);
+      return message.errorCode === 0 ? { value: message } : { errorCode: message.errorCode };
+    },
+    call,
+  );
+}

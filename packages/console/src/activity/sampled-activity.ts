@@ -1,0 +1,242 @@
+// Derives activity from Kafka's standard APIs, for clusters without DescribeActivity. A rate is the
+// difference between two samples, so rates and history begin when someone opens the console.
+//
+// Invariants:
+// - It needs only DESCRIBE permissions, and reads no records.
+// - History and timestamp lookups are bounded.
+import { KafkaError, type Kafka, type TopicPartition } from '@moldau/client';
+import type { Clock } from '@moldau/runtime';
+import type { ClusterSample, GroupActivity, LagSample, TopicActivity } from './activity-contract.ts';
+import { type ActivitySource, maxKnown, sumKnown, withTotals } from './activity-source.ts';
+
+const CALL = { timeout: 20_000 };
+const MAX_SAMPLES = 360;
+const MAX_GROUPS_WITH_HISTORY = 200;
+/** Lag in seconds is estimated for this many partitions, those with the largest lag. */
+const MAX_ESTIMATED_PARTITIONS = 200;
+/** The ages at which offsets are looked up: 1 second, 4 seconds and so on, up to 48 days. */
+const LOOKUP_AGES_MS = Array.from({ length: 12 }, (_, step) => 1000 * 4 ** step);
+
+/** Computes the rate of counters from their last two samples. */
+class Rates {
+  #previous = new Map<string, number>();
+  #previousMs = 0;
+
+  /** Returns a function that maps a counter's current value to its rate per second. */
+  nextSample(nowMs: number): (key: string, value: number | null) => number | null {
+    const [previous, seconds] = [this.#previous, (nowMs - this.#previousMs) / 1000];
+    const current = new Map<string, number>();
+    [this.#previous, this.#previousMs] = [current, nowMs];
+    return (key, value) => {
+      if (value === null) return null;
+      current.set(key, value);
+      const before = previous.get(key);
+      return before === undefined || value < before || seconds <= 0 ? null : (value - before) / seconds;
+    };
+  }
+}
+
+function appendSample<Sample>(history: Sample[], sample: Sample): Sample[] {
+  if (history.push(sample) > MAX_SAMPLES) history.shift();
+  return history;
+}
+
+interface Position extends TopicPartition {
+  readonly offset: number;
+  readonly lag: number | null;
+}
+
+interface TimedOffset {
+  readonly offset: number;
+  readonly timestamp: number;
+}
+
+const keyOf = ({ topic, partition }: TopicPartition): string => `${topic}-${partition}`;
+
+/** Interpolates the timestamp at `offset` between the nearest known records. */
+export function interpolateTimestamp(known: readonly TimedOffset[], offset: number): number | undefined {
+  const sorted = known.toSorted((a, b) => a.offset - b.offset);
+  const before = sorted.findLast((record) => record.offset <= offset);
+  const after = sorted.find((record) => record.offset > offset);
+  if (before === undefined || after === undefined) return (before ?? after)?.timestamp;
+  const fraction = (offset - before.offset) / (after.offset - before.offset);
+  return before.timestamp + fraction * (after.timestamp - before.timestamp);
+}
+
+export class SampledActivity implements ActivitySource {
+  readonly #kafka: Kafka;
+  readonly #clock: Clock;
+  readonly #topicRates = new Rates();
+  readonly #groupRates = new Rates();
+  readonly #history: ClusterSample[] = [];
+  /** Ordered by last use, so that a group whose history is on screen is not evicted. */
+  readonly #groupHistories = new Map<string, LagSample[]>();
+
+  constructor(kafka: Kafka, clock: Clock) {
+    this.#kafka = kafka;
+    this.#clock = clock;
+  }
+
+  async topics(): Promise<ReadonlyMap<string, TopicActivity>> {
+    const listed = (await this.#kafka.admin.topics.list({ ...CALL, internal: true })).map(
+      ({ name, partitions }) => ({
+        name,
+        partitions: Array.from({ length: partitions }, (_, partition) => ({ topic: name, partition })),
+      }),
+    );
+    const all = listed.flatMap(({ partitions }) => partitions);
+    const [starts, ends, logDirs] = await Promise.all([
+      this.#listOffsets(all, 'earliest'),
+      this.#listOffsets(all, 'latest'),
+      this.#kafka.admin.logDirs.describe('all', CALL).then(({ values }) => values.flat()),
+    ]);
+    const sizes = new Map<string, number>();
+    for (const replica of logDirs.flatMap(({ replicas }) => replicas))
+      sizes.set(keyOf(replica), Math.max(replica.size, sizes.get(keyOf(replica)) ?? 0));
+    const rateOf = this.#topicRates.nextSample(this.#clock.monotonic());
+    const topics = new Map<string, TopicActivity>();
+    for (const { name, partitions } of listed) {
+      const keys = partitions.map(keyOf);
+      const countRecords = (key: string): number | null => {
+        const [start, end] = [starts.get(key), ends.get(key)];
+        return start === undefined || end === undefined ? null : end.offset - start.offset;
+      };
+      topics.set(name, {
+        sizeBytes: sumKnown(keys.map((key) => sizes.get(key) ?? null)),
+        records: sumKnown(keys.map(countRecords)),
+        recordsInPerSecond: sumKnown(keys.map((key) => rateOf(key, ends.get(key)?.offset ?? null))),
+        bytesInPerSecond: null,
+        bytesOutPerSecond: null,
+      });
+    }
+    const [fullest] = logDirs
+      .filter(({ totalBytes }) => totalBytes > 0)
+      .sort((a, b) => a.usableBytes - b.usableBytes);
+    appendSample(this.#history, {
+      timeMs: this.#clock.now(),
+      recordsInPerSecond: sumKnown(Array.from(topics.values(), (topic) => topic.recordsInPerSecond)),
+      bytesInPerSecond: null,
+      bytesOutPerSecond: null,
+      produceP50Ms: null,
+      produceP99Ms: null,
+      diskFreeBytes: fullest?.usableBytes ?? null,
+      diskTotalBytes: fullest?.totalBytes ?? null,
+    });
+    return topics;
+  }
+
+  async groups(): Promise<readonly GroupActivity[]> {
+    const { admin } = this.#kafka;
+    const listed = await admin.groups.list(CALL);
+    const names = (isShare: boolean) =>
+      listed.filter(({ type }) => (type === 'share') === isShare).map(({ group }) => group);
+    const [described, lags, shareOffsets] = await Promise.all([
+      admin.groups.describe(
+        listed.filter(({ state }) => state !== 'Empty').map(({ group }) => group),
+        CALL,
+      ),
+      admin.groups.lag(names(false), CALL),
+      admin.shareGroups.offsets(names(true), CALL),
+    ]);
+    const descriptions = new Map(described.values.map((description) => [description.group, description]));
+    const positions = new Map<string, Position[]>();
+    for (const { group, partitions } of lags.values)
+      positions.set(
+        group,
+        partitions.flatMap(({ topic, partition, committed, lag }) =>
+          committed === undefined ? [] : { topic, partition, offset: committed, lag: lag ?? null },
+        ),
+      );
+    for (const { item, value = [] } of shareOffsets)
+      positions.set(
+        item,
+        value.map(({ topic, partition, startOffset, lag }) => ({
+          topic,
+          partition,
+          offset: startOffset,
+          lag: lag ?? null,
+        })),
+      );
+    const secondsBehind = await this.#lagEstimator([...positions.values()].flat());
+    const rateOf = this.#groupRates.nextSample(this.#clock.monotonic());
+    const groups = listed.map(({ group, type = 'classic', state }) =>
+      withTotals({
+        name: group,
+        type,
+        state: state ?? descriptions.get(group)?.state ?? 'Unknown',
+        members: state === 'Empty' ? 0 : (descriptions.get(group)?.members.length ?? null),
+        topics: Array.from(
+          Map.groupBy(positions.get(group) ?? [], ({ topic }) => topic),
+          ([name, partitions]) => ({
+            name,
+            lag: sumKnown(partitions.map(({ lag }) => lag)),
+            lagSeconds: maxKnown(partitions.map(secondsBehind)),
+            recordsPerSecond: rateOf(`${name}/${group}`, sumKnown(partitions.map(({ offset }) => offset))),
+          }),
+        ),
+      }),
+    );
+    for (const { name, lag, lagSeconds } of groups) {
+      const history =
+        this.#groupHistories.get(name) ??
+        (this.#groupHistories.size < MAX_GROUPS_WITH_HISTORY ? [] : undefined);
+      if (history !== undefined)
+        this.#groupHistories.set(name, appendSample(history, { timeMs: this.#clock.now(), lag, lagSeconds }));
+    }
+    return groups;
+  }
+
+  groupHistory(group: string): Promise<LagSample[]> {
+    const histories = this.#groupHistories;
+    const history = histories.get(group) ?? [];
+    histories.delete(group);
+    histories.set(group, history);
+    if (histories.size > MAX_GROUPS_WITH_HISTORY) histories.delete(histories.keys().next().value!);
+    return Promise.resolve([...history]);
+  }
+
+  history(): Promise<ClusterSample[]> {
+    return Promise.resolve([...this.#history]);
+  }
+
+  /** Looks up offsets by time, and returns a function that estimates the age of a position's next record. */
+  async #lagEstimator(positions: readonly Position[]): Promise<(position: Position) => number | null> {
+    const lagging = positions.filter(({ lag }) => lag !== null && lag > 0).sort((a, b) => b.lag! - a.lag!);
+    const partitions = [...new Map(lagging.map((position) => [keyOf(position), position])).values()].slice(
+      0,
+      MAX_ESTIMATED_PARTITIONS,
+    );
+    const nowMs = this.#clock.now();
+    const lookups = await Promise.all([
+      ...[nowMs, ...LOOKUP_AGES_MS].map((ageMs) =>
+        this.#listOffsets(partitions, { time: Math.max(0, Math.round(nowMs - ageMs)) }),
+      ),
+      this.#listOffsets(partitions, 'max-timestamp'),
+    ]);
+    return (position) => {
+      if (position.lag === null || position.lag === 0) return position.lag;
+      const timestamp = interpolateTimestamp(
+        lookups.flatMap((found) => found.get(keyOf(position)) ?? []),
+        position.offset,
+      );
+      return timestamp === undefined ? null : Math.max(0, nowMs - timestamp) / 1000;
+    };
+  }
+
+  /** Returns the offsets that were found, by partition. */
+  async #listOffsets(
+    partitions: readonly TopicPartition[],
+    at: 'earliest' | 'latest' | 'max-timestamp' | { readonly time: number },
+  ): Promise<ReadonlyMap<string, TimedOffset>> {
+    const specs = partitions.map(({ topic, partition }) => ({ topic, partition, at }));
+    const results = await this.#kafka.admin.offsets.list(specs, CALL).catch((error: unknown) => {
+      // `max-timestamp` needs Kafka 3.0.
+      if (error instanceof KafkaError && error.code === 'UNSUPPORTED_BY_BROKER') return [];
+      throw error;
+    });
+    const found = new Map<string, TimedOffset>();
+    for (const { item, value } of results)
+      if (value !== undefined && value.offset >= 0) found.set(keyOf(item), value);
+    return found;
+  }
+}
