@@ -58,6 +58,7 @@ const modules: Record<string, readonly string[]> = {
     'entry-points',
     'process', // startup and shutdown, which wire everything together
     'network',
+    'monitoring', // consumer lag and the metrics about topics, groups and transactions
     'api',
     'share', // share partitions and sessions
     'coordinator',

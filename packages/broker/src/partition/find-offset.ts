@@ -8,6 +8,7 @@ import { ErrorCode } from '@moldau/protocol';
 import {
   batchBaseOffset,
   batchCodecId,
+  batchIsControl,
   batchLeaderEpoch,
   batchMaxTimestamp,
   batchNextOffset,
@@ -37,6 +38,19 @@ export const LATEST_TIERED_TIMESTAMP = -5;
  * is always -1.
  */
 export const EARLIEST_PENDING_UPLOAD_TIMESTAMP = -6;
+
+/** Timestamps from this value downwards encode an offset. Kafka's special values are far above it. */
+const NEXT_RECORD_TIMESTAMP = -1000;
+/** The maximum number of markers and empty batches that one search for the next record skips. */
+const MAX_SKIPPED_BATCHES = 16;
+
+/**
+ * Returns the special timestamp that finds the first record at or after `offset`. This is Moldau's extension
+ * for measuring consumer lag, and only brokers may use it.
+ */
+export const nextRecordTimestamp = (offset: number): number => NEXT_RECORD_TIMESTAMP - offset;
+
+export const isNextRecordTimestamp = (timestamp: number): boolean => timestamp <= NEXT_RECORD_TIMESTAMP;
 
 export interface FoundOffset {
   readonly error: ErrorCode;
@@ -86,6 +100,8 @@ export async function findOffset(
     case EARLIEST_PENDING_UPLOAD_TIMESTAMP:
       return NOT_FOUND;
     default:
+      if (isNextRecordTimestamp(timestamp))
+        return findNextRecord(partition, NEXT_RECORD_TIMESTAMP - timestamp);
       if (timestamp < 0) return { ...NOT_FOUND, error: ErrorCode.UNSUPPORTED_VERSION };
       return ifBefore(end, await findFirst(partition, timestamp, context));
   }
@@ -110,6 +126,30 @@ async function findFirst(
     from = batchNextOffset(batch.bytes, 0);
     await context.scheduler.yieldIfNeeded(context.owner);
   }
+}
+
+/**
+ * Finds the first offset at or after `from` that is in a data batch, with that batch's max timestamp. If
+ * there is none, returns the offset at which the search ended, with timestamp -1. Reads only batch headers.
+ */
+async function findNextRecord(partition: Partition, from: number): Promise<FoundOffset> {
+  const limits = { maxBytes: 1, atLeastOneBatch: true, upToOffset: partition.highWatermark };
+  let offset = Math.max(from, partition.logStartOffset);
+  for (let skipped = 0; skipped < MAX_SKIPPED_BATCHES && offset < limits.upToOffset; skipped++) {
+    const { buffers, memory = [] } = await partition.read(Math.max(offset, partition.logStartOffset), limits);
+    try {
+      const [batch] = buffers;
+      if (batch === undefined) return { ...NOT_FOUND, offset: limits.upToOffset };
+      if (!batchIsControl(batch, 0) && batchRecordCount(batch, 0) > 0) {
+        const timestamp = Math.max(0, batchMaxTimestamp(batch, 0));
+        return { ...NOT_FOUND, offset: Math.max(offset, batchBaseOffset(batch, 0)), timestamp };
+      }
+      offset = batchNextOffset(batch, 0);
+    } finally {
+      for (const buffer of memory) buffer.release();
+    }
+  }
+  return { ...NOT_FOUND, offset };
 }
 
 /** Finds the first record with the largest timestamp, ignoring records before the log start offset. */

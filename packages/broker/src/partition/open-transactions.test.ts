@@ -6,9 +6,9 @@ import { OpenTransactions } from './open-transactions.ts';
 test('the oldest transaction without a durable marker determines the first unstable offset', () => {
   const transactions = new OpenTransactions();
   assert.equal(transactions.firstUnstableOffset, undefined);
-  transactions.begin(1, 10);
-  transactions.begin(2, 14);
-  transactions.begin(3, 20);
+  transactions.begin(1, 10, 0);
+  transactions.begin(2, 14, 0);
+  transactions.begin(3, 20, 0);
   transactions.end(2, 14, 21);
   transactions.onDurable(22);
   assert.equal(transactions.firstUnstableOffset, 10);
@@ -23,10 +23,10 @@ test('the oldest transaction without a durable marker determines the first unsta
 
 test('a discard reopens ended transactions and removes newly begun ones', () => {
   const transactions = new OpenTransactions();
-  transactions.begin(1, 0);
+  transactions.begin(1, 0, 0);
   transactions.onDurable(1);
   transactions.end(1, 0, 1);
-  transactions.begin(1, 2);
+  transactions.begin(1, 2, 0);
   transactions.end(1, 2, 3);
   transactions.discard(1);
   assert.equal(transactions.firstOpenOffset, 0);
@@ -39,7 +39,7 @@ test('a discard reopens ended transactions and removes newly begun ones', () => 
 
 test('accepts snapshot entries in any order', () => {
   const transactions = new OpenTransactions();
-  for (const offset of [30, 10, 20]) transactions.begin(offset, offset);
+  for (const offset of [30, 10, 20]) transactions.begin(offset, offset, 0);
   assert.equal(transactions.firstOpenOffset, 10);
   transactions.end(10, 10, 40);
   transactions.onDurable(41);
@@ -48,10 +48,10 @@ test('accepts snapshot entries in any order', () => {
 
 test('memory stays bounded with 100,000 transactions after a hanging one', () => {
   const transactions = new OpenTransactions();
-  transactions.begin(0, 0);
+  transactions.begin(0, 0, 0);
   let offset = 1;
   for (let i = 1; i <= 100_000; i++, offset += 2) {
-    transactions.begin(i, offset);
+    transactions.begin(i, offset, 0);
     transactions.end(i, offset, offset + 1);
     transactions.onDurable(offset + 2);
   }
@@ -82,7 +82,7 @@ test('matches a naive list model', () => {
         const open = model.filter((transaction) => transaction.endedAt === undefined);
         if (step.kind === 'begin') {
           model.push({ producerId: end, firstOffset: end, endedAt: undefined });
-          transactions.begin(end, end);
+          transactions.begin(end, end, 0);
           end += 1;
         } else if (step.kind === 'end' && open.length > 0) {
           const transaction = open[step.which % open.length]!;

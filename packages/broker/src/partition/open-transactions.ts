@@ -17,6 +17,7 @@ import assert from 'node:assert';
 interface Transaction {
   readonly producerId: number;
   readonly firstOffset: number;
+  readonly beginMs: number;
   /** The offset of the transaction's marker, or undefined while the transaction is open. */
   markerOffset: number | undefined;
   /** True once the marker is durable. */
@@ -41,6 +42,16 @@ export class OpenTransactions {
     return this.#entries[this.#head]?.firstOffset;
   }
 
+  /** When the transaction at `firstUnstableOffset` began, in milliseconds since the Unix epoch. */
+  get firstBeginMs(): number | undefined {
+    return this.#entries[this.#head]?.beginMs;
+  }
+
+  /** The number of transactions without a durable marker. */
+  get count(): number {
+    return this.#entries.length - this.#head - this.#completed;
+  }
+
   /** The first offset of the oldest transaction without any marker, or undefined if there is none. */
   get firstOpenOffset(): number | undefined {
     let index = Math.max(this.#firstOpen, this.#head);
@@ -54,9 +65,18 @@ export class OpenTransactions {
     return this.#entries.length;
   }
 
-  /** Records that a transaction began with the batch at `firstOffset`. */
-  begin(producerId: number, firstOffset: number): void {
-    const transaction: Transaction = { producerId, firstOffset, markerOffset: undefined, completed: false };
+  /**
+   * Records that a transaction began with the batch at `firstOffset`.
+   * @param beginMs the broker time of that append. Recovery passes a time at which the producer last wrote.
+   */
+  begin(producerId: number, firstOffset: number, beginMs: number): void {
+    const transaction: Transaction = {
+      producerId,
+      firstOffset,
+      beginMs,
+      markerOffset: undefined,
+      completed: false,
+    };
     const last = this.#entries.at(-1);
     if (last === undefined || last.firstOffset <= firstOffset) {
       this.#entries.push(transaction);

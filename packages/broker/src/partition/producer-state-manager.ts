@@ -540,7 +540,8 @@ export class ProducerStateManager {
   /** Restores an entry from a snapshot. */
   load(producerId: number, entry: ProducerStateEntry): void {
     this.#set(producerId, entry);
-    if (entry.transactionFirstOffset >= 0) this.transactions.begin(producerId, entry.transactionFirstOffset);
+    if (entry.transactionFirstOffset >= 0)
+      this.transactions.begin(producerId, entry.transactionFirstOffset, entry.lastSeenMs);
   }
 
   clear(): void {
@@ -639,7 +640,7 @@ export class ProducerStateManager {
     let transactionFirstOffset = before?.transactionFirstOffset ?? -1;
     if (batch.transactional && transactionFirstOffset < 0) {
       transactionFirstOffset = baseOffset;
-      this.transactions.begin(batch.producerId, baseOffset);
+      this.transactions.begin(batch.producerId, baseOffset, nowMs);
     }
     this.#set(batch.producerId, {
       epoch: batch.producerEpoch,

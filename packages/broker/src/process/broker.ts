@@ -27,7 +27,7 @@ import { ConnectionServer } from '../network/connection-server.ts';
 import { Dispatcher } from '../network/dispatcher.ts';
 import type { ListenerContext } from '../network/listener-context.ts';
 import { AuditLog } from '../observability/audit-log.ts';
-import { PeerConnections } from '../peers/peer-connections.ts';
+import { PeerConnections, type PeerConnectionsOptions } from '../peers/peer-connections.ts';
 import type { MemoryBudget } from '../resources/memory-budget.ts';
 import { AccessControl, BROKER_PRINCIPAL } from '../security/acls/access-control.ts';
 import { ClientQuotas, QUOTA_TYPE_COUNT } from '../security/quotas/client-quotas.ts';
@@ -81,6 +81,8 @@ const METADATA = { request: metadataRequest, response: metadataResponse };
 export class Broker {
   readonly id: number;
   readonly context: BrokerContext;
+  /** Separate connections for measuring consumer lag, whose lookups must not delay other requests. */
+  readonly monitoringPeers: PeerConnections;
   readonly #peers: PeerConnections;
   readonly #unsubscribe: () => void;
   readonly #server: ConnectionServer;
@@ -92,7 +94,7 @@ export class Broker {
     const { localAddresses } = network;
     this.id = brokerId;
     const apis = allApis();
-    this.#peers = new PeerConnections({
+    const peerOptions: PeerConnectionsOptions = {
       brokerId,
       network: network.peerDialer,
       clock,
@@ -101,9 +103,14 @@ export class Broker {
       findAddress: (id) => localAddresses.get(id) ?? findPeerAddress(metadata.image, id, config),
       getMembership: (id) => (localAddresses.has(id) ? undefined : shared.membership),
       handleLocally: (apiKey, request) => handleLocalRequest(this.context, apis, apiKey, request),
-    });
+    };
+    this.#peers = new PeerConnections(peerOptions);
+    this.monitoringPeers = new PeerConnections(peerOptions);
     this.#unsubscribe = metadata.subscribe((current, previous) => {
-      if (current.brokers !== previous.brokers) this.#peers.onBrokersChanged();
+      if (current.brokers !== previous.brokers) {
+        this.#peers.onBrokersChanged();
+        this.monitoringPeers.onBrokersChanged();
+      }
       if (
         current.scramCredentials !== previous.scramCredentials ||
         current.delegationTokens !== previous.delegationTokens
@@ -227,6 +234,7 @@ export class Broker {
     shares.coordinator.close();
     this.#unsubscribe();
     this.#peers.close();
+    this.monitoringPeers.close();
     this.#server.close();
   }
 }

@@ -6,9 +6,11 @@ import { openBucket } from '@moldau/runtime/node/s3';
 import { admitToBucket, isDataLoss } from './bucket-admission.ts';
 import { openDataDirectory } from './data-directory.ts';
 import { checkPostgresConnections, openPostgres } from '../storage/postgres/postgres-database.ts';
+import { PostgresMetrics } from '../storage/postgres/postgres-metrics.ts';
 import { migrate } from '../storage/postgres/migrate.ts';
 import { DynamicBrokerConfig } from '../config/dynamic-broker-config.ts';
 import { openClusterLogStore } from '../storage/cluster/cluster-log-store.ts';
+import { MeasuredObjectStore } from '../storage/cluster/measured-object-store.ts';
 import { hasStore, readOnlyStore } from '../storage/cluster/store-identity.ts';
 import { serveHealthRequests } from '../metadata/postgres/health-requests.ts';
 import { decryptionProblems, openConfigCipher } from '../metadata/postgres/config-cipher.ts';
@@ -53,7 +55,10 @@ async function openClusterStorage(
     cleanup.push(() => directory.release());
     const postgres = { url: clusterOptions.postgres, clock: options.clock };
     const connectionLimit = await waitForService(options, () => checkPostgresConnections(postgres));
-    const database = await waitForService(options, () => openPostgres(postgres));
+    const postgresMetrics = new PostgresMetrics(options.clock);
+    const database = await waitForService(options, () =>
+      openPostgres({ ...postgres, metrics: postgresMetrics }),
+    );
     cleanup.push(() => database.close());
     const monitor = await startServerMonitor({ ...options, database, limits: config.clockJump });
     cleanup.push(async () => monitor.close());
@@ -65,7 +70,11 @@ async function openClusterStorage(
       openBucket({ bucket, endpoint, clock, random, mustExist }),
     );
     cleanup.push(async () => bucketStore.close());
-    const objects = readOnly ? readOnlyStore(bucketStore) : bucketStore;
+    const measuredStore = new MeasuredObjectStore(bucketStore, clock, {
+      put: config.clusterPutPrice,
+      get: config.clusterGetPrice,
+    });
+    const objects = readOnly ? readOnlyStore(measuredStore) : measuredStore;
     const intervalMs = leaseMs;
     const ownership = await admitToBucket({ database, objects, clock, random, logger, intervalMs, readOnly });
     cleanup.push(() => ownership.close());
@@ -124,6 +133,12 @@ async function openClusterStorage(
       onFatal,
     });
     cleanup.push(() => logs.close());
+    options.metrics?.register((out) => {
+      logs.metrics.collect(out);
+      postgresMetrics.collect(out);
+      measuredStore.collect(out);
+      out.set('moldau_cluster_lease_held', Number(cluster.holdsLease));
+    });
     const ownershipCallbacks = {
       session: () => cluster.members.id,
       acknowledged: () => logs.acknowledged(),

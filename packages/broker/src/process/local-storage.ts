@@ -59,6 +59,7 @@ async function openLocalStorage(options: StorageOptions, durability: 'fsync' | '
       onFatal,
     });
     cleanup.push(() => logs.close());
+    options.metrics?.register((out) => logs.collectMetrics(out));
     return {
       clock,
       metadata,

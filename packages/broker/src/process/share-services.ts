@@ -117,7 +117,7 @@ export function createShareServices(
       return leader === undefined || !brokers.has(leader) ? undefined : leader;
     },
   });
-  const partitions = createSharePartitions(base, getBroker, getGroupConfig, store);
+  const { partitions, deadLetters } = createSharePartitions(base, getBroker, getGroupConfig, store);
   // Yield to the event loop between calls, because one admin request can cover thousands of partitions.
   const afterYield = async <Result>(call: () => Promise<Result>): Promise<Result> => {
     await scheduler.yieldIfNeeded(store);
@@ -141,6 +141,7 @@ export function createShareServices(
     getConfig: getGroupConfig,
     partitions,
     sessions,
+    deadLetters,
     persister: {
       initializeState: (initialState) => afterYield(() => store.initializeState(initialState)),
       deleteState: (id) => afterYield(() => store.deleteState(id)),
@@ -175,7 +176,7 @@ function createSharePartitions(
   getBroker: () => BrokerContext,
   getGroupConfig: ShareGroupServices['getConfig'],
   store: RemoteShareStateStore,
-): SharePartitionManager {
+): Pick<ShareGroupServices, 'partitions' | 'deadLetters'> {
   const { metadata, logger } = base;
   const logFields = ({ groupId, topicId, partition }: SharePartitionId, ranges: readonly OffsetRange[]) => ({
     group: groupId,
@@ -183,26 +184,28 @@ function createSharePartitions(
     partition,
     offsets: formatRanges(ranges),
   });
-  return new SharePartitionManager({
+  const deadLetters = new DeadLetterWriter({
+    ...base,
+    findTopic: (groupId, sourceTopic) => resolveDeadLetterTopic(getBroker(), groupId, sourceTopic),
+    produce: (topic, partition, records) => produceToLeader(base, topic, partition, records),
+    onLost: (id, archived, reason) =>
+      logger.error(
+        { event: 'share.dead_letter_failed', ...logFields(id, archived), reason },
+        'failed to write archived records to the dead-letter topic',
+      ),
+  });
+  const partitions = new SharePartitionManager({
     ...base,
     getConfig: getGroupConfig,
     store,
-    deadLetters: new DeadLetterWriter({
-      ...base,
-      findTopic: (groupId, sourceTopic) => resolveDeadLetterTopic(getBroker(), groupId, sourceTopic),
-      produce: (topic, partition, records) => produceToLeader(base, topic, partition, records),
-      onLost: (id, archived, reason) =>
-        logger.error(
-          { event: 'share.dead_letter_failed', ...logFields(id, archived), reason },
-          'failed to write archived records to the dead-letter topic',
-        ),
-    }),
+    deadLetters,
     onExhausted: (id, ranges) =>
       logger.warn(
         { event: 'share.delivery_limit_reached', ...logFields(id, ranges) },
         'delivery limit reached, share group records archived',
       ),
   });
+  return { partitions, deadLetters };
 }
 
 /**

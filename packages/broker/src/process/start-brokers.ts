@@ -15,6 +15,8 @@ import { DynamicBrokerConfig, findSaslErrors } from '../config/dynamic-broker-co
 import { ReplicaHealer } from '../metadata/controller/replica-healer.ts';
 import type { MetadataImage } from '../metadata/image/image.ts';
 import { logLeaderChanges } from '../metadata/metadata-store.ts';
+import type { ConsumerLagTracker } from '../monitoring/consumer-lag.ts';
+import { StateMetrics } from '../monitoring/state-metrics.ts';
 import type { NetworkContext } from '../network/client-session.ts';
 import { ConnectionMemoryPools } from '../network/connection-memory-pools.ts';
 import type { RequestInterceptor } from '../network/dispatcher.ts';
@@ -133,6 +135,8 @@ export interface RunningBrokers {
   readonly clientMetrics: ClientMetrics;
   /** The metrics of the process. */
   readonly metrics: BrokerMetrics;
+  /** Lists the groups that this process coordinates, with their lag. */
+  readonly consumerLag: ConsumerLagTracker;
   /**
    * Shuts down gracefully: stops serving, makes appended records durable, closes files and unlocks the data
    * directory.
@@ -201,6 +205,13 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
     const placement = new CoordinatorPlacement(brokers, metadata, partitions, clock, logger);
     cleanup.push(async () => placement.close());
     for (const broker of brokers) broker.open();
+    const contexts = brokers.map(({ context }) => context);
+    const stateMetrics = new StateMetrics(contexts, brokers[0]!.monitoringPeers);
+    const unregisterStateMetrics = metrics.register((out) => stateMetrics.collect(out));
+    cleanup.push(async () => {
+      unregisterStateMetrics();
+      stateMetrics.close();
+    });
     const stepDown = new StepDown(brokers, clock, logger);
     cleanup.push(async () => stepDown.close());
     storage.onClusterUnreachable((unreachable) => stepDown.setUnreachable(unreachable));
@@ -220,6 +231,7 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
       brokers,
       clientMetrics: shared.telemetry.metrics,
       metrics,
+      consumerLag: stateMetrics.lag,
       stop: () => cleanup.run(),
     };
   });

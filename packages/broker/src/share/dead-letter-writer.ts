@@ -61,6 +61,10 @@ const REASONS = {
 } as const;
 
 export class DeadLetterWriter {
+  /** The number of dead letters written since startup. */
+  written = 0;
+  /** The number of calls to `onLost` since startup. */
+  failures = 0;
   readonly #options: DeadLetterWriterOptions;
 
   constructor(options: DeadLetterWriterOptions) {
@@ -75,7 +79,9 @@ export class DeadLetterWriter {
     const topic = await this.#options.findTopic(id.groupId, source.id.topic);
     if (topic === undefined) return;
     const failure = typeof topic === 'string' ? topic : await this.#writeTo(topic, id, source, archived);
-    if (failure !== undefined) this.#options.onLost(id, archived, failure);
+    if (failure === undefined) return;
+    this.failures += 1;
+    this.#options.onLost(id, archived, failure);
   }
 
   async #writeTo(
@@ -170,6 +176,7 @@ export class DeadLetterWriter {
       await sleep(this.#options.clock, backoff(BACKOFF, attempt, this.#options.random));
       error = await this.#options.produce(topic, partition, batch.build() as Uint8Array);
     }
+    if (error === ErrorCode.NONE) this.written += batch.recordCount;
     return error;
   }
 }
@@ -205,6 +212,10 @@ class DeadLetterBatch {
   constructor(timestamp: number, context: readonly RecordHeader[]) {
     this.#timestamp = timestamp;
     this.#context = context;
+  }
+
+  get recordCount(): number {
+    return this.#builder.recordCount;
   }
 
   get isFull(): boolean {

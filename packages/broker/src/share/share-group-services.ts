@@ -1,6 +1,7 @@
 import type { Persister } from '../coordinator/group/share/persister.ts';
 import type { ShareCoordinator } from '../coordinator/share/share-coordinator.ts';
 import type { ShareGroupConfig } from '../config/definitions/group-configs.ts';
+import type { DeadLetterWriter } from './dead-letter-writer.ts';
 import type { SharePartitionManager } from './share-partition-manager.ts';
 import type { ShareSessionCache } from './share-session-cache.ts';
 
@@ -11,6 +12,7 @@ export interface ShareGroupServices {
   /** The share partitions that this broker leads. */
   readonly partitions: SharePartitionManager;
   readonly sessions: ShareSessionCache;
+  readonly deadLetters: Readonly<Pick<DeadLetterWriter, 'written' | 'failures'>>;
   /** The client through which the group coordinator calls the share coordinators. */
   readonly persister: Persister;
   getConfig(groupId: string): ShareGroupConfig;

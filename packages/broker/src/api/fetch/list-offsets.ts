@@ -18,8 +18,10 @@ import {
   LATEST_TIERED_TIMESTAMP,
   MAX_TIMESTAMP,
   findOffset,
+  isNextRecordTimestamp,
 } from '../../partition/find-offset.ts';
 import { AclOperation } from '../../metadata/image/acl-binding.ts';
+import { BROKER_PRINCIPAL } from '../../security/acls/access-control.ts';
 import { defineApi } from '../define-api.ts';
 import { splitByAccess } from '../guard.ts';
 import { checkLeaderEpoch, findLeaderPartition } from '../leader-partition.ts';
@@ -81,12 +83,13 @@ export const listOffsets = defineApi<ListOffsetsRequest, ListOffsetsResponse>({
         topic.partitions.map((p) => p.partitionIndex).filter((index) => seen.size === seen.add(index).size),
       );
       for (const requested of topic.partitions) {
-        const needsNewerVersion =
-          (MIN_VERSION_BY_TIMESTAMP.get(requested.timestamp) ?? 0) > context.apiVersion;
+        const isUnsupported = isNextRecordTimestamp(requested.timestamp)
+          ? context.principal !== BROKER_PRINCIPAL
+          : (MIN_VERSION_BY_TIMESTAMP.get(requested.timestamp) ?? 0) > context.apiVersion;
         topicResponse.partitions.push(
           duplicates.has(requested.partitionIndex)
             ? partitionError(requested.partitionIndex, ErrorCode.INVALID_REQUEST)
-            : needsNewerVersion
+            : isUnsupported
               ? partitionError(requested.partitionIndex, ErrorCode.UNSUPPORTED_VERSION)
               : await listPartitionOffset(broker, context, topic.name, requested, readCommitted),
         );

@@ -121,6 +121,14 @@ export const GENERAL_CONFIGS = {
     valid: '[100,...,86400000]',
     doc: 'Cluster mode: the average time between two runs of storage garbage collection on one broker, in ms.',
   }),
+  clusterPutPrice: double('moldau.cluster.price.put.per.1000', 0.005, {
+    valid: '[0,...]',
+    doc: "Cluster mode: the object store's price for 1,000 PUT or LIST requests, in dollars. It is used only for the estimated cost metric.",
+  }),
+  clusterGetPrice: double('moldau.cluster.price.get.per.1000', 0.0004, {
+    valid: '[0,...]',
+    doc: "Cluster mode: the object store's price for 1,000 GET requests, in dollars. It is used only for the estimated cost metric.",
+  }),
   quotaWindowNum: int('quota.window.num', 11, {
     valid: '[1,...]',
     doc: 'The number of windows of quota.window.size.seconds over which client rates are measured.',

@@ -25,21 +25,16 @@ import {
 import { toKafkaError } from '../runtime/coordinator-error.ts';
 import type { CoordinatorRecord } from '../runtime/coordinator-log.ts';
 import { type DecisionContext, respondWith } from '../runtime/coordinator-runtime.ts';
-import {
-  type ClassicGroup,
-  type ClassicMember,
-  CONSUMER_PROTOCOL_TYPE,
-  memberMetadata,
-} from './classic/classic-group.ts';
+import { type ClassicGroup, type ClassicMember, memberMetadata } from './classic/classic-group.ts';
 import type { ClientContext } from './classic/classic-requests.ts';
 import type { GroupDecision } from './group-decision.ts';
 import type { GroupMetadataManager } from './group-metadata-manager.ts';
 import { groupTombstone, offsetTombstone } from './group-records.ts';
 import { describeGroupsByShard, type GroupShards } from './group-shards.ts';
+import { summarizeGroups } from './group-summaries.ts';
 import type { Persister } from './share/persister.ts';
 import { deleteShareState } from './share/share-group-requests.ts';
-import { getShareGroupState, SHARE_GROUP_SERDE } from './share/share-group.ts';
-import { getStreamsGroupState } from './streams/streams-group.ts';
+import { SHARE_GROUP_SERDE } from './share/share-group.ts';
 
 // DeleteGroups removes empty groups and all their offsets, including pending transactional offsets.
 
@@ -88,11 +83,6 @@ export function deleteGroups(
  * From this version on, an unknown group is reported with GROUP_ID_NOT_FOUND in addition to the `Dead` state.
  */
 const DESCRIBE_NOT_FOUND_VERSION = 6;
-const CLASSIC_TYPE = 'classic';
-/** For share, streams and consumer groups, the group type and the protocol type have the same name. */
-const SHARE_TYPE = 'share';
-const STREAMS_TYPE = 'streams';
-const CONSUMER_TYPE = 'consumer';
 
 export async function handleDescribeGroups(
   shards: GroupShards,
@@ -166,25 +156,9 @@ export async function handleListGroups(
   return newListGroupsResponse({ groups });
 }
 
-function* listedGroups(state: GroupMetadataManager): Generator<ListedGroup> {
-  for (const { groupId, protocolType, state: groupState } of state.classicGroups())
-    yield { groupId, protocolType: protocolType ?? '', groupState, groupType: CLASSIC_TYPE };
-  for (const { groupId, state: groupState } of state.consumerGroups.values())
-    yield { groupId, protocolType: CONSUMER_PROTOCOL_TYPE, groupState, groupType: CONSUMER_TYPE };
-  for (const group of state.shareGroups.values())
-    yield {
-      groupId: group.groupId,
-      protocolType: SHARE_TYPE,
-      groupState: getShareGroupState(group),
-      groupType: SHARE_TYPE,
-    };
-  for (const group of state.streamsGroups.values())
-    yield {
-      groupId: group.groupId,
-      protocolType: STREAMS_TYPE,
-      groupState: getStreamsGroupState(group),
-      groupType: STREAMS_TYPE,
-    };
+function* listedGroups(shard: GroupMetadataManager): Generator<ListedGroup> {
+  for (const { groupId, protocolType, state, type } of summarizeGroups(shard))
+    yield { groupId, protocolType, groupState: state, groupType: type };
 }
 
 /**

@@ -77,7 +77,9 @@ import {
 } from './consumer/consumer-requests.ts';
 import { RegexResolver } from './consumer/regex-resolver.ts';
 import { handleDeleteGroups, handleDescribeGroups, handleListGroups } from './group-admin-requests.ts';
+import type { GroupType } from './group-decision.ts';
 import { GroupShards, type GroupShardsOptions } from './group-shards.ts';
+import { type GroupSummary, summarizeGroups } from './group-summaries.ts';
 import { type DeletedTopic, deleteTopicOffsets } from './offsets/offset-decisions.ts';
 import { handleOffsetCommit, handleOffsetDelete, handleOffsetFetch } from './offsets/offset-requests.ts';
 import { completeTransaction, handleTxnOffsetCommit } from './offsets/txn-offset-requests.ts';
@@ -89,6 +91,7 @@ import {
   handleShareGroupDescribe,
   handleShareGroupHeartbeat,
 } from './share/share-group-requests.ts';
+import type { ShareGroup } from './share/share-group.ts';
 import {
   handleStreamsGroupDescribe,
   handleStreamsGroupHeartbeat,
@@ -159,6 +162,28 @@ export class GroupCoordinator {
       deleteTopicOffsets(state, context, topics),
     );
     for (const result of results) if (result.status === 'rejected') this.#onError(result.reason);
+  }
+
+  /** The number of rebalances since startup, by group type. */
+  get rebalances(): Readonly<Record<GroupType, number>> {
+    return this.#shards.rebalances;
+  }
+
+  /** Lists the loaded groups, for monitoring. It includes changes that are not durable yet. */
+  *summaries(): Generator<GroupSummary> {
+    for (const state of this.#shards.loadedStates()) yield* summarizeGroups(state);
+  }
+
+  /** Returns the IDs of the loaded share groups. */
+  shareGroupIds(): string[] {
+    return [...this.#shards.loadedStates()].flatMap(({ shareGroups }) =>
+      Array.from(shareGroups.values(), ({ groupId }) => groupId),
+    );
+  }
+
+  /** Returns the partitions for which a share group has state, or undefined if the group is not loaded. */
+  sharePartitions(groupId: string): ShareGroup['initialized'] | undefined {
+    return this.#shards.findLoadedState(groupId)?.shareGroups.get(groupId)?.initialized;
   }
 
   joinGroup(request: JoinGroupRequest, client: ClientContext): Promise<JoinGroupResponse> {

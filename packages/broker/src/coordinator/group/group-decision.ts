@@ -12,6 +12,8 @@ import type { StreamsGroup } from './streams/streams-group.ts';
 import type { ClassicGroupTransition, SessionStart } from './classic/classic-group-transition.ts';
 import type { TopicCatalog } from './topic-catalog.ts';
 
+export type GroupType = 'classic' | 'consumer' | 'share' | 'streams';
+
 /** A change to in-memory state for which no record is written to the log. */
 export type GroupChange =
   | {

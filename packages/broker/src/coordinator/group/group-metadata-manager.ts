@@ -21,7 +21,13 @@ import { ConsumerGroupStore } from './consumer/consumer-group-store.ts';
 import { expireMembers } from './consumer/consumer-leave.ts';
 import { readConsumerRecord } from './consumer/consumer-records.ts';
 import type { GroupCoordinatorConfig } from './group-coordinator-config.ts';
-import { type GroupChange, type GroupDecision, type GroupStateView, toDecision } from './group-decision.ts';
+import {
+  type GroupChange,
+  type GroupDecision,
+  type GroupStateView,
+  type GroupType,
+  toDecision,
+} from './group-decision.ts';
 import { type OffsetRecord, readGroupRecord } from './group-records.ts';
 import {
   classicGroupMemory,
@@ -62,12 +68,13 @@ export class GroupMetadataManager implements CoordinatorState<GroupChange>, Grou
   #classicMemberBytes = 0;
   #classicMemberCount = 0;
   #idBytes = 0;
+  #isLoaded = false;
   readonly #totalStoredBytes: () => number;
   readonly #totalMemberMemory: () => MemberMemory;
 
   /**
    * @param deps `totalStoredBytes` and `totalMemberMemory` sum over all shards. They default to this shard's
-   *   values.
+   *   values. `onRebalance` is not called for the rebalances that loading replays.
    */
   constructor(
     config: GroupCoordinatorConfig,
@@ -76,6 +83,7 @@ export class GroupMetadataManager implements CoordinatorState<GroupChange>, Grou
       readonly topics?: TopicCatalog;
       readonly totalStoredBytes?: () => number;
       readonly totalMemberMemory?: () => MemberMemory;
+      readonly onRebalance?: (type: GroupType) => void;
     } = {},
   ) {
     this.config = config;
@@ -85,6 +93,12 @@ export class GroupMetadataManager implements CoordinatorState<GroupChange>, Grou
     this.consumerGroups = new ConsumerGroupStore(undo);
     this.shareGroups = newShareGroupStore(undo);
     this.streamsGroups = newStreamsGroupStore(undo);
+    const onRebalance = (type: GroupType): void => {
+      if (this.#isLoaded) deps.onRebalance?.(type);
+    };
+    this.consumerGroups.onEpochBump = () => onRebalance('consumer');
+    this.shareGroups.onEpochBump = () => onRebalance('share');
+    this.streamsGroups.onEpochBump = () => onRebalance('streams');
     this.offsets = new CommittedOffsets(undo);
     this.pendingOffsets = new TransactionalOffsets(undo);
     this.#classicGroups = new UndoMap(undo, (before, after) => {
@@ -92,6 +106,7 @@ export class GroupMetadataManager implements CoordinatorState<GroupChange>, Grou
       this.#classicMemberBytes += newMemory.bytes - oldMemory.bytes;
       this.#classicMemberCount += newMemory.members - oldMemory.members;
       this.#idBytes += idBytes(after) - idBytes(before);
+      if (before && after && after.generationId > before.generationId) onRebalance('classic');
     });
   }
 
@@ -266,6 +281,7 @@ export class GroupMetadataManager implements CoordinatorState<GroupChange>, Grou
    * rebalances groups that exceed the current `maxGroupSize`.
    */
   onLoaded(context: DecisionContext): GroupDecision {
+    this.#isLoaded = true;
     const decisions = [...this.classicGroups()].map((group) => {
       const transition = new ClassicGroupTransition(group, context, this.config);
       for (const member of group.members.values())

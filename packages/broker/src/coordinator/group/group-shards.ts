@@ -9,7 +9,7 @@ import { coordinatorPartition } from '../runtime/coordinator-partition.ts';
 import { CoordinatorRuntime, type DecisionContext, respondWith } from '../runtime/coordinator-runtime.ts';
 import { ShardRegistry } from '../runtime/shard-registry.ts';
 import type { GroupCoordinatorConfig } from './group-coordinator-config.ts';
-import type { GroupChange, GroupDecision } from './group-decision.ts';
+import type { GroupChange, GroupDecision, GroupType } from './group-decision.ts';
 import { GroupMetadataManager } from './group-metadata-manager.ts';
 import type { MemberMemory } from './member-memory.ts';
 import type { TopicCatalog } from './topic-catalog.ts';
@@ -35,6 +35,8 @@ export type DecideFunction = (state: GroupMetadataManager, context: DecisionCont
 
 export class GroupShards {
   readonly config: GroupCoordinatorConfig;
+  /** The number of rebalances since startup. */
+  readonly rebalances: Record<GroupType, number> = { classic: 0, consumer: 0, share: 0, streams: 0 };
   readonly #options: GroupShardsOptions;
   readonly #shards = new ShardRegistry<GroupShard>('__consumer_offsets');
 
@@ -66,6 +68,7 @@ export class GroupShards {
               topics,
               totalStoredBytes: () => this.#shards.storedBytes,
               totalMemberMemory: () => this.#memberMemory(),
+              onRebalance: (type) => (this.rebalances[type] += 1),
             }),
         ),
     );
@@ -87,6 +90,17 @@ export class GroupShards {
     if (shard === undefined) throw this.#shards.notCoordinatorError(partition);
     shard.assertActive();
     return shard.state;
+  }
+
+  /** Lists the latest state of each loaded shard, for monitoring. That state might not be durable yet. */
+  *loadedStates(): Generator<GroupMetadataManager> {
+    for (const shard of this.#shards) if (shard.status === 'active') yield shard.state;
+  }
+
+  /** Like `latestState`, but returns undefined if the group's shard is not loaded here. */
+  findLoadedState(groupId: string): GroupMetadataManager | undefined {
+    const shard = this.#shards.get(this.partitionFor(groupId));
+    return shard?.status === 'active' ? shard.state : undefined;
   }
 
   #memberMemory(): MemberMemory {

@@ -296,6 +296,8 @@ export class ModernGroupStore<Member, Group extends ModernGroup<Member>> {
   #memberCount = 0;
   #bytes = 0;
   #idBytes = 0;
+  /** Called when a record increases a group's epoch. */
+  onEpochBump: () => void = () => {};
 
   /** @param estimateBytes estimates the memory used by a group and its members */
   constructor(
@@ -368,6 +370,7 @@ export class ModernGroupStore<Member, Group extends ModernGroup<Member>> {
       return undefined;
     }
     this.#groups.set(groupId, group);
+    if (group.groupEpoch > (before ?? NEW_MODERN_GROUP).groupEpoch) this.onEpochBump();
     return before === undefined ? groupId : undefined;
   }
 

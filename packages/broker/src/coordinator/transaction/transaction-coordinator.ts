@@ -32,6 +32,7 @@ import type { Clock, Random } from '@moldau/runtime';
 import type { CoordinatorLog } from '../runtime/coordinator-log.ts';
 import { type MarkerDelay, MarkerSender, type MarkerSenderOptions } from './marker-sender.ts';
 import type { TransactionCoordinatorConfig } from './transaction-coordinator-config.ts';
+import type { TransactionMetadata } from './transaction-metadata.ts';
 import {
   handleAddOffsetsToTxn,
   handleAddPartitionsToTxn,
@@ -165,6 +166,11 @@ export class TransactionCoordinator {
     pause: () => Promise<void> | undefined = () => undefined,
   ): Promise<ListTransactionsResponse> {
     return handleListTransactions(this.#shards, request, pause);
+  }
+
+  /** Lists the loaded transactional IDs, for monitoring. It includes changes that are not durable yet. */
+  all(): Iterable<TransactionMetadata> {
+    return this.#shards.all();
   }
 
   /** Unloads all shards and stops sending markers. Pending requests fail with NOT_COORDINATOR. */

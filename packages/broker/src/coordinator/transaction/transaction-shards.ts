@@ -220,6 +220,11 @@ export class TransactionShards {
     return Promise.all([...this.#shards].map((shard) => shard.request<Response>(decide)));
   }
 
+  /** Lists the latest state of each loaded transactional ID. That state might not be durable yet. */
+  *all(): Generator<TransactionMetadata> {
+    for (const shard of this.#shards) if (shard.status === 'active') yield* shard.state.transactions();
+  }
+
   close(): void {
     this.#shards.close();
   }

@@ -14,6 +14,7 @@ import {
   type MetricRegistry,
   PROCESS_METRICS,
 } from '@moldau/metrics';
+import { STATE_METRICS } from './state-catalog.ts';
 
 const TOPIC_METRICS = defineMetrics('Topic traffic', {
   kafka_server_brokertopicmetrics_bytesin_total: counter(['topic'], 'Bytes of record batches appended.'),
@@ -161,6 +162,7 @@ export const BROKER_METRICS = {
   ...PARTITION_METRICS,
   ...REQUEST_METRICS,
   ...LIMIT_METRICS,
+  ...STATE_METRICS,
   ...PROCESS_METRICS,
 };
 

@@ -23,6 +23,7 @@ import {
   type StorageLogger,
   type StorageProblem,
 } from '../partition-log.ts';
+import { StorageMetrics } from '../storage-metrics.ts';
 import { type Database, DatabaseError } from '../postgres/database.ts';
 import { lockOutOlder } from '../postgres/migrate.ts';
 import { HEALTH_VERSION } from '../postgres/schema.ts';
@@ -182,6 +183,7 @@ export class ClusterLogStore implements SharedLogStore {
   readonly #tables: ClusterLogTables;
   readonly #memory: TailMemory<ClusterPartitionLog>;
   readonly #uploads: UploadQueue;
+  readonly metrics = new StorageMetrics();
   readonly #commit: GroupCommit;
   readonly #snapshots: SnapshotManager;
   readonly #openBatcher: OpenBatcher;
@@ -234,7 +236,16 @@ export class ClusterLogStore implements SharedLogStore {
       this.#fail(reason);
       options.onFatal(reason);
     };
-    this.#commit = new GroupCommit({ clock, sequencer, uploads: this.#uploads, database, config, onFatal });
+    const { metrics } = this;
+    this.#commit = new GroupCommit({
+      clock,
+      sequencer,
+      uploads: this.#uploads,
+      database,
+      config,
+      metrics,
+      onFatal,
+    });
     this.#snapshots = new SnapshotManager({ clock, sequencer, config });
     this.#openBatcher = new OpenBatcher({ clock, sequencer, database });
     this.#stored = new StoredBatches({ sequencer, objects, config, logger, outage: store });
@@ -260,6 +271,7 @@ export class ClusterLogStore implements SharedLogStore {
     this.#logger = logger;
     const openLogs = (): Iterable<ClusterPartitionLog> => this.#open.values();
     this.#merger = new Merger({
+      metrics,
       clock,
       materializer,
       maintenance,
@@ -269,8 +281,9 @@ export class ClusterLogStore implements SharedLogStore {
       config,
       members: openLogs,
     });
-    this.#compactor = new Compactor({ clock, logger, cleaner, logs: openLogs });
+    this.#compactor = new Compactor({ clock, logger, metrics, cleaner, logs: openLogs });
     this.#garbageCollector = new GarbageCollector({
+      metrics,
       clock,
       random,
       materializer,
@@ -411,6 +424,7 @@ export class ClusterLogStore implements SharedLogStore {
     await forEachConcurrent(logs, RETENTION_CONCURRENCY, async (log) => {
       await log.applyRetention(expiryNow(this.#clock)).catch((error: unknown) => {
         if (log.inactive) return;
+        this.metrics.maintenanceFailures.retention += 1;
         const { topic, partition } = log.id;
         this.#logger?.warn(
           { event: 'storage.retention_failed', topic, partition, err: error },

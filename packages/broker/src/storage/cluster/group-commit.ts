@@ -29,6 +29,7 @@ import assert from 'node:assert';
 import type { Clock, Timer } from '@moldau/runtime';
 import { LogError } from '../partition-log.ts';
 import { DatabaseError } from '../postgres/database.ts';
+import type { StorageMetrics } from '../storage-metrics.ts';
 import type { ClusterLogConfig } from './config.ts';
 import type { OutageTracker } from './outage-tracker.ts';
 import type { CommitGroup, CommitRow, Sequencer } from './sequencer/sequencer.ts';
@@ -162,6 +163,7 @@ export interface GroupCommitDeps {
   readonly uploads: UploadQueue;
   readonly database: OutageTracker;
   readonly config: ClusterLogConfig;
+  readonly metrics: StorageMetrics;
   /** Called if PostgreSQL has lost data that it had reported as committed. The process must stop. */
   readonly onFatal: (reason: LogError) => void;
 }
@@ -238,7 +240,14 @@ export class GroupCommit {
       const finished = this.#deps.uploads.takeFinished();
       if (this.#pacer.stalledInMs === 0) inline.push(...this.#takeStuck(maxPartitionBytes));
       if (inline.length > 0 || finished.length > 0) {
+        const { clock, metrics } = this.#deps;
+        const startMs = clock.monotonic();
+        const bytes = finished.reduce(
+          (sum, { sections }) => sum + totalLength(sections),
+          totalLength(inline),
+        );
         await this.#commit(inline, finished);
+        metrics.recordCommit(bytes, clock.monotonic() - startMs);
         this.count += 1;
         this.#rerun = true;
       }
@@ -376,6 +385,7 @@ export class GroupCommit {
         if (!(error instanceof DatabaseError)) throw error;
         mayBeCommitted ||= error.code === 'UNKNOWN';
         failures += 1;
+        this.#deps.metrics.commitFailures += 1;
         await database.backOff(failures, error);
       }
     }
@@ -439,6 +449,9 @@ function takeSections(members: readonly CommitMember[], maxBytes: number): Secti
   }
   return sections.sort((a, b) => a.member.logId - b.member.logId);
 }
+
+const totalLength = (sections: readonly Section[]): number =>
+  sections.reduce((sum, { length }) => sum + length, 0);
 
 /** Returns the sections that are neither committed nor discarded. */
 function unresolvedSections(sections: readonly Section[]): Set<Section> {

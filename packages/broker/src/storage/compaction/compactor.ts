@@ -12,6 +12,7 @@ import {
   LogError,
   type StorageLogger,
 } from '../partition-log.ts';
+import type { StorageMetrics } from '../storage-metrics.ts';
 
 // The log cleaner config, which applies to all logs of a store. Per-log options are in LogConfig.
 
@@ -59,6 +60,7 @@ export interface Dirtiness {
 export interface CompactorDeps {
   readonly clock: Clock;
   readonly logger: StorageLogger | undefined;
+  readonly metrics?: StorageMetrics;
   logs(): Iterable<CompactableLog>;
   cleaner(): CleanerConfig;
 }
@@ -138,6 +140,7 @@ export class Compactor {
     if (log.closed) return false;
     // The storage engine has already logged the cause.
     if (code === 'FAILED' || code === 'CLOSED' || isOutage(error)) return true;
+    if (this.#deps.metrics !== undefined) this.#deps.metrics.maintenanceFailures.compaction += 1;
     if (code === 'NO_SPACE') {
       this.#deps.logger?.warn(
         { event: 'compaction.no_space', partition: log.name, err: error },

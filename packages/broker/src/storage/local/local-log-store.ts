@@ -12,6 +12,7 @@
 // - Opening a new store creates its directory, but no files.
 // - After a failed write or fsync, the store rejects all appends.
 import { type Clock, type Disk, expiryNow, makeDurableDirectory, type Timer } from '@moldau/runtime';
+import type { BrokerCollection } from '../../observability/metrics/catalog.ts';
 import { type CleanerConfig, Compactor, DEFAULT_CLEANER_CONFIG } from '../compaction/compactor.ts';
 import {
   type LogConfig,
@@ -22,6 +23,7 @@ import {
   type PartitionLog,
   type StorageLogger,
 } from '../partition-log.ts';
+import { StorageMetrics } from '../storage-metrics.ts';
 import { TailMemory } from '../tail.ts';
 import type { PartitionCheckpoint } from './checkpoint-file.ts';
 import { Checkpointer, type CheckpointMember } from './checkpointer.ts';
@@ -167,6 +169,7 @@ export async function openLocalLogStore(options: LocalLogOptions): Promise<Local
 export class LocalLogStore implements LogStore {
   readonly #options: LocalLogOptions;
   readonly #config: LocalLogConfig;
+  readonly #metrics = new StorageMetrics();
   readonly #memory: TailMemory<CheckpointMember>;
   readonly #files: FilePool;
   readonly #wal: WalFiles;
@@ -208,10 +211,16 @@ export class LocalLogStore implements LogStore {
       free: recovered.files,
       sealed: recovered.sealed,
     });
-    this.#commit = new GroupCommit(clock, this.#wal, config, {
-      nextSequence: recovered.nextSequence,
-      durableSequence: recovered.nextSequence - 1,
-    });
+    this.#commit = new GroupCommit(
+      clock,
+      this.#wal,
+      config,
+      {
+        nextSequence: recovered.nextSequence,
+        durableSequence: recovered.nextSequence - 1,
+      },
+      this.#metrics,
+    );
     this.#diskState = new DiskState(disk, clock, directory, config);
     const writeFailed = (error: unknown): LogError => this.#diskState.writeFailed(error);
     this.#checkpointer = new Checkpointer({
@@ -235,6 +244,7 @@ export class LocalLogStore implements LogStore {
       memory: this.#memory,
       cache: new ReadCache(config),
       commit: this.#commit,
+      metrics: this.#metrics,
       logger: options.logger,
       cleaner: () => ({ ...DEFAULT_CLEANER_CONFIG, ...options.cleaner?.() }),
       appendError: () => this.#appendError(),
@@ -250,9 +260,16 @@ export class LocalLogStore implements LogStore {
     this.#compactor = new Compactor({
       clock,
       logger: options.logger,
+      metrics: this.#metrics,
       logs: () => [...this.#open.values()],
       cleaner: () => this.#context.cleaner(),
     });
+  }
+
+  collectMetrics(out: BrokerCollection): void {
+    this.#metrics.collect(out);
+    out.set('moldau_storage_fsync_duration_seconds', this.#metrics.fsyncSeconds);
+    out.set('moldau_storage_disk_full', Number(this.#diskState.writeError?.code === 'NO_SPACE'));
   }
 
   get pressure(): boolean {
@@ -486,6 +503,7 @@ export class LocalLogStore implements LogStore {
       try {
         await log.applyRetention(now);
       } catch (error) {
+        this.#metrics.maintenanceFailures.retention += 1;
         this.#options.logger?.warn(
           { event: 'storage.retention_failed', partition: log.state.directory, err: error },
           'log retention failed',

@@ -2,6 +2,7 @@
 import type { Clock, Disk } from '@moldau/runtime';
 import type { CleanerConfig } from '../compaction/compactor.ts';
 import type { LogError, StorageLogger } from '../partition-log.ts';
+import type { StorageMetrics } from '../storage-metrics.ts';
 import type { TailMemory } from '../tail.ts';
 import type { CheckpointMember } from './checkpointer.ts';
 import type { LocalLogConfig } from './config.ts';
@@ -26,6 +27,7 @@ export interface LogContext {
     /** The sequence number of the next frame of the write-ahead log. A frame holds one group commit. */
     readonly nextSequence: number;
   };
+  readonly metrics: StorageMetrics;
   readonly logger: StorageLogger | undefined;
   /** Returns the current log cleaner config. */
   cleaner(): CleanerConfig;

@@ -25,6 +25,7 @@ import {
   type LogObserver,
   type PartitionId,
 } from '../partition-log.ts';
+import { StorageMetrics } from '../storage-metrics.ts';
 import { Tail, TailMemory } from '../tail.ts';
 import { type PartitionCheckpoint, readCheckpoint, writeCheckpoint } from './checkpoint-file.ts';
 import type { CheckpointMember } from './checkpointer.ts';
@@ -409,6 +410,7 @@ class StoreRecovery {
       commit: { nextSequence: 1, add: () => {} },
       logger: undefined,
       cleaner: () => DEFAULT_CLEANER_CONFIG,
+      metrics: new StorageMetrics(),
       appendError: () => undefined,
       markDirty: () => {},
       awaitCheckpoint: () => Promise.resolve(),

@@ -14,6 +14,7 @@ import {
   type SqlValue,
   type Statement,
 } from './database.ts';
+import type { PoolUsage, PostgresMetrics } from './postgres-metrics.ts';
 
 // NotificationListener subscribes to one LISTEN/NOTIFY channel on a dedicated connection, and reconnects when
 // that connection fails. A periodic ping detects a connection that has died silently.
@@ -105,6 +106,8 @@ export interface PoolConfig {
   readonly connections: number;
   /** How long to wait for a free connection. */
   readonly waitMs: number;
+  /** Called when such a wait times out. */
+  readonly onTimeout?: (error: DatabaseError) => void;
 }
 
 export class ConnectionPool {
@@ -129,6 +132,11 @@ export class ConnectionPool {
     this.#clock = clock;
     this.#connect = connect;
     this.#config = config;
+  }
+
+  get usage(): PoolUsage {
+    const idle = this.#idle.length;
+    return { busy: this.#usedSlots - idle, idle, max: this.#config.connections, waiting: this.#waiting.size };
   }
 
   /**
@@ -209,7 +217,9 @@ export class ConnectionPool {
       };
       const timer = this.#clock.setTimer(this.#config.waitMs, () => {
         this.#waiting.delete(waiter);
-        reject(new DatabaseError('UNAVAILABLE', 'Timed out waiting for a free database connection.'));
+        const error = new DatabaseError('UNAVAILABLE', 'Timed out waiting for a free database connection.');
+        this.#config.onTimeout?.(error);
+        reject(error);
       });
       this.#waiting.add(waiter);
     });
@@ -231,6 +241,7 @@ export interface PostgresOptions {
   readonly connectMs?: number;
   /** The default statement timeout in milliseconds. Default 8,000. */
   readonly statementMs?: number;
+  readonly metrics?: PostgresMetrics;
 }
 
 const SCHEMA = /^[a-z][a-z0-9_]{0,62}$/;
@@ -245,9 +256,11 @@ const ROLLBACK = { name: '', text: 'rollback' };
  * @throws DatabaseError
  */
 export async function openPostgres(options: PostgresOptions): Promise<Database> {
-  const { clock, connections = 5, statementMs = STATEMENT_MS } = options;
+  const { clock, connections = 5, statementMs = STATEMENT_MS, metrics } = options;
   const { name, connect } = await createConnectFunction(options);
-  const pool = new ConnectionPool(clock, connect, { connections, waitMs: statementMs });
+  const onTimeout = (error: DatabaseError): void => metrics?.recordError(error);
+  const pool = new ConnectionPool(clock, connect, { connections, waitMs: statementMs, onTimeout });
+  if (metrics !== undefined) metrics.pool = pool;
   await pool.use(async () => undefined);
   return new PostgresDatabase(name, clock, connect, pool);
 }
@@ -274,7 +287,10 @@ async function createConnectFunction(options: PostgresOptions): Promise<{ name: 
   const addresses = await parsePostgresUrl(url);
   const config = { schema, clock, connectMs, statementMs };
   const connect: Connect = (ordered) => connectPostgres(addresses, config, ordered);
-  return { name: addresses.map(({ name }) => name).join(','), connect };
+  return {
+    name: addresses.map(({ name }) => name).join(','),
+    connect: options.metrics?.measure(connect) ?? connect,
+  };
 }
 
 class PostgresDatabase implements Database {

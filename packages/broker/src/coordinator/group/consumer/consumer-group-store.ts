@@ -30,6 +30,8 @@ export class ConsumerGroupStore {
   #memberCount = 0;
   #memberBytes = 0;
   #idBytes = 0;
+  /** Called when a record increases a group's epoch. */
+  onEpochBump: () => void = () => {};
 
   constructor(undo: UndoLog) {
     this.#undo = undo;
@@ -70,7 +72,7 @@ export class ConsumerGroupStore {
     let group = this.#groups.get(groupId);
     if (group !== undefined) {
       if (record.kind === 'epoch' && record.value === undefined) this.#delete(group);
-      else applyTo(group, record);
+      else this.#applyTo(group, record);
       return false;
     }
     // Ignore the remaining tombstones of a deleted group.
@@ -80,8 +82,14 @@ export class ConsumerGroupStore {
       this.#memberBytes += bytes;
     });
     this.#groups.set(groupId, group);
-    applyTo(group, record);
+    this.#applyTo(group, record);
     return true;
+  }
+
+  #applyTo(group: ConsumerGroup, record: ConsumerRecord): void {
+    const { groupEpoch } = group.epochs;
+    applyTo(group, record);
+    if (group.epochs.groupEpoch > groupEpoch) this.onEpochBump();
   }
 
   applyChange({ groupId, timers, nowMs, deadlinesHandled, checkedMetadata }: ConsumerChange): void {

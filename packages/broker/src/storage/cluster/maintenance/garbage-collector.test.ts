@@ -11,6 +11,7 @@ import { silentLogger } from '../../../observability/logger.ts';
 import { JumpGuard } from '../../time/jump-guard.ts';
 import { DEFAULT_CLUSTER_LOG_CONFIG } from '../config.ts';
 import { newObjectId, objectKey } from '../object-ids.ts';
+import { StorageMetrics } from '../../storage-metrics.ts';
 import { GarbageCollector } from './garbage-collector.ts';
 
 const HOUR_MS = 3_600_000;
@@ -40,6 +41,7 @@ it('keeps objects for the grace period when the database clock jumps, and delete
     objects,
     deletion: { graceMs: () => GRACE_MS, authorize: async (ids) => ids },
     logger: undefined,
+    metrics: new StorageMetrics(),
     config: DEFAULT_CLUSTER_LOG_CONFIG,
   });
   const isKeptAfterRun = async (): Promise<boolean> => {

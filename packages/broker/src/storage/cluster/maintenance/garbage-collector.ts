@@ -11,6 +11,7 @@
 import { expiryNow, type Clock, type ObjectStore, type Random, type Timer } from '@moldau/runtime';
 
 import type { StorageLogger } from '../../partition-log.ts';
+import type { StorageMetrics } from '../../storage-metrics.ts';
 import { objectKey } from '../object-ids.ts';
 import type { GcLimits, Maintenance } from './maintenance.ts';
 
@@ -43,6 +44,7 @@ export interface GarbageCollectorOptions {
   readonly objects: ObjectStore;
   /** Controls when objects may be deleted. If it is undefined, objects are marked but never deleted. */
   readonly deletion: DeletionPolicy | undefined;
+  readonly metrics: StorageMetrics;
   readonly logger: StorageLogger | undefined;
   readonly config: GcLimits & { readonly gcIntervalMs: number };
 }
@@ -113,6 +115,7 @@ export class GarbageCollector {
     this.#timer = clock.setTimer(delayMs, () => {
       this.#running = this.run()
         .catch((err: unknown) => {
+          this.#options.metrics.maintenanceFailures.gc += 1;
           logger?.warn({ event: 'storage.gc_failed', err }, 'storage garbage collection failed, will retry');
         })
         .finally(() => {

@@ -20,6 +20,7 @@ import { batchSizeInBytes } from '@moldau/protocol/records';
 import { type Clock, type ObjectStore, ObjectStoreError, type Timer } from '@moldau/runtime';
 import { Throttler } from '../../compaction/throttler.ts';
 import { LogError, type StorageLogger } from '../../partition-log.ts';
+import type { StorageMetrics } from '../../storage-metrics.ts';
 import type { PartitionBatches } from '../bound-checksum.ts';
 import { type ObjectIdAllocator, objectKey, writeObject } from '../object-ids.ts';
 import { RowPartsBuilder } from '../row-parts.ts';
@@ -219,6 +220,7 @@ export interface MergerDeps {
   readonly maintenance: Maintenance;
   readonly objects: ObjectStore;
   readonly ids: ObjectIdAllocator;
+  readonly metrics: StorageMetrics;
   readonly logger: StorageLogger | undefined;
   readonly config: MergeLimits & { readonly mergeIntervalMs: number };
   members(): Iterable<MergeMember>;
@@ -271,6 +273,7 @@ export class Merger {
     this.#timer = this.#deps.clock.setTimer(this.#deps.config.mergeIntervalMs, () => {
       this.#running = this.run()
         .catch((error: unknown) => {
+          this.#deps.metrics.maintenanceFailures.merge += 1;
           this.#deps.logger?.warn(
             { event: 'storage.merge_failed', err: error },
             'row merge failed, will retry',

@@ -110,6 +110,7 @@ export function scheduleDeletion({ context, config }: LogState, segments: readon
     for (const segment of segments) {
       // The next directory scan deletes any leftovers.
       segment.destroy().catch((error: unknown) => {
+        context.metrics.maintenanceFailures.retention += 1;
         context.logger?.warn(
           { event: 'storage.segment_delete_failed', file: segment.log.path, err: error },
           'failed to delete segment files',

@@ -14,6 +14,7 @@
 import type { Clock, Timer } from '@moldau/runtime';
 
 import type { LocalLogConfig } from '../config.ts';
+import type { StorageMetrics } from '../../storage-metrics.ts';
 import type { Tail } from '../../tail.ts';
 import type { WalFile, WalFiles } from './wal-files.ts';
 import {
@@ -86,6 +87,7 @@ export class GroupCommit {
   readonly #clock: Clock;
   readonly #wal: WalFiles;
   readonly #config: LocalLogConfig;
+  readonly #metrics: StorageMetrics;
   readonly #frame = new FrameWriter();
   #pending: CommitMember[] = [];
   #running = false;
@@ -102,7 +104,14 @@ export class GroupCommit {
   /** Called after each successful commit. */
   onCommitted: () => void = () => {};
 
-  constructor(clock: Clock, wal: WalFiles, config: LocalLogConfig, state: GroupCommitState) {
+  constructor(
+    clock: Clock,
+    wal: WalFiles,
+    config: LocalLogConfig,
+    state: GroupCommitState,
+    metrics: StorageMetrics,
+  ) {
+    this.#metrics = metrics;
     this.#clock = clock;
     this.#wal = wal;
     this.#config = config;
@@ -175,7 +184,8 @@ export class GroupCommit {
     if (this.#running || this.#stopped || this.#pending.length === 0) return;
     this.#running = true;
     this.#idleMarkTimer?.cancel();
-    const { entries, maxFrameBytes } = this.#take();
+    const startMs = this.#clock.monotonic();
+    const { entries, bytes, maxFrameBytes } = this.#take();
     try {
       const direct = await this.#write(entries, maxFrameBytes);
       if (this.#stopped) {
@@ -183,6 +193,7 @@ export class GroupCommit {
         for (const write of direct) write.abandon();
         return;
       }
+      this.#metrics.recordCommit(bytes, this.#clock.monotonic() - startMs);
       const sequence = this.#nextSequence - 1;
       for (const { member, upTo, start } of entries) member.committed(upTo, start, sequence);
       for (const write of direct) write.commit();
@@ -190,6 +201,7 @@ export class GroupCommit {
       this.onCommitted();
       if (this.#pending.length === 0) this.#scheduleIdleMark();
     } catch (error) {
+      this.#metrics.commitFailures += 1;
       for (const { member } of entries) member.definedInEpoch = 0;
       this.onFailure(error);
     } finally {
@@ -199,7 +211,7 @@ export class GroupCommit {
     }
   }
 
-  #take(): { entries: GroupEntry[]; maxFrameBytes: number } {
+  #take(): { entries: GroupEntry[]; bytes: number; maxFrameBytes: number } {
     const entries: GroupEntry[] = [];
     let bytes = 0;
     let maxFrameBytes = FRAME_FIXED_BYTES + WAL_ALIGNMENT;
@@ -220,9 +232,9 @@ export class GroupCommit {
     this.#pending.splice(0, count);
     if (this.#planDirectWrites(entries, bytes)) {
       this.directBytes += bytes;
-      return { entries, maxFrameBytes };
+      return { entries, bytes, maxFrameBytes };
     }
-    return { entries, maxFrameBytes: maxFrameBytes + bytes };
+    return { entries, bytes, maxFrameBytes: maxFrameBytes + bytes };
   }
 
   /**
@@ -289,7 +301,9 @@ export class GroupCommit {
     this.#untouched = false;
     this.#frameBytes = byteLength;
     if (this.#config.durability === 'fsync') {
+      const startMs = this.#clock.monotonic();
       await file.file.writeDurably(buffers, file.end);
+      this.#metrics.fsyncSeconds.observe((this.#clock.monotonic() - startMs) / 1000);
     } else {
       await file.file.write(buffers, file.end);
     }
