@@ -1,5 +1,5 @@
-// Regenerates the documentation sections that are derived from the code (part of `npm run gen`). With
-// --check, it writes nothing and exits with 1 if a page is out of date.
+// Regenerates the documentation sections that are derived from the code, and the Grafana dashboard (part of
+// `npm run gen`). With --check, it writes nothing and exits with 1 if a file is out of date.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -12,6 +12,7 @@ import {
   REST_SECTIONS,
   STORAGE_SECTIONS,
 } from './doc-tables.ts';
+import { renderDashboard } from './grafana/dashboard.ts';
 import { replaceSection } from './replace-section.ts';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
@@ -26,15 +27,19 @@ const PAGES: Readonly<Record<string, Readonly<Record<string, () => string>>>> = 
 
 const onlyCheck = process.argv.includes('--check');
 for (const [path, sections] of Object.entries(PAGES)) {
-  const before = readFileSync(join(root, path), 'utf8');
-  let after = before;
-  for (const [name, render] of Object.entries(sections)) after = replaceSection(after, name, render());
-  if (after === before) continue;
+  let page = readFileSync(join(root, path), 'utf8');
+  for (const [name, render] of Object.entries(sections)) page = replaceSection(page, name, render());
+  update(path, page);
+}
+update('deploy/grafana/moldau.json', renderDashboard());
+
+function update(path: string, content: string): void {
+  if (content === readFileSync(join(root, path), 'utf8')) return;
   if (onlyCheck) {
     process.stdout.write(`${path} is out of date\n`);
     process.exitCode = 1;
   } else {
-    writeFileSync(join(root, path), after);
+    writeFileSync(join(root, path), content);
     process.stdout.write(`${path} written\n`);
   }
 }

@@ -1,0 +1,297 @@
+# Prometheus alert rules for Moldau. docs/operations/monitoring.md explains how to install them, and
+# docs/operations/runbook.md has an entry for each alert.
+#
+# The rules assume one job per Moldau cluster (in each Kubernetes namespace), and a scrape interval of at most
+# 30 s. The job can have any name. `and on (namespace, job) moldau_build_info` keeps a rule from matching
+# Apache Kafka or other programs that export the same metric.
+#
+# Write a threshold in minutes as `N * 60`, so that test/monitoring speeds it up with the other durations.
+groups:
+  - name: moldau-availability
+    rules:
+      - alert: MoldauClusterDown
+        expr: |
+          group by (namespace, job) (last_over_time(moldau_build_info[1d]))
+          unless on (namespace, job) up == 1
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: No Moldau process responds.
+          description: Prometheus cannot scrape any process of job {{ $labels.job }}.
+          runbook_url: docs/operations/runbook.md#moldauclusterdown
+
+      - alert: MoldauProcessDown
+        expr: up == 0 and on (namespace, job) last_over_time(moldau_build_info[1d])
+        for: 3m
+        labels: { severity: warning }
+        annotations:
+          summary: A Moldau process does not respond.
+          description: Prometheus cannot scrape {{ $labels.instance }}.
+          runbook_url: docs/operations/runbook.md#moldauprocessdown
+
+      - alert: MoldauOfflinePartitions
+        expr: |
+          sum by (namespace, job) (kafka_controller_kafkacontroller_offlinepartitionscount) > 0
+          and on (namespace, job) moldau_build_info
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: Partitions cannot be read or written.
+          description: '{{ $value }} partitions of job {{ $labels.job }} are offline.'
+          runbook_url: docs/operations/runbook.md#moldauofflinepartitions
+
+      - alert: MoldauUnderReplicatedPartitions
+        expr: |
+          sum by (namespace, job) (kafka_server_replicamanager_underreplicatedpartitions) > 0
+          and on (namespace, job) moldau_build_info
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A broker has left the cluster.
+          description: '{{ $value }} partitions of job {{ $labels.job }} have an offline replica.'
+          runbook_url: docs/operations/runbook.md#moldauunderreplicatedpartitions
+
+      # Without PostgreSQL no process has a lease, and MoldauPostgresUnavailable names the cause.
+      - alert: MoldauLeaseLost
+        expr: |
+          moldau_health_problem{check="lease"} == 1
+          unless ignoring (check) moldau_health_problem{check="postgres"} == 1
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: A running process is not a member of its cluster.
+          description: '{{ $labels.instance }} has no lease and serves no partitions.'
+          runbook_url: docs/operations/runbook.md#moldauleaselost
+
+  - name: moldau-storage
+    rules:
+      - alert: MoldauPostgresUnavailable
+        expr: count by (namespace, job) (moldau_health_problem{check="postgres"} == 1)
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: Brokers cannot reach PostgreSQL.
+          description: '{{ $value }} processes of job {{ $labels.job }} cannot acknowledge writes.'
+          runbook_url: docs/operations/runbook.md#moldaupostgresunavailable
+
+      - alert: MoldauObjectStorageUnavailable
+        expr: count by (namespace, job) (moldau_health_problem{check="object_storage"} == 1)
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: Brokers cannot reach object storage.
+          description: >-
+            {{ $value }} processes of job {{ $labels.job }} cannot store large writes or read old records.
+          runbook_url: docs/operations/runbook.md#moldauobjectstorageunavailable
+
+      - alert: MoldauDiskFull
+        expr: moldau_storage_disk_full == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: The disk is full.
+          description: '{{ $labels.instance }} rejects all writes.'
+          runbook_url: docs/operations/runbook.md#moldaudiskfull
+
+      - alert: MoldauDiskSpaceLow
+        expr: moldau_storage_disk_free_bytes / moldau_storage_disk_size_bytes < 0.1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The disk is almost full.
+          description: The disk of {{ $labels.instance }} has {{ $value | humanizePercentage }} free.
+          runbook_url: docs/operations/runbook.md#moldaudiskspacelow
+
+      - alert: MoldauMaintenanceFailing
+        expr: increase(moldau_storage_maintenance_failures_total[10m]) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: A background storage task keeps failing.
+          description: The {{ $labels.task }} task of {{ $labels.instance }} keeps failing.
+          runbook_url: docs/operations/runbook.md#moldaumaintenancefailing
+
+  - name: moldau-requests
+    rules:
+      - alert: MoldauProduceErrors
+        expr: |
+          sum by (namespace, job) (rate(kafka_server_brokertopicmetrics_failedproducerequests_total[2m])) > 0
+          and on (namespace, job) moldau_build_info
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: Writes fail with storage or internal errors.
+          description: '{{ $value | humanize }} appends per second fail in job {{ $labels.job }}.'
+          runbook_url: docs/operations/runbook.md#moldauproduceerrors
+
+      - alert: MoldauFetchErrors
+        expr: |
+          sum by (namespace, job) (rate(kafka_server_brokertopicmetrics_failedfetchrequests_total[2m])) > 0
+          and on (namespace, job) moldau_build_info
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: Reads fail with storage or internal errors.
+          description: '{{ $value | humanize }} partition reads per second fail in job {{ $labels.job }}.'
+          runbook_url: docs/operations/runbook.md#moldaufetcherrors
+
+      - alert: MoldauProduceLatencyHigh
+        expr: histogram_quantile(0.99, rate(moldau_request_duration_seconds_bucket{api="Produce"}[2m])) > 2
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: Writes are slow.
+          description: >-
+            The p99 produce latency of {{ $labels.instance }} is {{ $value | humanizeDuration }}.
+          runbook_url: docs/operations/runbook.md#moldauproducelatencyhigh
+
+      - alert: MoldauConnectionsRejected
+        expr: rate(moldau_connections_rejected_total[2m]) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A connection limit has been reached.
+          description: Listener {{ $labels.listener }} of {{ $labels.instance }} rejects new connections.
+          runbook_url: docs/operations/runbook.md#moldauconnectionsrejected
+
+  - name: moldau-consumers
+    rules:
+      - alert: MoldauConsumerGroupStuck
+        expr: |
+          max by (namespace, job, consumergroup, topic) (moldau_consumergroup_lag_seconds) > 2 * 60
+          and sum by (namespace, job, consumergroup, topic) (changes(kafka_consumergroup_current_offset_sum[2m])) == 0
+          and on (namespace, job, consumergroup) kafka_consumergroup_members > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A consumer group has members but makes no progress.
+          description: >-
+            Group {{ $labels.consumergroup }} does not commit offsets for {{ $labels.topic }}. Its oldest
+            unconsumed record is {{ $value | humanizeDuration }} old.
+          runbook_url: docs/operations/runbook.md#moldauconsumergroupstuck
+
+      - alert: MoldauConsumerGroupLagging
+        expr: |
+          max by (namespace, job, consumergroup, topic) (moldau_consumergroup_lag_seconds) > 5 * 60
+          and on (namespace, job, consumergroup) kafka_consumergroup_members > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A consumer group is more than five minutes behind.
+          description: >-
+            Group {{ $labels.consumergroup }} is {{ $value | humanizeDuration }} behind on
+            {{ $labels.topic }}.
+          runbook_url: docs/operations/runbook.md#moldauconsumergrouplagging
+
+      # An abandoned group keeps its offsets for a week, so only recently active groups count.
+      - alert: MoldauConsumerGroupStopped
+        expr: |
+          max by (namespace, job, consumergroup, topic) (moldau_consumergroup_lag_seconds) > 2 * 60
+          and on (namespace, job, consumergroup) kafka_consumergroup_members == 0
+          and on (namespace, job, consumergroup) max_over_time(kafka_consumergroup_members[6h]) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A consumer group has lost all its members.
+          description: >-
+            Group {{ $labels.consumergroup }} has no members and is {{ $value | humanizeDuration }} behind
+            on {{ $labels.topic }}.
+          runbook_url: docs/operations/runbook.md#moldauconsumergroupstopped
+
+      # The threshold is the default of transaction.max.timeout.ms. If you raise one, raise the other.
+      - alert: MoldauTransactionHanging
+        expr: |
+          max by (namespace, job, topic, partition) (moldau_partition_open_transaction_age_seconds) > 15 * 60
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: A transaction blocks read_committed consumers.
+          description: >-
+            A transaction in {{ $labels.topic }}-{{ $labels.partition }} has been open for
+            {{ $value | humanizeDuration }}.
+          runbook_url: docs/operations/runbook.md#moldautransactionhanging
+
+      - alert: MoldauDeadLettersFailing
+        expr: increase(moldau_sharegroup_dead_letter_failures_total[10m]) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: Records of a share group did not reach its dead-letter topic.
+          description: '{{ $labels.instance }} could not write dead letters, and does not retry them.'
+          runbook_url: docs/operations/runbook.md#moldaudeadlettersfailing
+
+  - name: moldau-process
+    rules:
+      - alert: MoldauEventLoopSaturated
+        expr: rate(moldau_event_loop_busy_seconds_total[5m]) > 0.9
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: A process has no CPU capacity left.
+          description: >-
+            The event loop of {{ $labels.instance }} is busy {{ $value | humanizePercentage }} of the time.
+          runbook_url: docs/operations/runbook.md#moldaueventloopsaturated
+
+      - alert: MoldauHeapNearLimit
+        expr: |
+          nodejs_heap_size_used_bytes / nodejs_heap_size_limit_bytes > 0.85
+          and on (namespace, job) moldau_build_info
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A process is about to run out of memory.
+          description: >-
+            {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its JavaScript heap limit.
+          runbook_url: docs/operations/runbook.md#moldauheapnearlimit
+
+      - alert: MoldauOpenFilesNearLimit
+        expr: process_open_fds / process_max_fds > 0.9 and on (namespace, job) moldau_build_info
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A process is about to run out of file descriptors.
+          description: >-
+            {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its open file limit.
+          runbook_url: docs/operations/runbook.md#moldauopenfilesnearlimit
+
+      - alert: MoldauCertificateExpiring
+        expr: moldau_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A TLS certificate has expired or expires within 14 days.
+          description: >-
+            Replace the certificate of listener {{ $labels.listener }} on {{ $labels.instance }}.
+          runbook_url: docs/operations/runbook.md#moldaucertificateexpiring
+
+      - alert: MoldauMetricsIncomplete
+        expr: moldau_metrics_dropped_series > 0 or rate(moldau_metrics_collector_errors_total[2m]) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: Some metrics are missing, so other alerts may not fire.
+          description: '{{ $labels.instance }} has reached its series limit, or a collector keeps failing.'
+          runbook_url: docs/operations/runbook.md#moldaumetricsincomplete
+
+  - name: moldau-connect
+    rules:
+      - alert: MoldauConnectorFailed
+        expr: |
+          count by (namespace, job, connector) (kafka_connect_connector_status{status="failed"} == 1)
+          and on (namespace, job) moldau_build_info
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: A connector has failed.
+          description: >-
+            Connector {{ $labels.connector }} has a failed task, which stays stopped until you restart it.
+          runbook_url: docs/operations/runbook.md#moldauconnectorfailed
+
+      - alert: MoldauConnectorRetrying
+        expr: count by (namespace, job, connector) (moldau_connect_task_retrying == 1)
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: A connector keeps retrying.
+          description: '{{ $value }} tasks of connector {{ $labels.connector }} make no progress.'
+          runbook_url: docs/operations/runbook.md#moldauconnectorretrying

@@ -1,0 +1,606 @@
+// The rows, panels and queries of the Grafana dashboard. `npm run gen` writes deploy/grafana/moldau.json.
+//
+// Invariants:
+// - Every query returns data in the monitoring suite. No query hides a missing metric with `or vector(0)`.
+// - A panel with a series per topic, group or API shows only the largest ones.
+
+export interface Panel {
+  readonly title: string;
+  readonly description: string;
+  /** A Grafana unit id. */
+  readonly unit: string;
+  /** PromQL queries, keyed by legend format. */
+  readonly queries: Readonly<Record<string, string>>;
+  /**
+   * Shows the current value instead of a graph. With `warning` or `critical`, any value above 0 is colored.
+   */
+  readonly stat?: 'neutral' | 'warning' | 'critical';
+  /** The text for a panel without data, if that is the normal state. */
+  readonly noValue?: string;
+}
+
+export interface Row {
+  readonly title: string;
+  readonly collapsed: boolean;
+  readonly panels: readonly Panel[];
+}
+
+// Label matchers. Any process may report a cluster-wide value or a group, so those ignore `$instance`.
+export const CLUSTER = 'namespace=~"$namespace", job="$job"';
+const PROCESSES = `${CLUSTER}, instance=~"$instance"`;
+const TOPICS = `${PROCESSES}, topic=~"$topic"`;
+const GROUPS = `${CLUSTER}, consumergroup=~"$group"`;
+const GROUP_TOPICS = `${GROUPS}, topic=~"$topic"`;
+const PRODUCE = `${PROCESSES}, api="Produce"`;
+const NON_WAITING = `${PROCESSES}, api!~"Fetch|ShareFetch|JoinGroup|SyncGroup"`;
+const WORKERS = 'namespace=~"$namespace", job=~"$connect"';
+
+const MAX_SERIES = 10;
+
+const sumBy = (labels: string, query: string): string =>
+  labels === '' ? `sum(${query})` : `sum by (${labels}) (${query})`;
+const sum = (metric: string, by = '', matchers = PROCESSES): string => sumBy(by, `${metric}{${matchers}}`);
+const rate = (metric: string, by = '', matchers = PROCESSES): string =>
+  sumBy(by, `rate(${metric}{${matchers}}[$__rate_interval])`);
+const quantile = (q: number, histogram: string, by = '', matchers = PROCESSES): string =>
+  `histogram_quantile(${q}, ${rate(`${histogram}_bucket`, by === '' ? 'le' : `le, ${by}`, matchers)})`;
+const ratio = (dividend: string, divisor: string): string => `${dividend} / ${divisor}`;
+const top = (query: string): string => `topk(${MAX_SERIES}, ${query})`;
+
+export const ROWS: readonly Row[] = [
+  {
+    title: 'Overview',
+    collapsed: false,
+    panels: [
+      {
+        title: 'Brokers',
+        description: 'Live brokers in the cluster.',
+        unit: 'none',
+        queries: { '': sum('kafka_controller_kafkacontroller_activebrokercount', '', CLUSTER) },
+        stat: 'neutral',
+      },
+      {
+        title: 'Health problems',
+        description: 'Failed health checks of all processes. /health describes each problem.',
+        unit: 'none',
+        queries: { '': sum('moldau_health_problem', '', CLUSTER) },
+        stat: 'critical',
+      },
+      {
+        title: 'Offline partitions',
+        description: 'Partitions that cannot be read or written.',
+        unit: 'none',
+        queries: { '': sum('kafka_controller_kafkacontroller_offlinepartitionscount', '', CLUSTER) },
+        stat: 'critical',
+      },
+      {
+        title: 'Under-replicated',
+        description: 'Partitions with an offline replica. No data is at risk, because brokers share storage.',
+        unit: 'none',
+        queries: { '': sum('kafka_server_replicamanager_underreplicatedpartitions', '', CLUSTER) },
+        stat: 'warning',
+      },
+      {
+        title: 'Topics',
+        description: 'Topics, including internal ones.',
+        unit: 'none',
+        queries: { '': sum('kafka_controller_kafkacontroller_globaltopiccount', '', CLUSTER) },
+        stat: 'neutral',
+      },
+      {
+        title: 'Partitions',
+        description: 'Partitions of all topics.',
+        unit: 'none',
+        queries: { '': sum('kafka_controller_kafkacontroller_globalpartitioncount', '', CLUSTER) },
+        stat: 'neutral',
+      },
+      {
+        title: 'Stored',
+        description: 'Size of all partitions. Each record counts once, regardless of the replication factor.',
+        unit: 'decbytes',
+        queries: { '': sum('kafka_log_log_size', '', CLUSTER) },
+        stat: 'neutral',
+      },
+      {
+        title: 'Groups',
+        description: 'Consumer, share and Streams groups, including empty ones.',
+        unit: 'none',
+        queries: { '': sum('moldau_groups', '', CLUSTER) },
+        stat: 'neutral',
+      },
+      {
+        title: 'Throughput',
+        description: 'Bytes of record batches written and read, after compression.',
+        unit: 'Bps',
+        queries: {
+          in: rate('kafka_server_brokertopicmetrics_bytesin_total'),
+          out: rate('kafka_server_brokertopicmetrics_bytesout_total'),
+        },
+      },
+      {
+        title: 'Produce latency',
+        description: 'Time until a write is durable and its response is ready.',
+        unit: 's',
+        queries: {
+          p99: quantile(0.99, 'moldau_request_duration_seconds', '', PRODUCE),
+          p50: quantile(0.5, 'moldau_request_duration_seconds', '', PRODUCE),
+        },
+      },
+      {
+        title: 'Firing alerts',
+        description: 'Alerts of deploy/prometheus/alerts.yml. docs/operations/runbook.md explains each one.',
+        unit: 'none',
+        queries: { '{{alertname}}': sum('ALERTS', 'alertname', `${CLUSTER}, alertstate="firing"`) },
+        noValue: 'No alerts',
+      },
+    ],
+  },
+  {
+    title: 'Topics',
+    collapsed: false,
+    panels: [
+      {
+        title: 'Bytes in',
+        description: 'Bytes written to the busiest topics.',
+        unit: 'Bps',
+        queries: { '{{topic}}': top(rate('kafka_server_brokertopicmetrics_bytesin_total', 'topic', TOPICS)) },
+      },
+      {
+        title: 'Bytes out',
+        description: 'Bytes that consumers read from the busiest topics.',
+        unit: 'Bps',
+        queries: {
+          '{{topic}}': top(rate('kafka_server_brokertopicmetrics_bytesout_total', 'topic', TOPICS)),
+        },
+      },
+      {
+        title: 'Records in',
+        description: 'Records written to the busiest topics.',
+        unit: 'cps',
+        queries: {
+          '{{topic}}': top(rate('kafka_server_brokertopicmetrics_messagesin_total', 'topic', TOPICS)),
+        },
+      },
+      {
+        title: 'Topic size',
+        description: 'Size of the largest topics.',
+        unit: 'decbytes',
+        queries: { '{{topic}}': top(sum('kafka_log_log_size', 'topic', TOPICS)) },
+      },
+      {
+        title: 'Failed appends and reads',
+        description: 'Storage and internal errors. Errors that a client causes are under Requests.',
+        unit: 'ops',
+        queries: {
+          appends: rate('kafka_server_brokertopicmetrics_failedproducerequests_total', '', TOPICS),
+          reads: rate('kafka_server_brokertopicmetrics_failedfetchrequests_total', '', TOPICS),
+        },
+      },
+      {
+        title: 'Leaders',
+        description: 'Partitions that each broker leads. The numbers should be similar.',
+        unit: 'none',
+        queries: { 'broker {{broker}}': sum('kafka_server_replicamanager_leadercount', 'broker') },
+      },
+    ],
+  },
+  {
+    title: 'Consumer groups',
+    collapsed: false,
+    panels: [
+      {
+        title: 'Lag in seconds',
+        description: 'Age of the oldest record that the group has not committed, by its timestamp.',
+        unit: 's',
+        queries: {
+          '{{consumergroup}} / {{topic}}': top(
+            `max by (consumergroup, topic) (moldau_consumergroup_lag_seconds{${GROUP_TOPICS}})`,
+          ),
+        },
+      },
+      {
+        title: 'Lag in records',
+        description: 'Log end offsets minus committed offsets.',
+        unit: 'short',
+        queries: {
+          '{{consumergroup}} / {{topic}}': top(
+            sum('kafka_consumergroup_lag_sum', 'consumergroup, topic', GROUP_TOPICS),
+          ),
+        },
+      },
+      {
+        title: 'Committed records',
+        description: 'How fast the committed offsets advance. Resetting offsets causes a spike.',
+        unit: 'cps',
+        queries: {
+          '{{consumergroup}} / {{topic}}': top(
+            rate('kafka_consumergroup_current_offset_sum', 'consumergroup, topic', GROUP_TOPICS),
+          ),
+        },
+      },
+      {
+        title: 'Members',
+        description: 'Members of the largest groups.',
+        unit: 'none',
+        queries: { '{{consumergroup}}': top(sum('kafka_consumergroup_members', 'consumergroup', GROUPS)) },
+      },
+      {
+        title: 'Groups by state',
+        description: 'A group that stays in a rebalancing state has a slow or failing member.',
+        unit: 'none',
+        queries: { '{{type}} {{state}}': `${sum('moldau_groups', 'type, state')} > 0` },
+      },
+      {
+        title: 'Rebalances',
+        description: 'Rebalances by group protocol.',
+        unit: 'ops',
+        queries: { '{{type}}': rate('moldau_group_rebalances_total', 'type') },
+      },
+    ],
+  },
+  {
+    title: 'Requests',
+    collapsed: false,
+    panels: [
+      {
+        title: 'Requests',
+        description: 'Requests for the most frequent APIs.',
+        unit: 'reqps',
+        queries: { '{{api}}': top(rate('moldau_request_duration_seconds_count', 'api')) },
+      },
+      {
+        title: 'Latency (p99)',
+        description: 'The slowest APIs. Those that wait by design, such as Fetch and JoinGroup, are omitted.',
+        unit: 's',
+        queries: {
+          '{{api}}': top(`${quantile(0.99, 'moldau_request_duration_seconds', 'api', NON_WAITING)} > 0`),
+        },
+      },
+      {
+        title: 'Errors',
+        description:
+          'Error codes in responses. Retriable errors are normal during a failover or a rebalance.',
+        unit: 'ops',
+        queries: { '{{api}} {{error}}': top(rate('moldau_request_errors_total', 'api, error')) },
+        noValue: 'No errors',
+      },
+    ],
+  },
+  {
+    title: 'Processes',
+    collapsed: false,
+    panels: [
+      {
+        title: 'Event loop utilization',
+        description: 'One event loop handles all requests of a process. Near 100%, the process is saturated.',
+        unit: 'percentunit',
+        queries: { '{{instance}}': rate('moldau_event_loop_busy_seconds_total', 'instance') },
+      },
+      {
+        title: 'Event loop delay (p99)',
+        description: 'How long a request waits before the process looks at it.',
+        unit: 's',
+        queries: { '{{instance}}': quantile(0.99, 'moldau_event_loop_delay_seconds', 'instance') },
+      },
+      {
+        title: 'CPU',
+        description: 'CPU time of all threads. 100% is one core.',
+        unit: 'percentunit',
+        queries: { '{{instance}}': rate('process_cpu_seconds_total', 'instance') },
+      },
+      {
+        title: 'Resident memory',
+        description: 'Memory that the process occupies.',
+        unit: 'bytes',
+        queries: { '{{instance}}': sum('process_resident_memory_bytes', 'instance') },
+      },
+      {
+        title: 'Heap usage',
+        description: 'JavaScript heap in use, relative to its limit. At the limit, the process exits.',
+        unit: 'percentunit',
+        queries: {
+          '{{instance}}': ratio(
+            sum('nodejs_heap_size_used_bytes', 'instance'),
+            sum('nodejs_heap_size_limit_bytes', 'instance'),
+          ),
+        },
+      },
+      {
+        title: 'Memory budgets',
+        description: 'Usage of each budget in the process where it is highest. See docs/reference/limits.md.',
+        unit: 'percentunit',
+        queries: {
+          '{{budget}}': `max by (budget) (${ratio(sum('moldau_memory_budget_used_bytes', 'instance, budget'), sum('moldau_memory_budget_limit_bytes', 'instance, budget'))})`,
+        },
+      },
+    ],
+  },
+  {
+    title: 'Transactions and share groups',
+    collapsed: true,
+    panels: [
+      {
+        title: 'Open transactions',
+        description: 'Transactions that the coordinators have not completed.',
+        unit: 'none',
+        queries: { '{{instance}}': sum('moldau_transactions_open', 'instance') },
+      },
+      {
+        title: 'Oldest open transaction',
+        description:
+          'An open transaction blocks read_committed consumers. If only the partitions report it, it is ' +
+          'hanging.',
+        unit: 's',
+        queries: {
+          'in partitions': `max(moldau_partition_transaction_oldest_age_seconds{${PROCESSES}})`,
+          'in coordinators': `max(moldau_transaction_oldest_age_seconds{${PROCESSES}})`,
+        },
+      },
+      {
+        title: 'Share group backlog',
+        description: 'Records that a share group has yet to process.',
+        unit: 'short',
+        queries: {
+          '{{group}} / {{topic}}': top(sum('moldau_sharegroup_backlog_records', 'group, topic', TOPICS)),
+        },
+        noValue: 'No share groups',
+      },
+      {
+        title: 'Dead letters',
+        description: 'Records of share groups that were copied to a dead-letter topic, or could not be.',
+        unit: 'cps',
+        queries: {
+          written: rate('moldau_sharegroup_dead_letters_total'),
+          failed: rate('moldau_sharegroup_dead_letter_failures_total'),
+        },
+      },
+    ],
+  },
+  {
+    title: 'Storage',
+    collapsed: true,
+    panels: [
+      {
+        title: 'Group commit latency',
+        description: 'Time taken to make one group of writes durable. Every produce request waits for it.',
+        unit: 's',
+        queries: {
+          p99: quantile(0.99, 'moldau_storage_group_commit_duration_seconds'),
+          p50: quantile(0.5, 'moldau_storage_group_commit_duration_seconds'),
+        },
+      },
+      {
+        title: 'Group commits',
+        description: 'Durable writes. Under load, each one gets larger instead of the rate rising.',
+        unit: 'ops',
+        queries: {
+          all: rate('moldau_storage_group_commit_duration_seconds_count'),
+          failed: rate('moldau_storage_group_commit_failures_total'),
+        },
+      },
+      {
+        title: 'Group commit size',
+        description: 'Average size of a group commit.',
+        unit: 'decbytes',
+        queries: {
+          '{{instance}}': ratio(
+            rate('moldau_storage_group_commit_bytes_sum', 'instance'),
+            rate('moldau_storage_group_commit_bytes_count', 'instance'),
+          ),
+        },
+      },
+      {
+        title: 'Maintenance failures',
+        description: 'Failures of background tasks, such as retention and compaction.',
+        unit: 'ops',
+        queries: { '{{task}}': rate('moldau_storage_maintenance_failures_total', 'task') },
+      },
+    ],
+  },
+  {
+    title: 'Disk (local engine only)',
+    collapsed: true,
+    panels: [
+      {
+        title: 'Disk space',
+        description: 'The file system of the data directory. When it is full, the broker rejects writes.',
+        unit: 'decbytes',
+        queries: { free: sum('moldau_storage_disk_free_bytes'), size: sum('moldau_storage_disk_size_bytes') },
+      },
+      {
+        title: 'fsync latency',
+        description: 'Time taken by a durable write. It sets the minimum produce latency.',
+        unit: 's',
+        queries: {
+          p99: quantile(0.99, 'moldau_storage_fsync_duration_seconds'),
+          p50: quantile(0.5, 'moldau_storage_fsync_duration_seconds'),
+        },
+      },
+    ],
+  },
+  {
+    title: 'PostgreSQL and object storage (cluster engine only)',
+    collapsed: true,
+    panels: [
+      {
+        title: 'PostgreSQL latency',
+        description: 'Duration of queries, as the brokers see it.',
+        unit: 's',
+        queries: {
+          p99: quantile(0.99, 'moldau_postgres_query_duration_seconds'),
+          p50: quantile(0.5, 'moldau_postgres_query_duration_seconds'),
+        },
+      },
+      {
+        title: 'PostgreSQL queries',
+        description: 'Queries, and failed queries by cause.',
+        unit: 'ops',
+        queries: {
+          all: rate('moldau_postgres_query_duration_seconds_count'),
+          'failed: {{code}}': rate('moldau_postgres_errors_total', 'code'),
+        },
+      },
+      {
+        title: 'PostgreSQL connections',
+        description: 'Pooled connections, and queries that wait for one.',
+        unit: 'none',
+        queries: {
+          '{{state}}': sum('moldau_postgres_pool_connections', 'state'),
+          'waiting queries': sum('moldau_postgres_pool_waiting'),
+        },
+      },
+      {
+        title: 'Object storage latency (p99)',
+        description: 'Duration of requests, as the brokers see it.',
+        unit: 's',
+        queries: {
+          '{{operation}}': quantile(0.99, 'moldau_objectstore_request_duration_seconds', 'operation'),
+        },
+      },
+      {
+        title: 'Object storage requests',
+        description: 'Requests by operation, and failed requests by cause.',
+        unit: 'reqps',
+        queries: {
+          '{{operation}}': rate('moldau_objectstore_requests_total', 'operation'),
+          'failed: {{code}}': rate('moldau_objectstore_errors_total', 'code'),
+        },
+      },
+      {
+        title: 'Object storage traffic',
+        description: 'Bytes uploaded and downloaded.',
+        unit: 'Bps',
+        queries: { '{{operation}}': rate('moldau_objectstore_bytes_total', 'operation') },
+      },
+      {
+        title: 'Request cost per month',
+        description:
+          'The current request rate for 30 days, at the list prices of Amazon S3. Storage is not included.',
+        unit: 'currencyUSD',
+        queries: {
+          '{{operation}}': `${rate('moldau_objectstore_estimated_cost_dollars_total', 'operation')} * 30 * 86400`,
+        },
+      },
+      {
+        title: 'Leases',
+        description: '1 while the process holds its lease. Without one, it serves no partitions.',
+        unit: 'none',
+        queries: { '{{instance}}': sum('moldau_cluster_lease_held', 'instance') },
+      },
+      {
+        title: 'Leader changes',
+        description: 'Partitions for which the process became the leader.',
+        unit: 'ops',
+        queries: { '{{instance}}': rate('moldau_leader_changes_total', 'instance') },
+      },
+    ],
+  },
+  {
+    title: 'Connections, quotas and security',
+    collapsed: true,
+    panels: [
+      {
+        title: 'Connections',
+        description: 'Open connections.',
+        unit: 'none',
+        queries: {
+          '{{instance}} {{listener}}': sum(
+            'kafka_server_socket_server_metrics_connection_count',
+            'instance, listener',
+          ),
+        },
+      },
+      {
+        title: 'New connections',
+        description: 'A high rate means that clients do not reuse their connections.',
+        unit: 'ops',
+        queries: {
+          accepted: rate('kafka_server_socket_server_metrics_connection_creation_total'),
+          rejected: rate('moldau_connections_rejected_total'),
+        },
+      },
+      {
+        title: 'Open files',
+        description: 'File descriptors in use, relative to the limit.',
+        unit: 'percentunit',
+        queries: {
+          '{{instance}}': ratio(sum('process_open_fds', 'instance'), sum('process_max_fds', 'instance')),
+        },
+      },
+      {
+        title: 'Throttled requests',
+        description: 'Requests that exceeded a quota.',
+        unit: 'reqps',
+        queries: { '{{api}}': rate('moldau_throttled_requests_total', 'api') },
+        noValue: 'No throttling',
+      },
+      {
+        title: 'Authentication failures',
+        description: 'Failed SASL authentications. The audit log has the users and addresses.',
+        unit: 'ops',
+        queries: { '{{listener}}': rate('moldau_authentication_failures_total', 'listener') },
+        noValue: 'No failures',
+      },
+      {
+        title: 'Metric series',
+        description: 'Series per scrape, and series omitted because of moldau.metrics.max.series.',
+        unit: 'short',
+        queries: {
+          '{{instance}}': sum('moldau_metrics_series', 'instance'),
+          dropped: sum('moldau_metrics_dropped_series'),
+        },
+      },
+    ],
+  },
+  {
+    title: 'Connect workers',
+    collapsed: true,
+    panels: [
+      {
+        title: 'Tasks',
+        description: 'Connector tasks by state.',
+        unit: 'none',
+        queries: { '{{status}}': sum('kafka_connect_connector_status', 'status', `${WORKERS}, task!=""`) },
+      },
+      {
+        title: 'Retrying tasks',
+        description: 'Tasks that retry after an error, for example because their destination is unavailable.',
+        unit: 'none',
+        queries: { '{{connector}}': top(sum('moldau_connect_task_retrying', 'connector', WORKERS)) },
+      },
+      {
+        title: 'Sink lag',
+        description: 'Records that a sink has yet to deliver.',
+        unit: 'short',
+        queries: { '{{connector}}': top(sum('moldau_connect_sink_lag_records', 'connector', WORKERS)) },
+      },
+      {
+        title: 'Sink records',
+        description: 'Records delivered to destinations.',
+        unit: 'cps',
+        queries: {
+          '{{connector}}': top(rate('kafka_connect_sink_task_sink_record_send_total', 'connector', WORKERS)),
+        },
+      },
+      {
+        title: 'Source records',
+        description: 'Records written to topics.',
+        unit: 'cps',
+        queries: {
+          '{{connector}}': top(
+            rate('kafka_connect_source_task_source_record_write_total', 'connector', WORKERS),
+          ),
+        },
+      },
+      {
+        title: 'Rejected records',
+        description: 'Records that a connector skipped, and records sent to a dead-letter topic.',
+        unit: 'cps',
+        queries: {
+          skipped: rate('kafka_connect_task_error_total_records_skipped', '', WORKERS),
+          'dead letters': rate('kafka_connect_task_error_deadletterqueue_produce_requests', '', WORKERS),
+        },
+      },
+    ],
+  },
+];
