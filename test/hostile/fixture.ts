@@ -174,11 +174,12 @@ export async function produceBatch(
   topic: string,
   index: number,
   records: Uint8Array,
+  transactionalId: string | null = null,
 ): Promise<number> {
   const topicData = [
     newTopicProduceData({ name: topic, partitionData: [newPartitionProduceData({ index, records })] }),
   ];
-  const request = newProduceRequest({ acks: -1, timeoutMs: 30_000, topicData });
+  const request = newProduceRequest({ transactionalId, acks: -1, timeoutMs: 30_000, topicData });
   const response = await client.request(produceRequest, produceResponse, request, 9);
   return response.responses[0]?.partitionResponses[0]?.errorCode ?? -1;
 }

@@ -86,6 +86,9 @@ const TOOLS = {
   streams: 'org.apache.kafka.tools.streams.StreamsGroupCommand',
   configs: 'org.apache.kafka.tools.ConfigCommand',
   offsets: 'org.apache.kafka.tools.GetOffsetShell',
+  logDirs: 'org.apache.kafka.tools.LogDirsCommand',
+  producerPerf: 'org.apache.kafka.tools.ProducerPerformance',
+  consumerPerf: 'org.apache.kafka.tools.ConsumerPerformance',
 } as const;
 const CONSOLE_CONSUMER = 'org.apache.kafka.tools.consumer.ConsoleConsumer';
 
