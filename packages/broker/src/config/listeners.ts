@@ -29,7 +29,7 @@ const LISTENER = /^([A-Za-z0-9_.-]+):\/\/(?:\[([^\]]*)\]|([^:/]*)):(\d{1,5})$/;
  * Parses a listener address in the form that `listeners` and `advertised.listeners` use: NAME://host:port.
  * Returns undefined if `text` is not a valid address.
  */
-function parseListener(text: string): NamedAddress | undefined {
+export function parseListener(text: string): NamedAddress | undefined {
   const match = LISTENER.exec(text);
   const port = Number(match?.[4]);
   return match === null || port > 65_535

@@ -1,6 +1,9 @@
 // Broker and topic configs, for the CLI and the storage tools.
 
 export { type BrokerConfig, parseBrokerConfig } from '../config/broker-config.ts';
+export { findBrokerDefinition } from '../config/config-lookup.ts';
+export { isProviderConfig } from '../config/config-placeholders.ts';
+export { parseListener } from '../config/listeners.ts';
 export { BROKER_CONFIG_DEFS } from '../config/definitions/all-configs.ts';
 export { GROUP_METADATA_TOPIC, INTERNAL_TOPICS } from '../config/internal-topics.ts';
 export { getTopicConfig, validateTopicConfigs } from '../config/topic-config.ts';

@@ -34,12 +34,25 @@ type ClusterCreated = Extract<MetadataChange, { kind: 'cluster-created' }>;
 
 /**
  * Returns the change that creates the cluster, or an empty array if the cluster already exists.
+ * @param configuredId the value of `moldau.cluster.id`
  * @throws MetadataError `UNFINISHED` if there are topics but no cluster id, which means that a migration is
- *   incomplete
+ *   incomplete, or `FOREIGN` if the cluster exists and its id is not `configuredId`
  */
-export function planClusterCreation(image: MetadataImage, random: Random): readonly ClusterCreated[] {
-  if (image.clusterId !== '') return [];
-  if (image.topics.size === 0) return [{ kind: 'cluster-created', clusterId: newClusterId(random) }];
+export function planClusterCreation(
+  image: MetadataImage,
+  random: Random,
+  configuredId: string | undefined,
+): readonly ClusterCreated[] {
+  if (image.clusterId !== '') {
+    if (configuredId === undefined || configuredId === image.clusterId) return [];
+    throw new MetadataError(
+      'FOREIGN',
+      `The stored cluster id is ${image.clusterId}, but moldau.cluster.id (CLUSTER_ID) is ${configuredId}. ` +
+        'Check that this is the right data. If it is, set the stored id or remove the config.',
+    );
+  }
+  if (image.topics.size === 0)
+    return [{ kind: 'cluster-created', clusterId: configuredId ?? newClusterId(random) }];
   throw new MetadataError(
     'UNFINISHED',
     'A migration into this cluster is incomplete, so some records are missing. Run the same ' +

@@ -41,9 +41,10 @@ export interface MetadataStore {
  * - `UNAVAILABLE`: the change was not confirmed as stored. It may be retried.
  * - `CORRUPT`: the stored metadata is unreadable. The message gives the location, and nothing was changed.
  * - `UNFINISHED`: a migration is incomplete and must finish before a broker can start.
+ * - `FOREIGN`: the stored cluster id is not the configured one.
  * - `CLOSED`: the metadata store is closed.
  */
-export type MetadataErrorCode = 'FULL' | 'UNAVAILABLE' | 'CORRUPT' | 'UNFINISHED' | 'CLOSED';
+export type MetadataErrorCode = 'FULL' | 'UNAVAILABLE' | 'CORRUPT' | 'UNFINISHED' | 'FOREIGN' | 'CLOSED';
 
 export class MetadataError extends Error {
   override readonly name = 'MetadataError';

@@ -88,7 +88,7 @@ async function registerBrokers(
   try {
     await metadata.propose((image) => {
       const changes = [
-        ...planClusterCreation(image, random),
+        ...planClusterCreation(image, random, config.clusterId),
         ...planMembershipChange(image, brokers, { rebalance: config.autoLeaderRebalanceEnable }),
       ];
       isUnchanged =

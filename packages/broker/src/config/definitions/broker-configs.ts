@@ -103,6 +103,12 @@ export const GENERAL_CONFIGS = {
         'expiry use the new time, in ms. With 0, the new time is used immediately.',
     }),
   },
+  clusterId: string('moldau.cluster.id', null, {
+    valid: 'non-empty string',
+    doc:
+      'The id that a new cluster gets. If the cluster already exists with another id, the broker does not ' +
+      'start. Default: a random id.',
+  }),
   replicaReplaceDelayMs: long('moldau.replica.replace.delay.ms', 300_000, {
     valid: '[0,...]',
     doc:

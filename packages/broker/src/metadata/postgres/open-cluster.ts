@@ -150,9 +150,12 @@ function foreignClusterError(
 }
 
 /** Returns the cluster id, creating the cluster if this is the first process. */
-function getOrCreateClusterId(metadata: PostgresMetadataStore, { random }: ClusterOptions): Promise<string> {
+function getOrCreateClusterId(
+  metadata: PostgresMetadataStore,
+  { random, config }: ClusterOptions,
+): Promise<string> {
   return metadata.propose((image) => {
-    const created = planClusterCreation(image, random);
+    const created = planClusterCreation(image, random, config.clusterId);
     return { changes: created, response: created[0]?.clusterId ?? image.clusterId };
   });
 }
