@@ -398,6 +398,10 @@ export const COMMANDS: CommandTable = {
     summary: 'print the contents of log files and report corruption',
     add: async (parent) => (await import('./dump-log.ts')).addDumpLog(parent),
   },
+  'kafka-tool': {
+    summary: "run a command line of Kafka's scripts, such as kafka-topics.sh --list",
+    add: async (parent) => (await import('./container/kafka-tool.ts')).addKafkaTool(parent, COMMANDS),
+  },
   completion: {
     summary: 'print a shell completion script for bash, zsh or fish',
     add: async (parent) => (await import('./completion/completion.ts')).addCompletion(parent, COMMANDS),

@@ -134,6 +134,7 @@ interface ServeOptions extends DeploymentOptions, HttpOptions {
   readonly brokers: number;
   readonly config?: string;
   readonly set?: readonly string[];
+  readonly configFromEnv?: boolean;
   readonly durability: 'fsync' | 'os';
   readonly logLevel: LogLevel;
   readonly secure?: boolean;
@@ -160,6 +161,11 @@ export function addServe(program: Command): void {
     )
     .option('--config <file>', "a config file in the format of Kafka's server.properties")
     .option('--set <key=value>', 'set one config, overriding the file; may be repeated', collect)
+    .option(
+      '--config-from-env',
+      "read configs from KAFKA_* variables, and use the defaults of Kafka's container images (env: " +
+        'MOLDAU_CONFIG_FROM_ENV=true)',
+    )
     .addOption(
       new Option(
         '--durability <mode>',
@@ -185,12 +191,22 @@ function parseBrokers(text: string): number {
   return count;
 }
 
-async function serve(options: ServeOptions): Promise<void> {
+async function serve(commandLine: ServeOptions): Promise<void> {
+  const onStartupFinished = exitOnSignalDuringStartup();
   // While startup waits for PostgreSQL or object storage, a timer can be the only thing that keeps the
   // process alive, so timers need `keepAlive`. Timers do not block shutdown, because shutdown always calls
   // process.exit().
   const clock = new NodeClock({ keepAlive: true });
-  const logger = createLogger(options.logLevel, process.stderr.isTTY, clock);
+  const logger = createLogger(commandLine.logLevel, process.stderr.isTTY, clock);
+  const readsEnvironment = commandLine.configFromEnv ?? process.env['MOLDAU_CONFIG_FROM_ENV'] === 'true';
+  const containerMode = readsEnvironment
+    ? (await import('./container/container-mode.ts')).createContainerMode(commandLine, logger)
+    : undefined;
+  if (readsEnvironment && containerMode === undefined) {
+    process.exitCode = 2;
+    return;
+  }
+  const options = containerMode?.options ?? commandLine;
   const userConfig = readConfig(options, logger);
   const location = userConfig && resolveLocation(options, userConfig);
   const secureMode =
@@ -239,6 +255,7 @@ async function serve(options: ServeOptions): Promise<void> {
       },
     });
     if (secureMode) await secureMode.onStarted(running);
+    await containerMode?.onStarted(running);
     http?.onStarted(running);
   } catch (error) {
     logger.debug({ event: 'broker.startup_failed', err: error }, 'broker startup failed');
@@ -249,6 +266,7 @@ async function serve(options: ServeOptions): Promise<void> {
   }
   scheduleStartupGc();
   stopOnSignal(running, http, logger);
+  onStartupFinished();
   announce(running, options, location, logger);
 }
 
@@ -361,6 +379,17 @@ function scheduleStartupGc(): void {
     // compiled code that ran only once.
     void collect({ type: 'major', execution: 'async', flavor: 'last-resort' });
   }, STARTUP_GC_DELAY_MS).unref();
+}
+
+/**
+ * Makes SIGTERM and SIGINT end a startup that is in progress. Linux does not apply a signal's default action
+ * to PID 1, so a container would otherwise ignore them. Returns a function that removes the handlers.
+ */
+function exitOnSignalDuringStartup(): () => void {
+  if (process.pid !== 1) return () => {};
+  const exit = (signal: NodeJS.Signals): never => process.exit(signal === 'SIGINT' ? 130 : 143);
+  process.on('SIGTERM', exit).on('SIGINT', exit);
+  return () => void process.off('SIGTERM', exit).off('SIGINT', exit);
 }
 
 function stopOnSignal(running: RunningBrokers, http: HttpService | undefined, logger: Logger): void {

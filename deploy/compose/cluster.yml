@@ -1,0 +1,125 @@
+# Three brokers with PostgreSQL, an object store, Prometheus and Grafana, for evaluation on one machine. The
+# passwords are public, and PostgreSQL has no standby. See docs/operations/containers.md.
+#
+#   docker compose -f deploy/compose/cluster.yml build
+#   docker compose -f deploy/compose/cluster.yml up --wait
+#
+# Clients on this machine connect to localhost:9092, and other containers to broker-1:19092. Grafana is at
+# http://localhost:3000, and Prometheus at http://localhost:9090.
+name: moldau-cluster
+
+x-object-store-keys: &object-store-keys
+  AWS_ACCESS_KEY_ID: moldau
+  AWS_SECRET_ACCESS_KEY: ${OBJECT_STORE_SECRET:-moldau-secret}
+
+x-broker-environment: &broker-environment
+  <<: *object-store-keys
+  AWS_ENDPOINT_URL: http://object-store:8333
+  AWS_REGION: us-east-1
+  MOLDAU_BUCKET: s3://moldau
+  MOLDAU_CLUSTER: postgres://moldau@postgres:5432/moldau
+  PGPASSWORD: ${POSTGRES_PASSWORD:-moldau-secret}
+  KAFKA_LISTENERS: HOST://:9092,INTERNAL://:19092
+  KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: HOST:PLAINTEXT,INTERNAL:PLAINTEXT
+  KAFKA_INTER_BROKER_LISTENER_NAME: INTERNAL
+  KAFKA_DEFAULT_REPLICATION_FACTOR: 3
+
+x-broker: &broker
+  image: ${MOLDAU_IMAGE:-moldau}
+  # No image is published, so the name must never be looked up in a registry.
+  pull_policy: never
+  # A broker retries both services for a minute at startup.
+  depends_on: [postgres, object-store]
+  read_only: true
+  cap_drop: [ALL]
+  security_opt: [no-new-privileges:true]
+  restart: unless-stopped
+
+services:
+  broker-1:
+    <<: *broker
+    build:
+      context: ../..
+      dockerfile: deploy/docker/Dockerfile
+    environment:
+      <<: *broker-environment
+      KAFKA_NODE_ID: 1
+      KAFKA_ADVERTISED_LISTENERS: HOST://localhost:9092,INTERNAL://broker-1:19092
+    ports:
+      - 127.0.0.1:9092:9092
+      - 127.0.0.1:9080:9080
+    volumes:
+      - broker-1:/var/lib/kafka/data
+
+  broker-2:
+    <<: *broker
+    environment:
+      <<: *broker-environment
+      KAFKA_NODE_ID: 2
+      KAFKA_ADVERTISED_LISTENERS: HOST://localhost:9093,INTERNAL://broker-2:19092
+    ports:
+      - 127.0.0.1:9093:9092
+      - 127.0.0.1:9081:9080
+    volumes:
+      - broker-2:/var/lib/kafka/data
+
+  broker-3:
+    <<: *broker
+    environment:
+      <<: *broker-environment
+      KAFKA_NODE_ID: 3
+      KAFKA_ADVERTISED_LISTENERS: HOST://localhost:9094,INTERNAL://broker-3:19092
+    ports:
+      - 127.0.0.1:9094:9092
+      - 127.0.0.1:9082:9080
+    volumes:
+      - broker-3:/var/lib/kafka/data
+
+  postgres:
+    image: postgres:17
+    environment:
+      POSTGRES_USER: moldau
+      POSTGRES_DB: moldau
+      POSTGRES_PASSWORD: ${POSTGRES_PASSWORD:-moldau-secret}
+    volumes:
+      - postgres:/var/lib/postgresql/data
+    restart: unless-stopped
+
+  object-store:
+    image: chrislusf/seaweedfs:4.48
+    command: [mini, -dir=/data]
+    environment: *object-store-keys
+    volumes:
+      - object-store:/data
+    restart: unless-stopped
+
+  prometheus:
+    image: prom/prometheus:v3.5.0
+    ports:
+      - 127.0.0.1:9090:9090
+    volumes:
+      - ./prometheus.yml:/etc/prometheus/prometheus.yml:ro
+      - ../prometheus/alerts.yml:/etc/prometheus/alerts.yml:ro
+      - prometheus:/prometheus
+    restart: unless-stopped
+
+  grafana:
+    image: grafana/grafana:12.2.0
+    environment:
+      GF_AUTH_ANONYMOUS_ENABLED: 'true'
+      GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /etc/grafana/dashboards/moldau.json
+    ports:
+      - 127.0.0.1:3000:3000
+    volumes:
+      - ./grafana/datasources.yml:/etc/grafana/provisioning/datasources/moldau.yml:ro
+      - ./grafana/dashboards.yml:/etc/grafana/provisioning/dashboards/moldau.yml:ro
+      - ../grafana/moldau.json:/etc/grafana/dashboards/moldau.json:ro
+    restart: unless-stopped
+
+volumes:
+  broker-1:
+  broker-2:
+  broker-3:
+  postgres:
+  object-store:
+  prometheus:

@@ -1,0 +1,33 @@
+# One broker with its data in a volume. See docs/operations/containers.md.
+#
+#   docker compose -f deploy/compose/single-node.yml up --wait
+#
+# Clients on this machine connect to localhost:9092, and other containers to kafka:19092.
+name: moldau
+
+services:
+  kafka:
+    image: ${MOLDAU_IMAGE:-moldau}
+    build:
+      context: ../..
+      dockerfile: deploy/docker/Dockerfile
+    # No image is published, so the name must never be looked up in a registry.
+    pull_policy: never
+    environment:
+      KAFKA_LISTENERS: HOST://:9092,INTERNAL://:19092
+      KAFKA_ADVERTISED_LISTENERS: HOST://localhost:9092,INTERNAL://kafka:19092
+      KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: HOST:PLAINTEXT,INTERNAL:PLAINTEXT
+      KAFKA_INTER_BROKER_LISTENER_NAME: INTERNAL
+    # The listeners have no authentication, so they are published on the loopback address only.
+    ports:
+      - 127.0.0.1:9092:9092
+      - 127.0.0.1:9080:9080
+    volumes:
+      - data:/var/lib/kafka/data
+    read_only: true
+    cap_drop: [ALL]
+    security_opt: [no-new-privileges:true]
+    restart: unless-stopped
+
+volumes:
+  data:

@@ -1,0 +1,71 @@
+# The Moldau image. Build it from the root of the repository:
+#
+#   docker build -f deploy/docker/Dockerfile -t moldau .
+#
+# See docs/operations/containers.md.
+
+# Needs /bin/sh, coreutils and glibc. Without apt-get, it must also contain libstdc++ and libatomic.
+ARG BASE_IMAGE=debian:trixie-slim
+# Needs Node.js 20 or later, npm and libatomic. It is not part of the result.
+ARG BUILD_IMAGE=node:24-trixie
+
+FROM --platform=$BUILDPLATFORM $BUILD_IMAGE AS build
+ARG TARGETARCH
+ARG COMMIT=
+WORKDIR /source
+COPY . .
+RUN npm run release -- --platform "linux-$(echo "$TARGETARCH" | sed s/amd64/x64/)" --unpacked --out /out \
+      --commit "$COMMIT" \
+    && mv /out/moldau-* /release
+
+# `--build-context release=DIR` replaces this stage with an unpacked release archive.
+FROM scratch AS release
+COPY --from=build /release /
+
+FROM $BASE_IMAGE
+USER 0:0
+# Many compose files for apache/kafka use `nc -z` as their health check.
+RUN if command -v apt-get >/dev/null; then \
+      apt-get update \
+      && apt-get install --yes --no-install-recommends libatomic1 libstdc++6 netcat-openbsd \
+      && rm -rf /var/lib/apt/lists/*; \
+    fi
+COPY --from=release / /opt/moldau/
+COPY --chmod=755 deploy/docker/entrypoint.sh deploy/docker/kafka-tool.sh /opt/moldau/libexec/
+
+# The paths and the user id are those of apache/kafka, Bitnami and Confluent. A new volume inherits the owner
+# of its mount point. Group 0 can write too, because OpenShift and Bitnami use other user ids.
+RUN set -eu; \
+    mkdir -p /opt/kafka/bin /opt/bitnami /etc/kafka/docker /etc/kafka/secrets /mnt/shared/config; \
+    ln -s /opt/kafka /opt/bitnami/kafka; \
+    ln -s /opt/moldau/libexec/entrypoint.sh /etc/kafka/docker/run; \
+    for tool in topics broker-api-versions cluster metadata-quorum consumer-groups console-producer \
+        console-consumer; do \
+      ln -s /opt/moldau/libexec/kafka-tool.sh "/opt/kafka/bin/kafka-$tool.sh"; \
+      ln -s /opt/moldau/libexec/kafka-tool.sh "/opt/kafka/bin/kafka-$tool"; \
+    done; \
+    mkdir -p /var/lib/kafka/data /bitnami/kafka/data /tmp/kraft-combined-logs /tmp/kafka-logs; \
+    chown -R 1000:0 /var/lib/kafka /bitnami /tmp/kraft-combined-logs /tmp/kafka-logs; \
+    chmod -R g=u /var/lib/kafka /bitnami /tmp/kraft-combined-logs /tmp/kafka-logs; \
+    echo 'appuser:x:1000:1000::/var/lib/kafka:/bin/sh' >>/etc/passwd; \
+    echo 'appuser:x:1000:' >>/etc/group
+
+ARG VERSION=
+ARG COMMIT=
+LABEL org.opencontainers.image.title="Moldau" \
+      org.opencontainers.image.description="A Kafka-compatible event streaming platform" \
+      org.opencontainers.image.licenses="Apache-2.0" \
+      org.opencontainers.image.version="$VERSION" \
+      org.opencontainers.image.revision="$COMMIT"
+
+ENV PATH=/opt/moldau/bin:/opt/kafka/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin \
+    MOLDAU_CONFIG_FROM_ENV=true \
+    MOLDAU_HTTP=0.0.0.0:9080
+# Kubernetes can verify runAsNonRoot only for a numeric user.
+USER 1000:1000
+WORKDIR /var/lib/kafka
+VOLUME /var/lib/kafka/data
+EXPOSE 9092 9080
+HEALTHCHECK --interval=10s --timeout=10s --start-period=60s CMD ["moldau", "health", "--ready"]
+ENTRYPOINT ["/opt/moldau/libexec/entrypoint.sh"]
+CMD ["serve"]

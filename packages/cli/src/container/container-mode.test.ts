@@ -1,0 +1,53 @@
+// Runs `moldau serve` as a process that is configured by its environment.
+import assert from 'node:assert/strict';
+import test, { type TestContext } from 'node:test';
+import { fileURLToPath } from 'node:url';
+import { connect } from '@moldau/client';
+import { freePort, ProgramProcess, READY_LINE } from '@moldau/runtime/test-support';
+import { createTempDirectory } from '../../test-support/serve-process.ts';
+
+function serve(t: TestContext, environment: Readonly<Record<string, string>>): ProgramProcess {
+  const broker = new ProgramProcess({
+    name: 'moldau serve',
+    command: [process.execPath, fileURLToPath(new URL('../main.ts', import.meta.url)), 'serve'],
+    env: { ...process.env, MOLDAU_CONFIG_FROM_ENV: 'true', MOLDAU_HTTP: 'off', ...environment },
+    readyPattern: READY_LINE,
+  });
+  t.after(() => broker.terminate());
+  return broker;
+}
+
+test("applies the cluster id and Bitnami's users, and rejects another id after a restart", async (t) => {
+  const port = await freePort();
+  const environment = {
+    KAFKA_CFG_LISTENERS: `SASL_PLAINTEXT://127.0.0.1:${port},CONTROLLER://:9093`,
+    KAFKA_CFG_LOG_DIRS: createTempDirectory(t),
+    KAFKA_CLIENT_USERS: 'alice',
+    KAFKA_CLIENT_PASSWORDS: 'secret',
+  };
+  const first = serve(t, { ...environment, CLUSTER_ID: 'first' });
+  const kafka = connect({
+    brokers: [await first.ready()],
+    sasl: { mechanism: 'PLAIN', username: 'alice', password: 'secret' },
+  });
+  try {
+    assert.equal((await kafka.admin.cluster.describe()).clusterId, 'first');
+  } finally {
+    await kafka.close();
+  }
+  await first.terminate();
+
+  const second = serve(t, { ...environment, CLUSTER_ID: 'second' });
+  await assert.rejects(second.ready());
+  assert.match(second.log, /stored cluster id is first, but .* is second/);
+});
+
+test('exits with status 2 as one node of a KRaft quorum', async (t) => {
+  const broker = serve(t, {
+    KAFKA_LOG_DIRS: createTempDirectory(t),
+    KAFKA_CONTROLLER_QUORUM_VOTERS: '1@a:9093,2@b:9093,3@c:9093',
+  });
+  await assert.rejects(broker.ready());
+  assert.equal(await broker.exited, 'ended with status 2');
+  assert.match(broker.log, /lists 3 controllers/);
+});

@@ -1,0 +1,86 @@
+// Applies --config-from-env to the options of `moldau serve`. This module does the I/O for
+// environment-config.ts, and is loaded only if the option is set.
+import { readFileSync } from 'node:fs';
+import { hostname } from 'node:os';
+import { ensureUser, type RunningBrokers } from '@moldau/broker';
+import type { Logger } from '@moldau/broker/logger';
+import type { Address } from '@moldau/runtime';
+import {
+  DEFAULT_PORT,
+  defaultAdvertisedHost,
+  type EnvironmentConfig,
+  readEnvironmentConfig,
+} from './environment-config.ts';
+
+interface ContainerOptions {
+  readonly config?: string;
+  readonly set?: readonly string[];
+  readonly listen?: Address;
+  readonly advertise?: Address;
+  readonly secure?: boolean;
+  readonly cluster?: string;
+  readonly brokers: number;
+}
+
+export interface ContainerMode<Options> {
+  /** The options with the environment's configs in `set`. */
+  readonly options: Options;
+  /** Creates the users that the environment lists. An existing user keeps its password. */
+  onStarted(running: RunningBrokers): Promise<void>;
+}
+
+/** Reads the environment. Prints the errors and returns undefined if it is invalid. */
+export function createContainerMode<Options extends ContainerOptions>(
+  options: Options,
+  logger: Logger,
+): ContainerMode<Options> | undefined {
+  const { listen, advertise, secure = false, set = [] } = options;
+  const isCluster = options.cluster !== undefined;
+  let result: EnvironmentConfig;
+  try {
+    result = readEnvironmentConfig(
+      { environment: process.env, hostname: hostname(), readFile },
+      {
+        file: options.config === undefined ? undefined : (readFile(options.config) ?? ''),
+        overrides: set,
+        definesListener: secure || listen !== undefined || advertise !== undefined,
+        isCluster,
+        brokers: options.brokers,
+      },
+    );
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).syscall === undefined) throw error;
+    process.stderr.write(`moldau: cannot read a file: ${(error as Error).message}\n`);
+    return undefined;
+  }
+  const { configs, users, errors, warnings } = result;
+  for (const reason of warnings) logger.warn({ event: 'config.ignored', reason }, 'config ignored');
+  for (const problem of errors) process.stderr.write(`moldau: ${problem}\n`);
+  if (errors.length > 0) return undefined;
+  // The broker's own default is the loopback address, which a published port cannot reach.
+  const addresses =
+    listen === undefined && !configs.has('listeners')
+      ? {
+          listen: { host: '0.0.0.0', port: DEFAULT_PORT },
+          advertise: advertise ?? { host: defaultAdvertisedHost(hostname(), isCluster), port: DEFAULT_PORT },
+        }
+      : {};
+  // The config parser reports a malformed --set.
+  const malformed = set.filter((assignment) => assignment.indexOf('=') <= 0);
+  const assignments = [...configs].map(([name, value]) => `${name}=${value}`);
+  return {
+    options: { ...options, ...addresses, set: [...assignments, ...malformed] },
+    async onStarted({ brokers }) {
+      for (const [name, password] of users) await ensureUser(brokers[0]!, name, password);
+    },
+  };
+}
+
+function readFile(path: string): string | undefined {
+  try {
+    return readFileSync(path, 'utf8');
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
+    throw error;
+  }
+}
