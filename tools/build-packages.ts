@@ -41,6 +41,7 @@ const DESCRIPTIONS = {
   client: 'The Kafka client for Node.js: producer, consumer, admin and transactions, without native code',
   kafkajs: 'The KafkaJS API on top of @moldau/client',
   testing: 'A real in-memory broker for tests, with a controllable clock and fault injection',
+  testcontainers: 'A Testcontainers module that runs a Kafka-compatible Moldau broker',
   otel: 'OpenTelemetry for @moldau/client',
   connect:
     'Connectors between Kafka topics and files, search engines and HDFS, compatible with Kafka ' +

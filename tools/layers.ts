@@ -24,6 +24,7 @@ const packages: Record<string, readonly string[]> = {
   'storage-tools': ['broker', 'primitives', 'protocol', 'runtime'],
   client: ['primitives', 'protocol', 'runtime'],
   testing: ['broker', 'primitives', 'protocol', 'runtime'],
+  testcontainers: [],
   kafkajs: ['client', 'primitives', 'protocol', 'runtime'],
   otel: ['client'],
   http: ['primitives', 'runtime'],

@@ -132,7 +132,7 @@ void describe('the packages', { concurrency: 4 }, () => {
         [],
         name,
       );
-      if (name !== 'otel') assert.ok('snappy' in optionalDependencies!, name);
+      if (name !== 'otel' && name !== 'testcontainers') assert.ok('snappy' in optionalDependencies!, name);
     }
   });
 

@@ -1,0 +1,3 @@
+// The public API of @moldau/testcontainers.
+
+export { MoldauContainer, StartedMoldauContainer } from './moldau-container.ts';
