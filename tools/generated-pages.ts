@@ -13,6 +13,7 @@ import {
   STORAGE_SECTIONS,
 } from './doc-tables.ts';
 import { renderDashboard } from './grafana/dashboard.ts';
+import { METRIC_SECTIONS } from './metric-tables.ts';
 import { replaceSection } from './replace-section.ts';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
@@ -22,6 +23,7 @@ const PAGES: Readonly<Record<string, Readonly<Record<string, () => string>>>> = 
   'docs/guides/connect/migrating-from-kafka-connect.md': REST_SECTIONS,
   'docs/reference/connector-configs.md': CONNECTOR_SECTIONS,
   'docs/operations/sizing.md': MEMORY_SECTIONS,
+  'docs/reference/metrics.md': METRIC_SECTIONS,
   'docs/reference/limits.md': STORAGE_SECTIONS,
 };
 

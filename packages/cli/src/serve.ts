@@ -23,6 +23,7 @@ import {
   type HttpService,
   startHttpService,
 } from './serve/http-service.ts';
+import { startMetrics } from './serve/metrics-service.ts';
 import { VERSION } from './version.ts';
 
 const DEFAULT_LEASE = '6s';
@@ -256,6 +257,11 @@ async function serve(commandLine: ServeOptions): Promise<void> {
     });
     if (secureMode) await secureMode.onStarted(running);
     await containerMode?.onStarted(running);
+    await startMetrics(running, {
+      engine: options.cluster === undefined ? 'local' : 'cluster',
+      clock,
+      logger,
+    });
     http?.onStarted(running);
   } catch (error) {
     logger.debug({ event: 'broker.startup_failed', err: error }, 'broker startup failed');

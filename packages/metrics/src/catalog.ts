@@ -51,8 +51,8 @@ export const REGISTRY_METRICS = defineMetrics('Metrics collection', {
 export const PROCESS_METRICS = {
   ...defineMetrics('Process', {
     moldau_build_info: gauge(
-      ['version', 'node_version'],
-      'Always 1. The labels give the versions of Moldau and Node.js.',
+      ['version', 'engine', 'node_version'],
+      'Always 1. `engine` is `local` or `cluster` for a broker, and absent for a Connect worker.',
     ),
     process_cpu_seconds_total: counter([], 'User and system CPU time.'),
     process_resident_memory_bytes: gauge([], 'Resident memory.'),

@@ -15,4 +15,5 @@ export {
   type MetricFamily,
   MetricRegistry,
   type MetricSource,
+  readLabels,
 } from './registry.ts';

@@ -31,6 +31,16 @@ export interface MetricFamily extends Omit<MetricDefinition, 'section'> {
   readonly labelValues: readonly LabelValue[];
 }
 
+/** Returns the labels of the series at `index`, without those whose value is empty. */
+export function readLabels({ labels, labelValues }: MetricFamily, index: number): Record<string, LabelValue> {
+  const found: Record<string, LabelValue> = {};
+  for (let i = 0; i < labels.length; i++) {
+    const value = labelValues[index * labels.length + i]!;
+    if (value !== '') found[labels[i]!] = value;
+  }
+  return found;
+}
+
 /** Receives the values of one scrape. Label values are passed in the order of the catalog's `labels`. */
 export interface Collection<C extends Catalog> {
   /** Reports a series. The caller must not report the same name and labels twice. */
@@ -48,7 +58,10 @@ export interface Collection<C extends Catalog> {
     value: Value<C[Name]>,
     ...labels: LabelValues<C[Name]['labels']>
   ): void;
-  /** Reports a metric that is not in the catalog. It is ignored if its name is taken. */
+  /**
+   * Reports a metric that is not in the catalog. It is ignored if its name is taken. Under the series limit,
+   * it gets only the series that the catalog's metrics leave unused.
+   */
   addFamily(family: MetricFamily): void;
   /** Returns a promise, which the caller must await, if the current time slice is used up. */
   yieldIfNeeded(): Promise<void> | undefined;
@@ -205,18 +218,10 @@ class SeriesBuffer<C extends Catalog> implements Collection<C> {
     const families = [...this.#families.values()];
     // A collector that timed out may still be running. It must not change the result.
     this.#families = new Map();
-    const size = (family: BufferedFamily): number => family.values.length * family.seriesPerValue;
-    let remaining = this.#maxSeries;
-    // Each family may use an equal share of what remains. Small families leave their surplus to the rest.
-    for (const [i, family] of families.toSorted((a, b) => size(a) - size(b)).entries()) {
-      const allowed = Math.floor(remaining / (families.length - i) / family.seriesPerValue);
-      if (family.values.length > allowed) {
-        family.dropped += family.values.length - allowed;
-        family.values.length = allowed;
-        family.labelValues.length = allowed * family.labels.length;
-      }
-      if (remaining !== Infinity) remaining -= size(family);
-    }
+    const { listed = [], added = [] } = Object.groupBy(families, ({ name }) =>
+      Object.hasOwn(this.#catalog, name) ? 'listed' : 'added',
+    );
+    truncate(added, truncate(listed, this.#maxSeries));
     return families;
   }
 
@@ -245,3 +250,20 @@ class SeriesBuffer<C extends Catalog> implements Collection<C> {
 
 const countSeries = (value: number | Histogram): number =>
   typeof value === 'number' ? 1 : value.counts.length + 2;
+
+/** Drops series until at most `maxSeries` remain. Returns how many more series would fit. */
+function truncate(families: readonly BufferedFamily[], maxSeries: number): number {
+  const size = (family: BufferedFamily): number => family.values.length * family.seriesPerValue;
+  let remaining = maxSeries;
+  // Each family may use an equal share of what remains. Small families leave their surplus to the rest.
+  for (const [i, family] of families.toSorted((a, b) => size(a) - size(b)).entries()) {
+    const allowed = Math.floor(remaining / (families.length - i) / family.seriesPerValue);
+    if (family.values.length > allowed) {
+      family.dropped += family.values.length - allowed;
+      family.values.length = allowed;
+      family.labelValues.length = allowed * family.labels.length;
+    }
+    remaining -= size(family);
+  }
+  return remaining;
+}

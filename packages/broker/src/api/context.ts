@@ -10,6 +10,7 @@ import type { AuditLog } from '../observability/audit-log.ts';
 import type { ClientTelemetry } from '../observability/client-metrics/client-telemetry.ts';
 import type { Logger } from '../observability/logger.ts';
 import type { BrokerMetrics } from '../observability/metrics/catalog.ts';
+import type { RequestMetrics } from '../observability/metrics/request-metrics.ts';
 import type { PartitionManager } from '../partition/partition-manager.ts';
 import type { Peers } from '../peers/peers.ts';
 import type { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';
@@ -57,6 +58,7 @@ export interface ProcessContext extends StorageContext {
   readonly mutationQuotas: MutationQuotas;
   readonly telemetry: ClientTelemetry;
   readonly metrics: BrokerMetrics;
+  readonly requestMetrics: RequestMetrics;
   /**
    * Lets a long-running handler yield to the event loop. Handlers pass `context.connection` as the `owner`
    * argument, so that connections are served fairly.

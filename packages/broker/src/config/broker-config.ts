@@ -240,6 +240,17 @@ function validateCombinations(config: ConfigOf<typeof BROKER_CONFIGS>, values: C
       'Invalid value for configuration broker.id: Value must be at least 0',
     );
   }
+  const { otlpEndpoint, otlpHeaders } = GENERAL_CONFIGS;
+  values.require(
+    otlpEndpoint,
+    config.otlpEndpoint === undefined || /^https?:$/.test(URL.parse(config.otlpEndpoint)?.protocol ?? ''),
+    `${otlpEndpoint.name} must be an http or https URL, such as http://collector:4318/v1/metrics.`,
+  );
+  values.require(
+    otlpHeaders,
+    config.otlpHeaders.every(([name, value]) => /^[\w-]+$/.test(name) && /^[ -~]+$/.test(value)),
+    `${otlpHeaders.name} must have the form name=value, in ASCII. Separate entries with commas.`,
+  );
   for (const retention of TOPIC_CONFIGS.log.retentionMs.definition.synonyms ?? []) {
     values.require(
       retention,

@@ -360,7 +360,8 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
       error !== undefined &&
       this.#listenerContext.tls !== undefined &&
       this.#connection.tlsPeer === undefined
-    )
+    ) {
+      this.#context.broker.requestMetrics.listener(this.connection.listener).authenticationFailures += 1;
       this.#context.broker.logger.warn(
         {
           event: 'connection.tls_handshake_failed',
@@ -370,7 +371,7 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
         },
         'TLS handshake failed',
       );
-    else if (error !== undefined)
+    } else if (error !== undefined)
       this.#context.broker.logger.debug(
         { event: 'connection.error', remote: this.remote, err: error },
         'connection failed',
@@ -441,6 +442,7 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
   }
 
   #failAuthentication(): void {
+    this.#context.broker.requestMetrics.listener(this.connection.listener).authenticationFailures += 1;
     const anonymous = { principal: ANONYMOUS, clientHost: this.clientHost };
     this.#context.broker.audit.authenticationFailed(anonymous, `listener ${this.connection.listener}`);
     this.stop();

@@ -27,6 +27,10 @@ export class ConnectionMemoryPools {
     ) as [MemoryPool, MemoryPool, MemoryPool];
   }
 
+  get requestPools(): Readonly<Record<'small' | 'medium' | 'large', MemoryPool>> {
+    return { small: this.#small, medium: this.#medium, large: this.#large };
+  }
+
   /** Returns the pool for requests of this size. */
   requests(size: number): MemoryPool {
     if (size <= MAX_SMALL_REQUEST_BYTES) return this.#small;

@@ -14,6 +14,7 @@
 // - Closing a connection releases everything it held.
 // - No client can make the broker exceed its memory limits.
 import type { Address, Clock, Connection, ConnectionHandler, Listener, Timer } from '@moldau/runtime';
+import type { ListenerMetrics } from '../observability/metrics/request-metrics.ts';
 import { ClientSession, type ConnectionContext } from './client-session.ts';
 import { ConnectionLimits } from './connection-limits.ts';
 import type { ListenerContext } from './listener-context.ts';
@@ -76,7 +77,8 @@ export class ConnectionServer {
     endpoints: readonly { readonly listenerContext: ListenerContext; readonly address: Address }[],
   ): Promise<Address[]> {
     for (const { listenerContext, address } of endpoints) {
-      const accept = (connection: Connection) => this.#accept(connection, listenerContext);
+      const metrics = this.#context.broker.requestMetrics.listener(listenerContext.name);
+      const accept = (connection: Connection) => this.#accept(connection, listenerContext, metrics);
       this.#listeners.push(
         await this.#context.network.listen(address, accept, listenerContext.tls?.listener),
       );
@@ -123,11 +125,16 @@ export class ConnectionServer {
     for (const throttled of this.#throttled) throttled.end();
   }
 
-  #accept(connection: Connection, listenerContext: ListenerContext): ConnectionHandler | undefined {
+  #accept(
+    connection: Connection,
+    listenerContext: ListenerContext,
+    metrics: ListenerMetrics,
+  ): ConnectionHandler | undefined {
     if (!this.#open) return undefined;
     const origin = { address: connection.remote.host, listener: listenerContext.name };
     const exceededLimit = this.#limits.findExceededLimit(origin);
     if (exceededLimit !== undefined) {
+      metrics.rejected += 1;
       this.#context.broker.logger.warn(
         { event: 'connection.limit_reached', remote: connection.remote, limit: exceededLimit },
         'connection rejected, connection limit reached',
@@ -135,7 +142,11 @@ export class ConnectionServer {
       return undefined;
     }
     this.#limits.opened(origin);
-    const release = (): void => this.#limits.closed(origin);
+    metrics.opened += 1;
+    const release = (): void => {
+      this.#limits.closed(origin);
+      metrics.closed += 1;
+    };
     const { clock, quotas } = this.#context.broker;
     const delayMs = quotas.active ? quotas.recordConnection(origin.address, clock.monotonic()) : 0;
     if (delayMs > 0) return this.#throttle(connection, delayMs, release);

@@ -11,9 +11,15 @@ import { SimulatedClock } from '@moldau/runtime/simulated';
 import { defineApi } from '../api/define-api.ts';
 import { createAnonymousAuthenticator } from '../security/sasl/authenticator.ts';
 import type { BrokerContext } from '../api/context.ts';
+import { RequestMetrics } from '../observability/metrics/request-metrics.ts';
 import { InvalidRequestError, Dispatcher } from './dispatcher.ts';
 
-const broker = { config: { maxArrayLength: 1000 }, quotas: { active: false } } as unknown as BrokerContext;
+const broker = {
+  config: { maxArrayLength: 1000 },
+  quotas: { active: false },
+  clock: new SimulatedClock(),
+  requestMetrics: new RequestMetrics(),
+} as unknown as BrokerContext;
 
 /** Dispatches a frame. Returns the request that the handler saw, the response bytes, or the failure. */
 function dispatchFrame(frame: Buffer): { received?: MetadataRequest; response?: Buffer; failure?: Error } {

@@ -24,7 +24,7 @@ import {
   responseHeaderVersion,
   TooManyElements,
   withMessageName,
-  Writer,
+  type Writer,
 } from '@moldau/protocol';
 import { apiVersionsResponse } from '@moldau/protocol/messages/api-versions';
 import { INCREMENTAL_CODECS } from '@moldau/protocol/messages/incremental-codecs';
@@ -33,6 +33,7 @@ import { MAX_SYNC_ELEMENTS } from '@moldau/protocol/incremental';
 import type { Clock } from '@moldau/runtime';
 import { buildApiVersionsResponse } from '../api/api-versions.ts';
 import type { AnyApi, ClientConnection, RequestContext, BrokerContext } from '../api/context.ts';
+import { type ApiMetrics, ErrorCountingWriter } from '../observability/metrics/request-metrics.ts';
 import { BROKER_PRINCIPAL } from '../security/acls/access-control.ts';
 import type { ClientQuotas } from '../security/quotas/client-quotas.ts';
 import type { PooledBuffer } from '../storage/buffer-pool.ts';
@@ -356,7 +357,7 @@ export class Dispatcher {
   }
 
   #finish(handled: HandledRequest, channel: RequestChannel, respond: Respond, fail: Fail): void {
-    const { running, result } = handled;
+    const { running, result, metrics, receivedMs } = handled;
     const muteThrottled = (): void => {
       if (running !== undefined && running.throttleMs > 0) channel.mute(running.throttleMs);
     };
@@ -366,6 +367,7 @@ export class Dispatcher {
       // The response is sent immediately. Throttling delays the client's next request (KIP-219).
       muteThrottled();
       running?.releasePermit();
+      metrics.recordCompletion(this.#broker.clock.monotonic() - receivedMs, running?.throttleMs ?? 0);
       respond(encoded);
     };
     const failed = (error: Error): void => {
@@ -407,19 +409,27 @@ export class Dispatcher {
           `${api.request.lowestVersion} to ${api.request.highestVersion})`,
       );
     }
-    const { quotas, clock } = this.#broker;
+    const { quotas, clock, requestMetrics } = this.#broker;
+    const receivedMs = clock.monotonic();
+    const metrics = requestMetrics.api(key);
+    metrics.recordRequest(version, LENGTH_SIZE + frame.length);
     // Client quotas do not apply to brokers.
-    const startedMs = quotas.active && channel.principal !== BROKER_PRINCIPAL ? clock.monotonic() : undefined;
+    const startedMs = quotas.active && channel.principal !== BROKER_PRINCIPAL ? receivedMs : undefined;
     const { maxArrayLength } = this.#broker.config;
     const reader = new Reader(frame, 0, frame.length, Math.min(maxArrayLength, MAX_SYNC_ELEMENTS));
     try {
       const { clientId } = requestHeader.decode(reader, requestHeaderVersion(key, version));
       const request = api.request.decode(reader, version);
-      return this.#handle({ api, version, correlationId, clientId, startedMs }, request, received, channel);
+      return this.#handle(
+        { api, version, correlationId, clientId, startedMs, metrics, receivedMs },
+        request,
+        received,
+        channel,
+      );
     } catch (error) {
       if (error instanceof TooManyElements && maxArrayLength > MAX_SYNC_ELEMENTS)
         return this.#decodeAndHandleLarge(
-          { api, version, correlationId, clientId: null, startedMs },
+          { api, version, correlationId, clientId: null, startedMs, metrics, receivedMs },
           received,
           channel,
         );
@@ -485,7 +495,7 @@ export class Dispatcher {
     channel: RequestChannel,
     releasePermit?: () => void,
   ): HandledRequest {
-    const { api, version, correlationId, startedMs } = header;
+    const { api, version, correlationId, startedMs, metrics, receivedMs } = header;
     const { quotas, clock } = this.#broker;
     const clientId = header.clientId ?? '';
     const activeQuotas = startedMs === undefined ? undefined : quotas;
@@ -513,7 +523,7 @@ export class Dispatcher {
             () => api.handle(this.#broker, running, request),
           );
     running.pauseWork();
-    return { api, version, correlationId, running, result };
+    return { api, version, correlationId, running, result, metrics, receivedMs };
   }
 
   #handleUnsupportedApiVersions(api: AnyApi, correlationId: number): HandledRequest {
@@ -524,6 +534,8 @@ export class Dispatcher {
       correlationId,
       running: undefined,
       result,
+      metrics: this.#broker.requestMetrics.api(ApiKey.ApiVersions),
+      receivedMs: this.#broker.clock.monotonic(),
     };
   }
 }
@@ -534,14 +546,14 @@ interface ParsedHeader {
   readonly version: number;
   readonly correlationId: number;
   readonly clientId: string | null;
-  /** When processing began. Undefined if request time is not measured. */
+  readonly metrics: ApiMetrics;
+  /** The monotonic time at which the dispatcher received the request. */
+  readonly receivedMs: number;
+  /** When processing began, for the request quota. Undefined if no quota applies. */
   readonly startedMs: number | undefined;
 }
 
-interface HandledRequest {
-  readonly api: AnyApi;
-  readonly version: number;
-  readonly correlationId: number;
+interface HandledRequest extends Omit<ParsedHeader, 'clientId' | 'startedMs'> {
   /**
    * The request's context, or undefined for an ApiVersions request with an unsupported version, which is not
    * decoded.
@@ -559,7 +571,7 @@ function wrapDecodeError(error: unknown, { request }: AnyApi, version: number): 
 }
 
 function encodeResponse(
-  { api, version, correlationId, running }: HandledRequest,
+  { api, version, correlationId, running, metrics }: HandledRequest,
   response: unknown,
 ): EncodedResponse {
   running?.startWork();
@@ -568,12 +580,12 @@ function encodeResponse(
     (response as { throttleTimeMs?: number }).throttleTimeMs = running.throttleMs;
   const writer = createResponseWriter(api, version, correlationId, MAX_SYNC_ELEMENTS);
   api.response.encode(writer, response, version);
-  return finishResponse(writer, running);
+  return finishResponse(writer, running, metrics);
 }
 
 /** Encodes a large response incrementally. */
 async function encodeLargeResponse(
-  { api, version, correlationId, running }: HandledRequest,
+  { api, version, correlationId, running, metrics }: HandledRequest,
   response: unknown,
   broker: BrokerContext,
   owner: object,
@@ -581,7 +593,7 @@ async function encodeLargeResponse(
   const writer = createResponseWriter(api, version, correlationId, Infinity);
   const workedMs = await encodeIncrementally(api.response, writer, response, version, broker, owner);
   running?.startWork(broker.clock.monotonic() - workedMs);
-  return finishResponse(writer, running);
+  return finishResponse(writer, running, metrics);
 }
 
 /** Creates a writer that already contains the length placeholder and the response header. */
@@ -590,15 +602,20 @@ function createResponseWriter(
   version: number,
   correlationId: number,
   maxElements: number,
-): Writer {
-  const writer = new Writer(undefined, maxElements);
+): ErrorCountingWriter {
+  const writer = new ErrorCountingWriter(undefined, maxElements);
   writer.int32(0, 'length');
   writer.int32(correlationId, 'correlationId');
   if (responseHeaderVersion(api.request.apiKey, version) >= 1) writer.unknownTags(undefined);
   return writer;
 }
 
-function finishResponse(writer: Writer, running: RunningRequest | undefined): EncodedResponse {
+function finishResponse(
+  writer: ErrorCountingWriter,
+  running: RunningRequest | undefined,
+  metrics: ApiMetrics,
+): EncodedResponse {
+  metrics.recordResponse(writer);
   writer.patchInt32(0, writer.length - LENGTH_SIZE);
   const chunks = writer.finish();
   running?.finishWork();

@@ -40,6 +40,13 @@ export class AuditLog {
    */
   readonly #pool = new FairPool<string>();
   #untracked = 0;
+  /** The number of denials since startup by resource type, including those that were not logged. */
+  readonly denials = new Map([
+    ['cluster', 0],
+    ['group', 0],
+    ['topic', 0],
+    ['transactional-id', 0],
+  ]);
 
   constructor(logger: Logger, clock: Pick<Clock, 'monotonic'>) {
     this.#logger = logger;
@@ -57,8 +64,13 @@ export class AuditLog {
       this.#write(actor, action, { more: resources.length - MAX_ENTRIES_PER_REQUEST });
   }
 
-  /** Logs that an ACL check denied `operation` on `resource`. Rate-limited. */
+  /**
+   * Logs that an ACL check denied `operation`. Rate-limited.
+   * @param resource the resource type and name, such as `topic orders`
+   */
   denied(actor: Actor, operation: string, resource: string): void {
+    const type = resource.slice(0, resource.indexOf(' '));
+    this.denials.set(type, (this.denials.get(type) ?? 0) + 1);
     this.#writeRateLimited(actor, 'denied', { operation }, resource);
   }
 

@@ -15,6 +15,7 @@ import { createTopicConfigLookup, getTopicConfig, type TopicConfig } from '../co
 import type { MetadataImage, PartitionImage, TopicImage } from '../metadata/image/image.ts';
 import type { MetadataStore } from '../metadata/metadata-store.ts';
 import type { Logger } from '../observability/logger.ts';
+import { TopicTraffic } from '../observability/metrics/topic-traffic.ts';
 import {
   type FollowedLogs,
   LogError,
@@ -73,7 +74,7 @@ export class FollowerPartitions {
    * Returns the follower partition, and starts opening it on first use. Returns undefined while the partition
    * is not open, in which case the client retries its fetch. If opening fails, the next call retries.
    */
-  get({ id: topicId, name }: TopicImage, index: number): Partition | undefined {
+  get({ id: topicId, name }: TopicImage, index: number, traffic?: TopicTraffic): Partition | undefined {
     const key = `${index} ${topicId}`;
     const nowMs = this.#options.clock.monotonic();
     const existing = this.#followed.get(key);
@@ -83,7 +84,8 @@ export class FollowerPartitions {
     }
     if (this.#closed) return undefined;
     const id = { topic: name, topicId, partition: index };
-    const partition = new Partition(id, this.#options.getConfig(name), this.#options.clock);
+    const config = this.#options.getConfig(name);
+    const partition = new Partition(id, config, this.#options.clock, undefined, undefined, traffic);
     const followed: FollowerEntry = { partition, log: undefined, lastUsedMs: nowMs };
     this.#followed.set(key, followed);
     void this.#open(key, followed);
@@ -178,6 +180,7 @@ interface Topic {
   readonly name: string;
   /** The opened partitions, by partition index. An element is undefined if that partition is not open. */
   readonly opened: (OpenPartition | undefined)[];
+  readonly traffic: TopicTraffic;
 }
 
 export class PartitionManager {
@@ -236,6 +239,16 @@ export class PartitionManager {
     return this.#byId.get(topicId)?.opened[index]?.partition;
   }
 
+  /** Returns the topic's counters, or undefined if this process has not seen the topic yet. */
+  traffic(topicId: string): TopicTraffic | undefined {
+    return this.#byId.get(topicId)?.traffic;
+  }
+
+  /** The estimated memory used by the producer state of all partitions, in bytes. */
+  get producerBytes(): number {
+    return this.#options.producerMemory.bytes;
+  }
+
   /** Whether partitions led by other processes can be read here. */
   get supportsFollowerFetch(): boolean {
     return this.#followers !== undefined;
@@ -243,7 +256,7 @@ export class PartitionManager {
 
   /** Returns a read-only view of a partition that another process leads. See FollowerPartitions. */
   getFollower(topic: TopicImage, index: number): Partition | undefined {
-    return this.#followers?.get(topic, index);
+    return this.#followers?.get(topic, index, this.traffic(topic.id));
   }
 
   *all(): IterableIterator<Partition> {
@@ -349,7 +362,7 @@ export class PartitionManager {
     const before = this.#byName.get(name);
     if (before !== undefined && before.id !== topic?.id) await this.#remove(before);
     if (topic === undefined) return;
-    const local = this.#byName.get(name) ?? { id: topic.id, name, opened: [] };
+    const local = this.#byName.get(name) ?? { id: topic.id, name, opened: [], traffic: new TopicTraffic() };
     this.#byName.set(name, local);
     this.#byId.set(topic.id, local);
     const outdated = topic.partitions.flatMap((partition, index) => {
@@ -384,7 +397,7 @@ export class PartitionManager {
       topic.opened[index] = undefined;
     }
     if (leaderEpoch === undefined) return;
-    const partition = new Partition(id, config, clock, preparer, producerMemory);
+    const partition = new Partition(id, config, clock, preparer, producerMemory, topic.traffic);
     try {
       partition.observer.attach(await logs.open(id, config.log, partition.observer, leaderEpoch));
     } catch (error) {

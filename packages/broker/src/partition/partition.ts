@@ -14,6 +14,7 @@ import {
   batchLastOffsetDelta,
   batchMaxTimestamp,
   batchProducerId,
+  batchRecordCount,
   buildEndTransactionBatch,
   setBatchBaseOffset,
   setBatchLeaderEpoch,
@@ -22,6 +23,7 @@ import {
 } from '@moldau/protocol/records';
 import { type Clock, expiryNow } from '@moldau/runtime';
 import type { TopicConfig } from '../config/topic-config.ts';
+import { TopicTraffic } from '../observability/metrics/topic-traffic.ts';
 import { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';
 import type { PooledBuffer } from '../storage/buffer-pool.ts';
 import {
@@ -65,6 +67,8 @@ export class Partition {
    */
   readonly observer: PartitionObserver;
   readonly verifications: TransactionVerifications;
+  /** The counters of the partition's topic. */
+  readonly traffic: TopicTraffic;
   readonly #clock: Clock;
   #config: TopicConfig;
   /** The highest leader epoch of any append so far. */
@@ -79,7 +83,9 @@ export class Partition {
     clock: Clock,
     preparer = new BatchPreparer(new CooperativeScheduler(clock)),
     producerMemory?: ProducerMemory,
+    traffic = new TopicTraffic(),
   ) {
+    this.traffic = traffic;
     this.id = id;
     this.#config = config;
     this.#clock = clock;
@@ -258,7 +264,16 @@ export class Partition {
     done: (outcome: AppendResult) => void,
     client?: number,
   ): void {
-    const baseOffset = this.#appendBytes(records, memory, leaderEpoch, timestampType, nowMs, done);
+    // Read these now, because the batch's buffer can be reused once the batch is durable.
+    const bytes = records.length;
+    const recordCount = batchRecordCount(records, 0);
+    const baseOffset = this.#appendBytes(records, memory, leaderEpoch, timestampType, nowMs, (outcome) => {
+      if (outcome.error === ErrorCode.NONE) {
+        this.traffic.bytesIn += bytes;
+        this.traffic.messagesIn += recordCount;
+      }
+      done(outcome);
+    });
     if (batchProducerId(records, 0) < 0) return;
     const batch = readSequencedBatch(records, 0);
     if (baseOffset === undefined) {

@@ -24,6 +24,8 @@ import type { ClientMetrics } from '../observability/client-metrics/client-metri
 import { ClientTelemetry } from '../observability/client-metrics/client-telemetry.ts';
 import type { Logger } from '../observability/logger.ts';
 import { BROKER_METRICS, type BrokerMetrics } from '../observability/metrics/catalog.ts';
+import { collectClientSeries } from '../observability/metrics/client-series.ts';
+import { RequestMetrics } from '../observability/metrics/request-metrics.ts';
 import { BatchPreparer } from '../partition/batch-preparer.ts';
 import { PartitionManager } from '../partition/partition-manager.ts';
 import { ProducerMemory } from '../partition/producer-state-manager.ts';
@@ -46,6 +48,8 @@ import { CoordinatorPlacement } from './coordinator-placement.ts';
 import { allocateFileDescriptors } from './file-descriptor-budget.ts';
 import type { openListenersTls } from './listener-tls.ts';
 import { localStorageEngine } from './local-storage.ts';
+import { collectMemoryMetrics, type MemoryUsers } from './memory-metrics.ts';
+import { collectPartitionMetrics } from './partition-metrics.ts';
 import { StepDown } from './step-down.ts';
 import type { OpenStorage, Storage } from './storage.ts';
 
@@ -156,7 +160,7 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
   const fileBudget = allocateFileDescriptors(options.runtime.openFiles, options.brokers);
   const metrics = new MetricRegistry(BROKER_METRICS, {
     clock: options.runtime.clock,
-    maxSeries: () => 1_000_000,
+    maxSeries: () => config.metricsMaxSeries,
     onError: (err) => logger.error({ event: 'metrics.collector_failed', err }, 'metrics collector failed'),
   });
   return cleanup.cleanUpOnError(async () => {
@@ -193,6 +197,12 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
     );
     const brokerBudget = perBrokerBudget(memoryBudget, options.brokers);
     const brokers = storage.brokerIds.map((id) => new Broker(id, brokerBudget, shared, network));
+    registerCollectors({
+      budget: memoryBudget,
+      shared,
+      brokers: brokers.map(({ context }) => context),
+      pools: network.memoryPools,
+    });
     const listeners = await listen(brokers, options, cleanup);
     const addresses = listeners.map(([first]) => first as Address);
     const peerListenerIndex = config.listeners.indexOf(config.peerListener);
@@ -263,6 +273,7 @@ function createProcessContext(
     random: runtime.random,
     logger,
     metrics,
+    requestMetrics: new RequestMetrics(),
     staticConfig: config,
     scheduler,
     decompression,
@@ -291,6 +302,20 @@ function createProcessContext(
       maxBytes: memoryBudget.metrics,
     }),
   };
+}
+
+function registerCollectors(users: MemoryUsers): void {
+  const { shared, brokers } = users;
+  const { metrics, requestMetrics, telemetry, clock } = shared;
+  const brokerIds = brokers.map(({ brokerId }) => brokerId);
+  metrics.register((out) => collectPartitionMetrics(out, shared, brokerIds));
+  metrics.register((out) => requestMetrics.collect(out));
+  metrics.register((out) => collectMemoryMetrics(out, users));
+  metrics.register((out) => collectClientSeries(out, telemetry.metrics, clock.now()));
+  metrics.register((out) => {
+    for (const { audit } of brokers)
+      for (const [type, count] of audit.denials) out.add('moldau_authorization_denials_total', count, type);
+  });
 }
 
 function createNetworkContext(

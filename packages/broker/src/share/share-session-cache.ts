@@ -89,6 +89,11 @@ export class ShareSessionCache {
     return this.#sessionPool.weight;
   }
 
+  /** The total number of partitions in all sessions. */
+  get partitions(): number {
+    return this.#partitionPool.weight;
+  }
+
   hasGroup(groupId: string): boolean {
     return this.#sessions.has(groupId);
   }

@@ -252,8 +252,24 @@ export interface PartitionLog {
   configure(config: LogConfig): void;
 }
 
+interface MemoryUsage {
+  readonly usedBytes: number;
+  readonly limitBytes: number;
+}
+
+/** The memory that a storage engine uses for records. */
+export interface StorageMemory {
+  /** Batches that are not yet in a segment or an object. Producers are paused at the limit. */
+  readonly unwritten: MemoryUsage;
+  /** The most recent batches of all partitions. */
+  readonly tail: MemoryUsage;
+  /** Older batches that consumers have read. */
+  readonly read: MemoryUsage;
+}
+
 /** All logs of one process. They share the group commit and the memory budget. */
 export interface LogStore {
+  memoryUsage?(): StorageMemory;
   /**
    * True if the broker runs on a copy of a cluster's database (`--read-only`). Produce requests are then
    * rejected.

@@ -14,7 +14,7 @@
 // - Only batches below `durable` are read.
 import assert from 'node:assert/strict';
 import type { PooledBuffer } from './buffer-pool.ts';
-import type { AppendedBatch, LogSlice, ReadLimits } from './partition-log.ts';
+import type { AppendedBatch, LogSlice, ReadLimits, StorageMemory } from './partition-log.ts';
 
 /**
  * Evicted slots are removed from the front of the array once there are at least this many and they make up at
@@ -222,6 +222,13 @@ export class TailMemory<Owner extends TailOwner> {
   /** Total size of the batches that have not been written to a segment. */
   get unwrittenBytes(): number {
     return this.#unwritten;
+  }
+
+  usage(): Omit<StorageMemory, 'read'> {
+    return {
+      unwritten: { usedBytes: this.#unwritten, limitBytes: this.#limits.pressureBytes },
+      tail: { usedBytes: this.#held, limitBytes: this.#limits.tailMaxBytes },
+    };
   }
 
   get pressure(): boolean {

@@ -9,6 +9,7 @@ import { HttpListener } from '@moldau/http';
 import type { Address, Clock } from '@moldau/runtime';
 import { type Command, Option } from 'commander';
 import { collectList, parseAddress } from '../command/option-values.ts';
+import { loadMetricsApp } from './metrics-service.ts';
 import { mountConsole } from './console-service.ts';
 
 const DEFAULT_ADDRESS: Address = { host: '127.0.0.1', port: 9080 };
@@ -73,8 +74,7 @@ export async function startHttpService(
     onStarted(running) {
       brokers = running;
       mountConsole(listener, running, logger);
-      // Mount apps here: listener.mount('/metrics', async () => (await import(...)).createApp(running),
-      // { monitoring: true }).
+      listener.mount('/metrics', () => loadMetricsApp(running.metrics, clock), { monitoring: true });
     },
     drain: () => listener.drain(),
     close: () => listener.close(),

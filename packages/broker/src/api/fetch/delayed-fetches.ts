@@ -43,6 +43,11 @@ export class DelayedFetches {
     return this.#fetches.size;
   }
 
+  /** The total number of partitions that the delayed fetches wait for. */
+  get partitions(): number {
+    return this.#partitions;
+  }
+
   /** Registers a delayed fetch. Returns undefined if a limit is reached. */
   open(partitions: ReadonlySet<WatchedPartition>, maxWaitMs: number): DelayedFetch | undefined {
     const { maxFetches, maxPartitions } = this.#limits;

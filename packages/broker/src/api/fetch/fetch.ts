@@ -101,9 +101,17 @@ export const fetch = defineApi<FetchRequest, FetchResponse>({
     const response = await buildFetchResponse(broker, context, pass, limits, session, incremental);
     if (chargeQuotaOrThrottle(broker, context, response)) return throttledResponse(broker, fetchContext);
     if (session !== undefined) recordResponseInSession(pass, session, incremental);
+    recordTraffic(broker, pass);
     return response;
   },
 });
+
+function recordTraffic({ partitions }: BrokerContext, { reads }: FetchPass): void {
+  for (const { resolved, error, slice } of reads) {
+    const traffic = resolved.partition?.traffic ?? (resolved.topic && partitions.traffic(resolved.topic.id));
+    traffic?.recordFetch(error, slice.byteLength);
+  }
+}
 
 function authorizeRead({ access, audit }: BrokerContext, context: RequestContext, topic: string): boolean {
   if (access.isAllowed(context, AclOperation.READ, ResourceType.TOPIC, topic)) return true;

@@ -238,6 +238,8 @@ function appendToPartition(
     if (context.apiVersion >= CURRENT_LEADER_VERSION)
       if (resolved.image !== undefined && resolved.error === ErrorCode.NOT_LEADER_OR_FOLLOWER)
         addCurrentLeader(broker, context, resolved.image, partitionResponse, response);
+    if (resolved.topic !== undefined)
+      broker.partitions.traffic(resolved.topic.id)?.recordProduce(resolved.error, 0);
     return reject(resolved.error, null);
   }
   if (resolved.topic?.internal) {
@@ -262,6 +264,7 @@ function appendToPartition(
   });
   const done = (outcome: AppendResult): void => {
     recordRejection(outcome.error);
+    partition.traffic.recordProduce(outcome.error, records.length);
     partitionResponse.errorCode = outcome.error;
     partitionResponse.errorMessage = outcome.message;
     partitionResponse.baseOffset = outcome.baseOffset;

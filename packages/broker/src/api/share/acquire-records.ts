@@ -223,7 +223,10 @@ async function readSessionPartitions(
       upToOffset: share.fetchLimitOffset,
     };
     const found = await readSlice(broker, share.partition, fromOffset, readLimits, share.readsCommitted);
-    if (found.error !== ErrorCode.NONE) fail(found.error);
+    if (found.error !== ErrorCode.NONE) {
+      share.partition.traffic.recordFetch(found.error, 0);
+      fail(found.error);
+    }
     reads.push({ partition, share, image: resolved.image, fromOffset, ...found });
     byteLength += found.slice.byteLength;
     if (byteLength > 0 && fromOffset < share.fetchLimitOffset && didNotFit(found)) oversizedReads += 1;
@@ -251,6 +254,8 @@ function acquireFromPass(
     if (acquired.length === 0) continue;
     for (const { firstOffset, lastOffset } of acquired) remainingRecords -= lastOffset - firstOffset + 1;
     const records = selectBatchBytes(slice.buffers, acquired);
+    const bytes = records.reduce((total, { length }) => total + length, 0);
+    share.partition.traffic.recordFetch(ErrorCode.NONE, bytes);
     results.push({ partition, error: ErrorCode.NONE, image, acquired, records });
     session.rotate(partition);
   }

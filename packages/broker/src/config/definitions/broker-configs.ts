@@ -1,6 +1,6 @@
 // The broker configs for the node, topics, storage, the network and quotas. Names that start with `moldau.`
 // do not exist in Kafka. The broker-wide defaults of topic configs are declared in topic-configs.ts.
-import { boolean, double, int, list, long, MAX_INT, oneOf, string } from '../config-definition.ts';
+import { boolean, double, int, list, long, MAX_INT, oneOf, password, string } from '../config-definition.ts';
 
 /** The general broker configs. Each entry becomes a field of `BrokerConfig`. */
 export const GENERAL_CONFIGS = {
@@ -197,6 +197,32 @@ export const GENERAL_CONFIGS = {
   telemetryMaxBytes: int('telemetry.max.bytes', 1_048_576, {
     valid: '[1,...]',
     doc: 'The maximum size of the metrics that a client may push in one request, in bytes as sent (KIP-714).',
+  }),
+  metricsMaxSeries: int('moldau.metrics.max.series', 1_000_000, {
+    valid: '[2000,...]',
+    doc:
+      'The maximum number of series in one scrape or OTLP export. At the limit, the metrics that clients ' +
+      'push are omitted first, and then the metrics with the most series are truncated.',
+  }),
+  otlpEndpoint: string('moldau.metrics.otlp.endpoint', null, {
+    doc:
+      'The URL to which the process pushes its metrics with OTLP over HTTP, such as ' +
+      'http://collector:4318/v1/metrics. If it is not set, nothing is pushed.',
+  }),
+  otlpHeaders: password('moldau.metrics.otlp.headers', null, {
+    doc: 'HTTP headers for OTLP requests, as comma-separated name=value pairs.',
+  }).map((text) =>
+    (text ?? '')
+      .split(',')
+      .filter((pair) => pair.trim() !== '')
+      .map((pair): [name: string, value: string] => {
+        const [name = '', ...value] = pair.split('=');
+        return [name.trim(), value.join('=').trim()];
+      }),
+  ),
+  otlpIntervalMs: int('moldau.metrics.otlp.interval.ms', 60_000, {
+    valid: '[100,...]',
+    doc: 'The time between two OTLP exports.',
   }),
   queuedMaxRequestBytes: long('queued.max.request.bytes', -1, {
     doc:

@@ -131,6 +131,16 @@ export class GroupCoordinator {
     this.#onError = options.onError;
   }
 
+  /** The estimated memory used by group members, in bytes. */
+  get memberBytes(): number {
+    return this.#shards.memberBytes;
+  }
+
+  /** The estimated memory used by groups and their committed offsets, in bytes. */
+  get storedBytes(): number {
+    return this.#shards.storedBytes;
+  }
+
   /**
    * Returns the group's partition of `__consumer_offsets`. That partition's leader is the group's
    * coordinator.

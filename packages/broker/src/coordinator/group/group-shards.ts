@@ -74,6 +74,16 @@ export class GroupShards {
     );
   }
 
+  /** The estimated memory used by group members, in bytes. */
+  get memberBytes(): number {
+    return this.#memberMemory().bytes;
+  }
+
+  /** The estimated memory used by the state of all shards, in bytes. */
+  get storedBytes(): number {
+    return this.#shards.storedBytes;
+  }
+
   /** Unloads a partition that this broker no longer leads. */
   onResignation(partition: number): void {
     this.#shards.unload(partition);

@@ -115,6 +115,11 @@ export class ShareShards {
     return this.#shards.storedBytes < this.#options.config.maxStoredBytes;
   }
 
+  /** The estimated memory used by the state of all shards, in bytes. */
+  get storedBytes(): number {
+    return this.#shards.storedBytes;
+  }
+
   /**
    * Runs `decide` on the shard that holds the share partition, and resolves with its response. Returns
    * undefined if this broker is not the coordinator. Rejects with a CoordinatorError if the shard cannot
@@ -144,6 +149,11 @@ export class ShareCoordinator {
 
   constructor(options: ShareShardsOptions) {
     this.#shards = new ShareShards(options);
+  }
+
+  /** The estimated memory used by share group state, in bytes. */
+  get storedBytes(): number {
+    return this.#shards.storedBytes;
   }
 
   /** Returns the partition of `__share_group_state` for a FindCoordinator key. */

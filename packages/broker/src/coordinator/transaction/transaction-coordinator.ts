@@ -99,6 +99,11 @@ export class TransactionCoordinator {
     this.#requestDeps = { shards: this.#shards, config, catalog, producerIds, onError };
   }
 
+  /** The estimated memory used by transactional IDs, in bytes. */
+  get storedBytes(): number {
+    return this.#shards.storedBytes;
+  }
+
   /** The number of prepared transactions whose markers are not all durable. */
   get pendingMarkers(): number {
     return this.#markers.pending;

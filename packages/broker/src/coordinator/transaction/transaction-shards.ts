@@ -140,6 +140,11 @@ export class TransactionShards {
     this.#shards.unload(partition);
   }
 
+  /** The estimated memory used by the state of all shards, in bytes. */
+  get storedBytes(): number {
+    return this.#shards.storedBytes;
+  }
+
   /**
    * Returns the total memory usage, and starts eviction if it is above the threshold. Shards call this before
    * their state grows.

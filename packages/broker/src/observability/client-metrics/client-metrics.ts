@@ -88,6 +88,11 @@ export class RecentClientMetrics implements ClientMetrics {
     };
   }
 
+  /** The estimated memory used by the stored values, in bytes. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
   get dropped(): number {
     return this.#dropped;
   }

@@ -157,6 +157,11 @@ export class ClientTelemetry {
     this.metrics = new RecentClientMetrics({ maxBytes: (options.maxBytes * 7) / 8 });
   }
 
+  /** The estimated memory used by client instances and their metrics, in bytes. */
+  get bytes(): number {
+    return this.#instances.size * INSTANCE_BYTES + this.metrics.bytes;
+  }
+
   /** Returns the client's subscription, or an error. */
   getSubscription(client: ClientIdentity): ResolvedSubscription | ErrorCode {
     const instance = this.#instance(client);

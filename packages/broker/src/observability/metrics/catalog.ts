@@ -17,8 +17,14 @@ import {
 import { STATE_METRICS } from './state-catalog.ts';
 
 const TOPIC_METRICS = defineMetrics('Topic traffic', {
-  kafka_server_brokertopicmetrics_bytesin_total: counter(['topic'], 'Bytes of record batches appended.'),
-  kafka_server_brokertopicmetrics_messagesin_total: counter(['topic'], 'Records appended.'),
+  kafka_server_brokertopicmetrics_bytesin_total: counter(
+    ['topic'],
+    'Bytes of record batches stored. A retried batch of an idempotent producer counts once.',
+  ),
+  kafka_server_brokertopicmetrics_messagesin_total: counter(
+    ['topic'],
+    'Records stored, not counting transaction markers.',
+  ),
   kafka_server_brokertopicmetrics_bytesout_total: counter(
     ['topic'],
     'Bytes of record batches sent to consumers and share consumers.',
@@ -37,7 +43,7 @@ const TOPIC_METRICS = defineMetrics('Topic traffic', {
   ),
   kafka_server_brokertopicmetrics_totalfetchrequests_total: counter(
     ['topic'],
-    'Partition reads. A Fetch request counts once for each partition in its response.',
+    'Partition reads. A Fetch request counts once for each partition that it reads.',
   ),
   kafka_server_brokertopicmetrics_failedfetchrequests_total: counter(
     ['topic'],
@@ -88,7 +94,10 @@ const PARTITION_METRICS = defineMetrics('Partitions and controller', {
     'Partitions without a leader, plus the partitions that this process leads but cannot open. Every process reports the latter.',
   ),
   kafka_controller_kafkacontroller_activebrokercount: gauge([], 'Live brokers.'),
-  kafka_controller_kafkacontroller_fencedbrokercount: gauge([], 'Registered brokers that are not live.'),
+  kafka_controller_kafkacontroller_fencedbrokercount: gauge(
+    [],
+    'Brokers that are assigned replicas but are not live.',
+  ),
   kafka_controller_kafkacontroller_globaltopiccount: gauge([], 'Topics in the cluster.'),
   kafka_controller_kafkacontroller_globalpartitioncount: gauge([], 'Partitions in the cluster.'),
   kafka_controller_kafkacontroller_preferredreplicaimbalancecount: gauge(
@@ -151,10 +160,27 @@ const REQUEST_METRICS = defineMetrics('Requests and connections', {
 const LIMIT_METRICS = defineMetrics('Memory, quotas and security', {
   moldau_memory_budget_used_bytes: gauge(['budget'], 'Memory charged to a budget.'),
   moldau_memory_budget_limit_bytes: gauge(['budget'], 'Size of a budget.'),
+  moldau_cache_used_bytes: gauge(['cache'], 'Memory used by a record cache. A cache is normally full.'),
+  moldau_cache_limit_bytes: gauge(['cache'], 'Size of a record cache.'),
   moldau_throttled_requests_total: counter(['api'], 'Requests that a quota throttled.'),
   moldau_throttle_seconds_total: counter(['api'], 'Throttle time imposed on clients.'),
-  moldau_authentication_failures_total: counter(['listener'], 'Failed SASL authentications.'),
+  moldau_authentication_failures_total: counter(
+    ['listener'],
+    'Failed SASL authentications and TLS handshakes.',
+  ),
   moldau_authorization_denials_total: counter(['resource_type'], 'Operations that the ACLs denied.'),
+});
+
+const CLIENT_METRICS = defineMetrics('Metrics that clients push', {
+  moldau_client_telemetry_clients: gauge([], 'Client instances whose pushed metrics are current.'),
+  moldau_client_telemetry_dropped_values_total: counter(
+    [],
+    'Pushed values that were not stored because of a limit.',
+  ),
+  moldau_client_telemetry_omitted_series: gauge(
+    [],
+    'Stored values omitted from this scrape, as duplicates or because of a limit on names.',
+  ),
 });
 
 export const BROKER_METRICS = {
@@ -163,6 +189,7 @@ export const BROKER_METRICS = {
   ...REQUEST_METRICS,
   ...LIMIT_METRICS,
   ...STATE_METRICS,
+  ...CLIENT_METRICS,
   ...PROCESS_METRICS,
 };
 

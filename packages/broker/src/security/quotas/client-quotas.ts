@@ -59,6 +59,13 @@ export class ClientQuotas {
     this.#connections = new TrackedClients(maxBytesPerType);
   }
 
+  /** The estimated memory used by the measured rates, in bytes. */
+  get bytes(): number {
+    return (
+      this.#produceRates.bytes + this.#fetchRates.bytes + this.#requestTime.bytes + this.#connections.bytes
+    );
+  }
+
   /**
    * True if any quota is defined. Reading this property also reloads the limits if they have changed, so read
    * it before calling the other methods.

@@ -39,6 +39,11 @@ export class MutationQuotas {
     this.#clock = clock;
   }
 
+  /** The estimated memory used by the token buckets, in bytes. */
+  get bytes(): number {
+    return this.#buckets.bytes;
+  }
+
   /** Returns the mutation quota to apply to one request, or undefined if the client has no mutation quota. */
   forRequest(client: QuotaClient, strict: boolean): MutationQuota | undefined {
     const { clientQuotas } = this.#image();

@@ -29,6 +29,11 @@ export class TrackedClients<Value> {
     this.#maxBytes = maxBytes;
   }
 
+  /** The estimated memory used by the entries, in bytes. */
+  get bytes(): number {
+    return this.#pool.weight;
+  }
+
   get size(): number {
     return this.#entries.size;
   }

@@ -22,6 +22,7 @@ import {
   type SharedLogStore,
   type StorageLogger,
   type StorageProblem,
+  type StorageMemory,
 } from '../partition-log.ts';
 import { StorageMetrics } from '../storage-metrics.ts';
 import { type Database, DatabaseError } from '../postgres/database.ts';
@@ -305,6 +306,11 @@ export class ClusterLogStore implements SharedLogStore {
       leaderEpoch,
       endOffset: durableEndOffset,
     }));
+  }
+
+  memoryUsage(): StorageMemory {
+    const read = { usedBytes: this.#context.cache.bytes, limitBytes: this.#config.readCacheBytes };
+    return { ...this.#memory.usage(), read };
   }
 
   get pressure(): boolean {

@@ -43,6 +43,10 @@ export class ReadCache {
     this.#ahead = new ReadAhead(config);
   }
 
+  get bytes(): number {
+    return this.#cache.bytes;
+  }
+
   /** Returns the cached chunk that contains `offset`, if any. */
   find(owner: ChunkOwner, offset: number): StoredChunk | undefined {
     const chunk = this.#cache

@@ -22,6 +22,7 @@ import {
   type PartitionId,
   type PartitionLog,
   type StorageLogger,
+  type StorageMemory,
 } from '../partition-log.ts';
 import { StorageMetrics } from '../storage-metrics.ts';
 import { TailMemory } from '../tail.ts';
@@ -270,6 +271,11 @@ export class LocalLogStore implements LogStore {
     this.#metrics.collect(out);
     out.set('moldau_storage_fsync_duration_seconds', this.#metrics.fsyncSeconds);
     out.set('moldau_storage_disk_full', Number(this.#diskState.writeError?.code === 'NO_SPACE'));
+  }
+
+  memoryUsage(): StorageMemory {
+    const read = { usedBytes: this.#context.cache.bytes, limitBytes: this.#config.readCacheBytes };
+    return { ...this.#memory.usage(), read };
   }
 
   get pressure(): boolean {
