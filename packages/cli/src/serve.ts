@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { type RunningBrokers, startBrokers } from '@moldau/broker';
+import { ensureUser, type RunningBrokers, startBrokers } from '@moldau/broker';
 import { type BrokerConfig, parseBrokerConfig } from '@moldau/broker/config';
 import { LOG_LEVELS, type LogLevel } from '@moldau/broker/log-level';
 import { createLogger, type Logger } from '@moldau/broker/logger';
@@ -88,7 +88,8 @@ function toDeploymentConfigs({ advertise, rack, secure }: DeploymentOptions): st
     ...(advertise === undefined || secure === true
       ? []
       : [`advertised.listeners=PLAINTEXT://${host}:${advertise.port}`]),
-    ...(rack === undefined ? [] : [`broker.rack=${rack}`]),
+    // Kubernetes passes an empty rack on a node that has no zone label.
+    ...(rack === undefined || rack === '' ? [] : [`broker.rack=${rack}`]),
   ];
 }
 
@@ -133,6 +134,8 @@ interface ServeOptions extends DeploymentOptions, HttpOptions {
   readonly listen?: { host: string; port: number };
   readonly data?: string;
   readonly brokers: number;
+  /** The password that was read from --admin-password-file. */
+  readonly adminPasswordFile?: string;
   readonly config?: string;
   readonly set?: readonly string[];
   readonly configFromEnv?: boolean;
@@ -159,6 +162,14 @@ export function addServe(program: Command): void {
       '--secure',
       'enable TLS, SASL authentication and ACLs; creates certificates and an admin user, and prints ' +
         'how to connect',
+    )
+    .addOption(
+      new Option(
+        '--admin-password-file <file>',
+        'create the SCRAM user "admin" with the password in this file, unless the user exists',
+      )
+        .argParser(readPasswordFile)
+        .conflicts('secure'),
     )
     .option('--config <file>', "a config file in the format of Kafka's server.properties")
     .option('--set <key=value>', 'set one config, overriding the file; may be repeated', collect)
@@ -190,6 +201,17 @@ function parseBrokers(text: string): number {
   if (!Number.isInteger(count) || count < 1 || count > MAX_BROKERS)
     throw new InvalidArgumentError(`It must be an integer from 1 to ${MAX_BROKERS}.`);
   return count;
+}
+
+function readPasswordFile(path: string): string {
+  let password: string;
+  try {
+    password = readFileSync(path, 'utf8').replace(/\r?\n$/, '');
+  } catch (error) {
+    throw new InvalidArgumentError((error as Error).message);
+  }
+  if (password === '') throw new InvalidArgumentError('The file is empty.');
+  return password;
 }
 
 async function serve(commandLine: ServeOptions): Promise<void> {
@@ -256,6 +278,8 @@ async function serve(commandLine: ServeOptions): Promise<void> {
       },
     });
     if (secureMode) await secureMode.onStarted(running);
+    if (options.adminPasswordFile !== undefined)
+      await ensureUser(running.brokers[0]!, 'admin', options.adminPasswordFile);
     await containerMode?.onStarted(running);
     await startMetrics(running, {
       engine: options.cluster === undefined ? 'local' : 'cluster',

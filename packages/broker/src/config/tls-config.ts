@@ -2,7 +2,8 @@
 // a file is detected from its content.
 //
 // - PEM keystore: `ssl.keystore.location` (a file with the key and the certificates), or the PEM text itself
-//   in `ssl.keystore.key` and `ssl.keystore.certificate.chain`.
+//   in `ssl.keystore.key` and `ssl.keystore.certificate.chain`. The key can also be in a file of its own,
+//   `moldau.ssl.keystore.key.location`, as in a Kubernetes TLS Secret.
 // - PKCS12 or JKS keystore: `ssl.keystore.location` and `ssl.keystore.password`.
 // - Truststore: `ssl.truststore.location` or `ssl.truststore.certificates`. If neither is set, the system's
 //   CAs are used.
@@ -35,6 +36,12 @@ export function parseTlsConfig(listener: string, usesSasl: boolean, brokerValues
     keys.location !== undefined || (keys.key !== undefined && keys.chain !== undefined),
     `The listener ${listener} uses TLS but has no certificate. Set ssl.keystore.location to a PEM, ` +
       'PKCS12 or JKS file with its key and certificates.',
+  );
+  values.require(
+    TLS_CONFIGS.keys.keyLocation,
+    keys.keyLocation === undefined || keys.location !== undefined,
+    `The listener ${listener} has moldau.ssl.keystore.key.location but no certificate file. Set ` +
+      'ssl.keystore.location to the PEM file with the certificate chain.',
   );
   values.require(
     TLS_CONFIGS.protocols,

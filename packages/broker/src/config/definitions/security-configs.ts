@@ -134,6 +134,12 @@ export const TLS_CONFIGS = {
         'A PEM, PKCS12 or JKS file with the private key and the certificate chain. It is reloaded when it ' +
         'changes.',
     }),
+    keyLocation: string('moldau.ssl.keystore.key.location', null, {
+      dynamic: 'per-broker',
+      doc:
+        'A PEM file with the private key, if ssl.keystore.location is a PEM file with only the certificate ' +
+        'chain. It is reloaded when it changes.',
+    }),
     password: password('ssl.keystore.password', null, {
       dynamic: 'per-broker',
       doc: 'The password of the keystore file, if it is encrypted.',

@@ -205,3 +205,29 @@ test('prefers AES-128 over the cipher order of the client', options, async () =>
     await withClient(version, async (client) => void chosen.push(client.getCipher().name));
   assert.deepEqual(chosen, ['ECDHE-ECDSA-AES128-GCM-SHA256', 'TLS_AES_128_GCM_SHA256']);
 });
+
+test('reloads a separate key file once it matches the certificate file', options, async () => {
+  const scheduler = SimulatedScheduler.fromSeed(1);
+  await scheduler.run(
+    (async () => {
+      const disk: Disk = new SimulatedDisk({ scheduler });
+      const write = (path: string, text: string) =>
+        replaceFileAtomically(disk, path, Buffer.from(text.trim()));
+      const sleep = (ms: number) => new Promise<void>((resolve) => scheduler.clock.setTimer(ms, resolve));
+      const [old, renewed] = [ca!.sign('/CN=a'), ca!.sign('/CN=b')];
+      await write('/tls.crt', old.cert);
+      await write('/tls.key', old.key);
+      const config = tlsConfig('ssl.keystore.location=/tls.crt', 'moldau.ssl.keystore.key.location=/tls.key');
+      const deps = { disk, clock: scheduler.clock, logger: recordingLogger([]) };
+      const certificates = await ListenerCertificates.open('SSL', () => config, deps);
+      const first = certificates.context;
+      await write('/tls.crt', renewed.cert);
+      await sleep(2 * RELOAD_INTERVAL_MS);
+      assert.equal(certificates.context, first);
+      await write('/tls.key', renewed.key);
+      await sleep(2 * RELOAD_INTERVAL_MS);
+      assert.notEqual(certificates.context, first);
+      certificates.close();
+    })(),
+  );
+});

@@ -145,5 +145,9 @@ async function readFiles({ keys, trusted }: TlsConfig, disk: Disk): Promise<Stor
       );
     return bytes;
   };
-  return { keys: await read(keys.location), trusted: await read(trusted.location) };
+  const [keystore, key] = [await read(keys.location), await read(keys.keyLocation)];
+  return {
+    keys: keystore && key ? Buffer.concat([key, Buffer.from('\n'), keystore]) : keystore,
+    trusted: await read(trusted.location),
+  };
 }
