@@ -1,0 +1,117 @@
+{{/* Leaves room for the suffixes of Service names and of the StatefulSet's revision label. */}}
+{{- define "moldau.name" -}}
+{{- $name := contains "moldau" .Release.Name | ternary .Release.Name (printf "%s-moldau" .Release.Name) -}}
+{{- .Values.fullnameOverride | default $name | trunc 50 | trimSuffix "-" -}}
+{{- end -}}
+
+{{/* A selector is immutable, so Kubernetes rejects an upgrade that changes the engine. */}}
+{{- define "moldau.selector" -}}
+app.kubernetes.io/name: moldau
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+app.kubernetes.io/component: {{ .Values.engine }}-broker
+{{- end -}}
+
+{{- define "moldau.labels" -}}
+{{ include "moldau.selector" . }}
+app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+app.kubernetes.io/managed-by: {{ .Release.Service }}
+helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
+{{- end -}}
+
+{{- define "moldau.replicas" -}}
+{{- eq .Values.engine "cluster" | ternary .Values.cluster.replicas 1 | int -}}
+{{- end -}}
+
+{{- define "moldau.image" -}}
+{{- with .Values.image -}}
+{{ .repository }}{{ if .digest }}@{{ .digest }}{{ else }}:{{ .tag | default $.Chart.AppVersion }}{{ end }}
+{{- end -}}
+{{- end -}}
+
+{{- define "moldau.serviceAccount" -}}
+{{- with .Values.serviceAccount -}}
+{{- .name | default (.create | ternary (include "moldau.name" $) "default") -}}
+{{- end -}}
+{{- end -}}
+
+{{/* The DNS suffix of the namespace's Services. */}}
+{{- define "moldau.domain" -}}
+{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end -}}
+
+{{- define "moldau.protocol" -}}
+{{ if .Values.sasl.adminSecret.name }}SASL_{{ end }}{{ if .Values.tls.secret }}SSL{{ else }}PLAINTEXT{{ end }}
+{{- end -}}
+
+{{/* podLabel, node or none. */}}
+{{- define "moldau.zoneSource" -}}
+{{- if ne .Values.engine "cluster" -}}
+none
+{{- else if eq .Values.cluster.zones.source "auto" -}}
+{{- semverCompare ">=1.35.0-0" .Capabilities.KubeVersion.Version | ternary "podLabel" "node" -}}
+{{- else -}}
+{{- .Values.cluster.zones.source -}}
+{{- end -}}
+{{- end -}}
+
+{{/* The broker accepts brackets around any host, and requires them around an IPv6 address. */}}
+{{- define "moldau.listeners" -}}
+INTERNAL://[{{ .Values.bindAddress }}]:{{ .Values.ports.internal }}
+{{- if ne .Values.external.type "none" -}}
+,EXTERNAL://[{{ .Values.bindAddress }}]:{{ .Values.ports.external }}
+{{- end -}}
+{{- end -}}
+
+{{/*
+The kubelet expands $(NAME) for each pod. It cannot add numbers, so the broker id becomes the last digit of a
+node port.
+*/}}
+{{- define "moldau.advertisedListeners" -}}
+INTERNAL://$(POD_NAME).{{ include "moldau.name" . }}-brokers.{{ include "moldau.domain" . }}
+{{- printf ":%d" (int .Values.ports.internal) -}}
+{{- with .Values.external -}}
+{{- if ne .type "none" -}}
+,EXTERNAL://{{ .host | default "[$(NODE_IP)]" | replace "{id}" "$(BROKER_ID)" }}:
+{{- if eq .type "NodePort" }}{{ div .firstNodePort 10 }}$(BROKER_ID){{ else }}{{ $.Values.ports.external }}{{ end -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{/* The configs that all brokers share, as a Java properties file. */}}
+{{- define "moldau.properties" -}}
+{{- $protocol := include "moldau.protocol" . -}}
+{{- $config := dict "inter.broker.listener.name" "INTERNAL" -}}
+{{- $_ := set $config "listener.security.protocol.map" (printf "INTERNAL:%s,EXTERNAL:%s" $protocol $protocol) -}}
+{{- if eq .Values.engine "cluster" -}}
+{{- $_ := set $config "default.replication.factor" 3 -}}
+{{- end -}}
+{{- if .Values.tls.secret -}}
+{{- $_ := set $config "ssl.keystore.type" "PEM" -}}
+{{- $_ := set $config "ssl.keystore.location" "/etc/moldau/tls/tls.crt" -}}
+{{- $_ := set $config "moldau.ssl.keystore.key.location" "/etc/moldau/tls/tls.key" -}}
+{{- end -}}
+{{- if .Values.sasl.adminSecret.name -}}
+{{- $_ := set $config "sasl.enabled.mechanisms" (join "," .Values.sasl.mechanisms) -}}
+{{- $_ := set $config "authorizer.class.name" "org.apache.kafka.metadata.authorizer.StandardAuthorizer" -}}
+{{- $_ := set $config "super.users" (prepend .Values.sasl.superUsers "User:admin" | join ";") -}}
+{{- end -}}
+{{- range $key, $value := .Values.config -}}
+{{- $_ := set $config $key $value -}}
+{{- end -}}
+{{- range $key, $value := $config -}}
+{{- /* Helm reads numbers as floats, and would print 604800000 as 6.048e+08. JSON does not. */ -}}
+{{- $text := kindIs "string" $value | ternary $value (toJson $value) -}}
+{{ $key }}={{ $text | replace "\\" "\\\\" | replace "\n" "\\n" }}
+{{ end -}}
+{{- end -}}
+
+{{/* Checks that compare two values, which JSON Schema cannot do. */}}
+{{- define "moldau.validate" -}}
+{{- if ne (values .Values.ports | uniq | len) (len .Values.ports) -}}
+{{- fail "ports.internal, ports.external and ports.http must differ." -}}
+{{- end -}}
+{{- $name := include "moldau.name" . -}}
+{{- if not (regexMatch "^[a-z][-a-z0-9]*$" $name) -}}
+{{- fail (printf "%s is not a valid Service name. Set fullnameOverride." $name) -}}
+{{- end -}}
+{{- end -}}

@@ -1,0 +1,229 @@
+{{- include "moldau.validate" . }}
+{{- $name := include "moldau.name" . }}
+{{- $isCluster := eq .Values.engine "cluster" }}
+{{- $zoneSource := include "moldau.zoneSource" . -}}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels: {{- include "moldau.labels" . | nindent 4 }}
+spec:
+  serviceName: {{ $name }}-brokers
+  replicas: {{ include "moldau.replicas" . }}
+  # Brokers need no start order. Updates still replace one pod at a time.
+  podManagementPolicy: Parallel
+  {{- if $isCluster }}
+  minReadySeconds: {{ .Values.cluster.minReadySeconds }}
+  {{- end }}
+  selector:
+    matchLabels: {{- include "moldau.selector" . | nindent 6 }}
+  template:
+    metadata:
+      labels:
+        {{- include "moldau.selector" . | nindent 8 }}
+        {{- with .Values.podLabels }}{{ toYaml . | nindent 8 }}{{ end }}
+      annotations:
+        checksum/config: {{ include "moldau.properties" . | sha256sum | quote }}
+        {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
+    spec:
+      serviceAccountName: {{ include "moldau.serviceAccount" . }}
+      automountServiceAccountToken: false
+      # A Service named moldau or kafka would inject MOLDAU_* or KAFKA_* variables, which the broker reads.
+      enableServiceLinks: false
+      terminationGracePeriodSeconds: {{ add .Values.shutdownDelaySeconds 25 }}
+      securityContext: {{- toYaml .Values.podSecurityContext | nindent 8 }}
+      {{- with .Values.image.pullSecrets }}
+      imagePullSecrets:
+        {{- range . }}
+        - name: {{ quote . }}
+        {{- end }}
+      {{- end }}
+      {{- range $key, $value := pick .Values "nodeSelector" "tolerations" "affinity" "priorityClassName" }}
+      {{- if $value }}
+      {{ $key }}: {{- toYaml $value | nindent 8 }}
+      {{- end }}
+      {{- end }}
+      {{- if $isCluster }}
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: {{ .Values.cluster.zones.whenUnsatisfiable }}
+          # Ignores the nodes of a failed zone, so that its brokers can start in the other zones.
+          nodeTaintsPolicy: Honor
+          labelSelector:
+            matchLabels: {{- include "moldau.selector" . | nindent 14 }}
+        - topologyKey: kubernetes.io/hostname
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {{- include "moldau.selector" . | nindent 14 }}
+      {{- end }}
+      {{- if eq $zoneSource "node" }}
+      initContainers:
+        - name: read-zone
+          image: {{ include "moldau.image" . | quote }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          command:
+            - /opt/moldau/libexec/node
+            - /etc/moldau/config/read-zone.mjs
+            - /etc/moldau/config/server.properties
+            - /etc/moldau/zoned-config/server.properties
+          env:
+            - name: NODE_NAME
+              valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
+            - name: NODE_EXTRA_CA_CERTS
+              value: /etc/moldau/kubernetes/ca.crt
+          resources: {{- toYaml .Values.resources | nindent 12 }}
+          securityContext: {{- toYaml .Values.securityContext | nindent 12 }}
+          volumeMounts:
+            - { name: config, mountPath: /etc/moldau/config, readOnly: true }
+            - { name: zoned-config, mountPath: /etc/moldau/zoned-config }
+            - { name: kubernetes, mountPath: /etc/moldau/kubernetes, readOnly: true }
+      {{- end }}
+      containers:
+        - name: moldau
+          image: {{ include "moldau.image" . | quote }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          command: [/opt/moldau/bin/moldau, serve]
+          args:
+            # A subdirectory, because the root of a volume belongs to root and can contain lost+found.
+            - --data=/var/lib/moldau/data
+            - --config=/etc/moldau/config/server.properties
+            - --set=node.id=$(BROKER_ID)
+            - --set=listeners={{ include "moldau.listeners" . }}
+            - --set=advertised.listeners={{ include "moldau.advertisedListeners" . }}
+            {{- $host := .Values.bindAddress }}
+            - --http={{ contains ":" $host | ternary (printf "[%s]" $host) $host }}:{{ .Values.ports.http }}
+            - --log-level={{ .Values.logLevel }}
+            {{- if $isCluster }}
+            - --bucket={{ .Values.cluster.bucket }}
+            - --lease={{ .Values.cluster.lease }}
+            {{- with .Values.cluster.s3.endpoint }}
+            - --s3-endpoint={{ . }}
+            {{- end }}
+            {{- end }}
+            {{- if eq $zoneSource "podLabel" }}
+            - --rack=$(ZONE)
+            {{- end }}
+            {{- if .Values.sasl.adminSecret.name }}
+            - --admin-password-file=/etc/moldau/admin/password
+            {{- end }}
+            {{- with .Values.extraArgs }}{{ toYaml . | nindent 12 }}{{ end }}
+          env:
+            - name: POD_NAME
+              valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            - name: POD_IP
+              valueFrom: { fieldRef: { fieldPath: status.podIP } }
+            - name: NODE_IP
+              valueFrom: { fieldRef: { fieldPath: status.hostIP } }
+            - name: BROKER_ID
+              valueFrom: { fieldRef: { fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']" } }
+            {{- if eq $zoneSource "podLabel" }}
+            - name: ZONE
+              valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }
+            {{- end }}
+            {{- if $isCluster }}
+            - name: MOLDAU_CLUSTER
+              valueFrom: { secretKeyRef: {{ toJson .Values.cluster.postgresSecret }} }
+            {{- with .Values.cluster.s3.region }}
+            - name: AWS_REGION
+              value: {{ quote . }}
+            {{- end }}
+            {{- with $secret := .Values.cluster.s3.credentialsSecret }}
+            {{- range list "AWS_ACCESS_KEY_ID" "AWS_SECRET_ACCESS_KEY" }}
+            - name: {{ . }}
+              valueFrom: { secretKeyRef: { name: {{ quote $secret }}, key: {{ . }} } }
+            {{- end }}
+            {{- end }}
+            {{- end }}
+            {{- with .Values.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
+          ports:
+            - { name: internal, containerPort: {{ .Values.ports.internal }} }
+            {{- if ne .Values.external.type "none" }}
+            - { name: external, containerPort: {{ .Values.ports.external }} }
+            {{- end }}
+            - { name: http, containerPort: {{ .Values.ports.http }} }
+          {{- $scheme := empty .Values.tls.secret | ternary "HTTP" "HTTPS" }}
+          # /healthz responds during recovery, so no probe restarts a broker whose recovery takes long.
+          startupProbe:
+            httpGet: { path: /healthz, port: http, scheme: {{ $scheme }} }
+            {{- toYaml .Values.probes.startup | nindent 12 }}
+          livenessProbe:
+            httpGet: { path: /healthz, port: http, scheme: {{ $scheme }} }
+            {{- toYaml .Values.probes.liveness | nindent 12 }}
+          readinessProbe:
+            httpGet: { path: /readyz, port: http, scheme: {{ $scheme }} }
+            {{- toYaml .Values.probes.readiness | nindent 12 }}
+          {{- with .Values.shutdownDelaySeconds }}
+          lifecycle:
+            preStop:
+              sleep: { seconds: {{ . }} }
+          {{- end }}
+          terminationMessagePolicy: FallbackToLogsOnError
+          resources: {{- toYaml .Values.resources | nindent 12 }}
+          securityContext: {{- toYaml .Values.securityContext | nindent 12 }}
+          volumeMounts:
+            - { name: data, mountPath: /var/lib/moldau }
+            - { name: tmp, mountPath: /tmp }
+            - name: {{ eq $zoneSource "node" | ternary "zoned-config" "config" }}
+              mountPath: /etc/moldau/config
+              readOnly: true
+            {{- if .Values.tls.secret }}
+            - { name: tls, mountPath: /etc/moldau/tls, readOnly: true }
+            {{- end }}
+            {{- if .Values.sasl.adminSecret.name }}
+            - { name: admin, mountPath: /etc/moldau/admin, readOnly: true }
+            {{- end }}
+            {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
+      volumes:
+        - name: config
+          configMap: { name: {{ $name }} }
+        - name: tmp
+          emptyDir: {}
+        {{- if $isCluster }}
+        # The directory holds only the identity of the process, and node.id restores the broker id.
+        - name: data
+          emptyDir: {}
+        {{- else if .Values.local.existingClaim }}
+        - name: data
+          persistentVolumeClaim: { claimName: {{ quote .Values.local.existingClaim }} }
+        {{- end }}
+        {{- if eq $zoneSource "node" }}
+        - name: zoned-config
+          emptyDir: {}
+        # Only the init container mounts the token.
+        - name: kubernetes
+          projected:
+            sources:
+              - serviceAccountToken: { path: token, expirationSeconds: 600 }
+              - configMap: { name: kube-root-ca.crt }
+        {{- end }}
+        {{- with .Values.tls.secret }}
+        - name: tls
+          secret: { secretName: {{ quote . }}, defaultMode: 288 } # 0440
+        {{- end }}
+        {{- with .Values.sasl.adminSecret }}
+        {{- if .name }}
+        - name: admin
+          secret:
+            secretName: {{ quote .name }}
+            defaultMode: 288 # 0440
+            items: [{ key: {{ quote .key }}, path: password }]
+        {{- end }}
+        {{- end }}
+        {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
+  {{- if not (or $isCluster .Values.local.existingClaim) }}
+  volumeClaimTemplates:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.local.storageClass }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests: { storage: {{ .Values.local.size }} }
+  {{- end }}

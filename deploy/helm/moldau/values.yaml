@@ -1,0 +1,169 @@
+# values.schema.json rejects unknown keys. docs/operations/kubernetes.md has examples.
+
+# local: one broker on a persistent volume.
+# cluster: several brokers that share PostgreSQL and an S3-compatible bucket.
+# The engine of an installed release cannot be changed.
+engine: local
+
+image:
+  # Required. No image is published yet, so build one and push it to your own registry.
+  repository: ''
+  # Default: the chart's appVersion.
+  tag: ''
+  # For example sha256:0123... It takes precedence over the tag.
+  digest: ''
+  pullPolicy: IfNotPresent
+  # Names of image pull Secrets.
+  pullSecrets: []
+
+# Applies to the local engine only.
+local:
+  size: 20Gi
+  # Default: the cluster's default storage class.
+  storageClass: ''
+  # An existing PersistentVolumeClaim to use instead of a new one.
+  existingClaim: ''
+
+# Applies to the cluster engine only.
+cluster:
+  replicas: 3
+  # Required. The Secret with the PostgreSQL URL, postgres://user:password@host/database.
+  postgresSecret:
+    name: ''
+    key: url
+  # Required. s3://name or s3://name/prefix.
+  bucket: ''
+  s3:
+    # The endpoint of S3-compatible storage other than Amazon S3.
+    endpoint: ''
+    region: ''
+    # A Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Omit it to use the role of the
+    # service account.
+    credentialsSecret: ''
+  # How long a broker may be unresponsive before its partitions fail over.
+  lease: 6s
+  # How long a restarted broker must be ready before a rolling update continues.
+  minReadySeconds: 10
+  disruptionBudget:
+    enabled: true
+    maxUnavailable: 1
+  zones:
+    # How a broker learns its zone, which becomes its rack.
+    #   podLabel: from the label that Kubernetes 1.35 and later copies from the node to the pod.
+    #   node: an init container reads the label of the node. This creates a ClusterRole that can get nodes.
+    #   auto: podLabel on Kubernetes 1.35 and later, otherwise node.
+    #   none: the brokers have no rack.
+    source: auto
+    # DoNotSchedule enforces an even spread over zones, and requires the zone label on the nodes.
+    whenUnsatisfiable: ScheduleAnyway
+
+# Broker configs, such as num.partitions: 6. A password must be a placeholder of a config provider.
+config: {}
+logLevel: info
+
+# The address that the listeners bind to. Use '::' in an IPv6 or dual-stack cluster.
+bindAddress: 0.0.0.0
+clusterDomain: cluster.local
+ports:
+  internal: 9092
+  external: 9094
+  http: 9080
+
+tls:
+  # A Secret with tls.crt and tls.key. If it is set, all listeners use TLS, including HTTP.
+  secret: ''
+
+sasl:
+  # The Secret with the password of the super user "admin". If it is set, clients must authenticate and ACLs
+  # are enforced. The password is used only to create the user.
+  adminSecret:
+    name: ''
+    key: password
+  mechanisms: [SCRAM-SHA-512, SCRAM-SHA-256]
+  # Super users in addition to admin, such as User:ops.
+  superUsers: []
+
+# Access from outside Kubernetes, through one Service for each broker.
+external:
+  # none, LoadBalancer, NodePort, or ClusterIP for a gateway of your own.
+  type: none
+  # The advertised host. {id} stands for the broker id, as in kafka-{id}.example.com. With NodePort, the
+  # default is the IP address of the broker's node.
+  host: ''
+  # NodePort only. Broker N uses this port plus N. It must be a multiple of 10.
+  firstNodePort: 30090
+  # Annotations of each Service. {id} stands for the broker id.
+  annotations: {}
+  # LoadBalancer only.
+  sourceRanges: []
+  # Permits external access without TLS or SASL.
+  allowInsecure: false
+
+monitoring:
+  # Labels by which the Prometheus Operator selects the ServiceMonitor and the PrometheusRule.
+  labels: {}
+  serviceMonitor:
+    enabled: false
+    interval: 30s
+    # Required with SASL. A Secret with the keys username and password. The user must be allowed to describe
+    # the cluster.
+    credentialsSecret: ''
+    # Applies with TLS. Default: verify the name of the bootstrap Service against ca.crt in tls.secret.
+    tlsConfig: {}
+  # The text of a Prometheus rule file. If it is set, the chart creates a PrometheusRule:
+  #   --set-file monitoring.rules=deploy/prometheus/alerts.yml
+  rules: ''
+  # The JSON text of a dashboard. If it is set, the chart creates a ConfigMap for Grafana's sidecar:
+  #   --set-file monitoring.dashboard=deploy/grafana/moldau.json
+  dashboard: ''
+
+# The broker derives its memory budget from the memory limit. See docs/operations/sizing.md.
+resources:
+  requests:
+    cpu: 1
+    memory: 2Gi
+  limits:
+    memory: 2Gi
+
+probes:
+  startup: { periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 60 }
+  liveness: { periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6 }
+  readiness: { periodSeconds: 5, timeoutSeconds: 5, failureThreshold: 3 }
+
+# How long a terminating broker keeps serving before it receives SIGTERM, so that the bootstrap Service stops
+# sending it new connections first. The grace period is 25 seconds longer.
+shutdownDelaySeconds: 5
+
+serviceAccount:
+  create: true
+  # Default: the name of the StatefulSet, or "default" if create is false.
+  name: ''
+  annotations: {}
+
+# These defaults satisfy the "restricted" Pod Security Standard.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 1000
+  runAsGroup: 1000
+  fsGroup: 1000
+  # The default policy would make the broker's private files group-readable on every start.
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile:
+    type: RuntimeDefault
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities:
+    drop: [ALL]
+
+fullnameOverride: ''
+podLabels: {}
+podAnnotations: {}
+nodeSelector: {}
+tolerations: []
+affinity: {}
+priorityClassName: ''
+extraArgs: []
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
