@@ -73,6 +73,12 @@ const SUITES: Readonly<Record<string, Suite>> = {
     needs: SERVICES,
     short: '--short',
   },
+  deploy: {
+    program: 'deploy/main.ts',
+    description: 'The Helm chart on a real Kubernetes control plane, and the systemd unit',
+    needs: `micromamba, ${SERVICES}`,
+    short: '',
+  },
   streams: {
     program: 'streams/main.ts',
     description: 'Kafka Streams is exactly-once while the broker is killed',
