@@ -212,8 +212,8 @@ export const MEMORY_SECTIONS: Readonly<Record<string, () => string>> = {
     return markdownTable(
       ['machine or container', '`moldau.memory.max.bytes`', 'maximum process memory'],
       MACHINE_SIZES_MB.map((machine, i) => {
-        // By default, Node.js limits the heap to a quarter of the machine's memory.
-        const memoryMaxBytes = defaultMemoryLimit(machine * MB, (machine * MB) / 4);
+        // At these sizes, Node.js limits the heap to half of the machine's memory.
+        const memoryMaxBytes = defaultMemoryLimit(machine * MB, (machine * MB) / 2);
         const suffix = i === MACHINE_SIZES_MB.length - 1 ? ' or more' : '';
         const sum = maxResidentBytes({ ...config, memoryMaxBytes });
         return [megabytes(machine * MB) + suffix, megabytes(memoryMaxBytes), megabytes(sum)];

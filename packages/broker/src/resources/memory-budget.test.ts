@@ -31,7 +31,8 @@ test('per-broker budgets add up to the process budget', () => {
 
 test('the resident set limit fits every machine with at least 512 MB and the default Node.js heap', () => {
   for (let machine = 512 * MB; machine <= 64 * 1024 * MB; machine *= 2) {
-    const heap = Math.min(machine / 4, 4096 * MB);
+    // The largest default. Node.js 26 chooses it for up to 4 GB.
+    const heap = machine / 2;
     assert.ok(maxResidentBytes(config(defaultMemoryLimit(machine, heap))) < machine, `${machine / MB} MB`);
   }
 });

@@ -125,9 +125,9 @@ function memoryMaxBytes({ memoryMaxBytes: configured }: MemoryConfig): number {
 }
 
 /**
- * Returns the smaller of two values: a quarter of the machine's or container's memory, and half of the heap.
+ * Returns the smaller of two values: an eighth of the machine's or container's memory, and half of the heap.
  * The result is clamped to between 64 and 512 MB.
  */
 export function defaultMemoryLimit(machineBytes: number, heapBytes: number): number {
-  return Math.max(MIN_BYTES, Math.min(MAX_BYTES, Math.floor(machineBytes / 4), Math.floor(heapBytes / 2)));
+  return Math.max(MIN_BYTES, Math.min(MAX_BYTES, Math.floor(machineBytes / 8), Math.floor(heapBytes / 2)));
 }

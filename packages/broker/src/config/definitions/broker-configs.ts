@@ -232,7 +232,7 @@ export const GENERAL_CONFIGS = {
   memoryMaxBytes: long('moldau.memory.max.bytes', -1, {
     valid: '[-1,...]',
     doc:
-      'The maximum memory that the process uses on behalf of clients, in bytes. -1 uses a quarter of the ' +
+      'The maximum memory that the process uses on behalf of clients, in bytes. -1 uses an eighth of the ' +
       "machine's or container's memory, or half of the heap if that is less. The derived value is at least " +
       '64 MB and at most 512 MB.',
   }),
