@@ -39,12 +39,11 @@ function helm(command: string, values: string, ...flags: string[]): Promise<stri
 
 export async function checkChartValues(): Promise<void> {
   await helm('lint', 'local.existingClaim=c', '--strict');
-  for (const [values, text] of REJECTED)
-    await assert.rejects(helm('template', values), ({ message }: Error) => {
-      // The message starts with the command line, which contains the values.
-      assert.ok(message.split('Error:')[1]?.includes(text), message);
-      return true;
-    });
+  for (const [values, text] of REJECTED) {
+    const output = await helm('template', values).catch((error: Error) => error.message);
+    // The message starts with the command line, which contains the values.
+    assert.ok(output.split('Error:')[1]?.includes(text), `${values} gave: ${output.slice(0, 1000)}`);
+  }
 
   const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as { version: string };
   const rendered = await helm('template', CLUSTER, '--kube-version=1.35.0');

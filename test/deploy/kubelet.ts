@@ -78,8 +78,13 @@ export const NODE_IP = '192.0.2.1';
 /** The annotation from which ExternalDNS creates a DNS record for a Service. */
 export const DNS_ANNOTATION = 'external-dns.alpha.kubernetes.io/hostname';
 const POLL = { intervalMs: 200 };
-/** The variables that the container image sets. */
-const IMAGE_ENV = { PATH: '/usr/bin:/bin', MOLDAU_CONFIG_FROM_ENV: 'true', MOLDAU_HTTP: '0.0.0.0:9080' };
+/** The variables that the image and the container runtime set. */
+const IMAGE_ENV = {
+  HOME: '/',
+  PATH: '/usr/bin:/bin',
+  MOLDAU_CONFIG_FROM_ENV: 'true',
+  MOLDAU_HTTP: '0.0.0.0:9080',
+};
 
 export class Kubelet {
   /** The mounts of every container: the release as /opt/moldau, and the hosts file. */

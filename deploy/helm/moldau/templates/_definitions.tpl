@@ -107,7 +107,7 @@ INTERNAL://$(POD_NAME).{{ include "moldau.name" . }}-brokers.{{ include "moldau.
 
 {{/* Checks that compare two values, which JSON Schema cannot do. */}}
 {{- define "moldau.validate" -}}
-{{- if ne (values .Values.ports | uniq | len) (len .Values.ports) -}}
+{{- if ne (values .Values.ports | toStrings | uniq | len) (len .Values.ports) -}}
 {{- fail "ports.internal, ports.external and ports.http must differ." -}}
 {{- end -}}
 {{- $name := include "moldau.name" . -}}
