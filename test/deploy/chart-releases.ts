@@ -190,19 +190,20 @@ export async function checkClusterEngine(fixture: Fixture, services: Services): 
 
   const [ca, passwordFile] = [join(directory, 'tls.crt'), join(directory, 'password')];
   writeFileSync(passwordFile, PASSWORD);
-  const kcat = (address: string, password = PASSWORD): string[] => [
-    ...['kcat', '-b', address, '-Xsecurity.protocol=SASL_SSL', `-Xssl.ca.location=${ca}`],
-    ...['-Xssl.endpoint.identification.algorithm=https', '-Xsasl.mechanism=SCRAM-SHA-512'],
-    ...['-Xsasl.username=admin', `-Xsasl.password=${password}`],
-  ];
+  const kcat = (address: string, password = PASSWORD): string[] =>
+    [
+      ['kcat', '-b', address, '-Xsecurity.protocol=SASL_SSL', `-Xssl.ca.location=${ca}`],
+      ['-Xssl.endpoint.identification.algorithm=https', '-Xsasl.mechanism=SCRAM-SHA-512'],
+      ['-Xsasl.username=admin', `-Xsasl.password=${password}`],
+    ].flat();
   const external = kcat(`kafka-1.example.test:${ports.external}`);
   const checkBrokers = async (): Promise<void> => {
     const expected = (await release.pods()).map(({ spec }, id) => ({ id, rack: NODES[spec.nodeName!] }));
     assert.equal(new Set(expected.map(({ rack }) => rack)).size, 3, 'each zone has a broker');
     const list = [
-      ...['/opt/moldau/bin/moldau', 'brokers', 'list', '-o', 'json', '-b', bootstrap, '--tls-ca', ca],
-      ...['--sasl', 'scram-sha-512', '--sasl-user', 'admin', '--sasl-password-file', passwordFile],
-    ];
+      ['/opt/moldau/bin/moldau', 'brokers', 'list', '-o', 'json', '-b', bootstrap, '--tls-ca', ca],
+      ['--sasl', 'scram-sha-512', '--sasl-user', 'admin', '--sasl-password-file', passwordFile],
+    ].flat();
     await eventually(async () => {
       const brokers = JSON.parse(await release.client(list)) as { id: number; rack: string }[];
       assert.deepEqual(
@@ -223,14 +224,19 @@ export async function checkClusterEngine(fixture: Fixture, services: Services): 
   await checkDisruptionBudget(plane, release);
 
   // The upgrade replaces every pod, and with it every data directory.
-  const before = new Set((await release.pods()).map(({ metadata }) => metadata.uid));
-  const zones = { ...values.cluster.zones, source: 'podLabel' };
-  await release.deploy({ ...values, cluster: { ...values.cluster, zones } }, ...MONITORING_FILES);
-  assert.ok((await release.pods()).every(({ metadata }) => !before.has(metadata.uid)));
+  const podUids = async (): Promise<string[]> => (await release.pods()).map(({ metadata }) => metadata.uid);
+  const installed = await podUids();
+  const cluster = { ...values.cluster, zones: { ...values.cluster.zones, source: 'podLabel' } };
+  await release.deploy({ ...values, cluster }, ...MONITORING_FILES);
+  const upgraded = await podUids();
+  assert.ok(upgraded.every((uid) => !installed.includes(uid)));
   await checkBrokers();
+  await checkMonitoring(plane, release, tls['ca.crt']!);
+
+  await release.deploy({ ...values, cluster: { ...cluster, replicas: 2 } });
+  await eventually(async () => assert.deepEqual(await podUids(), upgraded.slice(0, 2)), RETRY);
   const consumed = await release.client([...kcat(bootstrap), '-C', '-e', '-t', 'orders', '-K:']);
   assert.deepEqual(consumed.trim().split('\n').toSorted(), records);
-  await checkMonitoring(plane, release, tls['ca.crt']!);
 }
 
 /** Creates a self-signed certificate with the names that docs/operations/kubernetes.md lists. */

@@ -43,13 +43,16 @@ async function traceBroker(directory: string, release: string): Promise<string> 
     { source: '/etc/hosts', path: '/etc/hosts', readOnly: true },
     { source: state, path: `/var/lib/${directive('StateDirectory')[0]}`, readOnly: false },
   ];
-  const flags = `--secure --listen 0.0.0.0:${await freePort()}`;
+  const port = await freePort();
+  const flags = `--secure --listen 0.0.0.0:${port} --advertise localhost:${port}`;
   const command = directive('ExecStart')[0]!.replace('$MOLDAU_FLAGS', flags).split(' ');
   const broker = new ProgramProcess({
     name: 'moldau.service',
     command: sandboxed(['strace', '--follow-forks', '--output=/var/lib/moldau/trace', ...command], mounts),
     env: { PATH: '/usr/bin:/bin', MOLDAU_HTTP: `localhost:${await freePort()}` },
     readyPattern: READY_LINE,
+    // The broker would outlive a killed strace.
+    group: true,
   });
   try {
     await broker.ready();
