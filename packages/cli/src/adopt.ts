@@ -22,6 +22,7 @@ interface AdoptCommandOptions {
   readonly dryRun?: boolean;
   readonly topic?: readonly string[];
   readonly withoutGroups?: boolean;
+  readonly withoutSecurity?: boolean;
   readonly allowMissing?: boolean;
   readonly allowGaps?: boolean;
 }
@@ -31,7 +32,7 @@ export function addAdopt(program: Command): void {
     .command('adopt')
     .description(
       'copy the topics of a stopped Kafka node (3.x or 4.x) into a data directory, preserving record ' +
-        'offsets, committed offsets and producer state',
+        'offsets, committed offsets, producer state, ACLs, SCRAM users and quotas',
     )
     .requiredOption(
       '--from <dir>',
@@ -56,6 +57,7 @@ export function addAdopt(program: Command): void {
       collect,
     )
     .option('--without-groups', 'skip committed offsets and transaction state')
+    .option('--without-security', 'skip ACLs, SCRAM users and quotas')
     .option(
       '--allow-missing',
       'if a partition is in none of the log directories, create it as an empty partition',
@@ -79,6 +81,7 @@ async function run(options: AdoptCommandOptions): Promise<void> {
       dryRun: options.dryRun === true,
       topics: options.topic,
       withoutGroups: options.withoutGroups === true,
+      withoutSecurity: options.withoutSecurity === true,
       allowMissing: options.allowMissing === true,
       allowGaps: options.allowGaps === true,
       onProgress: (state) => {
@@ -116,11 +119,13 @@ function reportText(report: AdoptReport, data: string, dryRun: boolean): string 
   const table = renderTable({ columns, rows });
   const notices = report.notices.map((notice) => `note: ${notice}\n`).join('');
   const groups = `${report.groups} groups with committed offsets\n`;
+  const { acls, users, quotas } = report.security;
+  const security = `${acls} ACLs, ${users} SCRAM users, ${quotas} quota entities\n`;
   const closingText = dryRun
     ? 'This was a dry run: nothing was written.\n'
     : `Adopted into ${data}. Start the broker with "moldau serve --data ${data}". Pass Kafka's ` +
       'server.properties with --config to keep its retention configs; otherwise the defaults apply.\n';
-  return `${table}${groups}${notices}${closingText}`;
+  return `${table}${groups}${security}${notices}${closingText}`;
 }
 
 function formatProgress({ partition, bytes, totalBytes }: AdoptProgress): string {

@@ -25,6 +25,7 @@ export function adoptOptions(disk: Disk, overrides: Partial<AdoptOptions> = {}):
     dryRun: false,
     topics: undefined,
     withoutGroups: false,
+    withoutSecurity: false,
     allowMissing: false,
     allowGaps: false,
     ...overrides,

@@ -3,7 +3,8 @@
 // Kafka to Moldau: fills a real Kafka (every codec, several segments, transactions, a compacted topic, a
 // truncated topic, offset commits), kills it and adopts its log dir. A client must read exactly the same data
 // from Moldau. Kafka then recovers and shuts down cleanly. The log dir is adopted again with hard links, and
-// producers continue writing to it.
+// producers continue writing to it. ACLs, SCRAM users and quotas come from the metadata log in the first
+// adoption, and from a snapshot in the second.
 //
 // Moldau to Kafka: fills Moldau in the same way. Kafka's DumpLogSegments reads every shared file format in
 // that directory and in the adopted one. It must find the produced records and report no errors.
@@ -13,13 +14,15 @@ import { mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { CLEAN_EXIT } from '@moldau/runtime/test-support';
+import { CLEAN_EXIT, waitUntil } from '@moldau/runtime/test-support';
 import { startMoldau } from '../../harness/broker-under-test.ts';
 import { cacheDirectory, installOnce, root } from '../../harness/install-cache.ts';
 import { requireCommand } from '../../harness/missing-tool.ts';
 import { runCommand } from '../../harness/run-command.ts';
+import { DEFAULT_TIMEOUT_MS } from '../../harness/wait.ts';
 import { installKafka, ToolRunner } from '../java/tools.ts';
 import { type KafkaInstallation, KafkaProcess } from '../../harness/kafka-process.ts';
+import { AUTHORIZER_CONFIGS, checkSecurity, fillSecurity } from './adopted-security.ts';
 
 // Runs Kafka's DumpLogSegments on log files and collects its errors and the records that it read.
 
@@ -141,18 +144,24 @@ class AdoptSuite implements AdoptSuiteResult {
 
   async #fromKafka(tools: ToolRunner): Promise<void> {
     const source = join(this.#directory, 'kafka');
-    const seen = await this.#withKafka(source, 'SIGKILL', async (bootstrap) => {
+    const { seen, security } = await this.#withKafka(source, 'SIGKILL', [], async (bootstrap) => {
       await this.#tool(tools, 'fill', bootstrap);
       const lines = await this.#tool(tools, 'read', bootstrap);
       await this.#checkRejectedWhileRunning(source);
-      return lines;
+      return { seen: lines, security: await fillSecurity(tools, bootstrap) };
     });
     const killed = join(this.#directory, 'killed');
     await this.#adopt(source, killed, []);
     await this.#compare(tools, 'adopted after a SIGKILL', killed, seen);
+    await checkSecurity(tools, killed, security);
 
-    // Let Kafka recover and shut down cleanly.
-    await this.#withKafka(source, 'SIGTERM', () => Promise.resolve());
+    // Let Kafka recover, write a metadata snapshot and shut down cleanly.
+    const metadata = join(KafkaProcess.logDir(source), '__cluster_metadata-0');
+    await this.#withKafka(source, 'SIGTERM', ['metadata.log.max.record.bytes.between.snapshots=1'], () =>
+      waitUntil(() => readdirSync(metadata).some((name) => /^0*[1-9]\d*-\d+\.checkpoint$/.test(name)), {
+        timeoutMs: DEFAULT_TIMEOUT_MS,
+      }),
+    );
     const linked = join(this.#directory, 'linked');
     await this.#adopt(source, linked, ['--link']);
     await this.#compare(
@@ -169,6 +178,7 @@ class AdoptSuite implements AdoptSuiteResult {
       },
     );
     await this.#dump(tools, 'the adopted directory after further writes', linked, seen);
+    await checkSecurity(tools, linked, security);
   }
 
   async #fromMoldau(tools: ToolRunner): Promise<void> {
@@ -189,9 +199,10 @@ class AdoptSuite implements AdoptSuiteResult {
   async #withKafka<T>(
     directory: string,
     signal: 'SIGTERM' | 'SIGKILL',
+    configs: readonly string[],
     work: (bootstrap: string) => Promise<T>,
   ): Promise<T> {
-    const node = await KafkaProcess.start(this.#kafka, directory);
+    const node = await KafkaProcess.start(this.#kafka, directory, [...AUTHORIZER_CONFIGS, ...configs]);
     try {
       const result = await work(node.bootstrap);
       await node.stop(signal);
@@ -235,6 +246,8 @@ class AdoptSuite implements AdoptSuiteResult {
         this.failures.push(`${label}: line ${i + 1}\n  Kafka  ${expected[i]}\n  Moldau ${found[i]}`);
         break;
       }
+      if (!moldau.log().includes('acl.not_enforced'))
+        this.failures.push(`${label}: the broker has no authorizer, but logged no acl.not_enforced warning`);
       await afterwards(moldau.bootstrap);
     } finally {
       const exit = await moldau.stop();

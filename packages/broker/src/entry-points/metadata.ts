@@ -4,8 +4,13 @@ export { replaceReplicas, unregisterBroker } from '../metadata/controller/broker
 export { PRODUCER_ID_BLOCK_SIZE } from '../metadata/controller/producer-ids.ts';
 export { createTopics } from '../metadata/controller/topics.ts';
 export { newClusterId, newTopicId } from '../metadata/ids.ts';
-export { applyChanges } from '../metadata/image/apply-change.ts';
+export { type AclBinding, aclKey, PermissionType } from '../metadata/image/acl-binding.ts';
+export { applyChanges, emptyImage } from '../metadata/image/apply-change.ts';
 export type { ConfigResource, MetadataChange } from '../metadata/image/change.ts';
+export { quotaEntityKey } from '../metadata/image/client-quota-entity.ts';
+export { type ScramCredential, scramKey } from '../metadata/image/credentials.ts';
 export type { ConfigOverrides, MetadataImage, PartitionImage, TopicImage } from '../metadata/image/image.ts';
 export { findCollidingTopic } from '../metadata/image/topic-name.ts';
 export { MetadataError, type MetadataStore } from '../metadata/metadata-store.ts';
+export { createAcls } from '../security/acls/alter-acls.ts';
+export { alterClientQuotas } from '../security/quotas/alter-client-quotas.ts';

@@ -174,6 +174,11 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
     cleanup.push(() => storage.close());
     const { clock, metadata } = storage;
     cleanup.push(watchDynamicConfigs(storage, config, logger));
+    if (!config.authorizerEnabled && metadata.image.acls.size > 0)
+      logger.warn(
+        { event: 'acl.not_enforced', acls: metadata.image.acls.size },
+        'stored ACLs are not enforced, use --secure or set authorizer.class.name',
+      );
     const memoryBudget = createMemoryBudget(config);
     const shared = createProcessContext(options, storage, memoryBudget, metrics);
     const { partitions } = shared;

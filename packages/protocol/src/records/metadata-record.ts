@@ -6,10 +6,15 @@
 //   uvarint   message version
 //   ...       the message
 //
-// Only the types that describe topics, configs, feature levels and producer IDs are decoded. Other types are
-// only identified by name.
+// Only the types that describe topics, configs, feature levels, producer IDs, ACLs, SCRAM credentials and
+// client quotas are decoded. Other types are only identified by name.
 
 import type { Codec } from '../codec.ts';
+import {
+  accessControlEntryRecord,
+  type AccessControlEntryRecord,
+} from '../generated/metadata/access-control-entry-record.ts';
+import { clientQuotaRecord, type ClientQuotaRecord } from '../generated/metadata/client-quota-record.ts';
 import { configRecord, type ConfigRecord } from '../generated/metadata/config-record.ts';
 import { featureLevelRecord, type FeatureLevelRecord } from '../generated/metadata/feature-level-record.ts';
 import {
@@ -18,8 +23,20 @@ import {
 } from '../generated/metadata/partition-change-record.ts';
 import { partitionRecord, type PartitionRecord } from '../generated/metadata/partition-record.ts';
 import { producerIdsRecord, type ProducerIdsRecord } from '../generated/metadata/producer-ids-record.ts';
+import {
+  removeAccessControlEntryRecord,
+  type RemoveAccessControlEntryRecord,
+} from '../generated/metadata/remove-access-control-entry-record.ts';
 import { removeTopicRecord, type RemoveTopicRecord } from '../generated/metadata/remove-topic-record.ts';
+import {
+  removeUserScramCredentialRecord,
+  type RemoveUserScramCredentialRecord,
+} from '../generated/metadata/remove-user-scram-credential-record.ts';
 import { topicRecord, type TopicRecord } from '../generated/metadata/topic-record.ts';
+import {
+  userScramCredentialRecord,
+  type UserScramCredentialRecord,
+} from '../generated/metadata/user-scram-credential-record.ts';
 import { Reader } from '../reader.ts';
 import { Writer } from '../writer.ts';
 import { RecordError } from './record-error.ts';
@@ -32,6 +49,11 @@ interface Messages {
   readonly RemoveTopicRecord: RemoveTopicRecord;
   readonly FeatureLevelRecord: FeatureLevelRecord;
   readonly ProducerIdsRecord: ProducerIdsRecord;
+  readonly AccessControlEntryRecord: AccessControlEntryRecord;
+  readonly RemoveAccessControlEntryRecord: RemoveAccessControlEntryRecord;
+  readonly UserScramCredentialRecord: UserScramCredentialRecord;
+  readonly RemoveUserScramCredentialRecord: RemoveUserScramCredentialRecord;
+  readonly ClientQuotaRecord: ClientQuotaRecord;
 }
 
 type KnownRecord = {
@@ -84,6 +106,7 @@ const RECORD_TYPE_NAMES: ReadonlyMap<number, string> = new Map([
   [26, 'RemoveDelegationTokenRecord'],
   [27, 'RegisterControllerRecord'],
   [28, 'ClearElrRecord'],
+  [29, 'UnregisterControllerRecord'],
 ]);
 
 const CODECS: { readonly [Name in keyof Messages]: Codec<Messages[Name]> } = {
@@ -94,6 +117,11 @@ const CODECS: { readonly [Name in keyof Messages]: Codec<Messages[Name]> } = {
   RemoveTopicRecord: removeTopicRecord,
   FeatureLevelRecord: featureLevelRecord,
   ProducerIdsRecord: producerIdsRecord,
+  AccessControlEntryRecord: accessControlEntryRecord,
+  RemoveAccessControlEntryRecord: removeAccessControlEntryRecord,
+  UserScramCredentialRecord: userScramCredentialRecord,
+  RemoveUserScramCredentialRecord: removeUserScramCredentialRecord,
+  ClientQuotaRecord: clientQuotaRecord,
 };
 
 function isDecodable(name: string): name is keyof Messages {

@@ -224,7 +224,7 @@ describe('adopt', () => {
     kafka.partitionDirectory('gone-0', testTopicId('gone'));
     kafka.segment('gone-0', 0, [batchAt(0, 1)]);
     kafka.topic('__share_group_state');
-    kafka.record(Uint8Array.of(1, 18, 0));
+    kafka.record(Uint8Array.of(1, 10, 0));
     await kafka.write();
     const report = await runAdopt(disk);
     const notices = report.notices.join('\n');
@@ -238,7 +238,7 @@ describe('adopt', () => {
       /-stray is skipped/,
       /gone-0 is skipped/,
       /share groups start without state/,
-      /1 x ACL/,
+      /1 x delegation token/,
     ])
       assert.match(notices, wanted);
     assert.deepEqual(await readAdoptedBatches(disk, 'orders'), ['0-4']);

@@ -4,7 +4,7 @@
 // 2. Lock the data directory. Check for conflicting topics and for free space.
 // 3. Write and sync every partition under `<data>/adopting/`.
 // 4. Add the partitions to `logs/checkpoint` and move their directories into `logs/`.
-// 5. Create all topics in one metadata change. This commits the adoption.
+// 5. Create all topics, ACLs, SCRAM credentials and quotas in one metadata change. This commits the adoption.
 // If the command is interrupted before step 5, the next broker startup removes the staged files and any
 // partitions that have no topic.
 // Invariants:
@@ -25,6 +25,7 @@ import {
   writeCheckpoint,
 } from '@moldau/broker/storage';
 import {
+  emptyImage,
   findCollidingTopic,
   type MetadataChange,
   type MetadataImage,
@@ -35,6 +36,7 @@ import {
 import { GROUP_METADATA_TOPIC, INTERNAL_TOPICS } from '@moldau/broker/config';
 import { AdoptError } from './adopt-error.ts';
 import { adoptPartition } from './adopt-partition.ts';
+import { planSecurity, type SecurityCounts, type SecurityPlan } from './adopt-security.ts';
 import {
   planAdoption,
   type AdoptionSelection,
@@ -81,6 +83,7 @@ export interface AdoptReport {
   readonly topics: readonly AdoptedTopic[];
   /** The number of groups with committed offsets. */
   readonly groups: number;
+  readonly security: SecurityCounts;
   /** Warnings for the user, as full sentences. */
   readonly notices: readonly string[];
 }
@@ -185,6 +188,7 @@ class Adoption {
 
   /** Reads and verifies everything without writing. */
   async dryRun(): Promise<AdoptReport> {
+    const security = planSecurity(this.#plan.security, emptyImage());
     this.#totalBytes = await this.#sourceBytes();
     await this.#importTopics(undefined);
     const groups = new CommittedGroups();
@@ -193,7 +197,7 @@ class Adoption {
       for (const { source } of topic.partitions)
         if (source !== undefined) await groups.read(this.#options.disk, source.directory.path);
     }
-    return this.#report(groups.count);
+    return this.#report(groups.count, security);
   }
 
   async run(): Promise<AdoptReport> {
@@ -204,6 +208,7 @@ class Adoption {
     try {
       const { image } = metadata;
       this.#checkTopics(image);
+      const security = planSecurity(this.#plan.security, image);
       await this.#checkSpace();
       const recovered = await recoverStore({
         disk,
@@ -221,11 +226,11 @@ class Adoption {
       }
       await this.#installPartitions(staging, recovered, image);
       await metadata.propose((currentImage) => ({
-        changes: this.#metadataChanges(currentImage),
+        changes: [...this.#metadataChanges(currentImage), ...security.changes],
         response: undefined,
       }));
       await disk.removeTree(staging);
-      return this.#report(groups.count);
+      return this.#report(groups.count, security);
     } catch (error) {
       await disk.removeTree(staging).catch(() => undefined);
       throw error;
@@ -234,8 +239,14 @@ class Adoption {
     }
   }
 
-  #report(groups: number): AdoptReport {
-    return { clusterId: this.#plan.clusterId, topics: this.#topics, groups, notices: this.#notices };
+  #report(groups: number, security: SecurityPlan): AdoptReport {
+    return {
+      clusterId: this.#plan.clusterId,
+      topics: this.#topics,
+      groups,
+      security: security.counts,
+      notices: [...this.#notices, ...security.notices],
+    };
   }
 
   #checkTopics(image: MetadataImage): void {

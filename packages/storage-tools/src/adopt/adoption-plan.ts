@@ -10,6 +10,7 @@
 // are unknown.
 import { BROKER_CONFIG_DEFS, GROUP_METADATA_TOPIC, validateTopicConfigs } from '@moldau/broker/config';
 import { AdoptError } from './adopt-error.ts';
+import { KafkaSecurity } from './adopt-security.ts';
 import type { ClusterMetadata, KafkaTopic } from './kraft-metadata.ts';
 import type { KafkaLogDir, KafkaPartitionDirectory } from './kafka-log-dir.ts';
 
@@ -18,6 +19,8 @@ export interface AdoptionSelection {
   readonly topics: readonly string[] | undefined;
   /** If true, `__consumer_offsets` and `__transaction_state` are skipped. */
   readonly withoutGroups: boolean;
+  /** If true, ACLs, SCRAM credentials and client quotas are skipped. */
+  readonly withoutSecurity: boolean;
   /** If true, a partition that is in none of the directories is created empty. */
   readonly allowMissing: boolean;
   /**
@@ -50,6 +53,7 @@ export interface AdoptionPlan {
   readonly clusterId: string | undefined;
   readonly nextProducerId: number;
   readonly topics: readonly PlannedTopic[];
+  readonly security: KafkaSecurity;
   readonly notices: readonly string[];
 }
 
@@ -77,6 +81,7 @@ export function planAdoption(
     clusterId: [...clusterIds][0],
     nextProducerId: metadata?.nextProducerId ?? 0,
     topics,
+    security: metadata === undefined || selection.withoutSecurity ? new KafkaSecurity() : metadata.security,
     notices: planner.notices,
   };
 }
@@ -280,8 +285,16 @@ class Planner {
       this.notices.push(
         'Topic configs were stored in ZooKeeper and cannot be adopted. Set them again with ' +
           'kafka-configs, starting with retention. Compacted topics stay compacted.',
+        'ACLs, SCRAM users and quotas were stored in ZooKeeper and cannot be adopted. Create them again.',
       );
       return;
+    }
+    const { acls, credentials, quotas } = metadata.security;
+    if (this.#selection.withoutSecurity && acls.size + credentials.size + quotas.size > 0) {
+      this.notices.push(
+        `Not adopted: ${acls.size} ACLs, ${credentials.size} SCRAM credentials and ${quotas.size} quota ` +
+          'entities (--without-security).',
+      );
     }
     // Kafka sets some dynamic configs to their default values. Those configs need no notice.
     const changed = [...metadata.brokerConfigs].filter(
@@ -298,9 +311,6 @@ class Planner {
 }
 
 const RECORD_DESCRIPTIONS: Readonly<Record<string, string>> = {
-  AccessControlEntryRecord: 'ACL',
-  ClientQuotaRecord: 'client quota',
-  UserScramCredentialRecord: 'SCRAM credential',
   DelegationTokenRecord: 'delegation token',
   ConfigRecord: 'group or client metrics config',
 };

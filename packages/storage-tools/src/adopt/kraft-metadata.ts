@@ -1,5 +1,5 @@
-// Reads topics, partitions, configs and producer IDs from a node's copy of the KRaft metadata log. Loads the
-// newest snapshot, then replays the records after it.
+// Reads topics, partitions, configs, producer IDs and security metadata from a node's copy of the KRaft
+// metadata log. Loads the newest snapshot, then replays the records after it.
 //
 //   __cluster_metadata-0/
 //     00000000000000012345-0000000003.checkpoint    a snapshot of all offsets below 12345
@@ -22,6 +22,7 @@ import {
 import { type MetadataRecord, readMetadataRecord } from '@moldau/protocol/records/metadata';
 import type { Disk } from '@moldau/runtime';
 import { AdoptError } from './adopt-error.ts';
+import { KafkaSecurity } from './adopt-security.ts';
 
 interface KafkaPartition {
   readonly replicas: readonly number[];
@@ -49,8 +50,9 @@ export interface ClusterMetadata {
   readonly brokerConfigs: ReadonlyMap<string, string>;
   /** The next unallocated producer ID. It is 0 if Kafka has allocated none. */
   readonly nextProducerId: number;
+  readonly security: KafkaSecurity;
   readonly endOffset: number;
-  /** The number of records of each type that `moldau adopt` does not import, such as ACLs and quotas. */
+  /** The number of records of each type that `moldau adopt` does not import, such as delegation tokens. */
   readonly skippedRecords: ReadonlyMap<string, number>;
 }
 
@@ -69,6 +71,7 @@ const IGNORED_RECORDS: ReadonlySet<string> = new Set([
   'UnfenceBrokerRecord',
   'BrokerRegistrationChangeRecord',
   'RegisterControllerRecord',
+  'UnregisterControllerRecord',
   'NoOpRecord',
   'ZkMigrationStateRecord',
   'ClearElrRecord',
@@ -158,6 +161,7 @@ class MetadataReplay implements ClusterMetadata {
   readonly topicConfigs = new Map<string, Map<string, string>>();
   readonly brokerConfigs = new Map<string, string>();
   readonly skippedRecords = new Map<string, number>();
+  readonly security = new KafkaSecurity();
   nextProducerId = 0;
   endOffset = 0;
   readonly #topicNamesById = new Map<string, string>();
@@ -234,6 +238,13 @@ class MetadataReplay implements ClusterMetadata {
         this.nextProducerId = Math.max(this.nextProducerId, record.message.nextProducerId);
         return;
       case 'FeatureLevelRecord':
+        return;
+      case 'AccessControlEntryRecord':
+      case 'RemoveAccessControlEntryRecord':
+      case 'UserScramCredentialRecord':
+      case 'RemoveUserScramCredentialRecord':
+      case 'ClientQuotaRecord':
+        this.security.apply(record);
         return;
     }
   }
