@@ -4,7 +4,7 @@ import { existsSync, globSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import type { Command, Option } from 'commander';
 
-const EXTERNAL_LINK = /^[a-z][a-z0-9+.-]*:/i;
+export const EXTERNAL_LINK = /^[a-z][a-z0-9+.-]*:/i;
 
 /** Returns each broken link as `page: link: reason`. `pages` are relative to `root`. */
 export function findBrokenLinks(root: string, pages: readonly string[]): string[] {

@@ -1,0 +1,74 @@
+// VitePress's configuration. `npm run docs` writes the pages and settings.json (see tools/site/main.ts).
+import { readFileSync } from 'node:fs';
+import { defineConfig } from 'vitepress';
+
+const { base, output, libraries, sidebar } = JSON.parse(readFileSync('.cache/settings.json', 'utf8'));
+const api = libraries.map((name) => ({ text: `@moldau/${name}`, link: `/api/${name}` }));
+
+export default defineConfig({
+  title: 'Moldau',
+  description: 'A Kafka-compatible event streaming platform in TypeScript',
+  base,
+  srcDir: '.cache/pages',
+  cacheDir: '.cache/vitepress',
+  outDir: output,
+  // Keeps the sidebar out of every page's HTML.
+  metaChunk: true,
+  // The pages use localhost URLs in examples. All links between pages are checked.
+  ignoreDeadLinks: [/^https?:\/\/localhost/],
+  head: [['link', { rel: 'icon', href: 'data:,' }]],
+  // The largest chunk is the search index, which loads on demand.
+  vite: { build: { chunkSizeWarningLimit: 4000 } },
+  markdown: {
+    // The pages are written for GitHub. `<data>` and `{name}` are text, not Vue or attribute syntax.
+    html: false,
+    attrs: { disable: true },
+    anchor: { slugify: toGitHubAnchor },
+    config: (markdown) => markdown.use(fenceIndentedCode).use(escapeVueExpressions).use(linkToStaticFiles),
+  },
+  themeConfig: {
+    nav: [{ text: 'API', items: api }],
+    sidebar: sidebar.toSpliced(-1, 0, { text: 'API reference', collapsed: true, items: api }),
+    outline: [2, 3],
+    search: {
+      provider: 'local',
+      options: { detailedView: true, miniSearch: { searchOptions: { combineWith: 'AND' } } },
+    },
+  },
+});
+
+function toGitHubAnchor(heading) {
+  return heading
+    .toLowerCase()
+    .replaceAll(/[^\p{L}\p{N}\p{M} _-]/gu, '')
+    .replaceAll(' ', '-');
+}
+
+/** VitePress's theme styles only fenced code. Indented code would overflow the page. */
+function fenceIndentedCode({ core }) {
+  core.ruler.push('fence_indented_code', ({ tokens }) => {
+    for (const token of tokens) if (token.type === 'code_block') token.type = 'fence';
+  });
+}
+
+/** Stops Vue from evaluating `{{ ... }}` in text. VitePress does this only for fenced code. */
+function escapeVueExpressions({ renderer: { rules } }) {
+  for (const name of ['text', 'code_inline']) {
+    const render = rules[name];
+    rules[name] = (...args) => render(...args).replaceAll('{{', '&#123;&#123;');
+  }
+}
+
+/** Makes the browser load source files and TypeDoc's pages, which VitePress's router does not know. */
+function linkToStaticFiles({ renderer: { rules } }) {
+  const render = rules.link_open;
+  rules.link_open = (tokens, index, options, env, renderer) => {
+    const token = tokens[index];
+    const href = token.attrGet('href');
+    if (!/^\/api\/reference\/|^\/[^#]*\.(?:txt|svg|png|jpe?g|gif|webp)(?:#|$)/.test(href))
+      return render(tokens, index, options, env, renderer);
+    token.attrSet('href', base + href.slice(1));
+    token.attrSet('target', '_self');
+    return renderer.renderToken(tokens, index, options);
+  };
+}
