@@ -127,6 +127,12 @@ const SUITES: Readonly<Record<string, Suite>> = {
     needs: `Chromium; for --on cluster and --on kafka: ${JAVA}, ${SERVICES}`,
     short: '--on local',
   },
+  migration: {
+    program: 'migration/main.ts',
+    description: 'The migration guide: MirrorMaker 2 moves a live Kafka to Moldau without losing records',
+    needs: JAVA,
+    short: '',
+  },
   fuzz: {
     program: 'fuzz/main.ts',
     description: 'Sends malformed requests to a running broker',

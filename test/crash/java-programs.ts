@@ -3,6 +3,7 @@
 import { existsSync, globSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { cacheDirectory, installOnce, nameForPom } from '../harness/install-cache.ts';
+import type { KafkaInstallation } from '../harness/kafka-process.ts';
 import { requireCommand } from '../harness/missing-tool.ts';
 import { runCommand } from '../harness/run-command.ts';
 
@@ -46,6 +47,11 @@ export class JavaPrograms {
       });
     });
     return new JavaPrograms(java, [target, join(target, '*')].join(delimiter));
+  }
+
+  /** The `java` command and the class path, as KafkaProcess needs them. */
+  get installation(): KafkaInstallation {
+    return { java: this.#java, classPath: this.#classPath };
   }
 
   /**
