@@ -331,6 +331,10 @@ export const COMMANDS: CommandTable = {
       },
     },
   },
+  health: {
+    summary: 'check that a broker is alive or ready, for container health checks',
+    add: async (parent) => (await import('./health.ts')).addHealth(parent),
+  },
   doctor: {
     summary:
       'diagnose broker connections (address, DNS, TLS, authentication, clock, versions) or a stopped ' +

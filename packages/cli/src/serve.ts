@@ -252,7 +252,7 @@ async function serve(commandLine: ServeOptions): Promise<void> {
   let running: RunningBrokers;
   let http: HttpService | undefined;
   try {
-    http = await startHttpService(options, { clock, logger });
+    http = await startHttpService(options, config, { clock, logger });
     running = await startBrokers({
       runtime: {
         clock,

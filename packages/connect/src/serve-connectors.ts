@@ -5,20 +5,19 @@
 //       listen: { host: '127.0.0.1', port: 8083 },
 //     });
 
-import { once } from 'node:events';
-import { createServer } from 'node:http';
-import { createServer as createSecureServer } from 'node:https';
-import type { AddressInfo } from 'node:net';
 import { hostname } from 'node:os';
+import { createSecureContext } from 'node:tls';
 import { connect, type ConnectOptions, type Kafka } from '@moldau/client';
+import { HttpListener } from '@moldau/http';
+import { NodeClock } from '@moldau/runtime/node';
 import { ConfigError, type RawConfig } from './config/parse-config.ts';
-import { limitConnections } from './connection-limit.ts';
 import { type Allowlists, type ConnectorAccess, workerAccess } from './connector-access.ts';
 import type { ConnectorDefinition } from './connector.ts';
 import { type Level, Loggers } from './rest/loggers.ts';
-import { type RestCredentials, RestServer } from './rest/rest-server.ts';
+import { createRestApp, createRestAuthenticator, type RestCredentials } from './rest/rest-app.ts';
 import { createRoutes } from './rest/routes.ts';
-import type { ConnectorLogEvent } from './connector-log.ts';
+import { type ConnectorLogEvent, createConnectorLogger } from './connector-log.ts';
+import { errorMessage } from './sink/retry.ts';
 import { ConnectWorker, type WorkerOptions } from './worker/worker.ts';
 
 export interface ServeOptions {
@@ -92,11 +91,6 @@ export interface ServedConnectors extends AsyncDisposable {
   close(): Promise<void>;
 }
 
-/** Maximum number of connections to the REST API. Each connection can buffer a request of up to 1 MiB. */
-const MAX_CONNECTIONS = 256;
-/** Timeout for receiving a complete request. */
-const REQUEST_TIMEOUT_MS = 30_000;
-const LOOPBACK = /^(?:(?:::ffff:)?127\.|::1$)/;
 const DEFAULT_LISTEN = { host: '127.0.0.1', port: 8083 };
 
 /**
@@ -109,32 +103,22 @@ const DEFAULT_LISTEN = { host: '127.0.0.1', port: 8083 };
 export async function serveConnectors(options: ServeOptions): Promise<ServedConnectors> {
   const protectedPaths = [...(options.protectedPaths ?? []), process.execPath, ...process.argv.slice(1, 2)];
   const access = workerAccess(options.environment ?? process.env, options.allow ?? {}, protectedPaths);
-  const limits = { requestTimeout: REQUEST_TIMEOUT_MS, headersTimeout: REQUEST_TIMEOUT_MS };
-  const { tls, credentials } = options;
-  const server = tls === undefined ? createServer(limits) : createSecureServer({ ...limits, ...tls });
-  limitConnections(server, MAX_CONNECTIONS);
-  let rest: RestServer | undefined;
-  server.on('request', (request, response) => {
-    if (rest === undefined) response.writeHead(503, { 'retry-after': '1' }).end();
-    else void rest.handle(request, response);
-  });
-  const { host, port } = options.listen ?? DEFAULT_LISTEN;
-  server.listen(port, host);
-  await once(server, 'listening');
-  const bound = server.address() as AddressInfo;
-  if (!LOOPBACK.test(bound.address) && credentials === undefined && options.allowAnonymous !== true) {
-    server.close().closeAllConnections();
+  const { credentials } = options;
+  const { host } = options.listen ?? DEFAULT_LISTEN;
+  let isStarted = false;
+  const listener = await listen(options, () => (isStarted ? undefined : 'starting'));
+  if (listener.exposed && credentials === undefined && options.allowAnonymous !== true) {
+    await listener.close();
     throw new ConfigError([
       `The REST API would listen on ${host} without authentication. Set credentials with --rest-credentials-file, ` +
         'or pass --allow-anonymous if something else restricts access to it.',
     ]);
   }
-  const address = `${host.includes(':') ? `[${host}]` : host}:${bound.port}`;
+  const address = `${host.includes(':') ? `[${host}]` : host}:${listener.address.port}`;
   const ownsClient = !('cluster' in options.kafka);
   const kafka = 'cluster' in options.kafka ? options.kafka : connect(options.kafka);
   const close = async (): Promise<void> => {
-    server.close();
-    server.closeAllConnections();
+    await listener.close();
     if (ownsClient) await kafka.close();
   };
   try {
@@ -142,12 +126,12 @@ export async function serveConnectors(options: ServeOptions): Promise<ServedConn
     const advertised = options.advertised ?? address;
     const worker = await ConnectWorker.open(workerOptions(options, kafka, advertised, loggers, access));
     const { clusterId } = await kafka.admin.cluster.describe();
-    rest = new RestServer(worker, createRoutes(worker, loggers, clusterId), {
-      allowedHosts: [host, hostname(), advertised, ...(options.allowedHosts ?? [])],
-      scheme: tls === undefined ? 'http' : 'https',
-      credentials,
-    });
+    const routes = createRoutes(worker, loggers, clusterId);
+    const scheme = listener.tls ? 'https' : 'http';
+    listener.mount('/', async () => createRestApp(worker, routes, { scheme, credentials }));
+    isStarted = true;
     const shutdown = async (): Promise<void> => {
+      listener.drain();
       try {
         await worker.close();
       } finally {
@@ -160,6 +144,23 @@ export async function serveConnectors(options: ServeOptions): Promise<ServedConn
     await close();
     throw error;
   }
+}
+
+function listen(options: ServeOptions, notReadyReason: () => string | undefined): Promise<HttpListener> {
+  const { tls, credentials, advertised, allowedHosts = [], log } = options;
+  const logger = createConnectorLogger('', log);
+  const secureContext = tls && createSecureContext(tls);
+  return HttpListener.listen({
+    address: options.listen ?? DEFAULT_LISTEN,
+    secureContext: secureContext && (() => secureContext),
+    allowedHosts: [hostname(), ...(advertised === undefined ? [] : [advertised]), ...allowedHosts],
+    allowHostFlag: '--allow-host',
+    authenticator: credentials && createRestAuthenticator(credentials),
+    notReadyReason,
+    clock: new NodeClock(),
+    onError: (error) =>
+      logger.error({ event: 'connect.http_failed', reason: errorMessage(error) }, 'http request failed'),
+  });
 }
 
 function workerOptions(

@@ -18,12 +18,20 @@ import type { Address, Clock } from '@moldau/runtime';
 import type { Hono } from 'hono';
 import { type Credentials, parseAuthorization } from './authorization.ts';
 import { findForeignHost, isCrossSitePost } from './browser-guard.ts';
+import { limitConnections } from './connection-limit.ts';
 
-const MAX_CONNECTIONS = 512;
+/** Each connection can buffer one request body. */
+const MAX_CONNECTIONS = 256;
+/**
+ * The limits on authentication attempts in progress, per client address and in total. A failed attempt is
+ * delayed, so the first limit also bounds the rate of password guesses.
+ */
+export const MAX_AUTHENTICATIONS_PER_ADDRESS = 32;
+const MAX_AUTHENTICATIONS = 4096;
 /** How long a client may take for the TLS handshake and the request headers. */
 const HEADERS_TIMEOUT_MS = 10_000;
 /** How long a client may take to send a whole request. The response can take longer. */
-const REQUEST_TIMEOUT_MS = 60_000;
+const REQUEST_TIMEOUT_MS = 30_000;
 /** How often Node.js checks the two timeouts. */
 const TIMEOUT_CHECK_INTERVAL_MS = 5000;
 /** Longer than the 60 seconds after which most load balancers close an idle connection. */
@@ -67,8 +75,8 @@ export interface MountOptions {
 }
 
 export interface Authenticator {
-  /** Returns the values of the WWW-Authenticate header. */
-  challenges(): readonly string[];
+  /** The values of the WWW-Authenticate header. */
+  readonly challenges: readonly string[];
   /**
    * Resolves to the user name, or to undefined if the credentials are wrong.
    *
@@ -121,6 +129,9 @@ export class HttpListener {
   readonly #shutdown = new AbortController();
   /** Ordered by prefix length, longest first. */
   readonly #mounts: Mount[] = [];
+  /** The requests whose credentials are being verified. */
+  readonly #authenticating = new Set<IncomingMessage>();
+  readonly #authenticationsByAddress = new Map<string, number>();
   #address: Address;
 
   private constructor(options: ListenerOptions) {
@@ -139,7 +150,9 @@ export class HttpListener {
         this.#handle(request, response).catch((error: unknown) => this.#sendError(request, response, error));
       },
     );
-    this.#server.maxConnections = MAX_CONNECTIONS;
+    if (options.secureContext !== undefined) terminateTls(this.#server, options.secureContext);
+    // A client without valid credentials must not be able to hold all connections and block the probes.
+    limitConnections(this.#server, MAX_CONNECTIONS, (request) => this.#authenticating.has(request));
     this.#server.on('connection', (socket) => {
       this.#sockets.add(socket);
       socket.once('close', () => this.#sockets.delete(socket));
@@ -270,13 +283,39 @@ export class HttpListener {
       : new HttpError(503, `The server is not ready: ${reason}.`);
   }
 
-  async #authenticate({ headers }: IncomingMessage, clientAddress: string): Promise<string | undefined> {
+  async #authenticate(request: IncomingMessage, clientAddress: string): Promise<string | undefined> {
     const { authenticator } = this.#options;
     if (authenticator === undefined) return undefined;
-    const credentials = parseAuthorization(headers.authorization);
-    const user = credentials && (await authenticator.authenticate(credentials, clientAddress));
+    const credentials = parseAuthorization(request.headers.authorization);
+    const user =
+      credentials &&
+      (await this.#limitAuthentications(request, clientAddress, () =>
+        authenticator.authenticate(credentials, clientAddress),
+      ));
     if (user === undefined) throw new HttpError(401, 'User cannot access the resource.');
     return user;
+  }
+
+  /** @throws HttpError 429 if too many attempts are in progress */
+  async #limitAuthentications<Result>(
+    request: IncomingMessage,
+    address: string,
+    attempt: () => Promise<Result>,
+  ): Promise<Result> {
+    const counts = this.#authenticationsByAddress;
+    const count = counts.get(address) ?? 0;
+    if (count >= MAX_AUTHENTICATIONS_PER_ADDRESS || this.#authenticating.size >= MAX_AUTHENTICATIONS)
+      throw new HttpError(429, 'Too many authentication attempts are in progress. Retry in a moment.');
+    counts.set(address, count + 1);
+    this.#authenticating.add(request);
+    try {
+      return await attempt();
+    } finally {
+      this.#authenticating.delete(request);
+      const remaining = counts.get(address)! - 1;
+      if (remaining === 0) counts.delete(address);
+      else counts.set(address, remaining);
+    }
   }
 
   #checkBrowserRequest({ method, headers }: IncomingMessage, mount: Mount | undefined): void {
@@ -300,12 +339,24 @@ export class HttpListener {
     const message = isExpected ? error.message : 'The request failed. See the log of the server.';
     // If the request body has not been fully received, close the connection instead of waiting for the rest.
     if (!request.complete) response.setHeader('connection', 'close');
-    if (status === 401)
-      response.setHeader('www-authenticate', this.#options.authenticator?.challenges() ?? []);
+    if (status === 401) response.setHeader('www-authenticate', this.#options.authenticator?.challenges ?? []);
+    if (status === 429 || status === 503) response.setHeader('retry-after', '1');
     response.statusCode = status;
     response.setHeader('content-type', 'application/json');
     response.end(JSON.stringify({ error_code: status, message }));
   }
+}
+
+/**
+ * Wraps each accepted connection in TLS before the server parses it. An `https.Server` cannot be used,
+ * because it takes a key and a certificate, while the broker provides a reloadable SecureContext.
+ */
+function terminateTls(server: Server, secureContext: () => SecureContext): void {
+  const { TLSSocket } = process.getBuiltinModule('node:tls');
+  const [parseHttp] = server.listeners('connection') as [(socket: Socket) => void];
+  server.off('connection', parseHttp).on('connection', (socket) => {
+    parseHttp.call(server, new TLSSocket(socket, { isServer: true, secureContext: secureContext() }));
+  });
 }
 
 function loadApp(mount: Mount): Promise<HttpApp> {

@@ -1,2 +1,10 @@
 // The HTTP listener of a Moldau process. Importing this module does not load Hono.
-export { type HttpApp, type HttpEnv, HttpListener, type MountOptions } from './http-listener.ts';
+export { limitConnections } from './connection-limit.ts';
+export {
+  type Authenticator,
+  type HttpApp,
+  type HttpEnv,
+  HttpError,
+  HttpListener,
+  type MountOptions,
+} from './http-listener.ts';

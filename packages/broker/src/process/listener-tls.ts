@@ -10,6 +10,8 @@ import type { TlsConfig } from '../config/tls-config.ts';
 export interface ListenersTls {
   /** The TLS context of each TLS listener, keyed by listener name. */
   readonly byListener: ReadonlyMap<string, ListenerTlsContext>;
+  /** The certificates of each TLS listener, keyed by listener name. */
+  readonly certificates: ReadonlyMap<string, ListenerCertificates>;
   close(): void;
 }
 
@@ -24,7 +26,7 @@ export async function openListenersTls(
   getCurrentConfig: () => BrokerConfig,
   deps: CertificateDeps & { readonly network: Network },
 ): Promise<ListenersTls> {
-  const opened: ListenerCertificates[] = [];
+  const opened = new Map<string, ListenerCertificates>();
   const close = (): void => opened.forEach((certificates) => certificates.close());
   const byListener = new Map<string, ListenerTlsContext>();
   try {
@@ -34,7 +36,7 @@ export async function openListenersTls(
       const config = (): TlsConfig =>
         getCurrentConfig().listeners.find((listener) => listener.name === name)?.tls ?? tls;
       const certificates = await ListenerCertificates.open(name, config, deps);
-      opened.push(certificates);
+      opened.set(name, certificates);
       const listener: ListenerTls = {
         context: () => certificates.context,
         clientAuth: config().clientAuth,
@@ -45,5 +47,5 @@ export async function openListenersTls(
     close();
     throw error;
   }
-  return { byListener, close };
+  return { byListener, certificates: opened, close };
 }

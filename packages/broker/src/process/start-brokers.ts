@@ -50,6 +50,7 @@ import type { openListenersTls } from './listener-tls.ts';
 import { localStorageEngine } from './local-storage.ts';
 import { collectMemoryMetrics, type MemoryUsers } from './memory-metrics.ts';
 import { collectPartitionMetrics } from './partition-metrics.ts';
+import { ProcessHealth } from './process-health.ts';
 import { StepDown } from './step-down.ts';
 import type { OpenStorage, Storage } from './storage.ts';
 
@@ -141,6 +142,8 @@ export interface RunningBrokers {
   readonly metrics: BrokerMetrics;
   /** Lists the groups that this process coordinates, with their lag. */
   readonly consumerLag: ConsumerLagTracker;
+  /** The readiness and the health report of the process. */
+  readonly health: ProcessHealth;
   /**
    * Shuts down gracefully: stops serving, makes appended records durable, closes files and unlocks the data
    * directory.
@@ -230,6 +233,9 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
     const stepDown = new StepDown(brokers, clock, logger);
     cleanup.push(async () => stepDown.close());
     storage.onClusterUnreachable((unreachable) => stepDown.setUnreachable(unreachable));
+    const health = new ProcessHealth(shared, () => stepDown.isSuspended);
+    tls?.certificates.forEach((loaded, name) => health.watchCertificate(name, () => loaded.validUntilMs));
+    metrics.register((out) => health.collect(out));
     // At shutdown, leave the cluster first, so that clients are redirected to the new leaders.
     cleanup.push(() => storage.leave().then(() => partitions.whenIdle()));
     await storage.ready();
@@ -247,6 +253,7 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
       clientMetrics: shared.telemetry.metrics,
       metrics,
       consumerLag: stateMetrics.lag,
+      health,
       stop: () => cleanup.run(),
     };
   });

@@ -28,6 +28,11 @@ export class StepDown {
     this.#logger = logger;
   }
 
+  /** True while the process rejects clients because it was removed from the cluster. */
+  get isSuspended(): boolean {
+    return this.#suspended;
+  }
+
   setUnreachable(unreachable: boolean): void {
     if (unreachable === this.#unreachable) return;
     this.#unreachable = unreachable;

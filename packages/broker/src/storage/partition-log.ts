@@ -295,6 +295,13 @@ export interface LogStore {
    */
   checkHealth?(): Promise<readonly StorageProblem[]>;
   /**
+   * Tests one remote service, without examining stored data. Resolves to the reason if it fails, and never
+   * rejects. The local engine does not implement this method.
+   */
+  probeService?(service: StorageService): Promise<string | undefined>;
+  /** True while appends are rejected because the disk is full. Only the local engine has this property. */
+  readonly isDiskFull?: boolean;
+  /**
    * True while appends arrive faster than they can be stored. Appends are still accepted, but the caller
    * should pause producers.
    */
@@ -318,6 +325,9 @@ export interface SharedLogStore extends LogStore {
   /** Read access to the partitions that other processes lead. */
   readonly followed: FollowedLogs;
 }
+
+/** The remote services of the cluster engine. */
+export type StorageService = 'postgres' | 'object_store';
 
 export interface StorageProblem {
   /** The database, bucket or object that has the problem. Contains no credentials. */

@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { Address } from '@moldau/runtime';
-import type { Command } from 'commander';
+import { type Command, Option } from 'commander';
 import { waitForAbort } from '../command/abort.ts';
 import { clientCommand, commandAction } from '../command/client-command.ts';
 import { usageFailure } from '../command/command-failure.ts';
@@ -31,11 +31,13 @@ interface ServeOptions {
 export function addConnectServe(parent: Command): void {
   clientCommand(parent, 'serve')
     .description('Run a worker until Ctrl-C. Connectors are managed through the Kafka Connect REST API.')
-    .option(
-      '--listen <host:port>',
-      'address of the REST API; a non-loopback address requires --rest-credentials-file or --allow-anonymous',
-      parseAddress,
-      { host: '127.0.0.1', port: 8083 },
+    .addOption(
+      new Option(
+        '--listen <host:port>',
+        'address of the REST API; a non-loopback address requires --rest-credentials-file or --allow-anonymous',
+      )
+        .argParser(parseAddress)
+        .default({ host: '127.0.0.1', port: 8083 }, '127.0.0.1:8083'),
     )
     .option('--rest-cert <file>', 'serve HTTPS with this certificate (PEM)')
     .option('--rest-key <file>', 'private key for --rest-cert (PEM)')

@@ -2,19 +2,25 @@
 //
 // Invariants:
 // - The listener is bound before recovery starts, so that the probes are answered during a long recovery.
+// - If any listener of the broker requires SASL, only the probes and apps with their own authentication are
+//   served without credentials.
 // - Every app is imported lazily, at its first request.
 import type { RunningBrokers } from '@moldau/broker';
+import type { BrokerConfig } from '@moldau/broker/config';
+import type { HttpSecurity } from '@moldau/broker/http-security';
 import type { Logger } from '@moldau/broker/logger';
-import { HttpListener } from '@moldau/http';
+import { type Authenticator, HttpError, HttpListener, type MountOptions } from '@moldau/http';
 import type { Address, Clock } from '@moldau/runtime';
+import { readUrl } from '@moldau/runtime/node/files';
 import { type Command, Option } from 'commander';
 import { collectList, parseAddress } from '../command/option-values.ts';
 import { loadMetricsApp } from './metrics-service.ts';
 import { mountConsole } from './console-service.ts';
+import { addHttpTlsOptions, type HttpTlsOptions, openHttpCertificates } from './http-tls.ts';
 
 const DEFAULT_ADDRESS: Address = { host: '127.0.0.1', port: 9080 };
 
-export interface HttpOptions {
+export interface HttpOptions extends HttpTlsOptions {
   readonly http?: Address | 'off';
   readonly httpAllowHost?: readonly string[];
 }
@@ -35,6 +41,7 @@ export function addHttpOptions(command: Command): void {
         .env('MOLDAU_HTTP_ALLOW_HOST')
         .argParser(collectList),
     );
+  addHttpTlsOptions(command);
 }
 
 export interface HttpService {
@@ -48,20 +55,28 @@ export interface HttpService {
 /**
  * Binds the HTTP listener. Returns undefined for `--http off`.
  *
- * @throws Error if the address cannot be bound
+ * @throws Error if the address cannot be bound or the certificate cannot be loaded
  */
 export async function startHttpService(
   options: HttpOptions,
+  config: BrokerConfig,
   { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
 ): Promise<HttpService | undefined> {
   if (options.http === 'off') return undefined;
   let brokers: RunningBrokers | undefined;
+  let security: HttpSecurity | undefined;
+  const sasl = config.listeners.find((listener) => listener.sasl !== undefined)?.sasl;
+  const securityModule = sasl && (await import('@moldau/broker/http-security'));
+  const currentConfig = (): BrokerConfig => brokers?.brokers[0]?.context.config ?? config;
+  const certificates = await openHttpCertificates(options, currentConfig, { clock, logger });
   const listener = await HttpListener.listen({
     address: options.http ?? DEFAULT_ADDRESS,
     fallBackToFreePort: options.http === undefined,
     allowedHosts: options.httpAllowHost ?? [],
     allowHostFlag: '--http-allow-host',
-    notReadyReason: () => (brokers === undefined ? 'recovering' : undefined),
+    secureContext: certificates && (() => certificates.context),
+    authenticator: sasl && createAuthenticator(sasl.oauth !== undefined, () => security),
+    notReadyReason: () => (brokers === undefined ? 'recovering' : brokers.health.notReadyReason),
     clock,
     onError: (err) => logger.error({ event: 'http.request_failed', err }, 'http request failed'),
   }).catch((error: NodeJS.ErrnoException) => {
@@ -73,10 +88,51 @@ export async function startHttpService(
   return {
     onStarted(running) {
       brokers = running;
+      security = securityModule?.createHttpSecurity(running.brokers[0]!, readUrl);
+      if (certificates !== undefined)
+        running.health.watchCertificate('HTTP', () => certificates.validUntilMs);
+      const monitoring = monitoringOptions(security);
+      listener.mount(
+        '/health',
+        async () => (await import('./health-app.ts')).createHealthApp(running),
+        monitoring,
+      );
       mountConsole(listener, running, logger);
-      listener.mount('/metrics', () => loadMetricsApp(running.metrics, clock), { monitoring: true });
+      listener.mount('/metrics', () => loadMetricsApp(running.metrics, clock), monitoring);
     },
     drain: () => listener.drain(),
-    close: () => listener.close(),
+    async close() {
+      certificates?.close();
+      await listener.close();
+    },
+  };
+}
+
+/** @param security returns undefined until recovery has loaded the users */
+function createAuthenticator(
+  acceptsTokens: boolean,
+  security: () => HttpSecurity | undefined,
+): Authenticator {
+  return {
+    challenges: [
+      'Basic realm="moldau", charset="UTF-8"',
+      ...(acceptsTokens ? ['Bearer realm="moldau"'] : []),
+    ],
+    async authenticate(credentials, address) {
+      const current = security();
+      if (current === undefined) throw new HttpError(503, 'The server is not ready: recovering.');
+      return current.authenticate(credentials, address);
+    },
+  };
+}
+
+/** The mount options of /health and /metrics, which reveal the names of topics and groups. */
+function monitoringOptions(security: HttpSecurity | undefined): MountOptions {
+  return {
+    monitoring: true,
+    authorize: (user, address) =>
+      security?.canDescribeCluster(user, address) === true
+        ? undefined
+        : `The user "${user}" needs the DESCRIBE permission on the cluster.`,
   };
 }

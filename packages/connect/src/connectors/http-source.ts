@@ -5,7 +5,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { AddressInfo } from 'node:net';
 import type { Clock } from '@moldau/runtime';
 import { integer, list, nonEmptyString, optional } from '../config/config-def.ts';
-import { limitConnections } from '../connection-limit.ts';
+import { limitConnections } from '@moldau/http';
 import { ConnectorFailure, defineSource } from '../connector.ts';
 import { parseJsonBytes } from '../data/json.ts';
 import { getField, isPlainObject } from '../data/schema.ts';

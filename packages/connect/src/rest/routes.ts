@@ -16,7 +16,7 @@ import { RestError } from './rest-error.ts';
 
 interface RestRequest {
   /** The values of the path parameters, such as `:name`. */
-  readonly path: readonly string[];
+  readonly params: Readonly<Record<string, string>>;
   readonly query: URLSearchParams;
   /** The parsed JSON body, or undefined if the request has none. */
   readonly body: unknown;
@@ -73,7 +73,7 @@ function readRoutes(worker: ConnectWorker, views: ConnectorViews): readonly Rout
   const getRoute = (path: string, read: (name: string, task: string) => unknown): Route => ({
     method: 'GET',
     path: `/connectors/:name${path}`,
-    handle: ({ path: [name = '', task = ''] }) => ok(read(name, task)),
+    handle: ({ params: { name = '', task = '' } }) => ok(read(name, task)),
   });
   const expansions: Readonly<Record<string, (name: string) => unknown>> = {
     status: (name) => views.status(name),
@@ -102,7 +102,7 @@ function readRoutes(worker: ConnectWorker, views: ConnectorViews): readonly Rout
     {
       method: 'PUT',
       path: '/connectors/:name/topics/reset',
-      handle: async ({ path: [name = ''] }) => {
+      handle: async ({ params: { name = '' } }) => {
         const topicKeys = worker.states.topics(name);
         await worker.writeStates(...[...topicKeys.values()].map((key) => [key, null] as const));
         return ACCEPTED;
@@ -138,7 +138,7 @@ function configRoutes(views: ConnectorViews, changes: ConnectorChanges): readonl
       method: 'PUT',
       path: '/connectors/:name/config',
       leaderOnly: true,
-      handle: async ({ path: [name = ''], body }) => {
+      handle: async ({ params: { name = '' }, body }) => {
         const created = await changes.put(name, parseConfigBody(body), { replace: true });
         return created
           ? { status: 201, body: info(name), location: `/connectors/${encodeURIComponent(name)}` }
@@ -149,7 +149,7 @@ function configRoutes(views: ConnectorViews, changes: ConnectorChanges): readonl
       method: 'PATCH',
       path: '/connectors/:name/config',
       leaderOnly: true,
-      handle: async ({ path: [name = ''], body }) => {
+      handle: async ({ params: { name = '' }, body }) => {
         await changes.patch(name, parseConfigBody(body));
         return ok(info(name));
       },
@@ -158,7 +158,7 @@ function configRoutes(views: ConnectorViews, changes: ConnectorChanges): readonl
       method: 'DELETE',
       path: '/connectors/:name',
       leaderOnly: true,
-      handle: async ({ path: [name = ''] }) => {
+      handle: async ({ params: { name = '' } }) => {
         await changes.remove(name);
         return NO_CONTENT;
       },
@@ -171,7 +171,7 @@ function lifecycleRoutes(views: ConnectorViews, changes: ConnectorChanges): read
     method: 'PUT',
     path: `/connectors/:name/${path}`,
     leaderOnly: true,
-    handle: async ({ path: [name = ''] }) => {
+    handle: async ({ params: { name = '' } }) => {
       await changes.setTargetState(name, target);
       return response;
     },
@@ -184,7 +184,7 @@ function lifecycleRoutes(views: ConnectorViews, changes: ConnectorChanges): read
       method: 'POST',
       path: '/connectors/:name/restart',
       leaderOnly: true,
-      handle: async ({ path: [connector = ''], query }) => {
+      handle: async ({ params: { name: connector = '' }, query }) => {
         const includeTasks = query.get('includeTasks') === 'true';
         const onlyFailed = query.get('onlyFailed') === 'true';
         const request = { connector, includeTasks, onlyFailed };
@@ -198,7 +198,7 @@ function lifecycleRoutes(views: ConnectorViews, changes: ConnectorChanges): read
       method: 'POST',
       path: '/connectors/:name/tasks/:task/restart',
       leaderOnly: true,
-      handle: async ({ path: [connector = '', task = ''] }) => {
+      handle: async ({ params: { name: connector = '', task = '' } }) => {
         await changes.restart({ connector, task: parseTaskId(task), includeTasks: true, onlyFailed: false });
         return NO_CONTENT;
       },
@@ -209,18 +209,18 @@ function lifecycleRoutes(views: ConnectorViews, changes: ConnectorChanges): read
 function offsetRoutes(offsets: ConnectorOffsets): readonly Route[] {
   const path = '/connectors/:name/offsets';
   return [
-    { method: 'GET', path, handle: async ({ path: [name = ''] }) => ok(await offsets.read(name)) },
+    { method: 'GET', path, handle: async ({ params: { name = '' } }) => ok(await offsets.read(name)) },
     {
       method: 'PATCH',
       path,
       leaderOnly: true,
-      handle: async ({ path: [name = ''], body }) => ok(await offsets.alter(name, body)),
+      handle: async ({ params: { name = '' }, body }) => ok(await offsets.alter(name, body)),
     },
     {
       method: 'DELETE',
       path,
       leaderOnly: true,
-      handle: async ({ path: [name = ''] }) => ok(await offsets.reset(name)),
+      handle: async ({ params: { name = '' } }) => ok(await offsets.reset(name)),
     },
   ];
 }
@@ -235,12 +235,12 @@ function pluginRoutes(plugins: ConnectorPlugins): readonly Route[] {
     {
       method: 'GET',
       path: '/connector-plugins/:plugin/config',
-      handle: ({ path: [plugin = ''] }) => ok(plugins.definitions(plugin)),
+      handle: ({ params: { plugin = '' } }) => ok(plugins.definitions(plugin)),
     },
     {
       method: 'PUT',
       path: '/connector-plugins/:plugin/config/validate',
-      handle: async ({ path: [plugin = ''], body }) =>
+      handle: async ({ params: { plugin = '' }, body }) =>
         ok(await plugins.validate(plugin, parseConfigBody(body))),
     },
   ];
@@ -252,7 +252,7 @@ function loggerRoutes(worker: ConnectWorker, loggers: Loggers): readonly Route[]
     {
       method: 'GET',
       path: '/admin/loggers/:logger',
-      handle: ({ path: [logger = ''] }) => {
+      handle: ({ params: { logger = '' } }) => {
         const level = loggers.get(logger);
         if (level === undefined) throw new RestError(404, `Logger ${logger} not found.`);
         return ok(level);
@@ -261,7 +261,7 @@ function loggerRoutes(worker: ConnectWorker, loggers: Loggers): readonly Route[]
     {
       method: 'PUT',
       path: '/admin/loggers/:logger',
-      handle: async ({ path: [logger = ''], query, body }) => {
+      handle: async ({ params: { logger = '' }, query, body }) => {
         const requested = isObject(body) ? body.level : undefined;
         if (typeof requested !== 'string')
           throw new RestError(400, "Desired 'level' parameter was not specified in request.");

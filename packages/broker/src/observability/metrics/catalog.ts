@@ -183,7 +183,19 @@ const CLIENT_METRICS = defineMetrics('Metrics that clients push', {
   ),
 });
 
+const HEALTH_METRICS = defineMetrics('Health', {
+  moldau_health_problem: gauge(
+    ['check'],
+    '1 if the health report has a problem for this check, otherwise 0.',
+  ),
+  moldau_tls_certificate_expiry_timestamp_seconds: gauge(
+    ['listener'],
+    "When a listener's certificate expires, since the Unix epoch.",
+  ),
+});
+
 export const BROKER_METRICS = {
+  ...HEALTH_METRICS,
   ...TOPIC_METRICS,
   ...PARTITION_METRICS,
   ...REQUEST_METRICS,

@@ -80,3 +80,15 @@ test('static passwords reject wrong passwords, unknown users and empty passwords
   ] as const)
     assert.equal(check(user, password), false, `${user} ${password}`);
 });
+
+test("hashes an unknown user's password with the iteration count of a real user", async () => {
+  const image = withPassword(emptyImage(), 'ada', 'pencil');
+  const iterations: number[] = [];
+  const salt = (password: string, salting: Salting): Promise<Buffer> => {
+    iterations.push(salting.iterations);
+    return saltedPassword(password, salting, true);
+  };
+  const verifier = new StoredPasswordVerifier(() => image, salt, new SeededRandom(1));
+  assert.equal(await verifier.check('eve', 'pencil', '192.0.2.1'), false);
+  assert.deepEqual(iterations, [1]);
+});

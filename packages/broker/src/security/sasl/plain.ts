@@ -56,11 +56,16 @@ export function plainExchange(check: CheckPassword): SaslExchange {
 // password, including those already waiting, skip the expensive check.
 //
 // Invariants:
-// - The password of an unknown user is hashed too, so the rejection is not noticeably fast.
+// - The password of an unknown user is hashed with the algorithm and iteration count of a real user, so the
+//   response time does not reveal whether a user exists.
 // - A password change takes effect immediately.
 
 /** The maximum number of waiting password checks per client address. Further attempts fail immediately. */
 const MAX_WAITING = 1000;
+/** An unknown user's password is hashed like that of one of the first `SAMPLED_USERS` real users. */
+const SAMPLED_USERS = 32;
+const SCRAM_MECHANISMS = [ScramMechanism.SCRAM_SHA_256, ScramMechanism.SCRAM_SHA_512];
+/** Used if there are no real users. */
 const UNKNOWN_USER_SALTING: Salting = {
   mechanism: ScramMechanism.SCRAM_SHA_256,
   iterations: 4096,
@@ -88,9 +93,17 @@ export class StoredPasswordVerifier {
    */
   readonly #verified = new WeakMap<ScramCredential, Buffer>();
   readonly #key: Uint8Array;
+  readonly #mechanisms: readonly number[];
   readonly #hashSemaphore = new FairSemaphore(1);
 
-  constructor(image: () => MetadataImage, saltPassword: SaltPassword, random: Random) {
+  /** @param mechanisms the SCRAM mechanisms whose credentials are used, in order of preference */
+  constructor(
+    image: () => MetadataImage,
+    saltPassword: SaltPassword,
+    random: Random,
+    mechanisms: readonly number[] = SCRAM_MECHANISMS,
+  ) {
+    this.#mechanisms = mechanisms;
     this.#image = image;
     this.#key = random.bytes(32);
     this.#saltPassword = saltPassword;
@@ -105,7 +118,7 @@ export class StoredPasswordVerifier {
     if (permit !== undefined) await permit;
     try {
       const credential = this.find(user);
-      return this.#isCached(credential, mac) || (await this.#verify(password, credential, mac));
+      return this.#isCached(credential, mac) || (await this.#verify(user, password, credential, mac));
     } finally {
       this.#hashSemaphore.release();
     }
@@ -114,7 +127,7 @@ export class StoredPasswordVerifier {
   /** The credential that the user's password is checked against. */
   find(user: string): ScramCredential | undefined {
     const { scramCredentials } = this.#image();
-    return [ScramMechanism.SCRAM_SHA_256, ScramMechanism.SCRAM_SHA_512]
+    return this.#mechanisms
       .map((mechanism) => scramCredentials.get(scramKey(user, mechanism)))
       .find((credential) => credential !== undefined);
   }
@@ -124,13 +137,25 @@ export class StoredPasswordVerifier {
     return verified !== undefined && timingSafeEqual(mac, verified);
   }
 
-  async #verify(password: string, credential: ScramCredential | undefined, mac: Buffer): Promise<boolean> {
-    const storedKey = await this.#deriveStoredKey(password, credential);
+  async #verify(
+    user: string,
+    password: string,
+    credential: ScramCredential | undefined,
+    mac: Buffer,
+  ): Promise<boolean> {
+    const storedKey = await this.#deriveStoredKey(password, credential ?? this.#findDecoy(user));
     const matches =
       credential !== undefined &&
       timingSafeEqual(Buffer.from(storedKey, 'base64'), Buffer.from(credential.storedKey, 'base64'));
     if (matches) this.#verified.set(credential, mac);
     return matches;
+  }
+
+  /** Returns the credential of a real user. The same unknown name always selects the same one. */
+  #findDecoy(user: string): ScramCredential | undefined {
+    const samples = this.#image().scramCredentials.values().take(SAMPLED_USERS).toArray();
+    const usable = samples.flatMap((sample) => this.find(sample.user) ?? []);
+    return usable[createHmac('sha256', this.#key).update(user).digest().readUInt32BE() % usable.length];
   }
 
   /** Derives the SCRAM stored key from a password. */

@@ -78,6 +78,11 @@ export class ListenerCertificates {
     return this.#current.context;
   }
 
+  /** When the current certificate expires, in ms since the Unix epoch. */
+  get validUntilMs(): number {
+    return this.#current.validUntilMs;
+  }
+
   close(): void {
     this.#closed = true;
     this.#timer?.cancel();

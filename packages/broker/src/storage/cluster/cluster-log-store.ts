@@ -23,6 +23,7 @@ import {
   type StorageLogger,
   type StorageProblem,
   type StorageMemory,
+  type StorageService,
 } from '../partition-log.ts';
 import { StorageMetrics } from '../storage-metrics.ts';
 import { type Database, DatabaseError } from '../postgres/database.ts';
@@ -387,6 +388,10 @@ export class ClusterLogStore implements SharedLogStore {
 
   async checkHealth(): Promise<readonly StorageProblem[]> {
     return this.#health?.check() ?? [];
+  }
+
+  async probeService(service: StorageService): Promise<string | undefined> {
+    return this.#health?.probe(service);
   }
 
   close(): Promise<void> {

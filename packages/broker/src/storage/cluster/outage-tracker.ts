@@ -8,10 +8,8 @@
 import { backoff, sleep } from '@moldau/primitives';
 import type { Clock, Random } from '@moldau/runtime';
 
-import type { StorageLogger } from '../partition-log.ts';
+import type { StorageLogger, StorageService } from '../partition-log.ts';
 import type { ClusterLogConfig } from './config.ts';
-
-type Service = 'postgres' | 'object_store';
 
 export interface OutageTrackerDeps {
   readonly clock: Clock;
@@ -21,13 +19,13 @@ export interface OutageTrackerDeps {
 }
 
 export class OutageTracker {
-  readonly #service: Service;
+  readonly #service: StorageService;
   readonly #deps: OutageTrackerDeps;
   /** Monotonic time of the first failure since the last success, or undefined if there was none. */
   #firstFailureMs: number | undefined;
   #logged = false;
 
-  constructor(service: Service, deps: OutageTrackerDeps) {
+  constructor(service: StorageService, deps: OutageTrackerDeps) {
     this.#service = service;
     this.#deps = deps;
   }

@@ -1,5 +1,5 @@
-// Exercises the write and read paths of the cluster engine on demand, for `moldau doctor` and
-// `moldau cluster status`.
+// Exercises the write and read paths of the cluster engine on demand, for `moldau doctor`,
+// `moldau cluster status` and the health report.
 //
 //   PostgreSQL       a commit that waits for the synchronous standby, like a produce request's commit
 //   object storage   PUT, GET and DELETE of a small object under `probe/`, except in read-only mode
@@ -10,7 +10,7 @@
 import { ObjectStoreError, type Clock, type ObjectStore, type Random } from '@moldau/runtime';
 
 import type { Database, Statement } from '../postgres/database.ts';
-import type { StorageProblem } from '../partition-log.ts';
+import type { StorageProblem, StorageService } from '../partition-log.ts';
 import { newObjectId, objectKey } from './object-ids.ts';
 import type { OutageTracker } from './outage-tracker.ts';
 import { AWAIT_REPLICATION } from './sequencer/statements.ts';
@@ -60,6 +60,18 @@ export class StorageHealth {
       this.#running = undefined;
     });
     return this.#running;
+  }
+
+  /** Tests one service. Resolves to the reason if it fails. In read-only mode, the bucket is only listed. */
+  async probe(service: StorageService): Promise<string | undefined> {
+    const { database, objects, outages, readOnly } = this.#deps;
+    try {
+      if (service === 'postgres') await this.#track(outages.database, database.query(AWAIT_REPLICATION));
+      else await this.#track(outages.store, readOnly ? objects.list('probe/') : this.#writeAndRead());
+      return undefined;
+    } catch (error) {
+      return (error as Error).message;
+    }
   }
 
   async #check(): Promise<readonly StorageProblem[]> {

@@ -375,6 +375,10 @@ export class LocalLogStore implements LogStore {
     return ids;
   }
 
+  get isDiskFull(): boolean {
+    return this.#diskState.writeError?.code === 'NO_SPACE';
+  }
+
   space(): Promise<{ readonly free: number; readonly total: number }> {
     return this.#options.disk.space(this.#options.directory);
   }

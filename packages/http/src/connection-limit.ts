@@ -9,7 +9,7 @@
 //
 // Invariants:
 // - At most `maxConnections` connections are open.
-// - A request that has fully arrived gets its response.
+// - A request that has fully arrived gets its response, unless `isWaiting` exempts it.
 
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
@@ -20,7 +20,12 @@ interface Connection {
   request?: IncomingMessage | undefined;
 }
 
-export function limitConnections(server: Server, maxConnections: number): void {
+/** @param isWaiting returns true for a fully received request whose connection may be closed anyway */
+export function limitConnections(
+  server: Server,
+  maxConnections: number,
+  isWaiting: (request: IncomingMessage) => boolean = () => false,
+): void {
   // Connections are keyed by remote address and port, not by socket. An HTTPS request has a TLS socket on top
   // of the accepted socket, but both have the same remote address and port.
   const byAddress = new Map<string, Map<number, Connection>>();
@@ -38,7 +43,9 @@ export function limitConnections(server: Server, maxConnections: number): void {
     let victim: { address: string; port: number; socket: Socket; connectionCount: number } | undefined;
     for (const [address, connections] of byAddress) {
       if (victim !== undefined && connections.size <= victim.connectionCount) continue;
-      const waiting = connections.entries().find(([, { request }]) => request?.complete !== true);
+      const waiting = connections
+        .entries()
+        .find(([, { request }]) => request?.complete !== true || isWaiting(request));
       if (waiting !== undefined)
         victim = { address, port: waiting[0], socket: waiting[1].socket, connectionCount: connections.size };
     }

@@ -1,12 +1,13 @@
 import assert from 'node:assert/strict';
 import type { IncomingHttpHeaders } from 'node:http';
 import { test } from 'node:test';
-import { checkBrowserRequest } from './rest-server.ts';
+import { findForeignHost, isCrossSitePost } from './browser-guard.ts';
 
 const accepts = (method: string, headers: IncomingHttpHeaders): boolean =>
-  checkBrowserRequest(method, headers, ['0.0.0.0', 'shop.example:80', 'connect']) === undefined;
+  findForeignHost(headers, ['0.0.0.0', 'shop.example:80', 'connect']) === undefined &&
+  !isCrossSitePost(method, headers);
 
-void test('rejects a Host header that is not a name of the worker', () => {
+void test('rejects a Host header that is not a name of the listener', () => {
   for (const host of ['evil.example:8083', 'localhost.evil.example', '127.evil.example', 'connect.evil'])
     assert(!accepts('GET', { host }), host);
   for (const host of ['127.0.0.1:8083', 'localhost:8083', '[::1]:8083', 'LOCALHOST', 'Shop.example.:443'])

@@ -1,0 +1,164 @@
+// Turns facts about a broker process into a health report. docs/operations/http.md describes the checks.
+//
+// Invariants:
+// - Check IDs are stable, because alerts and dashboards refer to them.
+// - A problem does not affect liveness or readiness. Restarting a broker or removing it from service does not
+//   fix a full disk or an outage of a shared dependency.
+
+export const HEALTH_CHECKS = [
+  'postgres',
+  'object_storage',
+  'lease',
+  'disk_space',
+  'offline_partitions',
+  'certificate',
+] as const;
+
+const DAY_MS = 86_400_000;
+const MIB = 2 ** 20;
+/** Below this much free space, the broker is about to reject appends. */
+const CRITICAL_FREE_BYTES = 64 * MIB;
+/** Free space is low if it is below both this fraction of the disk and LOW_FREE_BYTES. */
+const LOW_FREE_FRACTION = 0.1;
+const LOW_FREE_BYTES = 10_240 * MIB;
+const CERTIFICATE_WARNING_MS = 14 * DAY_MS;
+const MAX_NAMED_PARTITIONS = 5;
+
+export interface CertificateExpiry {
+  readonly listener: string;
+  /** In ms since the Unix epoch. */
+  readonly validUntilMs: number;
+}
+
+export interface HealthFacts {
+  readonly nowMs: number;
+  /** Why the last probe of PostgreSQL failed. Undefined if it succeeded, and for the local engine. */
+  readonly postgresError: string | undefined;
+  /** Why the last probe of object storage failed. Undefined if it succeeded, and for the local engine. */
+  readonly objectStorageError: string | undefined;
+  /** `removed` means that another broker has confirmed that this process is no longer in the cluster. */
+  readonly lease: 'held' | 'expired' | 'removed';
+  /** The disk's size and free space in bytes. Undefined if they are unknown, and for the cluster engine. */
+  readonly disk: { readonly free: number; readonly total: number } | undefined;
+  /** True while appends are rejected because a write found the disk full. */
+  readonly isDiskFull: boolean;
+  /** The partitions that cannot be read or written, as `topic-index`. */
+  readonly offlinePartitions: readonly string[];
+  readonly certificates: readonly CertificateExpiry[];
+}
+
+export interface HealthProblem {
+  readonly id: (typeof HEALTH_CHECKS)[number];
+  /** `critical`: requests fail now, or are about to. `warning`: they will fail unless an operator acts. */
+  readonly severity: 'warning' | 'critical';
+  readonly message: string;
+  /** What an operator should do. */
+  readonly action: string;
+}
+
+export interface HealthReport {
+  /** The highest severity among the problems, or `ok`. */
+  readonly status: 'ok' | HealthProblem['severity'];
+  /** Critical problems come first. */
+  readonly problems: readonly HealthProblem[];
+}
+
+export function assessHealth(facts: HealthFacts): HealthReport {
+  const problems = [
+    checkPostgres(facts),
+    checkObjectStorage(facts),
+    checkLease(facts),
+    checkDisk(facts),
+    checkPartitions(facts),
+    ...facts.certificates.map((certificate) => checkCertificate(certificate, facts.nowMs)),
+  ]
+    .filter((problem) => problem !== undefined)
+    .toSorted((a, b) => Number(a.severity === 'warning') - Number(b.severity === 'warning'));
+  return { status: problems[0]?.severity ?? 'ok', problems };
+}
+
+function checkPostgres({ postgresError }: HealthFacts): HealthProblem | undefined {
+  if (postgresError === undefined) return undefined;
+  return {
+    id: 'postgres',
+    severity: 'critical',
+    message: `Cannot commit to PostgreSQL: ${postgresError}`,
+    action:
+      'Check PostgreSQL, its synchronous standby and the network path. The broker reconnects by itself, ' +
+      'so do not restart it.',
+  };
+}
+
+function checkObjectStorage({ objectStorageError }: HealthFacts): HealthProblem | undefined {
+  if (objectStorageError === undefined) return undefined;
+  return {
+    id: 'object_storage',
+    severity: 'critical',
+    message: `Cannot use object storage: ${objectStorageError}`,
+    action:
+      "Check the object store, the network path and the broker's credentials. The broker retries by itself.",
+  };
+}
+
+function checkLease({ lease }: HealthFacts): HealthProblem | undefined {
+  if (lease === 'held') return undefined;
+  return {
+    id: 'lease',
+    severity: 'critical',
+    message:
+      lease === 'removed'
+        ? 'The lease of this process has expired, and other brokers have taken over its partitions.'
+        : 'The lease of this process has expired, because it could not be renewed in PostgreSQL.',
+    action: 'Restore the connection from this machine to PostgreSQL. The process then rejoins by itself.',
+  };
+}
+
+function checkDisk({ disk, isDiskFull }: HealthFacts): HealthProblem | undefined {
+  const isLow = disk !== undefined && disk.free < Math.min(disk.total * LOW_FREE_FRACTION, LOW_FREE_BYTES);
+  if (!isDiskFull && !isLow) return undefined;
+  const isCritical = isDiskFull || disk === undefined || disk.free < CRITICAL_FREE_BYTES;
+  return {
+    id: 'disk_space',
+    severity: isCritical ? 'critical' : 'warning',
+    message:
+      isDiskFull || disk === undefined
+        ? 'The disk of the data directory is full, so produce requests are rejected.'
+        : `The disk of the data directory has ${toMib(disk.free)} MiB free of ${toMib(disk.total)} MiB.`,
+    action:
+      'Enlarge the volume, lower retention.ms or retention.bytes, or delete topics. Do not delete files in ' +
+      'the data directory.',
+  };
+}
+
+const toMib = (bytes: number): number => Math.floor(bytes / MIB);
+
+function checkPartitions({ offlinePartitions }: HealthFacts): HealthProblem | undefined {
+  if (offlinePartitions.length === 0) return undefined;
+  const unnamed = offlinePartitions.length - MAX_NAMED_PARTITIONS;
+  const names = offlinePartitions.slice(0, MAX_NAMED_PARTITIONS).join(', ');
+  return {
+    id: 'offline_partitions',
+    severity: 'critical',
+    message: `Partitions are offline: ${names}${unnamed > 0 ? ` and ${unnamed} more` : ''}.`,
+    action:
+      'Find the cause in the log. "moldau doctor" diagnoses corrupt files, and "moldau cluster status" shows ' +
+      'stopped brokers.',
+  };
+}
+
+function checkCertificate(
+  { listener, validUntilMs }: CertificateExpiry,
+  nowMs: number,
+): HealthProblem | undefined {
+  if (validUntilMs - nowMs > CERTIFICATE_WARNING_MS) return undefined;
+  const hasExpired = validUntilMs <= nowMs;
+  const time = new Date(validUntilMs).toISOString();
+  return {
+    id: 'certificate',
+    severity: hasExpired ? 'critical' : 'warning',
+    message: `The certificate of the listener ${listener} ${hasExpired ? 'expired' : 'expires'} at ${time}.`,
+    action:
+      'Replace the certificate file, which is reloaded without a restart. With --secure, run ' +
+      '"moldau certificates renew".',
+  };
+}

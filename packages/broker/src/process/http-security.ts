@@ -1,0 +1,35 @@
+// Applies a broker's users, ACLs and certificates to the HTTP listener of `moldau serve`. The module is
+// loaded only if that listener needs authentication or TLS.
+import { AclOperation, CLUSTER_NAME, ResourceType } from '../metadata/image/acl-binding.ts';
+import { HttpAuthenticator } from '../security/sasl/http-authenticator.ts';
+import type { ReadUrl } from '../security/sasl/jwt-validator.ts';
+import type { Broker } from './broker.ts';
+
+export { ListenerCertificates } from '../security/tls/listener-certificates.ts';
+
+export interface HttpSecurity extends Pick<HttpAuthenticator, 'authenticate'> {
+  /** Returns true if the user has the DESCRIBE permission on the cluster. A denial is audited. */
+  canDescribeCluster(user: string, address: string): boolean;
+}
+
+/** Uses the first listener that requires SASL. Returns undefined if there is none. */
+export function createHttpSecurity({ context }: Broker, readUrl: ReadUrl): HttpSecurity | undefined {
+  const sasl = context.config.listeners.find((listener) => listener.sasl !== undefined)?.sasl;
+  if (sasl === undefined) return undefined;
+  const authenticator = new HttpAuthenticator(sasl, {
+    ...context,
+    readUrl,
+    image: () => context.metadata.image,
+    failureDelayMs: () => context.config.connectionFailedAuthenticationDelayMs,
+  });
+  return {
+    authenticate: (credentials, address) => authenticator.authenticate(credentials, address),
+    canDescribeCluster(principal, clientHost) {
+      const client = { principal, clientHost };
+      if (context.access.isAllowed(client, AclOperation.DESCRIBE, ResourceType.CLUSTER, CLUSTER_NAME))
+        return true;
+      context.audit.denied(client, 'describe', `cluster ${CLUSTER_NAME}`);
+      return false;
+    },
+  };
+}

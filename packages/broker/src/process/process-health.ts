@@ -1,0 +1,128 @@
+// Collects the facts for the health report of a broker process, and decides whether the process is ready.
+//
+// Invariant: an outage of PostgreSQL or object storage alone does not make the process unready. The outage
+// might affect every broker, and a load balancer would then remove all of them.
+import type { Clock } from '@moldau/runtime';
+import type { ProcessContext } from '../api/context.ts';
+import { CachedProbe } from '../observability/health/cached-probe.ts';
+import {
+  assessHealth,
+  type CertificateExpiry,
+  HEALTH_CHECKS,
+  type HealthFacts,
+  type HealthReport,
+} from '../observability/health/health-report.ts';
+import type { BrokerCollection } from '../observability/metrics/catalog.ts';
+import type { StorageService } from '../storage/partition-log.ts';
+
+/** How long the result of a probe is reused. Each probe of object storage costs a PUT and a GET. */
+const SERVICE_PROBE_MAX_AGE_MS = 10_000;
+const DISK_PROBE_MAX_AGE_MS = 1000;
+/** Short enough for a metrics scrape. */
+const DEFAULT_MAX_WAIT_MS = 250;
+/** A partition is unopened for a moment after it is created or moved. After this long, it is offline. */
+const OPEN_GRACE_MS = 10_000;
+
+type HealthSources = Pick<ProcessContext, 'clock' | 'metadata' | 'logs' | 'partitions' | 'holdsLease'>;
+
+export class ProcessHealth {
+  readonly #sources: HealthSources;
+  readonly #isRemoved: () => boolean;
+  readonly #postgres: CachedProbe<string | undefined>;
+  readonly #objectStorage: CachedProbe<string | undefined>;
+  readonly #disk: CachedProbe<HealthFacts['disk']>;
+  readonly #certificates = new Map<string, () => number>();
+  /** When each unopened partition was first seen, in monotonic time. */
+  #unopenedSince = new Map<string, number>();
+
+  /** @param isRemoved returns true while the process rejects clients after its removal from the cluster */
+  constructor(sources: HealthSources, isRemoved: () => boolean) {
+    const { clock, logs } = sources;
+    this.#sources = sources;
+    this.#isRemoved = isRemoved;
+    this.#postgres = createServiceProbe(clock, logs, 'postgres');
+    this.#objectStorage = createServiceProbe(clock, logs, 'object_store');
+    this.#disk = new CachedProbe(clock, DISK_PROBE_MAX_AGE_MS, async () => {
+      const space = await logs.space().catch(() => undefined);
+      return space !== undefined && space.total > 0 ? space : undefined;
+    });
+  }
+
+  /** Why clients should not be sent to this process, or undefined if it is ready. */
+  get notReadyReason(): string | undefined {
+    return this.#isRemoved() ? 'removed from the cluster' : undefined;
+  }
+
+  get #expiries(): CertificateExpiry[] {
+    return [...this.#certificates].map(([listener, validUntil]) => ({
+      listener,
+      validUntilMs: validUntil(),
+    }));
+  }
+
+  /** Includes a listener's certificate in the report. */
+  watchCertificate(listener: string, validUntilMs: () => number): void {
+    this.#certificates.set(listener, validUntilMs);
+  }
+
+  /**
+   * Returns the current problems. Never rejects.
+   *
+   * @param maxWaitMs how long to wait for the probes of PostgreSQL, object storage and the disk. A probe that
+   *   takes longer keeps its previous result. Default: 250.
+   */
+  async report(maxWaitMs = DEFAULT_MAX_WAIT_MS): Promise<HealthReport> {
+    const { clock, logs, holdsLease } = this.#sources;
+    const [postgresError, objectStorageError, disk] = await Promise.all([
+      this.#postgres.get(maxWaitMs),
+      this.#objectStorage.get(maxWaitMs),
+      this.#disk.get(maxWaitMs),
+    ]);
+    const lease = holdsLease() ? 'held' : 'expired';
+    return assessHealth({
+      nowMs: clock.now(),
+      postgresError,
+      objectStorageError,
+      lease: this.#isRemoved() ? 'removed' : lease,
+      disk,
+      isDiskFull: logs.isDiskFull === true,
+      offlinePartitions: this.#findOfflinePartitions(),
+      certificates: this.#expiries,
+    });
+  }
+
+  /** Exports the report as metrics. */
+  async collect(out: Pick<BrokerCollection, 'set'>): Promise<void> {
+    const { problems } = await this.report();
+    for (const check of HEALTH_CHECKS)
+      out.set('moldau_health_problem', Number(problems.some(({ id }) => id === check)), check);
+    for (const { listener, validUntilMs } of this.#expiries)
+      out.set('moldau_tls_certificate_expiry_timestamp_seconds', validUntilMs / 1000, listener);
+  }
+
+  /** Lists the cluster's leaderless partitions, and the corrupt or unopened partitions of this process. */
+  #findOfflinePartitions(): string[] {
+    const { clock, metadata, partitions } = this.#sources;
+    const nowMs = clock.monotonic();
+    const previous = this.#unopenedSince;
+    this.#unopenedSince = new Map(partitions.unopened().map((name) => [name, previous.get(name) ?? nowMs]));
+    const offline: string[] = [];
+    for (const [name, sinceMs] of this.#unopenedSince)
+      if (nowMs - sinceMs >= OPEN_GRACE_MS) offline.push(name);
+    for (const [name, topic] of metadata.image.topics) {
+      topic.partitions.forEach(({ leader }, index) => {
+        if (leader < 0 || partitions.get(topic.id, index)?.log.offlineError !== undefined)
+          offline.push(`${name}-${index}`);
+      });
+    }
+    return offline;
+  }
+}
+
+function createServiceProbe(
+  clock: Clock,
+  logs: HealthSources['logs'],
+  service: StorageService,
+): CachedProbe<string | undefined> {
+  return new CachedProbe(clock, SERVICE_PROBE_MAX_AGE_MS, async () => logs.probeService?.(service));
+}

@@ -1,0 +1,111 @@
+// Tests the HTTP listener of `moldau serve`, and `moldau health`, as processes.
+import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { once } from 'node:events';
+import { readFileSync, writeFileSync } from 'node:fs';
+import type { IncomingMessage } from 'node:http';
+import { get } from 'node:https';
+import { type AddressInfo, createServer } from 'node:net';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { test } from 'node:test';
+import { fileURLToPath } from 'node:url';
+import { createCa, issueCertificate } from '@moldau/broker/certificates';
+import { connect } from '@moldau/client';
+import { waitUntil } from '@moldau/runtime/test-support';
+import { createTempDirectory, ServeProcess } from '../../test-support/serve-process.ts';
+
+const MAIN = fileURLToPath(new URL('../main.ts', import.meta.url));
+const FREE_PORTS = ['--listen', '127.0.0.1:0', '--http', '127.0.0.1:0'];
+
+async function findUrl(broker: ServeProcess): Promise<string> {
+  return (await waitForOutput(broker, /"url":"([^"]+)"/))[1]!;
+}
+
+async function waitForOutput(broker: ServeProcess, pattern: RegExp): Promise<RegExpExecArray> {
+  return waitUntil(() => pattern.exec(broker.output) ?? undefined, {
+    timeoutMs: 60_000,
+    message: () => broker.output,
+  });
+}
+
+/** Runs `moldau health`. Resolves to its exit code and output. */
+function runHealth(args: readonly string[], env: Record<string, string> = {}): Promise<string> {
+  return new Promise((resolve) => {
+    execFile(process.execPath, [MAIN, 'health', ...args], { env }, (error, stdout, stderr) =>
+      resolve(`${error?.code ?? 0} ${stdout}${stderr}`.trim()),
+    );
+  });
+}
+
+async function getSecure(url: string, ca: string, auth = ''): Promise<[number | undefined, string]> {
+  const [response] = (await once(get(url, { ca, auth, agent: false }), 'response')) as [IncomingMessage];
+  return [response.statusCode, await text(response)];
+}
+
+test('is alive but not ready while it waits for PostgreSQL, and rejects a port in use', async (t) => {
+  const postgres = createServer((socket) => socket.destroy()).listen(0, '127.0.0.1');
+  await once(postgres, 'listening');
+  t.after(() => postgres.close());
+  const taken = `127.0.0.1:${(postgres.address() as AddressInfo).port}`;
+  const flags = ['--cluster', `postgres://me@${taken}/data`, '--bucket', 's3://records', ...FREE_PORTS];
+  const url = await findUrl(new ServeProcess(t, createTempDirectory(t), ...flags));
+  assert.equal(await runHealth([url]), '0 ok');
+  assert.match(await runHealth(['--ready', url]), /^1 .*recovering \(HTTP 503\)$/);
+  const second = new ServeProcess(t, createTempDirectory(t), '--http', taken);
+  await waitForOutput(second, /EADDRINUSE.*--http/);
+});
+
+test('requires TLS, a password and DESCRIBE on the cluster under --secure', async (t) => {
+  const data = createTempDirectory(t);
+  const broker = new ServeProcess(t, data, '--secure', ...FREE_PORTS);
+  const url = await findUrl(broker);
+  const [, address] = await waitForOutput(broker, /READY (\S+)/);
+  const [ca = '', password = ''] = ['ca.pem', 'admin.password'].map((file) =>
+    readFileSync(join(data, 'security', file), 'utf8').trim(),
+  );
+  assert.equal(await runHealth(['--ready'], { MOLDAU_HTTP: `0.0.0.0:${new URL(url).port}` }), '0 ok');
+  const statuses = (auth: string): Promise<unknown[]> =>
+    Promise.all(['/health'].map(async (path) => (await getSecure(`${url}${path}`, ca, auth))[0]));
+  assert.deepEqual(await statuses(''), [401]);
+  assert.deepEqual(await statuses('admin:wrong'), [401]);
+  await waitForOutput(broker, /"audit":"authentication.failed".*"what":"listener HTTP"/);
+
+  const sasl = { mechanism: 'SCRAM-SHA-512', username: 'admin', password } as const;
+  await using kafka = connect({ brokers: [address!], tls: { ca }, sasl });
+  await kafka.admin.users.set({ user: 'prometheus', password: 'pencil', mechanism: 'SCRAM-SHA-512' });
+  assert.deepEqual(await statuses('prometheus:pencil'), [403]);
+  await kafka.admin.acls.create({
+    resourceType: 'cluster',
+    resourceName: 'kafka-cluster',
+    principal: 'User:prometheus',
+    operation: 'describe',
+    permission: 'allow',
+  });
+  assert.deepEqual(await statuses('prometheus:pencil'), [200]);
+});
+
+test('serves HTTPS with the certificate flags, and reports that the certificate expires soon', async (t) => {
+  const data = createTempDirectory(t);
+  const ca = createCa({ name: 'ca', nowMs: Date.now(), days: 1 });
+  const issued = issueCertificate(ca, { name: 'http', hosts: ['127.0.0.1'], nowMs: Date.now(), days: 1 });
+  const [cert, key] = [join(data, 'tls.crt'), join(data, 'tls.key')];
+  writeFileSync(cert, issued.certificate);
+  writeFileSync(key, issued.key);
+  const broker = new ServeProcess(
+    t,
+    join(data, 'data'),
+    '--http-tls-cert',
+    cert,
+    '--http-tls-key',
+    key,
+    ...FREE_PORTS,
+  );
+  await waitForOutput(broker, /READY/);
+  const [status, body] = await getSecure(`${await findUrl(broker)}/health`, ca.certificate);
+  assert.equal(status, 200);
+  assert.match(
+    body,
+    /"id":"certificate","severity":"warning","message":"The certificate of the listener HTTP/,
+  );
+});

@@ -1,0 +1,71 @@
+// Chooses and loads the certificate of the HTTP listener: the files from --http-tls-cert and --http-tls-key,
+// or else the certificate of the broker's first listener.
+//
+// Invariant: a renewed certificate is used without a restart.
+import { resolve } from 'node:path';
+import { type BrokerConfig, parseBrokerConfig } from '@moldau/broker/config';
+import type { ListenerCertificates } from '@moldau/broker/http-security';
+import type { Logger } from '@moldau/broker/logger';
+import type { Clock } from '@moldau/runtime';
+import { NodeDisk } from '@moldau/runtime/node/files';
+import { type Command, Option } from 'commander';
+
+export interface HttpTlsOptions {
+  readonly httpTls: 'auto' | 'off';
+  readonly httpTlsCert?: string;
+  readonly httpTlsKey?: string;
+}
+
+export function addHttpTlsOptions(command: Command): void {
+  command
+    .addOption(
+      new Option('--http-tls <mode>', "auto: serve HTTPS if the broker's first listener uses TLS")
+        .choices(['auto', 'off'])
+        .default('auto')
+        .env('MOLDAU_HTTP_TLS'),
+    )
+    .addOption(
+      new Option('--http-tls-cert <file>', 'serve HTTPS with this certificate chain (PEM)').env(
+        'MOLDAU_HTTP_TLS_CERT',
+      ),
+    )
+    .addOption(
+      new Option('--http-tls-key <file>', 'private key for --http-tls-cert (PEM)').env('MOLDAU_HTTP_TLS_KEY'),
+    );
+}
+
+/**
+ * Returns undefined if the listener does not use TLS.
+ *
+ * @param brokerConfig returns the current config, so that a dynamic change of the keystore is followed too
+ * @throws Error if the flags conflict, or if the certificate cannot be loaded
+ */
+export async function openHttpCertificates(
+  options: HttpTlsOptions,
+  brokerConfig: () => BrokerConfig,
+  deps: { readonly clock: Clock; readonly logger: Logger },
+): Promise<ListenerCertificates | undefined> {
+  const flagConfig = toFlagConfig(options);
+  const currentTls = () => (flagConfig ?? brokerConfig()).listeners[0]?.tls;
+  const initialTls = currentTls();
+  if (options.httpTls === 'off' || initialTls === undefined) return undefined;
+  const { ListenerCertificates } = await import('@moldau/broker/http-security');
+  return ListenerCertificates.open('HTTP', () => currentTls() ?? initialTls, {
+    ...deps,
+    disk: new NodeDisk(),
+  });
+}
+
+/** Expresses the certificate flags as the config of a TLS listener, which provides the other TLS defaults. */
+function toFlagConfig({ httpTls, httpTlsCert, httpTlsKey }: HttpTlsOptions): BrokerConfig | undefined {
+  if (httpTlsCert === undefined && httpTlsKey === undefined) return undefined;
+  if (httpTlsCert === undefined || httpTlsKey === undefined)
+    throw new Error('--http-tls-cert and --http-tls-key must be used together.');
+  if (httpTls === 'off') throw new Error('--http-tls-cert cannot be used with --http-tls off.');
+  const entries = [
+    'listeners=SSL://:0',
+    `ssl.keystore.location=${resolve(httpTlsCert)}`,
+    `moldau.ssl.keystore.key.location=${resolve(httpTlsKey)}`,
+  ];
+  return parseBrokerConfig('', entries, {}).config;
+}

@@ -1,0 +1,172 @@
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { type IncomingHttpHeaders, type IncomingMessage, request, type RequestOptions } from 'node:http';
+import { text } from 'node:stream/consumers';
+import { test, type TestContext } from 'node:test';
+import { NodeClock } from '@moldau/runtime/node';
+import { Hono } from 'hono';
+import { streamSSE } from 'hono/streaming';
+import {
+  type Authenticator,
+  type HttpApp,
+  type HttpEnv,
+  HttpListener,
+  type ListenerOptions,
+  MAX_AUTHENTICATIONS_PER_ADDRESS,
+} from './http-listener.ts';
+
+async function listen(t: TestContext, options: Partial<ListenerOptions> = {}): Promise<HttpListener> {
+  const listener = await HttpListener.listen({
+    address: { host: '127.0.0.1', port: 0 },
+    allowedHosts: ['kafka.example'],
+    allowHostFlag: '--allow-host',
+    notReadyReason: () => undefined,
+    clock: new NodeClock(),
+    onError: () => {},
+    ...options,
+  });
+  t.after(() => listener.close());
+  return listener;
+}
+
+/** Uses node:http, because fetch() normalizes the path and does not send a custom Host header. */
+async function send(
+  { url }: HttpListener,
+  path: string,
+  options: RequestOptions = {},
+  body?: string,
+): Promise<{ status: number | undefined; body: string; headers: IncomingHttpHeaders }> {
+  const sent = request(url, { path, agent: false, ...options }).end(body);
+  const [response] = (await once(sent, 'response')) as [IncomingMessage];
+  return { status: response.statusCode, body: await text(response), headers: response.headers };
+}
+
+/** An app that responds with its name, the user and the request body. */
+const echo = (name: string) => async (): Promise<HttpApp> =>
+  new Hono<HttpEnv>().all('*', async (c) => c.text([name, c.env.user, await c.req.text()].join(' ').trim()));
+
+const authenticator: Authenticator = {
+  challenges: ['Basic realm="test"'],
+  authenticate: async (given) =>
+    given.scheme === 'basic' && given.password === 'a:b' ? given.user : undefined,
+};
+
+test('is alive but not ready while recovering and while draining', async (t) => {
+  let reason: string | undefined = 'recovering';
+  const listener = await listen(t, { notReadyReason: () => reason });
+  const statuses = (): Promise<unknown[]> =>
+    Promise.all(
+      ['/healthz', '/readyz?verbose', '/other'].map(async (path) => (await send(listener, path)).status),
+    );
+  assert.deepEqual(await statuses(), [200, 503, 503]);
+  reason = undefined;
+  assert.deepEqual(await statuses(), [200, 200, 404]);
+  listener.drain();
+  assert.deepEqual(await statuses(), [200, 503, 503]);
+  assert.equal((await send(listener, '/readyz')).body, 'draining\n');
+});
+
+test('binds a free port instead of a port in use only if that is requested', async (t) => {
+  const { address } = await listen(t);
+  await assert.rejects(listen(t, { address }), { code: 'EADDRINUSE' });
+  assert.notEqual((await listen(t, { address, fallBackToFreePort: true })).address.port, address.port);
+});
+
+test('routes to the longest prefix that ends at a path segment', async (t) => {
+  const listener = await listen(t);
+  listener.mount('/', echo('root'));
+  listener.mount('/metrics', echo('metrics'));
+  const bodies = ['/metrics', '/metrics/a', '/metricsa', '/'].map(
+    async (path) => (await send(listener, path)).body,
+  );
+  assert.deepEqual(await Promise.all(bodies), ['metrics', 'metrics', 'root', 'root']);
+});
+
+test('loads an app at its first request, and again only after a failure', async (t) => {
+  const errors: unknown[] = [];
+  const listener = await listen(t, { onError: (error) => errors.push(error) });
+  let loads = 0;
+  listener.mount('/', () => (++loads === 1 ? Promise.reject(new Error('secret')) : echo('app')()));
+  await send(listener, '/healthz');
+  assert.equal(loads, 0);
+  const failed = await send(listener, '/');
+  assert.deepEqual([failed.status, failed.body.includes('secret'), errors.length], [500, false, 1]);
+  for (let i = 0; i < 2; i++) assert.equal((await send(listener, '/')).body, 'app');
+  assert.equal(loads, 2);
+});
+
+test('requires credentials except for the probes and apps with their own authentication', async (t) => {
+  const listener = await listen(t, { authenticator });
+  listener.mount('/login', echo('login'), { ownAuthentication: true });
+  listener.mount('/admin', echo('admin'), { authorize: (user) => (user === 'ada' ? undefined : 'denied') });
+  for (const path of ['/healthz', '/readyz', '/login'])
+    assert.equal((await send(listener, path)).status, 200);
+  for (const path of ['/admin', '/unknown', '/login/../admin', '/login/%2e%2e/admin', 'http://a/admin'])
+    assert.equal((await send(listener, path)).status, 401, path);
+  const wrong = await send(listener, '/admin', { auth: 'ada:b' });
+  assert.deepEqual([wrong.status, wrong.headers['www-authenticate']], [401, 'Basic realm="test"']);
+  assert.equal((await send(listener, '/admin', { auth: 'bob:a:b' })).status, 403);
+  assert.equal((await send(listener, '/admin', { auth: 'ada:a:b' })).body, 'admin ada');
+});
+
+test('limits the authentication attempts in progress from one address', async (t) => {
+  const verdict = Promise.withResolvers<undefined>();
+  const listener = await listen(t, {
+    authenticator: { challenges: [], authenticate: () => verdict.promise },
+  });
+  const attempt = async (): Promise<unknown> => (await send(listener, '/', { auth: 'a:b' })).status;
+  const attempts = Array.from({ length: MAX_AUTHENTICATIONS_PER_ADDRESS + 1 }, attempt);
+  assert.equal(await Promise.race(attempts), 429);
+  verdict.resolve(undefined);
+  assert.equal((await Promise.all(attempts)).filter((status) => status === 429).length, 1);
+  assert.equal(await attempt(), 401);
+});
+
+test('accepts a foreign Host header only for probes, and for monitoring on an exposed listener', async (t) => {
+  for (const [host, expected] of [
+    ['127.0.0.1', [200, 403, 403]],
+    ['0.0.0.0', [200, 200, 403]],
+  ] as const) {
+    const listener = await listen(t, { address: { host, port: 0 } });
+    listener.mount('/', echo('root'));
+    listener.mount('/metrics', echo('metrics'), { monitoring: true });
+    const statuses = ['/readyz', '/metrics', '/'].map(
+      async (path) => (await send(listener, path, { headers: { host: 'kafka.svc:9080' } })).status,
+    );
+    assert.deepEqual(await Promise.all(statuses), expected);
+    assert.equal((await send(listener, '/', { headers: { host: 'kafka.example' } })).status, 200);
+  }
+});
+
+test('limits the size of a body with and without a declared length', async (t) => {
+  const listener = await listen(t);
+  listener.mount('/', echo('app'), { maxBodyBytes: 4 });
+  for (const headers of [{}, { 'transfer-encoding': 'chunked' }]) {
+    assert.equal((await send(listener, '/', { method: 'POST', headers }, '1234')).body, 'app  1234');
+    assert.equal((await send(listener, '/', { method: 'POST', headers }, '12345')).status, 413);
+  }
+});
+
+test('streams a response until shutdown', async (t) => {
+  const listener = await listen(t);
+  listener.mount('/', async () =>
+    new Hono<HttpEnv>().get('/', (c) =>
+      streamSSE(c, async (stream) => {
+        await stream.writeSSE({ data: `${c.env.clientAddress} ${c.env.tls} ${c.env.exposed}` });
+        await once(c.env.shutdown, 'abort');
+      }),
+    ),
+  );
+  const reader = (await fetch(listener.url)).body!.getReader();
+  assert.equal(Buffer.from((await reader.read()).value!).toString(), 'data: 127.0.0.1 false false\n\n');
+  listener.drain();
+  assert.equal((await reader.read()).done, true);
+});
+
+test('closes the connection of a response that does not end at shutdown', async (t) => {
+  const listener = await listen(t, { clock: { setTimer: (_ms, fire) => new NodeClock().setTimer(0, fire) } });
+  listener.mount('/', async () => new Hono<HttpEnv>().get('/', (c) => c.body(new ReadableStream())));
+  const reading = assert.rejects((await fetch(listener.url)).text());
+  await listener.close();
+  await reading;
+});
