@@ -33,6 +33,8 @@ export interface ConnectorStatus {
   readonly records: number;
   /** Number of records that a sink skipped because they were rejected. */
   readonly skipped: number;
+  /** Number of skipped records that were written to the dead-letter topic. */
+  readonly deadLetters: number;
   /** Estimated number of records in a sink's topics that are not yet durable in the destination. */
   readonly lag: number;
   /** The address that a source listens on, if any. */
@@ -155,6 +157,7 @@ async function openSink(
         ...(lastError === undefined ? {} : { lastError }),
         records: sum((task) => task.counts.records),
         skipped: sum((task) => task.counts.skipped),
+        deadLetters: sum((task) => task.counts.deadLetters),
         lag: sum((task) => task.lag),
       };
     },
@@ -227,6 +230,7 @@ async function openSource(
       ...(failure === undefined ? {} : { lastError: failure }),
       records,
       skipped: 0,
+      deadLetters: 0,
       lag: 0,
       ...(source.address === undefined ? {} : { address: source.address }),
     }),

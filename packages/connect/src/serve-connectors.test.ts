@@ -127,6 +127,48 @@ void test('workers share the tasks, and the tasks of a dead worker are reassigne
   await one.close().catch(() => {});
 });
 
+void test('answers the probes, and exports the state and counts of its tasks', async () => {
+  await using broker = await startBroker({ topics: { clicks: 2 } });
+  await using worker = await startWorker(broker, new Map(), 'one');
+  const get = async (path: string): Promise<string> => (await fetch(`http://${worker.address}${path}`)).text();
+  const waitForSeries = async (...expected: readonly string[]): Promise<void> => {
+    let text = '';
+    const hasAll = async (): Promise<boolean> => {
+      text = await get('/metrics');
+      return expected.every((line) => text.includes(`\n${line}\n`));
+    };
+    await waitUntil(hasAll, { timeoutMs: 30_000, intervalMs: 50, message: () => text });
+  };
+  assert.deepEqual([await get('/healthz'), await get('/readyz')], ['ok\n', 'ok\n']);
+  await send(broker, 1, NaN);
+  const tolerance = { 'errors.tolerance': 'all', 'errors.deadletterqueue.topic.name': 'rejected' };
+  await request(worker, 'PUT /connectors/shop/config', { ...SINK_CONFIG, ...tolerance, 'tasks.max': 1 });
+  await request(worker, 'PUT /connectors/bad/config', { ...SINK_CONFIG, fails: 'no' });
+  await request(worker, 'PUT /connectors/clock/config', { 'connector.class': 'ticks', topic: 'ticks' });
+  await waitForSeries(
+    'kafka_connect_worker_connector_count 3',
+    'kafka_connect_worker_connector_failed_task_count{connector="bad"} 2',
+    'kafka_connect_connector_status{connector="shop",task="0",status="running"} 1',
+    'kafka_connect_sink_task_sink_record_read_total{connector="shop",task="0"} 2',
+    'kafka_connect_task_error_deadletterqueue_produce_requests{connector="shop",task="0"} 1',
+    'kafka_connect_source_task_source_record_write_total{connector="clock",task="0"} 1',
+    'moldau_connect_sink_lag_records{connector="shop",task="0"} 0',
+  );
+  await request(worker, 'PUT /connectors/shop/pause');
+  await waitForSeries('kafka_connect_connector_status{connector="shop",task="0",status="paused"} 1');
+});
+
+void test('decodes a connector name once, and ignores repeated and trailing slashes', async () => {
+  await using broker = await startBroker();
+  await using worker = await startWorker(broker, new Map(), 'one');
+  assert.deepEqual((await request(worker, 'GET /connectors/a%2Fb%2520c')).body, {
+    error_code: 404,
+    message: 'Connector a/b%20c not found',
+  });
+  for (const [call, status] of [['GET //connectors/', 200], ['HEAD /connectors', 200], ['PUT /connectors', 405], ['PUT /connectors/%E0/config', 404]] as const)
+    assert.equal((await request(worker, call)).status, status, call);
+});
+
 void test('lists and describes converters, transforms and predicates if connectorsOnly=false', async () => {
   await using broker = await startBroker();
   await using one = await startWorker(broker, new Map(), 'one');

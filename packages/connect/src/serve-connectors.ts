@@ -8,8 +8,11 @@
 import { hostname } from 'node:os';
 import { createSecureContext } from 'node:tls';
 import { connect, type ConnectOptions, type Kafka } from '@moldau/client';
-import { HttpListener } from '@moldau/http';
+import { type HttpEnv, HttpListener } from '@moldau/http';
+import { MetricRegistry } from '@moldau/metrics';
+import { monitorProcess } from '@moldau/metrics/process';
 import { NodeClock } from '@moldau/runtime/node';
+import { Hono } from 'hono';
 import { ConfigError, type RawConfig } from './config/parse-config.ts';
 import { type Allowlists, type ConnectorAccess, workerAccess } from './connector-access.ts';
 import type { ConnectorDefinition } from './connector.ts';
@@ -18,6 +21,7 @@ import { createRestApp, createRestAuthenticator, type RestCredentials } from './
 import { createRoutes } from './rest/routes.ts';
 import { type ConnectorLogEvent, createConnectorLogger } from './connector-log.ts';
 import { errorMessage } from './sink/retry.ts';
+import { collectWorkerMetrics, CONNECT_METRICS } from './worker/worker-metrics.ts';
 import { ConnectWorker, type WorkerOptions } from './worker/worker.ts';
 
 export interface ServeOptions {
@@ -75,6 +79,8 @@ export interface ServeOptions {
   readonly converters?: RawConfig;
   /** The variables for `${env:NAME}` placeholders. Default: `process.env`. */
   readonly environment?: Readonly<Record<string, string | undefined>>;
+  /** The `version` label of the metric `moldau_build_info`. Default: `unknown`. */
+  readonly version?: string;
   /** Receives log events. `connector` is empty for events about the worker itself. */
   readonly log?: (event: ConnectorLogEvent) => void;
 }
@@ -91,6 +97,8 @@ export interface ServedConnectors extends AsyncDisposable {
   close(): Promise<void>;
 }
 
+/** Enough for 10,000 tasks. */
+const MAX_METRIC_SERIES = 150_000;
 const DEFAULT_LISTEN = { host: '127.0.0.1', port: 8083 };
 
 /**
@@ -129,9 +137,11 @@ export async function serveConnectors(options: ServeOptions): Promise<ServedConn
     const routes = createRoutes(worker, loggers, clusterId);
     const scheme = listener.tls ? 'https' : 'http';
     listener.mount('/', async () => createRestApp(worker, routes, { scheme, credentials }));
+    const stopMetrics = mountMetrics(listener, worker, options);
     isStarted = true;
     const shutdown = async (): Promise<void> => {
       listener.drain();
+      stopMetrics();
       try {
         await worker.close();
       } finally {
@@ -161,6 +171,26 @@ function listen(options: ServeOptions, notReadyReason: () => string | undefined)
     onError: (error) =>
       logger.error({ event: 'connect.http_failed', reason: errorMessage(error) }, 'http request failed'),
   });
+}
+
+/** Serves /metrics. Returns a function that stops sampling the event loop. */
+function mountMetrics(listener: HttpListener, worker: ConnectWorker, { version = 'unknown', log }: ServeOptions): () => void {
+  const clock = new NodeClock();
+  const logger = createConnectorLogger('', log);
+  const registry = new MetricRegistry(CONNECT_METRICS, {
+    clock,
+    maxSeries: () => MAX_METRIC_SERIES,
+    onError: (error) => logger.error({ event: 'connect.http_failed', reason: errorMessage(error) }, 'http request failed'),
+  });
+  registry.register((out) => collectWorkerMetrics(worker.assignedTasks, out));
+  const eventLoop = monitorProcess(registry, { clock, version });
+  const load = async (): Promise<Hono<HttpEnv>> => {
+    const { PrometheusEndpoint } = await import('@moldau/metrics/prometheus');
+    const endpoint = new PrometheusEndpoint(registry, clock);
+    return new Hono<HttpEnv>().get('/metrics', (c) => endpoint.respond(c.req.raw));
+  };
+  listener.mount('/metrics', load, { monitoring: true });
+  return () => eventLoop.close();
 }
 
 function workerOptions(

@@ -9,6 +9,7 @@ import { clientCommand, commandAction } from '../command/client-command.ts';
 import { usageFailure } from '../command/command-failure.ts';
 import { hiddenAlias } from '../command/option-alias.ts';
 import { collect, collectPairs, integerInRange, parseAddress } from '../command/option-values.ts';
+import { VERSION } from '../version.ts';
 
 interface ServeOptions {
   readonly listen: Address;
@@ -112,6 +113,7 @@ export function addConnectServe(parent: Command): void {
           group: options.group,
           topics: { configs: `${topics}-configs`, offsets: `${topics}-offsets`, states: `${topics}-status` },
           plugins,
+          version: VERSION,
           allowAnonymous: options.allowAnonymous === true,
           allowedHosts: options.allowHost ?? [],
           allow: {

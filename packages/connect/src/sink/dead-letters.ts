@@ -80,6 +80,11 @@ export class DeadLetters {
     return this.#count;
   }
 
+  /** Number of skipped records that were written to the dead-letter topic. */
+  get writtenCount(): number {
+    return this.#options.config['errors.deadletterqueue.topic.name'] === undefined ? 0 : this.#count;
+  }
+
   /** Whether errors.tolerance allows skipping rejected records. */
   get canSkip(): boolean {
     return this.#options.config['errors.tolerance'] === 'all';

@@ -121,9 +121,10 @@ export class SinkTask {
     });
   }
 
-  /** The number of records that this task has consumed, and the number that it has skipped. */
-  get counts(): { readonly records: number; readonly skipped: number } {
-    return { records: this.#recordCount, skipped: this.#deadLetters.count };
+  /** The number of records that this task has consumed, skipped, and written to the dead-letter topic. */
+  get counts(): { readonly records: number; readonly skipped: number; readonly deadLetters: number } {
+    const { count, writtenCount } = this.#deadLetters;
+    return { records: this.#recordCount, skipped: count, deadLetters: writtenCount };
   }
 
   /** The error that currently blocks progress, if any. */

@@ -5,7 +5,7 @@
 //
 // Invariant: a task starts only after the previous instance of that task has stopped.
 
-import type { RunningConnector } from '../running-connector.ts';
+import type { ConnectorStatus, RunningConnector } from '../running-connector.ts';
 import { errorMessage } from '../sink/retry.ts';
 import type { ConnectorConfig, RestartRequest } from './config-store.ts';
 
@@ -125,6 +125,11 @@ export class WorkerTask {
   /** The error of a failed task, or the error that a running task is retrying. */
   get lastError(): string | undefined {
     return this.#failure ?? this.#running?.status().lastError;
+  }
+
+  /** Undefined until the task has been opened. */
+  get status(): ConnectorStatus | undefined {
+    return this.#running?.status();
   }
 
   get kind(): 'sink' | 'source' | undefined {

@@ -19,7 +19,7 @@ import type { ConnectorAccess } from '../connector-access.ts';
 import { getConfigDef, planConnectors } from '../connector-plan.ts';
 import { findRegisteredConnector } from '../connector-registry.ts';
 import type { ConnectorDefinition } from '../connector.ts';
-import { openConnector, type RunningConnector } from '../running-connector.ts';
+import { type ConnectorStatus, openConnector, type RunningConnector } from '../running-connector.ts';
 import { changedDestination, maskConnectorConfig } from '../secrets.ts';
 import { errorMessage } from '../sink/retry.ts';
 import { SourceOffsetStore } from '../source/source-offsets.ts';
@@ -51,6 +51,14 @@ export interface WorkerOptions {
   readonly access: ConnectorAccess;
   readonly log: (event: ConnectorLogEvent) => void;
   readonly setLogLevel: (logger: string, level: string) => void;
+}
+
+export interface AssignedTask {
+  readonly connector: string;
+  readonly task: number;
+  readonly state: State;
+  /** Undefined if the task is paused or has not been opened. */
+  readonly status: ConnectorStatus | undefined;
 }
 
 /** The partition count of the status topic. This is Kafka Connect's default. */
@@ -117,6 +125,21 @@ export class ConnectWorker {
 
   get clock(): Kafka['cluster']['clock'] {
     return this.options.kafka.cluster.clock;
+  }
+
+  /** The tasks of this worker, including paused ones. */
+  get assignedTasks(): AssignedTask[] {
+    const paused = this.connectors.all
+      .filter(({ targetState }) => targetState === 'PAUSED')
+      .flatMap(({ name, slots }) =>
+        [...slots.entries()]
+          .filter(([, slot]) => this.#group.slots.has(slot))
+          .map(([task]) => ({ connector: name, task, state: 'PAUSED' as const, status: undefined })),
+      );
+    const started = this.#tasks.all
+      .filter(({ spec }) => this.connectors.get(spec.connector)?.targetState !== 'PAUSED')
+      .map(({ spec: { connector, task }, state, status }) => ({ connector, task, state, status }));
+    return [...started, ...paused];
   }
 
   /**

@@ -1,0 +1,68 @@
+// The metrics of a Connect worker. A metric that Kafka Connect also has uses the name that Strimzi's rules for
+// the JMX exporter give it.
+//
+// Invariant: a worker reports only its own tasks, so the series of all workers can be summed.
+
+import { type Collection, counter, defineMetrics, gauge, PROCESS_METRICS } from '@moldau/metrics';
+import type { AssignedTask } from './worker.ts';
+
+const TASK = ['connector', 'task'] as const;
+
+export const CONNECT_METRICS = {
+  ...PROCESS_METRICS,
+  ...defineMetrics('Connect workers', {
+    kafka_connect_connector_status: gauge(
+      [...TASK, 'status'],
+      'Always 1. The status of the task is running, paused, failed or unassigned.',
+    ),
+    kafka_connect_worker_connector_count: gauge([], 'Connectors whose first task is on this worker.'),
+    kafka_connect_worker_task_count: gauge([], 'Tasks on this worker.'),
+    kafka_connect_worker_connector_total_task_count: gauge(['connector'], 'Tasks on this worker.'),
+    kafka_connect_worker_connector_running_task_count: gauge(['connector'], 'Running tasks.'),
+    kafka_connect_worker_connector_paused_task_count: gauge(['connector'], 'Paused tasks.'),
+    kafka_connect_worker_connector_failed_task_count: gauge(['connector'], 'Failed tasks.'),
+    kafka_connect_worker_connector_unassigned_task_count: gauge(['connector'], 'Tasks that are starting.'),
+    kafka_connect_sink_task_sink_record_read_total: counter(TASK, 'Records that a sink task has consumed.'),
+    kafka_connect_source_task_source_record_write_total: counter(TASK, 'Records that a source task has produced.'),
+    kafka_connect_task_error_total_records_skipped: gauge(
+      TASK,
+      'Records that a sink task has skipped since it started.',
+    ),
+    kafka_connect_task_error_deadletterqueue_produce_requests: gauge(
+      TASK,
+      'Records that a sink task has written to its dead-letter topic since it started.',
+    ),
+    moldau_connect_sink_lag_records: gauge(
+      TASK,
+      "Estimated records in a sink task's partitions that are not yet durable in the destination.",
+    ),
+    moldau_connect_task_retrying: gauge(TASK, '1 while a running task is retrying after an error, otherwise 0.'),
+  }),
+};
+
+const STATES = ['running', 'paused', 'failed', 'unassigned'] as const;
+
+export function collectWorkerMetrics(tasks: readonly AssignedTask[], out: Collection<typeof CONNECT_METRICS>): void {
+  out.set('kafka_connect_worker_task_count', tasks.length);
+  out.set('kafka_connect_worker_connector_count', tasks.filter(({ task }) => task === 0).length);
+  for (const [connector, own] of Map.groupBy(tasks, (task) => task.connector)) {
+    out.set('kafka_connect_worker_connector_total_task_count', own.length, connector);
+    for (const name of STATES) {
+      const count = own.filter(({ state }) => state.toLowerCase() === name).length;
+      out.set(`kafka_connect_worker_connector_${name}_task_count`, count, connector);
+    }
+  }
+  for (const { connector, task, state, status } of tasks) {
+    out.set('kafka_connect_connector_status', 1, connector, task, state.toLowerCase());
+    if (status === undefined) continue;
+    out.set('moldau_connect_task_retrying', Number(status.state === 'retrying'), connector, task);
+    if (status.kind === 'source') {
+      out.set('kafka_connect_source_task_source_record_write_total', status.records, connector, task);
+      continue;
+    }
+    out.set('kafka_connect_sink_task_sink_record_read_total', status.records, connector, task);
+    out.set('kafka_connect_task_error_total_records_skipped', status.skipped, connector, task);
+    out.set('kafka_connect_task_error_deadletterqueue_produce_requests', status.deadLetters, connector, task);
+    out.set('moldau_connect_sink_lag_records', status.lag, connector, task);
+  }
+}
