@@ -5,6 +5,7 @@ import { isSkippable } from '../../harness/missing-tool.ts';
 import { Services } from '../../harness/services.ts';
 import { CLOCK_CASES } from './clock-cases.ts';
 import { Deployment, type OperationsCase } from './deployment.ts';
+import { HEALTH_CASES } from './health-cases.ts';
 import { OWNERSHIP_CASES } from './ownership-cases.ts';
 import { POSTGRES_CASES } from './postgres-cases.ts';
 import { READ_CASES } from './read-cases.ts';
@@ -20,6 +21,7 @@ const CASES: readonly OperationsCase[] = [
   ...SECURITY_CASES,
   ...UPGRADE_CASES,
   ...OWNERSHIP_CASES,
+  ...HEALTH_CASES,
 ];
 
 const { values: options } = parseArgs({
