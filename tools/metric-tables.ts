@@ -1,10 +1,11 @@
 // Renders the tables of docs/reference/metrics.md from the metric catalogs.
 import { BROKER_METRICS } from '@moldau/broker/metrics';
+import { CONNECT_METRICS } from '@moldau/connect/metrics';
 import type { Catalog } from '@moldau/metrics';
 import { markdownTable } from './replace-section.ts';
 
 /** The catalogs of all programs. A metric that several programs export is listed once. */
-const CATALOGS: readonly Catalog[] = [BROKER_METRICS];
+const CATALOGS: readonly Catalog[] = [BROKER_METRICS, CONNECT_METRICS];
 
 function renderMetrics(): string {
   const metrics = new Map(CATALOGS.flatMap((catalog) => Object.entries(catalog)));

@@ -130,7 +130,8 @@ void test('workers share the tasks, and the tasks of a dead worker are reassigne
 void test('answers the probes, and exports the state and counts of its tasks', async () => {
   await using broker = await startBroker({ topics: { clicks: 2 } });
   await using worker = await startWorker(broker, new Map(), 'one');
-  const get = async (path: string): Promise<string> => (await fetch(`http://${worker.address}${path}`)).text();
+  const get = async (path: string): Promise<string> =>
+    (await fetch(`http://${worker.address}${path}`)).text();
   const waitForSeries = async (...expected: readonly string[]): Promise<void> => {
     let text = '';
     const hasAll = async (): Promise<boolean> => {
@@ -165,7 +166,12 @@ void test('decodes a connector name once, and ignores repeated and trailing slas
     error_code: 404,
     message: 'Connector a/b%20c not found',
   });
-  for (const [call, status] of [['GET //connectors/', 200], ['HEAD /connectors', 200], ['PUT /connectors', 405], ['PUT /connectors/%E0/config', 404]] as const)
+  for (const [call, status] of [
+    ['GET //connectors/', 200],
+    ['HEAD /connectors', 200],
+    ['PUT /connectors', 405],
+    ['PUT /connectors/%E0/config', 404],
+  ] as const)
     assert.equal((await request(worker, call)).status, status, call);
 });
 

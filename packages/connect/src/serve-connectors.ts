@@ -174,13 +174,18 @@ function listen(options: ServeOptions, notReadyReason: () => string | undefined)
 }
 
 /** Serves /metrics. Returns a function that stops sampling the event loop. */
-function mountMetrics(listener: HttpListener, worker: ConnectWorker, { version = 'unknown', log }: ServeOptions): () => void {
+function mountMetrics(
+  listener: HttpListener,
+  worker: ConnectWorker,
+  { version = 'unknown', log }: ServeOptions,
+): () => void {
   const clock = new NodeClock();
   const logger = createConnectorLogger('', log);
   const registry = new MetricRegistry(CONNECT_METRICS, {
     clock,
     maxSeries: () => MAX_METRIC_SERIES,
-    onError: (error) => logger.error({ event: 'connect.http_failed', reason: errorMessage(error) }, 'http request failed'),
+    onError: (error) =>
+      logger.error({ event: 'connect.http_failed', reason: errorMessage(error) }, 'http request failed'),
   });
   registry.register((out) => collectWorkerMetrics(worker.assignedTasks, out));
   const eventLoop = monitorProcess(registry, { clock, version });

@@ -18,13 +18,15 @@ async function startProxiedBroker(deployment: Deployment, name: string) {
   return {
     postgres,
     store,
-    probes: async (): Promise<string[]> => [await get('/healthz'), await get('/readyz')].map((text) => text.trim()),
+    probes: async (): Promise<string[]> =>
+      [await get('/healthz'), await get('/readyz')].map((text) => text.trim()),
     waitForProblems: (...ids: readonly string[]): Promise<void> =>
       until(`broker ${name} reports the problems [${ids.join()}]`, async () => {
         const { problems } = JSON.parse(await get('/health')) as { problems: { id: string }[] };
         return problems.map(({ id }) => id).join() === ids.join();
       }),
-    [Symbol.asyncDispose]: async (): Promise<void> => void (await Promise.all([postgres.close(), store.close()])),
+    [Symbol.asyncDispose]: async (): Promise<void> =>
+      void (await Promise.all([postgres.close(), store.close()])),
   };
 }
 

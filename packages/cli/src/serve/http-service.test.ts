@@ -66,15 +66,15 @@ test('requires TLS, a password and DESCRIBE on the cluster under --secure', asyn
   );
   assert.equal(await runHealth(['--ready'], { MOLDAU_HTTP: `0.0.0.0:${new URL(url).port}` }), '0 ok');
   const statuses = (auth: string): Promise<unknown[]> =>
-    Promise.all(['/health'].map(async (path) => (await getSecure(`${url}${path}`, ca, auth))[0]));
-  assert.deepEqual(await statuses(''), [401]);
-  assert.deepEqual(await statuses('admin:wrong'), [401]);
+    Promise.all(['/health', '/metrics'].map(async (path) => (await getSecure(`${url}${path}`, ca, auth))[0]));
+  assert.deepEqual(await statuses(''), [401, 401]);
+  assert.deepEqual(await statuses('admin:wrong'), [401, 401]);
   await waitForOutput(broker, /"audit":"authentication.failed".*"what":"listener HTTP"/);
 
   const sasl = { mechanism: 'SCRAM-SHA-512', username: 'admin', password } as const;
   await using kafka = connect({ brokers: [address!], tls: { ca }, sasl });
   await kafka.admin.users.set({ user: 'prometheus', password: 'pencil', mechanism: 'SCRAM-SHA-512' });
-  assert.deepEqual(await statuses('prometheus:pencil'), [403]);
+  assert.deepEqual(await statuses('prometheus:pencil'), [403, 403]);
   await kafka.admin.acls.create({
     resourceType: 'cluster',
     resourceName: 'kafka-cluster',
@@ -82,7 +82,7 @@ test('requires TLS, a password and DESCRIBE on the cluster under --secure', asyn
     operation: 'describe',
     permission: 'allow',
   });
-  assert.deepEqual(await statuses('prometheus:pencil'), [200]);
+  assert.deepEqual(await statuses('prometheus:pencil'), [200, 200]);
 });
 
 test('serves HTTPS with the certificate flags, and reports that the certificate expires soon', async (t) => {

@@ -23,7 +23,10 @@ export const CONNECT_METRICS = {
     kafka_connect_worker_connector_failed_task_count: gauge(['connector'], 'Failed tasks.'),
     kafka_connect_worker_connector_unassigned_task_count: gauge(['connector'], 'Tasks that are starting.'),
     kafka_connect_sink_task_sink_record_read_total: counter(TASK, 'Records that a sink task has consumed.'),
-    kafka_connect_source_task_source_record_write_total: counter(TASK, 'Records that a source task has produced.'),
+    kafka_connect_source_task_source_record_write_total: counter(
+      TASK,
+      'Records that a source task has produced.',
+    ),
     kafka_connect_task_error_total_records_skipped: gauge(
       TASK,
       'Records that a sink task has skipped since it started.',
@@ -36,13 +39,19 @@ export const CONNECT_METRICS = {
       TASK,
       "Estimated records in a sink task's partitions that are not yet durable in the destination.",
     ),
-    moldau_connect_task_retrying: gauge(TASK, '1 while a running task is retrying after an error, otherwise 0.'),
+    moldau_connect_task_retrying: gauge(
+      TASK,
+      '1 while a running task is retrying after an error, otherwise 0.',
+    ),
   }),
 };
 
 const STATES = ['running', 'paused', 'failed', 'unassigned'] as const;
 
-export function collectWorkerMetrics(tasks: readonly AssignedTask[], out: Collection<typeof CONNECT_METRICS>): void {
+export function collectWorkerMetrics(
+  tasks: readonly AssignedTask[],
+  out: Collection<typeof CONNECT_METRICS>,
+): void {
   out.set('kafka_connect_worker_task_count', tasks.length);
   out.set('kafka_connect_worker_connector_count', tasks.filter(({ task }) => task === 0).length);
   for (const [connector, own] of Map.groupBy(tasks, (task) => task.connector)) {
