@@ -579,7 +579,7 @@ export const ROWS: readonly Row[] = [
         description: 'Records delivered to destinations.',
         unit: 'cps',
         queries: {
-          '{{connector}}': top(rate('kafka_connect_sink_task_sink_record_send_total', 'connector', WORKERS)),
+          '{{connector}}': top(rate('kafka_connect_sink_task_sink_record_read_total', 'connector', WORKERS)),
         },
       },
       {

@@ -158,7 +158,7 @@ test('streams a response until shutdown', async (t) => {
     ),
   );
   const reader = (await fetch(listener.url)).body!.getReader();
-  assert.equal(Buffer.from((await reader.read()).value!).toString(), 'data: 127.0.0.1 false false\n\n');
+  assert.equal(Buffer.from((await reader.read()).value).toString(), 'data: 127.0.0.1 false false\n\n');
   listener.drain();
   assert.equal((await reader.read()).done, true);
 });

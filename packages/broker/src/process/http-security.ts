@@ -22,8 +22,14 @@ export function createHttpSecurity({ context }: Broker, readUrl: ReadUrl): HttpS
     image: () => context.metadata.image,
     failureDelayMs: () => context.config.connectionFailedAuthenticationDelayMs,
   });
+  let failures = 0;
+  context.metrics.register((out) => out.set('moldau_authentication_failures_total', failures, 'HTTP'));
   return {
-    authenticate: (credentials, address) => authenticator.authenticate(credentials, address),
+    async authenticate(credentials, address) {
+      const user = await authenticator.authenticate(credentials, address);
+      if (user === undefined) failures += 1;
+      return user;
+    },
     canDescribeCluster(principal, clientHost) {
       const client = { principal, clientHost };
       if (context.access.isAllowed(client, AclOperation.DESCRIBE, ResourceType.CLUSTER, CLUSTER_NAME))

@@ -83,6 +83,10 @@ test('requires TLS, a password and DESCRIBE on the cluster under --secure', asyn
     permission: 'allow',
   });
   assert.deepEqual(await statuses('prometheus:pencil'), [200, 200]);
+  const [, metrics] = await getSecure(`${url}/metrics`, ca, 'prometheus:pencil');
+  assert.match(metrics, /^moldau_authentication_failures_total\{listener="HTTP"\} 2$/m);
+  assert.match(metrics, /^moldau_health_problem\{check="certificate"\} 0$/m);
+  assert.match(metrics, /^moldau_tls_certificate_expiry_timestamp_seconds\{listener="SASL_SSL"\} \d+$/m);
 });
 
 test('serves HTTPS with the certificate flags, and reports that the certificate expires soon', async (t) => {

@@ -1,5 +1,5 @@
-// The metrics of a Connect worker. A metric that Kafka Connect also has uses the name that Strimzi's rules for
-// the JMX exporter give it.
+// The metrics of a Connect worker. A metric that Kafka Connect also has uses the name that Strimzi's rules
+// for the JMX exporter give it.
 //
 // Invariant: a worker reports only its own tasks, so the series of all workers can be summed.
 

@@ -166,7 +166,7 @@ const LIMIT_METRICS = defineMetrics('Memory, quotas and security', {
   moldau_throttle_seconds_total: counter(['api'], 'Throttle time imposed on clients.'),
   moldau_authentication_failures_total: counter(
     ['listener'],
-    'Failed SASL authentications and TLS handshakes.',
+    'Failed SASL and HTTP authentications, and failed TLS handshakes.',
   ),
   moldau_authorization_denials_total: counter(['resource_type'], 'Operations that the ACLs denied.'),
 });
