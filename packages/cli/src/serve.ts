@@ -267,6 +267,7 @@ async function serve(commandLine: ServeOptions): Promise<void> {
       listen: location.listen,
       brokers: options.brokers,
       durability: options.durability,
+      version: VERSION,
       config,
       logger,
       onFatal: (reason) => {

@@ -151,6 +151,14 @@ const REQUESTS: Readonly<Record<string, RequestBuilder>> = {
   RenewDelegationToken: () => ({ hmac: new Uint8Array(64) }),
   DeleteAcls: () => ({ filters: [{ ...MATCH_ALL_ACLS, patternTypeFilter: 1 }] }),
   DescribeAcls: () => ({ ...MATCH_ALL_ACLS, patternTypeFilter: 1 }),
+  DescribeActivity: () => ({
+    includeTopics: true,
+    includeGroups: true,
+    includeProcess: true,
+    includeClients: true,
+    includeAudit: true,
+    historyOfGroup: GROUP,
+  }),
   AlterUserScramCredentials: () => ({
     deletions: [{ name: 'nobody', mechanism: 1 }],
     upsertions: [

@@ -15,6 +15,7 @@ import {
   listConfigResources,
 } from './admin/configs.ts';
 import { deleteRecords } from './admin/delete-records.ts';
+import { describeActivity } from './admin/describe-activity.ts';
 import { describeProducers } from './admin/describe-producers.ts';
 import { describeTopicPartitions } from './admin/describe-topic-partitions.ts';
 import { alterReplicaLogDirs, describeLogDirs } from './admin/log-dirs.ts';
@@ -108,6 +109,7 @@ export function allApis(): ReadonlyMap<number, AnyApi> {
     deleteShareGroupState,
     deleteTopics,
     describeAcls,
+    describeActivity,
     describeClientQuotas,
     describeCluster,
     describeConfigs,

@@ -47,6 +47,12 @@ const ADVERTISED_VERSION_OVERRIDES: ReadonlyMap<
  */
 const TELEMETRY_APIS: ReadonlySet<number> = new Set([ApiKey.GetTelemetrySubscriptions, ApiKey.PushTelemetry]);
 
+/**
+ * DescribeActivity is advertised only to the client with this software name. Kafka's tools would list it as
+ * an unknown API, and some clients size an array by the highest API key.
+ */
+const OWN_CLIENT_NAME = 'moldau';
+
 /** Builds a response that advertises exactly `apis`. */
 export function buildApiVersionsResponse(apis: Iterable<AnyApi>, error: ErrorCode): ApiVersionsResponse {
   const apiKeys = [...apis]
@@ -86,8 +92,10 @@ export function apiVersions(apis: () => Iterable<AnyApi>): AnyApi {
       if (clusterId !== null && (clusterId !== image.clusterId || nodeId !== broker.brokerId))
         return buildApiVersionsResponse([], ErrorCode.REBOOTSTRAP_REQUIRED);
       const withTelemetry = image.clientMetricsConfigs.size > 0;
-      const advertised = [...apis()].filter(
-        ({ request: api }) => withTelemetry || !TELEMETRY_APIS.has(api.apiKey),
+      const advertised = [...apis()].filter(({ request: { apiKey } }) =>
+        apiKey === ApiKey.DescribeActivity
+          ? request.clientSoftwareName === OWN_CLIENT_NAME
+          : withTelemetry || !TELEMETRY_APIS.has(apiKey),
       );
       return {
         ...buildApiVersionsResponse(advertised, ErrorCode.NONE),

@@ -1,5 +1,14 @@
 // The state that an API handler receives, by scope: the process, one broker, one connection and one request.
 import type { Codec } from '@moldau/protocol';
+import type {
+  ActivityAuditEntry,
+  ActivityClient,
+  ActivityGroup,
+  ActivityLagSample,
+  ActivityProcess,
+  ActivityProducer,
+  ActivityTopic,
+} from '@moldau/protocol/messages/describe-activity';
 import type { Clock, Random } from '@moldau/runtime';
 import type { BrokerConfig } from '../config/broker-config.ts';
 import type { GroupCoordinator } from '../coordinator/group/group-coordinator.ts';
@@ -11,6 +20,7 @@ import type { ClientTelemetry } from '../observability/client-metrics/client-tel
 import type { Logger } from '../observability/logger.ts';
 import type { BrokerMetrics } from '../observability/metrics/catalog.ts';
 import type { RequestMetrics } from '../observability/metrics/request-metrics.ts';
+import type { ProducerRates } from '../observability/producer-rates.ts';
 import type { PartitionManager } from '../partition/partition-manager.ts';
 import type { Peers } from '../peers/peers.ts';
 import type { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';
@@ -48,6 +58,28 @@ export interface StorageContext {
   readonly holdsLease: () => boolean;
 }
 
+export interface GroupHistory {
+  /** The topics whose lag the samples include. */
+  readonly topics: ReadonlySet<string>;
+  readonly samples: readonly ActivityLagSample[];
+}
+
+/** What DescribeActivity reports about a process, before ACLs are applied. */
+export interface ActivitySource {
+  readonly brokerIds: readonly number[];
+  /** Starts the measurements that are only worth their cost while someone looks at them. */
+  markWatched(): void;
+  /** The topics of which the process leads a partition. */
+  topics(): Iterable<ActivityTopic>;
+  /** The groups that the process coordinates. */
+  groups(): Promise<Iterable<ActivityGroup>>;
+  groupHistory(name: string): GroupHistory;
+  process(): Promise<ActivityProcess>;
+  clients(): Promise<ActivityClient[]>;
+  producers(): ActivityProducer[];
+  audit(): ActivityAuditEntry[];
+}
+
 /** The state that all brokers of a process share. */
 export interface ProcessContext extends StorageContext {
   readonly random: Random;
@@ -59,6 +91,8 @@ export interface ProcessContext extends StorageContext {
   readonly telemetry: ClientTelemetry;
   readonly metrics: BrokerMetrics;
   readonly requestMetrics: RequestMetrics;
+  /** `source` is set once the brokers exist, because it reads their state. */
+  readonly activity: { readonly producers: ProducerRates; source?: ActivitySource };
   /**
    * Lets a long-running handler yield to the event loop. Handlers pass `context.connection` as the `owner`
    * argument, so that connections are served fairly.
@@ -107,6 +141,8 @@ export interface ClientConnection {
    * older clients.
    */
   software: { readonly name: string; readonly version: string } | undefined;
+  /** The client ID of the latest request. */
+  clientId?: string;
 }
 
 export interface RequestContext {

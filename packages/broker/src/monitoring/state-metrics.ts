@@ -19,7 +19,7 @@ import type { Peers } from '../peers/peers.ts';
 import { BackgroundTasks } from './background-tasks.ts';
 import { ConsumerLagTracker, type GroupLag, type TopicLag, type TopicPartition } from './consumer-lag.ts';
 import { createLeaderQueries, findLocalPartition } from './leader-queries.ts';
-import { ShareBacklog } from './share-backlog.ts';
+import { ShareBacklog, type TopicBacklog } from './share-backlog.ts';
 
 /** The time that Kafka adds to `transaction.max.timeout.ms` before it considers a transaction late. */
 const LATE_TRANSACTION_PADDING_MS = 5 * 60_000;
@@ -75,6 +75,12 @@ export class StateMetrics {
       await out.forEach(backlog.topics(), ({ groupId, topic, records }) =>
         out.add('moldau_sharegroup_backlog_records', records, groupId, topic),
       );
+  }
+
+  /** Returns the backlog of the share groups that this process coordinates. */
+  async measureShareBacklogs(): Promise<Iterable<TopicBacklog>> {
+    await this.#refresh(this.#process.holdsLease());
+    return this.#backlogs.values().flatMap((backlog) => backlog.topics());
   }
 
   #refresh(holdsLease: boolean): Promise<void> {

@@ -165,6 +165,7 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
       listener: listenerContext.name,
       authenticator,
       software: undefined,
+      clientId: '',
     };
     this.#lastAuthenticatedMs = context.broker.clock.monotonic();
     this.lastActiveMs = this.#lastAuthenticatedMs;

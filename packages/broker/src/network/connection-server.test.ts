@@ -32,7 +32,9 @@ test('ApiVersions advertises exactly what is served', () =>
     assert.equal(response.errorCode, ErrorCode.NONE);
     assert.deepEqual(
       response.apiKeys.map(({ apiKey }) => apiKey),
-      [...allApis().keys()].filter((key) => !TELEMETRY.includes(key)).sort((a, b) => a - b),
+      [...allApis().keys()]
+        .filter((key) => !TELEMETRY.includes(key) && key !== ApiKey.DescribeActivity)
+        .sort((a, b) => a - b),
     );
     for (const { apiKey, maxVersion } of response.apiKeys)
       assert.ok(maxVersion <= allApis().get(apiKey)!.request.highestVersion);

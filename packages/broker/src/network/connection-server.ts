@@ -112,6 +112,10 @@ export class ConnectionServer {
     for (const session of this.#sessions) session.checkCredential();
   }
 
+  get sessions(): ReadonlySet<ClientSession> {
+    return this.#sessions;
+  }
+
   /** Stops accepting connections. Existing connections stay open. */
   async stopListening(): Promise<void> {
     await Promise.all(this.#listeners.splice(0).map((listener) => listener.close()));

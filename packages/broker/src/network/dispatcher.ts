@@ -498,6 +498,7 @@ export class Dispatcher {
     const { api, version, correlationId, startedMs, metrics, receivedMs } = header;
     const { quotas, clock } = this.#broker;
     const clientId = header.clientId ?? '';
+    channel.connection.clientId = clientId;
     const activeQuotas = startedMs === undefined ? undefined : quotas;
     const running = new RunningRequest(
       received,
@@ -527,7 +528,8 @@ export class Dispatcher {
   }
 
   #handleUnsupportedApiVersions(api: AnyApi, correlationId: number): HandledRequest {
-    const result = buildApiVersionsResponse(this.#apis.values(), ErrorCode.UNSUPPORTED_VERSION);
+    const kafkaApis = this.#apis.values().filter(({ request }) => request.apiKey !== ApiKey.DescribeActivity);
+    const result = buildApiVersionsResponse(kafkaApis, ErrorCode.UNSUPPORTED_VERSION);
     return {
       api: { ...api, response: apiVersionsResponse },
       version: 0,

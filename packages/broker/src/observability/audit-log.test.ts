@@ -11,7 +11,7 @@ function createAuditLog(clock: { nowMs: number }): { audit: AuditLog; lines: Rec
     { base: null, timestamp: false },
     { write: (line: string) => void lines.push(JSON.parse(line) as Record<string, unknown>) },
   );
-  return { audit: new AuditLog(logger, { monotonic: () => clock.nowMs }), lines };
+  return { audit: new AuditLog(logger, { monotonic: () => clock.nowMs, now: () => 0 }), lines };
 }
 
 test('logs a repeated denial once a minute, with its count', () => {

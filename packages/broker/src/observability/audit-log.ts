@@ -5,6 +5,7 @@
 // Invariants:
 // - Callers pass only names, never config values or secrets.
 // - A rate-limited event, such as a denial, produces at most one line per minute, however often it repeats.
+import type { ActivityAuditEntry } from '@moldau/protocol/messages/describe-activity';
 import type { Clock } from '@moldau/runtime';
 import { FairPool } from '../resources/fair-pool.ts';
 import type { Logger } from './logger.ts';
@@ -19,6 +20,8 @@ export const MAX_TRACKED_EVENTS = 1000;
 /** Limits on the number of audit entries per request and on the length of a resource name. */
 const MAX_ENTRIES_PER_REQUEST = 100;
 const MAX_NAME_LENGTH = 300;
+/** The number of entries that are also kept in memory, for the console. */
+const MAX_RECENT_ENTRIES = 1000;
 
 /** The client that performed an action. */
 export interface Actor {
@@ -27,8 +30,10 @@ export interface Actor {
 }
 
 export class AuditLog {
+  /** The latest entries, oldest first. */
+  readonly recent: ActivityAuditEntry[] = [];
   readonly #logger: Logger;
-  readonly #clock: Pick<Clock, 'monotonic'>;
+  readonly #clock: Pick<Clock, 'monotonic' | 'now'>;
   /**
    * For each rate-limited event, when it was last logged (`sinceMs`) and how often it has occurred since
    * (`times`).
@@ -48,7 +53,7 @@ export class AuditLog {
     ['transactional-id', 0],
   ]);
 
-  constructor(logger: Logger, clock: Pick<Clock, 'monotonic'>) {
+  constructor(logger: Logger, clock: Pick<Clock, 'monotonic' | 'now'>) {
     this.#logger = logger;
     this.#clock = clock;
   }
@@ -133,12 +138,31 @@ export class AuditLog {
     return true;
   }
 
-  #write({ principal, clientHost }: Actor, audit: string, fields: Readonly<Record<string, unknown>>): void {
-    this.#logger.info(
-      { event: 'audit.entry', audit, user: principal, from: clientHost.replace(/^\//, ''), ...fields },
-      'audit',
-    );
+  #write({ principal: user, clientHost }: Actor, action: string, fields: EntryFields): void {
+    const host = clientHost.replace(/^\//, '');
+    this.#logger.info({ event: 'audit.entry', audit: action, user, from: host, ...fields }, 'audit');
+    const { what: resource = '', operation = '', times, more } = fields;
+    const timeMs = Math.round(this.#clock.now());
+    const entry = {
+      timeMs,
+      action,
+      user: truncate(user),
+      host,
+      resource,
+      operation,
+      count: times ?? more ?? 1,
+    };
+    if (this.recent.push(entry) > MAX_RECENT_ENTRIES) this.recent.shift();
   }
+}
+
+interface EntryFields {
+  readonly what?: string;
+  readonly operation?: string;
+  /** The number of resources of the request that have no entry of their own. */
+  readonly more?: number;
+  readonly times?: number;
+  readonly others?: number;
 }
 
 const truncate = (name: string): string =>

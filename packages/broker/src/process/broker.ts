@@ -22,6 +22,7 @@ import { createGroupCoordinatorConfig } from '../coordinator/group/group-coordin
 import { GroupCoordinator } from '../coordinator/group/group-coordinator.ts';
 import { ImageTopicCatalog } from '../coordinator/group/topic-catalog.ts';
 import type { MetadataImage } from '../metadata/image/image.ts';
+import type { MonitoredBroker } from '../monitoring/activity-monitor.ts';
 import type { NetworkContext } from '../network/client-session.ts';
 import { ConnectionServer } from '../network/connection-server.ts';
 import { Dispatcher } from '../network/dispatcher.ts';
@@ -195,6 +196,15 @@ export class Broker {
         address,
       })),
     );
+  }
+
+  /** Lists the open connections, except those from other brokers. */
+  *clients(): ReturnType<MonitoredBroker['clients']> {
+    for (const { connection, principal, clientHost } of this.#server.sessions) {
+      if (principal === BROKER_PRINCIPAL) continue;
+      const { clientId = '', software: { name = '', version = '' } = {} } = connection;
+      yield { clientId, softwareName: name, softwareVersion: version, principal, host: clientHost.slice(1) };
+    }
   }
 
   /** Starts serving connections. */

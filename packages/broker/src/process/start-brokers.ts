@@ -15,6 +15,7 @@ import { DynamicBrokerConfig, findSaslErrors } from '../config/dynamic-broker-co
 import { ReplicaHealer } from '../metadata/controller/replica-healer.ts';
 import type { MetadataImage } from '../metadata/image/image.ts';
 import { logLeaderChanges } from '../metadata/metadata-store.ts';
+import { ActivityMonitor } from '../monitoring/activity-monitor.ts';
 import type { ConsumerLagTracker } from '../monitoring/consumer-lag.ts';
 import { StateMetrics } from '../monitoring/state-metrics.ts';
 import type { NetworkContext } from '../network/client-session.ts';
@@ -26,6 +27,7 @@ import type { Logger } from '../observability/logger.ts';
 import { BROKER_METRICS, type BrokerMetrics } from '../observability/metrics/catalog.ts';
 import { collectClientSeries } from '../observability/metrics/client-series.ts';
 import { RequestMetrics } from '../observability/metrics/request-metrics.ts';
+import { ProducerRates } from '../observability/producer-rates.ts';
 import { BatchPreparer } from '../partition/batch-preparer.ts';
 import { PartitionManager } from '../partition/partition-manager.ts';
 import { ProducerMemory } from '../partition/producer-state-manager.ts';
@@ -128,6 +130,8 @@ export interface StartOptions {
   readonly logger: Logger;
   /** Called on a fatal storage error. The process must exit. Storage is recovered at the next startup. */
   readonly onFatal: (reason: Error) => void;
+  /** The program's version, which the console shows. */
+  readonly version?: string;
   /** A test hook that sees every request before the request's handler does. */
   readonly interceptor?: RequestInterceptor;
 }
@@ -144,6 +148,8 @@ export interface RunningBrokers {
   readonly consumerLag: ConsumerLagTracker;
   /** The readiness and the health report of the process. */
   readonly health: ProcessHealth;
+  /** Starts recording the history for the console's charts, which otherwise starts at its first request. */
+  recordHistory(): void;
   /**
    * Shuts down gracefully: stops serving, makes appended records durable, closes files and unlocks the data
    * directory.
@@ -236,6 +242,14 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
     const health = new ProcessHealth(shared, () => stepDown.isSuspended);
     tls?.certificates.forEach((loaded, name) => health.watchCertificate(name, () => loaded.validUntilMs));
     metrics.register((out) => health.collect(out));
+    const activity = new ActivityMonitor({
+      brokers,
+      state: stateMetrics,
+      health: () => health.report(),
+      version: options.version ?? '',
+    });
+    shared.activity.source = activity;
+    cleanup.push(async () => activity.close());
     // At shutdown, leave the cluster first, so that clients are redirected to the new leaders.
     cleanup.push(() => storage.leave().then(() => partitions.whenIdle()));
     await storage.ready();
@@ -254,6 +268,7 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
       metrics,
       consumerLag: stateMetrics.lag,
       health,
+      recordHistory: () => activity.start(),
       stop: () => cleanup.run(),
     };
   });
@@ -286,6 +301,7 @@ function createProcessContext(
     logger,
     metrics,
     requestMetrics: new RequestMetrics(),
+    activity: { producers: new ProducerRates() },
     staticConfig: config,
     scheduler,
     decompression,

@@ -8,6 +8,7 @@ import { VERSION } from '../version.ts';
 
 export function mountConsole(listener: HttpListener, running: RunningBrokers, logger: Logger): void {
   if (listener.exposed) return;
+  running.recordHistory();
   const load = async () => {
     const { createConsole } = await import('@moldau/console');
     return createConsole({

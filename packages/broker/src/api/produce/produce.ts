@@ -17,6 +17,7 @@ import {
   type TopicProduceData,
   type TopicProduceResponse,
 } from '@moldau/protocol/messages/produce';
+import { batchRecordCount, RECORD_BATCH_OVERHEAD } from '@moldau/protocol/records';
 import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import type { InvalidRecord } from '../../partition/append-result.ts';
 import type { AppendResult } from '../../partition/partition.ts';
@@ -262,8 +263,12 @@ function appendToPartition(
     index: data.index,
     image,
   });
+  // Read this now, because the batch's buffer can be reused once the batch is durable.
+  const recordCount = records.length < RECORD_BATCH_OVERHEAD ? 0 : batchRecordCount(records, 0);
   const done = (outcome: AppendResult): void => {
     recordRejection(outcome.error);
+    if (outcome.error === ErrorCode.NONE)
+      broker.activity.producers.record(context.clientId, name, recordCount, records.length);
     partition.traffic.recordProduce(outcome.error, records.length);
     partitionResponse.errorCode = outcome.error;
     partitionResponse.errorMessage = outcome.message;

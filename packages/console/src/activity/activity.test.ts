@@ -1,0 +1,158 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { connect, type Kafka } from '@moldau/client';
+import { SimulatedClock } from '@moldau/runtime/simulated';
+import { eventually } from '@moldau/runtime/test-support';
+import { startBroker } from '@moldau/testing';
+import { mergeHistories, MoldauActivity } from './moldau-activity.ts';
+import { interpolateTimestamp, SampledActivity } from './sampled-activity.ts';
+
+const topics = { orders: { partitions: 3 }, secrets: { partitions: 1 } };
+
+/** Sends ten records to the first partition of "orders". */
+async function sendOrders(kafka: Kafka, timestamp?: number): Promise<void> {
+  await using producer = kafka.producer();
+  const record = { partition: 0, value: 'order', ...(timestamp === undefined ? {} : { timestamp }) };
+  await Promise.all(Array.from({ length: 10 }, () => producer.send('orders', record)));
+}
+
+const commit = (kafka: Kafka, group: string, topic: string, offset: number) =>
+  kafka.admin.groups.alterOffsets(group, [{ topic, partition: 0, offset }]);
+
+test('both sources report the same sizes and lag, and count each of three brokers once', async () => {
+  await using broker = await startBroker({ brokers: 3, topics });
+  await using kafka = connect(broker.connection);
+  const clock = new SimulatedClock({ startMs: Date.now() });
+  await sendOrders(kafka, clock.now() - 600_000);
+  await commit(kafka, 'billing', 'orders', 4);
+  const [moldau, sampled] = [new MoldauActivity(kafka), new SampledActivity(kafka, clock)];
+  const [reported, derived] = [
+    (await moldau.topics()).get('orders')!,
+    (await sampled.topics()).get('orders')!,
+  ];
+  assert.deepEqual([reported.records, derived.records], [10, 10]);
+  assert.ok(reported.sizeBytes! > 0);
+  assert.equal(reported.sizeBytes, derived.sizeBytes);
+  for (const source of [moldau, sampled])
+    assert.deepEqual(
+      (await source.groups()).map(({ name, state, members, lag }) => [name, state, members, lag]),
+      [['billing', 'Empty', 0, 6]],
+    );
+  assert.equal((await sampled.groups())[0]!.lagSeconds, 600);
+
+  await sendOrders(kafka);
+  await commit(kafka, 'billing', 'orders', 9);
+  clock.advance(5000);
+  assert.equal((await sampled.topics()).get('orders')!.recordsInPerSecond, 2);
+  assert.equal((await sampled.groups())[0]!.recordsPerSecond, 1);
+  assert.deepEqual(
+    (await sampled.groupHistory('billing')).map(({ lag }) => lag),
+    [6, 6, 11],
+  );
+});
+
+test('Moldau reports rates, producers, connections and history', async () => {
+  await using broker = await startBroker({ topics, clock: 'manual' });
+  await using kafka = connect({ ...broker.connection, clientId: 'shop' });
+  const activity = new MoldauActivity(kafka);
+  assert.ok(await activity.isSupported());
+  // Move to a sample time, so that the next interval is exactly five seconds long.
+  await broker.clock.advance(10_000 - (broker.clock.now() % 5000));
+  await sendOrders(kafka);
+  await commit(kafka, 'billing', 'orders', 4);
+  await broker.clock.advance(5000);
+  assert.equal((await activity.topics()).get('orders')!.recordsInPerSecond, 2);
+  assert.equal((await activity.history()).at(-1)!.recordsInPerSecond, 2);
+  await eventually(async () => assert.equal((await activity.groupHistory('billing')).at(-1)?.lag, 6));
+  const { producers, connections } = await activity.clients();
+  assert.deepEqual(
+    producers.map(({ clientId, topic, recordsPerSecond }) => [clientId, topic, recordsPerSecond]),
+    [['shop', 'orders', 2]],
+  );
+  assert.deepEqual(
+    connections.map(({ clientId, softwareName, host }) => [clientId, softwareName, host]),
+    [['shop', 'moldau', '127.0.0.1']],
+  );
+});
+
+test("Moldau reports only what the user's ACLs allow", async () => {
+  await using broker = await startBroker({ topics, secure: true });
+  await using admin = connect(broker.connection);
+  await admin.admin.users.set({ user: 'bob', password: 'password of bob' });
+  const allowDescribe = (resourceType: 'topic' | 'group' | 'cluster', name: string) =>
+    admin.admin.acls.create({
+      principal: 'User:bob',
+      operation: 'describe',
+      permission: 'allow',
+      resourceType,
+      resourceName: name,
+    });
+  await allowDescribe('topic', 'orders');
+  await allowDescribe('group', 'billing');
+  await commit(admin, 'billing', 'orders', 0);
+  await commit(admin, 'billing', 'secrets', 0);
+  await commit(admin, 'audit', 'orders', 0);
+  await using bob = connect({
+    ...broker.connection,
+    sasl: { mechanism: 'SCRAM-SHA-512', username: 'bob', password: 'password of bob' },
+  });
+  const [asBob, asAdmin] = [new MoldauActivity(bob), new MoldauActivity(admin)];
+
+  assert.deepEqual([...(await asBob.topics()).keys()], ['orders']);
+  assert.deepEqual(
+    (await asBob.groups()).map(({ name, topics }) => [name, topics.map((topic) => topic.name)]),
+    [['billing', ['orders']]],
+  );
+  await eventually(async () => {
+    await broker.clock.advance(5000);
+    assert.notDeepEqual(await asAdmin.groupHistory('billing'), []);
+  });
+  assert.deepEqual([await asBob.groupHistory('billing'), await asBob.groupHistory('audit')], [[], []]);
+  const denied = { code: 'CLUSTER_AUTHORIZATION_FAILED' };
+  await assert.rejects(asBob.processes(), denied);
+  await assert.rejects(asBob.clients(), denied);
+  await allowDescribe('cluster', 'kafka-cluster');
+  assert.equal((await asBob.processes()).processes.length, 1);
+  await assert.rejects(asBob.audit(), denied);
+  const [latest] = await asAdmin.audit();
+  assert.deepEqual([latest!.action, latest!.user, latest!.operation], ['denied', 'bob', 'alter']);
+});
+
+test('merges the histories of processes up to the last time that all have sampled', () => {
+  const sample = (timeMs: number, rate: number, diskFreeBytes = -1) => ({
+    timeMs,
+    recordsInPerSecond: rate,
+    bytesInPerSecond: 0,
+    bytesOutPerSecond: 0,
+    produceP50Ms: -1,
+    produceP99Ms: rate,
+    diskFreeBytes,
+    diskTotalBytes: 100,
+  });
+  const merged = mergeHistories([[sample(0, 1), sample(5, 2, 40), sample(10, 3)], [sample(5, 7, 30)], []]);
+  assert.deepEqual(
+    merged.map((it) => [
+      it.timeMs,
+      it.recordsInPerSecond,
+      it.produceP50Ms,
+      it.produceP99Ms,
+      it.diskFreeBytes,
+    ]),
+    [
+      [0, 1, null, 1, null],
+      [5, 9, null, 7, 30],
+    ],
+  );
+});
+
+test('interpolates a timestamp between the nearest known records', () => {
+  const known = [
+    { offset: 30, timestamp: 9000 },
+    { offset: 10, timestamp: 1000 },
+  ];
+  assert.deepEqual(
+    [5, 15, 35].map((offset) => interpolateTimestamp(known, offset)),
+    [1000, 3000, 9000],
+  );
+  assert.equal(interpolateTimestamp([], 5), undefined);
+});
