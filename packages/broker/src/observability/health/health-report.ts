@@ -47,7 +47,7 @@ export interface HealthFacts {
   readonly certificates: readonly CertificateExpiry[];
 }
 
-export interface HealthProblem {
+interface HealthProblem {
   readonly id: (typeof HEALTH_CHECKS)[number];
   /** `critical`: requests fail now, or are about to. `warning`: they will fail unless an operator acts. */
   readonly severity: 'warning' | 'critical';
