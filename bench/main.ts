@@ -12,6 +12,7 @@ import { type Failure, type Measurement, METRICS, type Sample, summarize } from 
 import { type Options, parseOptions, USAGE, UsageError } from './options.ts';
 import { PAIRED_USAGE, pairedBench } from './paired/paired-bench.ts';
 import { comparison, markdown, number, type RunResult } from './report.ts';
+import { SCRAPE_USAGE, scrapeBench } from './scale/scrape-bench.ts';
 import { clusterScenarios } from './scenarios/cluster.ts';
 import { compactedScenario } from './scenarios/compacted.ts';
 import { durableScenario } from './scenarios/durable.ts';
@@ -229,13 +230,14 @@ function cleanUpAtExit(dataDir: string): void {
 
 const readNote = (name: string): string => readFileSync(name, 'utf8');
 
-/** The other benchmarks, by subcommand: client libraries, connectors, and before/after comparison. */
+/** The other benchmarks, by subcommand: clients, connectors, before/after comparison, and scrapes. */
 const SUBCOMMANDS: Readonly<
   Record<string, { usage: string; run: (args: readonly string[], dataDir: string) => Promise<string> }>
 > = {
   client: { usage: CLIENT_USAGE, run: (args, dataDir) => clientBench(args, dataDir, readNote) },
   connect: { usage: CONNECT_USAGE, run: connectorBench },
   paired: { usage: PAIRED_USAGE, run: pairedBench },
+  scrape: { usage: SCRAPE_USAGE, run: scrapeBench },
 };
 
 async function runSubcommand(name: string, args: readonly string[]): Promise<number> {

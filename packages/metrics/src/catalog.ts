@@ -32,10 +32,13 @@ export function defineMetrics<const Rows extends Record<string, Omit<MetricDefin
 /** The metrics that a MetricRegistry reports about itself. */
 export const REGISTRY_METRICS = defineMetrics('Metrics collection', {
   moldau_metrics_series: gauge([], 'Series in this scrape, not counting the moldau_metrics_* series.'),
-  moldau_metrics_dropped_series: gauge([], 'Series omitted from this scrape because of the series limit.'),
+  moldau_metrics_dropped_series: gauge(
+    [],
+    'Series omitted from this scrape because of moldau.metrics.max.series.',
+  ),
   moldau_metrics_truncated_series: gauge(
     ['metric'],
-    'Series omitted from this scrape, for each metric that the series limit truncated.',
+    'Series omitted from this scrape, for each metric that a series limit truncated or omitted.',
   ),
   moldau_metrics_collection_duration_seconds: gauge(
     [],

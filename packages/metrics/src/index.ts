@@ -17,3 +17,4 @@ export {
   type MetricSource,
   readLabels,
 } from './registry.ts';
+export { TimeSlicer } from './time-slicer.ts';

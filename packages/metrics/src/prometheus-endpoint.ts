@@ -16,10 +16,10 @@ import { TimeSlicer } from './time-slicer.ts';
 
 const Registry = UntypedRegistry as typeof PublicRegistry;
 
-/** The number of series formatted in one step, which takes about 0.2 ms. */
-const SERIES_PER_STEP = 250;
+/** The number of series formatted in one step, which takes about 0.1 ms. */
+const SERIES_PER_STEP = 100;
 /** Text is compressed in pieces of at least this many characters, each one job for the thread pool. */
-const CHUNK_LENGTH = 256 * 1024;
+const CHUNK_LENGTH = 64 * 1024;
 
 /** Suffixes that Prometheus reserves for histograms and counters. */
 const RESERVED_SUFFIX = /_(?:count|sum|bucket|total)$/;

@@ -5,8 +5,9 @@
 // Invariants:
 // - The registry keeps no series between collections, so a series disappears when its collector omits it.
 // - Concurrent callers share one collection.
-// - A collection has at most `maxSeries` series, plus the registry's own. The largest metrics are truncated
-//   first, so per-partition metrics cannot displace the small metrics that alerts depend on.
+// - A collection has at most `maxSeries` series, plus the registry's own. Metrics with a `partition` label
+//   get only what the catalog's other metrics leave unused, so they cannot displace any totals.
+// - A metric with a `partition` label is complete or absent, so a sum over it is never too low.
 // - A collector that throws or hangs does not affect the other collectors.
 import type { Clock } from '@moldau/runtime';
 import { type Catalog, type MetricDefinition, REGISTRY_METRICS } from './catalog.ts';
@@ -82,6 +83,8 @@ export interface RegistryOptions {
   readonly clock: Clock;
   /** Returns the maximum number of series. Each bucket of a histogram counts as a series. */
   readonly maxSeries: () => number;
+  /** Returns the maximum number of series with a `partition` label. Default: no separate limit. */
+  readonly maxPartitionSeries?: () => number;
   /** Called when a collector throws or times out. */
   readonly onError: (error: unknown) => void;
 }
@@ -92,6 +95,8 @@ export class MetricRegistry<C extends Catalog> implements MetricSource {
   readonly #collectors = new Set<Collector<C>>();
   #inProgress: Promise<readonly MetricFamily[]> | undefined;
   #errors = 0;
+  /** The per-partition metrics that did not fit in the last collection. The next one only counts them. */
+  readonly #omitted = new Set<string>();
 
   constructor(catalog: C, options: RegistryOptions) {
     this.#catalog = catalog;
@@ -110,9 +115,9 @@ export class MetricRegistry<C extends Catalog> implements MetricSource {
   }
 
   async #collect(): Promise<readonly MetricFamily[]> {
-    const { clock, maxSeries, onError } = this.#options;
+    const { clock, maxSeries, maxPartitionSeries, onError } = this.#options;
     const startMs = clock.monotonic();
-    const out = new SeriesBuffer(this.#catalog, clock, maxSeries());
+    const out = new SeriesBuffer(this.#catalog, clock, maxSeries(), maxPartitionSeries?.(), this.#omitted);
     for (const collector of this.#collectors) {
       try {
         await out.yieldIfNeeded();
@@ -127,9 +132,9 @@ export class MetricRegistry<C extends Catalog> implements MetricSource {
     const own = new SeriesBuffer(REGISTRY_METRICS, clock, Infinity);
     own.add('moldau_metrics_series', 0);
     own.add('moldau_metrics_dropped_series', 0);
-    for (const { name, values, seriesPerValue, dropped } of families) {
+    for (const { name, values, seriesPerValue, dropped, exceedsPartitionLimit } of families) {
       own.add('moldau_metrics_series', values.length * seriesPerValue);
-      own.add('moldau_metrics_dropped_series', dropped * seriesPerValue);
+      if (exceedsPartitionLimit !== true) own.add('moldau_metrics_dropped_series', dropped * seriesPerValue);
       if (dropped > 0 && Object.hasOwn(this.#catalog, name))
         own.set('moldau_metrics_truncated_series', dropped * seriesPerValue, name);
     }
@@ -155,6 +160,10 @@ interface BufferedFamily extends MetricFamily {
   readonly seriesPerValue: number;
   /** The number of values omitted because of the series limit. */
   dropped: number;
+  /** True if values are only counted, because the family did not fit in the previous collection. */
+  readonly isOmitted?: boolean;
+  /** True if the family is omitted because of `maxPartitionSeries`, which is normal at scale. */
+  exceedsPartitionLimit?: boolean;
   /** The index in `values` of each series that `add` created, or -1 if the series was dropped. */
   indexes?: Map<string, number>;
 }
@@ -164,9 +173,20 @@ class SeriesBuffer<C extends Catalog> implements Collection<C> {
   readonly #catalog: C;
   readonly #slicer: TimeSlicer;
   readonly #maxSeries: number;
+  readonly #maxPartitionSeries: number;
+  readonly #omitted: Set<string>;
   #families = new Map<string, BufferedFamily>();
 
-  constructor(catalog: C, clock: Clock, maxSeries: number) {
+  /** @param omitted the names of the metrics that are only counted. `finish` updates it. */
+  constructor(
+    catalog: C,
+    clock: Clock,
+    maxSeries: number,
+    maxPartitionSeries = Infinity,
+    omitted = new Set<string>(),
+  ) {
+    this.#maxPartitionSeries = maxPartitionSeries;
+    this.#omitted = omitted;
     this.#catalog = catalog;
     this.#slicer = new TimeSlicer(clock);
     this.#maxSeries = maxSeries;
@@ -205,12 +225,8 @@ class SeriesBuffer<C extends Catalog> implements Collection<C> {
     return this.#slicer.yieldIfNeeded();
   }
 
-  async forEach<Item>(items: Iterable<Item>, report: (item: Item) => void): Promise<void> {
-    for (const item of items) {
-      report(item);
-      const resumption = this.#slicer.yieldIfNeeded();
-      if (resumption !== undefined) await resumption;
-    }
+  forEach<Item>(items: Iterable<Item>, report: (item: Item) => void): Promise<void> {
+    return this.#slicer.forEach(items, report);
   }
 
   /** Applies the series limit and returns the families. */
@@ -218,11 +234,37 @@ class SeriesBuffer<C extends Catalog> implements Collection<C> {
     const families = [...this.#families.values()];
     // A collector that timed out may still be running. It must not change the result.
     this.#families = new Map();
-    const { listed = [], added = [] } = Object.groupBy(families, ({ name }) =>
-      Object.hasOwn(this.#catalog, name) ? 'listed' : 'added',
-    );
-    truncate(added, truncate(listed, this.#maxSeries));
+    const {
+      totals = [],
+      partitions = [],
+      added = [],
+    } = Object.groupBy(families, ({ name, labels }) => {
+      if (!Object.hasOwn(this.#catalog, name)) return 'added';
+      return labels.includes('partition') ? 'partitions' : 'totals';
+    });
+    truncate(added, this.#selectPartitionMetrics(partitions, truncate(totals, this.#maxSeries)));
     return families;
+  }
+
+  /** Keeps each family that fits as a whole, in catalog order. Returns how much of `maxSeries` remains. */
+  #selectPartitionMetrics(families: readonly BufferedFamily[], maxSeries: number): number {
+    const order = Object.keys(this.#catalog);
+    let used = 0;
+    this.#omitted.clear();
+    for (const family of families.toSorted((a, b) => order.indexOf(a.name) - order.indexOf(b.name))) {
+      const count = family.values.length + family.dropped;
+      const needed = used + count * family.seriesPerValue;
+      if (needed <= Math.min(maxSeries, this.#maxPartitionSeries)) {
+        used = needed;
+        continue;
+      }
+      this.#omitted.add(family.name);
+      family.exceedsPartitionLimit = needed > this.#maxPartitionSeries;
+      family.dropped = count;
+      family.values.length = 0;
+      family.labelValues.length = 0;
+    }
+    return maxSeries - used;
   }
 
   #family(name: string, value: number | Histogram): BufferedFamily {
@@ -230,7 +272,18 @@ class SeriesBuffer<C extends Catalog> implements Collection<C> {
     if (family === undefined) {
       const { type, labels, help } = this.#catalog[name]!;
       const seriesPerValue = countSeries(value);
-      family = { name, type, labels, help, values: [], labelValues: [], seriesPerValue, dropped: 0 };
+      const isOmitted = this.#omitted.has(name);
+      family = {
+        name,
+        type,
+        labels,
+        help,
+        values: [],
+        labelValues: [],
+        seriesPerValue,
+        dropped: 0,
+        isOmitted,
+      };
       this.#families.set(name, family);
     }
     return family;
@@ -238,7 +291,7 @@ class SeriesBuffer<C extends Catalog> implements Collection<C> {
 
   /** Returns the index of the new series, or -1 if the family is full. */
   #append(family: BufferedFamily, value: number | Histogram, labels: readonly LabelValue[]): number {
-    if (family.values.length * family.seriesPerValue >= this.#maxSeries) {
+    if (family.isOmitted === true || family.values.length * family.seriesPerValue >= this.#maxSeries) {
       family.dropped += 1;
       return -1;
     }

@@ -1,10 +1,14 @@
 // Splits the work of a scrape into short slices, so that requests are served in between.
 //
+// A request passes through several iterations of the event loop, and waits for one slice in each. Slices are
+// therefore very short while the process has spare time. If the other work of an iteration takes longer, the
+// next slice is as long as that work, so that a scrape of a busy process still finishes.
+//
 // Invariant: the event loop handles all ready I/O between two slices.
 import type { Clock } from '@moldau/runtime';
 
-/** The length of a slice. A request that arrives during a scrape waits about this long per loop iteration. */
-const SLICE_MS = 1;
+export const MIN_SLICE_MS = 0.1;
+export const MAX_SLICE_MS = 2;
 
 export class TimeSlicer {
   readonly #clock: Clock;
@@ -12,17 +16,28 @@ export class TimeSlicer {
 
   constructor(clock: Clock) {
     this.#clock = clock;
-    this.#sliceEndMs = clock.monotonic() + SLICE_MS;
+    this.#sliceEndMs = clock.monotonic() + MIN_SLICE_MS;
   }
 
   /** Returns undefined if the slice has time left, else a promise that resolves when the next one starts. */
   yieldIfNeeded(): Promise<void> | undefined {
-    if (this.#clock.monotonic() < this.#sliceEndMs) return undefined;
+    const yieldedMs = this.#clock.monotonic();
+    if (yieldedMs < this.#sliceEndMs) return undefined;
     return new Promise((resolve) => {
       this.#clock.defer(() => {
-        this.#sliceEndMs = this.#clock.monotonic() + SLICE_MS;
+        const nowMs = this.#clock.monotonic();
+        this.#sliceEndMs = nowMs + Math.min(MAX_SLICE_MS, Math.max(MIN_SLICE_MS, nowMs - yieldedMs));
         resolve();
       });
     });
+  }
+
+  /** Calls `work` for each item, and yields to the event loop whenever the slice is used up. */
+  async forEach<Item>(items: Iterable<Item>, work: (item: Item) => unknown): Promise<void> {
+    for (const item of items) {
+      work(item);
+      const resumption = this.yieldIfNeeded();
+      if (resumption !== undefined) await resumption;
+    }
   }
 }

@@ -29,6 +29,7 @@ const CURRENT_TIMESTAMP_MS = 10 * 60_000;
 interface Sample {
   readonly endOffset: number;
   readonly firstSeenMs: number;
+  /** Set when the next sample is added. */
   lastSeenMs: number;
 }
 
@@ -56,6 +57,10 @@ const CAUGHT_UP: AgeEstimate = { ageMs: 0 };
 export class AppendHistory {
   /** Oldest first. End offsets increase strictly. */
   #samples: Sample[] = [];
+  /** The newest sample's state is kept here, so that an idle partition costs few cache misses per scrape. */
+  #endOffset: number | undefined;
+  #lastSeenMs = 0;
+  #sampleCount = 0;
   /** Lookup results by committed offset. Most partitions never need the map. */
   #lookups: Map<number, NextRecord & { isUsed: boolean }> | undefined;
   #hasCurrentTimestamps = false;
@@ -66,24 +71,25 @@ export class AppendHistory {
 
   /** The latest end offset, or undefined before the first sample. */
   get endOffset(): number | undefined {
-    return this.#samples.at(-1)?.endOffset;
+    return this.#endOffset;
   }
 
   get sampleCount(): number {
-    return this.#samples.length;
+    return this.#sampleCount;
   }
 
   addSample(endOffset: number, nowMs: number): void {
-    const last = this.#samples.at(-1);
-    if (last?.endOffset === endOffset) {
-      last.lastSeenMs = nowMs;
-      return;
-    }
+    if (endOffset === this.#endOffset) this.#lastSeenMs = nowMs;
     // A late response from a former leader can report a lower end offset.
-    if (last !== undefined && endOffset < last.endOffset) return;
+    if (endOffset <= (this.#endOffset ?? -1)) return;
+    const last = this.#samples.at(-1);
+    if (last !== undefined) last.lastSeenMs = this.#lastSeenMs;
+    this.#endOffset = endOffset;
+    this.#lastSeenMs = nowMs;
     // `concat` allocates the exact size. `push` would reserve 17 slots for each of 50,000 partitions.
     this.#samples = this.#samples.concat({ endOffset, firstSeenMs: nowMs, lastSeenMs: nowMs });
     if (this.#samples.length > MAX_SAMPLES) this.#thin(nowMs);
+    this.#sampleCount = this.#samples.length;
   }
 
   addLookup(committedOffset: number, found: NextRecord): void {
@@ -104,6 +110,7 @@ export class AppendHistory {
    */
   estimate(committedOffset: number, commitMs: number, nowMs: number): AgeEstimate {
     this.#lowestUsedOffset = Math.min(this.#lowestUsedOffset, committedOffset);
+    if (committedOffset >= (this.endOffset ?? 0)) return CAUGHT_UP;
     const lookup = this.#lookups?.get(committedOffset);
     if (lookup !== undefined) lookup.isUsed = true;
     const offset = lookup?.offset ?? committedOffset;
@@ -139,8 +146,10 @@ export class AppendHistory {
   /** Drops the samples and lookup results that no `estimate` has needed since the previous call. */
   prune(): void {
     let unused = 0;
-    while ((this.#samples[unused + 1]?.endOffset ?? NaN) <= this.#lowestUsedOffset) unused += 1;
+    while (unused + 1 < this.#sampleCount && this.#samples[unused + 1]!.endOffset <= this.#lowestUsedOffset)
+      unused += 1;
     if (unused > 0) this.#samples = this.#samples.slice(unused);
+    this.#sampleCount -= unused;
     this.#lowestUsedOffset = Infinity;
     if (this.#lookups === undefined) return;
     for (const [offset, lookup] of this.#lookups) {

@@ -4,7 +4,6 @@ import { SimulatedScheduler } from '@moldau/runtime/simulated';
 import type { GroupSummary } from '../coordinator/group/group-summaries.ts';
 import type { OffsetAndMetadata } from '../coordinator/group/offsets/committed-offsets.ts';
 import { applyChanges, emptyImage } from '../metadata/image/apply-change.ts';
-import { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';
 import { ConsumerLagTracker, MAX_LOOKUPS_PER_LEADER } from './consumer-lag.ts';
 
 const PARTITIONS = MAX_LOOKUPS_PER_LEADER + 50;
@@ -37,7 +36,6 @@ function createTracker(committed: readonly Partial<OffsetAndMetadata>[]) {
   const calls = { lookups: 0 };
   const tracker = new ConsumerLagTracker({
     clock,
-    scheduler: new CooperativeScheduler(clock),
     image: () => image,
     groups: () => [group, group],
     onError: (error) => assert.ifError(error),

@@ -1,10 +1,10 @@
 // Measures the lag of the groups that this process coordinates, in offsets and in time. The result is plain
-// data, and does not depend on the metrics library.
+// data.
 //
-//   1. copy the committed offsets     from the coordinators, in time slices
-//   2. sample the end offsets         local partitions directly; others from their leaders, all in parallel
-//   3. estimate each age              from the partition's AppendHistory
-//   4. look up record timestamps      only where a history requests it, and estimate those ages again
+//   1. find the consumed partitions   from the groups' committed offsets
+//   2. sample their end offsets       local partitions directly; others from their leaders, all in parallel
+//   3. estimate each group's lag      from the AppendHistory of its partitions
+//   4. look up record timestamps      only where a history requests it, and estimate those groups again
 //
 // Steps 2 and 4 wait only briefly (see BackgroundTasks). Nothing runs between two measurements, except for
 // requests that were still in flight. docs/internals/consumer-lag.md defines lag in seconds.
@@ -12,16 +12,17 @@
 // Invariants:
 // - A measurement completes even if no other broker responds. It then uses the last known end offsets.
 // - A history exists only for a partition in which some group has a committed offset.
+import { TimeSlicer } from '@moldau/metrics';
+import { Mutex } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
 import type { GroupType } from '../coordinator/group/group-decision.ts';
 import type { GroupSummary } from '../coordinator/group/group-summaries.ts';
 import type { MetadataImage, TopicImage } from '../metadata/image/image.ts';
-import type { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';
 import { AppendHistory, type NextRecord } from './append-history.ts';
 import { BackgroundTasks } from './background-tasks.ts';
 
-/** The maximum number of partitions in one request for end offsets. Encoding it takes about a millisecond. */
-const PARTITIONS_PER_REQUEST = 2000;
+/** The maximum number of partitions in one request for end offsets. It bounds the work of one slice. */
+const PARTITIONS_PER_REQUEST = 500;
 /** The maximum number of lookups per leader and measurement. Each can cost a read from object storage. */
 export const MAX_LOOKUPS_PER_LEADER = 200;
 
@@ -71,7 +72,6 @@ export interface LeaderQueries {
 
 export interface ConsumerLagOptions {
   readonly clock: Clock;
-  readonly scheduler: CooperativeScheduler;
   readonly leaders: LeaderQueries;
   image(): MetadataImage;
   /** Lists the groups that this process coordinates. The tracker yields to the event loop between groups. */
@@ -88,11 +88,13 @@ interface TrackedPartition extends TopicPartition {
   sampledIn: number;
 }
 
-/** A committed offset, and the result that steps 3 and 4 fill in. */
+type MutablePartitionLag = { -readonly [Field in keyof PartitionLag]: PartitionLag[Field] };
+
+/** A committed offset whose age a lookup would improve. */
 interface Position {
   readonly tracked: TrackedPartition;
   readonly commitMs: number;
-  readonly result: { -readonly [Field in keyof PartitionLag]: PartitionLag[Field] };
+  readonly result: MutablePartitionLag;
 }
 
 export class ConsumerLagTracker {
@@ -101,71 +103,55 @@ export class ConsumerLagTracker {
   readonly #tracked = new Map<string, Map<number, TrackedPartition>>();
   readonly #samplers: BackgroundTasks<number>;
   readonly #lookups: BackgroundTasks<number>;
+  readonly #slicer: TimeSlicer;
+  readonly #mutex = new Mutex();
   #measurement = 0;
-  #inProgress: Promise<readonly GroupLag[]> | undefined;
 
   constructor(options: ConsumerLagOptions) {
     this.#options = options;
     this.#samplers = new BackgroundTasks(options.clock, options.onError);
     this.#lookups = new BackgroundTasks(options.clock, options.onError);
+    this.#slicer = new TimeSlicer(options.clock);
   }
 
-  /** Returns every group of this process with its lag. Concurrent calls share one measurement. */
-  measure(): Promise<readonly GroupLag[]> {
-    return (this.#inProgress ??= this.#measure().finally(() => (this.#inProgress = undefined)));
-  }
-
-  async #measure(): Promise<readonly GroupLag[]> {
-    this.#measurement += 1;
+  /** Returns every group of this process with its lag, in no particular order. */
+  async measure(): Promise<readonly GroupLag[]> {
     const groups: GroupLag[] = [];
-    const positions: Position[] = [];
-    // A group is listed twice if it changes its type or its coordinator while this loop yields.
-    const seen = new Set<string>();
-    await this.#forEach(this.#options.groups(), (group) => {
-      if (seen.size < seen.add(group.groupId).size) groups.push(this.#copyGroup(group, positions));
-    });
-    await this.#sampleEndOffsets();
-    await this.#estimateAges(positions);
-    await this.#forEach(this.#allTracked(), ({ history }) => history.prune());
+    await this.forEachGroup((group) => groups.push(group));
     return groups;
   }
 
-  #copyGroup({ groupId, type, state, members, offsets }: GroupSummary, positions: Position[]): GroupLag {
+  /**
+   * Like `measure`, but passes each group to `visit`. With many groups, this is much cheaper if the caller
+   * keeps only totals, because the results do not survive a garbage collection. Concurrent calls run in turn.
+   */
+  forEachGroup(visit: (group: GroupLag) => void): Promise<void> {
+    return this.#mutex.run(async () => {
+      this.#measurement += 1;
+      await this.#slicer.forEach(this.#options.groups(), (group) => this.#trackPartitions(group));
+      await this.#sampleEndOffsets();
+      await this.#estimateGroups(visit);
+    });
+  }
+
+  #trackPartitions({ offsets }: GroupSummary): void {
     const image = this.#options.image();
-    const topics: TopicLag[] = [];
     for (const [name, committed] of offsets) {
       const topic = image.topics.get(name);
       if (topic === undefined) continue;
-      const partitions: PartitionLag[] = [];
-      for (const [partition, { offset, topicId = topic.id, commitTimestampMs }] of committed) {
-        if (offset < 0 || topicId !== topic.id || partition >= topic.partitions.length) continue;
-        const result = {
-          partition,
-          committedOffset: offset,
-          endOffset: undefined,
-          lag: 0,
-          lagMs: 0,
-          isStale: true,
-        };
-        partitions.push(result);
-        positions.push({ tracked: this.#track(topic, partition), commitMs: commitTimestampMs, result });
+      let partitions = this.#tracked.get(topic.id);
+      if (partitions === undefined) this.#tracked.set(topic.id, (partitions = new Map()));
+      for (const [partition] of committed) {
+        let tracked = partitions.get(partition);
+        if (tracked === undefined) {
+          if (partition >= topic.partitions.length) continue;
+          tracked = { topic, partition, history: new AppendHistory(), usedIn: 0, sampledIn: 0 };
+          partitions.set(partition, tracked);
+        }
+        tracked.topic = topic;
+        tracked.usedIn = this.#measurement;
       }
-      if (partitions.length > 0) topics.push({ topic: name, partitions });
     }
-    return { groupId, type, state, members, topics };
-  }
-
-  #track(topic: TopicImage, partition: number): TrackedPartition {
-    let partitions = this.#tracked.get(topic.id);
-    if (partitions === undefined) this.#tracked.set(topic.id, (partitions = new Map()));
-    let tracked = partitions.get(partition);
-    if (tracked === undefined) {
-      tracked = { topic, partition, history: new AppendHistory(), usedIn: 0, sampledIn: 0 };
-      partitions.set(partition, tracked);
-    }
-    tracked.topic = topic;
-    tracked.usedIn = this.#measurement;
-    return tracked;
   }
 
   /** Lists the partitions that the current measurement uses, and evicts the others. */
@@ -183,7 +169,8 @@ export class ConsumerLagTracker {
     const { leaders, clock } = this.#options;
     const remote = new Map<number, TrackedPartition[]>();
     const nowMs = clock.now();
-    await this.#forEach(this.#allTracked(), (tracked) => {
+    await this.#slicer.forEach(this.#allTracked(), (tracked) => {
+      tracked.history.prune();
       const endOffset = leaders.localEndOffset(tracked);
       if (endOffset === undefined) addForLeader(remote, tracked, tracked);
       else this.#addSample(tracked, endOffset, nowMs);
@@ -210,20 +197,67 @@ export class ConsumerLagTracker {
     tracked.sampledIn = this.#measurement;
   }
 
-  async #estimateAges(positions: readonly Position[]): Promise<void> {
+  async #estimateGroups(visit: (group: GroupLag) => void): Promise<void> {
     const nowMs = this.#options.clock.now();
-    const imprecise = new Map<number, Position[]>();
-    await this.#forEach(positions, (position) => {
-      if (!this.#estimate(position, nowMs)) addForLeader(imprecise, position.tracked, position);
+    const imprecise: Position[] = [];
+    const deferred: GroupLag[] = [];
+    // A group is listed twice if it changes its type or its coordinator while this loop yields.
+    const seen = new Set<string>();
+    await this.#slicer.forEach(this.#options.groups(), (summary) => {
+      if (seen.size === seen.add(summary.groupId).size) return;
+      const before = imprecise.length;
+      const group = this.#estimateGroup(summary, nowMs, imprecise);
+      if (imprecise.length === before) visit(group);
+      else deferred.push(group);
     });
-    const batches = [...imprecise].map(([leader, all]) => [leader, this.#nextLookups(all)] as const);
-    await this.#lookups.run(batches.map(([leader, batch]) => [leader, () => this.#lookUp(leader, batch)]));
+    const byLeader = new Map<number, Position[]>();
+    await this.#slicer.forEach(imprecise, (position) => addForLeader(byLeader, position.tracked, position));
+    await this.#lookups.run(
+      [...byLeader].map(([leader, all]) => [leader, () => this.#lookUp(leader, this.#nextLookups(all))]),
+    );
     // A lookup also serves the other groups that are at the same offset.
-    for (const all of imprecise.values()) await this.#forEach(all, (it) => this.#estimate(it, nowMs));
+    await this.#slicer.forEach(imprecise, ({ tracked, commitMs, result }) =>
+      this.#estimate(tracked, commitMs, result, nowMs),
+    );
+    await this.#slicer.forEach(deferred, visit);
   }
 
-  /** Fills in the position's result. Returns false if a lookup would improve it. */
-  #estimate({ tracked: { history, sampledIn }, commitMs, result }: Position, nowMs: number): boolean {
+  /** Adds the positions that need a lookup to `imprecise`. */
+  #estimateGroup(summary: GroupSummary, nowMs: number, imprecise: Position[]): GroupLag {
+    const image = this.#options.image();
+    const topics: TopicLag[] = [];
+    for (const [name, committed] of summary.offsets) {
+      const id = image.topics.get(name)?.id ?? '';
+      const trackedPartitions = this.#tracked.get(id);
+      const partitions: PartitionLag[] = [];
+      for (const [partition, { offset, topicId = id, commitTimestampMs: commitMs }] of committed) {
+        // An offset that was first committed during this measurement has no sample yet.
+        const tracked = trackedPartitions?.get(partition);
+        if (tracked === undefined || offset < 0 || topicId !== id) continue;
+        const result = {
+          partition,
+          committedOffset: offset,
+          endOffset: undefined,
+          lag: 0,
+          lagMs: 0,
+          isStale: true,
+        };
+        partitions.push(result);
+        if (!this.#estimate(tracked, commitMs, result, nowMs)) imprecise.push({ tracked, commitMs, result });
+      }
+      if (partitions.length > 0) topics.push({ topic: name, partitions });
+    }
+    const { groupId, type, state, members } = summary;
+    return { groupId, type, state, members, topics };
+  }
+
+  /** Fills in `result`. Returns false if a lookup would improve it. */
+  #estimate(
+    { history, sampledIn }: TrackedPartition,
+    commitMs: number,
+    result: MutablePartitionLag,
+    nowMs: number,
+  ): boolean {
     const { endOffset } = history;
     if (endOffset === undefined) return true;
     const { ageMs, lookUpFrom, needsMaxTimestamp } = history.estimate(
@@ -247,9 +281,9 @@ export class ConsumerLagTracker {
   }
 
   async #lookUp(leader: number, positions: readonly Position[]): Promise<void> {
-    const { leaders, clock, scheduler } = this.#options;
+    const { leaders, clock } = this.#options;
     for (const { tracked, commitMs, result } of positions) {
-      await scheduler.yieldIfNeeded(this);
+      await this.#slicer.yieldIfNeeded();
       const { history } = tracked;
       const { lookUpFrom, needsMaxTimestamp } = history.estimate(
         result.committedOffset,
@@ -266,10 +300,6 @@ export class ConsumerLagTracker {
         if (timestamp !== undefined) history.addMaxTimestamp(timestamp, clock.now());
       }
     }
-  }
-
-  #forEach<Item>(items: Iterable<Item>, work: (item: Item) => unknown): Promise<void> {
-    return this.#options.scheduler.forEach(this, items, work);
   }
 }
 

@@ -41,7 +41,7 @@ export class StateMetrics {
   constructor(brokers: readonly BrokerContext[], peers: Peers) {
     this.#brokers = brokers;
     this.#process = brokers[0] as BrokerContext;
-    const { clock, scheduler, metadata, logger } = this.#process;
+    const { clock, metadata, logger } = this.#process;
     this.#brokerIds = new Set(brokers.map(({ brokerId }) => brokerId));
     const onError = (err: unknown): void =>
       logger.error({ event: 'metrics.refresh_failed', err }, 'metrics refresh failed');
@@ -49,7 +49,6 @@ export class StateMetrics {
     this.#backlogs = brokers.map(({ groups }) => new ShareBacklog(groups));
     this.lag = new ConsumerLagTracker({
       clock,
-      scheduler,
       onError,
       leaders: createLeaderQueries(this.#process, this.#brokerIds, peers),
       image: () => metadata.image,
@@ -65,9 +64,8 @@ export class StateMetrics {
   async collect(out: BrokerCollection): Promise<void> {
     const holdsLease = this.#process.holdsLease();
     // These run concurrently, so that their waits do not add up.
-    const [groups] = await Promise.all([holdsLease ? this.lag.measure() : [], this.#refresh(holdsLease)]);
+    await Promise.all([this.#reportGroups(out, holdsLease), this.#refresh(holdsLease)]);
     this.#reportCounters(out);
-    await this.#reportGroups(out, groups);
     await this.#reportTransactions(out, holdsLease ? this.#brokers : []);
     await this.#reportPartitions(out, holdsLease ? this.#brokerIds : new Set());
     if (!holdsLease) return;
@@ -108,7 +106,7 @@ export class StateMetrics {
     }
   }
 
-  async #reportGroups(out: BrokerCollection, groups: readonly GroupLag[]): Promise<void> {
+  async #reportGroups(out: BrokerCollection, holdsLease: boolean): Promise<void> {
     const counts = new Map(
       Object.entries(GROUP_STATES).map(([type, states]) => [
         type,
@@ -116,12 +114,13 @@ export class StateMetrics {
       ]),
     );
     let stale = 0;
-    await out.forEach(groups, ({ groupId, type, state, members, topics }) => {
+    const report = ({ groupId, type, state, members, topics }: GroupLag): void => {
       const byState = counts.get(type)!;
       byState.set(state, (byState.get(state) ?? 0) + 1);
       if (type !== 'share') out.set('kafka_consumergroup_members', members, groupId);
       for (const topic of topics) stale += reportTopicLag(out, groupId, topic);
-    });
+    };
+    if (holdsLease) await this.lag.forEachGroup(report);
     out.set('moldau_consumergroup_lag_stale_partitions', stale);
     for (const [type, byState] of counts)
       for (const [state, count] of byState) out.set('moldau_groups', count, type, state);

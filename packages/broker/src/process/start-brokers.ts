@@ -170,6 +170,7 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
   const metrics = new MetricRegistry(BROKER_METRICS, {
     clock: options.runtime.clock,
     maxSeries: () => config.metricsMaxSeries,
+    maxPartitionSeries: () => config.metricsMaxPartitionSeries,
     onError: (err) => logger.error({ event: 'metrics.collector_failed', err }, 'metrics collector failed'),
   });
   return cleanup.cleanUpOnError(async () => {

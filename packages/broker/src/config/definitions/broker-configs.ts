@@ -202,7 +202,14 @@ export const GENERAL_CONFIGS = {
     valid: '[2000,...]',
     doc:
       'The maximum number of series in one scrape or OTLP export. At the limit, the metrics that clients ' +
-      'push are omitted first, and then the metrics with the most series are truncated.',
+      'push are omitted first, then per-partition metrics, and then the metrics with the most series are ' +
+      'truncated.',
+  }),
+  metricsMaxPartitionSeries: int('moldau.metrics.max.partition.series', 100_000, {
+    valid: '[0,...]',
+    doc:
+      'The maximum number of series with a partition label in one scrape or OTLP export. A per-partition ' +
+      'metric that does not fit is omitted as a whole. Totals per topic and per group are not affected.',
   }),
   otlpEndpoint: string('moldau.metrics.otlp.endpoint', null, {
     doc:

@@ -30,9 +30,9 @@ const OFFSET_METRICS = defineMetrics('Topics and offsets', {
 
 const GROUP_METRICS = defineMetrics('Groups', {
   kafka_consumergroup_members: gauge(['consumergroup'], 'Members of a classic, consumer or streams group.'),
+  kafka_consumergroup_lag: gauge(GROUP_PARTITION, 'The high watermark minus the committed offset.'),
   kafka_consumergroup_current_offset: gauge(GROUP_PARTITION, 'The committed offset.'),
   kafka_consumergroup_current_offset_sum: gauge(GROUP_TOPIC, "The sum of the topic's committed offsets."),
-  kafka_consumergroup_lag: gauge(GROUP_PARTITION, 'The high watermark minus the committed offset.'),
   kafka_consumergroup_lag_sum: gauge(GROUP_TOPIC, "The sum of the lag of the topic's partitions."),
   moldau_consumergroup_lag_seconds: gauge(
     GROUP_TOPIC,
@@ -138,10 +138,11 @@ const CLUSTER_METRICS = defineMetrics('Cluster mode', {
   ),
 });
 
+/** The order matters: under the limit on per-partition series, earlier metrics take precedence. */
 export const STATE_METRICS = {
-  ...OFFSET_METRICS,
-  ...GROUP_METRICS,
   ...TRANSACTION_METRICS,
+  ...GROUP_METRICS,
+  ...OFFSET_METRICS,
   ...STORAGE_METRICS,
   ...CLUSTER_METRICS,
 };

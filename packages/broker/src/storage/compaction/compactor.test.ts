@@ -2,12 +2,13 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { SimulatedScheduler } from '@moldau/runtime/simulated';
 import { LogError } from '../partition-log.ts';
+import { StorageMetrics } from '../storage-metrics.ts';
 import { Compactor, type CompactableLog } from './compactor.ts';
 
 const BACKOFF_MS = 1000;
 
 /** Returns how often a log is checked in ten rounds if the first check fails with this cause. */
-async function countChecksAfter(cause: string): Promise<number> {
+async function countChecksAfter(cause: string, metrics = new StorageMetrics()): Promise<number> {
   const scheduler = SimulatedScheduler.fromSeed(1);
   let checks = 0;
   const log: CompactableLog = {
@@ -22,7 +23,13 @@ async function countChecksAfter(cause: string): Promise<number> {
     compact: () => assert.fail('no compaction is due'),
   };
   const cleaner = (): never => ({ enabled: true, backoffMs: BACKOFF_MS }) as never;
-  const compactor = new Compactor({ clock: scheduler.clock, logger: undefined, logs: () => [log], cleaner });
+  const compactor = new Compactor({
+    clock: scheduler.clock,
+    logger: undefined,
+    metrics,
+    logs: () => [log],
+    cleaner,
+  });
   await scheduler.runFor(10.5 * BACKOFF_MS);
   await scheduler.run(compactor.stop());
   return checks;
@@ -31,4 +38,11 @@ async function countChecksAfter(cause: string): Promise<number> {
 it('skips an unreadable log permanently, but retries after a database outage', async () => {
   assert.equal(await countChecksAfter('NOT_FOUND'), 1);
   assert.equal(await countChecksAfter('UNAVAILABLE'), 10);
+});
+
+it('counts a failed compaction, but not a database outage', async () => {
+  const metrics = new StorageMetrics();
+  await countChecksAfter('NOT_FOUND', metrics);
+  await countChecksAfter('UNAVAILABLE', metrics);
+  assert.equal(metrics.maintenanceFailures.compaction, 1);
 });

@@ -270,7 +270,7 @@ export class LocalLogStore implements LogStore {
   collectMetrics(out: BrokerCollection): void {
     this.#metrics.collect(out);
     out.set('moldau_storage_fsync_duration_seconds', this.#metrics.fsyncSeconds);
-    out.set('moldau_storage_disk_full', Number(this.#diskState.writeError?.code === 'NO_SPACE'));
+    out.set('moldau_storage_disk_full', Number(this.isDiskFull));
   }
 
   memoryUsage(): StorageMemory {

@@ -1,0 +1,177 @@
+// Measures the cost of a Prometheus scrape with 50,000 partitions and 15,000 groups, and its effect on the
+// latency of produce requests.
+//
+//   populate --> check a scrape --> idle scrapes --> produce: without | with | with | without ...
+//
+// Each produce phase lasts one scrape interval, and a phase "with" contains one scrape.
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { get } from 'node:http';
+import { join, resolve } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { eventually, freePort } from '@moldau/runtime/test-support';
+import { serveCommand } from '../../test/harness/serve-command.ts';
+import { WireClient } from '../../test/harness/wire-client.ts';
+import { run } from '../child.ts';
+import { median } from '../measurement.ts';
+import { parseOptions } from '../options.ts';
+import { memory, threadSeconds } from '../process-tree.ts';
+import { LOAD_CORE, type Server, startServer } from '../systems/system.ts';
+import {
+  createTopics,
+  FULL_POPULATION,
+  PARTITIONS_PER_TOPIC,
+  populate,
+  produce,
+  totalLag,
+} from './populate.ts';
+
+export const SCRAPE_USAGE = `npm run bench -- scrape [--rounds 3] [--out DIR]
+  --rounds N   number of produce phases with a scrape, and without one; a round takes 30 seconds`;
+
+const root = resolve(import.meta.dirname, '..', '..');
+const SCRAPE_INTERVAL_MS = 15_000;
+const IDLE_SCRAPES = 7;
+/** Lets the checkpoint of the population finish, and warms up the produce path. */
+const WARMUP_MS = 10_000;
+const VALUE = [new Uint8Array(1024)];
+
+/** Runs the benchmark and returns the path of its report. */
+export async function scrapeBench(args: readonly string[], dataDir: string): Promise<string> {
+  const { rounds, out = join(root, 'bench', 'results') } = parseOptions(args);
+  await run(['taskset', '-acp', LOAD_CORE, String(process.pid)], { timeoutMs: 10_000 });
+  const httpPort = await freePort();
+  const server = await startServer('Moldau', {
+    command: (port) => [
+      ...serveCommand(root, ['--import', join(import.meta.dirname, 'stall-probe.ts')]),
+      '--listen',
+      `127.0.0.1:${port}`,
+      '--http',
+      `127.0.0.1:${httpPort}`,
+      '--data',
+      dataDir,
+    ],
+    cwd: root,
+    timeoutMs: 30_000,
+  });
+  try {
+    const rows = await measure(server, `http://127.0.0.1:${httpPort}/metrics`, rounds);
+    const { topics, groups } = FULL_POPULATION;
+    const date = new Date().toISOString().slice(0, 10);
+    const lines = [
+      `# Scrapes with ${topics * PARTITIONS_PER_TOPIC} partitions and ${groups} groups (${date})`,
+      '',
+      '| Measurement | Result |',
+      '|---|---|',
+      ...rows.map((row) => `| ${row.join(' | ')} |`),
+    ];
+    mkdirSync(out, { recursive: true });
+    const file = join(out, `${date}-scrape.md`);
+    writeFileSync(file, `${lines.join('\n')}\n`);
+    return file;
+  } finally {
+    await server.stop();
+  }
+}
+
+async function measure(server: Server, url: string, rounds: number): Promise<(readonly string[])[]> {
+  const port = Number(server.address.split(':')[1]);
+  await populate(port);
+  const client = await WireClient.open(port);
+  await createTopics(client, ['latency'], 1);
+  await produceFor(client, WARMUP_MS);
+  const megabytes = (): string => `${Math.round(memory(server.pids()).resident / 2 ** 20)} MB`;
+  const memoryBefore = megabytes();
+  const series = await checkScrape(url);
+  const scrapes = { wallMs: [] as number[], cpuMs: [] as number[], stallMs: [] as number[] };
+  const readStall = createStallReader(server);
+  for (let i = 0; i < IDLE_SCRAPES; i++) {
+    await readStall();
+    const cpuSeconds = threadSeconds(server.pids());
+    scrapes.wallMs.push(await scrape(url));
+    scrapes.cpuMs.push((threadSeconds(server.pids()) - cpuSeconds) * 1000);
+    scrapes.stallMs.push(await readStall());
+  }
+  const latencies = { without: [] as number[][], with: [] as number[][] };
+  const loadedMs: number[] = [];
+  for (let round = 0; round < rounds; round++) {
+    for (const phase of round % 2 === 0 ? (['without', 'with'] as const) : (['with', 'without'] as const)) {
+      const scraping = phase === 'with' && sleep(1000).then(async () => loadedMs.push(await scrape(url)));
+      latencies[phase].push((await Promise.all([produceFor(client, SCRAPE_INTERVAL_MS), scraping]))[0]);
+    }
+  }
+  client.close();
+  return [
+    ['Series, and per-partition series omitted', series],
+    ['Scrape of an idle broker: median (maximum)', summarize(scrapes.wallMs)],
+    ['CPU time of a scrape, all threads', summarize(scrapes.cpuMs)],
+    ['Longest event-loop stall of a scrape, in CPU time', summarize(scrapes.stallMs)],
+    ['Scrape during 1,000 produce requests per second', summarize(loadedMs)],
+    ['Produce p50, p99 and p99.9 without scrapes', percentiles(latencies.without.flat())],
+    ['Produce p50, p99 and p99.9 with a scrape every 15 s', percentiles(latencies.with.flat())],
+    ['Resident memory before the first scrape, and at the end', `${memoryBefore}, ${megabytes()}`],
+  ];
+}
+
+/** Verifies that the totals of every topic and group are present and right. Returns the series counts. */
+async function checkScrape(url: string): Promise<string> {
+  const lines = (await (await fetch(url)).text()).split('\n');
+  const values = (prefix: string): number[] =>
+    lines.filter((line) => line.startsWith(prefix)).map((line) => Number(line.slice(line.lastIndexOf(' '))));
+  const { topics, groups } = FULL_POPULATION;
+  const lags = values('kafka_consumergroup_lag_sum{');
+  const checks = [
+    ['topics', values('kafka_topic_partitions{topic="topic-').length, topics],
+    ['groups with members', values('kafka_consumergroup_members{').length, groups],
+    ['groups with lag', lags.length, groups],
+    ['groups with lag in seconds', values('moldau_consumergroup_lag_seconds{').length, groups],
+    ['total lag', lags.reduce((sum, lag) => sum + lag, 0), totalLag(FULL_POPULATION)],
+  ] as const;
+  for (const [what, actual, expected] of checks)
+    if (actual !== expected)
+      throw new Error(`the scrape reports ${what}: ${actual}, but expected ${expected}`);
+  const omitted = values('moldau_metrics_truncated_series{').reduce((sum, count) => sum + count, 0);
+  return `${values('moldau_metrics_series ')[0]}, ${omitted}`;
+}
+
+/** Scrapes as Prometheus does, and returns the duration in ms. Discards the body without decompressing it. */
+function scrape(url: string): Promise<number> {
+  const startMs = performance.now();
+  return new Promise((done, fail) => {
+    get(url, { headers: { 'accept-encoding': 'gzip' } }, (response) => {
+      if (response.statusCode !== 200) fail(new Error(`${url} responded with ${response.statusCode}`));
+      response.on('end', () => done(performance.now() - startMs)).resume();
+    }).on('error', fail);
+  });
+}
+
+/** Returns a function that reads the longest stall since its previous call, in ms. See stall-probe.ts. */
+function createStallReader(server: Server): () => Promise<number> {
+  let reports = 0;
+  return async () => {
+    const pattern = new RegExp(String.raw`stall ${++reports} ([\d.]+) ms`);
+    process.kill(server.pids().at(-1)!, 'SIGUSR2');
+    return eventually(async () => Number(pattern.exec(server.tail())![1]));
+  };
+}
+
+/** Sends one request per millisecond without waiting for responses. Returns their latencies in ms. */
+async function produceFor(client: WireClient, durationMs: number): Promise<number[]> {
+  const latencies: Promise<number>[] = [];
+  const startMs = performance.now();
+  while (latencies.length < durationMs) {
+    while (latencies.length < Math.min(durationMs, performance.now() - startMs)) {
+      const sentMs = performance.now();
+      latencies.push(produce(client, 'latency', [0], VALUE).then(() => performance.now() - sentMs));
+    }
+    await sleep(1);
+  }
+  return Promise.all(latencies);
+}
+
+const summarize = (values: readonly number[]): string =>
+  `${Math.round(median(values))} ms (${Math.round(Math.max(...values))} ms)`;
+
+function percentiles(values: readonly number[]): string {
+  const sorted = Float64Array.from(values).sort();
+  return `${[0.5, 0.99, 0.999].map((rank) => sorted[Math.floor(sorted.length * rank)]!.toFixed(2)).join(', ')} ms`;
+}
