@@ -133,6 +133,12 @@ const SUITES: Readonly<Record<string, Suite>> = {
     needs: JAVA,
     short: '',
   },
+  image: {
+    program: 'image/main.ts',
+    description: 'Builds the container image and runs it, also with Docker Compose and Testcontainers',
+    needs: 'Debian, root, micromamba (see test/image/README.md)',
+    short: '--short',
+  },
   fuzz: {
     program: 'fuzz/main.ts',
     description: 'Sends malformed requests to a running broker',
