@@ -107,6 +107,7 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
     'moldau dump-log data/logs/orders-0/00000000000000000000.log --print-data-log',
     'moldau dump-log --offsets-decoder /var/lib/kafka/data/__consumer_offsets-7/00000000000000000000.log',
   ],
+  'kafka-tool': ['moldau kafka-tool kafka-topics.sh --bootstrap-server localhost:9092 --list'],
   completion: [
     'source <(moldau completion bash)',
     'moldau completion fish > ~/.config/fish/completions/moldau.fish',

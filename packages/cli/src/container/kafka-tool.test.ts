@@ -19,7 +19,7 @@ test('translates the health checks and init commands of compose files', () => {
     'kafka-broker-api-versions --bootstrap-server=PLAINTEXT://a:1': 'brokers describe --brokers a:1',
     'kafka-metadata-quorum.sh --bootstrap-server a:1 describe --status': 'brokers quorum --brokers a:1',
     'kafka-console-consumer.sh --topic a --from-beginning --max-messages 1':
-      'consume --from end --from start --count 1 a',
+      'consume --from start --count 1 a',
   }))
     assert.equal(translate(line), expected);
 });

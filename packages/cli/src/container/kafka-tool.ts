@@ -50,7 +50,7 @@ const TOOLS: Readonly<Record<string, readonly Translation[]>> = {
   'kafka-console-producer': [{ command: ['produce'], options: { topic: '' } }],
   'kafka-console-consumer': [
     {
-      command: ['consume', '--from', 'end'],
+      command: ['consume'],
       options: { topic: '', group: '--group', 'max-messages': '--count' },
       flags: { 'from-beginning': ['--from', 'start'] },
     },
