@@ -34,12 +34,37 @@ async function start(t: TestContext, environment: Environment): Promise<ProgramP
   const volume = '--mount=type=tmpfs,target=/var/lib/kafka/data,tmpfs-mode=1777';
   const broker = new ProgramProcess({
     name: 'the container',
-    command: [toolPath('buildah'), 'run', volume, ...variables, container, '--', ...image.Entrypoint, ...image.Cmd],
+    command: [
+      toolPath('buildah'),
+      'run',
+      volume,
+      ...variables,
+      container,
+      '--',
+      ...image.Entrypoint,
+      ...image.Cmd,
+    ],
     readyPattern: READY_LINE,
   });
-  t.after(() => broker.terminate());
+  t.after(() => stop(broker));
   await broker.ready();
   return broker;
+}
+
+/**
+ * Sends SIGTERM to the broker, and returns how buildah ended. buildah does not forward the signal, so this
+ * follows the chain of its helper processes to the last one.
+ */
+async function stop(buildah: ProgramProcess): Promise<string> {
+  if (buildah.exit !== undefined) return buildah.exit;
+  const table = await runCommand('ps', ['-e', '-o', 'ppid=,pid=']);
+  const children = new Map(
+    [...table.matchAll(/(\d+) +(\d+)/g)].map(([, ppid, pid]) => [Number(ppid), Number(pid)]),
+  );
+  let pid = buildah.child.pid!;
+  while (children.has(pid)) pid = children.get(pid)!;
+  process.kill(pid, 'SIGTERM');
+  return await buildah.exited;
 }
 
 async function renderCompose(file: string): Promise<Readonly<Record<string, ComposeService>>> {
@@ -77,7 +102,7 @@ void test("serves kcat and Kafka's scripts with the variables of an apache/kafka
   assert.equal(await exec('/opt/kafka/bin/kafka-topics.sh', server, '--list'), 'orders\npayments');
   assert.match(await exec('kafka-cluster', 'cluster-id', server), /q1Sh-9_ISia_zwGINzRvyQ/);
 
-  assert.equal(await broker.terminate(), CLEAN_EXIT);
+  assert.equal(await stop(broker), CLEAN_EXIT, broker.log);
   assert.match(broker.log, /broker\.stopped/);
 });
 

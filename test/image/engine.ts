@@ -34,7 +34,14 @@ export async function installTools(): Promise<void> {
   const missing = Object.entries(DEBIAN_PACKAGES).flatMap(([name, file]) => (existsSync(file) ? [] : name));
   if (missing.length > 0) {
     // Another suite can be using apt.
-    const install = ['-o', 'DPkg::Lock::Timeout=300', 'install', '--yes', '--no-install-recommends', ...missing];
+    const install = [
+      '-o',
+      'DPkg::Lock::Timeout=300',
+      'install',
+      '--yes',
+      '--no-install-recommends',
+      ...missing,
+    ];
     await runCommand('apt-get', install, options).catch(async () => {
       await runCommand('apt-get', ['update'], options);
       await runCommand('apt-get', install, options);
@@ -93,7 +100,9 @@ export const toolPath = (name: string): string => join(TOOLS, 'bin', name);
 export async function buildImage(directory: string, release: string): Promise<void> {
   const base = join(directory, 'base');
   const programs = BASE_PROGRAMS.map((name) => `/bin/${name}`);
-  const libraries = execFileSync('ldd', [...programs, join(release, 'libexec', 'node')], { encoding: 'utf8' });
+  const libraries = execFileSync('ldd', [...programs, join(release, 'libexec', 'node')], {
+    encoding: 'utf8',
+  });
   for (const file of new Set([...programs, ...(libraries.match(/\/\S+(?= \(0x)/g) ?? [])])) {
     mkdirSync(join(base, dirname(file)), { recursive: true });
     copyFileSync(file, join(base, file));

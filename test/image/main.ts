@@ -21,9 +21,12 @@ const { short } = parseArgs({ options: { short: { type: 'boolean', default: fals
 function runIsolated(file: string): boolean {
   const namespaces = ['--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc'];
   // The shell stays as PID 1 and reaps orphans.
-  const setup = 'ip link set lo up && mount -t tmpfs tmpfs /run && mount -t tmpfs tmpfs /dev/shm && "$@"; exit $?';
+  const setup =
+    'ip link set lo up && mount -t tmpfs tmpfs /run && mount -t tmpfs tmpfs /dev/shm && "$@"; exit $?';
   const test = [process.execPath, '--test', '--test-reporter=spec', join(import.meta.dirname, file)];
-  return spawnSync('unshare', [...namespaces, 'sh', '-c', setup, 'sh', ...test], { stdio: 'inherit' }).status === 0;
+  return (
+    spawnSync('unshare', [...namespaces, 'sh', '-c', setup, 'sh', ...test], { stdio: 'inherit' }).status === 0
+  );
 }
 
 const directory = mkdtempSync(join(tmpdir(), 'moldau-image-'));
@@ -34,7 +37,14 @@ try {
   const out = join(directory, 'release');
   mkdirSync(out);
   const platform = `linux-${process.arch}`;
-  const release = [join(root, 'tools', 'release', 'main.ts'), '--platform', platform, '--unpacked', '--out', out];
+  const release = [
+    join(root, 'tools', 'release', 'main.ts'),
+    '--platform',
+    platform,
+    '--unpacked',
+    '--out',
+    out,
+  ];
   await runCommand(process.execPath, release, { deadlineMs: BUILD_TIMEOUT_MS });
   Object.assign(process.env, configureEngine(directory));
   await buildImage(directory, globSync(join(out, 'moldau-*'))[0]!);

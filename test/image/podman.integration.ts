@@ -40,7 +40,8 @@ const waitUntilHealthy = (name: string): Promise<string> =>
 
 function useCompose(t: TestContext, file: string, ...overrides: readonly string[]) {
   const files = [join(root, 'deploy', 'compose', file), ...overrides].map((path) => `--file=${path}`);
-  const compose = (...args: readonly string[]): Promise<string> => runTool('docker-compose', ...files, ...args);
+  const compose = (...args: readonly string[]): Promise<string> =>
+    runTool('docker-compose', ...files, ...args);
   t.after(() => compose('down', '--volumes'));
   return compose;
 }
@@ -57,13 +58,24 @@ void test('the single-node compose file keeps its records when the container is 
 
   await compose('up', '--detach', '--no-build', '--force-recreate');
   await waitUntilHealthy(name);
-  const consume = ['--bootstrap-server=kafka:19092', '--topic=orders', '--from-beginning', '--max-messages=1'];
+  const consume = [
+    '--bootstrap-server=kafka:19092',
+    '--topic=orders',
+    '--from-beginning',
+    '--max-messages=1',
+  ];
   const client = ['run', '--rm', '--network=moldau_default', IMAGE];
   assert.equal(await podman(...client, 'kafka-console-consumer.sh', ...consume), 'first');
 });
 
 void test("stores the data in a Bitnami file's volume, as Bitnami's user", async () => {
-  const run = ['run', '--user=1001', '--read-only', '--read-only-tmpfs=false', '--volume=bitnami:/bitnami/kafka'];
+  const run = [
+    'run',
+    '--user=1001',
+    '--read-only',
+    '--read-only-tmpfs=false',
+    '--volume=bitnami:/bitnami/kafka',
+  ];
   const name = await podman(...run, '--detach', '--env=KAFKA_CFG_NODE_ID=0', IMAGE);
   await waitUntilHealthy(name);
   await podman('rm', '--force', name);
@@ -85,7 +97,13 @@ void test('Testcontainers starts a broker that works before and after a restart'
   await broker.restart();
   assert.equal(await produceAndConsume(broker.getBootstrapServers(), 'orders', 'second'), 'first\nsecond');
   assert.equal((await fetch(`${broker.getHttpUrl()}/readyz`)).status, 200);
-  const { output } = await broker.exec(['moldau', 'brokers', 'list', '-b', broker.getNetworkBootstrapServers()]);
+  const { output } = await broker.exec([
+    'moldau',
+    'brokers',
+    'list',
+    '-b',
+    broker.getNetworkBootstrapServers(),
+  ]);
   assert.ok(output.includes(broker.getNetworkBootstrapServers()), output);
 });
 
@@ -97,7 +115,10 @@ void test('Testcontainers advertises the network alias to other containers', asy
     .start();
   t.after(() => broker.stop());
   const client = ['run', '--rm', '--network=application', IMAGE];
-  assert.match(await podman(...client, 'brokers', 'list', '-b', broker.getNetworkBootstrapServers()), /events:9092/);
+  assert.match(
+    await podman(...client, 'brokers', 'list', '-b', broker.getNetworkBootstrapServers()),
+    /events:9092/,
+  );
 });
 
 void test("Testcontainers reports the broker's error for an invalid config", async () => {
@@ -112,7 +133,10 @@ void test("the cluster compose file's brokers form one cluster that survives a s
   const brokers = ['broker-1', 'broker-2', 'broker-3'];
   const override = join(directory, 'override.json');
   const hosts = { extra_hosts: ['postgres:host-gateway', 'object-store:host-gateway'] };
-  writeFileSync(override, JSON.stringify({ services: Object.fromEntries(brokers.map((name) => [name, hosts])) }));
+  writeFileSync(
+    override,
+    JSON.stringify({ services: Object.fromEntries(brokers.map((name) => [name, hosts])) }),
+  );
   const compose = useCompose(t, 'cluster.yml', override);
 
   const postgres = await Services.start({ store: false, standby: false });
@@ -120,7 +144,9 @@ void test("the cluster compose file's brokers form one cluster that survives a s
   await postgres.query('create role moldau login');
   await postgres.query('create database moldau owner moldau');
   // The test server listens on the loopback address only.
-  const proxy = createServer((socket) => pipeline(socket, connect(postgres.primaryPort, '127.0.0.1'), socket, () => {}));
+  const proxy = createServer((socket) =>
+    pipeline(socket, connect(postgres.primaryPort, '127.0.0.1'), socket, () => {}),
+  );
   await once(proxy.listen(5432, '0.0.0.0'), 'listening');
   t.after(() => void proxy.close());
 
