@@ -1,6 +1,6 @@
 # One broker with its data in a volume. See docs/operations/containers.md.
 #
-#   docker compose -f deploy/compose/single-node.yml up --wait
+#   docker compose -f deploy/compose/single-node.yml up --build --wait
 #
 # Clients on this machine connect to localhost:9092, and other containers to kafka:19092.
 name: moldau
