@@ -131,6 +131,11 @@ const SUITES: Readonly<Record<string, Suite>> = {
     program: 'migration/main.ts',
     description: 'The migration guide: MirrorMaker 2 moves a live Kafka to Moldau without losing records',
     needs: JAVA,
+  },
+  release: {
+    program: 'release/main.ts',
+    description: 'The release archive, the npm packages (also on Node.js 22), the checksums and the SBOM',
+    needs: 'tar, shasum, openssl',
     short: '',
   },
   image: {

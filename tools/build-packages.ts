@@ -1,5 +1,4 @@
-// `npm run build:packages [-- DIR]`: builds the published packages, as plain JavaScript with types for
-// Node.js 24.
+// `npm run build:packages [-- DIR]`: builds the published packages, as plain JavaScript with types.
 //
 //   DIR/client.tgz                       the installable package, with its internal dependencies bundled
 //   DIR/client/                          the same, unpacked:
@@ -33,7 +32,7 @@ import { parseArgs } from 'node:util';
 import { buildWeb } from '../packages/console/gen/build-web.ts';
 import { bundlePackage, writeCommonJs } from './bundle-package.ts';
 import { collectTypes } from './collect-types.ts';
-import { collectLicenses, findThirdPartyDependencies } from './third-party.ts';
+import { collectLicenses, findPackageDirectories, findThirdPartyDependencies } from './third-party.ts';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 
@@ -54,14 +53,17 @@ type Published = keyof typeof DESCRIPTIONS;
 /** The published packages. The other directories in `packages` are bundled into these. */
 export const PUBLISHED = Object.keys(DESCRIPTIONS) as readonly Published[];
 
-const MIN_NODE_VERSION = 24;
+/** In each built package, lists the directories of the bundled third-party packages. It is not packed. */
+export const BUNDLED_PACKAGES_FILE = 'bundled-packages.json';
+
 const SHEBANG = '#!/usr/bin/env node\n';
 
 interface PackageJson {
   readonly name: string;
   readonly version: string;
   readonly license: string;
-  readonly engines: object;
+  /** `node` has the form `>=MAJOR` or `>=MAJOR.MINOR`. */
+  readonly engines: { readonly node: string };
 }
 
 /**
@@ -148,7 +150,7 @@ async function buildLibrary(
   const inputs = await bundlePackage(root, name, ['index'], modules, external);
   writeFileSync(join(modules, 'package.json'), json({ type: 'module' }));
   writeCommonJs(modules, join(dist, 'commonjs'));
-  const versionCheck = nodeVersionCheck(manifest.name);
+  const versionCheck = nodeVersionCheck(manifest);
   writeFileSync(
     join(dist, 'index.js'),
     `'use strict';\n${versionCheck}module.exports = require('./commonjs/index.js');\n`,
@@ -175,15 +177,21 @@ async function buildLibrary(
 
 /** @param inputs the source files bundled into the package */
 function writeLicenses(directory: string, inputs: readonly string[]): void {
+  // `files` in package.json excludes this list. `npm run release` reads it for the SBOM.
+  writeFileSync(join(directory, BUNDLED_PACKAGES_FILE), json(findPackageDirectories(inputs)));
   const licenses = collectLicenses(root, inputs);
   if (licenses !== '') writeFileSync(join(directory, 'LICENSES-OF-OTHERS.txt'), licenses);
 }
 
 /** Returns code that checks the Node.js version. It runs on any version, before anything else loads. */
-function nodeVersionCheck(name: string): string {
-  return `if (Number.parseInt(process.versions.node, 10) < ${MIN_NODE_VERSION})
+function nodeVersionCheck({ name, engines }: PackageJson): string {
+  const minimum = /^>=(\d+(?:\.\d+)?)$/.exec(engines.node)?.[1];
+  if (minimum === undefined) throw new Error(`${name}: engines.node must look like >=24 or >=22.15`);
+  const [major, minor = 0] = minimum.split('.');
+  return `const [major, minor] = process.versions.node.split('.').map(Number);
+if (major < ${major} || (major === ${major} && minor < ${minor}))
   throw new Error(
-    '${name} needs Node.js ${MIN_NODE_VERSION} or newer; this is ' + process.versions.node + ' (' + process.execPath + ').',
+    '${name} needs Node.js ${minimum} or newer; this is ' + process.versions.node + ' (' + process.execPath + ').',
   );
 `;
 }

@@ -37,7 +37,7 @@ export async function bundlePackage(
     splitting: true,
     format: 'esm',
     platform: 'node',
-    // Not all bundlers support the syntax of Node.js 24.
+    // The oldest Node.js that a package supports. It lacks `using`, as do some bundlers.
     target: 'node22',
     // Keep function names and readable code, so that users' stack traces are useful.
     minify: false,
@@ -97,7 +97,7 @@ export function writeCommonJs(modules: string, directory: string): void {
     const { code } = transformSync(readFileSync(join(modules, file), 'utf8'), {
       format: 'cjs',
       platform: 'node',
-      target: 'node24',
+      target: 'node22',
       define: { 'import.meta.url': '__filename' },
       supported: { 'dynamic-import': false },
     });

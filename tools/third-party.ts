@@ -46,15 +46,19 @@ function sorted(versions: Versions): Versions {
   return Object.fromEntries(Object.entries(versions).toSorted(([a], [b]) => (a < b ? -1 : 1)));
 }
 
+/** Returns the directories of the packages in node_modules that contain these files, in sorted order. */
+export function findPackageDirectories(files: readonly string[]): string[] {
+  const directories = files.flatMap(
+    (file) => /^(?:.*\/)?node_modules\/(?:@[^/]+\/)?[^/]+/.exec(file)?.[0] ?? [],
+  );
+  return [...new Set(directories)].toSorted();
+}
+
 // Collects the licenses of bundled third-party code, which must be distributed with it.
 
 /** Returns '' if no third-party code is bundled. @param inputs the bundled files, relative to `root` */
 export function collectLicenses(root: string, inputs: readonly string[]): string {
-  const packages = new Set(
-    inputs.flatMap((file) => /^(?:.*\/)?node_modules\/(?:@[^/]+\/)?[^/]+/.exec(file)?.[0] ?? []),
-  );
-  return [...packages]
-    .toSorted()
+  return findPackageDirectories(inputs)
     .map((path) => {
       const { name, version, license } = JSON.parse(
         readFileSync(join(root, path, 'package.json'), 'utf8'),

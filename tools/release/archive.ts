@@ -6,6 +6,7 @@
 //     lib/                   the built @moldau/cli package, with its dependencies in lib/node_modules/
 //     deploy/                the repository's deploy/ directory
 //     licenses/              the licenses of Node.js and of all third-party packages
+//     sbom.cdx.json          the software bill of materials; see sbom.ts
 //     LICENSE, README.md, CHANGELOG.md
 //
 // Invariants:
@@ -28,7 +29,9 @@ import {
 } from 'node:fs';
 import { basename, dirname, join, relative, sep } from 'node:path';
 import { createSync as createTar } from 'tar';
+import { BUNDLED_PACKAGES_FILE } from '../build-packages.ts';
 import { collectLicenses } from '../third-party.ts';
+import { createSbom, type PackageManifest } from './sbom.ts';
 
 /** The `os` and `cpu` values are npm's. `node` is the npm package that contains the Node.js binary. */
 export const PLATFORMS = {
@@ -62,7 +65,9 @@ const WINDOWS_LAUNCHER = '@"%~dp0..\\libexec\\node.exe" "%~dp0..\\lib\\dist\\mai
 /** The modification time of every entry. `npm pack` uses the same one. */
 const ENTRY_TIME = new Date('1985-10-26T08:15:00Z');
 
-interface Manifest {
+export const SBOM_FILE = 'sbom.cdx.json';
+
+interface Manifest extends PackageManifest {
   readonly dependencies: Readonly<Record<string, string>>;
   readonly optionalDependencies: Readonly<Record<string, string>>;
 }
@@ -83,29 +88,39 @@ export function assembleArchive(root: string, cli: string, platform: Platform, d
   const lib = join(directory, 'lib');
   for (const name of ['bin', 'libexec', 'lib', 'licenses'])
     mkdirSync(join(directory, name), { recursive: true });
-  installDependencies(root, readJson(cli, 'package.json') as Manifest, platform, lib);
+  const manifest = readJson(cli, 'package.json') as Manifest;
+  installDependencies(root, manifest, platform, lib);
   for (const name of ['dist', 'package.json']) cpSync(join(cli, name), join(lib, name), { recursive: true });
 
   const nodePackage = join(lib, 'node_modules', node);
   const binary = os === 'win32' ? 'node.exe' : 'node';
   renameSync(join(nodePackage, 'bin', binary), join(directory, 'libexec', binary));
   chmodSync(join(directory, 'libexec', binary), 0o755);
-  // Not every platform's package contains the license, which is the same for all of them.
+  // The license is the same on all platforms, so the running Node.js can supply a missing one.
   const [nodeLicense] = [nodePackage, dirname(dirname(process.execPath))]
     .map((home) => join(home, 'LICENSE'))
     .filter((file) => existsSync(file));
   if (nodeLicense === undefined) throw new Error(`${node} has no LICENSE file. Build the release on Linux.`);
   cpSync(nodeLicense, join(directory, 'licenses', 'node.txt'));
+  const nodeVersion = (readJson(nodePackage, 'package.json') as PackageManifest).version.replace(/^v/, '');
   rmSync(nodePackage, { recursive: true });
 
   if (os === 'win32') writeFileSync(join(directory, 'bin', 'moldau.cmd'), WINDOWS_LAUNCHER);
   else writeFileSync(join(directory, 'bin', 'moldau'), LAUNCHER, { mode: 0o755 });
 
   cpSync(join(cli, 'LICENSES-OF-OTHERS.txt'), join(directory, 'licenses', 'bundled-packages.txt'));
-  writeFileSync(
-    join(directory, 'licenses', 'installed-packages.txt'),
-    collectLicenses(lib, listInstalledPackages(lib)),
-  );
+  const installed = listInstalledPackages(lib);
+  writeFileSync(join(directory, 'licenses', 'installed-packages.txt'), collectLicenses(lib, installed));
+  const readManifests = (base: string, paths: readonly string[]): PackageManifest[] =>
+    paths.map((path) => readJson(base, path, 'package.json') as PackageManifest);
+  const sbom = createSbom({
+    cli: manifest,
+    platform,
+    node: { version: nodeVersion, binary: readFileSync(join(directory, 'libexec', binary)) },
+    installed: readManifests(lib, installed),
+    bundled: readManifests(root, readJson(cli, BUNDLED_PACKAGES_FILE) as string[]),
+  });
+  writeFileSync(join(directory, SBOM_FILE), sbom);
   for (const name of ['LICENSE', 'README.md', 'CHANGELOG.md', 'deploy'])
     if (existsSync(join(root, name))) cpSync(join(root, name), join(directory, name), { recursive: true });
 }

@@ -9,12 +9,13 @@ import { existsSync, globSync, readFileSync, renameSync, rmSync, writeFileSync }
 import { basename, join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { buildPackages, packPackages, PUBLISHED } from '../build-packages.ts';
-import { assembleArchive, packArchive, PLATFORMS, type Platform } from './archive.ts';
+import { assembleArchive, packArchive, PLATFORMS, SBOM_FILE, type Platform } from './archive.ts';
 
 const USAGE = `usage: npm run release -- [--out DIR] [--platform NAME]... [--commit SHA] [--unpacked]
 
 Writes these files to DIR:
   moldau-VERSION-PLATFORM.tar.gz    the CLI with its own Node.js
+  moldau-VERSION-PLATFORM.cdx.json  that archive's software bill of materials (CycloneDX)
   moldau-PACKAGE-VERSION.tgz        the npm packages
   SHA256SUMS
 
@@ -81,7 +82,8 @@ for (const platform of new Set(options.platform as Platform[])) {
   assembleArchive(root, join(packages, 'cli'), platform, directory);
   if (options.unpacked) files.push(directory);
   else {
-    files.push(packArchive(directory));
+    files.push(packArchive(directory), `${directory}.cdx.json`);
+    renameSync(join(directory, SBOM_FILE), `${directory}.cdx.json`);
     rmSync(directory, { recursive: true });
   }
 }

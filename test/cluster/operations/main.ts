@@ -9,11 +9,13 @@ import { HEALTH_CASES } from './health-cases.ts';
 import { OWNERSHIP_CASES } from './ownership-cases.ts';
 import { POSTGRES_CASES } from './postgres-cases.ts';
 import { READ_CASES } from './read-cases.ts';
+import { RELEASE_UPGRADE_CASES } from './release-upgrade-cases.ts';
 import { REPLICA_CASES } from './replica-cases.ts';
 import { SECURITY_CASES } from './security-cases.ts';
 import { UPGRADE_CASES } from './upgrade-cases.ts';
 
 const CASES: readonly OperationsCase[] = [
+  ...RELEASE_UPGRADE_CASES,
   ...READ_CASES,
   ...POSTGRES_CASES,
   ...CLOCK_CASES,

@@ -5,6 +5,7 @@ import { promisify } from 'node:util';
 import type * as Zlib from 'node:zlib';
 import type { ZlibOptions, ZstdOptions } from 'node:zlib';
 import { type Codec, type CompressionError, corrupt, tooLarge } from './codec.ts';
+import { splitZstdFrames } from './zstd-frames.ts';
 
 // node:zlib is loaded on first use. It costs 4 MB of memory and a few milliseconds, and most applications do
 // not need it.
@@ -133,7 +134,7 @@ function toZstdError(error: unknown, maxSize: number): CompressionError {
   return corrupt('zstd', (error as Error).message, error);
 }
 
-export const zstd: Codec = {
+const nodeZstd: Codec = {
   compress: (bytes, level = ZSTD_DEFAULT_LEVEL) => zlib().zstdCompressSync(bytes, levelOptions(level)),
   compressAsync: (bytes, level = ZSTD_DEFAULT_LEVEL) =>
     promisify(zlib().zstdCompress)(bytes, levelOptions(level)),
@@ -163,3 +164,45 @@ export const zstd: Codec = {
       () => tooLarge('zstd', maxSize),
     ),
 };
+
+/** Wraps a zstd codec whose decoder handles only one complete frame. */
+export function decodeFrameByFrame(codec: Codec): Codec {
+  const join = (parts: readonly Uint8Array[]): Uint8Array =>
+    parts.length === 1 ? parts[0]! : Buffer.concat(parts);
+  /** Returns a function that adds a part to the total size, and throws once the total exceeds `maxSize`. */
+  const limitTotal = (maxSize: number): ((part: Uint8Array) => Uint8Array) => {
+    let size = 0;
+    return (part) => {
+      size += part.length;
+      if (size > maxSize) throw tooLarge('zstd', maxSize);
+      return part;
+    };
+  };
+  return {
+    ...codec,
+    decompress(bytes, maxSize) {
+      const count = limitTotal(maxSize);
+      return join(splitZstdFrames(bytes).map((frame) => count(codec.decompress(frame, maxSize))));
+    },
+    async decompressAsync(bytes, maxSize) {
+      const count = limitTotal(maxSize);
+      const parts: Uint8Array[] = [];
+      for (const frame of splitZstdFrames(bytes))
+        parts.push(count(await codec.decompressAsync(frame, maxSize)));
+      return join(parts);
+    },
+    async *decompressChunks(bytes, maxSize) {
+      const count = limitTotal(maxSize);
+      for (const frame of splitZstdFrames(bytes))
+        for await (const chunk of codec.decompressChunks(frame, maxSize)) yield count(chunk);
+    },
+  };
+}
+
+/** The oldest Node.js whose zstd decoder is known to read all frames and to detect truncation. */
+const [COMPLETE_ZSTD_MAJOR, COMPLETE_ZSTD_MINOR] = [26, 10];
+const [nodeMajor = 0, nodeMinor = 0] = process.versions.node.split('.').map(Number);
+const hasCompleteZstd =
+  nodeMajor > COMPLETE_ZSTD_MAJOR || (nodeMajor === COMPLETE_ZSTD_MAJOR && nodeMinor >= COMPLETE_ZSTD_MINOR);
+
+export const zstd: Codec = hasCompleteZstd ? nodeZstd : decodeFrameByFrame(nodeZstd);

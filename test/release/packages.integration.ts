@@ -1,4 +1,4 @@
-// Tests the packages as users receive them. They are built, packed and installed into an empty project, and
+// Tests the packages as users receive them. The tarballs are linted and installed into an empty project, and
 // then type-checked, run on plain Node and bundled. Our packages come only from their tarballs, and
 // dependencies come from npm.
 import assert from 'node:assert/strict';
@@ -18,16 +18,22 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, test, type TestContext } from 'node:test';
 import { build } from 'esbuild';
-import { buildPackages, packPackages, PUBLISHED } from '../../../tools/build-packages.ts';
-import { runCommand } from '../../harness/run-command.ts';
+import { PUBLISHED } from '../../tools/build-packages.ts';
+import { startSecuredMoldau } from '../client/connection/secured-moldau.ts';
+import { root } from '../harness/install-cache.ts';
+import { runCommand } from '../harness/run-command.ts';
+import { tarballFile, TIMEOUT_MS, toolsDirectory } from './release-files.ts';
+import { produceTwoZstdFrames } from './zstd-frames-batch.ts';
 
-const TIMEOUT_MS = 120_000;
+/** The packages that run on Node.js 22. The others need Node.js 24. */
+const ON_NODE_22: ReadonlySet<string> = new Set(['client', 'kafkajs', 'otel']);
 const BUNDLER = ['rollup@4.71.1', '@rollup/plugin-node-resolve@16.1.0'];
 const AS_OLD_NODE = `Object.defineProperty(process, 'versions', { value: { ...process.versions, node: '20.1.0' } });`;
-const root = join(import.meta.dirname, '..', '..', '..');
 const directory = mkdtempSync(join(tmpdir(), 'moldau-packages-'));
 const project = join(directory, 'project');
 const npm = process.platform === 'win32' ? 'npm.cmd' : 'npm';
+
+const tool = (name: string): string => join(toolsDirectory, 'node_modules', '.bin', name);
 
 const install = (...packages: readonly string[]): Promise<string> =>
   runCommand(npm, ['install', '--prefer-offline', '--no-audit', '--no-fund', '--silent', ...packages], {
@@ -36,11 +42,9 @@ const install = (...packages: readonly string[]): Promise<string> =>
   });
 
 before(async () => {
-  const built = join(directory, 'built');
-  const tarballs = packPackages(built, await buildPackages(built));
   mkdirSync(project);
   writeFileSync(join(project, 'package.json'), JSON.stringify({ private: true, type: 'module' }));
-  await install(...tarballs);
+  await install(...PUBLISHED.map(tarballFile));
   // A later install must not modify the packages.
   await install(...BUNDLER);
 });
@@ -68,6 +72,30 @@ async function findImportedPackages(files: readonly string[], directory: string)
 
 // Each test runs its own process on the shared installation, so they can run concurrently.
 void describe('the packages', { concurrency: 4 }, () => {
+  void test('the client, the KafkaJS API and the instrumentation run on Node.js 22', async (t) => {
+    const broker = await startSecuredMoldau();
+    t.after(() => broker.close());
+    await produceTwoZstdFrames(broker.plain);
+    const program = readFileSync(join(import.meta.dirname, 'node-22-program.ts'), 'utf8');
+    writeFileSync(join(project, 'node-22.js'), stripTypeScriptTypes(program));
+    const target = JSON.stringify({ address: broker.saslTls, ca: broker.certificates.ca });
+    const output = await runCommand(tool('node'), ['node-22.js', target], {
+      cwd: project,
+      deadlineMs: TIMEOUT_MS,
+    });
+    assert.match(output, /^Node\.js 22\.15\.0\n[^]*\nKafkaJS API\n$/);
+  });
+
+  for (const name of PUBLISHED)
+    void test(`publint and arethetypeswrong accept @moldau/${name}`, async () => {
+      const check = (command: string, ...args: readonly string[]): Promise<string> =>
+        runCommand(process.execPath, [tool(command), ...args], { cwd: directory, deadlineMs: TIMEOUT_MS });
+      await check('publint', 'run', tarballFile(name), '--strict');
+      const report = await check('attw', tarballFile(name), '--no-definitely-typed', '--no-color');
+      // arethetypeswrong also succeeds if it finds no types.
+      assert.match(report, name === 'cli' ? /does not contain types/ : /No problems found/);
+    });
+
   void test('a JavaScript program runs', async () => {
     const program = readFileSync(join(import.meta.dirname, 'installed-program.ts'), 'utf8');
     writeFileSync(join(project, 'program.js'), stripTypeScriptTypes(program));
@@ -137,14 +165,17 @@ void describe('the packages', { concurrency: 4 }, () => {
   });
 
   void test('each package reports an unsupported Node version', async () => {
-    const libraries = PUBLISHED.filter((name) => name !== 'cli').map((name) => `@moldau/${name}`);
+    const libraries = PUBLISHED.filter((name) => name !== 'cli');
     const program = `${AS_OLD_NODE}
     for (const name of ${JSON.stringify(libraries)})
-      try { require(name); } catch (error) { console.log(error.message); }`;
+      try { require('@moldau/' + name); } catch (error) { console.log(error.message); }`;
     const output = await runCommand(process.execPath, ['--eval', program], { cwd: project });
     assert.deepEqual(
-      output.match(/^.* needs Node.js 24 or newer; this is 20.1.0 /gm),
-      libraries.map((name) => `${name} needs Node.js 24 or newer; this is 20.1.0 `),
+      output.match(/^.* needs Node.js \S+ or newer; this is 20.1.0 /gm),
+      libraries.map(
+        (name) =>
+          `@moldau/${name} needs Node.js ${ON_NODE_22.has(name) ? '22.15' : '24'} or newer; this is 20.1.0 `,
+      ),
     );
   });
 
@@ -167,7 +198,7 @@ void describe('the packages', { concurrency: 4 }, () => {
   void test('the CLI serves, administers, produces, consumes and traces', async (t) => {
     const moldau = join(project, 'node_modules', '.bin', 'moldau');
     assert.match(await runCommand(moldau, ['--help'], { cwd: project }), /serve/);
-    const broker = await background(t, moldau, ['serve', '--listen', '127.0.0.1:0', '--data', 'data']);
+    const broker = await background(t, moldau, ['serve', '--listen', '127.0.0.1:0', '--http', 'off']);
     const proxy = await background(t, moldau, [
       'trace',
       '--listen',
@@ -206,7 +237,7 @@ async function assertBundleRuns(
   const old = ['--import', `data:text/javascript,${AS_OLD_NODE}`, file];
   await assert.rejects(
     runCommand(process.execPath, old, { cwd: emptyDirectory }),
-    /needs Node.js 24 or newer; this is 20.1.0 /,
+    /needs Node.js 22.15 or newer; this is 20.1.0 /,
   );
 }
 
