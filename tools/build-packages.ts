@@ -164,6 +164,7 @@ async function buildLibrary(
   writeLicenses(directory, inputs);
   const types = `./dist/types/${name}/index.d.ts`;
   return {
+    type: 'commonjs',
     main: './dist/index.js',
     types,
     exports: {

@@ -10,7 +10,11 @@
 import * as kafkajs from './values.ts';
 
 export * from './values.ts';
-/** Supports `import kafkajs from 'kafkajs'`, which works with KafkaJS because it is a CommonJS module. */
+/**
+ * Supports `import kafkajs from 'kafkajs'`, which works with KafkaJS because it is a CommonJS module. The
+ * published types describe a CommonJS module too, so TypeScript infers the default import from the exports.
+ * @internal
+ */
 export default kafkajs;
 
 export type {
@@ -81,9 +85,56 @@ export type {
   Transaction,
 } from './producer/api.ts';
 export type { Batch } from './consumer/batch.ts';
-export type * from './consumer/api.ts';
+export type {
+  Consumer,
+  ConsumerCommitOffsetsEvent,
+  ConsumerConfig,
+  ConsumerCrashEvent,
+  ConsumerEachBatchPayload,
+  ConsumerEachMessagePayload,
+  ConsumerEndBatchProcessEvent,
+  ConsumerEvents,
+  ConsumerFetchEvent,
+  ConsumerFetchStartEvent,
+  ConsumerGroupJoinEvent,
+  ConsumerHeartbeatEvent,
+  ConsumerRebalancingEvent,
+  ConsumerReceivedUnsubcribedTopicsEvent,
+  ConsumerRunConfig,
+  ConsumerStartBatchProcessEvent,
+  ConsumerSubscribeTopic,
+  ConsumerSubscribeTopics,
+  EachBatchHandler,
+  EachBatchPayload,
+  EachMessageHandler,
+  EachMessagePayload,
+  IMemberAssignment,
+} from './consumer/api.ts';
 
-export type * from './group-description.ts';
+export type {
+  ConsumerGroupState,
+  GroupDescription,
+  GroupDescriptions,
+  MemberDescription,
+} from './group-description.ts';
 export type * from './admin/api.ts';
-export type * from './admin/acls.ts';
-export type * from './admin/configs.ts';
+export type {
+  Acl,
+  AclEntry,
+  AclFilter,
+  AclResource,
+  DeleteAclFilterResponses,
+  DeleteAclResponse,
+  DescribeAclResource,
+  DescribeAclResponse,
+  MatchingAcl,
+} from './admin/acls.ts';
+export type {
+  AlterConfigsResponse,
+  ConfigEntries,
+  ConfigSynonyms,
+  DescribeConfigResponse,
+  IResourceConfig,
+  IResourceConfigEntry,
+  ResourceConfigQuery,
+} from './admin/configs.ts';
