@@ -131,6 +131,7 @@ const SUITES: Readonly<Record<string, Suite>> = {
     program: 'migration/main.ts',
     description: 'The migration guide: MirrorMaker 2 moves a live Kafka to Moldau without losing records',
     needs: JAVA,
+    short: '',
   },
   release: {
     program: 'release/main.ts',
