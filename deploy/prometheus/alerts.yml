@@ -212,7 +212,7 @@ groups:
           runbook_url: docs/operations/runbook.md#moldautransactionhanging
 
       - alert: MoldauDeadLettersFailing
-        expr: increase(moldau_sharegroup_dead_letter_failures_total[10m]) > 0
+        expr: increase(moldau_sharegroup_dead_letter_failures_total[5m]) > 0
         for: 1m
         labels: { severity: warning }
         annotations:

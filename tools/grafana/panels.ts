@@ -190,7 +190,7 @@ export const ROWS: readonly Row[] = [
     panels: [
       {
         title: 'Lag in seconds',
-        description: 'Age of the oldest record that the group has not committed, by its timestamp.',
+        description: 'Time since the oldest record that the group has not committed was appended.',
         unit: 's',
         queries: {
           '{{consumergroup}} / {{topic}}': top(
@@ -475,7 +475,7 @@ export const ROWS: readonly Row[] = [
       {
         title: 'Request cost per month',
         description:
-          'The current request rate for 30 days, at the list prices of Amazon S3. Storage is not included.',
+          'The current request rate for 30 days, at the prices in moldau.cluster.price.*. Storage is excluded.',
         unit: 'currencyUSD',
         queries: {
           '{{operation}}': `${rate('moldau_objectstore_estimated_cost_dollars_total', 'operation')} * 30 * 86400`,
@@ -576,7 +576,7 @@ export const ROWS: readonly Row[] = [
       },
       {
         title: 'Sink records',
-        description: 'Records delivered to destinations.',
+        description: 'Records that sinks read from topics.',
         unit: 'cps',
         queries: {
           '{{connector}}': top(rate('kafka_connect_sink_task_sink_record_read_total', 'connector', WORKERS)),
