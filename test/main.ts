@@ -79,6 +79,12 @@ const SUITES: Readonly<Record<string, Suite>> = {
     needs: `micromamba, ${SERVICES}`,
     short: '',
   },
+  monitoring: {
+    program: 'monitoring/main.ts',
+    description: 'Prometheus scrapes correct metrics, and each fault raises the right alert',
+    needs: `${JAVA}, ${SERVICES}, Prometheus`,
+    short: '--short',
+  },
   streams: {
     program: 'streams/main.ts',
     description: 'Kafka Streams is exactly-once while the broker is killed',

@@ -37,3 +37,21 @@ test('each alert fires in a unit test, with all the labels that its annotations 
       assert.ok(labels.includes(`,${label}="`), `${name} has no label ${label}`);
   }
 });
+
+test('the rules, the runbook and the monitoring guide name only metrics of the catalog', () => {
+  const reference = read('docs/reference/metrics.md');
+  const files = [
+    'deploy/prometheus/alerts.yml',
+    'docs/operations/runbook.md',
+    'docs/operations/monitoring.md',
+  ];
+  // A name that ends in an underscore is a prefix.
+  const names = files.flatMap(
+    (file) => read(file).match(/\b(?:kafka|moldau|nodejs|process)_\w+_\w*[a-z]\b/g) ?? [],
+  );
+  assert.ok(names.length > 30, 'the names were found');
+  assert.deepEqual(
+    names.filter((name) => !reference.includes(`| \`${name.replace(/_bucket$/, '')}\` |`)),
+    [],
+  );
+});

@@ -1,0 +1,185 @@
+// `npm run suite -- monitoring`: a real Prometheus monitors loaded brokers with the shipped alert rules,
+// while faults are injected. See README.md.
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { inspect, parseArgs } from 'node:util';
+import { eventually, freePort } from '@moldau/runtime/test-support';
+import { isSkippable } from '../harness/missing-tool.ts';
+import { checkAccuracy } from './accuracy.ts';
+import { startConnectWorker } from './connect-worker.ts';
+import { checkDashboard } from './dashboard.ts';
+import { Deployment, type DeploymentName } from './deployment.ts';
+import { type Fault, FAULTS } from './faults.ts';
+import { installPrometheus, Prometheus, promtool, RULES_FILE, type Sample } from './prometheus.ts';
+import { Workload } from './workload.ts';
+
+const { values: options } = parseArgs({
+  options: {
+    short: { type: 'boolean', default: false },
+    speedup: { type: 'string' },
+    only: { type: 'string', multiple: true },
+  },
+});
+
+const DEPLOYMENTS: readonly DeploymentName[] = ['cluster', 'local', 'small-disk'];
+const SPEEDUP = Number(options.speedup ?? (options.short ? 20 : 10));
+const RECORDS = options.short ? 10_000 : 200_000;
+/** Converts minutes of the rules' time to real milliseconds. */
+const ruleMinutes = (minutes: number): number => (minutes * 60_000) / SPEEDUP;
+/**
+ * The full form outlasts the longest pending period. The short form outlasts those of the critical alerts.
+ */
+const HEALTHY_MS = ruleMinutes(options.short ? 6 : 32);
+/** It only ends a wait that fails, so it allows for a loaded machine. */
+const POLLING = { timeoutMs: ruleMinutes(30) + 90_000, intervalMs: 250 };
+
+const print = (line: string): void => void process.stdout.write(`${line}\n`);
+const isFiring = ({ alertstate }: Sample['labels']): boolean => alertstate === 'firing';
+const results = { passed: 0, failed: 0 };
+
+/** Runs one check and prints its result, followed by the text that the check returns. */
+async function check(name: string, run: () => Promise<string | void>): Promise<boolean> {
+  const startedAt = performance.now();
+  const elapsed = (): string => `${((performance.now() - startedAt) / 1000).toFixed(0).padStart(4)} s`;
+  try {
+    const details = await run();
+    print(`ok     ${elapsed()}  ${name}${details === undefined ? '' : `: ${details}`}`);
+    results.passed += 1;
+    return true;
+  } catch (error) {
+    print(
+      `FAILED ${elapsed()}  ${name}\n${(error instanceof assert.AssertionError ? error.message : inspect(error)).slice(0, 6000)}`,
+    );
+    results.failed += 1;
+    return false;
+  }
+}
+
+async function checkExposition(instance: string): Promise<void> {
+  const response = await fetch(`http://${instance}/metrics`);
+  assert.equal(response.status, 200);
+  await promtool(['check', 'metrics'], await response.text());
+}
+
+/** Checks that the fault raises its alerts and no others, and that all alerts clear once it is removed. */
+async function checkFault(
+  fault: Fault,
+  deployment: Deployment,
+  workload: Workload,
+  prometheus: Prometheus,
+): Promise<string> {
+  const job = deployment.name;
+  const injectedAt = Date.now();
+  const leftOver = await prometheus.alerts(job);
+  const { expected, remove } = await fault.inject(deployment, workload);
+  await eventually(async () => {
+    const firing = (await prometheus.alerts(job)).filter(isFiring);
+    for (const alert of expected)
+      assert.ok(
+        firing.some((labels) => Object.entries(alert).every(([name, value]) => labels[name] === value)),
+        `${JSON.stringify(alert)} did not fire. Firing: ${JSON.stringify(firing)}`,
+      );
+  }, POLLING);
+  // Give wrong alerts with a longer pending period the time to fire.
+  if (!options.short) await delay(ruleMinutes(8));
+  await remove();
+  await eventually(async () => {
+    // The alerts of a process also clear while it is down.
+    assert.deepEqual(await prometheus.query(`up{job="${job}"} == 0`), []);
+    // The short form does not wait for pending alerts. The next fault finds them as `leftOver`.
+    const alerts = (await prometheus.alerts(job)).filter((alert) => isFiring(alert) || !options.short);
+    assert.ok(alerts.length === 0, `alerts did not clear: ${JSON.stringify(alerts)}`);
+  }, POLLING);
+  const fired = await prometheus.firedSince(job, injectedAt);
+  const allowed = [...fault.consequences, ...[...expected, ...leftOver].map(({ alertname }) => alertname)];
+  const unexpected = fired.filter((name) => !allowed.includes(name));
+  assert.ok(unexpected.length === 0, `unexpected alerts fired: ${unexpected.join(', ')}`);
+  return fired.join(', ');
+}
+
+async function checkDeployment(
+  deployment: Deployment,
+  prometheus: Prometheus,
+  startedAt: number,
+): Promise<void> {
+  const { name, brokers } = deployment;
+  const workload = await Workload.start(deployment);
+  const healthyPeriod = delay(HEALTHY_MS);
+  if (name === 'cluster' || (name === 'local' && !options.short))
+    await check(`${name}: metrics equal Kafka's tools`, () => checkAccuracy(deployment, prometheus, RECORDS));
+  // The faults of `small-disk` take the longest, and `local` has the same engine.
+  if (name !== 'small-disk' || !options.short)
+    await check(`${name}: a healthy run fires no alert`, async () => {
+      await healthyPeriod;
+      assert.equal(
+        (await prometheus.query(`max_over_time(up{job="${name}"}[1h]) == 1`)).length,
+        brokers.length,
+      );
+      assert.deepEqual(await prometheus.firedSince(name, startedAt), []);
+    });
+  await check(`${name}: promtool check metrics`, async () => {
+    for (const { instance } of brokers) await checkExposition(instance);
+  });
+  for (const fault of FAULTS) {
+    const applies = options.short
+      ? fault.on[0] === name && fault.fullFormOnly !== true
+      : fault.on.includes(name);
+    if (!applies || options.only?.includes(fault.name) === false) continue;
+    // After a failure the fault may still be present, so later results would mean nothing.
+    if (!(await check(`${name}: ${fault.name}`, () => checkFault(fault, deployment, workload, prometheus))))
+      break;
+  }
+  if (name !== 'small-disk')
+    await check(`${name}: the dashboard has data`, () => checkDashboard(deployment, prometheus, startedAt));
+  workload.stop();
+}
+
+async function main(): Promise<void> {
+  assert.ok(SPEEDUP >= 1, `--speedup must be at least 1, but is ${options.speedup}`);
+  const names = FAULTS.map(({ name }) => name);
+  for (const name of options.only ?? [])
+    assert.ok(names.includes(name), `Unknown fault "${name}". Faults: ${names.join(', ')}`);
+  await installPrometheus();
+  const directory = mkdtempSync(join(tmpdir(), 'moldau-monitoring-'));
+  const [deployments] = await Promise.all([
+    Promise.all(DEPLOYMENTS.map((name) => Deployment.start(name, directory))),
+    check('promtool check rules and test rules', async () => {
+      await promtool(['check', 'rules', '--lint-fatal', RULES_FILE]);
+      await promtool(['test', 'rules', RULES_FILE.replace(/yml$/, 'test.yml')]);
+    }),
+  ]);
+  const worker = `127.0.0.1:${await freePort()}`;
+  await startConnectWorker(deployments[DEPLOYMENTS.indexOf('local')]!.bootstrap, worker, directory);
+  const jobs = deployments.map(
+    ({ name, brokers }) => [name, brokers.map(({ instance }) => instance)] as const,
+  );
+  const startedAt = Date.now();
+  const prometheus = await Prometheus.start(
+    directory,
+    { ...Object.fromEntries(jobs), connect: [worker] },
+    SPEEDUP,
+  );
+  print(`Prometheus: ${prometheus.url}, logs: ${directory}`);
+
+  await Promise.all(deployments.map((deployment) => checkDeployment(deployment, prometheus, startedAt)));
+  await check('connect: promtool check metrics', () => checkExposition(worker));
+  await check('connect: no connector failed', async () =>
+    assert.ok(!(await prometheus.firedSince('connect', startedAt)).includes('MoldauConnectorFailed')),
+  );
+  await check('every rule evaluates', async () => assert.deepEqual(await prometheus.ruleErrors(), []));
+  await Promise.all(deployments.map((deployment) => deployment.stop()));
+  if (results.failed === 0) process.once('exit', () => rmSync(directory, { recursive: true, force: true }));
+  print(`${results.passed} passed, ${results.failed} failed`);
+}
+
+try {
+  await main();
+  process.exit(results.failed === 0 ? 0 : 1);
+} catch (error) {
+  if (!isSkippable(error)) throw error;
+  print(`skipped: ${(error as Error).message}`);
+  process.exit(0);
+}
