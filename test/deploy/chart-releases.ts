@@ -205,7 +205,9 @@ export async function checkClusterEngine(fixture: Fixture, services: Services): 
       ['--sasl', 'scram-sha-512', '--sasl-user', 'admin', '--sasl-password-file', passwordFile],
     ].flat();
     await eventually(async () => {
-      const brokers = JSON.parse(await release.client(list)) as { id: number; rack: string }[];
+      const { brokers } = JSON.parse(await release.client(list)) as {
+        brokers: { id: number; rack: string }[];
+      };
       assert.deepEqual(
         brokers.map(({ id, rack }) => ({ id, rack })),
         expected,

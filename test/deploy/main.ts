@@ -25,6 +25,8 @@ if (unknown !== undefined)
   throw new Error(`Unknown check "${unknown}". The checks are: ${CHECKS.join(', ')}.`);
 const print = (line: string): void => void process.stdout.write(`${line}\n`);
 const directory = mkdtempSync(join(tmpdir(), 'moldau-deploy-'));
+// Runs the exit listeners, which stop the control plane and the services.
+for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1));
 
 async function check(name: string, description: string, run: () => Promise<void>): Promise<void> {
   if (!values.only.includes(name)) return;
