@@ -20,7 +20,8 @@ jobs:
     # .ci/run needs root on Debian. The image provides Node.js, npm, git and a C++ compiler.
     container:
       image: node:22-bookworm
-      options: --init
+      # The deploy suite creates user and mount namespaces.
+      options: --init --privileged
     timeout-minutes: 120
     defaults:
       run:
@@ -40,6 +41,10 @@ jobs:
           apt-get update
           apt-get install -y --no-install-recommends \
             openjdk-17-jdk-headless maven python3-venv postgresql pgbouncer kcat
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
       - run: .ci/run
       - uses: actions/upload-artifact@v4
         if: failure()
