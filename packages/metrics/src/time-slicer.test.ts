@@ -22,6 +22,6 @@ async function measureSlice(otherWorkMs: number): Promise<number> {
   return Number((stopMs - startMs).toFixed(2));
 }
 
-test('a slice is as long as the other work before it, within its limits', async () => {
-  assert.deepEqual(await Promise.all([0, 1, 50].map(measureSlice)), [MIN_SLICE_MS, 1, MAX_SLICE_MS]);
+test('a slice is a third of the other work before it, within its limits', async () => {
+  assert.deepEqual(await Promise.all([0, 3, 50].map(measureSlice)), [MIN_SLICE_MS, 1, MAX_SLICE_MS]);
 });

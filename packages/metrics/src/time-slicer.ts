@@ -2,13 +2,14 @@
 //
 // A request passes through several iterations of the event loop, and waits for one slice in each. Slices are
 // therefore very short while the process has spare time. If the other work of an iteration takes longer, the
-// next slice is as long as that work, so that a scrape of a busy process still finishes.
+// next slice grows in proportion, so that a scrape of a saturated process gets a quarter of the time.
 //
 // Invariant: the event loop handles all ready I/O between two slices.
 import type { Clock } from '@moldau/runtime';
 
 export const MIN_SLICE_MS = 0.1;
 export const MAX_SLICE_MS = 2;
+const SLICE_PER_OTHER_WORK = 1 / 3;
 
 export class TimeSlicer {
   readonly #clock: Clock;
@@ -26,7 +27,8 @@ export class TimeSlicer {
     return new Promise((resolve) => {
       this.#clock.defer(() => {
         const nowMs = this.#clock.monotonic();
-        this.#sliceEndMs = nowMs + Math.min(MAX_SLICE_MS, Math.max(MIN_SLICE_MS, nowMs - yieldedMs));
+        const sliceMs = (nowMs - yieldedMs) * SLICE_PER_OTHER_WORK;
+        this.#sliceEndMs = nowMs + Math.min(MAX_SLICE_MS, Math.max(MIN_SLICE_MS, sliceMs));
         resolve();
       });
     });

@@ -26,7 +26,7 @@ const PARTITIONS_PER_REQUEST = 500;
 /** The maximum number of lookups per leader and measurement. Each can cost a read from object storage. */
 export const MAX_LOOKUPS_PER_LEADER = 200;
 
-export interface PartitionLag {
+interface PartitionLag {
   readonly partition: number;
   readonly committedOffset: number;
   /** The high watermark. Undefined if the leader has never responded. `lag` and `lagMs` are then 0. */
