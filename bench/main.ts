@@ -10,6 +10,7 @@ import { librdkafkaLoad, type LibrdkafkaLoad } from './load/librdkafka.ts';
 import { checkDataDir, coresInUse, machine, NOISY_CORES, UnsuitableDisk } from './machine.ts';
 import { type Failure, type Measurement, METRICS, type Sample, summarize } from './measurement.ts';
 import { type Options, parseOptions, USAGE, UsageError } from './options.ts';
+import { OVERHEAD_USAGE, overheadBench } from './paired/overhead-bench.ts';
 import { PAIRED_USAGE, pairedBench } from './paired/paired-bench.ts';
 import { comparison, markdown, number, type RunResult } from './report.ts';
 import { SCRAPE_USAGE, scrapeBench } from './scale/scrape-bench.ts';
@@ -236,6 +237,7 @@ const SUBCOMMANDS: Readonly<
 > = {
   client: { usage: CLIENT_USAGE, run: (args, dataDir) => clientBench(args, dataDir, readNote) },
   connect: { usage: CONNECT_USAGE, run: connectorBench },
+  overhead: { usage: OVERHEAD_USAGE, run: overheadBench },
   paired: { usage: PAIRED_USAGE, run: pairedBench },
   scrape: { usage: SCRAPE_USAGE, run: scrapeBench },
 };

@@ -60,6 +60,12 @@ export interface HttpEnv {
 
 export type HttpApp = Pick<Hono<HttpEnv>, 'fetch'>;
 
+/**
+ * An app that uses Node's request and response directly. Serving only such apps avoids loading Node's Fetch
+ * API, which needs much more memory than the listener itself.
+ */
+export type NodeHandler = (request: IncomingMessage, response: ServerResponse) => Promise<void>;
+
 export interface MountOptions {
   /** True if the app authenticates requests itself, for example with a login page. */
   readonly ownAuthentication?: boolean;
@@ -118,8 +124,8 @@ export class HttpError extends Error {
 interface Mount extends MountOptions {
   /** The path prefix without a trailing slash. It is empty for the root. */
   readonly prefix: string;
-  readonly load: () => Promise<HttpApp>;
-  app?: Promise<HttpApp> | undefined;
+  readonly load: () => Promise<HttpApp | NodeHandler>;
+  app?: Promise<HttpApp | NodeHandler> | undefined;
 }
 
 export class HttpListener {
@@ -209,7 +215,7 @@ export class HttpListener {
    * @param load imports and creates the app. It is called at the first request, and again if it failed.
    * @throws Error if an app is already mounted at the prefix
    */
-  mount(prefix: string, load: () => Promise<HttpApp>, options: MountOptions = {}): void {
+  mount(prefix: string, load: () => Promise<HttpApp | NodeHandler>, options: MountOptions = {}): void {
     const mount = { ...options, prefix: prefix.replace(/\/$/, ''), load };
     if (this.#mounts.some((other) => other.prefix === mount.prefix))
       throw new Error(`An app is already mounted at ${prefix}.`);
@@ -246,7 +252,9 @@ export class HttpListener {
     const denial = user === undefined ? undefined : mount.authorize?.(user, clientAddress);
     if (denial !== undefined) throw new HttpError(403, denial);
     await limitBody(request, mount.maxBodyBytes ?? DEFAULT_MAX_BODY_BYTES);
-    const [app, { getRequestListener }] = await Promise.all([loadApp(mount), import('@hono/node-server')]);
+    const app = await loadApp(mount);
+    if (typeof app === 'function') return await app(request, response);
+    const { getRequestListener } = await import('@hono/node-server');
     const bindings: RequestBindings = {
       incoming: request,
       outgoing: response,
@@ -359,7 +367,7 @@ function terminateTls(server: Server, secureContext: () => SecureContext): void 
   });
 }
 
-function loadApp(mount: Mount): Promise<HttpApp> {
+function loadApp(mount: Mount): Promise<HttpApp | NodeHandler> {
   mount.app ??= mount.load().catch((error: unknown) => {
     mount.app = undefined;
     throw error;

@@ -7,4 +7,5 @@ export {
   HttpError,
   HttpListener,
   type MountOptions,
+  type NodeHandler,
 } from './http-listener.ts';

@@ -4,7 +4,7 @@
 // Invariants:
 // - At most one request is in flight, so an unavailable receiver causes no backlog.
 // - Counters and histograms are cumulative, so a failed export loses no counts.
-import type { Clock, Timer } from '@moldau/runtime';
+import type { Clock } from '@moldau/runtime';
 import { ValueType } from '@opentelemetry/api';
 import { ExportResultCode, millisToHrTime } from '@opentelemetry/core';
 import { OTLPMetricExporter } from '@opentelemetry/exporter-metrics-otlp-proto';
@@ -12,7 +12,7 @@ import { type Resource, resourceFromAttributes } from '@opentelemetry/resources'
 import { AggregationTemporality, DataPointType, type MetricData } from '@opentelemetry/sdk-metrics';
 import { type MetricFamily, type MetricSource, readLabels } from './registry.ts';
 
-/** The library encodes a request in one synchronous step, which takes 1 to 2 ms at this size. */
+/** The library encodes a request in one synchronous step, so a request must be small. */
 export const POINTS_PER_REQUEST = 500;
 
 export interface OtlpOptions {
@@ -34,8 +34,6 @@ export class OtlpExporter {
   readonly #exporter: OTLPMetricExporter;
   readonly #resource: Resource;
   readonly #startMs: number;
-  #timer: Timer | undefined;
-  #closed = false;
 
   constructor(source: MetricSource, options: OtlpOptions) {
     this.#source = source;
@@ -45,24 +43,13 @@ export class OtlpExporter {
     this.#startMs = options.clock.now();
   }
 
-  /** Schedules the first export, one interval from now. */
+  /** Exports after each interval until the process exits. The timer does not keep the process alive. */
   start(): void {
-    this.#schedule();
-  }
-
-  /** Stops exporting. A request that is in flight is not awaited. */
-  close(): void {
-    this.#closed = true;
-    this.#timer?.cancel();
-  }
-
-  #schedule(): void {
-    if (this.#closed) return;
     const { clock, intervalMs, onError } = this.#options;
-    this.#timer = clock.setTimer(intervalMs, () => {
+    clock.setTimer(intervalMs, () => {
       void this.#export()
         .catch(onError)
-        .then(() => this.#schedule());
+        .then(() => this.start());
     });
   }
 
@@ -75,7 +62,7 @@ export class OtlpExporter {
     let batch: MetricData[] = [];
     let points = 0;
     for (const family of families) {
-      for (let from = 0; from < family.values.length && !this.#closed;) {
+      for (let from = 0; from < family.values.length;) {
         const count = Math.min(family.values.length - from, POINTS_PER_REQUEST - points);
         batch.push(toMetricData(family, from, count, times));
         from += count;

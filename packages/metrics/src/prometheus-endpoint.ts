@@ -24,6 +24,11 @@ const CHUNK_LENGTH = 64 * 1024;
 /** Suffixes that Prometheus reserves for histograms and counters. */
 const RESERVED_SUFFIX = /_(?:count|sum|bucket|total)$/;
 
+interface Scrape {
+  readonly headers: Readonly<Record<string, string>>;
+  readonly chunks: readonly Uint8Array[];
+}
+
 export class PrometheusEndpoint {
   readonly #source: MetricSource;
   readonly #clock: Clock;
@@ -35,29 +40,34 @@ export class PrometheusEndpoint {
     this.#clock = clock;
   }
 
-  /** Responds to a scrape. The body is compressed if the request accepts gzip. */
-  async respond(request: Request): Promise<Response> {
-    const isCompressed = acceptsGzip(request.headers.get('accept-encoding') ?? '');
+  /** Returns the response to a scrape. The body is compressed if the Accept-Encoding header allows gzip. */
+  async scrape(acceptEncoding = ''): Promise<Scrape> {
+    const isCompressed = acceptsGzip(acceptEncoding);
     let body = this.#inProgress.get(isCompressed);
     if (body === undefined) {
       body = this.#render(isCompressed).finally(() => this.#inProgress.delete(isCompressed));
       this.#inProgress.set(isCompressed, body);
     }
-    return new Response(ReadableStream.from(await body), {
-      headers: {
-        'content-type': Registry.PROMETHEUS_CONTENT_TYPE,
-        'cache-control': 'no-store',
-        vary: 'accept-encoding',
-        ...(isCompressed && { 'content-encoding': 'gzip' }),
-      },
-    });
+    const headers = {
+      'content-type': Registry.PROMETHEUS_CONTENT_TYPE,
+      'cache-control': 'no-store',
+      vary: 'accept-encoding',
+      ...(isCompressed && { 'content-encoding': 'gzip' }),
+    };
+    return { headers, chunks: await body };
+  }
+
+  /** The same as `scrape`, for a Hono app. */
+  async respond(request: Request): Promise<Response> {
+    const { headers, chunks } = await this.scrape(request.headers.get('accept-encoding') ?? '');
+    return new Response(ReadableStream.from(chunks), { headers });
   }
 
   async #render(isCompressed: boolean): Promise<readonly Uint8Array[]> {
     const families = await this.#source.collect();
     const chunks: Uint8Array[] = [];
-    // The fastest level already compresses this repetitive text about 15 times.
-    const gzip = isCompressed ? createGzip({ level: 1, chunkSize: CHUNK_LENGTH }) : undefined;
+    // The text is so repetitive that the fastest level compresses it well.
+    const gzip = isCompressed ? createGzip({ level: 1 }) : undefined;
     gzip?.on('data', (chunk: Buffer) => chunks.push(chunk));
     const ended = gzip && once(gzip, 'end');
     for await (const chunk of renderChunks(families, new TimeSlicer(this.#clock))) {

@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import type { RunningBrokers } from '@moldau/broker';
 import type { Logger } from '@moldau/broker/logger';
-import type { HttpApp, HttpEnv } from '@moldau/http';
+import { HttpError, type NodeHandler } from '@moldau/http';
 import type { MetricSource } from '@moldau/metrics';
 import { monitorProcess } from '@moldau/metrics/process';
 import type { Clock } from '@moldau/runtime';
@@ -63,12 +63,17 @@ function readDiskBytes(): { readonly read: number; readonly written: number } | 
   }
 }
 
-/** Creates the app that serves GET /metrics. */
-export async function loadMetricsApp(metrics: MetricSource, clock: Clock): Promise<HttpApp> {
-  const [{ Hono }, { PrometheusEndpoint }] = await Promise.all([
-    import('hono/tiny'),
-    import('@moldau/metrics/prometheus'),
-  ]);
+/** Creates the handler of GET /metrics. */
+export async function loadMetricsApp(metrics: MetricSource, clock: Clock): Promise<NodeHandler> {
+  const { PrometheusEndpoint } = await import('@moldau/metrics/prometheus');
   const endpoint = new PrometheusEndpoint(metrics, clock);
-  return new Hono<HttpEnv>().get('/metrics', (c) => endpoint.respond(c.req.raw));
+  return async (request, response) => {
+    if (request.method !== 'GET' && request.method !== 'HEAD')
+      throw new HttpError(405, 'HTTP 405 Method Not Allowed');
+    const { headers, chunks } = await endpoint.scrape(request.headers['accept-encoding']);
+    response.writeHead(200, headers);
+    // The chunks are already in memory and shared with other scrapes, so backpressure would save nothing.
+    for (const chunk of chunks) response.write(chunk);
+    response.end();
+  };
 }
