@@ -1,7 +1,7 @@
 // A histogram with fixed buckets, cheap enough to update once per request.
 
 /** Upper bounds for durations, in seconds. */
-export const LATENCY_BUCKETS: readonly number[] = [
+const LATENCY_BUCKETS: readonly number[] = [
   0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30,
 ];
 
