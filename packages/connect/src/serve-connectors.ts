@@ -17,7 +17,7 @@ import { ConfigError, type RawConfig } from './config/parse-config.ts';
 import { type Allowlists, type ConnectorAccess, workerAccess } from './connector-access.ts';
 import type { ConnectorDefinition } from './connector.ts';
 import { type Level, Loggers } from './rest/loggers.ts';
-import { createRestApp, createRestAuthenticator, type RestCredentials } from './rest/rest-app.ts';
+import { createRestApp, createRestAuthenticator } from './rest/rest-app.ts';
 import { createRoutes } from './rest/routes.ts';
 import { type ConnectorLogEvent, createConnectorLogger } from './connector-log.ts';
 import { errorMessage } from './sink/retry.ts';
@@ -40,7 +40,7 @@ export interface ServeOptions {
    * Credentials for HTTP Basic authentication. All workers of a group must use the same credentials. Default:
    * none.
    */
-  readonly credentials?: RestCredentials;
+  readonly credentials?: { readonly user: string; readonly password: string };
   /**
    * Permits a non-loopback listener without `credentials`, for example behind an authenticating proxy.
    * Default: false.

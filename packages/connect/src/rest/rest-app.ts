@@ -18,7 +18,7 @@ import type { RestResponse, Route } from './routes.ts';
 
 const FORWARD_TIMEOUT_MS = 90_000;
 
-export interface RestCredentials {
+interface RestCredentials {
   readonly user: string;
   readonly password: string;
 }
