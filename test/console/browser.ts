@@ -10,7 +10,7 @@ const AXE = readFileSync(fileURLToPath(import.meta.resolve('axe-core/axe.min.js'
 const DESKTOP = { width: 1360, height: 860 };
 const PHONE = { width: 390, height: 800 };
 /** Generous, because other suites share the CPU. */
-const TIMEOUT_MS = 60_000;
+const TIMEOUT_MS = 40_000;
 
 /** Returns the path of Chromium from the CHROMIUM variable or the PATH, or undefined. */
 export function findChromium(): string | undefined {
@@ -35,7 +35,8 @@ interface TabOptions {
 export class ConsoleTab implements AsyncDisposable {
   readonly page: Page;
   readonly #options: TabOptions;
-  readonly #problems: string[] = [];
+  /** The errors that the page has reported. */
+  readonly problems: string[] = [];
 
   static async open(browser: Browser, options: TabOptions): Promise<ConsoleTab> {
     const context = await browser.newContext({
@@ -52,14 +53,14 @@ export class ConsoleTab implements AsyncDisposable {
   private constructor(page: Page, options: TabOptions) {
     this.page = page;
     this.#options = options;
-    page.on('pageerror', (error) => this.#problems.push(`uncaught error: ${error.message}`));
+    page.on('pageerror', (error) => this.problems.push(`uncaught error: ${error.message}`));
     page.on('console', (message) => {
       // Chromium logs each error response, and walks provoke those on purpose.
       if (message.type() === 'error' && !message.text().startsWith('Failed to load resource'))
-        this.#problems.push(`console error: ${message.text()}`);
+        this.problems.push(`console error: ${message.text()}`);
     });
     page.on('dialog', (dialog) => {
-      this.#problems.push(`injected script opened a dialog: ${dialog.message()}`);
+      this.problems.push(`injected script opened a dialog: ${dialog.message()}`);
       void dialog.dismiss();
     });
   }
@@ -85,7 +86,7 @@ export class ConsoleTab implements AsyncDisposable {
     await this.#waitUntil(`${name} to fit a phone`, 'document.documentElement.scrollWidth <= innerWidth');
     await this.#saveScreenshot(name, 'phone');
     await page.setViewportSize(DESKTOP);
-    assert.deepEqual(this.#problems, [], name);
+    assert.deepEqual(this.problems, [], name);
   }
 
   /** Submits the open action dialog, and waits for it to close. A destructive action needs `confirmName`. */

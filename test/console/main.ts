@@ -50,7 +50,7 @@ async function walkTarget(browser: Browser, target: TargetName): Promise<number>
       );
     } catch (error) {
       failures += 1;
-      const text = await tab.page.locator('body').innerText();
+      const text = [...tab.problems, await tab.page.locator('body').innerText()].join('\n');
       process.stdout.write(
         `FAILED ${name} on ${target} at ${tab.page.url()}\n${inspect(error)}\nPage text:\n${text.slice(0, 1500)}\n`,
       );

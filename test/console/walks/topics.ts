@@ -15,8 +15,5 @@ export default {
     await tab.submitDialog();
     await page.getByRole('link', { name: 'returns' }).waitFor();
     assert.equal((await kafka.admin.topics.describe('returns')).partitions.length, 4);
-    await page.keyboard.press('Control+k');
-    await page.getByRole('dialog').getByRole('textbox').fill('o');
-    await tab.check('palette');
   },
 } satisfies Walk;

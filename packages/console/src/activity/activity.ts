@@ -5,6 +5,7 @@
 //
 // Invariant: an instance belongs to one Kafka client, so a cached value never reaches another user.
 import type { Kafka } from '@moldau/client';
+import type { TopicInfo } from '@moldau/client/cluster';
 import type { Clock } from '@moldau/runtime';
 import { ApiError } from '../api/api-error.ts';
 import type {
@@ -19,11 +20,14 @@ import { CachedValue } from './cached-value.ts';
 import { type Clients, MoldauActivity, type Processes } from './moldau-activity.ts';
 import { SampledActivity } from './sampled-activity.ts';
 
+const METADATA_TIMEOUT_MS = 10_000;
+
 const instances = new WeakMap<Kafka, Activity>();
 
 /** Every method can throw a KafkaError. Results are shared between requests and must not be modified. */
 export class Activity {
   readonly #source: CachedValue<ActivitySource>;
+  readonly #metadata: CachedValue<readonly TopicInfo[]>;
   readonly #topics: CachedValue<ReadonlyMap<string, TopicActivity>>;
   readonly #groups: CachedValue<readonly GroupActivity[]>;
   readonly #clients: CachedValue<Clients>;
@@ -40,6 +44,7 @@ export class Activity {
     this.#source = new CachedValue<ActivitySource>(clock, async () =>
       (await moldau.isSupported()) ? moldau : sampled,
     );
+    this.#metadata = new CachedValue(clock, () => kafka.cluster.allTopics({ timeout: METADATA_TIMEOUT_MS }));
     this.#topics = new CachedValue(clock, async () => (await this.#source.get()).topics());
     this.#groups = new CachedValue(clock, async () => (await this.#source.get()).groups());
     this.#clients = new CachedValue(clock, async () =>
@@ -50,6 +55,11 @@ export class Activity {
   /** Whether the cluster supports `processes()`, `clients()` and `audit()`. */
   async isMoldau(): Promise<boolean> {
     return (await this.#source.get()) instanceof MoldauActivity;
+  }
+
+  /** The partitions and leaders of the topics that the user may describe, including internal topics. */
+  metadata(): Promise<readonly TopicInfo[]> {
+    return this.#metadata.get();
   }
 
   /** The topics that the user may describe, by name. A topic is missing while it has no leader. */
@@ -92,6 +102,7 @@ export class Activity {
 
   /** Discards the cached topics and groups, after the user has changed something. */
   invalidate(): void {
+    this.#metadata.invalidate();
     this.#topics.invalidate();
     this.#groups.invalidate();
   }

@@ -39,3 +39,12 @@ export function toApiError(error: unknown): ApiError | undefined {
   const status = STATUS_BY_CODE.find(([pattern]) => pattern.test(code))?.[1] ?? (retriable ? 503 : 400);
   return new ApiError(status, code, message.replace(`${code}: `, ''), { cause: error });
 }
+
+/** Resolves to undefined if the user may not see an optional part of a response, or the cluster lacks it. */
+export function ifAvailable<Part>(part: Promise<Part>): Promise<Part | undefined> {
+  return part.catch((error: unknown) => {
+    const status = toApiError(error)?.status;
+    if (status === 403 || status === 501) return undefined;
+    throw error;
+  });
+}

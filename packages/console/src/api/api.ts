@@ -7,7 +7,10 @@ import type { Kafka } from '@moldau/client';
 import type { Clock } from '@moldau/runtime';
 import { Activity } from '../activity/activity.ts';
 import { ApiError, toApiError } from './api-error.ts';
+import { clusterEndpoints } from './cluster/cluster-endpoints.ts';
+import { transactionEndpoints } from './cluster/transaction-endpoints.ts';
 import { createEndpoints, type Endpoints } from './endpoint.ts';
+import { overviewEndpoints } from './overview/overview-endpoints.ts';
 import { sessionEndpoints } from './session/session-endpoints.ts';
 import { topicEndpoints } from './topics/topic-endpoints.ts';
 
@@ -41,7 +44,10 @@ export function createApi({ kafka, clock, readOnly = false, version, onError }: 
   });
 
   api.route('/', sessionEndpoints({ readOnly, version }));
+  api.route('/', overviewEndpoints());
   api.route('/', topicEndpoints());
+  api.route('/', clusterEndpoints());
+  api.route('/', transactionEndpoints());
 
   api.doc31('/openapi.json', {
     openapi: '3.1.0',

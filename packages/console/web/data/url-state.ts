@@ -1,5 +1,6 @@
 // Keeps the state of a view in the URL's query string, so that every view and filter can be linked to.
 import { useSearchParams } from 'wouter';
+import { usePathname } from 'wouter/use-browser-location';
 
 /**
  * Returns the query parameters named in `defaults`, and a function that changes some of them. A parameter
@@ -24,14 +25,18 @@ export function useUrlState<Name extends string>(
 }
 
 /**
- * Returns a segment of the URL's path, decoded. For `/groups/a%2Fb`, segment 1 is `a/b`. The router's own
+ * Returns the decoded segments of the URL's path: `['groups', 'a/b']` for `/groups/a%2Fb`. The router's own
  * parameters are decoded only partly, which is ambiguous for names that contain `%` or `/`.
  */
-export function pathSegment(index: number): string {
-  const segment = location.pathname.split('/')[index + 1] ?? '';
-  try {
-    return decodeURIComponent(segment);
-  } catch {
-    return segment;
-  }
+export function usePathSegments(): string[] {
+  return usePathname()
+    .split('/')
+    .slice(1)
+    .map((segment) => {
+      try {
+        return decodeURIComponent(segment);
+      } catch {
+        return segment;
+      }
+    });
 }

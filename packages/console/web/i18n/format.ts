@@ -21,11 +21,12 @@ export const formatCount = orUnknown((value) => whole.format(value));
 /** An approximate count, such as `1.23M`. */
 export const formatCompact = orUnknown((value) => compact.format(value));
 
-const BYTE_UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'];
+/** Decimal units, so that the round values on a chart's axis stay round. */
+const BYTE_UNITS = ['B', 'kB', 'MB', 'GB', 'TB', 'PB'];
 
 export const formatBytes = orUnknown((bytes) => {
-  const power = Math.max(0, Math.min(Math.floor(Math.log2(bytes) / 10), BYTE_UNITS.length - 1));
-  return `${rounded.format(bytes / 1024 ** power)} ${BYTE_UNITS[power]}`;
+  const power = Math.max(0, Math.min(Math.floor(Math.log10(bytes) / 3), BYTE_UNITS.length - 1));
+  return `${rounded.format(bytes / 1000 ** power)} ${BYTE_UNITS[power]}`;
 });
 
 export const formatByteRate = orUnknown((bytesPerSecond) => `${formatBytes(bytesPerSecond)}/s`);

@@ -1,8 +1,8 @@
 // The command palette: jumps to a section, topic or group, and changes preferences.
 import { Kbd, useMantineColorScheme } from '@mantine/core';
-import { Spotlight, type SpotlightActionData } from '@mantine/spotlight';
+import { createSpotlight, Spotlight, type SpotlightActionData } from '@mantine/spotlight';
 import { Languages, Layers, Search, SunMoon, Users } from 'lucide-react';
-import { useState } from 'react';
+import { useEffect, useState } from 'react';
 import { useLocation } from 'wouter';
 import type { ListPage } from '../../src/api/list.ts';
 import { path, useApi } from '../data/api.ts';
@@ -34,10 +34,15 @@ const t = defineMessages({
 
 const MAX_MATCHES = 6;
 
+const [store, spotlight] = createSpotlight();
+
 export default function CommandPalette({ close }: { readonly close: () => void }) {
   const [, navigate] = useLocation();
   const { toggleColorScheme } = useMantineColorScheme();
   const [search, setSearch] = useState('');
+  useEffect(() => {
+    spotlight.open();
+  }, []);
   const useMatches = (section: string, Icon: typeof Layers): SpotlightActionData[] => {
     const options = { enabled: search !== '', interval: false } as const;
     const { data } = useApi<ListPage<{ name: string }>>(
@@ -76,13 +81,14 @@ export default function CommandPalette({ close }: { readonly close: () => void }
   ];
   return (
     <Spotlight
-      forceOpened
+      store={store}
       shortcut={null}
       onSpotlightClose={close}
       actions={groups.filter(({ actions }) => actions.length > 0)}
       query={search}
       onQueryChange={setSearch}
       nothingFound={t.nothing}
+      overlayProps={{ backgroundOpacity: 0.5, blur: 0 }}
       scrollable
       maxHeight={480}
       attributes={{ content: { 'aria-label': t.placeholder } }}

@@ -1,10 +1,10 @@
 // The sections of the console. Each is a directory in views/, and its code loads on the first visit.
-import { Layers, type LucideIcon } from 'lucide-react';
+import { Layers, LayoutDashboard, Server, type LucideIcon } from 'lucide-react';
 import { type ComponentType, lazy } from 'react';
 import { defineMessages } from '../i18n/locale.ts';
 
 interface Section {
-  /** The first segment of the section's URLs. The view reads the others with `pathSegment()`. */
+  /** The first segment of the section's URLs. The view reads the others with `usePathSegments()`. */
   readonly segment: string;
   readonly title: string;
   readonly icon: LucideIcon;
@@ -15,10 +15,24 @@ interface Section {
 
 export const SECTIONS: readonly Section[] = [
   {
+    segment: '',
+    title: defineMessages({ en: 'Overview', ko: '개요' }),
+    icon: LayoutDashboard,
+    shortcut: 'o',
+    View: lazy(() => import('../views/overview/overview.tsx')),
+  },
+  {
     segment: 'topics',
     title: defineMessages({ en: 'Topics', ko: '토픽' }),
     icon: Layers,
     shortcut: 't',
     View: lazy(() => import('../views/topics/topics.tsx')),
+  },
+  {
+    segment: 'cluster',
+    title: defineMessages({ en: 'Cluster', ko: '클러스터' }),
+    icon: Server,
+    shortcut: 'b',
+    View: lazy(() => import('../views/cluster/cluster.tsx')),
   },
 ];

@@ -30,7 +30,7 @@ import { Link, useLocation } from 'wouter';
 import { EmptyState, LoadingState } from '../components/states.tsx';
 import { queryClient, RequestError } from '../data/api.ts';
 import { useSession } from '../data/session.ts';
-import { pathSegment } from '../data/url-state.ts';
+import { usePathSegments } from '../data/url-state.ts';
 import { defineMessages, locale, switchLocale } from '../i18n/locale.ts';
 import { SECTIONS } from './sections.ts';
 
@@ -67,16 +67,17 @@ const ICON_URL = document.querySelector<HTMLLinkElement>('link[rel="icon"]')?.hr
 const SHORTCUT_TIMEOUT_MS = 1500;
 
 export function Shell() {
-  const [location, navigate] = useLocation();
+  const [, navigate] = useLocation();
+  const [sectionSegment, resource] = usePathSegments();
   const [isMenuOpen, menu] = useDisclosure();
   const [isPaletteOpen, setPaletteOpen] = useState(false);
   const isPhone = useMediaQuery('(max-width: 47.99em)');
   const session = useSession();
-  const section = SECTIONS.find(({ segment }) => segment === pathSegment(0));
-  // Changes when the user opens another list or resource, but not another tab of the same resource.
-  const resource = location.split('/').slice(0, 3).join('/');
+  const section = SECTIONS.find(({ segment }) => segment === sectionSegment);
   useShortcuts(navigate, () => setPaletteOpen(true));
-  useEffect(() => window.scrollTo(0, 0), [resource]);
+  useEffect(() => {
+    window.scrollTo(0, 0);
+  }, [sectionSegment, resource]);
 
   return (
     <AppShell

@@ -1,0 +1,31 @@
+// The shapes of the overview endpoints.
+import { z } from '@hono/zod-openapi';
+import { ClusterSample, GroupActivity, HealthProblem } from '../../activity/activity-contract.ts';
+
+export const Overview = z
+  .object({
+    brokers: z.array(z.string()).describe("The brokers' addresses, as host:port."),
+    topics: z.number().int().describe('Without internal topics.'),
+    partitions: z.number().int().describe('Without internal topics.'),
+    groups: z.number().int(),
+    records: z.number().nullable().describe('Without internal topics.'),
+    sizeBytes: z.number().nullable().describe('The size of one replica of every partition.'),
+    problems: z.array(HealthProblem.extend({ brokerIds: z.array(z.number().int()) })),
+    hasHealthReports: z
+      .boolean()
+      .describe("False if `problems` comes from metadata alone, without the brokers' own health checks."),
+    laggingGroups: z.array(GroupActivity).describe('The groups that are furthest behind.'),
+  })
+  .openapi('Overview');
+export type Overview = z.infer<typeof Overview>;
+
+export const History = z
+  .object({
+    samples: z.array(ClusterSample).describe('Oldest first.'),
+    secondsUntilDiskFull: z
+      .number()
+      .nullable()
+      .describe('Extrapolated from the samples. Null if the free space is not shrinking, or is unknown.'),
+  })
+  .openapi('History');
+export type History = z.infer<typeof History>;

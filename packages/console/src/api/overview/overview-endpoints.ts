@@ -1,0 +1,139 @@
+// Summarizes the cluster's health, size and recent traffic.
+import { createRoute } from '@hono/zod-openapi';
+import type { TopicInfo } from '@moldau/client/cluster';
+import type { ClusterSample } from '../../activity/activity-contract.ts';
+import { sumKnown } from '../../activity/activity-source.ts';
+import type { Processes } from '../../activity/moldau-activity.ts';
+import { ifAvailable } from '../api-error.ts';
+import { createEndpoints, type Endpoints, returnsJson } from '../endpoint.ts';
+import { History, Overview } from './overview-contract.ts';
+
+const tags = ['Overview'];
+
+const MAX_LAGGING_GROUPS = 6;
+/** A forecast from a shorter history would mostly reflect file preallocation. */
+const MIN_FORECAST_HISTORY_MS = 120_000;
+
+export function overviewEndpoints(): Endpoints {
+  const endpoints = createEndpoints();
+
+  endpoints.openapi(
+    createRoute({
+      method: 'get',
+      path: '/overview',
+      tags,
+      summary: 'Summarize the health and the size of the cluster',
+      description: 'Counts include only the topics and groups that the user may describe.',
+      responses: returnsJson('The summary.', Overview),
+    }),
+    async (c) => {
+      const { activity, kafka } = c.var;
+      const [metadata, sizes, groups, processes] = await Promise.all([
+        activity.metadata(),
+        activity.topics(),
+        activity.groups(),
+        ifAvailable(activity.processes()),
+      ]);
+      const topics = metadata.filter(({ internal }) => !internal);
+      const overview = {
+        brokers: Array.from(
+          kafka.cluster.image.brokers.values(),
+          ({ host, port }) => `${host.includes(':') ? `[${host}]` : host}:${port}`,
+        ),
+        topics: topics.length,
+        partitions: topics.reduce((sum, { partitions }) => sum + partitions.length, 0),
+        groups: groups.length,
+        records: sumKnown(topics.map(({ name }) => sizes.get(name)?.records ?? null)),
+        sizeBytes: sumKnown(Array.from(sizes.values(), ({ sizeBytes }) => sizeBytes)),
+        problems: listProblems(metadata, processes),
+        hasHealthReports: processes !== undefined,
+        laggingGroups: groups
+          .filter(({ lag }) => lag !== null && lag > 0)
+          .sort((a, b) => (b.lagSeconds ?? 0) - (a.lagSeconds ?? 0) || b.lag! - a.lag!)
+          .slice(0, MAX_LAGGING_GROUPS),
+      };
+      return c.json(overview, 200);
+    },
+  );
+
+  endpoints.openapi(
+    createRoute({
+      method: 'get',
+      path: '/overview/history',
+      tags,
+      summary: 'Get the recent throughput, latency and disk space',
+      responses: returnsJson('Up to 30 minutes of samples.', History),
+    }),
+    async (c) => {
+      const samples = await c.var.activity.history();
+      return c.json({ samples, secondsUntilDiskFull: forecastDiskFull(samples) }, 200);
+    },
+  );
+
+  return endpoints;
+}
+
+/** Combines the brokers' health reports with what the metadata shows. Critical problems come first. */
+export function listProblems(
+  topics: readonly TopicInfo[],
+  reports: Processes | undefined,
+): Overview['problems'] {
+  const { processes = [], unreachableBrokers = [] } = reports ?? {};
+  const reported = processes.flatMap(({ brokerIds, problems }) =>
+    problems.map((problem) => ({ ...problem, brokerIds })),
+  );
+  // During a shared outage, every process reports the same problem.
+  const problems = Array.from(Map.groupBy(reported, ({ message }) => message).values(), (same) => ({
+    ...same[0]!,
+    brokerIds: same.flatMap(({ brokerIds }) => brokerIds),
+  }));
+  const partitions = topics.flatMap((topic) => topic.partitions);
+  const offline = partitions.filter(({ leader }) => leader < 0).length;
+  const underReplicated = partitions.filter(
+    ({ leader, isr, replicas }) => leader >= 0 && isr.length < replicas.length,
+  ).length;
+  if (unreachableBrokers.length > 0)
+    problems.push({
+      id: 'unreachable_brokers',
+      severity: 'critical',
+      message: 'A registered broker does not respond to the console.',
+      action: 'Check that its process is running and that its advertised address is reachable.',
+      brokerIds: unreachableBrokers,
+    });
+  if (offline > 0 && !problems.some(({ id }) => id === 'offline_partitions'))
+    problems.push({
+      id: 'offline_partitions',
+      severity: 'critical',
+      message: `Partitions without a leader: ${offline}. They cannot be read or written.`,
+      action: 'Start the brokers that hold their replicas.',
+      brokerIds: [],
+    });
+  if (underReplicated > 0)
+    problems.push({
+      id: 'under_replicated_partitions',
+      severity: 'warning',
+      message: `Partitions with a replica that is down or behind: ${underReplicated}.`,
+      action: 'Check that all brokers are running.',
+      brokerIds: [],
+    });
+  return problems.sort((a, b) => Number(b.severity === 'critical') - Number(a.severity === 'critical'));
+}
+
+/** Fits a line to the free space, and returns the seconds until it reaches zero. */
+export function forecastDiskFull(
+  samples: readonly Pick<ClusterSample, 'timeMs' | 'diskFreeBytes'>[],
+): number | null {
+  const points = samples.flatMap(({ timeMs, diskFreeBytes: free }) =>
+    free === null ? [] : { timeMs, free },
+  );
+  const last = points.at(-1);
+  if (last === undefined || last.timeMs - points[0]!.timeMs < MIN_FORECAST_HISTORY_MS) return null;
+  const meanTimeMs = points.reduce((sum, { timeMs }) => sum + timeMs, 0) / points.length;
+  let [covariance, variance] = [0, 0];
+  for (const { timeMs, free } of points) {
+    covariance += (timeMs - meanTimeMs) * (free - last.free);
+    variance += (timeMs - meanTimeMs) ** 2;
+  }
+  const bytesPerSecond = (-covariance / variance) * 1000;
+  return bytesPerSecond > 0 ? Math.round(last.free / bytesPerSecond) : null;
+}

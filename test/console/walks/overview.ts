@@ -1,0 +1,46 @@
+// The overview, and the shell's keyboard shortcuts and preferences.
+import assert from 'node:assert/strict';
+import { gzipSync } from 'node:zlib';
+import type { Response } from 'playwright-core';
+import type { Walk } from '../walk.ts';
+
+const MAX_FIRST_PAGE_SCRIPT_BYTES = 300_000;
+
+export default {
+  screens: { overview: '/' },
+  async run({ tab }) {
+    const { page } = tab;
+    const responses: Response[] = [];
+    page.on('response', (response) => responses.push(response));
+    await page.goto('/');
+    await page.getByRole('img', { name: 'Throughput' }).waitFor();
+    await page.getByRole('link', { name: 'fraud-report' }).waitFor();
+    await tab.check('overview');
+    assert.deepEqual(
+      [...new Set(responses.map((it) => new URL(it.url()).origin))],
+      [new URL(page.url()).origin],
+    );
+    const scripts = await Promise.all(
+      responses.filter((it) => it.url().endsWith('.js')).map((it) => it.body()),
+    );
+    const scriptBytes = scripts.reduce((sum, script) => sum + gzipSync(script).length, 0);
+    process.stdout.write(`       the first page loads ${scriptBytes} bytes of compressed JavaScript\n`);
+    assert.ok(scriptBytes < MAX_FIRST_PAGE_SCRIPT_BYTES);
+
+    await page.keyboard.type('gt');
+    await page.getByRole('link', { name: 'payments' }).waitFor();
+    await page.keyboard.type('/pay');
+    await page.waitForURL('/topics?search=pay');
+    await page.keyboard.press('Control+k');
+    await page.getByRole('dialog').getByRole('textbox').fill('custom');
+    await page.getByRole('dialog').getByText('customers').waitFor();
+    await tab.check('palette');
+    await page.keyboard.press('ArrowDown');
+    await page.keyboard.press('Enter');
+    await page.waitForURL('/topics/customers');
+
+    await page.getByRole('button', { name: 'light and dark theme' }).click();
+    await page.getByRole('button', { name: '한국어' }).click();
+    await page.locator('html[lang="ko"][data-mantine-color-scheme="dark"]').waitFor();
+  },
+} satisfies Walk;
