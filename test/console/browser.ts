@@ -5,6 +5,7 @@ import { delimiter, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { waitUntil } from '@moldau/runtime/test-support';
 import { type Browser, chromium, type Page } from 'playwright-core';
+import { installDebianPackages } from '../harness/missing-tool.ts';
 
 const AXE = readFileSync(fileURLToPath(import.meta.resolve('axe-core/axe.min.js')), 'utf8');
 const DESKTOP = { width: 1360, height: 860 };
@@ -12,15 +13,21 @@ const PHONE = { width: 390, height: 800 };
 /** Generous, because other suites share the CPU. */
 const TIMEOUT_MS = 40_000;
 
-/** Returns the path of Chromium from the CHROMIUM variable or the PATH, or undefined. */
-export function findChromium(): string | undefined {
+function findChromium(): string | undefined {
   const candidates = (process.env['PATH'] ?? '')
     .split(delimiter)
     .flatMap((directory) => ['chromium', 'google-chrome'].map((name) => join(directory, name)));
   return process.env['CHROMIUM'] ?? candidates.find((path) => existsSync(path));
 }
 
-export function launchBrowser(executablePath: string): Promise<Browser> {
+/**
+ * Launches the Chromium that the CHROMIUM variable names, or the one on the PATH. Installs it if necessary.
+ *
+ * @throws MissingToolError
+ */
+export async function launchBrowser(): Promise<Browser> {
+  if (findChromium() === undefined) await installDebianPackages(['chromium', 'fonts-nanum']);
+  const executablePath = findChromium()!;
   return chromium.launch({ executablePath, args: ['--disable-gpu', '--disable-quic'] });
 }
 

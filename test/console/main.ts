@@ -7,7 +7,7 @@ import { basename, join } from 'node:path';
 import { inspect, parseArgs } from 'node:util';
 import { connect } from '@moldau/client';
 import type { Browser } from 'playwright-core';
-import { ConsoleTab, findChromium, launchBrowser } from './browser.ts';
+import { ConsoleTab, launchBrowser } from './browser.ts';
 import { startShopLoad } from './shop-load.ts';
 import { startTarget } from './targets.ts';
 import type { TargetName, Walk, WalkContext } from './walk.ts';
@@ -64,9 +64,7 @@ if (flags.serve === true) {
   await startShopLoad(brokers);
   process.stdout.write(`Console: ${url}\nBrokers: ${brokers.join()}\n`);
 } else {
-  const chromium = findChromium();
-  if (chromium === undefined) throw new Error('Chromium is not on the PATH. Install it, or set CHROMIUM.');
-  await using browser = await launchBrowser(chromium);
+  await using browser = await launchBrowser();
   for (const target of flags.on)
     if ((await walkTarget(browser, target as TargetName)) > 0) process.exitCode = 1;
 }

@@ -1,9 +1,9 @@
 // Starts a cluster with a console in front of it.
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { freePort } from '@moldau/runtime/test-support';
-import { BrokerProcess } from '../harness/broker-process.ts';
+import { freePort, ProgramProcess, READY_LINE } from '@moldau/runtime/test-support';
+import { startKafka } from '../client/clusters.ts';
+import { startCluster } from '../harness/broker-under-test.ts';
+import { root } from '../harness/install-cache.ts';
 import { configFlags } from '../harness/serve-command.ts';
 import type { TargetName } from './walk.ts';
 
@@ -13,18 +13,34 @@ export interface Target extends AsyncDisposable {
   readonly url: string;
 }
 
-export async function startTarget(_name: TargetName): Promise<Target> {
-  const data = mkdtempSync(join(tmpdir(), 'moldau-console-'));
-  const http = `127.0.0.1:${await freePort()}`;
-  const flags = ['--brokers', '3', '--http', http, ...configFlags(['group.initial.rebalance.delay.ms=0'])];
-  const broker = new BrokerProcess(data, 0, flags);
-  await broker.start();
+export const startTarget = (name: TargetName): Promise<Target> =>
+  name === 'kafka' ? startKafkaTarget() : startMoldauTarget(name === 'local' ? 'embedded' : name);
+
+/** Three brokers, and the console that the first process serves. */
+async function startMoldauTarget(on: 'embedded' | 'cluster'): Promise<Target> {
+  const flags = ['--http', '127.0.0.1:0', ...configFlags(['group.initial.rebalance.delay.ms=0'])];
+  const { brokers, end } = await startCluster({ on, count: 3, flags, seed: 0 });
+  const url = /(?<=http\.listening.*)http:\/\/[\d.:]+/;
   return {
-    brokers: broker.bootstrap.split(','),
-    url: `http://${http}`,
-    async [Symbol.asyncDispose]() {
-      await broker.kill();
-      rmSync(data, { recursive: true });
-    },
+    brokers: brokers.bootstrap.split(','),
+    url: url.exec(brokers.processes[0]!.log)![0],
+    [Symbol.asyncDispose]: () => end(),
   };
+}
+
+/** Apache Kafka, and `moldau console`. */
+async function startKafkaTarget(): Promise<Target> {
+  await using stack = new AsyncDisposableStack();
+  const kafka = stack.adopt(await startKafka(), (started) => started.stop());
+  const flags = ['-b', kafka.bootstrap, '--http', `127.0.0.1:${await freePort()}`];
+  const program = new ProgramProcess({
+    name: 'moldau console',
+    command: [process.execPath, join(root, 'packages/cli/src/main.ts'), 'console', ...flags],
+    readyPattern: READY_LINE,
+    onOutput: (text, stream) => void (stream === 'stderr' && process.stderr.write(text)),
+  });
+  stack.defer(async () => void (await program.terminate()));
+  const url = await program.ready();
+  const started = stack.move();
+  return { brokers: [kafka.bootstrap], url, [Symbol.asyncDispose]: () => started.disposeAsync() };
 }

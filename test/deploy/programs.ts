@@ -1,7 +1,7 @@
 // Installs the programs that the suite needs, and runs commands in a sandbox that resembles a container.
 import { join } from 'node:path';
 import { cacheDirectory, installOnce } from '../harness/install-cache.ts';
-import { findCommand, requireCommand } from '../harness/missing-tool.ts';
+import { findCommand, installDebianPackages, requireCommand } from '../harness/missing-tool.ts';
 import { runCommand } from '../harness/run-command.ts';
 
 /** Applies to every wait. It is generous because another suite may load the machine. */
@@ -26,12 +26,7 @@ export async function installPrograms(): Promise<void> {
   const missing = Object.entries(DEBIAN_PACKAGES).flatMap(([command, name]) =>
     findCommand([command]) === undefined ? [name] : [],
   );
-  if (missing.length === 0) return;
-  const apt = requireCommand(['apt-get'], `install ${missing.join(', ')}`);
-  // Another suite may be updating the package lists. If they are unusable, the installation fails.
-  await runCommand(apt, ['update', '-qq'], options).catch(() => {});
-  const install = ['install', '-y', '-qq', '--no-install-recommends', '-o', 'DPkg::Lock::Timeout=300'];
-  await runCommand(apt, [...install, ...missing], options);
+  if (missing.length > 0) await installDebianPackages(missing);
 }
 
 export interface Mount {

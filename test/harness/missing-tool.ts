@@ -1,6 +1,7 @@
 // Handles tools that are not installed (a JDK, Go, Python, a Debian package). Locally, the affected test is
 // skipped with a message. With CI=true it fails, so that a missing tool cannot hide behind a passing build.
 import { spawnSync } from 'node:child_process';
+import { runCommand } from './run-command.ts';
 
 export class MissingToolError extends Error {
   override readonly name = 'MissingToolError';
@@ -28,4 +29,15 @@ export function requireCommand(commands: readonly string[], purpose: string): st
 export function findCommand(commands: readonly string[]): string | undefined {
   const finder = process.platform === 'win32' ? 'where' : 'which';
   return commands.find((command) => spawnSync(finder, [command], { stdio: 'ignore' }).status === 0);
+}
+
+/** @throws MissingToolError if apt-get is missing, or if this process is not root */
+export async function installDebianPackages(names: readonly string[]): Promise<void> {
+  const apt = requireCommand(['apt-get'], `install ${names.join(', ')}`);
+  if (process.getuid?.() !== 0) throw new MissingToolError(`run: sudo apt-get install ${names.join(' ')}`);
+  const options = { deadlineMs: 600_000 };
+  // Another suite may be updating the package lists. If they are unusable, the installation fails.
+  await runCommand(apt, ['update', '-qq'], options).catch(() => {});
+  const install = ['install', '-y', '-qq', '--no-install-recommends', '-o', 'DPkg::Lock::Timeout=300'];
+  await runCommand(apt, [...install, ...names], options);
 }

@@ -331,6 +331,10 @@ export const COMMANDS: CommandTable = {
       },
     },
   },
+  console: {
+    summary: 'serve the web console and the HTTP API for any Kafka cluster',
+    add: async (parent) => (await import('./console/console-command.ts')).addConsole(parent),
+  },
   health: {
     summary: 'check that a broker is alive or ready, for container health checks',
     add: async (parent) => (await import('./health.ts')).addHealth(parent),

@@ -5,15 +5,21 @@
 //   any other GET          the page, which selects a view from its URL
 //
 // Invariant: the console stores nothing. Every response is derived from the Kafka cluster.
-import { connect, type ConnectOptions } from '@moldau/client';
+import type { ConnectOptions } from '@moldau/client';
+import type { Clock } from '@moldau/runtime';
 import { NodeClock } from '@moldau/runtime/node';
 import { Hono } from 'hono';
 import { API_PREFIX, createApi } from './api/api.ts';
+import { Authenticator, type LoginOptions } from './api/session/authenticator.ts';
 import { createWebApp } from './web-app.ts';
 
 export interface ConsoleOptions {
   /** How to reach the cluster. */
   readonly connection: ConnectOptions;
+  /** Makes each user authenticate. Without it, every request uses `connection` as it is. */
+  readonly login?: LoginOptions | undefined;
+  /** Default: the system clock. */
+  readonly clock?: Clock;
   /** Rejects every request that would change something. Default: false. */
   readonly readOnly?: boolean;
   /** The Moldau version, for the OpenAPI document and the page. */
@@ -24,15 +30,16 @@ export interface ConsoleOptions {
 
 export interface RunningConsole {
   readonly app: Hono;
-  /** Closes the connections to the cluster. */
+  /** Ends the streaming responses and closes the connections to the cluster. */
   close(): Promise<void>;
 }
 
 /** Creates the console. It connects to the cluster on the first API request. */
 export function createConsole(options: ConsoleOptions): RunningConsole {
-  const kafka = connect({ clientId: 'moldau-console', ...options.connection });
+  const { connection, login, clock = new NodeClock() } = options;
+  const authenticator = new Authenticator(connection, login, clock);
   const app = new Hono();
-  app.route(API_PREFIX, createApi({ ...options, kafka, clock: new NodeClock() }));
+  app.route(API_PREFIX, createApi({ ...options, authenticator, clock }));
   app.route('/', createWebApp(options.onError));
-  return { app, close: () => kafka.close() };
+  return { app, close: () => authenticator.close() };
 }

@@ -1,2 +1,3 @@
 // The web console and its HTTP API, for any Kafka cluster.
 export { createConsole } from './console.ts';
+export { detectMechanisms } from './api/session/client-pool.ts';

@@ -6,13 +6,13 @@ import { test, type TestContext } from 'node:test';
 import { NodeClock } from '@moldau/runtime/node';
 import { Hono } from 'hono';
 import { streamSSE } from 'hono/streaming';
+import { MAX_AUTHENTICATIONS_PER_ADDRESS } from './authentication-limiter.ts';
 import {
   type Authenticator,
   type HttpApp,
   type HttpEnv,
   HttpListener,
   type ListenerOptions,
-  MAX_AUTHENTICATIONS_PER_ADDRESS,
 } from './http-listener.ts';
 
 async function listen(t: TestContext, options: Partial<ListenerOptions> = {}): Promise<HttpListener> {

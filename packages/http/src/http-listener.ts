@@ -16,18 +16,14 @@ import type { SecureContext } from 'node:tls';
 import type { HttpBindings } from '@hono/node-server';
 import type { Address, Clock } from '@moldau/runtime';
 import type { Hono } from 'hono';
+import { AuthenticationLimiter } from './authentication-limiter.ts';
 import { type Credentials, parseAuthorization } from './authorization.ts';
 import { findForeignHost, isCrossSitePost } from './browser-guard.ts';
 import { limitConnections } from './connection-limit.ts';
+import { HttpError } from './http-error.ts';
 
 /** Each connection can buffer one request body. */
 const MAX_CONNECTIONS = 256;
-/**
- * The limits on authentication attempts in progress, per client address and in total. A failed attempt is
- * delayed, so the first limit also bounds the rate of password guesses.
- */
-export const MAX_AUTHENTICATIONS_PER_ADDRESS = 32;
-const MAX_AUTHENTICATIONS = 4096;
 /** How long a client may take for the TLS handshake and the request headers. */
 const HEADERS_TIMEOUT_MS = 10_000;
 /** How long a client may take to send a whole request. The response can take longer. */
@@ -110,17 +106,6 @@ export interface ListenerOptions {
   readonly onError: (error: unknown) => void;
 }
 
-/** An error response of the listener. */
-export class HttpError extends Error {
-  override readonly name = 'HttpError';
-  readonly status: number;
-
-  constructor(status: number, message: string) {
-    super(message);
-    this.status = status;
-  }
-}
-
 interface Mount extends MountOptions {
   /** The path prefix without a trailing slash. It is empty for the root. */
   readonly prefix: string;
@@ -137,7 +122,7 @@ export class HttpListener {
   readonly #mounts: Mount[] = [];
   /** The requests whose credentials are being verified. */
   readonly #authenticating = new Set<IncomingMessage>();
-  readonly #authenticationsByAddress = new Map<string, number>();
+  readonly #limiter = new AuthenticationLimiter();
   #address: Address;
 
   private constructor(options: ListenerOptions) {
@@ -310,19 +295,11 @@ export class HttpListener {
     address: string,
     attempt: () => Promise<Result>,
   ): Promise<Result> {
-    const counts = this.#authenticationsByAddress;
-    const count = counts.get(address) ?? 0;
-    if (count >= MAX_AUTHENTICATIONS_PER_ADDRESS || this.#authenticating.size >= MAX_AUTHENTICATIONS)
-      throw new HttpError(429, 'Too many authentication attempts are in progress. Retry in a moment.');
-    counts.set(address, count + 1);
     this.#authenticating.add(request);
     try {
-      return await attempt();
+      return await this.#limiter.run(address, attempt);
     } finally {
       this.#authenticating.delete(request);
-      const remaining = counts.get(address)! - 1;
-      if (remaining === 0) counts.delete(address);
-      else counts.set(address, remaining);
     }
   }
 

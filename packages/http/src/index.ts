@@ -1,10 +1,12 @@
 // The HTTP listener of a Moldau process. Importing this module does not load Hono.
+export { AuthenticationLimiter } from './authentication-limiter.ts';
+export { type Credentials, parseAuthorization } from './authorization.ts';
 export { limitConnections } from './connection-limit.ts';
+export { HttpError } from './http-error.ts';
 export {
   type Authenticator,
   type HttpApp,
   type HttpEnv,
-  HttpError,
   HttpListener,
   type MountOptions,
   type NodeHandler,

@@ -7,6 +7,7 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
     'moldau serve --secure',
     'moldau serve --data /var/lib/moldau --listen 0.0.0.0:9092 --set advertised.listeners=PLAINTEXT://kafka.example:9092',
   ],
+  console: ['moldau console -b localhost:9092', 'moldau console --profile prod --read-only'],
   health: ['moldau health', 'moldau health --ready https://kafka.example:9080'],
   'topics list': ['moldau topics list', "moldau topics list 'orders-*' -o json"],
   'topics describe': ['moldau topics describe orders'],

@@ -13,7 +13,12 @@ export interface ApiEnv {
      * the broker's ACLs and audit log apply. Key any cache by this object.
      */
     kafka: Kafka;
-    /** Options for each call to `kafka`. The signal is aborted when the HTTP client disconnects. */
+    /** The name with which the user has authenticated. Undefined if the console needs no login. */
+    user: string | undefined;
+    /**
+     * Options for each call to `kafka`. The signal is aborted when the HTTP client disconnects, the console
+     * shuts down or the session ends. A streaming response must then end. `kafka` stays open until it has.
+     */
     call: { readonly signal: AbortSignal; readonly timeout: number };
     /** Sizes, rates, lag and history, as the requesting user may see them. */
     activity: Activity;

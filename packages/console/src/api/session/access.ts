@@ -1,0 +1,87 @@
+// The checks that a request passes before it reaches an endpoint.
+//
+// Invariants:
+// - Another site's page can change nothing, whether or not the console needs a login.
+// - The user's Kafka client is leased until the response has ended, even if the response is a stream.
+import type { Clock } from '@moldau/runtime';
+import type { Context, MiddlewareHandler } from 'hono';
+import { Activity } from '../../activity/activity.ts';
+import { ApiError } from '../api-error.ts';
+import type { ApiEnv } from '../endpoint.ts';
+import type { Authenticator } from './authenticator.ts';
+
+/** The timeout of each call to the cluster. It is short, so that the page reports an outage promptly. */
+const CALL_TIMEOUT_MS = 10_000;
+
+const isChange = (c: Context): boolean => c.req.method !== 'GET' && c.req.method !== 'HEAD';
+
+/** Browsers send Sec-Fetch-Site only to HTTPS and localhost. They send Origin with every change. */
+function isCrossSite(c: Context): boolean {
+  const [site, origin] = [c.req.header('sec-fetch-site'), c.req.header('origin')];
+  if (site !== undefined) return site !== 'same-origin' && site !== 'none';
+  return (
+    origin !== undefined && URL.parse(origin)?.host !== (c.req.header('host') ?? new URL(c.req.url).host)
+  );
+}
+
+/** Rejects requests from other origins. A link is allowed, because an OIDC provider redirects to the API. */
+export const rejectCrossSite: MiddlewareHandler<ApiEnv> = async (c, next) => {
+  const isLink = !isChange(c) && c.req.header('sec-fetch-dest') === 'document';
+  if (!isLink && isCrossSite(c))
+    throw new ApiError(
+      403,
+      'CROSS_SITE_REQUEST',
+      "The API does not accept requests from another site's page.",
+    );
+  await next();
+};
+
+interface AccessOptions {
+  readonly authenticator: Authenticator;
+  readonly clock: Clock;
+  readonly readOnly: boolean;
+}
+
+/** Authenticates the request, enforces read-only mode and fills `c.var`. */
+export function actAsUser({ authenticator, clock, readOnly }: AccessOptions): MiddlewareHandler<ApiEnv> {
+  return async (c, next) => {
+    const lease = await authenticator.authenticate(c);
+    const request = new AbortController();
+    const abort = (): void => request.abort();
+    const disconnected = c.req.raw.signal;
+    for (const signal of [disconnected, lease.closed])
+      if (signal.aborted) abort();
+      else signal.addEventListener('abort', abort);
+    const finish = (): void => {
+      lease.closed.removeEventListener('abort', abort);
+      lease.release();
+    };
+    let streamEnded: Promise<void> | undefined;
+    try {
+      if (readOnly && isChange(c))
+        throw new ApiError(403, 'READ_ONLY', 'The console is read-only. Use the CLI or a Kafka client.');
+      c.set('kafka', lease.kafka);
+      c.set('user', lease.user);
+      c.set('call', { signal: request.signal, timeout: CALL_TIMEOUT_MS });
+      c.set('clock', clock);
+      c.set('activity', Activity.of(lease.kafka, clock));
+      await next();
+      if (isChange(c)) c.var.activity.invalidate();
+      streamEnded = watchStream(c)?.then(abort);
+    } finally {
+      if (streamEnded === undefined) finish();
+      else void streamEnded.then(finish);
+    }
+  };
+}
+
+/** Resolves when a streaming response has ended or was cancelled. Returns undefined for a JSON response. */
+function watchStream(c: Context): Promise<void> | undefined {
+  if (/^application\/json\b/.test(c.res.headers.get('content-type') ?? '')) return undefined;
+  const { body } = c.res;
+  if (body === null) return undefined;
+  if (c.req.method === 'HEAD') return body.cancel().catch(() => {});
+  const { readable, writable } = new TransformStream();
+  c.res = new Response(readable, c.res);
+  return body.pipeTo(writable, { signal: c.req.raw.signal }).catch(() => {});
+}

@@ -1,0 +1,192 @@
+// Keeps one Kafka client for each credential, so that requests of one user share connections and caches.
+//
+// Invariants:
+// - A client is handed out only for a credential that the cluster has recently accepted on a new connection.
+//   An established connection proves nothing, because it outlives a password change.
+// - A rejected credential never takes a place in the pool.
+// - A client is not closed while it is leased, unless its credential is rejected or the pool is closed.
+import { createHash } from 'node:crypto';
+import { setMaxListeners } from 'node:events';
+import { connect, type ConnectOptions, type Kafka, type KafkaError } from '@moldau/client';
+import type { Credentials } from '@moldau/http';
+import type { Clock, Timer } from '@moldau/runtime';
+import { ApiError } from '../api-error.ts';
+
+export const MAX_CLIENTS = 64;
+/** A changed password or a deleted user is noticed after this time. */
+export const VERIFY_INTERVAL_MS = 30_000;
+export const IDLE_TIMEOUT_MS = 600_000;
+const VERIFY_TIMEOUT_MS = 5000;
+const CLOSE_TIMEOUT_MS = 1000;
+
+/** In the order in which they are tried. Kafka stores separate credentials for each. */
+export const PASSWORD_MECHANISMS = ['SCRAM-SHA-512', 'SCRAM-SHA-256', 'PLAIN'] as const;
+
+type Sasl = NonNullable<ConnectOptions['sasl']>;
+
+export interface ClientLease {
+  readonly kafka: Kafka;
+  /** Aborted when the client is closed. */
+  readonly closed: AbortSignal;
+  /** Call it exactly once. */
+  release(): void;
+}
+
+interface Entry {
+  readonly key: string;
+  readonly kafka: Kafka;
+  /** Undefined for the client that uses the connection options as they are. */
+  readonly sasl: Sasl | undefined;
+  readonly closed: AbortController;
+  leases: number;
+  usedMs: number;
+  verifiedMs: number;
+  timer?: Timer;
+}
+
+/** Returns the error of a request on a new connection, or undefined if the request succeeds. */
+async function probe(options: ConnectOptions, timeout: number): Promise<KafkaError | undefined> {
+  await using kafka = connect(options);
+  return (await kafka.health({ timeout })).error;
+}
+
+/**
+ * Returns the SASL mechanisms that the cluster offers, or undefined if it needs no SASL authentication.
+ *
+ * @param timeout how long to retry, in ms
+ * @throws KafkaError if the cluster cannot be reached
+ */
+export async function detectMechanisms(
+  connection: ConnectOptions,
+  timeout: number,
+): Promise<string[] | undefined> {
+  // A broker lists its mechanisms when a client requests an unknown one.
+  const exchange = () => ({ first: () => new Uint8Array(), next: () => Promise.resolve(undefined) });
+  const error = await probe({ ...connection, sasl: { mechanism: 'LIST-MECHANISMS', exchange } }, timeout);
+  if (error === undefined || error.code === 'ILLEGAL_SASL_STATE') return undefined;
+  if (error.code !== 'UNSUPPORTED_SASL_MECHANISM') throw error;
+  const offered = /it offers ([A-Z][A-Z\d_, -]*)/.exec(error.message)?.[1];
+  return offered?.trim().split(', ');
+}
+
+export class ClientPool {
+  readonly #connection: ConnectOptions;
+  readonly #mechanisms: readonly string[];
+  readonly #clock: Clock;
+  readonly #entries = new Map<string, Entry>();
+  /** The verifications in progress. Concurrent requests with one credential share one. */
+  readonly #verifying = new Map<string, Promise<void>>();
+  #isClosed = false;
+
+  constructor(connection: ConnectOptions, mechanisms: readonly string[], clock: Clock) {
+    this.#connection = { clientId: 'moldau-console', ...connection };
+    this.#mechanisms = mechanisms;
+    this.#clock = clock;
+  }
+
+  /**
+   * @param credentials undefined selects the client that uses the connection options as they are
+   * @param maxAgeMs how long ago the cluster may have last accepted the credentials
+   * @throws ApiError 401 if the cluster rejects the credentials, or 503 if all clients are in use
+   * @throws KafkaError if the cluster cannot be reached
+   */
+  async acquire(credentials: Credentials | undefined, maxAgeMs = VERIFY_INTERVAL_MS): Promise<ClientLease> {
+    const key = credentials ? createHash('sha256').update(JSON.stringify(credentials)).digest('hex') : '';
+    const cached = this.#entries.get(key);
+    if (credentials === undefined) {
+      if (cached === undefined) this.#add(key, undefined);
+    } else if (cached === undefined) await this.#verify(key, this.#candidates(credentials));
+    else if (this.#clock.monotonic() - cached.verifiedMs >= maxAgeMs) await this.#verify(key, [cached.sasl!]);
+    const entry = this.#entries.get(key);
+    if (entry === undefined) throw unavailable();
+    entry.leases += 1;
+    return {
+      kafka: entry.kafka,
+      closed: entry.closed.signal,
+      release: () => {
+        entry.leases -= 1;
+        entry.usedMs = this.#clock.monotonic();
+      },
+    };
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    await Promise.all(Array.from(this.#entries.values(), (entry) => this.#remove(entry)));
+  }
+
+  #candidates(credentials: Credentials): Sasl[] {
+    if (credentials.scheme === 'bearer')
+      return this.#mechanisms.includes('OAUTHBEARER')
+        ? [{ mechanism: 'OAUTHBEARER', token: () => ({ value: credentials.token }) }]
+        : [];
+    const { user: username, password } = credentials;
+    const isWellFormed = username !== '' && !`${username}${password}`.includes('\0');
+    return PASSWORD_MECHANISMS.filter((name) => isWellFormed && this.#mechanisms.includes(name)).map(
+      (mechanism) => ({ mechanism, username, password }),
+    );
+  }
+
+  #verify(key: string, candidates: readonly Sasl[]): Promise<void> {
+    const verifying =
+      this.#verifying.get(key) ?? this.#tryEach(key, candidates).finally(() => this.#verifying.delete(key));
+    this.#verifying.set(key, verifying);
+    return verifying;
+  }
+
+  async #tryEach(key: string, candidates: readonly Sasl[]): Promise<void> {
+    for (const sasl of candidates) {
+      const error = await probe({ ...this.#connection, sasl }, VERIFY_TIMEOUT_MS);
+      if (error === undefined) {
+        (this.#entries.get(key) ?? this.#add(key, sasl)).verifiedMs = this.#clock.monotonic();
+        return;
+      }
+      if (!/^(?:SASL_AUTHENTICATION_FAILED|INVALID_ARGUMENT)$/.test(error.code)) throw error;
+    }
+    const entry = this.#entries.get(key);
+    if (entry !== undefined) void this.#remove(entry);
+    throw new ApiError(401, 'SASL_AUTHENTICATION_FAILED', 'The cluster rejected the credentials.');
+  }
+
+  #add(key: string, sasl: Sasl | undefined): Entry {
+    if (this.#isClosed) throw unavailable();
+    if (this.#entries.size >= MAX_CLIENTS) {
+      const unused = [...this.#entries.values()].filter(({ leases }) => leases === 0);
+      const [oldest] = unused.sort((a, b) => a.usedMs - b.usedMs);
+      if (oldest === undefined) throw unavailable();
+      void this.#remove(oldest);
+    }
+    const kafka = connect(sasl === undefined ? this.#connection : { ...this.#connection, sasl });
+    const [closed, nowMs] = [new AbortController(), this.#clock.monotonic()];
+    setMaxListeners(0, closed.signal);
+    const entry = { key, kafka, sasl, closed, leases: 0, usedMs: nowMs, verifiedMs: nowMs };
+    this.#entries.set(key, entry);
+    if (sasl !== undefined) this.#scheduleCheck(entry);
+    return entry;
+  }
+
+  /** Closes an idle client. Verifies a leased one, because a stream sends no further HTTP request. */
+  #scheduleCheck(entry: Entry): void {
+    entry.timer = this.#clock.setTimer(VERIFY_INTERVAL_MS, () => {
+      this.#scheduleCheck(entry);
+      // After an outage, the next check retries.
+      if (entry.leases > 0) this.#verify(entry.key, [entry.sasl!]).catch(() => {});
+      else if (this.#clock.monotonic() - entry.usedMs >= IDLE_TIMEOUT_MS) void this.#remove(entry);
+    });
+  }
+
+  async #remove(entry: Entry): Promise<void> {
+    this.#entries.delete(entry.key);
+    entry.timer?.cancel();
+    entry.closed.abort();
+    // A request whose record was not delivered reports that itself.
+    await entry.kafka.close({ timeout: CLOSE_TIMEOUT_MS }).catch(() => {});
+  }
+}
+
+const unavailable = (): ApiError =>
+  new ApiError(
+    503,
+    'CONSOLE_BUSY',
+    `The console is stopping or is serving ${MAX_CLIENTS} users. Retry later.`,
+  );
