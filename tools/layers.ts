@@ -29,7 +29,7 @@ const packages: Record<string, readonly string[]> = {
   otel: ['client'],
   http: ['primitives', 'runtime'],
   connect: ['client', 'http', 'metrics', 'primitives', 'runtime'],
-  console: ['client', 'http', 'primitives', 'runtime'],
+  console: ['client', 'connect', 'http', 'primitives', 'runtime'],
   cli: [
     'console',
     'broker',
@@ -76,6 +76,7 @@ const modules: Record<string, readonly string[]> = {
   client: [
     'index.ts',
     'entry-points',
+    'record-lines',
     'kafka.ts',
     'exactly-once',
     'share',

@@ -22,6 +22,8 @@ export interface ConsoleOptions {
   readonly clock?: Clock;
   /** Rejects every request that would change something. Default: false. */
   readonly readOnly?: boolean;
+  /** The schema registry for records in Confluent's wire format. The URL may have a user and password. */
+  readonly schemaRegistryUrl?: string | undefined;
   /** The Moldau version, for the OpenAPI document and the page. */
   readonly version: string;
   /** Called with each unexpected error. The HTTP client gets status 500 without the details. */

@@ -5,6 +5,15 @@
 
 import type { Admin, Consumer, ConsumerRecord } from '@moldau/client';
 import { createAdmin } from '@moldau/client/admin';
+import {
+  allOf,
+  type Filter,
+  FilterError,
+  parseFilter,
+  type RecordBytes,
+  toJsonRecord,
+  tryDecodeUtf8,
+} from '@moldau/client/record-lines';
 import { MAX_RECORD_HEADERS } from '@moldau/protocol/records';
 import { type Command, Option } from 'commander';
 import { clientCommand, commandAction, type CommandContext } from '../command/client-command.ts';
@@ -16,9 +25,6 @@ import { collect, integerInRange, parseNumberList } from '../command/option-valu
 import { formatTimestamp } from '../output/format.ts';
 import type { Output } from '../output/output.ts';
 import { escapeControlChars } from '../output/table.ts';
-import { allOf, parseFilter } from '../record-lines/filter.ts';
-import { toJsonRecord } from '../record-lines/json-line.ts';
-import { type RecordBytes, tryDecodeUtf8 } from '../record-lines/record-bytes.ts';
 import { parseTemplate } from '../record-lines/template.ts';
 import { globToRegExp, isPattern, resolveTopics } from '../topics/topic-arguments.ts';
 import { createEndSignal, EndWatch } from './end-watch.ts';
@@ -216,7 +222,7 @@ async function consume(
   options: ConsumeOptions,
   topics: readonly string[],
 ): Promise<ExitCode> {
-  const matchesFilter = allOf((options.filter ?? []).map(parseFilter));
+  const matchesFilter = allOf((options.filter ?? []).map(parseFilterOption));
   const print = await createRecordPrinter(context.output, options.format);
   const kafka = await context.kafka();
   const admin = createAdmin(kafka.cluster);
@@ -357,4 +363,12 @@ function toRecordBytes(record: ConsumerRecord<string, Uint8Array | null, Uint8Ar
       return record.headers.size === 0 ? [] : [...record.headers];
     },
   };
+}
+
+function parseFilterOption(text: string): Filter {
+  try {
+    return parseFilter(text);
+  } catch (error) {
+    throw error instanceof FilterError ? usageFailure(error.message) : error;
+  }
 }

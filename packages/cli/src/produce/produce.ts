@@ -41,6 +41,7 @@ export function addProduce(parent: Command): void {
     .option('-H, --header <name=value>', 'add a header to every record; may be repeated', collect)
     .option('-p, --partition <n>', 'produce all records to this partition', integerInRange(0))
     .option('--ignore-partition', 'ignore the partitions in JSON lines and partition by key')
+    .option('--redrive', 'with -F json: send dead letters back to the partitions that their headers name')
     .option('--tombstones', 'send an empty value as null, which deletes the key from a compacted topic')
     .option('-n, --count <n>', 'exit after this many records', integerInRange(1))
     .option('--rate <n>', 'maximum records per second', integerInRange(1))

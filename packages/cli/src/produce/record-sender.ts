@@ -10,13 +10,13 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Producer, StoredRecord } from '@moldau/client';
+import { encodeUtf8, type HeaderBytes, type RecordInput } from '@moldau/client/record-lines';
 import { waitOrAbort } from '../command/abort.ts';
 import type { CommandContext } from '../command/client-command.ts';
 import { CommandFailure, usageFailure } from '../command/command-failure.ts';
 import { EXIT } from '../command/exit-code.ts';
 import { formatByteSize } from '../output/format.ts';
 import { Progress, type ProgressDetail } from '../output/progress.ts';
-import { encodeUtf8, type HeaderBytes, type RecordInput } from '../record-lines/record-bytes.ts';
 import { RateLimiter, SendWindow } from './flow-control.ts';
 import { type ProduceFormat, RecordSource, totalFileBytes } from './record-source.ts';
 
@@ -27,6 +27,7 @@ export interface SendOptions {
   readonly header?: readonly string[];
   readonly partition?: number;
   readonly ignorePartition?: boolean;
+  readonly redrive?: boolean;
   readonly tombstones?: boolean;
   readonly count?: number;
   /** Maximum records per second. */
@@ -87,6 +88,7 @@ export class RecordSender {
       format: options.format,
       keySeparator: options.keySeparator,
       tombstones: options.tombstones === true,
+      redrive: options.redrive,
       headers: parseHeaders(options.header ?? []),
       onBadLine:
         options.skipBadLines === true

@@ -59,3 +59,21 @@ test('hints at standard input when a file does not exist', () => {
 test('rejects a directory as input', () => {
   assert.throws(() => totalFileBytes([directory]), /is a directory/);
 });
+
+test('with --redrive, addresses a dead letter to its origin', () => {
+  const { signal } = new AbortController();
+  const options = {
+    keySeparator: undefined,
+    tombstones: false,
+    headers: [],
+    signal,
+    onRead: () => {},
+    onBadLine: undefined,
+    redrive: true,
+  };
+  const headers = { 'moldau.dlt.topic': 'orders', 'moldau.dlt.partition': '2', 'moldau.dlt.offset': '7' };
+  const line = Buffer.from(JSON.stringify({ topic: 'dlq', partition: 0, value: 'v', headers }));
+  const record = new RecordSource([], { ...options, format: 'json' }).parseRecord(line, 1)!;
+  assert.deepEqual([record.topic, record.partition, record.headers], ['orders', 2, []]);
+  assert.throws(() => new RecordSource([], { ...options, format: 'lines' }), /requires --format json/);
+});

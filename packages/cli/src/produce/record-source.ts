@@ -11,9 +11,15 @@
 import { createReadStream, type Stats, statSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import type { Readable } from 'node:stream';
+import {
+  type HeaderBytes,
+  LineError,
+  parseJsonLine,
+  type RecordInput,
+  toRedriven,
+  tryDecodeUtf8,
+} from '@moldau/client/record-lines';
 import { usageFailure } from '../command/command-failure.ts';
-import { LineError, parseJsonLine } from '../record-lines/json-line.ts';
-import { type HeaderBytes, type RecordInput, tryDecodeUtf8 } from '../record-lines/record-bytes.ts';
 import { createTextLineParser, splitLines } from '../record-lines/text-line.ts';
 
 export const PRODUCE_FORMATS = ['lines', 'json', 'files'] as const;
@@ -23,6 +29,8 @@ export interface SourceOptions {
   readonly format: ProduceFormat;
   readonly keySeparator: string | undefined;
   readonly tombstones: boolean;
+  /** Whether each line is a dead letter, which is converted back to the record that failed. */
+  readonly redrive?: boolean | undefined;
   readonly headers: readonly HeaderBytes[];
   /** Aborting this signal stops reading, even while waiting for input. */
   readonly signal: AbortSignal;
@@ -77,7 +85,12 @@ export class RecordSource {
     this.#options = options;
     this.#files = files.length === 0 ? ['-'] : files;
     if (options.format === 'json') {
-      this.#parse = (line) => withHeaders(parseJsonLine(decodeStrictUtf8(line)), options.headers);
+      this.#parse = (line) => {
+        const record = parseJsonLine(decodeStrictUtf8(line));
+        return withHeaders(options.redrive === true ? toRedriven(record) : record, options.headers);
+      };
+    } else if (options.redrive === true) {
+      throw usageFailure('--redrive requires --format json, because only that format has headers.');
     } else if (options.format === 'lines') {
       this.#parse = createTextLineParser(options);
     } else {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { encodeUtf8, type RecordBytes } from './record-bytes.ts';
+import { encodeUtf8, type RecordBytes } from '@moldau/client/record-lines';
 import { parseTemplate } from './template.ts';
 
 const RECORD: RecordBytes = {

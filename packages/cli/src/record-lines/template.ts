@@ -10,10 +10,9 @@
 // Invariant: %k and %s write the key and value byte for byte, except that control characters are escaped on a
 // terminal.
 
+import { fieldAt, type RecordBytes, tryDecodeUtf8, tryParseJsonValue } from '@moldau/client/record-lines';
 import { usageFailure } from '../command/command-failure.ts';
 import { formatTimestamp } from '../output/format.ts';
-import { fieldAt, tryParseJsonValue } from './json-line.ts';
-import { type RecordBytes, tryDecodeUtf8 } from './record-bytes.ts';
 
 /** Renders one placeholder for a record. */
 type Part = (record: RecordBytes) => string | Uint8Array;

@@ -3,10 +3,9 @@
 // With `tombstones`, an empty value becomes null. For example, if the separator is a colon, the line
 // `order-1:` deletes the key `order-1` from a compacted topic.
 
+import { type HeaderBytes, LineError, type RecordInput } from '@moldau/client/record-lines';
 import { CommandFailure } from '../command/command-failure.ts';
 import { EXIT } from '../command/exit-code.ts';
-import { LineError } from './json-line.ts';
-import type { HeaderBytes, RecordInput } from './record-bytes.ts';
 
 export interface TextLineOptions {
   /** The text between key and value. If undefined, records have no key. */

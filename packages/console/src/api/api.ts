@@ -10,6 +10,7 @@ import { clusterEndpoints } from './cluster/cluster-endpoints.ts';
 import { transactionEndpoints } from './cluster/transaction-endpoints.ts';
 import { createEndpoints, type Endpoints } from './endpoint.ts';
 import { overviewEndpoints } from './overview/overview-endpoints.ts';
+import { recordEndpoints } from './records/record-endpoints.ts';
 import { actAsUser, rejectCrossSite } from './session/access.ts';
 import type { Authenticator } from './session/authenticator.ts';
 import { sessionEndpoints } from './session/session-endpoints.ts';
@@ -21,6 +22,7 @@ export interface ApiOptions {
   readonly authenticator: Authenticator;
   readonly clock: Clock;
   readonly readOnly?: boolean;
+  readonly schemaRegistryUrl?: string | undefined;
   readonly version: string;
   readonly onError: (error: unknown) => void;
 }
@@ -31,6 +33,7 @@ export function createApi({
   readOnly = false,
   version,
   onError,
+  schemaRegistryUrl,
 }: ApiOptions): Endpoints {
   const api = createEndpoints();
   api.use(async (c, next) => {
@@ -45,6 +48,7 @@ export function createApi({
 
   api.route('/', overviewEndpoints());
   api.route('/', topicEndpoints());
+  api.route('/', recordEndpoints({ schemaRegistryUrl, onError }));
   api.route('/', clusterEndpoints());
   api.route('/', transactionEndpoints());
 

@@ -1,7 +1,7 @@
 // The list of topics.
 import { Badge, Group, NumberInput, Switch, TextInput } from '@mantine/core';
 import { Layers, Plus } from 'lucide-react';
-import { useState } from 'react';
+import { lazy, Suspense, useState } from 'react';
 import type { NewTopic, TopicSummary } from '../../../src/api/topics/topic-contract.ts';
 import { ActionButton, ActionDialog } from '../../components/action.tsx';
 import { moldauCommand } from '../../components/code-block.tsx';
@@ -10,7 +10,7 @@ import { TopicLink } from '../../components/links.tsx';
 import { Page } from '../../components/page.tsx';
 import { EmptyState } from '../../components/states.tsx';
 import { request } from '../../data/api.ts';
-import { useUrlState } from '../../data/url-state.ts';
+import { usePathSegments, useUrlState } from '../../data/url-state.ts';
 import { formatCount } from '../../i18n/format.ts';
 import { defineMessages } from '../../i18n/locale.ts';
 
@@ -56,7 +56,21 @@ const COLUMNS: readonly Column<TopicSummary>[] = [
   { title: t.replicas, numeric: true, secondary: true, cell: (topic) => topic.replicationFactor },
 ];
 
+const Messages = lazy(() => import('../messages/messages.tsx'));
+
 export default function Topics() {
+  const [, topic = ''] = usePathSegments();
+  if (topic === '') return <TopicList />;
+  return (
+    <Page title={topic} parent={{ title: t.title, href: '/topics' }}>
+      <Suspense>
+        <Messages key={topic} topic={topic} />
+      </Suspense>
+    </Page>
+  );
+}
+
+function TopicList() {
   const [{ internal }, update] = useUrlState({ internal: 'false', page: '1' });
   return (
     <Page

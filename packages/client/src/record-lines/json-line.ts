@@ -12,7 +12,7 @@
 //
 // Invariant: writing a record and reading it back preserves every byte.
 
-import { checkJsonLimits } from '@moldau/client/json';
+import { checkJsonLimits } from '../serde/json.ts';
 import {
   encodeUtf8,
   type HeaderBytes,
@@ -38,7 +38,7 @@ const MAYBE_INEXACT = /\d{16}|\d[.eE]|-0/;
  * id. JSON.stringify() of the result therefore has the same digits as the input.
  * @throws SyntaxError, or RangeError if the document has too many values or nesting levels
  */
-function parseExactJson(text: string): unknown {
+export function parseExactJson(text: string): unknown {
   checkJsonLimits(text);
   if (!MAYBE_INEXACT.test(text)) return JSON.parse(text);
   return JSON.parse(text, (_, value: unknown, context?: { source: string }) =>
@@ -112,7 +112,7 @@ export function toJsonRecord(record: RecordBytes): JsonRecord {
   };
 }
 
-function toJsonBytes(bytes: Uint8Array | null): JsonBytes {
+export function toJsonBytes(bytes: Uint8Array | null): JsonBytes {
   if (bytes === null) return null;
   return (
     tryDecodeUtf8(bytes) ?? {
@@ -138,6 +138,14 @@ export function parseJsonLine(line: string): RecordInput {
   } catch (error) {
     throw new LineError(`invalid JSON: ${(error as Error).message}`);
   }
+  return fromJsonRecord(json);
+}
+
+/**
+ * Converts a result of `parseExactJson` to a record.
+ * @throws LineError if it is not a valid record
+ */
+export function fromJsonRecord(json: unknown): RecordInput {
   if (typeof unwrapRawNumber(json) !== 'object' || json === null || Array.isArray(json)) {
     throw new LineError('expected a JSON object such as {"key":"a","value":"b"}');
   }

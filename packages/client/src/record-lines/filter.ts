@@ -1,4 +1,4 @@
-// The conditions of `consume --filter`. A record must match all of them.
+// The conditions of `consume --filter` and of the console's search. A record must match all of them.
 //
 //   key=o-1   key~^o-   value~error   header.trace=ab   header.retry
 //   json.total>100   json.user.name!=bob   partition=3   offset>=100
@@ -10,33 +10,47 @@
 //
 // For a repeated header, a condition matches if any value matches. With != and !~, every value must differ.
 
-import { usageFailure } from '../command/command-failure.ts';
 import { unwrapRawNumber, fieldAt, tryParseJsonValue } from './json-line.ts';
 import { tryDecodeUtf8, type RecordBytes } from './record-bytes.ts';
 
 export type Filter = (record: RecordBytes) => boolean;
+
+/** An invalid condition. */
+export class FilterError extends Error {}
+
+/** Replaces the expensive steps of a filter, for a caller that must limit their cost. */
+export interface FilterOptions {
+  /** Compiles a regular expression, or throws if it is invalid. Default: JavaScript's RegExp. */
+  readonly compilePattern?: (expression: string) => Pattern;
+  /** Parses a value for a `json.` condition. Default: tryParseJsonValue(). */
+  readonly parseJson?: (value: Uint8Array | null) => unknown;
+}
+
+interface Pattern {
+  test(text: string): boolean;
+}
 
 const FILTER_PATTERN =
   /^(key|value|partition|offset|timestamp|topic|header\.[^=!~<>]+|json\.[^=!~<>]+)(?:(!=|!~|>=|<=|=|~|>|<)(.*))?$/s;
 
 /**
  * Parses one --filter condition.
- * @throws CommandFailure if the condition is invalid
+ * @throws FilterError if the condition is invalid
  */
-export function parseFilter(text: string): Filter {
+export function parseFilter(text: string, options: FilterOptions = {}): Filter {
   const match = FILTER_PATTERN.exec(text.trim());
   if (match === null) {
-    throw usageFailure(
-      `The filter "${text}" is invalid.`,
-      'Examples: key=o-1, value~error, header.trace=ab, json.total>100, header.retry.',
+    throw new FilterError(
+      `The filter "${text}" is invalid. ` +
+        'Examples: key=o-1, value~error, header.trace=ab, json.total>100, header.retry.',
     );
   }
   const [, subject, operator, operand = ''] = match;
-  const matches = createPredicate(operator, operand, text);
+  const matches = createPredicate(operator, operand, text, options);
   if (subject!.startsWith('header.')) {
     return headerFilter(subject!.slice('header.'.length).trim(), matches, operator?.startsWith('!') === true);
   }
-  const field = createFieldGetter(subject!);
+  const field = createFieldGetter(subject!, options);
   return (record) => matches(field(record));
 }
 
@@ -55,11 +69,14 @@ function headerFilter(name: string, matches: (field: Field) => boolean, negated:
   };
 }
 
-function createFieldGetter(subject: string): (record: RecordBytes) => Field {
+function createFieldGetter(
+  subject: string,
+  { parseJson = tryParseJsonValue }: FilterOptions,
+): (record: RecordBytes) => Field {
   if (subject.startsWith('json.')) {
     const path = subject.slice('json.'.length).trim();
     return (record) => {
-      const value = fieldAt(tryParseJsonValue(record.value), path);
+      const value = fieldAt(parseJson(record.value), path);
       const number = unwrapRawNumber(value);
       // A number beyond the safe integer range is treated as text. Otherwise `=` could match a different
       // large number, such as the next id, that rounds to the same double.
@@ -85,6 +102,7 @@ function createPredicate(
   operator: string | undefined,
   operand: string,
   filterText: string,
+  options: FilterOptions,
 ): (field: Field) => boolean {
   switch (operator) {
     case undefined:
@@ -94,11 +112,11 @@ function createPredicate(
     case '!=':
       return (field) => field === undefined || !equal(field, operand);
     case '~': {
-      const pattern = compilePattern(operand, filterText);
+      const pattern = compilePattern(operand, filterText, options);
       return (field) => field !== undefined && pattern.test(String(field));
     }
     case '!~': {
-      const pattern = compilePattern(operand, filterText);
+      const pattern = compilePattern(operand, filterText, options);
       return (field) => field === undefined || !pattern.test(String(field));
     }
     default:
@@ -110,11 +128,11 @@ function equal(field: string | number, operand: string): boolean {
   return typeof field === 'number' ? operand.trim() !== '' && field === Number(operand) : field === operand;
 }
 
-function compilePattern(operand: string, filterText: string): RegExp {
+function compilePattern(operand: string, filterText: string, options: FilterOptions): Pattern {
   try {
-    return new RegExp(operand, 'u');
+    return options.compilePattern?.(operand) ?? new RegExp(operand, 'u');
   } catch (error) {
-    throw usageFailure(
+    throw new FilterError(
       `The filter "${filterText}" has an invalid regular expression: ${(error as Error).message}`,
     );
   }
@@ -123,7 +141,7 @@ function compilePattern(operand: string, filterText: string): RegExp {
 function createComparison(operator: string, operand: string, filterText: string): (field: Field) => boolean {
   const limit = Number(operand);
   if (operand.trim() === '' || Number.isNaN(limit)) {
-    throw usageFailure(`The filter "${filterText}" compares with "${operand}", which is not a number.`);
+    throw new FilterError(`The filter "${filterText}" compares with "${operand}", which is not a number.`);
   }
   const compare: Readonly<Record<string, (value: number) => boolean>> = {
     '>': (value) => value > limit,

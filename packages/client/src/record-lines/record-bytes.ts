@@ -1,4 +1,4 @@
-// Records as the CLI reads and writes them: raw bytes, with no deserialization.
+// Records as the CLI and the console read and write them: raw bytes, with no deserialization.
 
 export interface RecordBytes {
   readonly topic: string;

@@ -1,0 +1,21 @@
+// The JSON lines format, filters and dead-letter headers, for the CLI and the console. Not a public API.
+
+export { type DeadLetterOrigin, findOrigin, toRedriven } from '../record-lines/dead-letter-origin.ts';
+export { allOf, type Filter, FilterError, parseFilter } from '../record-lines/filter.ts';
+export {
+  fieldAt,
+  fromJsonRecord,
+  LineError,
+  parseExactJson,
+  parseJsonLine,
+  toJsonBytes,
+  toJsonRecord,
+  tryParseJsonValue,
+} from '../record-lines/json-line.ts';
+export {
+  encodeUtf8,
+  type HeaderBytes,
+  type RecordBytes,
+  type RecordInput,
+  tryDecodeUtf8,
+} from '../record-lines/record-bytes.ts';

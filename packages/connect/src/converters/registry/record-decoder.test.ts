@@ -1,0 +1,59 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import avsc from 'avsc';
+import protobuf from 'protobufjs';
+import { startTestRegistry } from '../../../test-support/test-registry.ts';
+import { createDecoder, openRegistry } from './record-decoder.ts';
+
+const AVRO =
+  '{"type":"record","name":"Order","fields":[{"name":"count","type":"int"},{"name":"note","type":"string"}]}';
+const PROTO =
+  'syntax = "proto3"; package shop; message Other { string a = 1; } message Order { int64 id = 1; }';
+const avroBytes = avsc.Type.forSchema(JSON.parse(AVRO) as avsc.Schema).toBuffer({ count: 0, note: 'kettle' });
+const Order = protobuf.parse(PROTO).root.lookupType('Order');
+const protoBytes = Order.encode(Order.fromObject({ id: '9223372036854775807' })).finish();
+const framed = (id: number, ...rest: Iterable<number>[]) =>
+  Buffer.from([0, 0, 0, 0, id, ...rest.flatMap((it) => [...it])]);
+
+test('decodes bare and framed data with a pasted schema', () => {
+  for (const bytes of [avroBytes, framed(1, avroBytes)])
+    assert.equal(createDecoder('avro', AVRO).decode(bytes), '{"count":0,"note":"kettle"}');
+  for (const bytes of [protoBytes, framed(1, [2, 2], protoBytes)])
+    assert.equal(createDecoder('protobuf', PROTO, 'shop.Order').decode(bytes), '{"id":9223372036854775807}');
+  assert.throws(() => createDecoder('protobuf', PROTO, 'Missing'), /no top-level message Missing/);
+});
+
+test('loads schemas with the credentials in the URL', async () => {
+  await using registry = await startTestRegistry({ credentials: 'ann:p@ss' });
+  const id = registry.add('orders-value', 'PROTOBUF', PROTO);
+  const decoder = await openRegistry(registry.url.replace('//', '//ann:p%40ss@'))(id);
+  assert.equal(decoder.decode(framed(id, [2, 2], protoBytes)), '{"id":9223372036854775807}');
+});
+
+test('rejects schemas and data that would expand without limit', () => {
+  const nulls = createDecoder('avro', '{"type":"array","items":"null"}');
+  assert.throws(() => nulls.decode(Buffer.from([0xfe, 0xff, 0xff, 0xff, 0x7f, 0])), /elements and fields/);
+  const endless = createDecoder('avro', '{"type":"record","name":"A","fields":[{"name":"a","type":"A"}]}');
+  assert.throws(() => endless.decode(Buffer.alloc(0)), /nested/);
+  assert.throws(() => createDecoder('protobuf', `${'message A {'.repeat(10_000)}${'}'.repeat(10_000)}`));
+});
+
+test('encodes edited JSON with the schema, message type and framing of the original', () => {
+  const edited = Order.encode(Order.fromObject({ id: '-9223372036854775808' })).finish();
+  const decoder = createDecoder('protobuf', PROTO, 'Order');
+  const json = '{"id": -9223372036854775808}';
+  assert.deepEqual([...decoder.encode(json, protoBytes)], [...edited]);
+  assert.deepEqual(decoder.encode(json, framed(9, [2, 2], protoBytes)), framed(9, [2, 2], edited));
+  assert.throws(() => decoder.encode('{"di":1}', protoBytes), /no such field/);
+
+  const fields = [
+    { name: 'blob', type: ['null', 'bytes'] },
+    { name: 'at', type: { type: 'long', logicalType: 'timestamp-millis' } },
+    { name: 'tags', type: { type: 'map', values: 'double' } },
+  ];
+  const schema = { type: 'record', name: 'Event', fields };
+  const value = { blob: Buffer.from([255]), at: 1_764_000_000_123, tags: { a: 0.1 } };
+  const original = framed(3, avsc.Type.forSchema(schema as avsc.Schema).toBuffer(value));
+  const avro = createDecoder('avro', JSON.stringify(schema));
+  assert.deepEqual(avro.encode(avro.decode(original), original), original);
+});

@@ -1,0 +1,239 @@
+// Decodes keys and values for display: with a schema if there is one, otherwise as text or hex.
+//
+// Invariants:
+// - The URL of the schema registry comes from the operator, never from a request.
+// - Bytes that cannot be decoded are shown as text or hex with the reason. They never fail a request.
+// - The codecs are loaded when the first schema is needed.
+import { isUtf8 } from 'node:buffer';
+import { inflateRawSync } from 'node:zlib';
+import { findOrigin, type RecordBytes } from '@moldau/client/record-lines';
+import type { RecordDecoder } from '@moldau/connect/record-decoder';
+import { ApiError } from '../api-error.ts';
+import type { DecodeQuery, Payload, RecordPreview } from './record-contract.ts';
+
+/** The largest key or value that is parsed, as JSON or with a schema. Parsing cannot be interrupted. */
+export const MAX_PARSED_BYTES = 2 * 1024 * 1024;
+const MAX_SCHEMA_BYTES = 128 * 1024;
+const MAX_CACHED_SCHEMAS = 200;
+/** Binary data that merely starts with 0 looks like a different schema ID in every record. */
+const MAX_FAILED_LOOKUPS = 5;
+const MAX_SCHEMAS_PER_REQUEST = 200;
+const MAX_ERROR_LENGTH = 300;
+const PREVIEW_LENGTH = 300;
+/** Valid UTF-8 with these characters is more likely a number or another binary encoding. */
+// oxlint-disable-next-line no-control-regex
+const CONTROL_CHARACTER = /[\0-\x08\x0e-\x1a\x1c-\x1f]/;
+
+const loadCodecs = () => import('@moldau/connect/record-decoder');
+
+/** The decoders of a schema registry, by schema ID. All requests share them. */
+export class RegistrySchemas {
+  readonly #url: string;
+  readonly #decoders = new Map<number, Promise<RecordDecoder>>();
+
+  /** @throws TypeError if the URL is invalid */
+  constructor(url: string) {
+    if (!/^https?:$/.test(URL.parse(url)?.protocol ?? ''))
+      throw new TypeError('The schema registry URL is invalid. It must start with http:// or https://.');
+    this.#url = url;
+  }
+
+  get(schemaId: number): Promise<RecordDecoder> {
+    const cached = this.#decoders.get(schemaId);
+    if (cached !== undefined) return cached;
+    if (this.#decoders.size >= MAX_CACHED_SCHEMAS) this.#decoders.delete(this.#decoders.keys().next().value!);
+    const loading = loadCodecs().then(({ openRegistry }) => openRegistry(this.#url)(schemaId));
+    this.#decoders.set(schemaId, loading);
+    loading.catch(() => this.#decoders.delete(schemaId));
+    return loading;
+  }
+}
+
+type Part = 'key' | 'value';
+
+/** The result of applying a schema. It has either `json` or `error`. */
+interface Decoded {
+  readonly format?: RecordDecoder['format'];
+  readonly json?: string;
+  readonly schemaId?: number;
+  readonly error?: string;
+}
+
+/** The decoder of one request. */
+export class PayloadDecoder {
+  readonly #format: DecodeQuery['format'];
+  readonly #registry: RegistrySchemas | undefined;
+  readonly #pasted: RecordDecoder | undefined;
+  /** The decoder for each schema ID so far, or the reason why there is none. */
+  readonly #schemas = new Map<number, RecordDecoder | string>();
+  #failedLookups = 0;
+
+  /** @throws ApiError 400 if the request's schema is missing or invalid */
+  static async create(query: DecodeQuery, registry: RegistrySchemas | undefined): Promise<PayloadDecoder> {
+    const { format, schema, messageType } = query;
+    const needsSchema = format === 'avro' || format === 'protobuf';
+    if (needsSchema !== (schema !== undefined))
+      throw new ApiError(
+        400,
+        'INVALID_SCHEMA',
+        'The formats avro and protobuf require a schema, and no other format takes one.',
+      );
+    if (!needsSchema) return new PayloadDecoder(format, format === 'auto' ? registry : undefined, undefined);
+    const { createDecoder } = await loadCodecs();
+    try {
+      return new PayloadDecoder(format, registry, createDecoder(format, inflateSchema(schema!), messageType));
+    } catch (error) {
+      throw new ApiError(400, 'INVALID_SCHEMA', `The schema is invalid: ${describe(error)}`);
+    }
+  }
+
+  private constructor(
+    format: DecodeQuery['format'],
+    registry: RegistrySchemas | undefined,
+    pasted: RecordDecoder | undefined,
+  ) {
+    this.#format = format;
+    this.#registry = registry;
+    this.#pasted = pasted;
+  }
+
+  /** Loads the record's schemas. Call it before the other methods. Returns undefined if they are loaded. */
+  prepare(record: RecordBytes): Promise<void> | undefined {
+    if (this.#failedLookups >= MAX_FAILED_LOOKUPS || this.#schemas.size >= MAX_SCHEMAS_PER_REQUEST)
+      return undefined;
+    const schemaId = [this.#schemaId(record, 'value'), this.#schemaId(record, 'key')].find(
+      (id) => id !== undefined && !this.#schemas.has(id),
+    );
+    if (schemaId === undefined) return undefined;
+    return this.#registry!.get(schemaId)
+      .catch((error: unknown) => {
+        this.#failedLookups += 1;
+        return describe(error);
+      })
+      .then((decoder) => {
+        this.#schemas.set(schemaId, decoder);
+        return this.prepare(record);
+      });
+  }
+
+  /** Returns the JSON text of a key or value, or undefined if no schema decodes it. */
+  json(record: RecordBytes, part: Part): string | undefined {
+    return this.#decode(record, part).json;
+  }
+
+  /**
+   * Returns whether the value can be edited as JSON. That requires the unedited JSON to encode to the same
+   * bytes. It does not if, for example, the value has fields that the schema lacks.
+   */
+  canEncode(record: RecordBytes): boolean {
+    const json = this.json(record, 'value');
+    try {
+      return json !== undefined && Buffer.compare(this.encode(record, json), record.value!) === 0;
+    } catch {
+      return false;
+    }
+  }
+
+  /**
+   * Encodes JSON text with the schema of the record's value.
+   *
+   * @throws ApiError 400 if the value has no schema, or the text does not match it
+   */
+  encode(record: RecordBytes, json: string): Uint8Array {
+    const decoder = this.#pasted ?? this.#schemas.get(this.#schemaId(record, 'value') ?? 0);
+    if (typeof decoder !== 'object' || record.value === null || record.value.length > MAX_PARSED_BYTES)
+      throw new ApiError(400, 'INVALID_SCHEMA', "The record's value cannot be decoded with a schema.");
+    try {
+      return decoder.encode(json, record.value);
+    } catch (error) {
+      throw new ApiError(400, 'INVALID_VALUE', describe(error));
+    }
+  }
+
+  /** @param maxLength the length at which the texts of the key and the value are truncated */
+  preview(record: RecordBytes, maxLength = PREVIEW_LENGTH): RecordPreview {
+    const { partition, offset, timestamp, headers } = record;
+    const origin = findOrigin(record);
+    const reason = origin?.reason?.slice(0, maxLength) ?? null;
+    return {
+      partition,
+      offset,
+      timestamp,
+      key: this.#payload(record, 'key', maxLength),
+      value: this.#payload(record, 'value', maxLength),
+      headerCount: headers.length,
+      ...(origin === undefined ? {} : { origin: { ...origin, reason } }),
+    };
+  }
+
+  #payload(record: RecordBytes, part: Part, maxLength: number): Payload | null {
+    const bytes = record[part];
+    if (bytes === null) return null;
+    const { format: schemaFormat, json, ...details } = this.#decode(record, part);
+    const common = { sizeBytes: bytes.length, ...details };
+    if (json !== undefined) {
+      // Copy the text, because a slice would keep the whole string in memory.
+      const text = Buffer.from(json.slice(0, maxLength)).toString();
+      return { format: schemaFormat!, text, isTruncated: json.length > maxLength, ...common };
+    }
+    const format = part === 'value' ? this.#format : 'auto';
+    const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+    let end = Math.min(maxLength, bytes.length);
+    // Do not cut within a character.
+    for (let back = 0; back < 3 && ((bytes[end] ?? 0) & 0xc0) === 0x80; back++) end--;
+    const text = buffer.toString('utf8', 0, end);
+    if (format === 'text' || (format !== 'hex' && isUtf8(bytes) && !CONTROL_CHARACTER.test(text)))
+      return { format: 'text', text, isTruncated: end < bytes.length, ...common };
+    const shown = maxLength >> 1;
+    return {
+      format: 'hex',
+      text: buffer.toString('hex', 0, shown),
+      isTruncated: shown < bytes.length,
+      ...common,
+    };
+  }
+
+  #decode(record: RecordBytes, part: Part): Decoded {
+    const bytes = record[part];
+    const schemaId = this.#schemaId(record, part);
+    const decoder =
+      schemaId === undefined
+        ? part === 'value'
+          ? this.#pasted
+          : undefined
+        : (this.#schemas.get(schemaId) ??
+          `Schema ${schemaId} was not loaded, because this request reached its limit of lookups.`);
+    if (bytes === null || decoder === undefined) return {};
+    if (typeof decoder === 'string') return { error: decoder };
+    if (bytes.length > MAX_PARSED_BYTES)
+      return { error: `At most ${MAX_PARSED_BYTES} bytes can be decoded.` };
+    try {
+      return {
+        format: decoder.format,
+        json: decoder.decode(bytes),
+        ...(schemaId === undefined ? {} : { schemaId }),
+      };
+    } catch (error) {
+      return { error: describe(error) };
+    }
+  }
+
+  /** Returns the schema ID of Confluent's wire format, if the registry is responsible for this part. */
+  #schemaId(record: RecordBytes, part: Part): number | undefined {
+    const bytes = record[part];
+    if (this.#registry === undefined || (part === 'value' && this.#pasted !== undefined)) return undefined;
+    if (bytes === null || bytes.length < 5 || bytes[0] !== 0) return undefined;
+    const schemaId = new DataView(bytes.buffer, bytes.byteOffset).getInt32(1);
+    return schemaId > 0 ? schemaId : undefined;
+  }
+}
+
+function inflateSchema(schema: string): string {
+  if (!schema.startsWith('deflate:')) return schema;
+  const compressed = Buffer.from(schema.slice('deflate:'.length), 'base64');
+  return inflateRawSync(compressed, { maxOutputLength: MAX_SCHEMA_BYTES }).toString();
+}
+
+function describe(error: unknown): string {
+  return (error instanceof Error ? error.message : String(error)).slice(0, MAX_ERROR_LENGTH);
+}
