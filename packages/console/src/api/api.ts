@@ -9,6 +9,7 @@ import { ApiError, toApiError } from './api-error.ts';
 import { clusterEndpoints } from './cluster/cluster-endpoints.ts';
 import { transactionEndpoints } from './cluster/transaction-endpoints.ts';
 import { createEndpoints, type Endpoints } from './endpoint.ts';
+import { flowEndpoints } from './flow/flow-endpoints.ts';
 import { overviewEndpoints } from './overview/overview-endpoints.ts';
 import { recordEndpoints } from './records/record-endpoints.ts';
 import { actAsUser, rejectCrossSite } from './session/access.ts';
@@ -47,6 +48,7 @@ export function createApi({
   api.use(actAsUser({ authenticator, clock, readOnly }));
 
   api.route('/', overviewEndpoints());
+  api.route('/', flowEndpoints());
   api.route('/', topicEndpoints());
   api.route('/', recordEndpoints({ schemaRegistryUrl, onError }));
   api.route('/', clusterEndpoints());

@@ -1,5 +1,5 @@
 // The sections of the console. Each is a directory in views/, and its code loads on the first visit.
-import { Layers, LayoutDashboard, Server, type LucideIcon } from 'lucide-react';
+import { Layers, LayoutDashboard, Server, type LucideIcon, Workflow } from 'lucide-react';
 import { type ComponentType, lazy } from 'react';
 import { defineMessages } from '../i18n/locale.ts';
 
@@ -20,6 +20,13 @@ export const SECTIONS: readonly Section[] = [
     icon: LayoutDashboard,
     shortcut: 'o',
     View: lazy(() => import('../views/overview/overview.tsx')),
+  },
+  {
+    segment: 'flow',
+    title: defineMessages({ en: 'Data flow', ko: '데이터 흐름' }),
+    icon: Workflow,
+    shortcut: 'f',
+    View: lazy(() => import('../views/flow/flow.tsx')),
   },
   {
     segment: 'topics',

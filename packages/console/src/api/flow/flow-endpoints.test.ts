@@ -1,0 +1,73 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { startTestConsole } from '../../../test-support/test-console.ts';
+import type { FlowGraph, TopicFlow } from './flow-contract.ts';
+
+test('reports the offsets of partitions, and the positions of consumer groups and share groups', async () => {
+  await using api = await startTestConsole({ topics: { orders: { partitions: 2 }, other: {} } });
+  const { admin } = api.kafka;
+  const producer = api.kafka.producer();
+  const first = { topic: 'orders', partition: 0 };
+  await Promise.all(Array.from({ length: 10 }, () => producer.send('orders', { partition: 0, value: 'v' })));
+  await admin.groups.alterOffsets('billing', [{ ...first, offset: 7 }]);
+  await admin.groups.alterOffsets('expired', [{ ...first, offset: 1 }]);
+  await admin.groups.alterOffsets('unrelated', [{ topic: 'other', partition: 0, offset: 0 }]);
+  (await admin.shareGroups.alterOffsets('packers', [{ ...first, offset: 4 }])).orThrow();
+  await admin.topics.deleteRecords({ ...first, before: 2 });
+
+  const { body } = await api.request<TopicFlow>('GET', '/flow/topics/orders');
+  const positions = [
+    { group: 'billing', offset: 7, lag: 3 },
+    { group: 'expired', offset: 1, lag: 8 },
+    { group: 'packers', offset: 4, lag: 6 },
+  ];
+  assert.deepEqual(body.partitions.items, [
+    { partition: 0, startOffset: 2, endOffset: 10, positions },
+    { partition: 1, startOffset: 0, endOffset: 0, positions: [] },
+  ]);
+  assert.equal(body.groups.total, 3);
+  const graph = (await api.request<FlowGraph>('GET', '/flow')).body;
+  assert.deepEqual(
+    graph.edges.map(({ from, to }) => `${from} ${to}`).filter((edge) => edge.startsWith('topic:orders')),
+    ['topic:orders group:billing', 'topic:orders group:expired', 'topic:orders group:packers'],
+  );
+  assert.equal((await api.request('GET', '/flow/topics/missing')).status, 404);
+});
+
+test('pages partitions and groups, and searches groups', async () => {
+  await using api = await startTestConsole({ topics: { orders: { partitions: 10 } } });
+  for (const group of 'abcdefg')
+    await api.kafka.admin.groups.alterOffsets(group, [{ topic: 'orders', partition: 9, offset: 0 }]);
+  const summarize = async (query: string) => {
+    const { partitions, groups } = (await api.request<TopicFlow>('GET', `/flow/topics/orders?${query}`)).body;
+    return [
+      partitions.items.map(({ partition }) => partition).join(''),
+      groups.items.map(({ name }) => name).join(''),
+      partitions.items.flatMap(({ positions }) => positions).length,
+    ];
+  };
+  assert.deepEqual(await summarize(''), ['01234567', 'abcde', 0]);
+  assert.deepEqual(await summarize('page=99&groupPage=2'), ['89', 'fg', 2]);
+  assert.deepEqual(await summarize('page=2&search=G'), ['89', 'g', 1]);
+});
+
+test("shows only the topics, groups and producers that the user's ACLs allow", async () => {
+  await using api = await startTestConsole({ secure: true, topics: { orders: {}, secrets: {} } });
+  const { admin } = api.kafka;
+  const bob = await api.createUser('bob');
+  const offsets = ['orders', 'secrets'].map((topic) => ({ topic, partition: 0, offset: 0 }));
+  for (const group of ['billing', 'audit']) await admin.groups.alterOffsets(group, offsets);
+  const allow = { principal: 'User:bob', operation: 'describe', permission: 'allow' } as const;
+  await admin.acls.create({ ...allow, resourceType: 'topic', resourceName: 'orders' });
+  await admin.acls.create({ ...allow, resourceType: 'group', resourceName: 'billing' });
+
+  assert.equal((await api.request<FlowGraph>('GET', '/flow')).body.hasProducers, true);
+  const graph = (await bob.request<FlowGraph>('GET', '/flow')).body;
+  assert.deepEqual(
+    [graph.nodes.map(({ id }) => id), graph.hasProducers, graph.omitted],
+    [['group:billing', 'topic:orders'], false, { topics: 0, groups: 0, producers: 0, edges: 0 }],
+  );
+  const { groups } = (await bob.request<TopicFlow>('GET', '/flow/topics/orders')).body;
+  assert.deepEqual([groups.items[0]?.name, groups.total], ['billing', 1]);
+  assert.equal((await bob.request('GET', '/flow/topics/secrets')).status, 403);
+});

@@ -1,0 +1,168 @@
+// Reports how records flow through the cluster, and where each group is in the partitions of one topic.
+//
+// Invariant: the requests that a poll sends to the cluster are bounded by what the response contains.
+import { createRoute } from '@hono/zod-openapi';
+import type { TopicPartition } from '@moldau/client';
+import type { Activity } from '../../activity/activity.ts';
+import { ifAvailable } from '../api-error.ts';
+import { type ApiEnv, createEndpoints, type Endpoints, returnsJson } from '../endpoint.ts';
+import { TopicParams } from '../topics/topic-contract.ts';
+import { FlowGraph, type FlowGroup, FlowQuery, TopicFlow, TopicFlowQuery } from './flow-contract.ts';
+import { buildGraph, type FlowSelection, selectFlow, toFlowGroup } from './flow-graph.ts';
+
+const tags = ['Data flow'];
+
+const PARTITIONS_PER_PAGE = 8;
+/** The page has one color for each. */
+const GROUPS_PER_PAGE = 5;
+/** Short, so that one unavailable broker does not hold back what the others report. */
+const LOOKUP_TIMEOUT_MS = 3000;
+
+type Context = ApiEnv['Variables'];
+
+export function flowEndpoints(): Endpoints {
+  const endpoints = createEndpoints();
+  /** Each user's last selection without a search. It affects only the choice between similar nodes. */
+  const shownIds = new WeakMap<Activity, ReadonlySet<string>>();
+  /** The same for each user's last search. */
+  const foundIds = new WeakMap<Activity, ReadonlySet<string>>();
+
+  endpoints.openapi(
+    createRoute({
+      method: 'get',
+      path: '/flow',
+      tags,
+      summary: 'Get the graph of producers, topics, groups and connectors',
+      description: 'Returns the 20 busiest topics that the user may describe, and up to 40 of their clients.',
+      request: { query: FlowQuery },
+      responses: returnsJson('The graph.', FlowGraph),
+    }),
+    async (c) => {
+      const { activity } = c.var;
+      const { search } = c.req.valid('query');
+      const [metadata, rates, groups, clients] = await Promise.all([
+        activity.metadata(),
+        activity.topics(),
+        activity.groups(),
+        ifAvailable(activity.clients()),
+      ]);
+      const topics = metadata
+        .filter(({ internal }) => !internal)
+        .map(({ name, partitions }) => ({
+          name,
+          partitions: partitions.length,
+          records: rates.get(name)?.records ?? null,
+          recordsPerSecond: rates.get(name)?.recordsInPerSecond ?? null,
+        }));
+      const previous = search === '' ? shownIds : foundIds;
+      const input = { topics, groups, producers: clients?.producers };
+      const selection = selectFlow(input, search, previous.get(activity));
+      previous.set(activity, selection.ids);
+      return c.json(buildGraph(selection, await listMemberClientIds(c.var, selection)), 200);
+    },
+  );
+
+  endpoints.openapi(
+    createRoute({
+      method: 'get',
+      path: '/flow/topics/{topic}',
+      tags,
+      summary: "Get the offsets of a topic's partitions, and the position of each group in them",
+      request: { params: TopicParams, query: TopicFlowQuery },
+      responses: returnsJson('One page of partitions and one page of groups.', TopicFlow),
+    }),
+    async (c) => {
+      const { activity, kafka, call } = c.var;
+      const { topic } = c.req.valid('param');
+      const { page, groupPage, search } = c.req.valid('query');
+      const [description, rates, allGroups] = await Promise.all([
+        kafka.admin.topics.describe(topic, call),
+        activity.topics(),
+        activity.groups(),
+      ]);
+      const text = search.toLowerCase();
+      const readers = allGroups
+        .flatMap((group) => {
+          const lag = group.topics.find(({ name }) => name === topic);
+          return lag !== undefined && group.name.toLowerCase().includes(text) ? toFlowGroup(group, lag) : [];
+        })
+        .sort(
+          (a, b) =>
+            Number(a.progress === 'stopped') - Number(b.progress === 'stopped') || (a.name < b.name ? -1 : 1),
+        );
+      const groups = slicePage(readers, groupPage, GROUPS_PER_PAGE);
+      const all = description.partitions.map((_, partition) => ({ topic, partition }));
+      const partitions = slicePage(all, page, PARTITIONS_PER_PAGE);
+
+      // The positions are read first, so that none is after the end of its partition.
+      const positions = await listPositions(c.var, groups.items, partitions.items);
+      const listOffsets = async (at: 'earliest' | 'latest') => {
+        const specs = partitions.items.map((partition) => ({ ...partition, at }));
+        const results = await kafka.admin.offsets.list(specs, { ...call, timeout: LOOKUP_TIMEOUT_MS });
+        return Array.from(results, ({ value }) => value?.offset ?? null);
+      };
+      const [starts, ends] = await Promise.all([listOffsets('earliest'), listOffsets('latest')]);
+      const items = partitions.items.map(({ partition }, index) => {
+        const [startOffset, endOffset] = [starts[index]!, ends[index]!];
+        const lagAt = (offset: number): number | null =>
+          endOffset === null ? null : Math.max(0, endOffset - Math.max(offset, startOffset ?? 0));
+        return {
+          partition,
+          startOffset,
+          endOffset,
+          positions: positions
+            .filter((position) => position.topic === topic && position.partition === partition)
+            .map(({ group, offset, lag }) => ({ group, offset, lag: lag ?? lagAt(offset) })),
+        };
+      });
+      const recordsPerSecond = rates.get(topic)?.recordsInPerSecond ?? null;
+      return c.json({ recordsPerSecond, partitions: { ...partitions, items }, groups }, 200);
+    },
+  );
+
+  return endpoints;
+}
+
+function slicePage<Item>(all: readonly Item[], requested: number, size: number) {
+  const pages = Math.max(1, Math.ceil(all.length / size));
+  const page = Math.min(requested, pages);
+  return { items: all.slice((page - 1) * size, page * size), total: all.length, page, pages };
+}
+
+/** Leaves out a group that cannot be described. */
+async function listMemberClientIds(
+  { kafka, call }: Context,
+  { links }: FlowSelection,
+): Promise<Map<string, string[]>> {
+  const names = new Set(links.flatMap(({ group }) => (group?.name && group.members !== 0 ? group.name : [])));
+  const { values } = await kafka.admin.groups.describe([...names], { ...call, timeout: LOOKUP_TIMEOUT_MS });
+  return new Map(values.map(({ group, members }) => [group, members.map(({ clientId }) => clientId)]));
+}
+
+interface Position extends TopicPartition {
+  readonly group: string;
+  readonly offset: number;
+  /** Only for a share group, which may have processed some records after its offset. */
+  readonly lag?: number | undefined;
+}
+
+/** Leaves out a group whose offsets cannot be read. A share group also reports its other partitions. */
+async function listPositions(
+  { kafka, call }: Context,
+  groups: readonly FlowGroup[],
+  partitions: readonly TopicPartition[],
+): Promise<Position[]> {
+  const names = (isShare: boolean): string[] =>
+    groups.filter(({ type, name }) => name !== '' && (type === 'share') === isShare).map(({ name }) => name);
+  const options = { ...call, timeout: LOOKUP_TIMEOUT_MS };
+  const [committed, shared] = await Promise.all([
+    kafka.admin.groups.committed(names(false), { ...options, partitions }),
+    kafka.admin.shareGroups.offsets(names(true), options),
+  ]);
+  return [
+    ...[...committed].flatMap(({ item: group, value = [] }) => value.map((it) => ({ ...it, group }))),
+    ...[...shared].flatMap(({ item: group, value = [] }) =>
+      value.map((it) => ({ ...it, group, offset: it.startOffset })),
+    ),
+  ];
+}

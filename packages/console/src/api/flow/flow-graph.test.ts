@@ -1,0 +1,130 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { GroupActivity } from '../../activity/activity-contract.ts';
+import { withTotals } from '../../activity/activity-source.ts';
+import {
+  buildGraph,
+  type FlowInput,
+  MAX_CLIENTS,
+  MAX_EDGES,
+  MAX_TOPICS,
+  selectFlow,
+  toFlowGroup,
+} from './flow-graph.ts';
+
+const topic = (name: string, recordsPerSecond = 0) => ({ name, partitions: 1, records: 0, recordsPerSecond });
+const producer = (clientId: string, topic: string) => ({
+  clientId,
+  topic,
+  recordsPerSecond: 2,
+  bytesPerSecond: 0,
+});
+const group = (name: string, ...topics: string[]): GroupActivity =>
+  withTotals({
+    name,
+    type: 'classic',
+    state: 'Stable',
+    members: 1,
+    topics: topics.map((name) => ({ name, lag: 3, lagSeconds: 1, recordsPerSecond: 1 })),
+  });
+const times = <Item>(length: number, create: (index: number) => Item): Item[] =>
+  Array.from({ length }, (_, index) => create(index));
+
+function listEdges(input: FlowInput, members: Record<string, string[]> = {}, search = ''): string[] {
+  const { nodes, edges } = buildGraph(selectFlow(input, search), new Map(Object.entries(members)));
+  const labels = new Map(
+    nodes.map(({ id, kind, name }) => [id, kind === 'topic' ? name : `${kind} ${name}`]),
+  );
+  return edges.map((it) => `${labels.get(it.from)} > ${labels.get(it.to)}: ${it.recordsPerSecond}`);
+}
+
+const topics = [topic('in'), topic('out')];
+
+test('draws a group and a producer as one application only if their client ID identifies it', () => {
+  const writer = (clientId: string, members: Record<string, string[]>) =>
+    listEdges(
+      { topics, groups: [group('a', 'in'), group('b', 'in')], producers: [producer(clientId, 'out')] },
+      members,
+    )[0];
+  assert.equal(writer('app', { a: ['app'] }), 'application a > out: 2');
+  assert.equal(writer('b', {}), 'application b > out: 2');
+  assert.equal(
+    writer('x-StreamThread-1-producer', { a: ['x-StreamThread-2-consumer'] }),
+    'application a > out: 2',
+  );
+  assert.equal(writer('app', { a: ['app'], b: ['app'] }), 'producer app > out: 2');
+  assert.equal(writer('rdkafka', { a: ['rdkafka'] }), 'producer rdkafka > out: 2');
+});
+
+test('recognizes connectors by their group and client IDs, and adds up their tasks', () => {
+  const groups = [group('connect-s3', 'in'), group('custom', 'in')];
+  const producers = [
+    producer('connector-producer-pg-1-0', 'in'),
+    producer('connector-producer-pg-1-1', 'in'),
+    producer('connector-dlq-producer-s3-0', 'out'),
+  ];
+  assert.deepEqual(listEdges({ topics, groups, producers }, { custom: ['connector-consumer-http-0'] }), [
+    'connector pg-1 > in: 4',
+    'connector s3 > out: 2',
+    'in > connector http: 1',
+    'in > connector s3: 1',
+  ]);
+});
+
+const large: FlowInput = {
+  topics: times(5000, (index) => topic(`t${index}`, index)),
+  groups: times(15_000, (index) => group(`g${index}`, `t${Math.min(index, 4999)}`)),
+  producers: [],
+};
+
+test('selects the busiest topics, gives each its groups, and counts the rest', () => {
+  const { nodes, edges, omitted } = buildGraph(selectFlow(large), new Map());
+  assert.equal(nodes.length, MAX_TOPICS + MAX_CLIENTS);
+  assert.deepEqual(
+    [...new Set(edges.map(({ from }) => from))],
+    times(MAX_TOPICS, (index) => `topic:t${5000 - MAX_TOPICS + index}`),
+  );
+  assert.deepEqual(omitted, { topics: 4980, groups: 14_960, producers: 0, edges: 0 });
+});
+
+test('selects the neighbors of a search, and an exact match before busier topics', () => {
+  assert.deepEqual(listEdges(large, {}, 'G14999'), ['t4999 > group g14999: 1']);
+  assert.ok(listEdges(large, {}, 't1').includes('t1 > group g1: 1'));
+  assert.deepEqual(listEdges(large, {}, 'missing'), []);
+});
+
+test('limits the edges when every group reads every topic', () => {
+  const names = times(MAX_TOPICS, (index) => `t${index}`);
+  const groups = times(100, (index) => group(`g${index}`, ...names));
+  const input = { topics: names.map((name) => topic(name)), groups, producers: undefined };
+  const { nodes, edges } = buildGraph(selectFlow(input), new Map());
+  assert.equal(edges.length, MAX_EDGES);
+  assert.ok(nodes.every(({ id }) => edges.some(({ from, to }) => from === id || to === id)));
+});
+
+test('replaces a shown topic only by a much busier one', () => {
+  const withRate = (rate: number): FlowInput => ({
+    topics: [...times(MAX_TOPICS, (index) => topic(`t${index}`, 100)), topic('new', rate)],
+    groups: [],
+    producers: [],
+  });
+  const { ids } = selectFlow(withRate(0));
+  assert.deepEqual(
+    [150, 1000].map((rate) => selectFlow(withRate(rate), '', ids).ids.has('topic:new')),
+    [false, true],
+  );
+});
+
+test('tells groups that keep up from those that are behind or stopped', () => {
+  const changes: Partial<GroupActivity>[] = [
+    {},
+    { lagSeconds: 60 },
+    { members: 0 },
+    { members: 0, recordsPerSecond: 0 },
+    { lagSeconds: null },
+  ];
+  assert.deepEqual(
+    changes.map((change) => toFlowGroup({ ...group('g', 'in'), ...change }).progress),
+    ['current', 'behind', 'current', 'stopped', 'unknown'],
+  );
+});

@@ -1,0 +1,205 @@
+// Selects a part of the cluster that is small enough to draw, and turns it into a graph.
+//
+//   selectFlow()   the busiest topics, or the neighbors of a search, with their producers and groups
+//   buildGraph()   one node for each application or connector, however many clients it has
+//
+// Invariants:
+// - The graph has at most MAX_TOPICS topics, MAX_CLIENTS other nodes and MAX_EDGES edges.
+// - Every edge connects a topic and another node, and both are in the graph.
+// - The order of nodes and edges does not depend on rates, so the page's layout stays still.
+import type { GroupActivity, ProducerActivity } from '../../activity/activity-contract.ts';
+import { sumKnown } from '../../activity/activity-source.ts';
+import type { FlowEdge, FlowGraph, FlowGroup, FlowNode } from './flow-contract.ts';
+
+export const MAX_TOPICS = 20;
+export const MAX_CLIENTS = 40;
+export const MAX_EDGES = 100;
+/** A node that is on screen is replaced only by one that is this many times as busy. */
+const SHOWN_NODE_WEIGHT = 4;
+/** Three times the default commit interval. The lag of a healthy group grows between its commits. */
+const MAX_CURRENT_LAG_SECONDS = 15;
+
+/** Kafka Connect and Moldau name a sink connector's group after the connector. */
+const CONNECTOR_GROUP = /^connect-(.+)$/s;
+/** The client IDs of Kafka Connect's tasks. */
+const CONNECTOR_CLIENT = /^connector-(?:consumer|producer|dlq-producer)-(.+)-\d+$/s;
+/** Unrelated applications share the default client ID of their library. */
+const DEFAULT_CLIENT_ID = /^(?:|moldau|rdkafka|kafkajs|sarama|kgo|(?:kafka-python|aiokafka)-.*)$/;
+
+export interface FlowTopic {
+  readonly name: string;
+  readonly partitions: number;
+  readonly records: number | null;
+  readonly recordsPerSecond: number | null;
+}
+
+export interface FlowInput {
+  readonly topics: readonly FlowTopic[];
+  readonly groups: readonly GroupActivity[];
+  /** Undefined if the producers are unknown. */
+  readonly producers: readonly ProducerActivity[] | undefined;
+}
+
+/** A producer that writes to a topic, or a group that reads it. */
+interface Link {
+  /** `producer:CLIENT_ID` or `group:NAME`. */
+  readonly id: string;
+  readonly name: string;
+  readonly topic: string;
+  readonly recordsPerSecond: number | null;
+  readonly group?: GroupActivity;
+}
+
+export interface FlowSelection extends Pick<FlowGraph, 'hasProducers' | 'omitted'> {
+  readonly topics: readonly FlowTopic[];
+  readonly links: readonly Link[];
+  /** The IDs of the selected topics and links, for the next call of `selectFlow()`. */
+  readonly ids: ReadonlySet<string>;
+}
+
+const topicId = (name: string): string => `topic:${name}`;
+const compareText = (a: string, b: string): number => (a < b ? -1 : Number(a > b));
+
+/** Describes a group by its totals, or by its lag in one topic. */
+export function toFlowGroup(
+  group: GroupActivity,
+  { lag, lagSeconds }: Pick<GroupActivity, 'lag' | 'lagSeconds'> = group,
+): FlowGroup {
+  const { name, type, members, recordsPerSecond } = group;
+  let progress: FlowGroup['progress'] = 'unknown';
+  // Consumers that assign their partitions themselves commit offsets without being members.
+  if (members === 0 && (recordsPerSecond ?? 0) === 0) progress = 'stopped';
+  else if (lag === 0) progress = 'current';
+  else if (lagSeconds !== null) progress = lagSeconds > MAX_CURRENT_LAG_SECONDS ? 'behind' : 'current';
+  return { name, type, progress, lag, lagSeconds };
+}
+
+/** Returns the items with the highest scores first. */
+function rank<Item extends { readonly name: string }>(
+  items: readonly Item[],
+  scoreOf: (item: Item) => number,
+): Item[] {
+  return items
+    .map((item) => ({ item, score: scoreOf(item) }))
+    .sort((a, b) => b.score - a.score || compareText(a.item.name, b.item.name))
+    .map(({ item }) => item);
+}
+
+/** @param shown the `ids` of the previous selection, which are preferred so that the graph rarely changes */
+export function selectFlow(
+  input: FlowInput,
+  search = '',
+  shown: ReadonlySet<string> = new Set(),
+): FlowSelection {
+  const linksByTopic = new Map(input.topics.map(({ name }) => [name, [] as Link[]]));
+  const allIds = { groups: new Set<string>(), producers: new Set<string>() };
+  const addLink = (link: Link): void => {
+    if (linksByTopic.get(link.topic)?.push(link) !== undefined)
+      allIds[link.group === undefined ? 'producers' : 'groups'].add(link.id);
+  };
+  for (const { clientId: name, topic, recordsPerSecond } of input.producers ?? [])
+    addLink({ id: `producer:${name}`, name, topic, recordsPerSecond });
+  for (const group of input.groups)
+    for (const { name: topic, recordsPerSecond } of group.topics)
+      addLink({ id: `group:${group.name}`, name: group.name, topic, recordsPerSecond, group });
+
+  const text = search.toLowerCase();
+  const matches = ({ name }: { readonly name: string }): boolean => name.toLowerCase().includes(text);
+  const linksOf = ({ name }: FlowTopic): Link[] => linksByTopic.get(name)!;
+  // An exact match always comes first. Otherwise, no search could select "orders" among "orders-N".
+  const score = (id: string, name: string, rate: number): number =>
+    text !== '' && name.toLowerCase() === text
+      ? Number.MAX_VALUE
+      : (1 + rate) * (shown.has(id) ? SHOWN_NODE_WEIGHT : 1);
+  const linkScore = ({ id, name, recordsPerSecond, group }: Link): number =>
+    score(id, name, (recordsPerSecond ?? 0) + Math.sign(group?.members ?? 1));
+  const topics = rank(
+    input.topics.filter((topic) => matches(topic) || linksOf(topic).some(matches)),
+    (topic) =>
+      linksOf(topic).reduce(
+        (max, link) => Math.max(max, linkScore(link)),
+        score(topicId(topic.name), topic.name, topic.recordsPerSecond ?? 0),
+      ),
+  ).slice(0, MAX_TOPICS);
+
+  // The topics take turns, so that one topic with thousands of groups leaves nodes for the others.
+  const queues = topics.map((topic) =>
+    rank(matches(topic) ? linksOf(topic) : linksOf(topic).filter(matches), linkScore),
+  );
+  const clientIds = new Set<string>();
+  const links: Link[] = [];
+  for (let turn = 0; queues.some(({ length }) => turn < length); turn++)
+    for (const link of queues.flatMap((queue) => queue[turn] ?? [])) {
+      if (clientIds.size < MAX_CLIENTS && links.length < MAX_EDGES) clientIds.add(link.id);
+      if (clientIds.has(link.id)) links.push(link);
+    }
+  const countOmitted = (ids: Set<string>): number => ids.size - ids.intersection(clientIds).size;
+  return {
+    topics,
+    links: links.slice(0, MAX_EDGES),
+    ids: new Set([...clientIds, ...topics.map(({ name }) => topicId(name))]),
+    hasProducers: input.producers !== undefined,
+    omitted: {
+      topics: input.topics.length - topics.length,
+      groups: countOmitted(allIds.groups),
+      producers: countOmitted(allIds.producers),
+      edges: Math.max(0, links.length - MAX_EDGES),
+    },
+  };
+}
+
+/** Kafka Streams derives the client IDs of an instance's consumers and producers from one prefix. */
+const toInstance = (clientId: string): string => clientId.split('-StreamThread-', 1)[0]!;
+
+/** @param memberClientIds the client IDs of each selected group's members, as far as they are known */
+export function buildGraph(
+  { topics, links, hasProducers, omitted }: FlowSelection,
+  memberClientIds: ReadonlyMap<string, readonly string[]>,
+): FlowGraph {
+  const nodes = new Map<string, FlowNode>();
+  const addNode = (kind: FlowNode['kind'], name: string, id = `${kind}:${name}`): FlowNode => {
+    if (!nodes.has(id)) nodes.set(id, { id, kind, name, recordsPerSecond: null });
+    return nodes.get(id)!;
+  };
+  const edges = new Map<string, FlowEdge>();
+  const addEdge = (from: string, to: string, rate: number | null): void => {
+    const key = JSON.stringify([from, to]);
+    edges.set(key, {
+      from,
+      to,
+      recordsPerSecond: sumKnown([edges.get(key)?.recordsPerSecond ?? null, rate]),
+    });
+  };
+  for (const { name, partitions, records, recordsPerSecond } of topics)
+    Object.assign(addNode('topic', name), { topic: { partitions, records }, recordsPerSecond });
+
+  const consumersByInstance = new Map<string, Set<FlowNode>>();
+  for (const { group, topic, recordsPerSecond } of links) {
+    if (group === undefined) continue;
+    const clientIds = memberClientIds.get(group.name) ?? [];
+    const connector = (CONNECTOR_CLIENT.exec(clientIds[0] ?? '') ?? CONNECTOR_GROUP.exec(group.name))?.[1];
+    const node = connector === undefined ? addNode('group', group.name) : addNode('connector', connector);
+    Object.assign(node, { group: toFlowGroup(group), recordsPerSecond: group.recordsPerSecond });
+    addEdge(topicId(topic), node.id, recordsPerSecond);
+    // The group's name counts too, so that an application stays one node while its consumers restart.
+    for (const instance of connector === undefined ? [group.name, ...clientIds.map(toInstance)] : [])
+      consumersByInstance.set(instance, (consumersByInstance.get(instance) ?? new Set()).add(node));
+  }
+
+  for (const { group, name, topic, recordsPerSecond } of links) {
+    if (group !== undefined) continue;
+    const connector = CONNECTOR_CLIENT.exec(name)?.[1];
+    const [consumer, ...others] = consumersByInstance.get(toInstance(name)) ?? [];
+    let node: FlowNode;
+    if (connector !== undefined) node = addNode('connector', connector);
+    else if (consumer !== undefined && others.length === 0 && !DEFAULT_CLIENT_ID.test(name))
+      node = Object.assign(consumer, { kind: 'application' });
+    else node = addNode('producer', name);
+    if (node.group === undefined) node.recordsPerSecond = sumKnown([node.recordsPerSecond, recordsPerSecond]);
+    addEdge(node.id, topicId(topic), recordsPerSecond);
+  }
+
+  const sortedValues = <Value>(map: Map<string, Value>): Value[] =>
+    [...map].sort(([a], [b]) => compareText(a, b)).map(([, value]) => value);
+  return { nodes: sortedValues(nodes), edges: sortedValues(edges), hasProducers, omitted };
+}

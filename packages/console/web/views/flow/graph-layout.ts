@@ -1,0 +1,76 @@
+// Positions the nodes and edges of the flow graph from left to right, with dagre.
+//
+// Invariant: the result depends only on the IDs of the nodes and edges, and on their order.
+import { Graph, layout, type Point } from '@dagrejs/dagre';
+import type { FlowGraph } from '../../../src/api/flow/flow-contract.ts';
+
+export const NODE_SIZE = { width: 164, height: 78 };
+const COLUMN_GAP = 76;
+const MARGIN = 20;
+/** Separates an edge that runs backwards, in a cycle, from the forward edge between the same nodes. */
+const BACK_EDGE_SHIFT = 24;
+/** A hidden node before the first column. No real ID lacks a colon. */
+const ROOT = 'root';
+
+export interface GraphLayout {
+  readonly width: number;
+  readonly height: number;
+  /** The top left corner of each node, by ID. */
+  readonly corners: ReadonlyMap<string, Point>;
+  /** The SVG path and the label's center of each edge, in the order of the graph's edges. */
+  readonly routes: readonly { readonly path: string; readonly label: Point }[];
+}
+
+export function layOutGraph({ nodes, edges }: FlowGraph): GraphLayout {
+  const graph = new Graph().setGraph({ rankdir: 'LR', ranksep: COLUMN_GAP, nodesep: 22, edgesep: 14 });
+  graph.setNode(ROOT, { width: 0, height: 0 });
+  // dagre uses IDs as object keys and joins them with control characters, so it gets indexes instead.
+  const keys = new Map(nodes.map(({ id }, index) => [id, `n${index}`]));
+  const sources = nodes.filter(({ id }) => !edges.some(({ to }) => to === id));
+  const hasProducerColumn = sources.some(({ kind }) => kind !== 'topic');
+  for (const key of keys.values()) graph.setNode(key, { ...NODE_SIZE });
+  for (const { from, to } of edges) graph.setEdge(keys.get(from)!, keys.get(to)!, { weight: 4 });
+  // Without these edges, a topic that has no producer would be drawn in the column of the producers.
+  for (const { id, kind } of sources)
+    graph.setEdge(ROOT, keys.get(id)!, { minlen: kind === 'topic' && hasProducerColumn ? 2 : 1 });
+  layout(graph);
+
+  const centerOf = (id: string) => graph.node(keys.get(id)!) as Point;
+  const bends = edges.map(({ from, to }) =>
+    (graph.edge(keys.get(from)!, keys.get(to)!) as { points: Point[] }).points
+      .slice(1, -1)
+      // The other points lie between the columns.
+      .filter((_, index) => index % 2 === 1),
+  );
+  const all = [...nodes.map(({ id }) => centerOf(id)), ...bends.flat()];
+  const [xs, ys] = [all.map(({ x }) => x), all.map(({ y }) => y)];
+  const [halfWidth, halfHeight] = [NODE_SIZE.width / 2, NODE_SIZE.height / 2];
+  const [left, top] = [Math.min(...xs) - halfWidth - MARGIN, Math.min(...ys) - halfHeight - MARGIN];
+  const move = ({ x, y }: Point, dx: number, dy: number): Point => ({ x: x - left + dx, y: y - top + dy });
+
+  const routes = edges.map(({ from, to }, index) => {
+    const isForward = centerOf(from).x < centerOf(to).x;
+    const [side, shift] = isForward ? [halfWidth, 0] : [-halfWidth, BACK_EDGE_SHIFT];
+    const points = [
+      move(centerOf(from), side, shift),
+      // An edge crosses a column horizontally, so that it does not cut through the column's nodes.
+      ...bends[index]!.flatMap((bend) => [move(bend, -side, 0), move(bend, side, 0)]),
+      move(centerOf(to), -side, shift),
+    ];
+    const [first, second] = points as [Point, Point];
+    const curves = points.slice(1).map(({ x, y }, previous) => {
+      const middle = (points[previous]!.x + x) / 2;
+      return `C${middle},${points[previous]!.y} ${middle},${y} ${x},${y}`;
+    });
+    return {
+      path: `M${first.x},${first.y} ${curves.join(' ')}`,
+      label: { x: (first.x + second.x) / 2, y: (first.y + second.y) / 2 - (first.y === second.y ? 15 : 0) },
+    };
+  });
+  return {
+    width: Math.max(...xs) + halfWidth + MARGIN - left,
+    height: Math.max(...ys) + halfHeight + MARGIN - top,
+    corners: new Map(nodes.map(({ id }) => [id, move(centerOf(id), -halfWidth, -halfHeight)])),
+    routes,
+  };
+}
