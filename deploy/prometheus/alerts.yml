@@ -121,7 +121,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: Writes fail with storage or internal errors.
-          description: '{{ $value | humanize }} appends per second fail in job {{ $labels.job }}.'
+          description: '{{ $value | printf "%.2f" }} appends per second fail in job {{ $labels.job }}.'
           runbook_url: docs/operations/runbook.md#moldauproduceerrors
 
       - alert: MoldauFetchErrors
@@ -132,7 +132,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: Reads fail with storage or internal errors.
-          description: '{{ $value | humanize }} partition reads per second fail in job {{ $labels.job }}.'
+          description: '{{ $value | printf "%.2f" }} partition reads per second fail in job {{ $labels.job }}.'
           runbook_url: docs/operations/runbook.md#moldaufetcherrors
 
       - alert: MoldauProduceLatencyHigh

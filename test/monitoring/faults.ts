@@ -8,7 +8,7 @@ import { runCommand } from '../harness/run-command.ts';
 import { WireClient } from '../harness/wire-client.ts';
 import { produceBatch } from '../hostile/fixture.ts';
 import type { Deployment, DeploymentName } from './deployment.ts';
-import { GROUP, type Workload } from './workload.ts';
+import { GROUP, RETRY_MS, type Workload } from './workload.ts';
 
 /** The labels that a firing alert must have. */
 export type ExpectedAlert = { readonly alertname: string } & Readonly<Record<string, string>>;
@@ -94,7 +94,9 @@ export const FAULTS: readonly Fault[] = [
       await runCommand('fallocate', ['--length', String(bavail * bsize - 4_000_000), filler]);
       // The write-ahead log is preallocated. These records use it up, and then wait for free space.
       const records = Array.from({ length: 100 }, () => ({ value: new Uint8Array(900_000) }));
-      const written = kafka.producer({ deliveryTimeout: 3_600_000 }).sendMany('media', records);
+      const written = kafka
+        .producer({ deliveryTimeout: RETRY_MS, maxBlock: RETRY_MS })
+        .sendMany('media', records);
       written.catch(() => {});
       return {
         expected: ['MoldauDiskFull', 'MoldauDiskSpaceLow'].map((alertname) => ({ alertname, instance })),
@@ -127,16 +129,26 @@ export const FAULTS: readonly Fault[] = [
     },
   },
   {
-    name: 'leaderless-partition',
+    name: 'unopened-partition',
     on: ['cluster'],
     fullFormOnly: true,
-    consequences: ['MoldauProcessDown', 'MoldauUnderReplicatedPartitions', ...DELAYED_CONSUMERS],
-    async inject({ brokers }, { kafka }) {
-      // With one partition per broker, the killed broker has the only replica of one of them.
-      await kafka.admin.topics.create({ topic: 'fragile', partitions: brokers.length, replicationFactor: 1 });
-      const { process } = brokers[1]!;
-      await process.kill();
-      return { expected: [{ alertname: 'MoldauOfflinePartitions' }], remove: () => process.start() };
+    consequences: [
+      ...BLOCKED_WRITES,
+      'MoldauProcessDown',
+      'MoldauUnderReplicatedPartitions',
+      'MoldauMaintenanceFailing',
+      'MoldauFetchErrors',
+    ],
+    async inject({ brokers, services }) {
+      // The new leader cannot open a partition whose newest records are in objects.
+      await Promise.all([brokers[1]!.process.kill(), brokers[2]!.process.kill(), services!.killStore()]);
+      return {
+        expected: [{ alertname: 'MoldauOfflinePartitions' }, { alertname: 'MoldauObjectStorageUnavailable' }],
+        async remove() {
+          await services!.startStore();
+          await Promise.all(brokers.slice(1).map(({ process }) => process.start()));
+        },
+      };
     },
   },
   {

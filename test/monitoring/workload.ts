@@ -13,7 +13,7 @@ const SMALL = new Uint8Array(200);
 /** Too large to be stored in PostgreSQL, so every write needs object storage. */
 const LARGE = new Uint8Array(600_000);
 /** Longer than any fault lasts. */
-const RETRY_MS = 3_600_000;
+export const RETRY_MS = 3_600_000;
 
 export class Workload {
   readonly kafka: Kafka;
