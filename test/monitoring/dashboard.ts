@@ -25,7 +25,7 @@ const DASHBOARD = JSON.parse(
 ) as Dashboard;
 
 /** Every query of every panel, with the titles of its row and panel. */
-export const PANEL_QUERIES = DASHBOARD.panels.flatMap((entry, index, all) => {
+const PANEL_QUERIES = DASHBOARD.panels.flatMap((entry, index, all) => {
   const row = all.findLast(({ type }, at) => type === 'row' && at <= index)!.title;
   return [entry, ...(entry.panels ?? [])].flatMap(({ title, targets = [] }) =>
     targets.map(({ expr, instant }) => ({ row, title, expr, instant })),

@@ -11,9 +11,9 @@ import type { Deployment, DeploymentName } from './deployment.ts';
 import { GROUP, RETRY_MS, type Workload } from './workload.ts';
 
 /** The labels that a firing alert must have. */
-export type ExpectedAlert = { readonly alertname: string } & Readonly<Record<string, string>>;
+type ExpectedAlert = { readonly alertname: string } & Readonly<Record<string, string>>;
 
-export interface InjectedFault {
+interface InjectedFault {
   /** All of these must fire. */
   readonly expected: readonly ExpectedAlert[];
   readonly remove: () => Promise<unknown>;
