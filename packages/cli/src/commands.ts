@@ -46,6 +46,10 @@ export const COMMANDS: CommandTable = {
         summary: 'delete all records but keep the topics',
         add: async (parent) => (await import('./topics/empty.ts')).addTopicsEmpty(parent),
       },
+      'delete-records': {
+        summary: 'delete the oldest records of a partition',
+        add: async (parent) => (await import('./topics/delete-records.ts')).addTopicsDeleteRecords(parent),
+      },
       reassign: {
         summary: 'start, list or cancel partition reassignments',
         add: async (parent) => (await import('./topics/reassign.ts')).addTopicsReassign(parent),

@@ -14,6 +14,7 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   'topics alter': ['moldau topics alter orders -c retention.ms=3600000 -u cleanup.policy'],
   'topics delete': ["moldau topics delete 'test-*'"],
   'topics add-partitions': ['moldau topics add-partitions orders -n 12'],
+  'topics delete-records': ['moldau topics delete-records orders --partition 0 --before 1000'],
   'topics empty': ['moldau topics empty orders --yes'],
   'topics reassign': [
     'moldau topics reassign orders --to 1,2,3',

@@ -10,6 +10,7 @@ import { clusterEndpoints } from './cluster/cluster-endpoints.ts';
 import { transactionEndpoints } from './cluster/transaction-endpoints.ts';
 import { createEndpoints, type Endpoints } from './endpoint.ts';
 import { flowEndpoints } from './flow/flow-endpoints.ts';
+import { groupEndpoints } from './groups/group-endpoints.ts';
 import { overviewEndpoints } from './overview/overview-endpoints.ts';
 import { recordEndpoints } from './records/record-endpoints.ts';
 import { actAsUser, rejectCrossSite } from './session/access.ts';
@@ -51,6 +52,7 @@ export function createApi({
   api.route('/', flowEndpoints());
   api.route('/', topicEndpoints());
   api.route('/', recordEndpoints({ schemaRegistryUrl, onError }));
+  api.route('/', groupEndpoints());
   api.route('/', clusterEndpoints());
   api.route('/', transactionEndpoints());
 

@@ -1,5 +1,5 @@
 // The sections of the console. Each is a directory in views/, and its code loads on the first visit.
-import { Layers, LayoutDashboard, Server, type LucideIcon, Workflow } from 'lucide-react';
+import { Layers, LayoutDashboard, type LucideIcon, Server, Users, Workflow } from 'lucide-react';
 import { type ComponentType, lazy } from 'react';
 import { defineMessages } from '../i18n/locale.ts';
 
@@ -34,6 +34,13 @@ export const SECTIONS: readonly Section[] = [
     icon: Layers,
     shortcut: 't',
     View: lazy(() => import('../views/topics/topics.tsx')),
+  },
+  {
+    segment: 'groups',
+    title: defineMessages({ en: 'Groups', ko: '그룹' }),
+    icon: Users,
+    shortcut: 'g',
+    View: lazy(() => import('../views/groups/groups.tsx')),
   },
   {
     segment: 'cluster',

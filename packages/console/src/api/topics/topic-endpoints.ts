@@ -1,14 +1,45 @@
-// Lists, creates and deletes topics.
+// Lists, describes, creates, alters and deletes topics.
 import { createRoute, z } from '@hono/zod-openapi';
-import { createEndpoints, type Endpoints, jsonBody, returnsJson } from '../endpoint.ts';
+import type { TopicDescription } from '@moldau/client/admin';
+import type { TopicInfo } from '@moldau/client/cluster';
+import type { Activity } from '../../activity/activity.ts';
+import { maxKnown, sumKnown } from '../../activity/activity-source.ts';
+import { type ApiEnv, createEndpoints, type Endpoints, jsonBody, returnsJson } from '../endpoint.ts';
 import { listPage, selectPage } from '../list.ts';
-import { NewTopic, TopicListQuery, TopicParams, TopicSummary } from './topic-contract.ts';
+import {
+  ConfigChange,
+  NewPartitions,
+  NewTopic,
+  Partition,
+  PartitionListQuery,
+  RecordsToDelete,
+  TopicConfig,
+  TopicConsumer,
+  TopicConsumerQuery,
+  TopicListQuery,
+  TopicParams,
+  TopicSummary,
+} from './topic-contract.ts';
 
 const tags = ['Topics'];
 
+const Named = z.object({ name: z.string() });
+const UNMEASURED = {
+  sizeBytes: null,
+  records: null,
+  recordsInPerSecond: null,
+  bytesInPerSecond: null,
+  bytesOutPerSecond: null,
+};
+
 export function topicEndpoints(): Endpoints {
   const endpoints = createEndpoints();
+  addQueries(endpoints);
+  addChanges(endpoints);
+  return endpoints;
+}
 
+function addQueries(endpoints: Endpoints): void {
   endpoints.openapi(
     createRoute({
       method: 'get',
@@ -20,12 +51,13 @@ export function topicEndpoints(): Endpoints {
     }),
     async (c) => {
       const query = c.req.valid('query');
-      const topics = await c.var.kafka.admin.topics.list({
-        ...c.var.call,
-        internal: query.internal === 'true',
-      });
+      const [topics, summarize] = await Promise.all([
+        c.var.activity.metadata(),
+        loadSummarizer(c.var.activity),
+      ]);
+      const listed = topics.filter(({ internal }) => !internal || query.internal === 'true');
       return c.json(
-        selectPage(topics, query, ({ name }) => name),
+        selectPage(listed.map(summarize), query, ({ name }) => name),
         200,
       );
     },
@@ -33,18 +65,177 @@ export function topicEndpoints(): Endpoints {
 
   endpoints.openapi(
     createRoute({
+      method: 'get',
+      path: '/topics/{topic}',
+      tags,
+      summary: 'Describe a topic',
+      request: { params: TopicParams },
+      responses: returnsJson('The topic.', TopicSummary),
+    }),
+    async (c) => {
+      const { kafka, call, activity } = c.var;
+      const [topic, summarize] = await Promise.all([
+        kafka.admin.topics.describe(c.req.valid('param').topic, call),
+        loadSummarizer(activity),
+      ]);
+      return c.json(summarize(topic), 200);
+    },
+  );
+
+  endpoints.openapi(
+    createRoute({
+      method: 'get',
+      path: '/topics/{topic}/partitions',
+      tags,
+      summary: "List a topic's partitions",
+      request: { params: TopicParams, query: PartitionListQuery },
+      responses: returnsJson('One page of partitions.', listPage(Partition)),
+    }),
+    async (c) => {
+      const partitions = await describePartitions(c.var, c.req.valid('param').topic);
+      return c.json(
+        selectPage(partitions, c.req.valid('query'), ({ partition }) => String(partition)),
+        200,
+      );
+    },
+  );
+
+  endpoints.openapi(
+    createRoute({
+      method: 'get',
+      path: '/topics/{topic}/consumers',
+      tags,
+      summary: 'List the groups that read a topic, with their lag in it',
+      request: { params: TopicParams, query: TopicConsumerQuery },
+      responses: returnsJson('One page of groups.', listPage(TopicConsumer)),
+    }),
+    async (c) => {
+      const { name: topic } = await c.var.kafka.admin.topics.describe(c.req.valid('param').topic, c.var.call);
+      const consumers = (await c.var.activity.groups()).flatMap(({ topics, ...group }) =>
+        topics
+          .filter(({ name }) => name === topic)
+          .map((inTopic) => ({ ...group, ...inTopic, name: group.name })),
+      );
+      return c.json(
+        selectPage(consumers, c.req.valid('query'), ({ name }) => name),
+        200,
+      );
+    },
+  );
+
+  endpoints.openapi(
+    createRoute({
+      method: 'get',
+      path: '/topics/{topic}/configs',
+      tags,
+      summary: "List a topic's configs with their defaults",
+      request: { params: TopicParams },
+      responses: returnsJson('The configs, sorted by name.', z.array(TopicConfig)),
+    }),
+    async (c) => {
+      const resource = { type: 'topic', name: c.req.valid('param').topic } as const;
+      const entries = await c.var.kafka.admin.configs.describe(resource, {
+        ...c.var.call,
+        synonyms: true,
+        documentation: true,
+      });
+      const configs = Array.from(
+        entries.values(),
+        ({ name, value, source, synonyms, documentation = '', readOnly }) => {
+          const inherited = synonyms.find((synonym) => synonym.source !== 'topic');
+          return {
+            name,
+            value,
+            source,
+            inherited: inherited === undefined ? null : { name: inherited.name, value: inherited.value },
+            // Apache Kafka's descriptions contain HTML.
+            documentation: documentation.replaceAll(/<\/?(?:a|b|br|code|em|i|li|p|ul)\b[^<>]*>/g, ''),
+            readOnly,
+          };
+        },
+      );
+      return c.json(
+        configs.sort((a, b) => (a.name < b.name ? -1 : 1)),
+        200,
+      );
+    },
+  );
+}
+
+function addChanges(endpoints: Endpoints): void {
+  endpoints.openapi(
+    createRoute({
       method: 'post',
       path: '/topics',
       tags,
       summary: 'Create a topic',
       request: { body: jsonBody(NewTopic) },
-      responses: returnsJson('The topic was created.', z.object({ name: z.string() })),
+      responses: returnsJson('The topic was created.', Named),
     }),
     async (c) => {
-      const { name, partitions } = c.req.valid('json');
-      const topic = { topic: name, ...(partitions === undefined ? {} : { partitions }) };
-      await c.var.kafka.admin.topics.create(topic, c.var.call);
+      const { name, partitions, replicationFactor, configs } = c.req.valid('json');
+      await c.var.kafka.admin.topics.create(
+        {
+          topic: name,
+          configs,
+          ...(partitions === undefined ? {} : { partitions }),
+          ...(replicationFactor === undefined ? {} : { replicationFactor }),
+        },
+        c.var.call,
+      );
       return c.json({ name }, 200);
+    },
+  );
+
+  endpoints.openapi(
+    createRoute({
+      method: 'patch',
+      path: '/topics/{topic}/configs',
+      tags,
+      summary: "Set or reset some of a topic's configs",
+      request: { params: TopicParams, body: jsonBody(ConfigChange) },
+      responses: returnsJson('The configs were changed.', Named),
+    }),
+    async (c) => {
+      const name = c.req.valid('param').topic;
+      await c.var.kafka.admin.configs.alter({ type: 'topic', name, ...c.req.valid('json') }, c.var.call);
+      return c.json({ name }, 200);
+    },
+  );
+
+  endpoints.openapi(
+    createRoute({
+      method: 'post',
+      path: '/topics/{topic}/partitions',
+      tags,
+      summary: 'Add partitions',
+      description: 'This cannot be undone, and it changes the partition to which a key is sent.',
+      request: { params: TopicParams, body: jsonBody(NewPartitions) },
+      responses: returnsJson('The partitions were added.', Named),
+    }),
+    async (c) => {
+      const { topic } = c.req.valid('param');
+      await c.var.kafka.admin.topics.addPartitions({ topic, ...c.req.valid('json') }, c.var.call);
+      return c.json({ name: topic }, 200);
+    },
+  );
+
+  endpoints.openapi(
+    createRoute({
+      method: 'post',
+      path: '/topics/{topic}/delete-records',
+      tags,
+      summary: 'Delete all records, or the oldest records of one partition',
+      request: { params: TopicParams, body: jsonBody(RecordsToDelete) },
+      responses: returnsJson('The records were deleted.', Named),
+    }),
+    async (c) => {
+      const { topic } = c.req.valid('param');
+      const records = c.req.valid('json');
+      const { topics } = c.var.kafka.admin;
+      if ('all' in records) (await topics.empty(topic, c.var.call)).orThrow();
+      else await topics.deleteRecords({ topic, ...records }, c.var.call);
+      return c.json({ name: topic }, 200);
     },
   );
 
@@ -55,7 +246,7 @@ export function topicEndpoints(): Endpoints {
       tags,
       summary: 'Delete a topic and all its records',
       request: { params: TopicParams },
-      responses: returnsJson('The topic was deleted.', z.object({ name: z.string() })),
+      responses: returnsJson('The topic was deleted.', Named),
     }),
     async (c) => {
       const { topic } = c.req.valid('param');
@@ -63,6 +254,72 @@ export function topicEndpoints(): Endpoints {
       return c.json({ name: topic }, 200);
     },
   );
+}
 
-  return endpoints;
+/** Loads the sizes and the lag of all topics, and returns a function that summarizes one topic. */
+async function loadSummarizer(
+  activity: Activity,
+): Promise<(topic: TopicInfo | TopicDescription) => TopicSummary> {
+  const [measured, groups] = await Promise.all([activity.topics(), activity.groups()]);
+  const lags = Map.groupBy(
+    groups.flatMap(({ topics }) => topics),
+    ({ name }) => name,
+  );
+  return ({ name, internal, partitions }) => ({
+    name,
+    internal,
+    partitions: partitions.length,
+    offlinePartitions: partitions.filter(({ leader }) => leader < 0).length,
+    replicationFactor: partitions[0]?.replicas.length ?? 0,
+    ...(measured.get(name) ?? UNMEASURED),
+    groups: lags.get(name)?.length ?? 0,
+    lag: maxKnown(lags.get(name)?.map(({ lag }) => lag) ?? []),
+  });
+}
+
+async function describePartitions(
+  { kafka: { admin }, call }: ApiEnv['Variables'],
+  topic: string,
+): Promise<Partition[]> {
+  const { partitions } = await admin.topics.describe(topic, call);
+  // A request for an offline partition would be retried until the timeout.
+  const online = partitions.filter(({ leader }) => leader >= 0);
+  const ids = online.map(({ partition }) => ({ topic, partition }));
+  const listOffsets = async (at: 'earliest' | 'latest') =>
+    new Map(
+      Array.from(
+        await admin.offsets.list(
+          ids.map((id) => ({ ...id, at })),
+          call,
+        ),
+        ({ item, value }) => [item.partition, value?.offset],
+      ),
+    );
+  const [starts, ends, logDirs] = await Promise.all([
+    listOffsets('earliest'),
+    listOffsets('latest'),
+    admin.logDirs.describe([...new Set(online.map(({ leader }) => leader))], { ...call, partitions: ids }),
+  ]);
+  const replicasByPartition = Map.groupBy(
+    logDirs.values.flat().flatMap(({ replicas }) => replicas),
+    ({ partition }) => partition,
+  );
+  const described = partitions.map(({ partition, leader, replicas, isr }) => {
+    const [startOffset, endOffset] = [starts.get(partition) ?? null, ends.get(partition) ?? null];
+    return {
+      partition,
+      leader: leader < 0 ? null : leader,
+      replicas: [...replicas],
+      inSyncReplicas: [...isr],
+      startOffset,
+      endOffset,
+      records: startOffset === null || endOffset === null ? null : endOffset - startOffset,
+      sizeBytes: maxKnown(replicasByPartition.get(partition)?.map(({ size }) => size) ?? []),
+    };
+  });
+  const average = (sumKnown(described.map(({ records }) => records)) ?? 0) / online.length;
+  return described.map((it) => ({
+    ...it,
+    skew: it.records !== null && average > 0 ? it.records / average - 1 : null,
+  }));
 }

@@ -1,18 +1,17 @@
-// The list of topics.
-import { Badge, Group, NumberInput, Switch, TextInput } from '@mantine/core';
+// The topics section: the list of topics, or one topic.
+import { Badge, Group, Switch, Text } from '@mantine/core';
 import { Layers, Plus } from 'lucide-react';
-import { lazy, Suspense, useState } from 'react';
-import type { NewTopic, TopicSummary } from '../../../src/api/topics/topic-contract.ts';
-import { ActionButton, ActionDialog } from '../../components/action.tsx';
-import { moldauCommand } from '../../components/code-block.tsx';
+import type { TopicSummary } from '../../../src/api/topics/topic-contract.ts';
+import { ActionButton } from '../../components/action.tsx';
 import { type Column, ListTable } from '../../components/data-table.tsx';
 import { TopicLink } from '../../components/links.tsx';
 import { Page } from '../../components/page.tsx';
 import { EmptyState } from '../../components/states.tsx';
-import { request } from '../../data/api.ts';
 import { usePathSegments, useUrlState } from '../../data/url-state.ts';
-import { formatCount } from '../../i18n/format.ts';
+import { formatBytes, formatCount, formatRate } from '../../i18n/format.ts';
 import { defineMessages } from '../../i18n/locale.ts';
+import { CreateTopic } from './topic-dialogs.tsx';
+import { TopicPage } from './topic.tsx';
 
 const t = defineMessages({
   en: {
@@ -20,24 +19,34 @@ const t = defineMessages({
     description: 'A topic stores records in one or more append-only partitions.',
     name: 'Name',
     partitions: 'Partitions',
-    replicas: 'Replicas',
+    records: 'Records',
+    size: 'Size',
+    rate: 'Rate',
+    lag: 'Largest lag',
+    groups: (count: number) => (count === 1 ? '1 group' : `${formatCount(count)} groups`),
     internal: 'Internal',
+    offline: 'Offline',
     showInternal: 'Show internal topics',
     empty: 'No topics yet',
+    emptyDetail: 'Create one here, or let your application create it.',
     create: 'Create topic',
-    created: (name: string) => `Created topic ${name}`,
   },
   ko: {
     title: '토픽',
     description: '토픽은 하나 이상의 추가 전용 파티션에 레코드를 저장합니다.',
     name: '이름',
     partitions: '파티션',
-    replicas: '복제본',
+    records: '레코드',
+    size: '크기',
+    rate: '유입 속도',
+    lag: '최대 랙',
+    groups: (count) => `그룹 ${formatCount(count)}개`,
     internal: '내부',
+    offline: '오프라인',
     showInternal: '내부 토픽 표시',
     empty: '아직 토픽이 없습니다',
+    emptyDetail: '여기서 만들거나 애플리케이션에서 만들 수 있습니다.',
     create: '토픽 생성',
-    created: (name) => `${name} 토픽을 생성했습니다`,
   },
 });
 
@@ -45,33 +54,56 @@ const COLUMNS: readonly Column<TopicSummary>[] = [
   {
     title: t.name,
     sort: 'name',
-    cell: ({ name, internal }) => (
+    cell: ({ name, internal, offlinePartitions }) => (
       <Group gap="xs">
         <TopicLink name={name} />
         {internal && <Badge color="gray">{t.internal}</Badge>}
+        {offlinePartitions > 0 && <Badge color="red">{t.offline}</Badge>}
       </Group>
     ),
   },
-  { title: t.partitions, sort: 'partitions', numeric: true, cell: (topic) => formatCount(topic.partitions) },
-  { title: t.replicas, numeric: true, secondary: true, cell: (topic) => topic.replicationFactor },
+  {
+    title: t.partitions,
+    sort: 'partitions',
+    numeric: true,
+    secondary: true,
+    cell: ({ partitions }) => formatCount(partitions),
+  },
+  {
+    title: t.records,
+    sort: 'records',
+    numeric: true,
+    secondary: true,
+    cell: ({ records }) => formatCount(records),
+  },
+  { title: t.size, sort: 'sizeBytes', numeric: true, cell: ({ sizeBytes }) => formatBytes(sizeBytes) },
+  {
+    title: t.rate,
+    sort: 'recordsInPerSecond',
+    numeric: true,
+    cell: (topic) => formatRate(topic.recordsInPerSecond),
+  },
+  {
+    title: t.lag,
+    sort: 'lag',
+    numeric: true,
+    cell: ({ lag, groups }) => (
+      <>
+        {groups > 0 && (
+          <Text span c="dimmed" size="xs" mr="sm" visibleFrom="sm">
+            {t.groups(groups)}
+          </Text>
+        )}
+        {formatCount(lag)}
+      </>
+    ),
+  },
 ];
 
-const Messages = lazy(() => import('../messages/messages.tsx'));
-
 export default function Topics() {
-  const [, topic = ''] = usePathSegments();
-  if (topic === '') return <TopicList />;
-  return (
-    <Page title={topic} parent={{ title: t.title, href: '/topics' }}>
-      <Suspense>
-        <Messages key={topic} topic={topic} />
-      </Suspense>
-    </Page>
-  );
-}
-
-function TopicList() {
+  const [, name = '', tab = ''] = usePathSegments();
   const [{ internal }, update] = useUrlState({ internal: 'false', page: '1' });
+  if (name !== '') return <TopicPage key={name} name={name} tab={tab} listTitle={t.title} />;
   return (
     <Page
       title={t.title}
@@ -90,7 +122,7 @@ function TopicList() {
         url="/topics"
         parameters={{ internal }}
         columns={COLUMNS}
-        rowKey={({ name }) => name}
+        rowKey={(topic) => topic.name}
         filters={
           <Switch
             label={t.showInternal}
@@ -98,44 +130,8 @@ function TopicList() {
             onChange={(event) => update({ internal: String(event.currentTarget.checked), page: '1' })}
           />
         }
-        empty={<EmptyState icon={Layers} title={t.empty} />}
+        empty={<EmptyState icon={Layers} title={t.empty} description={t.emptyDetail} />}
       />
     </Page>
-  );
-}
-
-function CreateTopic({ close }: { readonly close: () => void }) {
-  const [topic, setTopic] = useState<NewTopic>({ name: '' });
-  return (
-    <ActionDialog
-      title={t.create}
-      submit={t.create}
-      cli={moldauCommand(
-        'topics',
-        'create',
-        topic.name,
-        topic.partitions !== undefined && ['--partitions', topic.partitions],
-      )}
-      run={() => request('POST', '/topics', topic)}
-      done={t.created(topic.name)}
-      isValid={topic.name !== ''}
-      close={close}
-    >
-      <TextInput
-        label={t.name}
-        value={topic.name}
-        onChange={(event) => setTopic({ ...topic, name: event.currentTarget.value })}
-        data-autofocus
-      />
-      <NumberInput
-        label={t.partitions}
-        min={1}
-        allowDecimal={false}
-        value={topic.partitions ?? ''}
-        onChange={(value) =>
-          setTopic({ ...topic, partitions: typeof value === 'number' ? value : undefined })
-        }
-      />
-    </ActionDialog>
   );
 }

@@ -1,0 +1,85 @@
+// The columns that describe a group and its lag, for every table of groups.
+import { Badge, Text } from '@mantine/core';
+import type { GroupActivity } from '../../src/activity/activity-contract.ts';
+import { formatCount, formatDuration, formatRate } from '../i18n/format.ts';
+import { defineMessages } from '../i18n/locale.ts';
+import type { Column } from './data-table.tsx';
+import { GroupLink } from './links.tsx';
+
+const t = defineMessages({
+  en: {
+    group: 'Group',
+    type: 'Type',
+    state: 'State',
+    members: 'Members',
+    rate: 'Rate',
+    lag: 'Lag',
+    lagTime: 'Behind by',
+  },
+  ko: {
+    group: '그룹',
+    type: '유형',
+    state: '상태',
+    members: '멤버',
+    rate: '처리 속도',
+    lag: '랙',
+    lagTime: '지연',
+  },
+});
+
+/** Consumers commit every few seconds, so a group that keeps up still shows that much lag. */
+const NOTABLE_LAG_SECONDS = 30;
+
+const STATE_COLORS: Readonly<Record<string, string>> = { Stable: 'green', Empty: 'gray', Dead: 'gray' };
+
+/** The other states are phases of a rebalance. */
+export function GroupState({ state }: { readonly state: string }) {
+  return <Badge color={STATE_COLORS[state] ?? 'yellow'}>{state}</Badge>;
+}
+
+export function LagTime({ seconds }: { readonly seconds: number | null }) {
+  const isNotable = seconds !== null && seconds >= NOTABLE_LAG_SECONDS;
+  return (
+    <Text
+      span
+      inherit
+      c={isNotable ? 'var(--mantine-color-yellow-text)' : undefined}
+      fw={isNotable ? 600 : undefined}
+    >
+      {formatDuration(seconds && seconds * 1000)}
+    </Text>
+  );
+}
+
+/** @param sortKeys the keys by which the endpoint can sort */
+export function groupColumns(sortKeys: readonly string[]): Column<Omit<GroupActivity, 'topics'>>[] {
+  const columns: Column<Omit<GroupActivity, 'topics'>>[] = [
+    { title: t.group, sort: 'name', cell: ({ name }) => <GroupLink name={name} /> },
+    { title: t.type, secondary: true, cell: ({ type }) => type },
+    { title: t.state, sort: 'state', secondary: true, cell: ({ state }) => <GroupState state={state} /> },
+    {
+      title: t.members,
+      sort: 'members',
+      numeric: true,
+      secondary: true,
+      cell: ({ members }) => formatCount(members),
+    },
+    {
+      title: t.rate,
+      sort: 'recordsPerSecond',
+      numeric: true,
+      secondary: true,
+      cell: (group) => formatRate(group.recordsPerSecond),
+    },
+    { title: t.lag, sort: 'lag', numeric: true, cell: ({ lag }) => formatCount(lag) },
+    {
+      title: t.lagTime,
+      sort: 'lagSeconds',
+      numeric: true,
+      cell: ({ lagSeconds }) => <LagTime seconds={lagSeconds} />,
+    },
+  ];
+  return columns.map((column) =>
+    sortKeys.includes(column.sort ?? '') ? column : { ...column, sort: undefined },
+  );
+}

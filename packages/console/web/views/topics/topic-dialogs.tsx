@@ -1,0 +1,249 @@
+// The dialogs that create a topic, add partitions, delete records and delete a topic.
+import { NativeSelect, NumberInput, SimpleGrid, TextInput } from '@mantine/core';
+import { useState } from 'react';
+import { useLocation } from 'wouter';
+import type { TopicSummary } from '../../../src/api/topics/topic-contract.ts';
+import { ActionDialog } from '../../components/action.tsx';
+import { moldauCommand } from '../../components/code-block.tsx';
+import { path, request } from '../../data/api.ts';
+import { formatCount, formatDuration } from '../../i18n/format.ts';
+import { defineMessages } from '../../i18n/locale.ts';
+
+const t = defineMessages({
+  en: {
+    create: 'Create topic',
+    name: 'Name',
+    invalidName: 'Use only letters, digits, ".", "_" and "-".',
+    partitions: 'Partitions',
+    partitionsDetail: 'At most this many members of a group can read.',
+    replicas: 'Replication factor',
+    replicasDetail: 'The number of brokers for each partition.',
+    brokerDefault: "The broker's default",
+    retention: 'Keep records',
+    forever: 'Forever',
+    compact: 'The latest record of each key (compacted)',
+    created: (name: string) => `Created topic ${name}`,
+    add: 'Add partitions',
+    addWarning:
+      'Partitions cannot be removed again. Most keys will be sent to another partition, so new records of a key can be read before its older ones.',
+    total: 'New number of partitions',
+    current: (count: string) => `The topic has ${count}.`,
+    added: 'Added the partitions',
+    deleteRecords: 'Delete records',
+    deleteRecordsWarning:
+      'Deleted records cannot be restored, and groups that have not read them will skip them.',
+    scope: 'Records to delete',
+    all: 'All records of the topic',
+    oldest: 'The oldest records of one partition',
+    partition: 'Partition',
+    before: 'First offset to keep',
+    deletedRecords: 'Deleted the records',
+    delete: 'Delete topic',
+    deleteWarning: (records: string, groups: string) =>
+      `The topic and its ${records} records cannot be restored. Groups that read it: ${groups}.`,
+    deleted: (name: string) => `Deleted topic ${name}`,
+  },
+  ko: {
+    create: '토픽 생성',
+    name: '이름',
+    invalidName: '영문자, 숫자, ".", "_", "-"만 사용하세요.',
+    partitions: '파티션',
+    partitionsDetail: '한 그룹에서 동시에 읽는 멤버의 최대 수입니다.',
+    replicas: '복제 계수',
+    replicasDetail: '각 파티션을 맡는 브로커의 수입니다.',
+    brokerDefault: '브로커 기본값',
+    retention: '레코드 보존',
+    forever: '영구 보존',
+    compact: '키마다 최신 레코드 (컴팩션)',
+    created: (name) => `${name} 토픽을 생성했습니다`,
+    add: '파티션 추가',
+    addWarning:
+      '추가한 파티션은 다시 제거할 수 없습니다. 대부분의 키가 다른 파티션으로 가게 되므로, 같은 키의 새 레코드가 이전 레코드보다 먼저 읽힐 수 있습니다.',
+    total: '새 파티션 수',
+    current: (count) => `현재 ${count}개입니다.`,
+    added: '파티션을 추가했습니다',
+    deleteRecords: '레코드 삭제',
+    deleteRecordsWarning: '삭제한 레코드는 복구할 수 없으며, 아직 읽지 않은 그룹은 이를 건너뜁니다.',
+    scope: '삭제할 레코드',
+    all: '토픽의 모든 레코드',
+    oldest: '한 파티션의 오래된 레코드',
+    partition: '파티션',
+    before: '보존할 첫 오프셋',
+    deletedRecords: '레코드를 삭제했습니다',
+    delete: '토픽 삭제',
+    deleteWarning: (records, groups) =>
+      `토픽과 레코드 ${records}개는 복구할 수 없습니다. 이 토픽을 읽는 그룹은 ${groups}개입니다.`,
+    deleted: (name) => `${name} 토픽을 삭제했습니다`,
+  },
+});
+
+const HOUR_MS = 3_600_000;
+
+/** Each value is a config, as `name=value`. */
+const RETENTIONS = [
+  { value: '', label: t.brokerDefault },
+  ...[1, 24, 7 * 24, 30 * 24].map((hours) => ({
+    value: `retention.ms=${hours * HOUR_MS}`,
+    label: formatDuration(hours * HOUR_MS),
+  })),
+  { value: 'retention.ms=-1', label: t.forever },
+  { value: 'cleanup.policy=compact', label: t.compact },
+];
+
+/** Returns the state of an integer field, and the properties that bind a NumberInput to it. */
+function useInteger(initial?: number) {
+  const [value, onChange] = useState<number | string>(initial ?? '');
+  return [
+    value === '' ? undefined : Number(value),
+    { value, onChange, allowDecimal: false, allowNegative: false },
+  ] as const;
+}
+
+interface DialogProps {
+  readonly topic: TopicSummary;
+  readonly close: () => void;
+}
+
+export function CreateTopic({ close }: Pick<DialogProps, 'close'>) {
+  const [name, setName] = useState('');
+  const [partitions, partitionsField] = useInteger();
+  const [replicationFactor, replicasField] = useInteger();
+  const [retention, setRetention] = useState('');
+  const configs = retention === '' ? {} : (Object.fromEntries([retention.split('=')]) as object);
+  const isValidName = /^[\w.-]+$/.test(name);
+  return (
+    <ActionDialog
+      title={t.create}
+      submit={t.create}
+      cli={moldauCommand(
+        'topics',
+        'create',
+        name || 'NAME',
+        partitions !== undefined && ['--partitions', partitions],
+        replicationFactor !== undefined && ['--replication-factor', replicationFactor],
+        retention !== '' && ['--config', retention],
+      )}
+      run={() => request('POST', '/topics', { name, partitions, replicationFactor, configs })}
+      done={t.created(name)}
+      isValid={isValidName}
+      close={close}
+    >
+      <TextInput
+        label={t.name}
+        value={name}
+        error={name !== '' && !isValidName && t.invalidName}
+        onChange={(event) => setName(event.currentTarget.value)}
+        data-autofocus
+      />
+      <SimpleGrid cols={{ base: 1, sm: 2 }}>
+        <NumberInput
+          label={t.partitions}
+          description={t.partitionsDetail}
+          placeholder={t.brokerDefault}
+          min={1}
+          {...partitionsField}
+        />
+        <NumberInput
+          label={t.replicas}
+          description={t.replicasDetail}
+          placeholder={t.brokerDefault}
+          min={1}
+          {...replicasField}
+        />
+      </SimpleGrid>
+      <NativeSelect
+        label={t.retention}
+        data={RETENTIONS}
+        value={retention}
+        onChange={(event) => setRetention(event.currentTarget.value)}
+      />
+    </ActionDialog>
+  );
+}
+
+export function AddPartitions({ topic: { name, partitions }, close }: DialogProps) {
+  const [total = 0, totalField] = useInteger(partitions + 1);
+  return (
+    <ActionDialog
+      title={t.add}
+      submit={t.add}
+      warning={t.addWarning}
+      confirmName={name}
+      cli={moldauCommand('topics', 'add-partitions', name, '--total', total)}
+      run={() => request('POST', path`/topics/${name}/partitions`, { total })}
+      isValid={total > partitions}
+      done={t.added}
+      close={close}
+    >
+      <NumberInput
+        label={t.total}
+        description={t.current(formatCount(partitions))}
+        min={partitions + 1}
+        {...totalField}
+        data-autofocus
+      />
+    </ActionDialog>
+  );
+}
+
+export function DeleteRecords({ topic: { name, partitions }, close }: DialogProps) {
+  const [scope, setScope] = useState('all');
+  const [partition, partitionField] = useInteger(0);
+  const [before, beforeField] = useInteger();
+  const isAll = scope === 'all';
+  return (
+    <ActionDialog
+      title={t.deleteRecords}
+      submit={t.deleteRecords}
+      warning={t.deleteRecordsWarning}
+      confirmName={name}
+      cli={moldauCommand(
+        'topics',
+        isAll
+          ? ['empty', name]
+          : ['delete-records', name, '--partition', partition ?? 'N', '--before', before ?? 'OFFSET'],
+      )}
+      run={() =>
+        request('POST', path`/topics/${name}/delete-records`, isAll ? { all: true } : { partition, before })
+      }
+      isValid={isAll || (partition !== undefined && before !== undefined)}
+      done={t.deletedRecords}
+      close={close}
+    >
+      <NativeSelect
+        label={t.scope}
+        data={[
+          { value: 'all', label: t.all },
+          { value: 'oldest', label: t.oldest },
+        ]}
+        value={scope}
+        onChange={(event) => setScope(event.currentTarget.value)}
+        data-autofocus
+      />
+      {!isAll && (
+        <SimpleGrid cols={2}>
+          {/* Clamping would silently select another partition. */}
+          <NumberInput label={t.partition} max={partitions - 1} clampBehavior="none" {...partitionField} />
+          <NumberInput label={t.before} hideControls {...beforeField} />
+        </SimpleGrid>
+      )}
+    </ActionDialog>
+  );
+}
+
+export function DeleteTopic({ topic: { name, records, groups }, close }: DialogProps) {
+  const [, navigate] = useLocation();
+  return (
+    <ActionDialog
+      title={t.delete}
+      submit={t.delete}
+      warning={t.deleteWarning(formatCount(records), formatCount(groups))}
+      confirmName={name}
+      cli={moldauCommand('topics', 'delete', name)}
+      run={() => request('DELETE', path`/topics/${name}`)}
+      done={t.deleted(name)}
+      onDone={() => navigate('/topics')}
+      close={close}
+    />
+  );
+}
