@@ -10,6 +10,7 @@ import type { Command } from 'commander';
 import { EXIT } from './command/exit-code.ts';
 
 const DEFAULT_ADDRESS = '127.0.0.1:9080';
+const ADDRESS_HINT = 'Pass the URL that the broker logs as http.listening. It is not the Kafka port.';
 const TIMEOUT_MS = 5000;
 /** Only the start of a response is printed, because the URL might belong to another program. */
 const MAX_PRINTED_CHARS = 200;
@@ -33,6 +34,7 @@ export function addHealth(parent: Command): void {
         const { message, code } = error as NodeJS.ErrnoException;
         const reason = code === 'ABORT_ERR' ? `no response within ${TIMEOUT_MS} ms` : message || code;
         process.stderr.write(`moldau: the health check of ${target} failed: ${reason}\n`);
+        if (code !== undefined && code !== 'ABORT_ERR') process.stderr.write(`        ${ADDRESS_HINT}\n`);
         process.exitCode = EXIT.failed;
       }
     });
@@ -41,6 +43,8 @@ export function addHealth(parent: Command): void {
 /** Resolves to the response body. Without a scheme in `target`, tries HTTP and then HTTPS. */
 async function probe(target: string, path: string): Promise<string> {
   if (target === 'off') throw new Error('the HTTP listener is disabled');
+  // As the host of a URL, a number would be an IPv4 address.
+  if (/^:?\d+$/.test(target)) throw new Error(`expected a URL or host:port, such as ${DEFAULT_ADDRESS}`);
   const hasScheme = /^https?:\/\//.test(target);
   const url = new URL(path, hasScheme ? target : `http://${target}`);
   if (url.hostname === '0.0.0.0') url.hostname = '127.0.0.1';

@@ -221,7 +221,13 @@ async function serve(commandLine: ServeOptions): Promise<void> {
   // process.exit().
   const clock = new NodeClock({ keepAlive: true });
   const logger = createLogger(commandLine.logLevel, process.stderr.isTTY, clock);
-  const readsEnvironment = commandLine.configFromEnv ?? process.env['MOLDAU_CONFIG_FROM_ENV'] === 'true';
+  const fromEnv = process.env['MOLDAU_CONFIG_FROM_ENV'] || 'false';
+  if (fromEnv !== 'true' && fromEnv !== 'false') {
+    process.stderr.write(`moldau: MOLDAU_CONFIG_FROM_ENV must be true or false, but it is "${fromEnv}".\n`);
+    process.exitCode = 2;
+    return;
+  }
+  const readsEnvironment = commandLine.configFromEnv ?? fromEnv === 'true';
   const containerMode = readsEnvironment
     ? (await import('./container/container-mode.ts')).createContainerMode(commandLine, logger)
     : undefined;

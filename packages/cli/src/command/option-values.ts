@@ -76,6 +76,16 @@ export function parseAddress(text: string): Address {
   return address;
 }
 
+/**
+ * Collects the names of an HTTP listener, like collectList. A URL or a wildcard would never match a request.
+ * @throws InvalidArgumentError
+ */
+export function collectHostNames(value: string, previous?: readonly string[]): string[] {
+  if (/[/*]/.test(value))
+    throw new InvalidArgumentError('Expected a host name such as kafka.example, not a URL or a wildcard.');
+  return collectList(value, previous);
+}
+
 const UNIT_MS: Readonly<Record<string, number>> = {
   ms: 1,
   s: 1000,

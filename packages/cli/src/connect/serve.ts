@@ -8,7 +8,13 @@ import { waitForAbort } from '../command/abort.ts';
 import { clientCommand, commandAction } from '../command/client-command.ts';
 import { usageFailure } from '../command/command-failure.ts';
 import { hiddenAlias } from '../command/option-alias.ts';
-import { collect, collectPairs, integerInRange, parseAddress } from '../command/option-values.ts';
+import {
+  collect,
+  collectHostNames,
+  collectPairs,
+  integerInRange,
+  parseAddress,
+} from '../command/option-values.ts';
 import { VERSION } from '../version.ts';
 
 interface ServeOptions {
@@ -48,7 +54,11 @@ export function addConnectServe(parent: Command): void {
       'require basic authentication with the user:password in this file',
     )
     .option('--allow-anonymous', 'permit a non-loopback listener without authentication')
-    .option('--allow-host <name>', 'another name to accept in the Host header; may be repeated', collect)
+    .option(
+      '--allow-host <name>',
+      'another name to accept in the Host header; may be repeated',
+      collectHostNames,
+    )
     .option(
       '--allow-path <path>',
       'a directory or file that connectors may read and write; may be repeated',

@@ -16,7 +16,7 @@ import {
 } from '../command/client-command.ts';
 import { toConnectOptions } from '../command/client-options.ts';
 import { usageFailure } from '../command/command-failure.ts';
-import { collectList, parseAddress } from '../command/option-values.ts';
+import { collectHostNames, parseAddress } from '../command/option-values.ts';
 import { VERSION } from '../version.ts';
 
 const DEFAULT_ADDRESS: Address = { host: '127.0.0.1', port: 9080 };
@@ -40,7 +40,7 @@ export function addConsole(parent: Command): void {
       'listen address (default: 127.0.0.1:9080, or a free port if that port is in use)',
       parseAddress,
     )
-    .option('--http-allow-host <name>', 'a host name that browsers use; may be repeated', collectList)
+    .option('--http-allow-host <name>', 'a host name that browsers use; may be repeated', collectHostNames)
     .option('--http-tls-cert <file>', 'serve HTTPS with this certificate chain (PEM)')
     .option('--http-tls-key <file>', 'private key for --http-tls-cert (PEM)')
     .option('--read-only', 'reject every change')

@@ -29,10 +29,10 @@ async function waitForOutput(broker: ServeProcess, pattern: RegExp): Promise<Reg
   });
 }
 
-/** Runs `moldau health`. Resolves to its exit code and output. */
-function runHealth(args: readonly string[], env: Record<string, string> = {}): Promise<string> {
+/** Runs `moldau`. Resolves to its exit code and output. */
+function run(args: readonly string[], env: Record<string, string> = {}): Promise<string> {
   return new Promise((resolve) => {
-    execFile(process.execPath, [MAIN, 'health', ...args], { env }, (error, stdout, stderr) =>
+    execFile(process.execPath, [MAIN, ...args], { env, timeout: 60_000 }, (error, stdout, stderr) =>
       resolve(`${error?.code ?? 0} ${stdout}${stderr}`.trim()),
     );
   });
@@ -50,10 +50,28 @@ test('is alive but not ready while it waits for PostgreSQL, and rejects a port i
   const taken = `127.0.0.1:${(postgres.address() as AddressInfo).port}`;
   const flags = ['--cluster', `postgres://me@${taken}/data`, '--bucket', 's3://records', ...FREE_PORTS];
   const url = await findUrl(new ServeProcess(t, createTempDirectory(t), ...flags));
-  assert.equal(await runHealth([url]), '0 ok');
-  assert.match(await runHealth(['--ready', url]), /^1 .*recovering \(HTTP 503\)$/);
+  assert.equal(await run(['health', url]), '0 ok');
+  assert.match(await run(['health', '--ready', url]), /^1 .*recovering \(HTTP 503\)$/);
   const second = new ServeProcess(t, createTempDirectory(t), '--http', taken);
   await waitForOutput(second, /EADDRINUSE.*--http/);
+});
+
+test('exits with status 2 and names the mistake in a flag or variable', async (t) => {
+  const serve = ['serve', '--data', createTempDirectory(t), ...FREE_PORTS];
+  const cert = [...serve, '--http-tls-cert', 'tls.crt'];
+  assert.match(await run([...serve, '--http', '9080']), /^2 .*127\.0\.0\.1:9080.*"off"/);
+  assert.match(await run([...serve, '--http-allow-host', 'https://kafka.example']), /^2 .*not a URL/);
+  assert.match(await run(cert), /^2 .*must be used together/);
+  assert.match(
+    await run([...cert, '--http-tls-key', 'tls.key'], { MOLDAU_HTTP_TLS: 'off' }),
+    /^2 .*cannot be/,
+  );
+  assert.match(await run(serve, { MOLDAU_CONFIG_FROM_ENV: '1' }), /^2 .*must be true or false/);
+});
+
+test('says which address moldau health needs', async () => {
+  assert.match(await run(['health', '9080']), /^1 .*expected a URL or host:port/);
+  assert.match(await run(['health', '127.0.0.1:1']), /^1 .*ECONNREFUSED.*\n.*http\.listening/);
 });
 
 test('requires TLS, a password and DESCRIBE on the cluster under --secure', async (t) => {
@@ -64,7 +82,7 @@ test('requires TLS, a password and DESCRIBE on the cluster under --secure', asyn
   const [ca = '', password = ''] = ['ca.pem', 'admin.password'].map((file) =>
     readFileSync(join(data, 'security', file), 'utf8').trim(),
   );
-  assert.equal(await runHealth(['--ready'], { MOLDAU_HTTP: `0.0.0.0:${new URL(url).port}` }), '0 ok');
+  assert.equal(await run(['health', '--ready'], { MOLDAU_HTTP: `0.0.0.0:${new URL(url).port}` }), '0 ok');
   const statuses = (auth: string): Promise<unknown[]> =>
     Promise.all(['/health', '/metrics'].map(async (path) => (await getSecure(`${url}${path}`, ca, auth))[0]));
   assert.deepEqual(await statuses(''), [401, 401]);

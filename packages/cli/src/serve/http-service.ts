@@ -12,8 +12,8 @@ import type { Logger } from '@moldau/broker/logger';
 import { type Authenticator, HttpError, HttpListener, type MountOptions } from '@moldau/http';
 import type { Address, Clock } from '@moldau/runtime';
 import { readUrl } from '@moldau/runtime/node/files';
-import { type Command, Option } from 'commander';
-import { collectList, parseAddress } from '../command/option-values.ts';
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import { collectHostNames, tryParseAddress } from '../command/option-values.ts';
 import { loadMetricsApp } from './metrics-service.ts';
 import { mountConsole } from './console-service.ts';
 import { addHttpTlsOptions, type HttpTlsOptions, openHttpCertificates } from './http-tls.ts';
@@ -34,12 +34,12 @@ export function addHttpOptions(command: Command): void {
           'port is in use)',
       )
         .env('MOLDAU_HTTP')
-        .argParser((text) => (text === 'off' ? text : parseAddress(text))),
+        .argParser(parseHttpAddress),
     )
     .addOption(
       new Option('--http-allow-host <name>', 'a host name that HTTP clients use; may be repeated')
         .env('MOLDAU_HTTP_ALLOW_HOST')
-        .argParser(collectList),
+        .argParser(collectHostNames),
     );
   addHttpTlsOptions(command);
 }
@@ -106,6 +106,13 @@ export async function startHttpService(
       await listener.close();
     },
   };
+}
+
+function parseHttpAddress(text: string): Address | 'off' {
+  const address = text === 'off' ? text : tryParseAddress(text);
+  if (address === undefined)
+    throw new InvalidArgumentError('Expected host:port, such as 127.0.0.1:9080 or 0.0.0.0:9080, or "off".');
+  return address;
 }
 
 /** @param security returns undefined until recovery has loaded the users */

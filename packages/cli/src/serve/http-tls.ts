@@ -31,14 +31,22 @@ export function addHttpTlsOptions(command: Command): void {
     )
     .addOption(
       new Option('--http-tls-key <file>', 'private key for --http-tls-cert (PEM)').env('MOLDAU_HTTP_TLS_KEY'),
-    );
+    )
+    // A usage error exits with status 2, after which a service manager does not restart the broker.
+    .hook('preAction', () => {
+      const { httpTls, httpTlsCert, httpTlsKey } = command.opts<HttpTlsOptions>();
+      if ((httpTlsCert === undefined) !== (httpTlsKey === undefined))
+        command.error('--http-tls-cert and --http-tls-key must be used together.');
+      if (httpTlsCert !== undefined && httpTls === 'off')
+        command.error('--http-tls-cert cannot be used with --http-tls off.');
+    });
 }
 
 /**
  * Returns undefined if the listener does not use TLS.
  *
  * @param brokerConfig returns the current config, so that a dynamic change of the keystore is followed too
- * @throws Error if the flags conflict, or if the certificate cannot be loaded
+ * @throws Error if the certificate cannot be loaded
  */
 export async function openHttpCertificates(
   options: HttpTlsOptions,
@@ -57,11 +65,8 @@ export async function openHttpCertificates(
 }
 
 /** Expresses the certificate flags as the config of a TLS listener, which provides the other TLS defaults. */
-function toFlagConfig({ httpTls, httpTlsCert, httpTlsKey }: HttpTlsOptions): BrokerConfig | undefined {
-  if (httpTlsCert === undefined && httpTlsKey === undefined) return undefined;
-  if (httpTlsCert === undefined || httpTlsKey === undefined)
-    throw new Error('--http-tls-cert and --http-tls-key must be used together.');
-  if (httpTls === 'off') throw new Error('--http-tls-cert cannot be used with --http-tls off.');
+function toFlagConfig({ httpTlsCert, httpTlsKey }: HttpTlsOptions): BrokerConfig | undefined {
+  if (httpTlsCert === undefined || httpTlsKey === undefined) return undefined;
   const entries = [
     'listeners=SSL://:0',
     `ssl.keystore.location=${resolve(httpTlsCert)}`,
