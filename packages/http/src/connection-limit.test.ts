@@ -39,3 +39,30 @@ void test('closes the oldest idle or slow connection for a new one, but not one 
   }
   await Promise.all([open(), closed(busy.socket)]);
 });
+
+void test('closes a connection that pipelines requests and does not read the responses', async (t) => {
+  const accepted: Socket[] = [];
+  const pipelined = Promise.withResolvers<void>();
+  const server = createServer(({ url }, response) => {
+    // The first response exceeds the socket buffers, so the second one stays queued.
+    response.end(url === '/first' ? Buffer.alloc(32 * 1024 * 1024) : '');
+    if (url === '/second') pipelined.resolve();
+  }).listen(0, '127.0.0.1');
+  limitConnections(server, 1);
+  server.on('connection', (socket) => accepted.push(socket));
+  await once(server, 'listening');
+  const open = (): Socket => {
+    const socket = createConnection((server.address() as AddressInfo).port, '127.0.0.1');
+    t.after(() => socket.destroy());
+    return socket.on('error', () => {});
+  };
+  t.after(() => server.close().closeAllConnections());
+  open().write(['/first', '/second'].map((path) => `GET ${path} HTTP/1.1\r\nhost: a\r\n\r\n`).join(''));
+  await pipelined.promise;
+  open();
+  await once(server, 'connection');
+  assert.deepEqual(
+    accepted.map(({ destroyed }) => destroyed),
+    [true, false],
+  );
+});

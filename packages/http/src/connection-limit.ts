@@ -16,8 +16,8 @@ import type { Socket } from 'node:net';
 
 interface Connection {
   readonly socket: Socket;
-  /** The request that has no complete response yet. */
-  request?: IncomingMessage | undefined;
+  /** The response to the latest request. */
+  response?: ServerResponse | undefined;
 }
 
 /** @param isWaiting returns true for a fully received request whose connection may be closed anyway */
@@ -39,13 +39,15 @@ export function limitConnections(
     count--;
   };
 
+  // No event reports that a response has ended if the client does not read the responses before it.
+  const isBusy = (response: ServerResponse | undefined): boolean =>
+    response !== undefined && response.req.complete && !response.writableEnded && !isWaiting(response.req);
+
   const evict = (): void => {
     let victim: { address: string; port: number; socket: Socket; connectionCount: number } | undefined;
     for (const [address, connections] of byAddress) {
       if (victim !== undefined && connections.size <= victim.connectionCount) continue;
-      const waiting = connections
-        .entries()
-        .find(([, { request }]) => request?.complete !== true || isWaiting(request));
+      const waiting = connections.entries().find(([, { response }]) => !isBusy(response));
       if (waiting !== undefined)
         victim = { address, port: waiting[0], socket: waiting[1].socket, connectionCount: connections.size };
     }
@@ -71,11 +73,9 @@ export function limitConnections(
     const { remoteAddress = '', remotePort = 0 } = request.socket;
     const connection = byAddress.get(remoteAddress)?.get(remotePort);
     if (connection === undefined) return;
-    connection.request = request;
-    // Listen for 'prefinish', which `response.end()` emits. 'finish' is never emitted if the client does not
-    // read the response.
-    response.once('prefinish', () => {
-      if (connection.request === request) connection.request = undefined;
+    connection.response = response;
+    response.once('finish', () => {
+      if (connection.response === response) connection.response = undefined;
     });
   });
 }

@@ -15,6 +15,7 @@ import type { AddressInfo, Socket } from 'node:net';
 import type { SecureContext } from 'node:tls';
 import type { HttpBindings } from '@hono/node-server';
 import type { Address, Clock } from '@moldau/runtime';
+import { guardServerTls } from '@moldau/runtime/node';
 import type { Hono } from 'hono';
 import { AuthenticationLimiter } from './authentication-limiter.ts';
 import { type Credentials, parseAuthorization } from './authorization.ts';
@@ -85,6 +86,13 @@ export interface Authenticator {
    * @throws HttpError if the credentials cannot be verified now
    */
   authenticate(credentials: Credentials, clientAddress: string): Promise<string | undefined>;
+  /**
+   * Maps a trusted client certificate (DER) to a user. If this is set, the listener requests a certificate
+   * in each TLS handshake.
+   *
+   * @throws HttpError to reject the certificate
+   */
+  readonly toUser?: (certificate: Uint8Array) => string;
 }
 
 export interface ListenerOptions {
@@ -122,6 +130,8 @@ export class HttpListener {
   readonly #mounts: Mount[] = [];
   /** The requests whose credentials are being verified. */
   readonly #authenticating = new Set<IncomingMessage>();
+  /** The verified client certificate of each TLS connection. */
+  readonly #certificates = new WeakMap<Socket, Uint8Array>();
   readonly #limiter = new AuthenticationLimiter();
   #address: Address;
 
@@ -141,7 +151,7 @@ export class HttpListener {
         this.#handle(request, response).catch((error: unknown) => this.#sendError(request, response, error));
       },
     );
-    if (options.secureContext !== undefined) terminateTls(this.#server, options.secureContext);
+    if (options.secureContext !== undefined) this.#terminateTls(options.secureContext);
     // A client without valid credentials must not be able to hold all connections and block the probes.
     limitConnections(this.#server, MAX_CONNECTIONS, (request) => this.#authenticating.has(request));
     this.#server.on('connection', (socket) => {
@@ -223,6 +233,29 @@ export class HttpListener {
     timer.cancel();
   }
 
+  /**
+   * Wraps each accepted connection in TLS before the server parses it. An `https.Server` cannot be used,
+   * because it takes a key and a certificate, while the broker provides a reloadable SecureContext.
+   */
+  #terminateTls(secureContext: () => SecureContext): void {
+    const { TLSSocket } = process.getBuiltinModule('node:tls');
+    const server = this.#server;
+    // The probes need no certificate, so a handshake without one must succeed.
+    const options = {
+      isServer: true,
+      requestCert: this.#options.authenticator?.toUser !== undefined,
+      rejectUnauthorized: false,
+    };
+    const [parseHttp] = server.listeners('connection') as [(socket: Socket) => void];
+    server.off('connection', parseHttp).on('connection', (accepted) => {
+      const socket = new TLSSocket(accepted, { ...options, secureContext: secureContext() });
+      guardServerTls(socket, { destroy: () => void socket.destroy() }, (certificate) => {
+        if (certificate !== undefined) this.#certificates.set(socket, certificate);
+      });
+      parseHttp.call(server, socket);
+    });
+  }
+
   async #handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
     // Parse the path as the app will, so that `..` cannot select one mount's rules for another path.
     const target = request.url ?? '/';
@@ -279,12 +312,14 @@ export class HttpListener {
   async #authenticate(request: IncomingMessage, clientAddress: string): Promise<string | undefined> {
     const { authenticator } = this.#options;
     if (authenticator === undefined) return undefined;
+    const certificate = this.#certificates.get(request.socket);
     const credentials = parseAuthorization(request.headers.authorization);
     const user =
-      credentials &&
-      (await this.#limitAuthentications(request, clientAddress, () =>
-        authenticator.authenticate(credentials, clientAddress),
-      ));
+      (certificate && authenticator.toUser?.(certificate)) ??
+      (credentials &&
+        (await this.#limitAuthentications(request, clientAddress, () =>
+          authenticator.authenticate(credentials, clientAddress),
+        )));
     if (user === undefined) throw new HttpError(401, 'User cannot access the resource.');
     return user;
   }
@@ -330,18 +365,6 @@ export class HttpListener {
     response.setHeader('content-type', 'application/json');
     response.end(JSON.stringify({ error_code: status, message }));
   }
-}
-
-/**
- * Wraps each accepted connection in TLS before the server parses it. An `https.Server` cannot be used,
- * because it takes a key and a certificate, while the broker provides a reloadable SecureContext.
- */
-function terminateTls(server: Server, secureContext: () => SecureContext): void {
-  const { TLSSocket } = process.getBuiltinModule('node:tls');
-  const [parseHttp] = server.listeners('connection') as [(socket: Socket) => void];
-  server.off('connection', parseHttp).on('connection', (socket) => {
-    parseHttp.call(server, new TLSSocket(socket, { isServer: true, secureContext: secureContext() }));
-  });
 }
 
 function loadApp(mount: Mount): Promise<HttpApp | NodeHandler> {

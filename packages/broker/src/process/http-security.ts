@@ -6,11 +6,9 @@ import type { ReadUrl } from '../security/sasl/jwt-validator.ts';
 import type { Broker } from './broker.ts';
 
 export { ListenerCertificates } from '../security/tls/listener-certificates.ts';
+export { createCertificateMapper } from '../security/tls/principal-mapping.ts';
 
-export interface HttpSecurity extends Pick<HttpAuthenticator, 'authenticate'> {
-  /** Returns true if the user has the DESCRIBE permission on the cluster. A denial is audited. */
-  canDescribeCluster(user: string, address: string): boolean;
-}
+export type HttpSecurity = Pick<HttpAuthenticator, 'authenticate'>;
 
 /** Uses the first listener that requires SASL. Returns undefined if there is none. */
 export function createHttpSecurity({ context }: Broker, readUrl: ReadUrl): HttpSecurity | undefined {
@@ -30,12 +28,14 @@ export function createHttpSecurity({ context }: Broker, readUrl: ReadUrl): HttpS
       if (user === undefined) failures += 1;
       return user;
     },
-    canDescribeCluster(principal, clientHost) {
-      const client = { principal, clientHost };
-      if (context.access.isAllowed(client, AclOperation.DESCRIBE, ResourceType.CLUSTER, CLUSTER_NAME))
-        return true;
-      context.audit.denied(client, 'describe', `cluster ${CLUSTER_NAME}`);
-      return false;
-    },
   };
+}
+
+/** Returns true if the user has the DESCRIBE permission on the cluster. A denial is audited. */
+export function canDescribeCluster({ context }: Broker, principal: string, clientHost: string): boolean {
+  const client = { principal, clientHost };
+  if (context.access.isAllowed(client, AclOperation.DESCRIBE, ResourceType.CLUSTER, CLUSTER_NAME))
+    return true;
+  context.audit.denied(client, 'describe', `cluster ${CLUSTER_NAME}`);
+  return false;
 }

@@ -5,10 +5,11 @@ import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import type { IncomingMessage } from 'node:http';
 import { get } from 'node:https';
-import { type AddressInfo, createServer } from 'node:net';
+import { type AddressInfo, createConnection, createServer } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
+import { connect as connectTls } from 'node:tls';
 import { fileURLToPath } from 'node:url';
 import { createCa, issueCertificate } from '@moldau/broker/certificates';
 import { connect } from '@moldau/client';
@@ -38,8 +39,15 @@ function run(args: readonly string[], env: Record<string, string> = {}): Promise
   });
 }
 
-async function getSecure(url: string, ca: string, auth = ''): Promise<[number | undefined, string]> {
-  const [response] = (await once(get(url, { ca, auth, agent: false }), 'response')) as [IncomingMessage];
+async function getSecure(
+  url: string,
+  ca: string,
+  auth = '',
+  identity = {},
+): Promise<[number | undefined, string]> {
+  const [response] = (await once(get(url, { ca, auth, agent: false, ...identity }), 'response')) as [
+    IncomingMessage,
+  ];
   return [response.statusCode, await text(response)];
 }
 
@@ -130,4 +138,44 @@ test('serves HTTPS with the certificate flags, and reports that the certificate 
     body,
     /"id":"certificate","severity":"warning","message":"The certificate of the listener HTTP/,
   );
+});
+
+test('requires a trusted client certificate if the broker authenticates only by certificate', async (t) => {
+  const data = createTempDirectory(t);
+  const validity = { nowMs: Date.now(), days: 1 };
+  const ca = createCa({ name: 'ca', ...validity });
+  const own = issueCertificate(ca, { name: 'broker', hosts: ['127.0.0.1'], ...validity });
+  writeFileSync(join(data, 'keystore.pem'), own.key + own.certificate);
+  writeFileSync(join(data, 'ca.pem'), ca.certificate);
+  const configs = [
+    'listeners=SSL://127.0.0.1:0',
+    'ssl.client.auth=required',
+    `ssl.keystore.location=${join(data, 'keystore.pem')}`,
+    `ssl.truststore.location=${join(data, 'ca.pem')}`,
+    'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+    'super.users=User:CN=prometheus',
+  ].map((config) => `--set=${config}`);
+  const broker = new ServeProcess(t, join(data, 'data'), '--http', '127.0.0.1:0', ...configs);
+  await waitForOutput(broker, /READY/);
+  const url = await findUrl(broker);
+  const status = async (path: string, name?: string, issuer = ca): Promise<number | undefined> => {
+    const issued = name === undefined ? undefined : issueCertificate(issuer, { name, ...validity });
+    const identity = { cert: issued?.certificate, key: issued?.key };
+    return (await getSecure(`${url}${path}`, ca.certificate, '', identity))[0];
+  };
+  assert.equal(await status('/healthz'), 200);
+  assert.equal(await status('/metrics'), 401);
+  assert.equal(await status('/metrics', 'mallory'), 403);
+  assert.equal(await status('/metrics', 'prometheus'), 200);
+  await assert.rejects(status('/metrics', 'prometheus', createCa({ name: 'ca', ...validity })));
+
+  await t.test('closes a connection after a record that cannot be decrypted', async () => {
+    const raw = createConnection(Number(new URL(url).port), '127.0.0.1').on('error', () => {});
+    const secure = connectTls({ socket: raw, host: '127.0.0.1', ca: ca.certificate }).on('error', () => {});
+    secure.write('GET /healthz HTTP/1.1\r\nhost: a\r\n\r\n');
+    await once(secure, 'data');
+    raw.write(Buffer.concat([Buffer.from([23, 3, 3, 0, 32]), Buffer.alloc(32)]));
+    // Without traffic, the keep-alive timeout would close the connection too, but only after a minute.
+    await waitUntil(() => raw.destroyed || raw.readableEnded || undefined, { timeoutMs: 30_000 });
+  });
 });

@@ -2,8 +2,8 @@
 //
 // Invariants:
 // - The listener is bound before recovery starts, so that the probes are answered during a long recovery.
-// - If any listener of the broker requires SASL, only the probes and apps with their own authentication are
-//   served without credentials.
+// - If any listener of the broker requires SASL or requests client certificates, only the probes and apps
+//   with their own authentication are served without credentials.
 // - Every app is imported lazily, at its first request.
 import type { RunningBrokers } from '@moldau/broker';
 import type { BrokerConfig } from '@moldau/broker/config';
@@ -16,7 +16,12 @@ import { type Command, InvalidArgumentError, Option } from 'commander';
 import { collectHostNames, tryParseAddress } from '../command/option-values.ts';
 import { loadMetricsApp } from './metrics-service.ts';
 import { mountConsole } from './console-service.ts';
-import { addHttpTlsOptions, type HttpTlsOptions, openHttpCertificates } from './http-tls.ts';
+import {
+  addHttpTlsOptions,
+  findClientAuthTls,
+  type HttpTlsOptions,
+  openHttpCertificates,
+} from './http-tls.ts';
 
 const DEFAULT_ADDRESS: Address = { host: '127.0.0.1', port: 9080 };
 
@@ -66,7 +71,14 @@ export async function startHttpService(
   let brokers: RunningBrokers | undefined;
   let security: HttpSecurity | undefined;
   const sasl = config.listeners.find((listener) => listener.sasl !== undefined)?.sasl;
-  const securityModule = sasl && (await import('@moldau/broker/http-security'));
+  const clientAuth = findClientAuthTls(config);
+  const securityModule = (sasl ?? clientAuth) && (await import('@moldau/broker/http-security'));
+  const authenticator =
+    clientAuth === undefined
+      ? sasl && createAuthenticator(sasl.oauth !== undefined, () => security)
+      : createCertificateAuthenticator(
+          securityModule!.createCertificateMapper(clientAuth.principalMappingRules),
+        );
   const currentConfig = (): BrokerConfig => brokers?.brokers[0]?.context.config ?? config;
   const certificates = await openHttpCertificates(options, currentConfig, { clock, logger });
   const listener = await HttpListener.listen({
@@ -75,7 +87,7 @@ export async function startHttpService(
     allowedHosts: options.httpAllowHost ?? [],
     allowHostFlag: '--http-allow-host',
     secureContext: certificates && (() => certificates.context),
-    authenticator: sasl && createAuthenticator(sasl.oauth !== undefined, () => security),
+    authenticator,
     notReadyReason: () => (brokers === undefined ? 'recovering' : brokers.health.notReadyReason),
     clock,
     onError: (err) => logger.error({ event: 'http.request_failed', err }, 'http request failed'),
@@ -91,7 +103,9 @@ export async function startHttpService(
       security = securityModule?.createHttpSecurity(running.brokers[0]!, readUrl);
       if (certificates !== undefined)
         running.health.watchCertificate('HTTP', () => certificates.validUntilMs);
-      const monitoring = monitoringOptions(security);
+      const monitoring = monitoringOptions(
+        (user, address) => securityModule?.canDescribeCluster(running.brokers[0]!, user, address) === true,
+      );
       listener.mount(
         '/health',
         async () => (await import('./health-app.ts')).createHealthApp(running),
@@ -133,12 +147,27 @@ function createAuthenticator(
   };
 }
 
+/** @param toPrincipal throws if no mapping rule matches */
+function createCertificateAuthenticator(toPrincipal: (certificate: Uint8Array) => string): Authenticator {
+  return {
+    challenges: [],
+    authenticate: async () => undefined,
+    toUser(certificate) {
+      try {
+        return toPrincipal(certificate);
+      } catch (error) {
+        throw new HttpError(403, `The client certificate has no principal: ${(error as Error).message}`);
+      }
+    },
+  };
+}
+
 /** The mount options of /health and /metrics, which reveal the names of topics and groups. */
-function monitoringOptions(security: HttpSecurity | undefined): MountOptions {
+function monitoringOptions(canDescribeCluster: (user: string, address: string) => boolean): MountOptions {
   return {
     monitoring: true,
     authorize: (user, address) =>
-      security?.canDescribeCluster(user, address) === true
+      canDescribeCluster(user, address)
         ? undefined
         : `The user "${user}" needs the DESCRIBE permission on the cluster.`,
   };

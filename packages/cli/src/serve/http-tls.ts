@@ -1,5 +1,7 @@
 // Chooses and loads the certificate of the HTTP listener: the files from --http-tls-cert and --http-tls-key,
-// or else the certificate of the broker's first listener.
+// or else the certificate of the broker's first listener. If requests are authenticated by client
+// certificate, the listener that requests those certificates provides the truststore and the default
+// keystore.
 //
 // Invariant: a renewed certificate is used without a restart.
 import { resolve } from 'node:path';
@@ -54,7 +56,12 @@ export async function openHttpCertificates(
   deps: { readonly clock: Clock; readonly logger: Logger },
 ): Promise<ListenerCertificates | undefined> {
   const flagConfig = toFlagConfig(options);
-  const currentTls = () => (flagConfig ?? brokerConfig()).listeners[0]?.tls;
+  const currentTls = () => {
+    const clientAuth = findClientAuthTls(brokerConfig());
+    if (flagConfig === undefined) return clientAuth ?? brokerConfig().listeners[0]?.tls;
+    const tls = flagConfig.listeners[0]!.tls!;
+    return clientAuth === undefined ? tls : { ...tls, trusted: clientAuth.trusted };
+  };
   const initialTls = currentTls();
   if (options.httpTls === 'off' || initialTls === undefined) return undefined;
   const { ListenerCertificates } = await import('@moldau/broker/http-security');
@@ -62,6 +69,12 @@ export async function openHttpCertificates(
     ...deps,
     disk: new NodeDisk(),
   });
+}
+
+/** Returns the TLS config of the first listener that requests client certificates, unless SASL is used. */
+export function findClientAuthTls({ listeners }: BrokerConfig): BrokerConfig['listeners'][number]['tls'] {
+  if (listeners.some(({ sasl }) => sasl !== undefined)) return undefined;
+  return listeners.find(({ tls }) => tls !== undefined && tls.clientAuth !== 'none')?.tls;
 }
 
 /** Expresses the certificate flags as the config of a TLS listener, which provides the other TLS defaults. */

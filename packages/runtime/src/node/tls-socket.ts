@@ -100,18 +100,34 @@ export function upgradeToTls(accepted: net.Socket, connection: NodeConnection, o
   // alert as Kafka does. Clients recognize that alert and report it.
   socket.on('_tlsError', (error: NodeJS.ErrnoException) => {
     if (error.code === 'ERR_SSL_WRONG_VERSION_NUMBER') accepted.write(UNEXPECTED_MESSAGE_ALERT);
-    // Close the connection. After an error that follows the handshake, Node would otherwise keep reading and
-    // buffer everything that it cannot decrypt.
-    connection.destroy(error);
   });
+  guardServerTls(socket, connection, (certificate) => {
+    connection.tlsPeer = createTlsPeer(socket, certificate);
+  });
+}
+
+/**
+ * Applies the checks that a TLSSocket lacks if no tls.Server created it. The connection is destroyed after a
+ * TLS error, an untrusted client certificate or too many key updates.
+ *
+ * @param onSecure called after the handshake, with the verified client certificate (DER) if there is one
+ */
+export function guardServerTls(
+  socket: tls.TLSSocket,
+  connection: Pick<NodeConnection, 'destroy'>,
+  onSecure: (certificate: Uint8Array | undefined) => void,
+): void {
+  // After an error that follows the handshake, Node would otherwise keep reading and buffer everything that
+  // it cannot decrypt.
+  socket.on('_tlsError', (error: Error) => connection.destroy(error));
   socket.on('secure', () => {
-    const certificate = options.clientAuth === 'none' ? undefined : socket.getPeerX509Certificate();
+    const certificate = socket.getPeerX509Certificate();
     const verifyError = certificate === undefined ? null : (getTlsHandle(socket)?.verifyError() ?? null);
     if (verifyError !== null) {
       connection.destroy(new Error(`the client's certificate is not trusted: ${verifyError.message}`));
       return;
     }
-    connection.tlsPeer = createTlsPeer(socket, certificate?.raw);
+    onSecure(certificate?.raw);
     limitKeyUpdates(socket, connection);
   });
 }
@@ -122,7 +138,7 @@ export function upgradeToTls(accepted: net.Socket, connection: NodeConnection, o
  * carry no application data. Node exposes key updates only as `keylog` events, so we count those events and
  * ignore their content.
  */
-function limitKeyUpdates(socket: tls.TLSSocket, connection: NodeConnection): void {
+function limitKeyUpdates(socket: tls.TLSSocket, connection: Pick<NodeConnection, 'destroy'>): void {
   let keyUpdates = 0;
   socket.on('keylog', () => {
     keyUpdates += 1;
