@@ -5,6 +5,7 @@
 //       listen: { host: '127.0.0.1', port: 8083 },
 //     });
 
+import { constants } from 'node:crypto';
 import { hostname } from 'node:os';
 import { createSecureContext } from 'node:tls';
 import { connect, type ConnectOptions, type Kafka } from '@moldau/client';
@@ -159,15 +160,18 @@ export async function serveConnectors(options: ServeOptions): Promise<ServedConn
 function listen(options: ServeOptions, notReadyReason: () => string | undefined): Promise<HttpListener> {
   const { tls, credentials, advertised, allowedHosts = [], log } = options;
   const logger = createConnectorLogger('', log);
-  const secureContext = tls && createSecureContext(tls);
+  const clock = new NodeClock();
+  // Renegotiation would let an unauthenticated client force repeated handshakes.
+  const secureContext =
+    tls && createSecureContext({ ...tls, secureOptions: constants.SSL_OP_NO_RENEGOTIATION });
   return HttpListener.listen({
     address: options.listen ?? DEFAULT_LISTEN,
     secureContext: secureContext && (() => secureContext),
     allowedHosts: [hostname(), ...(advertised === undefined ? [] : [advertised]), ...allowedHosts],
     allowHostFlag: '--allow-host',
-    authenticator: credentials && createRestAuthenticator(credentials),
+    authenticator: credentials && createRestAuthenticator(credentials, clock),
     notReadyReason,
-    clock: new NodeClock(),
+    clock,
     onError: (error) =>
       logger.error({ event: 'connect.http_failed', reason: errorMessage(error) }, 'http request failed'),
   });

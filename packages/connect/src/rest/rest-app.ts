@@ -8,7 +8,8 @@
 
 import { createHash, timingSafeEqual } from 'node:crypto';
 import type { Authenticator, HttpApp, HttpEnv } from '@moldau/http';
-import { Mutex } from '@moldau/primitives';
+import { Mutex, sleep } from '@moldau/primitives';
+import type { Clock } from '@moldau/runtime';
 import { Hono, type HonoRequest } from 'hono';
 import { basicAuthHeader } from '../connectors/http-client.ts';
 import { errorMessage } from '../sink/retry.ts';
@@ -17,6 +18,8 @@ import { RestError } from './rest-error.ts';
 import type { RestResponse, Route } from './routes.ts';
 
 const FORWARD_TIMEOUT_MS = 90_000;
+/** The listener limits concurrent attempts, so this delay limits the rate of password guesses. */
+const FAILURE_DELAY_MS = 1000;
 
 interface RestCredentials {
   readonly user: string;
@@ -24,13 +27,16 @@ interface RestCredentials {
 }
 
 /** Creates HTTP Basic authentication with a single user. Credentials are compared in constant time. */
-export function createRestAuthenticator(expected: RestCredentials): Authenticator {
+export function createRestAuthenticator(expected: RestCredentials, clock: Clock): Authenticator {
   const digest = ({ user, password }: RestCredentials): Buffer =>
     createHash('sha256').update(`${user}:${password}`).digest();
   return {
     challenges: ['Basic realm="connect"'],
-    authenticate: async (given) =>
-      given.scheme === 'basic' && timingSafeEqual(digest(given), digest(expected)) ? given.user : undefined,
+    async authenticate(given) {
+      if (given.scheme === 'basic' && timingSafeEqual(digest(given), digest(expected))) return given.user;
+      await sleep(clock, FAILURE_DELAY_MS);
+      return undefined;
+    },
   };
 }
 
