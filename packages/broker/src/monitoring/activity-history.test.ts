@@ -33,3 +33,10 @@ test('keeps the history of a watched group when there are too many groups', () =
   assert.equal(histories.watch('group-1').samples.length, 2);
   assert.deepEqual(histories.watch('group-0').samples, []);
 });
+
+test('does not displace a history for groups that do not exist', () => {
+  const histories = new GroupHistories();
+  histories.record(new Map([['billing', newActivityGroup({ name: 'billing' })]]), 1);
+  for (let i = 0; i < MAX_GROUPS_WITH_HISTORY; i++) histories.watch(`made-up-${i}`);
+  assert.equal(histories.watch('billing').samples.length, 1);
+});

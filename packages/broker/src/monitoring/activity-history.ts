@@ -40,9 +40,12 @@ export class GroupHistories {
     string,
     { readonly topics: Set<string>; readonly samples: ActivityLagSample[] }
   >();
+  /** The groups at the last sample. */
+  #known: Pick<ReadonlySet<string>, 'has'> = new Set();
 
   /** @param groups all groups of the process, by name */
   record(groups: ReadonlyMap<string, ActivityGroup>, timeMs: number): void {
+    this.#known = groups;
     for (const name of this.#groups.keys()) if (!groups.has(name)) this.#groups.delete(name);
     for (const name of groups.keys()) {
       if (this.#groups.size >= MAX_GROUPS_WITH_HISTORY) break;
@@ -55,9 +58,11 @@ export class GroupHistories {
     }
   }
 
-  /** Returns the group's history, and starts one if there is none. */
+  /** Returns the group's history, and starts one if the group exists and has none. */
   watch(name: string): GroupHistory {
     const history = this.#groups.get(name) ?? { topics: new Set<string>(), samples: [] };
+    // Otherwise a client could displace all histories by asking for made-up names.
+    if (!this.#known.has(name)) return history;
     this.#groups.delete(name);
     this.#groups.set(name, history);
     if (this.#groups.size > MAX_GROUPS_WITH_HISTORY) this.#groups.delete(this.#groups.keys().next().value!);
@@ -66,6 +71,7 @@ export class GroupHistories {
 
   clear(): void {
     this.#groups.clear();
+    this.#known = new Set();
   }
 }
 

@@ -74,6 +74,20 @@ async function restart(cluster: SimulatedCluster): Promise<void> {
 
 describe('consumer lag', () => {
   it(
+    'shortens long group IDs to distinct labels',
+    withTopic(async (cluster, client) => {
+      await commit(cluster, 0);
+      for (const suffix of ['a', 'b']) {
+        const member = { groupId: 'x'.repeat(30_000) + suffix, memberId: '', generationId: -1 };
+        assert.equal(await commitOffset(client, member, 't', 0, 0), ErrorCode.NONE);
+      }
+      const keys = [...(await scrape(cluster.running.metrics)).keys()];
+      assert.equal(keys.filter((key) => key.startsWith('kafka_consumergroup_members x')).length, 2);
+      assert.ok(keys.every((key) => key.length < 400));
+    }),
+  );
+
+  it(
     'is 0 on an idle topic, grows while the group is stuck, and ignores old timestamps',
     withTopic(async (cluster, client) => {
       await produce(client, 't', batchAt(cluster.now() - 24 * 60 * MINUTE, 3));

@@ -9,6 +9,7 @@
 // Invariants:
 // - A process without a valid lease reports none of those series, because another one may have taken over.
 // - A scrape waits only briefly for other brokers and for the disk (see BackgroundTasks).
+import { hash } from 'node:crypto';
 import type { BrokerContext } from '../api/context.ts';
 import { getControllerId } from '../api/metadata.ts';
 import { GROUP_STATES } from '../coordinator/group/group-summaries.ts';
@@ -23,6 +24,9 @@ import { ShareBacklog, type TopicBacklog } from './share-backlog.ts';
 
 /** The time that Kafka adds to `transaction.max.timeout.ms` before it considers a transaction late. */
 const LATE_TRANSACTION_PADDING_MS = 5 * 60_000;
+
+const MAX_GROUP_LABEL_LENGTH = 255;
+const GROUP_HASH_LENGTH = 16;
 
 export class StateMetrics {
   /** The lag of the groups that this process coordinates. */
@@ -71,7 +75,7 @@ export class StateMetrics {
     if (!holdsLease) return;
     for (const backlog of this.#backlogs)
       await out.forEach(backlog.topics(), ({ groupId, topic, records }) =>
-        out.add('moldau_sharegroup_backlog_records', records, groupId, topic),
+        out.add('moldau_sharegroup_backlog_records', records, toGroupLabel(groupId), topic),
       );
   }
 
@@ -117,8 +121,9 @@ export class StateMetrics {
     const report = ({ groupId, type, state, members, topics }: GroupLag): void => {
       const byState = counts.get(type)!;
       byState.set(state, (byState.get(state) ?? 0) + 1);
-      if (type !== 'share') out.set('kafka_consumergroup_members', members, groupId);
-      for (const topic of topics) stale += reportTopicLag(out, groupId, topic);
+      const label = toGroupLabel(groupId);
+      if (type !== 'share') out.set('kafka_consumergroup_members', members, label);
+      for (const topic of topics) stale += reportTopicLag(out, label, topic);
     };
     if (holdsLease) await this.lag.forEachGroup(report);
     out.set('moldau_consumergroup_lag_stale_partitions', stale);
@@ -227,4 +232,14 @@ function reportTopicLag(out: BrokerCollection, groupId: string, { topic, partiti
     out.set('moldau_consumergroup_lag_seconds', totals.lagMs / 1000, groupId, topic);
   }
   return totals.stale;
+}
+
+/**
+ * Shortens a long group ID. A client chooses an ID of up to 32 KiB, and every series of the group repeats it,
+ * so a scrape could otherwise need gigabytes. The hash keeps the labels of different groups distinct.
+ */
+function toGroupLabel(groupId: string): string {
+  if (groupId.length <= MAX_GROUP_LABEL_LENGTH) return groupId;
+  const prefix = groupId.slice(0, MAX_GROUP_LABEL_LENGTH - GROUP_HASH_LENGTH - 1).toWellFormed();
+  return `${prefix}~${hash('sha256', groupId).slice(0, GROUP_HASH_LENGTH)}`;
 }

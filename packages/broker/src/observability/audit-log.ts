@@ -165,8 +165,9 @@ interface EntryFields {
   readonly others?: number;
 }
 
+/** The result is a copy, because V8 would otherwise keep the full name alive as its parent. */
 const truncate = (name: string): string =>
-  name.length > MAX_NAME_LENGTH ? `${name.slice(0, MAX_NAME_LENGTH)}…` : name;
+  name.length > MAX_NAME_LENGTH ? structuredClone(`${name.slice(0, MAX_NAME_LENGTH)}…`) : name;
 
 /** Returns the name of an enum code in kebab case, such as `alter-configs`. */
 export function enumName(codes: Readonly<Record<string, number>>, code: number): string {

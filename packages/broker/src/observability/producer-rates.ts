@@ -43,7 +43,8 @@ export class ProducerRates {
     if (entry === undefined) {
       if (entries.size >= MAX_PRODUCERS) return;
       entry = {
-        clientId,
+        // V8 would otherwise keep the full ID alive as the parent of the truncated string.
+        clientId: structuredClone(clientId),
         topic,
         recordsPerSecond: 0,
         bytesPerSecond: 0,
