@@ -14,6 +14,7 @@ import {
 } from '@moldau/protocol/messages/incremental-alter-configs';
 import { listGroupsRequest, listGroupsResponse } from '@moldau/protocol/messages/list-groups';
 import { metadataRequest, metadataResponse } from '@moldau/protocol/messages/metadata';
+import { updateFeaturesRequest, updateFeaturesResponse } from '@moldau/protocol/messages/update-features';
 import type { Broker } from '../process/broker.ts';
 import { AclOperation, PatternType, PermissionType, ResourceType } from '../metadata/image/acl-binding.ts';
 import { sendRequest } from '../../test-support/requests/send-request.ts';
@@ -109,6 +110,21 @@ test('audits offset commits only from outside the group', () =>
     assert.deepEqual(entries, []);
   }));
 
+test('audits a feature update unless it fails or is only validated', () =>
+  simulate({ config: CONFIG }, async (cluster) => {
+    const client = await cluster.connect();
+    const entries = captureAudit(cluster.running.brokers[0]!);
+    const update = (feature: string, validateOnly: boolean) =>
+      sendRequest(client, updateFeaturesRequest, updateFeaturesResponse, {
+        featureUpdates: [{ feature, maxVersionLevel: 1, upgradeType: 1 }],
+        validateOnly,
+      });
+    await update('unknown', false);
+    await update('group.version', true);
+    await update('group.version', false);
+    assert.deepEqual(entries, ['feature.update group.version=1']);
+  }));
+
 /** APIs that only read, recognized by their names. */
 const READ_ONLY =
   /^(ApiVersions|Metadata|FindCoordinator|OffsetForLeaderEpoch|Read.*|.*(Describe|List|Fetch).*)$/;
@@ -118,8 +134,8 @@ const UNAUDITED = [
   /^(StreamsGroupTopologyDescriptionUpdate|.*ShareGroupState|.*Telemetry.*)$/,
   // The connection audits failed authentication.
   /^Sasl/,
-  // Cluster maintenance, for which no audit action is defined.
-  /^(AlterReplicaLogDirs|ElectLeaders|UnregisterBroker|UnregisterController|UpdateFeatures)$/,
+  // Every request fails, because Moldau has no controller registrations.
+  /^UnregisterController$/,
 ];
 
 test('every API that changes state is audited or explicitly exempt', () => {

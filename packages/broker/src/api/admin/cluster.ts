@@ -53,7 +53,7 @@ import {
 } from '../../metadata/controller/update-features.ts';
 import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import { listBrokerNodes, type MetadataImage } from '../../metadata/image/image.ts';
-import { defineApi } from '../define-api.ts';
+import { defineApi, succeeded } from '../define-api.ts';
 import {
   authorizedClusterOperations,
   CLUSTER_DENIAL,
@@ -194,6 +194,15 @@ export const updateFeatures = defineApi<UpdateFeaturesRequest, UpdateFeaturesRes
   response: updateFeaturesResponse,
   onArrayTooLong: newUpdateFeaturesResponse,
   guard: requireClusterOperation(AclOperation.ALTER, () => newUpdateFeaturesResponse(CLUSTER_DENIAL)),
+  audit: ({ featureUpdates, validateOnly }, response) => [
+    {
+      action: 'feature.update',
+      resources:
+        succeeded(response) && !validateOnly
+          ? featureUpdates.map(({ feature, maxVersionLevel }) => `${feature}=${maxVersionLevel}`)
+          : [],
+    },
+  ],
   async handle(broker, { apiVersion }, { featureUpdates, validateOnly }) {
     const updates = featureUpdates.map((update) => ({
       feature: update.feature,
@@ -225,6 +234,9 @@ export const unregisterBroker = defineApi<UnregisterBrokerRequest, UnregisterBro
   request: unregisterBrokerRequest,
   response: unregisterBrokerResponse,
   guard: requireClusterOperation(AclOperation.ALTER, () => newUnregisterBrokerResponse(CLUSTER_DENIAL)),
+  audit: ({ brokerId }, response) => [
+    { action: 'broker.unregister', resources: succeeded(response) ? [String(brokerId)] : [] },
+  ],
   async handle(broker, _context, { brokerId }) {
     const { result, failure } = await propose(broker, (image) => decideUnregisterBroker(image, brokerId));
     return newUnregisterBrokerResponse(result ?? failure);

@@ -23,7 +23,7 @@ import { ErrorCode } from '@moldau/protocol';
 import { DiskError } from '@moldau/runtime';
 import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import type { BrokerContext } from '../context.ts';
-import { defineApi } from '../define-api.ts';
+import { defineApi, succeeded } from '../define-api.ts';
 import { CLUSTER_DENIAL, requireClusterOperation } from '../guard.ts';
 
 export const alterReplicaLogDirs = defineApi<AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse>({
@@ -43,6 +43,14 @@ export const alterReplicaLogDirs = defineApi<AlterReplicaLogDirsRequest, AlterRe
       ),
     }),
   ),
+  audit: (_, { results }) => [
+    {
+      action: 'topic.alter-log-dir',
+      resources: results.flatMap(({ topicName, partitions }) =>
+        partitions.filter(succeeded).map(({ partitionIndex }) => `${topicName}-${partitionIndex}`),
+      ),
+    },
+  ],
   async handle(broker, { connection }, { dirs }) {
     const work = buildAlterLogDirsResponse(broker, dirs);
     for (;;) {

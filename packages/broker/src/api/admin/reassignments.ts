@@ -129,6 +129,14 @@ export const electLeaders = defineApi<ElectLeadersRequest, ElectLeadersResponse>
       ),
     }),
   ),
+  audit: ({ electionType }, { replicaElectionResults }) => [
+    {
+      action: electionType === ElectionType.UNCLEAN ? 'topic.elect-unclean' : 'topic.elect-preferred',
+      resources: replicaElectionResults.flatMap(({ topic, partitionResult }) =>
+        partitionResult.filter(succeeded).map(({ partitionId }) => `${topic}-${partitionId}`),
+      ),
+    },
+  ],
   chunking: {
     levels: [
       { requestField: 'topicPartitions', responseField: 'replicaElectionResults', keyFields: ['topic'] },
