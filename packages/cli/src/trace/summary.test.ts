@@ -41,6 +41,24 @@ test('masks secrets', () => {
   assert.deepEqual(toJson(message), { authBytes: '***', mechanism: 'PLAIN' });
 });
 
+test('masks the values of secret configs', () => {
+  const names = [
+    'listener.name.a.ssl.keystore.password',
+    'listener.name.a.plain.sasl.jaas.config',
+    'ssl.keystore.key',
+    'delegation.token.secret.key',
+    'moldau.metrics.otlp.headers',
+  ];
+  const request = (value: string) => ({
+    configs: [
+      ...names.map((name) => ({ name, value })),
+      { name: 'custom', value, isSensitive: true },
+      { name: 'retention.ms', value: '1' },
+    ],
+  });
+  assert.deepEqual(toJson(request('pencil')), request('***'));
+});
+
 test('JSON output shows ids as text, bytes as lengths and errors by name', () => {
   assert.deepEqual(
     toJson({

@@ -5,6 +5,8 @@ import { APIS, ApiKey, ErrorCode, errorName, uuidToString } from '@moldau/protoc
 
 /** Fields that contain secrets. */
 const SECRET_FIELDS: ReadonlySet<string> = new Set(['authBytes', 'hmac', 'saltedPassword', 'salt']);
+/** The names of configs whose values can be secrets. The broker need not be Moldau, so this matches words. */
+const SECRET_CONFIG = /password|passphrase|secret|credential|jaas|user\.info|headers|\.key$|token$/i;
 /** The value of an authorized-operations field that was not requested. */
 const OPERATIONS_OMITTED = -2_147_483_648;
 const MAX_NAMES = 4;
@@ -153,8 +155,8 @@ function formatPartitionDetail(partition: Record<string, unknown>): string {
 
 /**
  * Converts a message for JSON output. UUIDs are replaced by their text form, other byte arrays by their
- * length, and non-zero error codes by their names. Fields in SECRET_FIELDS are masked, and an empty
- * `unknownTaggedFields` is omitted.
+ * length, and non-zero error codes by their names. Fields in SECRET_FIELDS and the values of secret configs
+ * are masked, and an empty `unknownTaggedFields` is omitted.
  */
 export function toJson(value: unknown, name = ''): unknown {
   if (SECRET_FIELDS.has(name)) return '***';
@@ -164,7 +166,7 @@ export function toJson(value: unknown, name = ''): unknown {
   if (Array.isArray(value)) return value.map((each) => toJson(each, name));
   if (typeof value !== 'object' || value === null) return value;
   return Object.fromEntries(
-    Object.entries(value)
+    Object.entries(maskSecretConfig(value))
       .filter(
         ([field, each]) =>
           !(
@@ -179,6 +181,11 @@ export function toJson(value: unknown, name = ''): unknown {
           : toJson(each, field),
       ]),
   );
+}
+
+function maskSecretConfig(item: { name?: unknown; value?: unknown; isSensitive?: unknown }): object {
+  if (typeof item.name !== 'string' || typeof item.value !== 'string') return item;
+  return item.isSensitive === true || SECRET_CONFIG.test(item.name) ? { ...item, value: '***' } : item;
 }
 
 /** Finds an API key by name, ignoring case, "-" and "_". */
