@@ -163,6 +163,13 @@ describe('variable names', () => {
     assert.deepEqual(configs, read({}).configs);
   });
 
+  test('applies or rejects a variable that requires client certificates', () => {
+    const { configs } = read({ KAFKA_TLS_SASL_SSL_CLIENT_AUTH: 'required' });
+    assert.equal(configs.get('listener.name.sasl_ssl.ssl.client.auth'), 'required');
+    const { errors } = read({ KAFKA_LISTENER_NAME_SASL_SSL_SSL_CLIENT_AUTH: 'required' });
+    assert.match(errors.join(), /requires client certificates/);
+  });
+
   test('lowers min.insync.replicas to the number of brokers, except in cluster mode', () => {
     const environment = { KAFKA_MIN_INSYNC_REPLICAS: '2' };
     assert.equal(read(environment).configs.get('min.insync.replicas'), '1');

@@ -56,6 +56,9 @@ const ALIASES: Readonly<Record<string, string>> = {
   KAFKA_TLS_CLIENT_AUTH: 'ssl.client.auth',
 };
 
+/** Bitnami's variable for `ssl.client.auth` of one listener. Captures the name of the listener. */
+const BITNAMI_CLIENT_AUTH = /^KAFKA_TLS_(\w+)_CLIENT_AUTH$/;
+
 /** Variables for the JVM, for Log4j and for the start scripts of Kafka's images. */
 const JVM_VARIABLE =
   /^KAFKA_(?:(?:\w+_)?OPTS|(?:JMX|LOG4J|TOOLS_LOG4J)_\w+|VERSION|HOME|DEBUG|ENABLE_KRAFT|KRAFT_MODE)$/;
@@ -73,7 +76,7 @@ export function readEnvironmentConfig(container: Container, commandLine: Command
     commandLine.file === undefined
       ? file.errors.map((error) => `Invalid ${MOUNTED_CONFIG_FILE}, ${error}.`)
       : [];
-  const warnings = applyVariables(configs, environment);
+  const warnings = applyVariables(configs, environment, errors);
   for (const override of commandLine.overrides) {
     const equals = override.indexOf('=');
     if (equals > 0) configs.set(override.slice(0, equals).trim(), override.slice(equals + 1));
@@ -99,8 +102,11 @@ function toConfigName(suffix: string): string {
   return suffix.toLowerCase().replaceAll(/_{1,3}/g, ({ length }) => '._-'[length - 1]!);
 }
 
-/** Sets the config of each variable. Returns a warning for each variable that names no config. */
-function applyVariables(configs: Map<string, string>, environment: Environment): string[] {
+/**
+ * Sets the config of each variable. Returns a warning for each variable that names no config. If ignoring
+ * such a variable would admit more clients, it is added to `errors` instead.
+ */
+function applyVariables(configs: Map<string, string>, environment: Environment, errors: string[]): string[] {
   for (const [variable, name] of Object.entries(ALIASES)) {
     const value = environment[variable];
     if (value !== undefined && value !== '') configs.set(name, value);
@@ -112,11 +118,20 @@ function applyVariables(configs: Map<string, string>, environment: Environment):
   const warnings: string[] = [];
   for (const variable of variables) {
     const value = environment[variable] ?? '';
-    const name = toConfigName(variable.replace(/^KAFKA_(?:CFG_)?/, ''));
+    const listener = BITNAMI_CLIENT_AUTH.exec(variable)?.[1]?.toLowerCase();
+    const name =
+      listener === undefined
+        ? toConfigName(variable.replace(/^KAFKA_(?:CFG_)?/, ''))
+        : `listener.name.${listener}.ssl.client.auth`;
     // The topology check reads zookeeper.connect. The config parser then reports it as unknown.
     if (findBrokerDefinition(name) !== undefined || isProviderConfig(name) || name === 'zookeeper.connect') {
       // Compose passes an undefined ${VARIABLE} as an empty value.
       if (value !== '') configs.set(name, value);
+    } else if (variable.includes('_CLIENT_AUTH') && value.toLowerCase() === 'required') {
+      errors.push(
+        `The variable ${variable} requires client certificates, but ${name} is not a broker config. Set ` +
+          'KAFKA_SSL_CLIENT_AUTH or KAFKA_LISTENER_NAME_<NAME>_SSL_CLIENT_AUTH, with __ for each _ in the name.',
+      );
     } else if (!SERVICE_LINK.test(variable) && !SERVICE_URL.test(value)) {
       warnings.push(`The variable ${variable} has no effect, because ${name} is not a broker config.`);
     }
