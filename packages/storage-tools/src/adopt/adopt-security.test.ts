@@ -138,3 +138,8 @@ describe('adopting ACLs, SCRAM users and quotas', () => {
     assert.match(notices, /ip="db\.example" are skipped/);
   });
 });
+
+it("converts an IPv6 host from Java's notation to that of a client's address", () => {
+  const { acls } = replay(acl(1, { host: '2001:db8:0:0:0:0:0:1', permissionType: DENY }));
+  assert.equal(acls.values().next().value?.host, '2001:db8::1');
+});
