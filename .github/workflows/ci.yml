@@ -31,6 +31,7 @@ jobs:
         with:
           # The upgrade tests check out older commits.
           fetch-depth: 0
+          persist-credentials: false
       - uses: actions/setup-go@v5
         with:
           go-version-file: test/interop/franz-go/go.mod
