@@ -4,7 +4,9 @@ import assert from 'node:assert/strict';
 import { rmSync, statfsSync } from 'node:fs';
 import { join } from 'node:path';
 import { buildBatch } from '@moldau/protocol/records';
+import { eventually } from '@moldau/runtime/test-support';
 import { runCommand } from '../harness/run-command.ts';
+import { DEFAULT_TIMEOUT_MS } from '../harness/wait.ts';
 import { WireClient } from '../harness/wire-client.ts';
 import { produceBatch } from '../hostile/fixture.ts';
 import type { Deployment, DeploymentName } from './deployment.ts';
@@ -89,9 +91,15 @@ export const FAULTS: readonly Fault[] = [
       const { process, data, instance } = brokers[0]!;
       // The file system is mounted only in the broker's namespace.
       const disk = join('/proc', String(process.pid), 'root', data);
-      const { bavail, bsize } = statfsSync(disk);
       const filler = join(disk, 'filler');
-      await runCommand('fallocate', ['--length', String(bavail * bsize - 4_000_000), filler]);
+      // The broker may allocate a file between the two steps.
+      await eventually(
+        () => {
+          const { bavail, bsize } = statfsSync(disk);
+          return runCommand('fallocate', ['--length', String(bavail * bsize - 4_000_000), filler]);
+        },
+        { timeoutMs: DEFAULT_TIMEOUT_MS },
+      );
       // The write-ahead log is preallocated. These records use it up, and then wait for free space.
       const records = Array.from({ length: 100 }, () => ({ value: new Uint8Array(900_000) }));
       const written = kafka
