@@ -113,10 +113,14 @@ export default function Messages({ topic }: { readonly topic: string }) {
           <RecordPanel topic={topic} selection={selection} close={closeRecord} onProduced={onProduced} />
         )}
       </div>
-      <CliEquivalent command={consumeCommand(topic, selection)} />
-      <Text size="xs" c="dimmed">
-        {t.harmless}
-      </Text>
+      <Paper p="sm">
+        <Stack gap="xs">
+          <CliEquivalent command={consumeCommand(topic, selection)} />
+          <Text size="xs" c="dimmed">
+            {t.harmless}
+          </Text>
+        </Stack>
+      </Paper>
     </Stack>
   );
 }

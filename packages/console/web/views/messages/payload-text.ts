@@ -4,6 +4,8 @@
 
 /** Deeper levels are not indented further, so that the output stays proportional to the input. */
 const MAX_INDENT = 24;
+/** A row of this many bytes fits a phone. */
+const HEX_ROW_BYTES = 8;
 
 export function isJson(text: string): boolean {
   if (!/^\s*[[{]/.test(text)) return false;
@@ -50,11 +52,11 @@ export function toBytes(bytes: string | { readonly base64: string }): Uint8Array
 /** Formats bytes like `hexdump -C`. */
 export function hexDump(bytes: Uint8Array): string {
   const lines: string[] = [];
-  for (let at = 0; at < bytes.length; at += 16) {
-    const row = [...bytes.subarray(at, at + 16)];
+  for (let at = 0; at < bytes.length; at += HEX_ROW_BYTES) {
+    const row = [...bytes.subarray(at, at + HEX_ROW_BYTES)];
     const hex = row.map((byte) => byte.toString(16).padStart(2, '0')).join(' ');
     const text = row.map((byte) => (byte >= 32 && byte < 127 ? String.fromCharCode(byte) : '.')).join('');
-    lines.push(`${at.toString(16).padStart(4, '0')}  ${hex.padEnd(47)}  ${text}`);
+    lines.push(`${at.toString(16).padStart(4, '0')}  ${hex.padEnd(3 * HEX_ROW_BYTES - 1)}  ${text}`);
   }
   return lines.join('\n');
 }

@@ -16,7 +16,7 @@ import {
   Tooltip,
 } from '@mantine/core';
 import { useClipboard } from '@mantine/hooks';
-import { Check, Copy, Download, Pencil, Undo2 } from 'lucide-react';
+import { Check, Copy, Download, MailWarning, Pencil, Undo2 } from 'lucide-react';
 import { lazy, Suspense, useEffect, useMemo, useRef, useState } from 'react';
 import { Link } from 'wouter';
 import type { Bytes, Payload, RecordDetail } from '../../../src/api/records/record-contract.ts';
@@ -172,7 +172,14 @@ function RecordContent({
         </Group>
       </Group>
       {origin && (
-        <Alert color="red" title={t.deadLetter} role="note" className="name">
+        <Alert
+          color="red"
+          variant="default"
+          icon={<MailWarning size={18} color="var(--mantine-color-red-text)" />}
+          title={t.deadLetter}
+          role="note"
+          className="name"
+        >
           <Anchor
             component={Link}
             href={`${path`/topics/${origin.topic}`}?record=${recordId(origin)}`}
@@ -226,7 +233,7 @@ function HeaderText({ bytes }: { readonly bytes: Bytes }) {
   if (bytes === null) return <Null />;
   const text = typeof bytes === 'string' ? bytes : bytes.base64;
   return (
-    <div className="record-text name" style={{ minWidth: 110 }}>
+    <div className="record-text name" style={{ minWidth: `min(${text.length}ch, 32ch, 30vw)` }}>
       {typeof bytes !== 'string' && (
         <Badge component="span" size="sm" color="gray" mr={6}>
           Base64

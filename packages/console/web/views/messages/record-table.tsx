@@ -132,10 +132,10 @@ export function RecordTable({ records, openId, onOpen }: RecordTableProps) {
           <tr>
             <th style={{ width: 68 }}>{t.partition}</th>
             <th style={{ width: 18 + 9 * offsetDigits }}>{t.offset}</th>
-            <th style={{ width: 196 }} className="secondary">
+            <th style={{ width: 200 }} className="secondary">
               {t.time}
             </th>
-            <th style={{ width: 'clamp(70px, 20cqw, 170px)' }}>{t.key}</th>
+            <th style={{ width: 'clamp(100px, 22cqw, 180px)' }}>{t.key}</th>
             <th>{t.value}</th>
             <th style={{ width: 92, textAlign: 'right' }} className="secondary">
               {t.size}

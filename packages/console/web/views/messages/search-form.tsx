@@ -207,7 +207,7 @@ export function SearchForm({ selection, update }: FormProps) {
                 .join(),
             })
           }
-          flex="1 1 110px"
+          flex="1 1 130px"
         />
         <DeferredInput
           label={t.key}
@@ -216,7 +216,7 @@ export function SearchForm({ selection, update }: FormProps) {
           apply={(text) =>
             update({ key: text, ...(text === '' && partitions === 'key' ? { partitions: '' } : {}) })
           }
-          flex="3 1 140px"
+          flex="3 1 100px"
         />
         <NativeSelect
           label={t.format}
@@ -239,7 +239,7 @@ export function SearchForm({ selection, update }: FormProps) {
           data={[...new Set([...LIMITS, selection.limit])]}
           value={selection.limit}
           onChange={(event) => update({ limit: event.currentTarget.value })}
-          flex="0 1 84px"
+          flex="0 1 76px"
         />
       </Group>
       <Group gap="sm">
@@ -267,6 +267,7 @@ export function SearchForm({ selection, update }: FormProps) {
             <Pill
               key={index}
               size="md"
+              bg="var(--mantine-primary-color-light)"
               className="record-text"
               withRemoveButton
               removeButtonProps={{ 'aria-label': t.remove(condition), 'aria-hidden': false, tabIndex: 0 }}

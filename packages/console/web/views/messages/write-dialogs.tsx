@@ -50,6 +50,7 @@ const t = defineMessages({
     headerName: (number: number) => `Name of header ${number}`,
     headerValue: (number: number) => `Value of header ${number}`,
     removeHeader: (number: number) => `Remove header ${number}`,
+    headers: 'Headers',
     addHeader: 'Add header',
     name: 'Name',
     moreHeaders: (count: number) => `${count} more headers are sent unchanged.`,
@@ -84,6 +85,7 @@ const t = defineMessages({
     headerName: (number) => `${number}번 헤더의 이름`,
     headerValue: (number) => `${number}번 헤더의 값`,
     removeHeader: (number) => `${number}번 헤더 제거`,
+    headers: '헤더',
     addHeader: '헤더 추가',
     name: '이름',
     moreHeaders: (count) => `나머지 헤더 ${count}개는 그대로 전송됩니다.`,
@@ -289,6 +291,7 @@ export function ProduceDialog({ topic: initialTopic, original, decoded, close, o
         )}
       </Stack>
       <Stack gap={6} align="flex-start">
+        <Input.Label labelElement="div">{t.headers}</Input.Label>
         {headers.slice(0, MAX_EDITED_HEADERS).map((header, index) => (
           <Group key={index} gap={6} w="100%">
             <TextInput
