@@ -155,7 +155,7 @@ function createStallReader(server: Server): () => Promise<number> {
 }
 
 /** Sends one request per millisecond without waiting for responses. Returns their latencies in ms. */
-async function produceFor(client: WireClient, durationMs: number): Promise<number[]> {
+export async function produceFor(client: WireClient, durationMs: number): Promise<number[]> {
   const latencies: Promise<number>[] = [];
   const startMs = performance.now();
   while (latencies.length < durationMs) {
@@ -171,7 +171,7 @@ async function produceFor(client: WireClient, durationMs: number): Promise<numbe
 const summarize = (values: readonly number[]): string =>
   `${Math.round(median(values))} ms (${Math.round(Math.max(...values))} ms)`;
 
-function percentiles(values: readonly number[]): string {
+export function percentiles(values: readonly number[]): string {
   const sorted = Float64Array.from(values).sort();
   return `${[0.5, 0.99, 0.999].map((rank) => sorted[Math.floor(sorted.length * rank)]!.toFixed(2)).join(', ')} ms`;
 }
