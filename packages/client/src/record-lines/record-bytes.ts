@@ -1,5 +1,7 @@
 // Records as the CLI and the console read and write them: raw bytes, with no deserialization.
 
+import { isUtf8 } from 'node:buffer';
+
 export interface RecordBytes {
   readonly topic: string;
   readonly partition: number;
@@ -24,16 +26,13 @@ export interface RecordInput {
 }
 
 // ignoreBOM keeps a byte order mark in the text, so that re-encoding yields the same bytes.
-const strictDecoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 const encoder = new TextEncoder();
 
 /** Returns undefined if the bytes are not valid UTF-8. */
 export function tryDecodeUtf8(bytes: Uint8Array): string | undefined {
-  try {
-    return strictDecoder.decode(bytes);
-  } catch {
-    return undefined;
-  }
+  // A fatal TextDecoder would throw, which is slow for a record with thousands of binary headers.
+  return isUtf8(bytes) ? decoder.decode(bytes) : undefined;
 }
 
 export function encodeUtf8(text: string): Uint8Array {

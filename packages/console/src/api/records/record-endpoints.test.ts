@@ -120,6 +120,7 @@ test('rejects bad requests before the stream starts, and creates no topic', asyn
     ['orders/records/search?partitions=3', 'UNKNOWN_TOPIC_OR_PARTITION'],
     ['orders/records/search?filter=nonsense', 'INVALID_FILTER'],
     ['orders/records/search?filter=value~(a?){1000}', 'INVALID_FILTER'],
+    [`orders/records/search?${`&filter=value~[${'a'.repeat(600)}]`.repeat(2)}`, 'INVALID_FILTER'],
     ['orders/records/search?from=yesterday', 'INVALID_REQUEST'],
     ['orders/records/export?format=avro', 'INVALID_SCHEMA'],
     [`orders/records/export?format=protobuf&schema=${bomb}`, 'INVALID_SCHEMA'],

@@ -23,10 +23,14 @@ import type { Select } from './topic-reader.ts';
 const MAX_PROGRAM_SIZE = 250;
 /** The maximum length of an expression after expanding its repetitions. This bounds the compilation. */
 const MAX_EXPANDED_LENGTH = 200_000;
+/** The maximum length of all expressions of a request. Compiling can take 0.5 ms per character. */
+const MAX_TOTAL_LENGTH = 1000;
 /** The maximum sum of program size times text length for one record. RE2's time is proportional to it. */
 const MAX_PATTERN_WORK = 1_000_000;
 /** An expression without operators, which needs no RE2 and works on a text of any size. */
 const LITERAL = /^(?:[^\\^$.*+?()[\]{}|]|\\[\\^$.*+?()[\]{}|])*$/;
+/** V8's search for a longer text can take quadratic time. */
+const MAX_LITERAL_LENGTH = 250;
 
 class TooLarge extends Error {}
 
@@ -36,6 +40,7 @@ export class RecordMatcher {
   readonly #decoder: PayloadDecoder;
   readonly #key: Buffer | undefined;
   readonly #filter: Filter | undefined;
+  #compiledLength = 0;
   /** The work spent on the current record, and its parsed value. */
   #work = 0;
   #parsed: { readonly json: unknown } | undefined;
@@ -89,10 +94,13 @@ export class RecordMatcher {
   }
 
   #compile(expression: string): { test(text: string): boolean } {
-    if (LITERAL.test(expression)) {
+    if (expression.length <= MAX_LITERAL_LENGTH && LITERAL.test(expression)) {
       const literal = expression.replaceAll(/\\(.)/g, '$1');
       return { test: (text) => text.includes(literal) };
     }
+    this.#compiledLength += expression.length;
+    if (this.#compiledLength > MAX_TOTAL_LENGTH)
+      throw new Error(`all expressions together may have at most ${MAX_TOTAL_LENGTH} characters.`);
     let repeats = 1;
     for (const [, min, max] of expression.matchAll(/\{(\d+),?(\d*)\}/g)) repeats += Number(max || min);
     // RE2 itself rejects nested repetitions whose product exceeds 1,000.
@@ -102,7 +110,7 @@ export class RecordMatcher {
         ? undefined
         : RE2JS.compile(expression);
     const size = compiled?.programSize() ?? Infinity;
-    if (size > MAX_PROGRAM_SIZE) throw new Error('it is too complex. Use fewer repetitions or alternatives.');
+    if (size > MAX_PROGRAM_SIZE) throw new Error('it is too complex. Shorten it, or use fewer repetitions.');
     return {
       test: (text) => {
         this.#work += size * (text.length + 1);
