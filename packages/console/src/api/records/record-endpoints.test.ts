@@ -67,15 +67,17 @@ test('continues from its cursor without a gap or a duplicate, in both directions
   // The long run without a match makes the windows grow until they overflow.
   const filter = 'json.n~^(?:\\d|[1-4]\\d|5[5-9]\\d)$';
   const expected = Array.from({ length: 100 }, (_, i) => (i < 50 ? i : 500 + i));
-  for (const from of ['earliest', 'latest']) {
-    let page = await search(api, { from, filter, limit: '7' });
-    const keys = keysOf(page);
-    while (page.cursor !== null) {
-      page = await search(api, { from, filter, limit: '7', cursor: page.cursor });
-      keys.push(...keysOf(page));
+  for (const from of ['earliest', 'latest'])
+    for (const partitions of ['0,1,2', '0']) {
+      let page = await search(api, { from, partitions, filter, limit: '7' });
+      const keys = keysOf(page);
+      while (page.cursor !== null) {
+        page = await search(api, { from, partitions, filter, limit: '7', cursor: page.cursor });
+        keys.push(...keysOf(page));
+      }
+      const selected = expected.filter((n) => partitions !== '0' || n % 5 < 3);
+      assert.deepEqual(keys, from === 'latest' ? selected.toReversed() : selected);
     }
-    assert.deepEqual(keys, from === 'latest' ? expected.toReversed() : expected);
-  }
 });
 
 test('reads past transaction markers and aborted records', async () => {

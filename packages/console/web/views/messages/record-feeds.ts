@@ -81,7 +81,7 @@ function runWithRetries(
   return () => stop.abort();
 }
 
-export interface SearchState extends SearchProgress {
+interface SearchState extends SearchProgress {
   readonly records: readonly RecordPreview[];
   readonly isRunning: boolean;
   /** The first event of the search. */
