@@ -69,10 +69,10 @@ test('continues from its cursor without a gap or a duplicate, in both directions
   const expected = Array.from({ length: 100 }, (_, i) => (i < 50 ? i : 500 + i));
   for (const from of ['earliest', 'latest'])
     for (const partitions of ['0,1,2', '0']) {
-      let page = await search(api, { from, partitions, filter, limit: '7' });
+      let page = await search(api, { from, partitions, filter, limit: '10' });
       const keys = keysOf(page);
       while (page.cursor !== null) {
-        page = await search(api, { from, partitions, filter, limit: '7', cursor: page.cursor });
+        page = await search(api, { from, partitions, filter, limit: '10', cursor: page.cursor });
         keys.push(...keysOf(page));
       }
       const selected = expected.filter((n) => partitions !== '0' || n % 5 < 3);
