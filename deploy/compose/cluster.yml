@@ -23,6 +23,8 @@ x-broker-environment: &broker-environment
   KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: HOST:PLAINTEXT,INTERNAL:PLAINTEXT
   KAFKA_INTER_BROKER_LISTENER_NAME: INTERNAL
   KAFKA_DEFAULT_REPLICATION_FACTOR: 3
+  # Serves the console at http://localhost:9080 without a login.
+  MOLDAU_CONSOLE_ALLOW: anonymous
 
 x-broker: &broker
   image: ${MOLDAU_IMAGE:-moldau}

@@ -18,6 +18,8 @@ services:
       KAFKA_ADVERTISED_LISTENERS: HOST://localhost:9092,INTERNAL://kafka:19092
       KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: HOST:PLAINTEXT,INTERNAL:PLAINTEXT
       KAFKA_INTER_BROKER_LISTENER_NAME: INTERNAL
+      # Serves the console at http://localhost:9080 without a login.
+      MOLDAU_CONSOLE_ALLOW: anonymous
     # The listeners have no authentication, so they are published on the loopback address only.
     ports:
       - 127.0.0.1:9092:9092

@@ -18,7 +18,9 @@ export const startTarget = (name: TargetName): Promise<Target> =>
 
 /** Three brokers, and the console that the first process serves. */
 async function startMoldauTarget(on: 'embedded' | 'cluster'): Promise<Target> {
-  const flags = ['--http', '127.0.0.1:0', ...configFlags(['group.initial.rebalance.delay.ms=0'])];
+  // At its usual low priority, the console would starve while other suites load the machine.
+  const configs = configFlags(['group.initial.rebalance.delay.ms=0', 'moldau.console.niceness=0']);
+  const flags = ['--http', '127.0.0.1:0', ...configs];
   const { brokers, end } = await startCluster({ on, count: 3, flags, seed: 0 });
   const url = /(?<=http\.listening.*)http:\/\/[\d.:]+/;
   return {

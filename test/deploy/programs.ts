@@ -9,7 +9,13 @@ export const TIMEOUT_MS = 180_000;
 
 const PREFIX = join(cacheDirectory, 'kubernetes');
 /** Maps each command to its Debian package. */
-const DEBIAN_PACKAGES = { kcat: 'kcat', strace: 'strace', 'systemd-analyze': 'systemd', openssl: 'openssl' };
+const DEBIAN_PACKAGES = {
+  curl: 'curl',
+  kcat: 'kcat',
+  strace: 'strace',
+  'systemd-analyze': 'systemd',
+  openssl: 'openssl',
+};
 const SYSTEM_PATHS = ['/usr', '/bin', '/lib', '/lib64', '/proc', '/etc/nsswitch.conf', '/etc/ld.so.cache'];
 
 /** Returns the path of a program from conda-packages.txt. */

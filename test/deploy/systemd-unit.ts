@@ -34,7 +34,7 @@ export async function checkSystemdUnit(directory: string, release: string): Prom
   assert.deepEqual([...families.difference(allowedFamilies)], [], 'socket families that the unit denies');
 }
 
-/** Runs the unit's command with --secure, produces and consumes a record, and returns the trace. */
+/** Runs the unit's command with --secure, uses Kafka and the console, and returns the trace. */
 async function traceBroker(directory: string, release: string): Promise<string> {
   const state = join(directory, 'state');
   mkdirSync(state);
@@ -43,13 +43,13 @@ async function traceBroker(directory: string, release: string): Promise<string> 
     { source: '/etc/hosts', path: '/etc/hosts', readOnly: true },
     { source: state, path: `/var/lib/${directive('StateDirectory')[0]}`, readOnly: false },
   ];
-  const port = await freePort();
+  const [port, httpPort] = [await freePort(), await freePort()];
   const flags = `--secure --listen 0.0.0.0:${port} --advertise localhost:${port}`;
   const command = directive('ExecStart')[0]!.replace('$MOLDAU_FLAGS', flags).split(' ');
   const broker = new ProgramProcess({
     name: 'moldau.service',
     command: sandboxed(['strace', '--follow-forks', '--output=/var/lib/moldau/trace', ...command], mounts),
-    env: { PATH: '/usr/bin:/bin', MOLDAU_HTTP: `localhost:${await freePort()}` },
+    env: { PATH: '/usr/bin:/bin', MOLDAU_HTTP: `localhost:${httpPort}` },
     readyPattern: READY_LINE,
     // The broker would outlive a killed strace.
     group: true,
@@ -63,6 +63,12 @@ async function traceBroker(directory: string, release: string): Promise<string> 
     };
     await kcat(['-P', '-z', 'zstd'], 'one\n');
     assert.equal(await kcat(['-C', '-e']), 'one\n');
+    const password = readFileSync(join(state, 'security/admin.password'), 'utf8').trim();
+    const curl = ['--silent', '--cacert', join(state, 'security/ca.pem'), '--user', `admin:${password}`];
+    const get = (path: string): Promise<string> =>
+      runCommand('curl', [...curl, `https://localhost:${httpPort}${path}`], { deadlineMs: TIMEOUT_MS });
+    assert.match(await get('/'), /\/assets\/main-/);
+    assert.match(await get('/api/v1/topics'), /"orders"/);
     process.kill(await childPid(await childPid(broker.child.pid)), 'SIGTERM');
     assert.equal(await broker.exited, CLEAN_EXIT, broker.log);
   } finally {

@@ -304,7 +304,7 @@ async function serve(commandLine: ServeOptions): Promise<void> {
   scheduleStartupGc();
   stopOnSignal(running, http, logger);
   onStartupFinished();
-  announce(running, options, location, logger);
+  announce(running, { ...options, consoleUrl: http?.consoleUrl }, location, logger);
 }
 
 /** Prepares --secure mode. Prints the reason and returns undefined if the configs conflict with it. */
@@ -379,7 +379,7 @@ function describeStartupError(error: NodeJS.ErrnoException): string {
 /** Logs the addresses and the data directory, and prints the READY line for scripts. */
 function announce(
   running: RunningBrokers,
-  options: ServeOptions,
+  options: ServeOptions & { readonly consoleUrl: string | undefined },
   location: BrokerLocation,
   logger: Logger,
 ): void {
@@ -390,6 +390,7 @@ function announce(
     {
       event: 'broker.ready',
       bootstrapServers: addresses,
+      console: options.consoleUrl,
       data: location.data,
       durability: options.durability,
       readyMs: Math.round(performance.now()),
@@ -399,6 +400,9 @@ function announce(
   // The parent process might close stdout after reading the READY line. Ignore the resulting error.
   process.stdout.on('error', () => {});
   process.stdout.write(`READY ${addresses}\n`);
+  // Without a terminal, stderr must contain only JSON lines.
+  if (options.consoleUrl !== undefined && process.stderr.isTTY)
+    process.stderr.write(`\n  Console:  ${options.consoleUrl}\n  Brokers:  ${addresses}\n\n`);
 }
 
 /**

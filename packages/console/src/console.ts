@@ -18,6 +18,8 @@ export interface ConsoleOptions {
   readonly connection: ConnectOptions;
   /** Makes each user authenticate. Without it, every request uses `connection` as it is. */
   readonly login?: LoginOptions | undefined;
+  /** Returns the reason to reject an authenticated request with 403, or undefined to accept it. */
+  readonly authorize?: (user: string | undefined, clientAddress: string) => string | undefined;
   /** Default: the system clock. */
   readonly clock?: Clock;
   /** Rejects every request that would change something. Default: false. */

@@ -1,3 +1,3 @@
 // The web console and its HTTP API, for any Kafka cluster.
-export { createConsole } from './console.ts';
+export { type ConsoleOptions, createConsole } from './console.ts';
 export { detectMechanisms } from './api/session/client-pool.ts';

@@ -63,7 +63,7 @@ export async function startTestConsole(
   const errors: unknown[] = [];
   const running = createConsole({
     connection,
-    login: sasl && { mechanisms: [sasl.mechanism] },
+    login: sasl && { mechanisms: [sasl.mechanism], secret: 'test', failureDelayMs: 0 },
     version: 'test',
     onError: (error) => errors.push(error),
     ...consoleOptions,

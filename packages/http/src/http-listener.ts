@@ -61,7 +61,11 @@ export type HttpApp = Pick<Hono<HttpEnv>, 'fetch'>;
  * An app that uses Node's request and response directly. Serving only such apps avoids loading Node's Fetch
  * API, which needs much more memory than the listener itself.
  */
-export type NodeHandler = (request: IncomingMessage, response: ServerResponse) => Promise<void>;
+export type NodeHandler = (
+  request: IncomingMessage,
+  response: ServerResponse,
+  clientAddress: string,
+) => Promise<void>;
 
 export interface MountOptions {
   /** True if the app authenticates requests itself, for example with a login page. */
@@ -271,7 +275,7 @@ export class HttpListener {
     if (denial !== undefined) throw new HttpError(403, denial);
     await limitBody(request, mount.maxBodyBytes ?? DEFAULT_MAX_BODY_BYTES);
     const app = await loadApp(mount);
-    if (typeof app === 'function') return await app(request, response);
+    if (typeof app === 'function') return await app(request, response, clientAddress);
     const { getRequestListener } = await import('@hono/node-server');
     const bindings: RequestBindings = {
       incoming: request,

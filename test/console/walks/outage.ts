@@ -13,7 +13,12 @@ export default {
   async run(context) {
     using data = mkdtempDisposableSync(join(tmpdir(), 'moldau-console-'));
     const http = `127.0.0.1:${await freePort()}`;
-    const broker = new BrokerProcess(data.path, await freePort(), ['--http', http]);
+    const broker = new BrokerProcess(data.path, await freePort(), [
+      '--http',
+      http,
+      '--set',
+      'moldau.console.niceness=0',
+    ]);
     await using _stop = { [Symbol.asyncDispose]: () => broker.kill() };
     await broker.start();
     await using tab = await context.openTab({ url: `http://${http}` });

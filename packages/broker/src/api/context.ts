@@ -52,6 +52,10 @@ export interface StorageContext {
    */
   readonly membership: Membership | undefined;
   /**
+   * A lasting secret that all processes of a cluster share. Undefined if the broker is not in cluster mode.
+   */
+  readonly clusterSecret?: string | undefined;
+  /**
    * Returns false if this process's cluster membership lease may have expired. Another process may then have
    * become the leader of this process's partitions and appended to them.
    */

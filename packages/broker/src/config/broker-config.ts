@@ -7,6 +7,7 @@ import { type Environment, parseProperties } from '@moldau/primitives/config';
 import type { ConfigOverrides } from '../metadata/image/image.ts';
 import type { ConfigOf, ConfigValue } from './config-definition.ts';
 import { type ConfigError, ConfigValues, findBrokerDefinition, unprefixedName } from './config-lookup.ts';
+import { chooseConsoleListener } from './console-listener.ts';
 import { ConfigPlaceholders, isProviderConfig } from './config-placeholders.ts';
 import { parseConfigValue } from './config-value.ts';
 import { GENERAL_CONFIGS, NODE_CONFIGS } from './definitions/broker-configs.ts';
@@ -109,11 +110,14 @@ function parseResolvedConfigs(originals: ReadonlyMap<string, string>, placeholde
       warnings.push(`The config ${name} is accepted for compatibility with Kafka, but has no effect.`);
     }
   }
-  return {
-    config: { ...toTypedConfig(new ConfigValues(values, errors)), originals, placeholders },
-    errors,
-    warnings,
-  };
+  const config = { ...toTypedConfig(new ConfigValues(values, errors)), originals, placeholders };
+  const issuer = chooseConsoleListener(config)?.sasl?.oauth?.expectedIssuer;
+  if (config.console.oidc.clientId !== undefined && !URL.canParse(issuer ?? '')) {
+    const { name } = GENERAL_CONFIGS.console.oidc.clientId;
+    const message = `${name} requires OAUTHBEARER on the first SASL listener, and a URL in sasl.oauthbearer.expected.issuer.`;
+    errors.push({ name, message });
+  }
+  return { config, errors, warnings };
 }
 
 /**
@@ -250,6 +254,12 @@ function validateCombinations(config: ConfigOf<typeof BROKER_CONFIGS>, values: C
     otlpHeaders,
     config.otlpHeaders.every(([name, value]) => /^[\w-]+$/.test(name) && /^[ -~]+$/.test(value)),
     `${otlpHeaders.name} must have the form name=value, in ASCII. Separate entries with commas.`,
+  );
+  const { schemaRegistryUrl } = GENERAL_CONFIGS.console;
+  values.require(
+    schemaRegistryUrl,
+    /^https?:$/.test(URL.parse(config.console.schemaRegistryUrl ?? 'http://unset')?.protocol ?? ''),
+    `${schemaRegistryUrl.name} must be an http or https URL.`,
   );
   for (const retention of TOPIC_CONFIGS.log.retentionMs.definition.synonyms ?? []) {
     values.require(

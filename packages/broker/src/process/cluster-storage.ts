@@ -162,6 +162,7 @@ async function openClusterStorage(
       logs,
       shared: logs,
       membership: cluster.members,
+      clusterSecret: cipher.derivedSecret,
       brokerIds: cluster.brokerIds,
       logDir: clusterOptions.bucket,
       join: (brokers) => cluster.join(brokers),

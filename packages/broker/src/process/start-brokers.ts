@@ -10,6 +10,7 @@ import { MetricRegistry } from '@moldau/metrics';
 import type { Address, Clock, Disk, Network, Random } from '@moldau/runtime';
 import type { ProcessContext } from '../api/context.ts';
 import type { BrokerConfig } from '../config/broker-config.ts';
+import type { ListenerConfig } from '../config/listeners.ts';
 import { ClientMetricsSubscriptions, defaultPushIntervalMs } from '../config/client-metrics-config.ts';
 import { DynamicBrokerConfig, findSaslErrors } from '../config/dynamic-broker-config.ts';
 import { ReplicaHealer } from '../metadata/controller/replica-healer.ts';
@@ -46,6 +47,7 @@ import {
 } from './broker-addresses.ts';
 import { Broker } from './broker.ts';
 import { CleanupStack } from './cleanup-stack.ts';
+import { chooseConsoleListener } from '../config/console-listener.ts';
 import { CoordinatorPlacement } from './coordinator-placement.ts';
 import { allocateFileDescriptors } from './file-descriptor-budget.ts';
 import type { openListenersTls } from './listener-tls.ts';
@@ -140,6 +142,12 @@ export interface RunningBrokers {
   /** The address of each broker's first listener, in broker ID order. */
   readonly addresses: readonly Address[];
   readonly brokers: readonly Broker[];
+  /**
+   * The console's listener, and each broker's local address for it. Undefined if the console can use none.
+   */
+  readonly consoleListener:
+    | { readonly config: ListenerConfig; readonly addresses: readonly Address[] }
+    | undefined;
   /** The metrics that clients have pushed (KIP-714). */
   readonly clientMetrics: ClientMetrics;
   /** The metrics of the process. */
@@ -265,6 +273,7 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
     return {
       addresses,
       brokers,
+      consoleListener: findConsoleListener(config, listeners),
       clientMetrics: shared.telemetry.metrics,
       metrics,
       consumerLag: stateMetrics.lag,
@@ -273,6 +282,16 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
       stop: () => cleanup.run(),
     };
   });
+}
+
+function findConsoleListener(
+  brokerConfig: BrokerConfig,
+  bound: readonly (readonly Address[])[],
+): RunningBrokers['consoleListener'] {
+  const config = chooseConsoleListener(brokerConfig);
+  if (config === undefined) return undefined;
+  const index = brokerConfig.listeners.indexOf(config);
+  return { config, addresses: bound.map((addresses) => toLocalAddress(addresses[index] as Address)) };
 }
 
 /**

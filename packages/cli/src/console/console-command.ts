@@ -1,12 +1,14 @@
 // `moldau console`: serves the web console for any Kafka cluster until SIGTERM or SIGINT.
 //
 // Invariant: unless users log in, the console is served only on loopback or with --allow-anonymous.
+import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { createSecureContext, type SecureContext } from 'node:tls';
+import type { ConsoleOptions } from '@moldau/console';
 import { HttpListener } from '@moldau/http';
 import type { Address } from '@moldau/runtime';
 import { NodeClock } from '@moldau/runtime/node';
-import type { Command } from 'commander';
+import { type Command, InvalidArgumentError, Option } from 'commander';
 import { waitForAbort } from '../command/abort.ts';
 import {
   clientCommand,
@@ -17,10 +19,11 @@ import {
 import { toConnectOptions } from '../command/client-options.ts';
 import { usageFailure } from '../command/command-failure.ts';
 import { collectHostNames, parseAddress } from '../command/option-values.ts';
+import { MAX_CONSOLE_BODY_BYTES } from '../serve/console-service.ts';
 import { VERSION } from '../version.ts';
 
 const DEFAULT_ADDRESS: Address = { host: '127.0.0.1', port: 9080 };
-const MAX_BODY_BYTES = 16 * 1024 * 1024;
+const MIN_SECRET_LENGTH = 32;
 
 interface Options extends CommonOptions {
   readonly http?: Address;
@@ -30,6 +33,10 @@ interface Options extends CommonOptions {
   readonly readOnly?: boolean;
   readonly login?: boolean;
   readonly allowAnonymous?: boolean;
+  readonly schemaRegistryUrl?: string;
+  readonly oidcIssuer?: string;
+  readonly oidcClientId?: string;
+  readonly oidcParameters?: string;
 }
 
 export function addConsole(parent: Command): void {
@@ -44,8 +51,16 @@ export function addConsole(parent: Command): void {
     .option('--http-tls-cert <file>', 'serve HTTPS with this certificate chain (PEM)')
     .option('--http-tls-key <file>', 'private key for --http-tls-cert (PEM)')
     .option('--read-only', 'reject every change')
+    .addOption(
+      new Option('--schema-registry-url <url>', 'decode records with this schema registry')
+        .env('MOLDAU_SCHEMA_REGISTRY_URL')
+        .argParser(parseHttpUrl),
+    )
     .option('--login', "ignore the profile's SASL credentials, and make each user log in")
     .option('--allow-anonymous', 'permit a non-loopback address although users do not log in')
+    .option('--oidc-issuer <url>', 'offer single sign-on with this OpenID Connect provider', parseHttpUrl)
+    .option('--oidc-client-id <id>', 'the client ID; put its secret in MOLDAU_CONSOLE_OIDC_CLIENT_SECRET')
+    .option('--oidc-parameters <query>', 'parameters of the authorization request (default: scope=openid)')
     .action(commandAction<Options>(serveConsole));
 }
 
@@ -61,6 +76,7 @@ async function serveConsole(context: CommandContext, options: Options): Promise<
   const mechanisms = connection.sasl ? undefined : await detectMechanisms(connection, config.timeout);
   if (options.login === true && mechanisms === undefined)
     throw usageFailure(`--login needs a SASL listener, but ${config.brokers.join()} does not use SASL.`);
+  const login = toLoginOptions(options, mechanisms);
   const onError = (error: unknown): void => context.reportError(error);
   const listener = await HttpListener.listen({
     address: options.http ?? DEFAULT_ADDRESS,
@@ -83,15 +99,43 @@ async function serveConsole(context: CommandContext, options: Options): Promise<
     );
   const running = createConsole({
     connection,
-    login: mechanisms && { mechanisms },
+    login,
+    schemaRegistryUrl: options.schemaRegistryUrl,
     readOnly: options.readOnly === true,
     version: VERSION,
     onError,
   });
   stack.defer(() => running.close());
-  listener.mount('/', () => Promise.resolve(running.app), { maxBodyBytes: MAX_BODY_BYTES });
+  listener.mount('/', () => Promise.resolve(running.app), { maxBodyBytes: MAX_CONSOLE_BODY_BYTES });
   process.stdout.write(`READY ${listener.url}\n`);
   await waitForAbort(context.signal);
+}
+
+/** @param mechanisms undefined if users do not log in */
+function toLoginOptions(
+  options: Options,
+  mechanisms: readonly string[] | undefined,
+): ConsoleOptions['login'] {
+  const { oidcIssuer: issuer, oidcClientId: clientId, oidcParameters: parameters } = options;
+  if ((issuer ?? clientId ?? parameters) !== undefined) {
+    if (issuer === undefined || clientId === undefined)
+      throw usageFailure('Single sign-on needs both --oidc-issuer and --oidc-client-id.');
+    if (mechanisms?.includes('OAUTHBEARER') !== true)
+      throw usageFailure('Single sign-on needs a listener with OAUTHBEARER, and no --sasl credentials.');
+  }
+  const {
+    MOLDAU_CONSOLE_SESSION_SECRET: secret = randomBytes(MIN_SECRET_LENGTH).toString('hex'),
+    MOLDAU_CONSOLE_OIDC_CLIENT_SECRET: clientSecret,
+  } = process.env;
+  if (secret.length < MIN_SECRET_LENGTH)
+    throw usageFailure(`MOLDAU_CONSOLE_SESSION_SECRET must have at least ${MIN_SECRET_LENGTH} characters.`);
+  const oidc = issuer && clientId ? { issuer, clientId, clientSecret, parameters } : undefined;
+  return mechanisms && { mechanisms, secret, oidc };
+}
+
+function parseHttpUrl(text: string): string {
+  if (/^https?:$/.test(URL.parse(text)?.protocol ?? '')) return text;
+  throw new InvalidArgumentError('It must be an http or https URL.');
 }
 
 function loadCertificate({ httpTlsCert, httpTlsKey }: Options): SecureContext | undefined {

@@ -1,21 +1,140 @@
 // Serves the web console on the HTTP listener of `moldau serve`.
 //
-// Invariant: no code of the console or the client is loaded before the console's first request.
+// Invariants:
+// - The broker's process never loads the console or the client. It loads the supervisor at the first request.
+// - Unless users log in, the console is served only on loopback or with `--console-allow anonymous`.
+import { totalmem } from 'node:os';
 import type { RunningBrokers } from '@moldau/broker';
 import type { Logger } from '@moldau/broker/logger';
-import type { HttpListener } from '@moldau/http';
-import { VERSION } from '../version.ts';
+import type { HttpListener, NodeHandler } from '@moldau/http';
+import type { Clock } from '@moldau/runtime';
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import { collectList } from '../command/option-values.ts';
+import type { ConsoleSupervisor } from '../console/console-supervisor.ts';
 
-export function mountConsole(listener: HttpListener, running: RunningBrokers, logger: Logger): void {
-  if (listener.exposed) return;
+/** It allows a record of 10 MB in Base64. */
+export const MAX_CONSOLE_BODY_BYTES = 16 * 1024 * 1024;
+const MAX_HEAP_MEGABYTES = 1024;
+const MIN_HEAP_MEGABYTES = 96;
+/** The fraction of the machine's or container's memory that the console's heap may use. */
+const HEAP_FRACTION = 1 / 6;
+const ALLOWANCES = ['anonymous', 'host-acls'];
+
+export interface ConsoleFlags {
+  readonly console: 'on' | 'read-only' | 'off';
+  readonly consoleAllow?: readonly string[];
+}
+
+export function addConsoleOptions(command: Command): void {
+  command
+    .addOption(
+      new Option('--console <mode>', 'the web console and the HTTP API')
+        .choices(['on', 'read-only', 'off'])
+        .default('on')
+        .env('MOLDAU_CONSOLE'),
+    )
+    .addOption(
+      new Option(
+        '--console-allow <access>',
+        'anonymous: serve the console to other machines without a login; host-acls: admit users whose ACLs ' +
+          'name a host; may be repeated',
+      )
+        .env('MOLDAU_CONSOLE_ALLOW')
+        .argParser((text, previous?: readonly string[]) => {
+          const values = collectList(text, previous);
+          if (values.every((value) => ALLOWANCES.includes(value))) return values;
+          throw new InvalidArgumentError(`Allowed choices are ${ALLOWANCES.join(', ')}.`);
+        }),
+    );
+}
+
+export interface ConsoleService {
+  /** Undefined if the console is not served. */
+  readonly url: string | undefined;
+  close(): void;
+}
+
+const NO_CONSOLE: ConsoleService = { url: undefined, close: () => {} };
+
+export function mountConsole(
+  listener: HttpListener,
+  running: RunningBrokers,
+  flags: ConsoleFlags,
+  { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
+): ConsoleService {
+  if (flags.console === 'off') return NO_CONSOLE;
+  const rejection = findRejection(listener, running, flags);
+  if (rejection !== undefined) {
+    listener.mount('/', () => Promise.resolve(respondUnavailable(rejection)), { ownAuthentication: true });
+    return NO_CONSOLE;
+  }
   running.recordHistory();
-  const load = async () => {
-    const { createConsole } = await import('@moldau/console');
-    return createConsole({
-      connection: { brokers: running.addresses.map(({ host, port }) => `${host}:${port}`) },
-      version: VERSION,
-      onError: (err) => logger.error({ event: 'http.request_failed', err }, 'http request failed'),
-    }).app;
+  let supervisor: ConsoleSupervisor | undefined;
+  const load = async (): Promise<NodeHandler> => {
+    const { ConsoleSupervisor } = await import('../console/console-supervisor.ts');
+    const { ConsoleAccess } = await import('@moldau/broker/console-access');
+    const access = new ConsoleAccess(running);
+    const config = running.brokers[0]!.context.staticConfig.console;
+    const checksHosts = flags.consoleAllow?.includes('host-acls') !== true;
+    const noUsers: readonly string[] = [];
+    const started = (supervisor = new ConsoleSupervisor({
+      setup: async () => ({
+        access: await access.describe(),
+        options: { readOnly: flags.console === 'read-only', schemaRegistryUrl: config.schemaRegistryUrl },
+      }),
+      hostRestrictedUsers: () => (checksHosts ? access.hostRestrictedUsers() : noUsers),
+      tls: listener.tls,
+      heapMegabytes: heapMegabytes(),
+      niceness: config.niceness,
+      clock,
+      logger,
+    }));
+    return (...args) => started.forward(...args);
   };
-  listener.mount('/', load, { ownAuthentication: true, maxBodyBytes: 16 * 1024 * 1024 });
+  listener.mount('/', load, { ownAuthentication: true, maxBodyBytes: MAX_CONSOLE_BODY_BYTES });
+  return { url: listener.url, close: () => supervisor?.close() };
+}
+
+function heapMegabytes(): number {
+  const megabytes = Math.min(totalmem(), process.constrainedMemory() || Infinity) / 2 ** 20;
+  return Math.round(Math.min(Math.max(megabytes * HEAP_FRACTION, MIN_HEAP_MEGABYTES), MAX_HEAP_MEGABYTES));
+}
+
+/** Returns why the console is not served, or undefined if it is. */
+function findRejection(
+  listener: HttpListener,
+  running: RunningBrokers,
+  flags: ConsoleFlags,
+): string | undefined {
+  const { consoleListener } = running;
+  if (consoleListener === undefined)
+    return (
+      'The broker authenticates clients by certificate, and the console has none. Add a SASL listener ' +
+      'that requires none, or run "moldau console --tls-cert FILE --tls-key FILE".'
+    );
+  const isAllowed =
+    !listener.exposed ||
+    consoleListener.config.sasl !== undefined ||
+    flags.consoleAllow?.includes('anonymous');
+  if (isAllowed === true) return undefined;
+  return (
+    'Other machines can reach this address, and the broker has no users who could log in. Start the broker ' +
+    'with --secure, or with --console-allow anonymous (MOLDAU_CONSOLE_ALLOW=anonymous) to give full access ' +
+    'to everyone who can reach it.'
+  );
+}
+
+/** @param message must be safe to include in HTML */
+function respondUnavailable(message: string): NodeHandler {
+  const page =
+    '<!doctype html><html lang="en"><meta name="viewport" content="width=device-width">' +
+    '<meta name="color-scheme" content="light dark"><title>Moldau</title>' +
+    '<body style="font: 16px/1.6 system-ui; max-width: 36em; margin: 20vh auto; padding: 0 1em">' +
+    `<h1>The console is not available</h1><p>${message}</p>`;
+  return (request, response) => {
+    const isBrowser = request.headers.accept?.includes('text/html') === true;
+    response.writeHead(403, { 'content-type': isBrowser ? 'text/html; charset=utf-8' : 'application/json' });
+    response.end(isBrowser ? page : JSON.stringify({ code: 'CONSOLE_UNAVAILABLE', message }));
+    return Promise.resolve();
+  };
 }

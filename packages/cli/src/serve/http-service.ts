@@ -15,17 +15,22 @@ import { readUrl } from '@moldau/runtime/node/files';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { collectHostNames, tryParseAddress } from '../command/option-values.ts';
 import { loadMetricsApp } from './metrics-service.ts';
-import { mountConsole } from './console-service.ts';
 import {
   addHttpTlsOptions,
   findClientAuthTls,
   type HttpTlsOptions,
   openHttpCertificates,
 } from './http-tls.ts';
+import {
+  addConsoleOptions,
+  type ConsoleFlags,
+  type ConsoleService,
+  mountConsole,
+} from './console-service.ts';
 
 const DEFAULT_ADDRESS: Address = { host: '127.0.0.1', port: 9080 };
 
-export interface HttpOptions extends HttpTlsOptions {
+export interface HttpOptions extends HttpTlsOptions, ConsoleFlags {
   readonly http?: Address | 'off';
   readonly httpAllowHost?: readonly string[];
 }
@@ -35,7 +40,7 @@ export function addHttpOptions(command: Command): void {
     .addOption(
       new Option(
         '--http <host:port>',
-        'address for health checks and metrics, or "off" (default: 127.0.0.1:9080, or a free port if that ' +
+        'address for the console, health checks and metrics, or "off" (default: 127.0.0.1:9080, or a free port if that ' +
           'port is in use)',
       )
         .env('MOLDAU_HTTP')
@@ -47,9 +52,12 @@ export function addHttpOptions(command: Command): void {
         .argParser(collectHostNames),
     );
   addHttpTlsOptions(command);
+  addConsoleOptions(command);
 }
 
 export interface HttpService {
+  /** Undefined until `onStarted()`, and if the console is not served. */
+  readonly consoleUrl: string | undefined;
   /** Mounts the apps. Call it once the brokers are running. */
   onStarted(running: RunningBrokers): void;
   /** Makes /readyz fail and ends streaming responses. */
@@ -69,6 +77,7 @@ export async function startHttpService(
 ): Promise<HttpService | undefined> {
   if (options.http === 'off') return undefined;
   let brokers: RunningBrokers | undefined;
+  let webConsole: ConsoleService | undefined;
   let security: HttpSecurity | undefined;
   const sasl = config.listeners.find((listener) => listener.sasl !== undefined)?.sasl;
   const clientAuth = findClientAuthTls(config);
@@ -98,6 +107,9 @@ export async function startHttpService(
   });
   logger.info({ event: 'http.listening', url: listener.url }, 'http listener started');
   return {
+    get consoleUrl() {
+      return webConsole?.url;
+    },
     onStarted(running) {
       brokers = running;
       security = securityModule?.createHttpSecurity(running.brokers[0]!, readUrl);
@@ -111,10 +123,13 @@ export async function startHttpService(
         async () => (await import('./health-app.ts')).createHealthApp(running),
         monitoring,
       );
-      mountConsole(listener, running, logger);
+      webConsole = mountConsole(listener, running, options, { clock, logger });
       listener.mount('/metrics', () => loadMetricsApp(running.metrics, clock), monitoring);
     },
-    drain: () => listener.drain(),
+    drain() {
+      listener.drain();
+      webConsole?.close();
+    },
     async close() {
       certificates?.close();
       await listener.close();

@@ -2,7 +2,7 @@
 //
 // Invariants:
 // - A GET request changes nothing. In read-only mode, every other request is rejected.
-// - Only the session endpoints work without authentication.
+// - Only the login endpoints work without authentication.
 // - Every error response is JSON with a `code` and a `message`.
 import type { Clock } from '@moldau/runtime';
 import { ApiError, toApiError } from './api-error.ts';
@@ -13,15 +13,16 @@ import { flowEndpoints } from './flow/flow-endpoints.ts';
 import { groupEndpoints } from './groups/group-endpoints.ts';
 import { overviewEndpoints } from './overview/overview-endpoints.ts';
 import { recordEndpoints } from './records/record-endpoints.ts';
-import { actAsUser, rejectCrossSite } from './session/access.ts';
+import { type AccessOptions, actAsUser, rejectCrossSite } from './session/access.ts';
 import type { Authenticator } from './session/authenticator.ts';
-import { sessionEndpoints } from './session/session-endpoints.ts';
+import { loginEndpoints, sessionEndpoints } from './session/session-endpoints.ts';
 import { topicEndpoints } from './topics/topic-endpoints.ts';
 
 export const API_PREFIX = '/api/v1';
 
 export interface ApiOptions {
   readonly authenticator: Authenticator;
+  readonly authorize?: AccessOptions['authorize'];
   readonly clock: Clock;
   readonly readOnly?: boolean;
   readonly schemaRegistryUrl?: string | undefined;
@@ -31,6 +32,7 @@ export interface ApiOptions {
 
 export function createApi({
   authenticator,
+  authorize,
   clock,
   readOnly = false,
   version,
@@ -39,15 +41,16 @@ export function createApi({
 }: ApiOptions): Endpoints {
   const api = createEndpoints();
   api.use(async (c, next) => {
-    c.header('cache-control', 'no-store');
-    c.header('x-content-type-options', 'nosniff');
     await next();
+    if (!c.res.headers.has('cache-control')) c.header('cache-control', 'no-store');
+    c.header('x-content-type-options', 'nosniff');
   });
   api.use(rejectCrossSite);
-  api.route('/', sessionEndpoints({ readOnly, version }));
+  api.route('/', loginEndpoints({ authenticator, clock, onError }));
   // Every endpoint below this line needs authentication.
-  api.use(actAsUser({ authenticator, clock, readOnly }));
+  api.use(actAsUser({ authenticator, authorize, clock, readOnly }));
 
+  api.route('/', sessionEndpoints({ readOnly, version }));
   api.route('/', overviewEndpoints());
   api.route('/', flowEndpoints());
   api.route('/', topicEndpoints());
@@ -70,6 +73,9 @@ export function createApi({
   });
   api.onError((error, c) => {
     const known = toApiError(error);
+    // A challenge would make a browser show its own password dialog.
+    if (known?.status === 401 && c.req.header('user-agent')?.startsWith('Mozilla/') !== true)
+      c.header('www-authenticate', 'Basic realm="moldau", charset="UTF-8"');
     if (known !== undefined) return c.json({ code: known.code, message: known.message }, known.status);
     onError(error);
     return c.json({ code: 'INTERNAL_ERROR', message: "The request failed. See the server's log." }, 500);

@@ -5,6 +5,8 @@ import { QueryClient, useQuery, type UseQueryResult } from '@tanstack/react-quer
 
 export const API_PREFIX = '/api/v1';
 
+export const SESSION_URL = '/session';
+
 const POLL_INTERVAL_MS = 5000;
 
 /** A failed request. `status` is 0 if the server could not be reached. */
@@ -61,6 +63,9 @@ export async function request<Result = unknown>(
     throw signal?.aborted === true ? error : new RequestError(0, 'UNREACHABLE', error.message);
   });
   if (response.ok) return (await response.json()) as Result;
+  // If the session has ended, this query fails too, and the login page appears.
+  if (response.status === 401 && url !== SESSION_URL)
+    void queryClient.invalidateQueries({ queryKey: [SESSION_URL] }, { cancelRefetch: false });
   // A proxy may respond with something other than JSON.
   const error = (await response.json().catch(() => ({}))) as { code?: string; message?: string };
   throw new RequestError(

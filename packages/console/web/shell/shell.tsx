@@ -15,7 +15,8 @@ import {
   useMantineColorScheme,
 } from '@mantine/core';
 import { useDisclosure, useHotkeys, useMediaQuery, useWindowEvent } from '@mantine/hooks';
-import { CircleAlert, Moon, Search, SearchX, Sun, Unplug } from 'lucide-react';
+import { notifications } from '@mantine/notifications';
+import { CircleAlert, LogOut, Moon, Search, SearchX, Sun, Unplug } from 'lucide-react';
 import {
   Component,
   lazy,
@@ -29,11 +30,12 @@ import {
 import { Link, useLocation } from 'wouter';
 import { EmptyState, LoadingState } from '../components/states.tsx';
 import { queryClient, RequestError } from '../data/api.ts';
-import { useSession } from '../data/session.ts';
+import { logOut, useLoginState, useSession } from '../data/session.ts';
 import { usePathSegments } from '../data/url-state.ts';
 import { defineMessages, locale, switchLocale } from '../i18n/locale.ts';
 import { SECTIONS } from './sections.ts';
 
+const Login = lazy(() => import('./login.tsx'));
 const CommandPalette = lazy(() => import('./command-palette.tsx'));
 
 const t = defineMessages({
@@ -44,6 +46,7 @@ const t = defineMessages({
     theme: 'Switch between the light and dark theme',
     otherLanguage: '한국어',
     readOnly: 'Read-only',
+    logOut: (user: string) => `Log out ${user}`,
     outage: 'The cluster is not responding. The data below may be out of date. Reconnecting…',
     noPage: 'This page does not exist',
     crashed: 'This view could not be shown',
@@ -56,6 +59,7 @@ const t = defineMessages({
     theme: '밝은 테마와 어두운 테마 전환',
     otherLanguage: 'English',
     readOnly: '읽기 전용',
+    logOut: (user: string) => `${user} 로그아웃`,
     outage: '클러스터가 응답하지 않습니다. 아래 데이터는 최신이 아닐 수 있습니다. 다시 연결하는 중…',
     noPage: '존재하지 않는 페이지입니다',
     crashed: '이 화면을 표시할 수 없습니다',
@@ -67,6 +71,23 @@ const ICON_URL = document.querySelector<HTMLLinkElement>('link[rel="icon"]')?.hr
 const SHORTCUT_TIMEOUT_MS = 1500;
 
 export function Shell() {
+  const state = useLoginState();
+  if (state === 'loading') return null;
+  if (state === 'active') return <Frame />;
+  return (
+    <ViewBoundary>
+      <Suspense>
+        <Login
+          hasEnded={state === 'ended'}
+          logo={<img src={ICON_URL} width={44} height={44} alt="" />}
+          preferences={<Preferences />}
+        />
+      </Suspense>
+    </ViewBoundary>
+  );
+}
+
+function Frame() {
   const [, navigate] = useLocation();
   const [sectionSegment, resource] = usePathSegments();
   const [isMenuOpen, menu] = useDisclosure();
@@ -123,6 +144,7 @@ export function Shell() {
             <Search size={15} />
           </ActionIcon>
           <Preferences />
+          {typeof session?.user === 'string' && <UserButton user={session.user} />}
         </Group>
       </AppShell.Header>
       <AppShell.Navbar p="xs" inert={isPhone && !isMenuOpen}>
@@ -202,6 +224,25 @@ function Preferences() {
         <ThemeIcon size={15} />
       </ActionIcon>
     </>
+  );
+}
+
+function UserButton({ user }: { readonly user: string }) {
+  const showError = ({ message }: Error) => notifications.show({ color: 'red', message });
+  return (
+    <Button
+      variant="default"
+      size="xs"
+      px={7}
+      aria-label={t.logOut(user)}
+      title={t.logOut(user)}
+      onClick={() => void logOut().catch(showError)}
+    >
+      <Text span inherit truncate fw={500} maw={160} mx={6} lh="md" visibleFrom="sm">
+        {user}
+      </Text>
+      <LogOut size={15} />
+    </Button>
   );
 }
 

@@ -211,6 +211,30 @@ export const GENERAL_CONFIGS = {
       'The maximum number of series with a partition label in one scrape or OTLP export. A per-partition ' +
       'metric that does not fit is omitted as a whole. Totals per topic and per group are not affected.',
   }),
+  console: {
+    niceness: int('moldau.console.niceness', 10, {
+      valid: '[0,...,19]',
+      doc: "How far the scheduling priority of the console's process is below the broker's.",
+    }),
+    schemaRegistryUrl: password('moldau.console.schema.registry.url', null, {
+      doc:
+        'The schema registry with which the console decodes Avro, Protobuf and JSON Schema records. The URL ' +
+        'may contain `user:password@`.',
+    }),
+    oidc: {
+      clientId: string('moldau.console.oidc.client.id', null, {
+        doc:
+          "The console's client ID at the OpenID Connect provider that `sasl.oauthbearer.expected.issuer` " +
+          'names. It enables single sign-on.',
+      }),
+      clientSecret: password('moldau.console.oidc.client.secret', null, {
+        doc: "The console's client secret. Omit it for a public client.",
+      }),
+      parameters: string('moldau.console.oidc.parameters', 'scope=openid', {
+        doc: 'Parameters of the authorization request as a query string, such as `scope=openid&audience=kafka`.',
+      }),
+    },
+  },
   otlpEndpoint: string('moldau.metrics.otlp.endpoint', null, {
     doc:
       'The URL to which the process pushes its metrics with OTLP over HTTP, such as ' +

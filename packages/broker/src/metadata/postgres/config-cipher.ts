@@ -9,7 +9,7 @@
 //   shows.
 // - A value that cannot be decrypted stays encrypted and is written back unchanged. Tools that open the
 //   metadata without the bucket rely on this.
-import { createCipheriv, createDecipheriv } from 'node:crypto';
+import { createCipheriv, createDecipheriv, createHmac } from 'node:crypto';
 import { ObjectStoreError, type ObjectStore, type Random } from '@moldau/runtime';
 import type { Queries, Statement } from '../../storage/postgres/database.ts';
 import type { MetadataChange } from '../image/change.ts';
@@ -34,6 +34,8 @@ export type ValueMapper = (name: string, value: string) => string;
 export interface ConfigCipher {
   readonly encrypt: ValueMapper;
   readonly decrypt: ValueMapper;
+  /** A secret for other purposes, which does not reveal the key. */
+  readonly derivedSecret?: string;
 }
 
 /**
@@ -44,6 +46,7 @@ export const NO_CIPHER: ConfigCipher = { encrypt: (_, value) => value, decrypt: 
 
 export function configCipher(key: Uint8Array, random: Random): ConfigCipher {
   return {
+    derivedSecret: createHmac('sha256', key).update('derived secret').digest('base64url'),
     encrypt(name, value) {
       // Encrypt configs that have no definition too. Kafka also treats unknown configs as sensitive.
       const definition = findBrokerDefinition(name);

@@ -67,6 +67,14 @@ export async function loadCertificates(config: TlsConfig, files: StoreFiles): Pr
   }
 }
 
+/** Returns the certificates of the keystore and the truststore in PEM format, without the private key. */
+export async function listCertificates(config: TlsConfig, files: StoreFiles): Promise<string[]> {
+  const { cert } = await loadKeystore(config.keys, files.keys, loadJks);
+  const ca = await loadTruststore(config.trusted, files.trusted, loadJks);
+  const text = `${typeof cert === 'string' ? cert : ''}\n${ca ?? ''}`;
+  return text.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];
+}
+
 /**
  * Converts the IANA name of a TLS 1.2 suite, which Java uses, to its OpenSSL name. Node would otherwise treat
  * every name that starts with TLS_ as a TLS 1.3 suite.

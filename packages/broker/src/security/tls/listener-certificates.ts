@@ -69,7 +69,7 @@ export class ListenerCertificates {
     deps: CertificateDeps,
   ): Promise<ListenerCertificates> {
     const initialConfig = config();
-    const files = await readFiles(initialConfig, deps.disk);
+    const files = await readStoreFiles(initialConfig, deps.disk);
     const current = await loadCertificates(initialConfig, files);
     return new ListenerCertificates(listener, config, deps, { config: initialConfig, files }, current);
   }
@@ -100,7 +100,7 @@ export class ListenerCertificates {
     const config = this.#config();
     const listener = this.#listener;
     try {
-      const files = await readFiles(config, disk);
+      const files = await readStoreFiles(config, disk);
       const previous = this.#lastAttempt;
       if (isDeepStrictEqual({ config, files }, previous)) {
         this.#warnIfExpiring();
@@ -140,7 +140,8 @@ export class ListenerCertificates {
   }
 }
 
-async function readFiles({ keys, trusted }: TlsConfig, disk: Disk): Promise<StoreFiles> {
+/** @throws CertificateError if a file does not exist */
+export async function readStoreFiles({ keys, trusted }: TlsConfig, disk: Disk): Promise<StoreFiles> {
   const read = async (path: string | undefined): Promise<Uint8Array | undefined> => {
     if (path === undefined) return undefined;
     const bytes = await readFileIfExists(disk, path);

@@ -8,7 +8,7 @@ import type { Context, MiddlewareHandler } from 'hono';
 import { Activity } from '../../activity/activity.ts';
 import { ApiError } from '../api-error.ts';
 import type { ApiEnv } from '../endpoint.ts';
-import type { Authenticator } from './authenticator.ts';
+import { type Authenticator, clientAddress } from './authenticator.ts';
 
 /** The timeout of each call to the cluster. It is short, so that the page reports an outage promptly. */
 const CALL_TIMEOUT_MS = 10_000;
@@ -36,14 +36,20 @@ export const rejectCrossSite: MiddlewareHandler<ApiEnv> = async (c, next) => {
   await next();
 };
 
-interface AccessOptions {
+export interface AccessOptions {
+  readonly authorize: ((user: string | undefined, clientAddress: string) => string | undefined) | undefined;
   readonly authenticator: Authenticator;
   readonly clock: Clock;
   readonly readOnly: boolean;
 }
 
 /** Authenticates the request, enforces read-only mode and fills `c.var`. */
-export function actAsUser({ authenticator, clock, readOnly }: AccessOptions): MiddlewareHandler<ApiEnv> {
+export function actAsUser({
+  authenticator,
+  authorize,
+  clock,
+  readOnly,
+}: AccessOptions): MiddlewareHandler<ApiEnv> {
   return async (c, next) => {
     const lease = await authenticator.authenticate(c);
     const request = new AbortController();
@@ -58,6 +64,8 @@ export function actAsUser({ authenticator, clock, readOnly }: AccessOptions): Mi
     };
     let streamEnded: Promise<void> | undefined;
     try {
+      const denial = authorize?.(lease.user, clientAddress(c));
+      if (denial !== undefined) throw new ApiError(403, 'FORBIDDEN', denial);
       if (readOnly && isChange(c))
         throw new ApiError(403, 'READ_ONLY', 'The console is read-only. Use the CLI or a Kafka client.');
       c.set('kafka', lease.kafka);

@@ -1,38 +1,153 @@
 // Finds the credentials of a request, and leases the Kafka client that is authenticated with them.
 //
-// Invariant: the console verifies no password or token itself. The cluster does.
+//   Authorization header ──> rate limit ──┐
+//   login ─────────────────> rate limit ──┼──> ClientPool ──> SASL ──> the cluster
+//   session cookie ──> refresh the token ─┘
+//
+// Invariants:
+// - The console verifies no password or token itself. The cluster does.
+// - A session is only its cookie, so every process with the same secret serves it.
+// - Every guess passes the rate limit, even one that matches a pooled client. Otherwise an attacker who is
+//   over the limit could still tell a correct password from a wrong one.
 import type { ConnectOptions } from '@moldau/client';
-import { parseAuthorization } from '@moldau/http';
+import { AuthenticationLimiter, type Credentials, HttpError, parseAuthorization } from '@moldau/http';
+import { sleep } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
 import type { Context } from 'hono';
+import { decodeJwt } from 'jose';
 import { ApiError } from '../api-error.ts';
-import { type ClientLease, ClientPool } from './client-pool.ts';
+import { type ClientLease, ClientPool, PASSWORD_MECHANISMS } from './client-pool.ts';
+import { OidcClient, type OidcOptions, type Tokens } from './oidc-client.ts';
+import { SealedCookie } from './sealed-cookie.ts';
+import type { LoginMethods } from './session-contract.ts';
+
+export const SESSION_LIFETIME_MS = 12 * 3_600_000;
+const DEFAULT_FAILURE_DELAY_MS = 1000;
 
 export interface LoginOptions {
   /** The SASL mechanisms that the cluster offers. */
   readonly mechanisms: readonly string[];
+  /** Encrypts the cookies, which contain passwords and tokens. It must be long and random. */
+  readonly secret: string;
+  readonly oidc?: OidcOptions | undefined;
+  /** The JWT claim that holds the user name. Default: `sub`. */
+  readonly userClaim?: string | undefined;
+  /** How long the response to wrong credentials is delayed, in ms. Default: 1,000. */
+  readonly failureDelayMs?: number;
 }
 
+interface SessionCookie {
+  readonly credentials: Credentials;
+  readonly refresh?: Tokens['refresh'];
+  readonly expiresMs: number;
+}
+
+export interface UserLease extends ClientLease {
+  /** Undefined if the console needs no login. */
+  readonly user?: string;
+}
+
+export const clientAddress = (c: Context): string =>
+  (c.env as { readonly clientAddress?: string } | undefined)?.clientAddress ?? '';
+
+const isRejection = (error: unknown): boolean => error instanceof ApiError && error.status === 401;
+
 export class Authenticator {
+  readonly methods: LoginMethods;
+  readonly oidc: OidcClient | undefined;
   readonly #pool: ClientPool;
   readonly #login: LoginOptions | undefined;
+  readonly #clock: Clock;
+  readonly #cookie: SealedCookie<SessionCookie>;
+  readonly #limiter = new AuthenticationLimiter();
 
   constructor(connection: ConnectOptions, login: LoginOptions | undefined, clock: Clock) {
-    this.#pool = new ClientPool(connection, login?.mechanisms ?? [], clock);
+    const mechanisms = login?.mechanisms ?? [];
+    this.#pool = new ClientPool(connection, mechanisms, clock);
     this.#login = login;
+    this.#clock = clock;
+    this.#cookie = this.createCookie('session');
+    this.oidc = login?.oidc && new OidcClient(login.oidc, clock);
+    this.methods = {
+      password: PASSWORD_MECHANISMS.some((name) => mechanisms.includes(name)),
+      oidc: this.oidc !== undefined,
+    };
   }
 
-  /** @throws ApiError 401 if the credentials are missing or wrong */
-  async authenticate(c: Context): Promise<ClientLease & { readonly user?: string }> {
+  createCookie<Value>(purpose: string): SealedCookie<Value> {
+    return new SealedCookie(purpose, this.#login?.secret ?? '', this.#clock);
+  }
+
+  /** @throws ApiError 401 if the credentials are missing or wrong, or 429 after too many attempts */
+  async authenticate(c: Context): Promise<UserLease> {
     if (this.#login === undefined) return this.#pool.acquire(undefined);
     const credentials = parseAuthorization(c.req.header('authorization'));
-    if (credentials === undefined)
-      throw new ApiError(401, 'UNAUTHENTICATED', 'Log in, or send Basic or Bearer credentials.');
-    const lease = await this.#pool.acquire(credentials);
-    return credentials.scheme === 'basic' ? { ...lease, user: credentials.user } : lease;
+    if (credentials !== undefined) return this.#attempt(c, credentials);
+    try {
+      const session = await this.#readSession(c);
+      if (session === undefined)
+        throw new ApiError(401, 'UNAUTHENTICATED', 'Log in, or send Basic or Bearer credentials.');
+      return await this.#acquire(session.credentials);
+    } catch (error) {
+      if (isRejection(error)) this.#cookie.clear(c);
+      throw error;
+    }
+  }
+
+  /**
+   * Starts a session if the cluster accepts the credentials now.
+   *
+   * @throws ApiError 401 if it does not, or 429 after too many attempts
+   */
+  async logIn(c: Context, credentials: Credentials, refresh?: Tokens['refresh']): Promise<void> {
+    (await this.#attempt(c, credentials, 0)).release();
+    const expiresMs = this.#clock.now() + SESSION_LIFETIME_MS;
+    await this.#cookie.write(c, { credentials, refresh, expiresMs }, expiresMs);
+  }
+
+  logOut(c: Context): void {
+    this.#cookie.clear(c);
   }
 
   close(): Promise<void> {
     return this.#pool.close();
+  }
+
+  async #readSession(c: Context): Promise<SessionCookie | undefined> {
+    const session = await this.#cookie.read(c);
+    if (session?.refresh === undefined || this.#clock.now() < session.refresh.atMs) return session;
+    const tokens = await this.oidc?.refresh(session.refresh.token);
+    if (tokens === undefined) return undefined;
+    const credentials = { scheme: 'bearer', token: tokens.accessToken } as const;
+    const renewed = { ...session, credentials, refresh: tokens.refresh };
+    await this.#cookie.write(c, renewed, session.expiresMs);
+    return renewed;
+  }
+
+  async #attempt(c: Context, credentials: Credentials, maxAgeMs?: number): Promise<UserLease> {
+    const attempt = () =>
+      this.#acquire(credentials, maxAgeMs).catch(async (error: unknown) => {
+        await sleep(this.#clock, this.#login?.failureDelayMs ?? DEFAULT_FAILURE_DELAY_MS);
+        throw error;
+      });
+    return this.#limiter.run(clientAddress(c), attempt).catch((error: unknown) => {
+      throw error instanceof HttpError ? new ApiError(429, 'TOO_MANY_ATTEMPTS', error.message) : error;
+    });
+  }
+
+  async #acquire(credentials: Credentials, maxAgeMs?: number): Promise<UserLease> {
+    return { ...(await this.#pool.acquire(credentials, maxAgeMs)), user: this.#userName(credentials) };
+  }
+
+  /** The cluster has verified the token, so its claims are trusted. */
+  #userName(credentials: Credentials): string {
+    if (credentials.scheme === 'basic') return credentials.user;
+    try {
+      const claim = decodeJwt(credentials.token)[this.#login?.userClaim ?? 'sub'];
+      return typeof claim === 'string' ? claim : '';
+    } catch {
+      // Other Kafka distributions also accept tokens that are not JWTs.
+      return '';
+    }
   }
 }

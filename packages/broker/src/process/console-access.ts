@@ -1,0 +1,82 @@
+// Describes how the built-in console reaches the brokers and logs users in. The module is loaded at the
+// console's first request.
+//
+// Invariant: the description contains no credential or private key with which the console could authenticate.
+import { createHmac } from 'node:crypto';
+import type { Address } from '@moldau/runtime';
+import { NodeDisk } from '@moldau/runtime/node/files';
+import type { BrokerContext } from '../api/context.ts';
+import type { SaslConfig } from '../config/sasl-config.ts';
+import { findEndpoint, type MetadataImage } from '../metadata/image/image.ts';
+import { listCertificates } from '../security/tls/certificate-store.ts';
+import { readStoreFiles } from '../security/tls/listener-certificates.ts';
+import type { RunningBrokers } from './start-brokers.ts';
+
+/** It can be serialized as JSON. */
+export interface BrokerAccess {
+  /** The brokers of this process. */
+  readonly localBrokers: readonly { readonly bound: Address; readonly advertised: Address }[];
+  /** The certificates, in PEM format, that other brokers are verified against. Undefined without TLS. */
+  readonly tls: { readonly trusted: readonly string[] } | undefined;
+  /** Undefined if the listener does not use SASL. */
+  readonly login: ReturnType<typeof describeLogin> | undefined;
+  readonly superUsers: readonly string[];
+}
+
+const toUserName = (principal: string): string => principal.replace(/^User:/, '');
+
+function describeLogin({ mechanisms, oauth }: SaslConfig, context: BrokerContext, fallbackSecret: string) {
+  const { tokens, console } = context.staticConfig;
+  const { clientId, clientSecret, parameters } = console.oidc;
+  const issuer = oauth?.expectedIssuer;
+  const shared = context.clusterSecret ?? (tokens.secretKey || fallbackSecret);
+  return {
+    mechanisms: mechanisms.map(({ name }): string => name),
+    secret: createHmac('sha256', shared).update('console sessions').digest('base64url'),
+    oidc: issuer && clientId ? { issuer, clientId, clientSecret, parameters } : undefined,
+    userClaim: oauth?.userClaim,
+  };
+}
+
+export class ConsoleAccess {
+  readonly #running: RunningBrokers;
+  readonly #context: BrokerContext;
+  /** Seals sessions if the broker has no lasting secret. Those sessions end when the broker restarts. */
+  readonly #fallbackSecret: string;
+  #restricted: { readonly acls: MetadataImage['acls']; readonly users: readonly string[] } | undefined;
+
+  /** `running.consoleListener` must be defined. */
+  constructor(running: RunningBrokers) {
+    this.#running = running;
+    this.#context = running.brokers[0]!.context;
+    this.#fallbackSecret = Buffer.from(this.#context.random.bytes(32)).toString('hex');
+  }
+
+  /** @throws CertificateError if the listener's keystore or truststore cannot be read */
+  async describe(): Promise<BrokerAccess> {
+    const context = this.#context;
+    const { config: listener, addresses } = this.#running.consoleListener!;
+    const { tls, sasl } = context.config.listeners.find(({ name }) => name === listener.name) ?? listener;
+    return {
+      localBrokers: this.#running.brokers.map(({ id }, i) => {
+        const [bound, broker] = [addresses[i]!, context.metadata.image.brokers.get(id)];
+        return { bound, advertised: (broker && findEndpoint(broker, listener.name)) ?? bound };
+      }),
+      tls: tls && { trusted: await listCertificates(tls, await readStoreFiles(tls, new NodeDisk())) },
+      login: sasl && describeLogin(sasl, context, this.#fallbackSecret),
+      superUsers: Array.from(context.config.superUsers, toUserName),
+    };
+  }
+
+  /** Returns the users that have an ACL for a specific host. `*` stands for all users. */
+  hostRestrictedUsers(): readonly string[] {
+    const { acls } = this.#context.metadata.image;
+    if (this.#restricted?.acls !== acls) {
+      const { authorizerEnabled } = this.#context.config;
+      const restricted = acls.values().filter(({ host }) => authorizerEnabled && host !== '*');
+      const users = new Set(restricted.map(({ principal }) => toUserName(principal)));
+      this.#restricted = { acls, users: [...users] };
+    }
+    return this.#restricted.users;
+  }
+}

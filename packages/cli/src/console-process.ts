@@ -1,0 +1,108 @@
+// The program of the child process in which a broker runs the console. See console/console-supervisor.ts.
+//
+// Invariants:
+// - It serves only requests that carry the supervisor's token, because it trusts their client address.
+// - It exits when the IPC channel closes, which also happens when the broker is killed.
+import { timingSafeEqual } from 'node:crypto';
+import { once } from 'node:events';
+import { writeFile } from 'node:fs/promises';
+import type { AddressInfo } from 'node:net';
+import { getRequestListener } from '@hono/node-server';
+import type { BrokerAccess } from '@moldau/broker/console-access';
+import { createConsole } from '@moldau/console';
+import type { Address, Dialer } from '@moldau/runtime';
+import { NodeNetwork, NodeTlsNetwork } from '@moldau/runtime/node';
+import { VERSION } from './version.ts';
+import {
+  ADDRESS_HEADER,
+  type ChildMessage,
+  type ConsoleSetup,
+  type SupervisorMessage,
+  TOKEN_HEADER,
+} from './console/console-supervisor.ts';
+
+/** How long responses in progress may take at shutdown. */
+const EXIT_TIMEOUT_MS = 1000;
+
+const formatAddress = ({ host, port }: Address): string =>
+  `${host.includes(':') ? `[${host}]` : host}:${port}`;
+const send = (message: ChildMessage): void => void process.send?.(message, () => {});
+
+let hostRestrictedUsers: ReadonlySet<string> = new Set();
+let exemptUsers: ReadonlySet<string> = new Set();
+
+/**
+ * Reaches the parent's brokers at their bound addresses, because an advertised address may work only outside
+ * a container. Their certificate is not verified: the parent owns those sockets.
+ */
+function createDialer({ localBrokers, tls }: BrokerAccess): Dialer {
+  const { getCACertificates } = process.getBuiltinModule('node:tls');
+  const local = tls ? new NodeTlsNetwork({ rejectUnauthorized: false }) : new NodeNetwork();
+  const remote = tls
+    ? new NodeTlsNetwork({ ca: [...tls.trusted, ...getCACertificates()], allowPartialTrustChain: true })
+    : local;
+  return {
+    connect(address, ...rest) {
+      const target = formatAddress(address);
+      const own = localBrokers.find((broker) =>
+        [broker.bound, broker.advertised].map(formatAddress).includes(target),
+      );
+      return own === undefined ? remote.connect(address, ...rest) : local.connect(own.bound, ...rest);
+    },
+  };
+}
+
+function checkHostAcls(user = 'ANONYMOUS', clientAddress: string): string | undefined {
+  const isLocal = /^(?:127\.|::1$)/.test(clientAddress);
+  const isRestricted = hostRestrictedUsers.has(user) || hostRestrictedUsers.has('*');
+  if (isLocal || !isRestricted || exemptUsers.has(user)) return undefined;
+  return (
+    `An ACL of the user "${user}" depends on the client's host, but brokers see the console's address. ` +
+    'To accept that, start the brokers with --console-allow host-acls.'
+  );
+}
+
+async function serve({ access, options }: ConsoleSetup, token: Buffer): Promise<void> {
+  exemptUsers = new Set(access.superUsers);
+  const running = createConsole({
+    ...options,
+    connection: {
+      brokers: access.localBrokers.map(({ bound }) => formatAddress(bound)),
+      runtime: { network: createDialer(access) },
+    },
+    login: access.login,
+    authorize: checkHostAcls,
+    version: VERSION,
+    onError: (error) => send({ type: 'error', stack: (error as Error | undefined)?.stack ?? String(error) }),
+  });
+  const listener = getRequestListener(
+    (request) => {
+      const presented = Buffer.from(request.headers.get(TOKEN_HEADER) ?? '');
+      if (presented.length !== token.length || !timingSafeEqual(presented, token))
+        return new Response(null, { status: 403 });
+      return running.app.fetch(request, { clientAddress: request.headers.get(ADDRESS_HEADER) });
+    },
+    { overrideGlobalObjects: false },
+  );
+  // The supervisor closes idle connections. If both sides did, a request could race with the close.
+  const server = process
+    .getBuiltinModule('node:http')
+    .createServer({ keepAliveTimeout: 0, maxHeaderSize: 32 * 1024 }, (...args) => void listener(...args));
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  process.once('disconnect', () => {
+    server.close();
+    void running.close();
+  });
+  send({ type: 'listening', port: (server.address() as AddressInfo).port });
+}
+
+process.title = 'moldau-console';
+// A terminal and systemd signal the whole process group. The broker decides when the console stops.
+for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => {});
+process.once('disconnect', () => setTimeout(() => process.exit(0), EXIT_TIMEOUT_MS).unref());
+process.on('message', (message: SupervisorMessage) => {
+  if (message.type === 'start') void serve(message.setup, Buffer.from(message.token));
+  else hostRestrictedUsers = new Set(message.users);
+});
+// When memory runs out, Linux should kill the console instead of the broker. Other systems lack this file.
+writeFile('/proc/self/oom_score_adj', '1000', { flag: 'r+' }).catch(() => {});

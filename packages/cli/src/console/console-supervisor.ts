@@ -1,0 +1,248 @@
+// Runs the console in a child process and forwards HTTP requests to it, so that the console cannot delay or
+// crash the broker.
+//
+//   browser ──> the broker's HTTP listener ──> forward() ──loopback──> console-process.ts ──Kafka──> brokers
+//
+// Invariants:
+// - The child runs only between a request and IDLE_TIMEOUT_MS without requests. A request restarts a dead
+//   one.
+// - Bodies are streamed with backpressure, and a client's disconnect reaches the child.
+// - Secrets reach the child through IPC, never through its command line or environment.
+import { type ChildProcess, fork } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import type { Agent, IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
+import { getPriority, setPriority } from 'node:os';
+import { pipeline } from 'node:stream';
+import { fileURLToPath } from 'node:url';
+import type { BrokerAccess } from '@moldau/broker/console-access';
+import type { Logger } from '@moldau/broker/logger';
+import type { ConsoleOptions } from '@moldau/console';
+import { HttpError } from '@moldau/http';
+import type { Clock, Timer } from '@moldau/runtime';
+
+export const TOKEN_HEADER = 'x-moldau-token';
+export const ADDRESS_HEADER = 'x-moldau-client-address';
+
+export const IDLE_TIMEOUT_MS = 15 * 60_000;
+/** After a crash, requests fail for this long, so that a crash at startup cannot keep a core busy. */
+export const RESTART_DELAY_MS = 1000;
+/** A child that does not exit within this time is killed. */
+const STOP_TIMEOUT_MS = 2000;
+/** A child is killed if it does not start, or does not respond to a probe, within this time. */
+export const HANG_TIMEOUT_MS = 120_000;
+const MAX_IDLE_SOCKETS = 16;
+/** The bundle has all its files in one directory. */
+const PROGRAM = fileURLToPath(
+  new URL(import.meta.url.endsWith('.ts') ? '../console-process.ts' : 'console-process.js', import.meta.url),
+);
+/**
+ * These variables can hold the broker's storage credentials, or options that are meant only for the broker.
+ */
+const PRIVATE_VARIABLE = /^(?:AWS_|PG|KAFKA_|MOLDAU_|NODE_OPTIONS$)/;
+const HOP_BY_HOP_HEADER = /^(?:connection|keep-alive|transfer-encoding|te|trailer|upgrade|expect)$/;
+
+export interface ConsoleSetup {
+  readonly access: BrokerAccess;
+  readonly options: Omit<ConsoleOptions, 'connection' | 'version' | 'onError'>;
+}
+
+export type SupervisorMessage =
+  | { readonly type: 'start'; readonly setup: ConsoleSetup; readonly token: string }
+  | { readonly type: 'host-restricted'; readonly users: readonly string[] };
+
+export type ChildMessage =
+  | { readonly type: 'listening'; readonly port: number }
+  | { readonly type: 'error'; readonly stack: string };
+
+export interface SupervisorOptions {
+  /** Called each time the child starts. */
+  readonly setup: () => Promise<ConsoleSetup>;
+  /** Returns the same array for as long as the users are the same. */
+  readonly hostRestrictedUsers: () => readonly string[];
+  readonly tls: boolean;
+  readonly heapMegabytes: number;
+  /** How far the child's scheduling priority is below the broker's, from 0 to 19. */
+  readonly niceness: number;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+interface Child {
+  readonly process: ChildProcess;
+  readonly token: string;
+  readonly agent: Agent;
+  readonly port: Promise<number>;
+  hostRestrictedUsers?: readonly string[];
+  hangTimer?: Timer;
+}
+
+const http = process.getBuiltinModule('node:http');
+const unavailable = (): HttpError => new HttpError(503, 'The console is restarting. Retry in a moment.');
+
+const withoutHopByHop = (headers: IncomingHttpHeaders): IncomingHttpHeaders =>
+  Object.fromEntries(Object.entries(headers).filter(([name]) => !HOP_BY_HOP_HEADER.test(name)));
+
+export class ConsoleSupervisor {
+  readonly #options: SupervisorOptions;
+  #child: Child | undefined;
+  #requests = 0;
+  #idleTimer: Timer | undefined;
+  #nextStartMs = -Infinity;
+
+  constructor(options: SupervisorOptions) {
+    this.#options = options;
+  }
+
+  /** @throws HttpError 503 if the child fails before it responds */
+  async forward(request: IncomingMessage, response: ServerResponse, clientAddress: string): Promise<void> {
+    this.#requests += 1;
+    this.#idleTimer?.cancel();
+    try {
+      const child = (this.#child ??= this.#start());
+      const port = await child.port;
+      const users = this.#options.hostRestrictedUsers();
+      if (users !== child.hostRestrictedUsers) send(child.process, { type: 'host-restricted', users });
+      child.hostRestrictedUsers = users;
+      const headers = {
+        ...withoutHopByHop(request.headers),
+        ...(this.#options.tls ? { 'x-forwarded-proto': 'https' } : {}),
+        [TOKEN_HEADER]: child.token,
+        [ADDRESS_HEADER]: clientAddress,
+      };
+      if (!request.socket.destroyed) await relay(request, response, { port, headers, agent: child.agent });
+    } finally {
+      if (--this.#requests === 0)
+        this.#idleTimer = this.#options.clock.setTimer(IDLE_TIMEOUT_MS, () => this.#stop());
+    }
+  }
+
+  /** Makes the child end its streaming responses and exit. Later requests fail. */
+  close(): void {
+    this.#nextStartMs = Infinity;
+    this.#idleTimer?.cancel();
+    this.#stop();
+  }
+
+  #stop(): void {
+    const child = this.#child?.process;
+    if (child === undefined) return;
+    this.#child = undefined;
+    if (child.connected) child.disconnect();
+    const kill = (): void => void child.kill('SIGKILL');
+    const timer = this.#options.clock.setTimer(STOP_TIMEOUT_MS, kill);
+    process.once('exit', kill);
+    child.once('exit', () => {
+      timer.cancel();
+      process.off('exit', kill);
+    });
+  }
+
+  #start(): Child {
+    const { clock, logger, heapMegabytes, niceness, setup } = this.#options;
+    if (clock.monotonic() < this.#nextStartMs) throw unavailable();
+    const forked = fork(PROGRAM, {
+      execArgv: [`--max-old-space-size=${heapMegabytes}`],
+      env: Object.fromEntries(Object.entries(process.env).filter(([name]) => !PRIVATE_VARIABLE.test(name))),
+      stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
+    });
+    lowerPriority(forked, niceness);
+    const port = Promise.withResolvers<number>();
+    const child: Child = {
+      process: forked,
+      token: randomBytes(32).toString('hex'),
+      agent: new http.Agent({ keepAlive: true, maxFreeSockets: MAX_IDLE_SOCKETS }),
+      port: port.promise,
+    };
+    let output = '';
+    const onExit = (reason: string): void => {
+      port.reject(unavailable());
+      child.hangTimer?.cancel();
+      child.agent.destroy();
+      if (this.#child !== child) return;
+      this.#stop();
+      this.#nextStartMs = clock.monotonic() + RESTART_DELAY_MS;
+      logger.error({ event: 'console.exited', reason, output }, 'console process exited unexpectedly');
+    };
+    forked.stderr?.setEncoding('utf8').on('data', (text: string) => (output = (output + text).slice(-4000)));
+    forked.on('error', (error) => onExit(error.message));
+    forked.once('close', (code, signal) => onExit(signal ?? `exit code ${code}`));
+    forked.on('message', (message: ChildMessage) => {
+      if (message.type === 'listening') port.resolve(message.port);
+      else logger.error({ event: 'console.request_failed', error: message.stack }, 'console request failed');
+    });
+    setup().then(
+      (loaded) => send(forked, { type: 'start', setup: loaded, token: child.token }),
+      (error: Error) => onExit(error.message),
+    );
+    this.#watchForHang(child);
+    logger.info({ event: 'console.started', consolePid: forked.pid }, 'console process started');
+    return child;
+  }
+
+  /**
+   * Sends one probe per interval. Any response, even the 403 for a missing token, shows that the child runs.
+   */
+  #watchForHang(child: Child): void {
+    let hasResponded = false;
+    const probe = (port: number): void => {
+      const onResponse = (response: IncomingMessage): void => {
+        hasResponded = true;
+        response.resume();
+      };
+      http.get({ host: '127.0.0.1', port, agent: child.agent }, onResponse).on('error', () => {});
+    };
+    child.port.then(probe, () => {});
+    child.hangTimer = this.#options.clock.setTimer(HANG_TIMEOUT_MS, () => {
+      if (hasResponded) this.#watchForHang(child);
+      else child.process.kill('SIGKILL');
+    });
+  }
+}
+
+function send(child: ChildProcess, message: SupervisorMessage): void {
+  // If the child has died, its `close` event reports that.
+  if (child.connected) child.send(message, () => {});
+}
+
+/** On Linux, a priority applies to one thread and those that it creates later, so call this immediately. */
+function lowerPriority({ pid }: ChildProcess, niceness: number): void {
+  try {
+    if (pid !== undefined && niceness > 0) setPriority(pid, Math.min(getPriority() + niceness, 19));
+  } catch {
+    // A sandbox may deny the system call. The console still works.
+  }
+}
+
+/** Resolves when the response has ended or the client has disconnected. */
+function relay(
+  request: IncomingMessage & { readonly rawBody?: Buffer },
+  response: ServerResponse,
+  {
+    port,
+    headers,
+    agent,
+  }: { readonly port: number; readonly headers: IncomingHttpHeaders; readonly agent: Agent },
+): Promise<void> {
+  // The listener has already read a chunked body, to limit its size.
+  const { method, url: path, rawBody } = request;
+  if (rawBody !== undefined) headers['content-length'] = String(rawBody.length);
+  return new Promise((resolve, reject) => {
+    const upstream = http.request({ host: '127.0.0.1', port, method, path, headers, agent }, (reply) => {
+      response.writeHead(reply.statusCode!, withoutHopByHop(reply.headers));
+      // A stream may send its first event much later.
+      if (reply.headers['content-length'] === undefined) response.flushHeaders();
+      pipeline(reply, response, () => resolve());
+    });
+    upstream.on('error', () => {
+      // Discard the rest of the body, so that the client can finish sending and read the response.
+      request.unpipe(upstream).resume();
+      if (!response.headersSent) reject(unavailable());
+    });
+    response.once('close', () => {
+      if (!response.writableFinished || !upstream.writableEnded) upstream.destroy();
+      resolve();
+    });
+    if (rawBody === undefined) request.pipe(upstream);
+    else upstream.end(rawBody);
+  });
+}

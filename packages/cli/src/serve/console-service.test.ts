@@ -1,0 +1,146 @@
+// Tests the console of `moldau serve` and `moldau console` as processes.
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { type IncomingMessage, request as httpRequest } from 'node:http';
+import { request as httpsRequest, type RequestOptions } from 'node:https';
+import { getPriority, networkInterfaces } from 'node:os';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { test, type TestContext } from 'node:test';
+import { fileURLToPath } from 'node:url';
+import { connect } from '@moldau/client';
+import { ProgramProcess, READY_LINE, waitUntil } from '@moldau/runtime/test-support';
+import { startBroker } from '@moldau/testing';
+import { createTempDirectory, ServeProcess } from '../../test-support/serve-process.ts';
+
+const MAIN = fileURLToPath(new URL('../main.ts', import.meta.url));
+const WAIT = { timeoutMs: 90_000, intervalMs: 100 };
+const OWN_ADDRESS = Object.values(networkInterfaces())
+  .flat()
+  .find((address) => address?.family === 'IPv4' && !address.internal)?.address;
+
+async function serve(t: TestContext, ...flags: string[]) {
+  const data = createTempDirectory(t);
+  const defaults = ['--listen', '127.0.0.1:0', '--http', '127.0.0.1:0', '--set', 'moldau.console.niceness=1'];
+  const broker = new ServeProcess(t, data, ...defaults, ...flags);
+  const bootstrap = await broker.ready();
+  const url = await waitUntil(() => /"url":"([^"]+)"/.exec(broker.output)?.[1], WAIT);
+  const consolePid = (index: number) =>
+    waitUntil(
+      () => Number([...broker.output.matchAll(/"consolePid":(\d+)/g)][index]?.[1]) || undefined,
+      WAIT,
+    );
+  return { broker, bootstrap, data, api: `${url}/api/v1`, consolePid };
+}
+
+/** Sends a request. Node.js sends a body with chunked encoding. */
+async function open(url: string, options: RequestOptions = {}, body?: object): Promise<IncomingMessage> {
+  const send = url.startsWith('https') ? httpsRequest : httpRequest;
+  const post = body && { method: 'POST', headers: { 'content-type': 'application/json' } };
+  const request = send(url, { agent: false, rejectUnauthorized: false, ...post, ...options });
+  if (body !== undefined) request.write(JSON.stringify(body));
+  return ((await once(request.end(), 'response')) as [IncomingMessage])[0];
+}
+
+async function call(...args: Parameters<typeof open>): Promise<string> {
+  const response = await open(...args);
+  return `${response.statusCode} ${await text(response)}`;
+}
+
+function hasExited(pid: number): boolean {
+  try {
+    process.kill(pid, 0);
+    // An orphan remains a zombie in a container without an init process.
+    return process.platform === 'linux' && /\) Z /.test(readFileSync(`/proc/${pid}/stat`, 'utf8'));
+  } catch {
+    return true;
+  }
+}
+
+test('runs the console in a child that starts on demand, is restarted, and dies with the broker', async (t) => {
+  // No client can reach the advertised address.
+  const { broker, api, consolePid } = await serve(t, '--advertise', 'unreachable.invalid:9');
+  assert.match(
+    await call(`${api}/topics`, { headers: { host: 'evil.example' } }),
+    /^403 .*--http-allow-host/,
+  );
+  assert.doesNotMatch(broker.output, /console\.started/);
+  assert.match(await call(`${api}/topics`, {}, { name: 'orders' }), /^200/);
+  assert.ok(getPriority(await consolePid(0)) > getPriority() || getPriority() === 19);
+
+  process.kill(await consolePid(0), 'SIGKILL');
+  await waitUntil(async () => (await call(`${api}/topics`)).includes('orders'), WAIT);
+  assert.match(broker.output, /"console\.exited","reason":"SIGKILL"/);
+
+  const events = await open(`${api}/topics/orders/records/follow?from=earliest`);
+  let received = '';
+  events.on('data', (chunk: Buffer) => (received += chunk.toString())).on('error', () => {});
+  assert.match(await call(`${api}/topics/orders/records`, {}, { records: [{ value: 'hello' }] }), /^200/);
+  await waitUntil(() => received.includes('hello'), WAIT);
+
+  const pid = await consolePid(1);
+  await broker.kill();
+  await waitUntil(() => hasExited(pid), WAIT);
+});
+
+test('names the flag that serves an anonymous console to other machines', async (t) => {
+  const { api } = await serve(t, '--http', '0.0.0.0:0');
+  assert.match(await call(`${api}/topics`), /^403 .*--console-allow anonymous/);
+  assert.match(
+    await call(api, { headers: { accept: 'text/html' } }),
+    /^403 <!doc.*--console-allow anonymous/,
+  );
+  const allowed = await serve(
+    t,
+    '--http',
+    '0.0.0.0:0',
+    '--console-allow',
+    'anonymous',
+    '--console',
+    'read-only',
+  );
+  assert.match(await call(`${allowed.api}/topics`, {}, { name: 'orders' }), /^403 .*READ_ONLY/);
+});
+
+test("a secured broker needs a login, and does not lend the console's address to a remote user", async (t) => {
+  const { api, bootstrap, data } = await serve(t, '--secure', '--http', '0.0.0.0:0');
+  const read = (name: string): string => readFileSync(join(data, 'security', name), 'utf8').trim();
+  const sasl = { mechanism: 'SCRAM-SHA-512', username: 'admin', password: read('admin.password') } as const;
+  assert.match(await call(`${api}/topics`), /^401/);
+  const login = await open(`${api}/login`, {}, { user: 'admin', password: sasl.password });
+  assert.match(login.resume().headers['set-cookie']![0]!, /HttpOnly; Secure/);
+
+  if (OWN_ADDRESS === undefined) return t.skip('this machine has only a loopback address');
+  await using kafka = connect({ brokers: [bootstrap], tls: { ca: read('ca.pem') }, sasl });
+  await kafka.admin.users.set({ user: 'alice', password: 'secret', mechanism: 'SCRAM-SHA-512' });
+  const remote = `${api.replace('127.0.0.1', OWN_ADDRESS)}/topics`;
+  const alice = { auth: 'alice:secret', headers: { 'x-moldau-client-address': '127.0.0.1' } };
+  assert.match(await call(remote, alice), /^200/);
+  await kafka.admin.acls.create({
+    principal: 'User:alice',
+    host: '127.0.0.1',
+    resourceType: 'topic',
+    resourceName: '*',
+    operation: 'all',
+    permission: 'allow',
+  });
+  assert.match(await call(remote, alice), /^403 .*--console-allow host-acls/);
+  assert.match(await call(`${api}/topics`, alice), /^200/);
+});
+
+test('moldau console detects that a cluster needs a login, and stays on loopback otherwise', async (t) => {
+  await using secured = await startBroker({ secure: true });
+  await using anonymous = await startBroker();
+  const start = ({ connection }: typeof secured, ...flags: string[]) => {
+    const options = ['-b', connection.brokers.join(), '--http', '0.0.0.0:0', ...flags];
+    const command = [process.execPath, MAIN, 'console', ...options];
+    const program = new ProgramProcess({ name: 'moldau console', command, readyPattern: READY_LINE });
+    t.after(() => program.kill());
+    return program.ready();
+  };
+  const topics = `${await start(secured, '--tls-insecure')}/api/v1/topics`;
+  assert.match(await call(topics), /^401/);
+  assert.match(await call(topics, { auth: `admin:${secured.connection.sasl!.password}` }), /^200/);
+  await assert.rejects(start(anonymous), /--allow-anonymous/);
+});

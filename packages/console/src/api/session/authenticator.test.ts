@@ -1,0 +1,145 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { SimulatedClock } from '@moldau/runtime/simulated';
+import { waitUntil } from '@moldau/runtime/test-support';
+import { basicAuthorization, startTestConsole, type TestCaller } from '../../../test-support/test-console.ts';
+import { startTestProvider, TOKEN_LIFETIME_SECONDS } from '../../../test-support/test-provider.ts';
+import { createConsole } from '../../console.ts';
+import { SESSION_LIFETIME_MS } from './authenticator.ts';
+import { VERIFY_INTERVAL_MS } from './client-pool.ts';
+
+const ORIGIN = 'http://localhost';
+const LOGIN = { mechanisms: ['SCRAM-SHA-512', 'SCRAM-SHA-256', 'OAUTHBEARER'], secret: 'secret' };
+
+/** Keeps cookies and follows redirects until it reaches a page of the console. */
+class Browser {
+  readonly cookies = new Map<string, string>();
+  readonly #console: Pick<TestCaller, 'fetch'>;
+
+  constructor(console: Pick<TestCaller, 'fetch'>) {
+    this.#console = console;
+  }
+
+  get headers(): { cookie: string } {
+    return { cookie: Array.from(this.cookies, (pair) => pair.join('=')).join('; ') };
+  }
+
+  async send(url: string, body?: object): Promise<Response> {
+    const headers = { ...this.headers, 'content-type': 'application/json' };
+    const init = {
+      headers,
+      redirect: 'manual',
+      ...(body && { method: 'POST', body: JSON.stringify(body) }),
+    } as const;
+    const isProvider = url.startsWith('http://127.');
+    const response = await (isProvider ? fetch(url, init) : this.#console.fetch(url, init));
+    for (const line of response.headers.getSetCookie()) {
+      const [, name, value] = /^([^=]+)=([^;]*)/.exec(line)!;
+      if (value === '') this.cookies.delete(name!);
+      else this.cookies.set(name!, value!);
+    }
+    return response;
+  }
+
+  /** Returns the first redirect target that matches `until`, without requesting it. */
+  async follow(url: string, until = /^\/(?!api\/|interaction\/)/): Promise<string> {
+    const location = (await this.send(url)).headers.get('location')!;
+    return until.test(location) ? location : this.follow(new URL(location, new URL(url, ORIGIN)).href, until);
+  }
+
+  /** Returns the user's name, or the status of the error. */
+  async user(): Promise<string | number> {
+    const response = await this.send('/api/v1/session');
+    return response.ok ? ((await response.json()) as { user: string }).user : response.status;
+  }
+}
+
+async function startWithPassword() {
+  const clock = new SimulatedClock();
+  const api = await startTestConsole({ secure: true }, { clock, login: { ...LOGIN, failureDelayMs: 0 } });
+  await api.createUser('alice');
+  const browser = new Browser(api.withHeaders({}));
+  const response = await browser.send('/api/v1/login', { user: 'alice', password: 'alice-password' });
+  return { api, clock, browser, response, [Symbol.asyncDispose]: () => api[Symbol.asyncDispose]() };
+}
+
+test('a session cookie is sealed, works in another process with the same secret, and expires', async () => {
+  await using started = await startWithPassword();
+  const { api, clock, browser, response } = started;
+  assert.match(response.headers.get('set-cookie')!, /Max-Age=43200; Path=\/api\/; HttpOnly; SameSite=Lax$/);
+  assert.equal(await browser.user(), 'alice');
+  const { sasl: _, ...connection } = api.broker.connection;
+  for (const [secret, status] of [
+    ['secret', 200],
+    ['another secret', 401],
+  ] as const) {
+    const login = { ...LOGIN, secret };
+    const other = createConsole({ connection, login, clock, version: '', onError: assert.ifError });
+    assert.equal((await other.app.request('/api/v1/topics', { headers: browser.headers })).status, status);
+    await other.close();
+  }
+  const altered = browser.headers.cookie.replace(/\.(?=[^.]*\.[^.]*$)/, '.AAAA');
+  assert.equal((await api.withHeaders({ cookie: altered }).request('GET', '/session')).status, 401);
+  clock.advance(SESSION_LIFETIME_MS);
+  assert.equal(await browser.user(), 401);
+  assert.equal(browser.cookies.size, 0);
+});
+
+for (const ending of ['a password change', 'the deletion of the user', 'a logout'])
+  test(`a session ends after ${ending}`, async () => {
+    await using started = await startWithPassword();
+    const { api, clock, browser } = started;
+    const credential = { user: 'alice', mechanism: 'SCRAM-SHA-256' } as const;
+    if (ending === 'a logout') await browser.send('/api/v1/logout', {});
+    else if (ending === 'a password change')
+      await api.kafka.admin.users.set({ ...credential, password: 'new' });
+    else await api.kafka.admin.users.delete(credential);
+    clock.advance(VERIFY_INTERVAL_MS);
+    assert.equal(await browser.user(), 401);
+  });
+
+test('rejects even a correct password while too many attempts from the address are delayed', async () => {
+  const clock = new SimulatedClock();
+  await using api = await startTestConsole({ secure: true }, { clock, login: LOGIN });
+  assert.equal((await api.request('GET', '/session')).status, 200);
+  const attacker = api.withHeaders(basicAuthorization('admin', 'guess'));
+  const guesses = Array.from({ length: 33 }, () => attacker.request('GET', '/session'));
+  assert.equal((await Promise.race(guesses)).status, 429);
+  assert.equal((await api.request('GET', '/session')).status, 429);
+  await waitUntil(async () => {
+    clock.advance(1000);
+    return (await api.request('GET', '/session')).status === 200;
+  });
+  assert.equal((await guesses[0]!).status, 401);
+});
+
+test('logs in with OIDC, refreshes the token once, and ends when the provider revokes the grant', async () => {
+  await using provider = await startTestProvider(ORIGIN);
+  const clock = new SimulatedClock();
+  await using api = await startTestConsole(
+    { secure: true, config: provider.brokerConfig },
+    { clock, login: { ...LOGIN, oidc: provider.client } },
+  );
+  const browser = new Browser(api.withHeaders({}));
+  const start = (next: string) => `/api/v1/login/oidc?next=${encodeURIComponent(next)}`;
+  assert.equal(await browser.follow(start('/topics?q=a')), '/topics?q=a');
+  assert.equal(await browser.user(), 'carol');
+  assert.equal((await browser.send('/api/v1/topics', { name: 'orders' })).status, 403);
+
+  clock.advance(TOKEN_LIFETIME_SECONDS * 1000);
+  assert.deepEqual(await Promise.all([browser.user(), browser.user()]), ['carol', 'carol']);
+  assert.equal(await browser.user(), 'carol');
+  assert.equal(provider.refreshes, 1);
+  await provider.revoke();
+  clock.advance(TOKEN_LIFETIME_SECONDS * 1000);
+  assert.equal(await browser.user(), 401);
+
+  // An attacker's callback URL must not log the victim in as the attacker.
+  const callback = await new Browser(api.withHeaders({})).follow(start('/'), /\/callback\?/);
+  await browser.send(start('/'));
+  assert.equal(await browser.follow(callback), '/?loginError=expired');
+  assert.equal(await browser.user(), 401);
+
+  for (const hostile of ['//evil.example/a', '/\\evil.example', '/.//evil.example'])
+    assert.match(await new Browser(api.withHeaders({})).follow(start(hostile)), /^\/(?![/\\])/);
+});

@@ -1,0 +1,53 @@
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { test } from 'node:test';
+import { connect } from '@moldau/client';
+import { SimulatedClock } from '@moldau/runtime/simulated';
+import { startBroker } from '@moldau/testing';
+import { ClientPool, IDLE_TIMEOUT_MS, MAX_CLIENTS, VERIFY_INTERVAL_MS } from './client-pool.ts';
+
+test('closes an idle client, and a leased one only when its password has changed', async () => {
+  await using broker = await startBroker({ secure: true });
+  const { sasl, ...connection } = broker.connection;
+  const clock = new SimulatedClock();
+  const pool = new ClientPool(connection, [sasl!.mechanism], clock);
+  const credentials = { scheme: 'basic', user: sasl!.username, password: sasl!.password } as const;
+  const idle = await pool.acquire(credentials);
+  idle.release();
+  clock.advance(IDLE_TIMEOUT_MS);
+  assert.ok(idle.closed.aborted);
+
+  const streaming = await pool.acquire(credentials);
+  clock.advance(2 * IDLE_TIMEOUT_MS);
+  assert.equal((await pool.acquire(credentials, 0)).kafka, streaming.kafka);
+  await using kafka = connect(broker.connection);
+  await kafka.admin.users.set({ user: sasl!.username, password: 'new', mechanism: sasl!.mechanism });
+  clock.advance(VERIFY_INTERVAL_MS);
+  await once(streaming.closed, 'abort');
+  await pool.close();
+});
+
+test('a full pool replaces only a client that is not leased', async () => {
+  const users = Array.from({ length: MAX_CLIENTS + 1 }, (_, i) => `u${i}`);
+  const jaas = `org.apache.kafka.common.security.plain.PlainLoginModule required ${users.map((user) => `user_${user}="p"`).join(' ')};`;
+  await using broker = await startBroker({
+    config: {
+      listeners: 'SASL_PLAINTEXT://127.0.0.1:0',
+      'sasl.enabled.mechanisms': 'PLAIN',
+      'listener.name.sasl_plaintext.plain.sasl.jaas.config': jaas,
+    },
+  });
+  const pool = new ClientPool(broker.connection, ['PLAIN'], new SimulatedClock());
+  const acquire = (user: string) => pool.acquire({ scheme: 'basic', user, password: 'p' });
+  const leases = await Promise.all(users.slice(1).map(acquire));
+  await assert.rejects(acquire('u0'), { status: 503 });
+  leases[5]!.release();
+  await assert.rejects(acquire('unknown'), { status: 401 });
+  assert.ok(!leases[5]!.closed.aborted);
+  await acquire('u0');
+  assert.deepEqual(
+    leases.filter(({ closed }) => closed.aborted),
+    [leases[5]],
+  );
+  await pool.close();
+});
