@@ -12,3 +12,4 @@ export { dumpBatch, dumpRecord } from '../src/records/batch-dump.ts';
 export { type CodecUnderTest, loadGeneratedCodecs } from './generated-codecs.ts';
 export { interpretDefault, type StructValue, type Value } from './interpreter.ts';
 export { randomBelow, type RandomBelow, randomMessage } from './random-message.ts';
+export { testAcl } from './acls.ts';

@@ -10,7 +10,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { type BrokerContext, ensureInternalTopic } from '@moldau/broker/test-support/internals';
-import { AclOperation, PatternType, PermissionType, ResourceType } from '@moldau/broker/acls';
+import { AclOperation, PatternType, PermissionType, ResourceType } from '@moldau/protocol/acls';
 import { testBatch } from '@moldau/broker/test-support/storage';
 import { createTopic, produce, simulate, type SimulatedCluster } from '@moldau/broker/test-support';
 import { requestByName } from '../request-by-name.ts';

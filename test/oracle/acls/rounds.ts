@@ -1,7 +1,7 @@
 // The rounds of the ACL comparison. Each round gives the client different ACLs. Every operation has three
 // rounds: granted alone, granted together with full access to the other resource types, and denied while
 // everything else is allowed.
-import { AclOperation, PatternType, PermissionType, ResourceType } from '@moldau/broker/acls';
+import { AclOperation, PatternType, PermissionType, ResourceType } from '@moldau/protocol/acls';
 
 /** The ACLs apply to resource names with this prefix, and to the cluster. */
 export const PREFIX = 'm-';

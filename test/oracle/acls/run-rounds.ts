@@ -7,7 +7,7 @@
 // The administrator and the client are both `User:ANONYMOUS` and differ only by source address. The
 // comparison therefore needs no authentication.
 import assert from 'node:assert/strict';
-import { PermissionType, ResourceType } from '@moldau/broker/acls';
+import { PermissionType, ResourceType } from '@moldau/protocol/acls';
 import type { StructValue } from '@moldau/protocol/test-support';
 import { uuidToString } from '@moldau/protocol';
 import { normalizedFields } from '../compare.ts';

@@ -15,8 +15,8 @@ import {
 import { listGroupsRequest, listGroupsResponse } from '@moldau/protocol/messages/list-groups';
 import { metadataRequest, metadataResponse } from '@moldau/protocol/messages/metadata';
 import { updateFeaturesRequest, updateFeaturesResponse } from '@moldau/protocol/messages/update-features';
+import { AclOperation, PatternType, PermissionType, ResourceType } from '@moldau/protocol/acls';
 import type { Broker } from '../process/broker.ts';
-import { AclOperation, PatternType, PermissionType, ResourceType } from '../metadata/image/acl-binding.ts';
 import { sendRequest } from '../../test-support/requests/send-request.ts';
 import { createTopic } from '../../test-support/requests/topics.ts';
 import { commitOffset, findCoordinator, joinAsOnlyMember } from '../../test-support/requests/groups.ts';

@@ -21,7 +21,7 @@ import {
 import { offsetCommitRequest, offsetCommitResponse } from '@moldau/protocol/messages/offset-commit';
 import { offsetFetchRequest, offsetFetchResponse } from '@moldau/protocol/messages/offset-fetch';
 import { produceRequest, produceResponse } from '@moldau/protocol/messages/produce';
-import { AclOperation, PatternType, PermissionType, ResourceType } from '../metadata/image/acl-binding.ts';
+import { AclOperation, PatternType, PermissionType, ResourceType } from '@moldau/protocol/acls';
 import { sendRequest, type Fields } from '../../test-support/requests/send-request.ts';
 import { testBatch } from '../../test-support/batches.ts';
 import { createTopic, PRODUCE_BY_NAME, buildProduceRequest } from '../../test-support/requests/topics.ts';

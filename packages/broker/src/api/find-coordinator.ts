@@ -10,12 +10,12 @@ import {
   newCoordinator,
   newFindCoordinatorResponse,
 } from '@moldau/protocol/messages/find-coordinator';
+import { AclOperation } from '@moldau/protocol/acls';
 import {
   GROUP_METADATA_TOPIC,
   SHARE_STATE_TOPIC,
   TRANSACTION_STATE_TOPIC,
 } from '../config/internal-topics.ts';
-import { AclOperation } from '../metadata/image/acl-binding.ts';
 import { findBrokerNode } from '../metadata/image/image.ts';
 import { ensureInternalTopic } from './auto-create-topic.ts';
 import { defineApi } from './define-api.ts';

@@ -11,7 +11,7 @@
 // - Where Kafka does so, a resource that the client may not describe appears not to exist.
 // - A denial produces a response and never closes the connection.
 import { ErrorCode } from '@moldau/protocol';
-import { AclOperation, CLUSTER_NAME, ResourceType } from '../metadata/image/acl-binding.ts';
+import { AclOperation, CLUSTER_NAME, ResourceType } from '@moldau/protocol/acls';
 import { type Actor, type AuditLog, enumName } from '../observability/audit-log.ts';
 import type { ApiHandler, RequestContext, BrokerContext } from './context.ts';
 

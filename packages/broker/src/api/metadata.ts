@@ -13,7 +13,7 @@ import {
   newMetadataResponsePartition,
   newMetadataResponseTopic,
 } from '@moldau/protocol/messages/metadata';
-import { AclOperation } from '../metadata/image/acl-binding.ts';
+import { AclOperation } from '@moldau/protocol/acls';
 import { listBrokerNodes, type MetadataImage, type TopicImage } from '../metadata/image/image.ts';
 import { autoCreateTopic } from './auto-create-topic.ts';
 import { defineApi } from './define-api.ts';

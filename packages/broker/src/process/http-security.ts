@@ -1,6 +1,6 @@
 // Applies a broker's users, ACLs and certificates to the HTTP listener of `moldau serve`. The module is
 // loaded only if that listener needs authentication or TLS.
-import { AclOperation, CLUSTER_NAME, ResourceType } from '../metadata/image/acl-binding.ts';
+import { AclOperation, CLUSTER_NAME, ResourceType } from '@moldau/protocol/acls';
 import { HttpAuthenticator } from '../security/sasl/http-authenticator.ts';
 import type { ReadUrl } from '../security/sasl/jwt-validator.ts';
 import type { Broker } from './broker.ts';

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { explainAcls, type AuthorizerPolicy } from './explain.ts';
+import type { AuthorizerPolicy } from '@moldau/client/admin';
+import { explainAcls } from './explain.ts';
 import { parseAclSentence } from './sentence.ts';
 
 const POLICY: AuthorizerPolicy = { superUsers: new Set(['User:admin']), allowEveryoneIfNoAclFound: false };

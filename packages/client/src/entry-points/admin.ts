@@ -12,6 +12,12 @@ export type { GroupLag } from '../admin/groups/group-lag.ts';
 export type { SeekTarget } from '../admin/groups/seek-group.ts';
 export type { ShareGroupOffset } from '../admin/groups/share-groups.ts';
 export type { QuotaEntity } from '../admin/quotas.ts';
+export {
+  type AccessDecision,
+  AclEvaluator,
+  type AuthorizerPolicy,
+  fetchAuthorizerPolicy,
+} from '../admin/security/acl-evaluator.ts';
 export type { Acl, AclFilter, AclOperation, AclResourceType } from '../admin/security/acls.ts';
 export type { DelegationToken } from '../admin/security/delegation-tokens.ts';
 export { ACL_OPERATIONS } from '../admin/security/operations.ts';

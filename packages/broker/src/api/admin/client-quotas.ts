@@ -18,7 +18,7 @@ import {
   newEntryData,
   newValueData,
 } from '@moldau/protocol/messages/describe-client-quotas';
-import { AclOperation } from '../../metadata/image/acl-binding.ts';
+import { AclOperation } from '@moldau/protocol/acls';
 import { alterClientQuotas as decideAlterClientQuotas } from '../../security/quotas/alter-client-quotas.ts';
 import { describeClientQuotas as findClientQuotas } from '../../security/quotas/describe-client-quotas.ts';
 import { defineApi, succeeded } from '../define-api.ts';

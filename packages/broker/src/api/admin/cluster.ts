@@ -45,13 +45,13 @@ import {
   updateFeaturesResponse,
   type UpdateFeaturesResponse,
 } from '@moldau/protocol/messages/update-features';
+import { AclOperation } from '@moldau/protocol/acls';
 import { METADATA_TOPIC } from '../../config/internal-topics.ts';
 import { unregisterBroker as decideUnregisterBroker } from '../../metadata/controller/broker-removal.ts';
 import {
   updateFeatures as decideUpdateFeatures,
   UpgradeType,
 } from '../../metadata/controller/update-features.ts';
-import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import { listBrokerNodes, type MetadataImage } from '../../metadata/image/image.ts';
 import { defineApi, succeeded } from '../define-api.ts';
 import {

@@ -39,6 +39,7 @@ import {
   newConfigResource,
   newListConfigResourcesResponse,
 } from '@moldau/protocol/messages/list-config-resources';
+import { AclOperation } from '@moldau/protocol/acls';
 import { type AlterContext, alterConfigs as decideAlterConfigs } from '../../config/alter-configs.ts';
 import { parseLogLevelChange } from '../../config/broker-logger-config.ts';
 import { ConfigResourceType, type DescribedConfig } from '../../config/config-resource.ts';
@@ -47,7 +48,6 @@ import {
   type DescribedResource,
 } from '../../config/describe-configs.ts';
 import { errorOutcome, type Outcome, SUCCESS } from '../../config/outcome.ts';
-import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import type { MetadataImage } from '../../metadata/image/image.ts';
 import { enumName } from '../../observability/audit-log.ts';
 import { encodeGrantor, findMissingDeadLetterPermission } from '../../security/acls/dead-letter-access.ts';

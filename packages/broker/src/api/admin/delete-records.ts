@@ -10,7 +10,7 @@ import {
   type DeleteRecordsRequest,
   type DeleteRecordsResponse,
 } from '@moldau/protocol/messages/delete-records';
-import { AclOperation } from '../../metadata/image/acl-binding.ts';
+import { AclOperation } from '@moldau/protocol/acls';
 import { LogError } from '../../storage/partition-log.ts';
 import { defineApi, succeeded } from '../define-api.ts';
 import { splitByAccess, TOPIC_DENIAL } from '../guard.ts';

@@ -16,7 +16,7 @@ import {
   describeActivityResponse,
   newDescribeActivityResponse,
 } from '@moldau/protocol/messages/describe-activity';
-import { AclOperation, CLUSTER_NAME, ResourceType } from '../../metadata/image/acl-binding.ts';
+import { AclOperation, CLUSTER_NAME, ResourceType } from '@moldau/protocol/acls';
 import { enumName } from '../../observability/audit-log.ts';
 import { defineApi } from '../define-api.ts';
 

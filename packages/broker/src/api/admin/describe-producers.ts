@@ -17,7 +17,7 @@ import {
   type PartitionResponse,
   type TopicResponse,
 } from '@moldau/protocol/messages/describe-producers';
-import { AclOperation } from '../../metadata/image/acl-binding.ts';
+import { AclOperation } from '@moldau/protocol/acls';
 import { PeerError } from '../../peers/peers.ts';
 import { BROKER_PRINCIPAL } from '../../security/acls/access-control.ts';
 import { defineApi } from '../define-api.ts';

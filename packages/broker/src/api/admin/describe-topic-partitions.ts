@@ -10,7 +10,7 @@ import {
   type DescribeTopicPartitionsRequest,
   type DescribeTopicPartitionsResponse,
 } from '@moldau/protocol/messages/describe-topic-partitions';
-import { AclOperation } from '../../metadata/image/acl-binding.ts';
+import { AclOperation } from '@moldau/protocol/acls';
 import type { TopicImage } from '../../metadata/image/image.ts';
 import { validateTopicName } from '../../metadata/image/topic-name.ts';
 import { defineApi } from '../define-api.ts';

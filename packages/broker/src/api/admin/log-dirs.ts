@@ -21,7 +21,7 @@ import {
 } from '@moldau/protocol/messages/describe-log-dirs';
 import { ErrorCode } from '@moldau/protocol';
 import { DiskError } from '@moldau/runtime';
-import { AclOperation } from '../../metadata/image/acl-binding.ts';
+import { AclOperation } from '@moldau/protocol/acls';
 import type { BrokerContext } from '../context.ts';
 import { defineApi, succeeded } from '../define-api.ts';
 import { CLUSTER_DENIAL, requireClusterOperation } from '../guard.ts';

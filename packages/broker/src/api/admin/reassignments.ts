@@ -26,13 +26,13 @@ import {
   type ListPartitionReassignmentsResponse,
   newListPartitionReassignmentsResponse,
 } from '@moldau/protocol/messages/list-partition-reassignments';
+import { AclOperation } from '@moldau/protocol/acls';
 import { errorOutcome, type Outcome } from '../../config/outcome.ts';
 import {
   ElectionType,
   electLeaders as decideElectLeaders,
   reassignPartitions,
 } from '../../metadata/controller/partitions.ts';
-import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import { defineApi, succeeded } from '../define-api.ts';
 import { CLUSTER_DENIAL, requireClusterOperation } from '../guard.ts';
 import { propose } from '../propose.ts';

@@ -32,6 +32,7 @@ import {
   newDeletableTopicResult,
   newDeleteTopicsResponse,
 } from '@moldau/protocol/messages/delete-topics';
+import { AclOperation } from '@moldau/protocol/acls';
 import { checkPartitionsPerRequest } from '../../metadata/controller/partition-limits.ts';
 import {
   addPartitions,
@@ -42,7 +43,6 @@ import {
   deleteTopics as decideDeleteTopics,
   type TopicToDelete,
 } from '../../metadata/controller/topics.ts';
-import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import { defineApi, succeeded } from '../define-api.ts';
 import { type Guard, splitByAccess, TOPIC_DENIAL } from '../guard.ts';
 import { propose } from '../propose.ts';

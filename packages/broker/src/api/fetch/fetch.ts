@@ -9,7 +9,7 @@ import {
   type FetchResponse,
   newFetchResponse,
 } from '@moldau/protocol/messages/fetch';
-import { AclOperation, ResourceType } from '../../metadata/image/acl-binding.ts';
+import { AclOperation, ResourceType } from '@moldau/protocol/acls';
 import type { Partition } from '../../partition/partition.ts';
 import type { RequestContext, BrokerContext } from '../context.ts';
 import { defineApi } from '../define-api.ts';

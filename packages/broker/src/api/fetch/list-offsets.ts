@@ -11,6 +11,7 @@ import {
   type ListOffsetsRequest,
   type ListOffsetsResponse,
 } from '@moldau/protocol/messages/list-offsets';
+import { AclOperation } from '@moldau/protocol/acls';
 import { LogError } from '../../storage/partition-log.ts';
 import {
   EARLIEST_LOCAL_TIMESTAMP,
@@ -20,7 +21,6 @@ import {
   findOffset,
   isNextRecordTimestamp,
 } from '../../partition/find-offset.ts';
-import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import { BROKER_PRINCIPAL } from '../../security/acls/access-control.ts';
 import { defineApi } from '../define-api.ts';
 import { splitByAccess } from '../guard.ts';

@@ -12,7 +12,7 @@ import {
   type OffsetForLeaderEpochResponse,
   type OffsetForLeaderPartition,
 } from '@moldau/protocol/messages/offset-for-leader-epoch';
-import { AclOperation } from '../../metadata/image/acl-binding.ts';
+import { AclOperation } from '@moldau/protocol/acls';
 import { defineApi } from '../define-api.ts';
 import { splitByAccess } from '../guard.ts';
 import { checkLeaderEpoch, findLeaderPartition } from '../leader-partition.ts';

@@ -50,7 +50,7 @@ import {
   type SyncGroupResponse,
   syncGroupResponse,
 } from '@moldau/protocol/messages/sync-group';
-import { AclOperation, ResourceType } from '../../metadata/image/acl-binding.ts';
+import { AclOperation, ResourceType } from '@moldau/protocol/acls';
 import { defineApi, succeeded } from '../define-api.ts';
 import { GROUP_DENIED_MESSAGE, GROUP_OPERATIONS, type Guard, splitByAccess } from '../guard.ts';
 import type { RequestContext } from '../context.ts';

@@ -16,7 +16,7 @@ import {
   newConsumerGroupHeartbeatResponse,
 } from '@moldau/protocol/messages/consumer-group-heartbeat';
 import { ErrorCode } from '@moldau/protocol';
-import { AclOperation, ResourceType } from '../../metadata/image/acl-binding.ts';
+import { AclOperation, ResourceType } from '@moldau/protocol/acls';
 import { defineApi } from '../define-api.ts';
 import { GROUP_DENIED_MESSAGE, GROUP_OPERATIONS, GROUP_TOPICS_DENIED_MESSAGE } from '../guard.ts';
 import { createGroupDescribeGuard } from './describe-guard.ts';

@@ -1,7 +1,7 @@
 // The ACL check that ConsumerGroupDescribe, ShareGroupDescribe and StreamsGroupDescribe have in common. The
 // client needs DESCRIBE on the group and on every topic that the group uses.
 import { ErrorCode } from '@moldau/protocol';
-import { AclOperation, ResourceType } from '../../metadata/image/acl-binding.ts';
+import { AclOperation, ResourceType } from '@moldau/protocol/acls';
 import { GROUP_OPERATIONS, type Guard, splitByAccess } from '../guard.ts';
 
 interface DescribedGroupFields {

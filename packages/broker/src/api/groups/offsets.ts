@@ -35,8 +35,8 @@ import {
   type TxnOffsetCommitResponse,
   txnOffsetCommitResponse,
 } from '@moldau/protocol/messages/txn-offset-commit';
+import { AclOperation } from '@moldau/protocol/acls';
 import { GROUP_METADATA_TOPIC } from '../../config/internal-topics.ts';
-import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import { defineApi, succeeded } from '../define-api.ts';
 import { type Guard, type RequestAuthorizer, splitByAccess } from '../guard.ts';
 import type { BrokerContext } from '../context.ts';

@@ -12,7 +12,7 @@ import {
   streamsGroupHeartbeatResponse,
   type StreamsGroupHeartbeatRequest,
 } from '@moldau/protocol/messages/streams-group-heartbeat';
-import { AclOperation, PatternType, PermissionType, ResourceType } from '../../metadata/image/acl-binding.ts';
+import { AclOperation, PatternType, PermissionType, ResourceType } from '@moldau/protocol/acls';
 import { sendRequest } from '../../../test-support/requests/send-request.ts';
 import { createTopic } from '../../../test-support/requests/topics.ts';
 import { findCoordinator } from '../../../test-support/requests/groups.ts';

@@ -24,6 +24,7 @@ import {
   type StreamsGroupTopologyDescriptionUpdateResponse,
   streamsGroupTopologyDescriptionUpdateResponse,
 } from '@moldau/protocol/messages/streams-group-topology-description-update';
+import { AclOperation } from '@moldau/protocol/acls';
 import type { InternalTopic } from '../../coordinator/group/streams/configured-topology.ts';
 import { isMissingInternalTopics } from '../../coordinator/group/streams/streams-group.ts';
 import { topologyTopicNames } from '../../coordinator/group/streams/streams-requests.ts';
@@ -34,7 +35,6 @@ import {
   createTopics,
   type TopicToCreate,
 } from '../../metadata/controller/topics.ts';
-import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import { defineApi } from '../define-api.ts';
 import { GROUP_OPERATIONS } from '../guard.ts';
 import { propose } from '../propose.ts';

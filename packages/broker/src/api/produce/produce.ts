@@ -18,7 +18,7 @@ import {
   type TopicProduceResponse,
 } from '@moldau/protocol/messages/produce';
 import { batchRecordCount, RECORD_BATCH_OVERHEAD } from '@moldau/protocol/records';
-import { AclOperation } from '../../metadata/image/acl-binding.ts';
+import { AclOperation } from '@moldau/protocol/acls';
 import type { InvalidRecord } from '../../partition/append-result.ts';
 import type { AppendResult } from '../../partition/partition.ts';
 import type { CooperativeScheduler } from '../../resources/cooperative-scheduler.ts';

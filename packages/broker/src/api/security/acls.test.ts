@@ -18,7 +18,7 @@ import {
   newDescribeAclsRequest,
 } from '@moldau/protocol/messages/describe-acls';
 import { ErrorCode } from '@moldau/protocol';
-import { AclOperation, PatternType, PermissionType, ResourceType } from '../../metadata/image/acl-binding.ts';
+import { AclOperation, PatternType, PermissionType, ResourceType } from '@moldau/protocol/acls';
 import { sendRequest } from '../../../test-support/requests/send-request.ts';
 import { simulate } from '../../../test-support/simulation/simulated-cluster.ts';
 

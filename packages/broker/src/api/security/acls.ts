@@ -28,7 +28,6 @@ import {
   newDescribeAclsResponse,
 } from '@moldau/protocol/messages/describe-acls';
 import { ErrorCode } from '@moldau/protocol';
-import { errorOutcome, type Outcome } from '../../config/outcome.ts';
 import {
   type AclBinding,
   AclOperation,
@@ -36,7 +35,8 @@ import {
   PatternType,
   PermissionType,
   ResourceType,
-} from '../../metadata/image/acl-binding.ts';
+} from '@moldau/protocol/acls';
+import { errorOutcome, type Outcome } from '../../config/outcome.ts';
 import { enumName } from '../../observability/audit-log.ts';
 import { type AclFilter, matchesFilter, validateAclFilter } from '../../security/acls/acl-filter.ts';
 import {

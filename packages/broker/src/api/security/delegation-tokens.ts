@@ -37,7 +37,7 @@ import {
   type RenewDelegationTokenResponse,
 } from '@moldau/protocol/messages/renew-delegation-token';
 import { expiryNow } from '@moldau/runtime';
-import { AclOperation, CLUSTER_NAME, ResourceType } from '../../metadata/image/acl-binding.ts';
+import { AclOperation, CLUSTER_NAME, ResourceType } from '@moldau/protocol/acls';
 import type { DelegationToken } from '../../metadata/image/credentials.ts';
 import type { MetadataImage } from '../../metadata/image/image.ts';
 import { newUuid } from '../../metadata/ids.ts';

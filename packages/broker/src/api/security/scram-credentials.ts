@@ -18,8 +18,8 @@ import {
   newDescribeUserScramCredentialsResult,
 } from '@moldau/protocol/messages/describe-user-scram-credentials';
 import { ErrorCode } from '@moldau/protocol';
+import { AclOperation } from '@moldau/protocol/acls';
 import { errorOutcome, type Outcome } from '../../config/outcome.ts';
-import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import type { ScramCredential } from '../../metadata/image/credentials.ts';
 import {
   alterCredentials,

@@ -9,7 +9,7 @@ import {
   shareAcknowledgeResponse,
   type ShareAcknowledgeResponse,
 } from '@moldau/protocol/messages/share-acknowledge';
-import { AclOperation } from '../../metadata/image/acl-binding.ts';
+import { AclOperation } from '@moldau/protocol/acls';
 import { FINAL_EPOCH } from '../../share/share-session-cache.ts';
 import { defineApi } from '../define-api.ts';
 import { addCurrentLeader } from '../leader-partition.ts';

@@ -9,7 +9,7 @@ import {
   shareFetchResponse,
   type ShareFetchResponse,
 } from '@moldau/protocol/messages/share-fetch';
-import { AclOperation } from '../../metadata/image/acl-binding.ts';
+import { AclOperation } from '@moldau/protocol/acls';
 import type { PartitionImage } from '../../metadata/image/image.ts';
 import {
   FINAL_EPOCH,

@@ -24,7 +24,7 @@ import {
   newDescribeShareGroupOffsetsResponsePartition,
 } from '@moldau/protocol/messages/describe-share-group-offsets';
 import { ErrorCode, ZERO_UUID } from '@moldau/protocol';
-import { AclOperation } from '../../metadata/image/acl-binding.ts';
+import { AclOperation } from '@moldau/protocol/acls';
 import type { ChunkLevel } from '../chunking.ts';
 import { defineApi, succeeded } from '../define-api.ts';
 import { isGroupProtocolEnabled } from '../groups/group-protocols.ts';

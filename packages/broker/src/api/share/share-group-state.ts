@@ -31,7 +31,7 @@ import {
   type WriteShareGroupStateRequest,
   type WriteShareGroupStateResponse,
 } from '@moldau/protocol/messages/write-share-group-state';
-import { AclOperation } from '../../metadata/image/acl-binding.ts';
+import { AclOperation } from '@moldau/protocol/acls';
 import { defineApi } from '../define-api.ts';
 import type { ChunkSpec } from '../chunking.ts';
 import { CLUSTER_DENIED_MESSAGE, type Guard } from '../guard.ts';

@@ -16,7 +16,7 @@ import {
   shareGroupHeartbeatResponse,
   type ShareGroupHeartbeatResponse,
 } from '@moldau/protocol/messages/share-group-heartbeat';
-import { AclOperation } from '../../metadata/image/acl-binding.ts';
+import { AclOperation } from '@moldau/protocol/acls';
 import { defineApi } from '../define-api.ts';
 import { createGroupDescribeGuard } from '../groups/describe-guard.ts';
 import { isGroupProtocolEnabled } from '../groups/group-protocols.ts';

@@ -46,7 +46,7 @@ import {
   type ListTransactionsResponse,
   newListTransactionsResponse,
 } from '@moldau/protocol/messages/list-transactions';
-import { AclOperation } from '../../metadata/image/acl-binding.ts';
+import { AclOperation } from '@moldau/protocol/acls';
 import { defineApi } from '../define-api.ts';
 import { type Guard, type RequestAuthorizer, splitByAccess } from '../guard.ts';
 

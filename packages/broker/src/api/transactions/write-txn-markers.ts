@@ -17,8 +17,8 @@ import {
   type WriteTxnMarkersRequest,
   type WriteTxnMarkersResponse,
 } from '@moldau/protocol/messages/write-txn-markers';
+import { AclOperation } from '@moldau/protocol/acls';
 import { GROUP_METADATA_TOPIC } from '../../config/internal-topics.ts';
-import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import type { TransactionMarker } from '../../partition/transaction-marker.ts';
 import { defineApi } from '../define-api.ts';
 import { findLeaderPartition } from '../leader-partition.ts';

@@ -10,7 +10,7 @@
 // throws an AssertionError and leaves the image unchanged. Such a change indicates a bug in the code that
 // proposed it, or a metadata log that this release did not write.
 import assert from 'node:assert/strict';
-import { type AclBinding, aclKey } from './acl-binding.ts';
+import { type AclBinding, aclKey } from '@moldau/protocol/acls';
 import type { ConfigResource, MetadataChange } from './change.ts';
 import { quotaEntityKey } from './client-quota-entity.ts';
 import { type DelegationToken, type ScramCredential, scramKey } from './credentials.ts';

@@ -1,7 +1,7 @@
 // The kinds of metadata change. Each change is validated against the current image, made durable, and then
 // applied by `applyChange`, which recovery also uses. To add a kind of change, extend `MetadataChange` and
 // add a case in apply-change.ts.
-import type { AclBinding } from './acl-binding.ts';
+import type { AclBinding } from '@moldau/protocol/acls';
 import type { QuotaEntity } from './client-quota-entity.ts';
 import type { DelegationToken, ScramCredential } from './credentials.ts';
 import type { BrokerImage, PartitionImage } from './image.ts';

@@ -4,7 +4,7 @@
 // Invariants:
 // - A published image never changes.
 // - `version` increases by one with each change.
-import type { AclBinding } from './acl-binding.ts';
+import type { AclBinding } from '@moldau/protocol/acls';
 import type { QuotaEntity } from './client-quota-entity.ts';
 import type { DelegationToken, ScramCredential } from './credentials.ts';
 

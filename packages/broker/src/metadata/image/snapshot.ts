@@ -7,7 +7,7 @@
 // - decode(encode(image)) equals the image.
 // - Invalid input is rejected, never partially decoded.
 import assert from 'node:assert/strict';
-import { type AclBinding, aclKey } from './acl-binding.ts';
+import { type AclBinding, aclKey } from '@moldau/protocol/acls';
 import { buildTopicIndexes } from './apply-change.ts';
 import { type QuotaEntity, quotaEntityKey } from './client-quota-entity.ts';
 import { type DelegationToken, type ScramCredential, scramKey } from './credentials.ts';

@@ -5,8 +5,9 @@ import {
   CLUSTER_NAME,
   ResourceType,
   type AclBinding,
-} from '../../metadata/image/acl-binding.ts';
-import { Authorizer, type Subject } from './authorizer.ts';
+  Authorizer,
+  type Subject,
+} from '@moldau/protocol/acls';
 
 export interface AccessConfig {
   readonly authorizerEnabled: boolean;

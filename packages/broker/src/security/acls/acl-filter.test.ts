@@ -6,9 +6,9 @@ import {
   PermissionType,
   ResourceType,
   type AclBinding,
-} from '../../metadata/image/acl-binding.ts';
+} from '@moldau/protocol/acls';
+import { testAcl } from '@moldau/protocol/test-support';
 import { validateAclFilter, matchesFilter, type AclFilter } from './acl-filter.ts';
-import { testAcl } from '../../../test-support/acls.ts';
 
 const ACL = testAcl();
 const MATCH_ALL: AclFilter = {

@@ -13,7 +13,7 @@ import {
   ResourceType,
   WILDCARD,
   type AclBinding,
-} from '../../metadata/image/acl-binding.ts';
+} from '@moldau/protocol/acls';
 
 export interface AclFilter {
   readonly resourceType: number;

@@ -7,11 +7,11 @@ import {
   PermissionType,
   ResourceType,
   type AclBinding,
-} from '../../metadata/image/acl-binding.ts';
+} from '@moldau/protocol/acls';
+import { testAcl } from '@moldau/protocol/test-support';
 import { applyChanges, emptyImage } from '../../metadata/image/apply-change.ts';
 import { decodeSnapshot, encodeSnapshot } from '../../metadata/image/snapshot.ts';
 import { createAcls, deleteAcls } from './alter-acls.ts';
-import { testAcl } from '../../../test-support/acls.ts';
 
 const ACL = testAcl();
 const FILTER = { ...ACL, patternType: PatternType.ANY, operation: AclOperation.ANY };

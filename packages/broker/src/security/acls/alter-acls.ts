@@ -9,7 +9,7 @@ import {
   PermissionType,
   ResourceType,
   type AclBinding,
-} from '../../metadata/image/acl-binding.ts';
+} from '@moldau/protocol/acls';
 import type { MetadataChange } from '../../metadata/image/change.ts';
 import type { MetadataImage } from '../../metadata/image/image.ts';
 import { errorOutcome, SUCCESS, type Outcome } from '../../config/outcome.ts';

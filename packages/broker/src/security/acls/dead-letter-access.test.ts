@@ -3,11 +3,11 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
-import { AclOperation, ResourceType, type AclBinding } from '../../metadata/image/acl-binding.ts';
+import { AclOperation, ResourceType, type AclBinding } from '@moldau/protocol/acls';
+import { testAcl } from '@moldau/protocol/test-support';
 import type { MetadataChange } from '../../metadata/image/change.ts';
 import { ConfigResourceType } from '../../config/config-resource.ts';
 import { DEAD_LETTER_GRANTOR } from '../../config/group-config.ts';
-import { testAcl } from '../../../test-support/acls.ts';
 import { testBatch } from '../../../test-support/batches.ts';
 import { createTopic, deleteTopic, produce, readAll } from '../../../test-support/requests/topics.ts';
 import { getConfig, setConfig } from '../../../test-support/requests/configs.ts';

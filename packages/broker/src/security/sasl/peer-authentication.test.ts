@@ -8,8 +8,8 @@ import {
   WILDCARD_PRINCIPAL,
   PermissionType,
   ResourceType,
-} from '../../metadata/image/acl-binding.ts';
-import { testAcl } from '../../../test-support/acls.ts';
+} from '@moldau/protocol/acls';
+import { testAcl } from '@moldau/protocol/test-support';
 import { sendRequest } from '../../../test-support/requests/send-request.ts';
 import { createTopic, findLeaderIndex, produce } from '../../../test-support/requests/topics.ts';
 import {

@@ -18,7 +18,7 @@ import {
   PermissionType,
   WILDCARD,
   type AclBinding,
-} from '../../metadata/image/acl-binding.ts';
+} from './acl-binding.ts';
 
 /** The principal and host being authorized. */
 export interface Subject {

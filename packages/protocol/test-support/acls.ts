@@ -4,7 +4,7 @@ import {
   PermissionType,
   ResourceType,
   type AclBinding,
-} from '../src/metadata/image/acl-binding.ts';
+} from '../src/acls/acl-binding.ts';
 
 /**
  * Returns an ACL that allows `User:alice` to read the topic `orders` from any host, with `fields` overridden.

@@ -8,9 +8,9 @@ import {
   PermissionType,
   ResourceType,
   type AclBinding,
-} from '../../metadata/image/acl-binding.ts';
+} from './acl-binding.ts';
 import { Authorizer, type AuthorizerConfig, type Subject } from './authorizer.ts';
-import { testAcl } from '../../../test-support/acls.ts';
+import { testAcl } from '../../test-support/acls.ts';
 
 const ALICE: Subject = { principal: 'User:alice', host: '10.0.0.1' };
 const { READ, WRITE, DESCRIBE, ALL, ALTER_CONFIGS, DESCRIBE_CONFIGS } = AclOperation;
