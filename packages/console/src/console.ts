@@ -20,6 +20,8 @@ export interface ConsoleOptions {
   readonly login?: LoginOptions | undefined;
   /** Returns the reason to reject an authenticated request with 403, or undefined to accept it. */
   readonly authorize?: (user: string | undefined, clientAddress: string) => string | undefined;
+  /** The REST API of a Kafka Connect worker. The URL may contain `user:password@`. Default: none. */
+  readonly connectUrl?: string | undefined;
   /** Default: the system clock. */
   readonly clock?: Clock;
   /** Rejects every request that would change something. Default: false. */

@@ -21,6 +21,7 @@ import { usageFailure } from '../command/command-failure.ts';
 import { collectHostNames, parseAddress } from '../command/option-values.ts';
 import { MAX_CONSOLE_BODY_BYTES } from '../serve/console-service.ts';
 import { VERSION } from '../version.ts';
+import { connectUrlOption } from './connect-url-option.ts';
 
 const DEFAULT_ADDRESS: Address = { host: '127.0.0.1', port: 9080 };
 const MIN_SECRET_LENGTH = 32;
@@ -31,6 +32,7 @@ interface Options extends CommonOptions {
   readonly httpTlsCert?: string;
   readonly httpTlsKey?: string;
   readonly readOnly?: boolean;
+  readonly connectUrl?: string;
   readonly login?: boolean;
   readonly allowAnonymous?: boolean;
   readonly schemaRegistryUrl?: string;
@@ -50,6 +52,7 @@ export function addConsole(parent: Command): void {
     .option('--http-allow-host <name>', 'a host name that browsers use; may be repeated', collectHostNames)
     .option('--http-tls-cert <file>', 'serve HTTPS with this certificate chain (PEM)')
     .option('--http-tls-key <file>', 'private key for --http-tls-cert (PEM)')
+    .addOption(connectUrlOption())
     .option('--read-only', 'reject every change')
     .addOption(
       new Option('--schema-registry-url <url>', 'decode records with this schema registry')
@@ -103,6 +106,7 @@ async function serveConsole(context: CommandContext, options: Options): Promise<
     schemaRegistryUrl: options.schemaRegistryUrl,
     readOnly: options.readOnly === true,
     version: VERSION,
+    connectUrl: options.connectUrl,
     onError,
   });
   stack.defer(() => running.close());

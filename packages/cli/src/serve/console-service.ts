@@ -10,6 +10,7 @@ import type { HttpListener, NodeHandler } from '@moldau/http';
 import type { Clock } from '@moldau/runtime';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { collectList } from '../command/option-values.ts';
+import { connectUrlOption } from '../console/connect-url-option.ts';
 import type { ConsoleSupervisor } from '../console/console-supervisor.ts';
 
 /** It allows a record of 10 MB in Base64. */
@@ -23,6 +24,7 @@ const ALLOWANCES = ['anonymous', 'host-acls'];
 export interface ConsoleFlags {
   readonly console: 'on' | 'read-only' | 'off';
   readonly consoleAllow?: readonly string[];
+  readonly connectUrl?: string;
 }
 
 export function addConsoleOptions(command: Command): void {
@@ -45,7 +47,8 @@ export function addConsoleOptions(command: Command): void {
           if (values.every((value) => ALLOWANCES.includes(value))) return values;
           throw new InvalidArgumentError(`Allowed choices are ${ALLOWANCES.join(', ')}.`);
         }),
-    );
+    )
+    .addOption(connectUrlOption());
 }
 
 export interface ConsoleService {
@@ -80,7 +83,11 @@ export function mountConsole(
     const started = (supervisor = new ConsoleSupervisor({
       setup: async () => ({
         access: await access.describe(),
-        options: { readOnly: flags.console === 'read-only', schemaRegistryUrl: config.schemaRegistryUrl },
+        options: {
+          readOnly: flags.console === 'read-only',
+          schemaRegistryUrl: config.schemaRegistryUrl,
+          connectUrl: flags.connectUrl,
+        },
       }),
       hostRestrictedUsers: () => (checksHosts ? access.hostRestrictedUsers() : noUsers),
       tls: listener.tls,

@@ -8,11 +8,14 @@ import type { Clock } from '@moldau/runtime';
 import { ApiError, toApiError } from './api-error.ts';
 import { clusterEndpoints } from './cluster/cluster-endpoints.ts';
 import { transactionEndpoints } from './cluster/transaction-endpoints.ts';
+import { ConnectWorker } from './connectors/connect-worker.ts';
+import { connectorEndpoints } from './connectors/connector-endpoints.ts';
 import { createEndpoints, type Endpoints } from './endpoint.ts';
 import { flowEndpoints } from './flow/flow-endpoints.ts';
 import { groupEndpoints } from './groups/group-endpoints.ts';
 import { overviewEndpoints } from './overview/overview-endpoints.ts';
 import { recordEndpoints } from './records/record-endpoints.ts';
+import { securityEndpoints } from './security/security-endpoints.ts';
 import { type AccessOptions, actAsUser, rejectCrossSite } from './session/access.ts';
 import type { Authenticator } from './session/authenticator.ts';
 import { loginEndpoints, sessionEndpoints } from './session/session-endpoints.ts';
@@ -24,6 +27,7 @@ export interface ApiOptions {
   readonly authenticator: Authenticator;
   readonly authorize?: AccessOptions['authorize'];
   readonly clock: Clock;
+  readonly connectUrl?: string | undefined;
   readonly readOnly?: boolean;
   readonly schemaRegistryUrl?: string | undefined;
   readonly version: string;
@@ -34,6 +38,7 @@ export function createApi({
   authenticator,
   authorize,
   clock,
+  connectUrl,
   readOnly = false,
   version,
   onError,
@@ -58,6 +63,11 @@ export function createApi({
   api.route('/', groupEndpoints());
   api.route('/', clusterEndpoints());
   api.route('/', transactionEndpoints());
+  api.route('/', securityEndpoints());
+  api.route(
+    '/',
+    connectorEndpoints(connectUrl === undefined ? undefined : new ConnectWorker(connectUrl, clock)),
+  );
 
   api.doc31('/openapi.json', {
     openapi: '3.1.0',

@@ -59,7 +59,7 @@ interface DataTableProps<Row> {
   readonly label: string;
   readonly columns: readonly Column<Row>[];
   readonly rows: readonly Row[];
-  readonly rowKey: (row: Row) => string | number;
+  readonly rowKey: (row: Row, index: number) => string | number;
   readonly sorting?: Sorting;
   readonly onSort?: (sorting: Sorting) => void;
 }
@@ -103,8 +103,8 @@ export function DataTable<Row>({ label, columns, rows, rowKey, sorting, onSort }
           <Table.Tr>{columns.map(heading)}</Table.Tr>
         </Table.Thead>
         <Table.Tbody>
-          {rows.map((row) => (
-            <Table.Tr key={rowKey(row)}>
+          {rows.map((row, position) => (
+            <Table.Tr key={rowKey(row, position)}>
               {columns.map((column, index) => (
                 <Table.Td key={index} {...layout(column)}>
                   {column.cell(row)}

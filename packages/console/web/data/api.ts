@@ -2,6 +2,7 @@
 //
 // Invariant: a query keeps polling after a failure, so every view recovers when the broker comes back.
 import { QueryClient, useQuery, type UseQueryResult } from '@tanstack/react-query';
+import { useRef } from 'react';
 
 export const API_PREFIX = '/api/v1';
 
@@ -97,4 +98,11 @@ export function useApi<Result>(
       interval === false && state.error !== null ? POLL_INTERVAL_MS : interval,
     enabled,
   });
+}
+
+/** Returns the code of a query's error. Unlike `query.error`, it stays set while the query is retried. */
+export function useErrorCode({ error, data }: ApiQuery<unknown>): string | undefined {
+  const code = useRef(error?.code);
+  if (error !== null || data !== undefined) code.current = error?.code;
+  return code.current;
 }

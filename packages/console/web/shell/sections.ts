@@ -1,5 +1,14 @@
 // The sections of the console. Each is a directory in views/, and its code loads on the first visit.
-import { Layers, LayoutDashboard, type LucideIcon, Server, Users, Workflow } from 'lucide-react';
+import {
+  Cable,
+  Layers,
+  LayoutDashboard,
+  type LucideIcon,
+  Server,
+  Shield,
+  Users,
+  Workflow,
+} from 'lucide-react';
 import { type ComponentType, lazy } from 'react';
 import { defineMessages } from '../i18n/locale.ts';
 
@@ -43,10 +52,24 @@ export const SECTIONS: readonly Section[] = [
     View: lazy(() => import('../views/groups/groups.tsx')),
   },
   {
+    segment: 'connectors',
+    title: defineMessages({ en: 'Connectors', ko: '커넥터' }),
+    icon: Cable,
+    shortcut: 'c',
+    View: lazy(() => import('../views/connectors/connectors.tsx')),
+  },
+  {
     segment: 'cluster',
     title: defineMessages({ en: 'Cluster', ko: '클러스터' }),
     icon: Server,
     shortcut: 'b',
     View: lazy(() => import('../views/cluster/cluster.tsx')),
+  },
+  {
+    segment: 'security',
+    title: defineMessages({ en: 'Security', ko: '보안' }),
+    icon: Shield,
+    shortcut: 's',
+    View: lazy(() => import('../views/security/security.tsx')),
   },
 ];

@@ -1,0 +1,63 @@
+// The shapes of connectors, their plugins and their configs.
+import { z } from '@hono/zod-openapi';
+
+const MAX_NAME_LENGTH = 1000;
+
+const name = z.string().min(1).max(MAX_NAME_LENGTH);
+const Config = z.record(z.string(), z.string());
+
+export const NamePath = z.object({ name });
+
+export const ConnectorSummary = z
+  .object({
+    name: z.string(),
+    type: z.string().describe('sink, source or unknown.'),
+    plugin: z.string().describe('The value of connector.class.'),
+    state: z.string().describe('Such as RUNNING or PAUSED. FAILED if the connector or any task has failed.'),
+    tasks: z.number().int(),
+    runningTasks: z.number().int(),
+    topics: z.array(z.string()).describe('The topics that the config names, or else those that it has used.'),
+    group: z.string().nullable().describe("A sink's consumer group."),
+    lag: z.number().nullable().describe("The group's lag in records, if the user may see it."),
+  })
+  .openapi('ConnectorSummary');
+export type ConnectorSummary = z.infer<typeof ConnectorSummary>;
+
+const Status = z.object({
+  state: z.string(),
+  worker: z.string().nullable(),
+  trace: z.string().nullable().describe('The error and its stack trace.'),
+});
+
+export const Connector = ConnectorSummary.extend({
+  status: Status.describe('The status of the connector itself.'),
+  taskStatuses: z.array(Status.extend({ id: z.number().int() })),
+  config: Config.describe('A secret is shown as ********.'),
+}).openapi('Connector');
+export type Connector = z.infer<typeof Connector>;
+
+export const NewConnector = z.strictObject({
+  // Apache Kafka Connect creates a connector with any name, but then rejects every URL that contains it.
+  name: name.regex(/^(?!\s*\.{0,2}\s*$)[^/\\%]+$/, 'A name must not contain /, \\ or %, or be . or ..'),
+  config: Config,
+});
+export const ConnectorConfig = z.strictObject({ config: Config });
+
+export const Plugin = z.object({ name: z.string(), type: z.string() }).openapi('ConnectorPlugin');
+export type Plugin = z.infer<typeof Plugin>;
+
+export const ConfigDefinition = z
+  .object({
+    name: z.string(),
+    type: z.string().describe('Such as STRING, INT, BOOLEAN, LIST or PASSWORD.'),
+    required: z.boolean(),
+    defaultValue: z.string().nullable(),
+    documentation: z.string(),
+  })
+  .openapi('ConnectorConfigDefinition');
+export type ConfigDefinition = z.infer<typeof ConfigDefinition>;
+
+export const Validation = z
+  .object({ errors: z.array(z.object({ name: z.string(), message: z.string() })) })
+  .openapi('ConnectorValidation');
+export type Validation = z.infer<typeof Validation>;

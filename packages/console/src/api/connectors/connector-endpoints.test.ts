@@ -1,0 +1,164 @@
+// Tests against a stub that responds as Apache Kafka Connect does. The browser walk uses real workers.
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { createServer, type ServerResponse } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { text } from 'node:stream/consumers';
+import { test } from 'node:test';
+import { SimulatedClock } from '@moldau/runtime/simulated';
+import { z } from '@hono/zod-openapi';
+import { startTestConsole } from '../../../test-support/test-console.ts';
+import type { ListPage } from '../list.ts';
+import { ConnectWorker, MAX_RESPONSE_BYTES, WORKER_TIMEOUT_MS, workerPath } from './connect-worker.ts';
+import type { Connector, ConnectorSummary } from './connector-contract.ts';
+
+const CONFIG = {
+  'connector.class': 'Jdbc',
+  topics: 'orders, refunds',
+  pin: 'hunter1',
+  'connection.url': 'postgres://app:hunter2@db/shop',
+  'value.converter.basic.auth.user.info': 'app:hunter3',
+  'connection.password': '${env:DB_PASSWORD}',
+};
+const STATUS = {
+  type: 'sink',
+  connector: { state: 'RUNNING', worker_id: 'w:8083' },
+  tasks: [
+    { id: 0, state: 'FAILED', worker_id: 'w:8083', trace: 'Cannot open postgres://app:hunter2@db/shop' },
+  ],
+};
+const RESPONSES: Readonly<Record<string, unknown>> = {
+  '/connectors?expand=status&expand=info': {
+    db: { status: STATUS, info: { config: CONFIG } },
+    tail: { status: { ...STATUS, type: 'source', tasks: [] }, info: { config: {} } },
+  },
+  '/connectors/tail/topics': { tail: { topics: ['logs'] } },
+  '/connectors/db/config': CONFIG,
+  '/connectors/db/status': STATUS,
+  '/connector-plugins': [{ class: 'Jdbc', type: 'sink' }],
+  '/connector-plugins/Jdbc/config': [{ name: 'pin', type: 'PASSWORD', required: true }],
+  '/connector-plugins/Jdbc/config/validate': { configs: [{ value: { name: 'pin', errors: ['Missing'] } }] },
+};
+
+const READS = ['/connectors', '/connectors/db', '/connector-plugins', '/connector-plugins/Jdbc'].map(
+  (path) => ['GET', path] as const,
+);
+const CHANGES = [
+  ['POST', '/connectors', { name: 'db', config: {} }],
+  ['PUT', '/connectors/db/config', { config: {} }],
+  ['POST', '/connectors/db/pause'],
+  ['POST', '/connectors/db/resume'],
+  ['POST', '/connectors/db/restart'],
+  ['DELETE', '/connectors/db'],
+  ['POST', '/connector-plugins/Jdbc/validate', { config: {} }],
+] as const;
+
+async function startStub(
+  respond = (response: ServerResponse, path: string): unknown =>
+    response.end(JSON.stringify(RESPONSES[path])),
+) {
+  const requests: { line: string; body: string; authorization: string | undefined }[] = [];
+  const server = createServer((request, response) => {
+    void text(request).then((body) => {
+      const { method, url = '', headers } = request;
+      requests.push({ line: `${method} ${url}`, body, authorization: headers.authorization });
+      return respond(response, url);
+    });
+  }).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  return {
+    url: `http://console:s%40fe@127.0.0.1:${(server.address() as AddressInfo).port}/`,
+    requests,
+    [Symbol.dispose]: () => server.close().closeAllConnections(),
+  };
+}
+
+test('reaches the worker only for a user with the ACLs on the cluster', async () => {
+  using stub = await startStub();
+  await using api = await startTestConsole({ secure: true }, { connectUrl: stub.url });
+  const [reader, writer] = [await api.createUser('reader'), await api.createUser('writer')];
+  const allow = (user: string, operation: 'describe' | 'describe-configs' | 'alter') =>
+    api.kafka.admin.acls.create({
+      principal: `User:${user}`,
+      permission: 'allow',
+      operation,
+      resourceType: 'cluster',
+      resourceName: 'kafka-cluster',
+    });
+  type Requests = readonly (readonly [string, string, unknown?])[];
+  const expectStatus = async (caller: typeof reader, requests: Requests, status: number) => {
+    for (const [method, path, body] of requests)
+      assert.equal((await caller.request(method, path, body)).status, status, `${method} ${path}`);
+  };
+  await expectStatus(reader, [...READS, ...CHANGES], 403);
+  await allow('reader', 'describe');
+  await allow('writer', 'alter');
+  await expectStatus(reader, [...READS, ...CHANGES], 403);
+  await expectStatus(writer, [...READS, ...CHANGES], 403);
+  await allow('*', 'describe-configs');
+  await expectStatus(reader, CHANGES, 403);
+  assert.equal(stub.requests.length, 0);
+  await expectStatus(reader, READS, 200);
+  await expectStatus(writer, CHANGES, 200);
+  const authorizations = new Set(stub.requests.map(({ authorization }) => authorization));
+  assert.deepEqual([...authorizations], [`Basic ${btoa('console:s@fe')}`]);
+});
+
+test('reports failed tasks and lag, masks secrets, and never submits a stored secret', async () => {
+  using stub = await startStub();
+  await using api = await startTestConsole({ topics: { orders: 1 } }, { connectUrl: stub.url });
+  await api.kafka.producer().send('orders', { value: 'a' });
+  await api.kafka.admin.groups.seek('connect-db', 'earliest', { topics: ['orders'] });
+  const list = (await api.request<ListPage<ConnectorSummary>>('GET', '/connectors')).body;
+  assert.partialDeepStrictEqual(list.items, [
+    { state: 'FAILED', topics: ['orders', 'refunds'], lag: 1 },
+    { state: 'RUNNING', topics: ['logs'], lag: null },
+  ]);
+  const connector = (await api.request<Connector>('GET', '/connectors/db')).body;
+  assert.doesNotMatch(JSON.stringify([list, connector]), /hunter/);
+  assert.equal(connector.taskStatuses[0]!.trace, 'Cannot open ********');
+  assert.equal(connector.config['connection.password'], '${env:DB_PASSWORD}');
+  const edit = await api.request('PUT', '/connectors/db/config', { config: connector.config });
+  assert.deepEqual([edit.status, edit.body.code], [400, 'SECRET_REQUIRED']);
+  assert.ok(stub.requests.every(({ line }) => line.startsWith('GET')));
+  const validation = await api.request('POST', '/connector-plugins/Jdbc/validate', { config: {} });
+  assert.deepEqual(validation.body, { errors: [{ name: 'pin', message: 'Missing' }] });
+  for (const name of ['..', 'a/b', '100%'])
+    assert.equal((await api.request('POST', '/connectors', { name, config: {} })).status, 400);
+});
+
+test('says that no worker is configured', async () => {
+  await using api = await startTestConsole();
+  const { status, body } = await api.request('GET', '/connectors');
+  assert.deepEqual([status, body.code], [501, 'CONNECT_NOT_CONFIGURED']);
+});
+
+test('keeps a name within its path segment', () => {
+  assert.equal(workerPath`/connectors/${'../admin?x#'}/pause`, '/connectors/..%2Fadmin%3Fx%23/pause');
+  assert.throws(() => workerPath`/connectors/${'..'}/pause`, /not a valid name/);
+});
+
+test('fails on a redirect, an oversized or unexpected response and a timeout', async () => {
+  const clock = new SimulatedClock();
+  using stub = await startStub((response, path) => {
+    if (path === '/redirect') response.writeHead(302, { location: '/target' }).end();
+    else if (path === '/large') response.end(Buffer.alloc(MAX_RESPONSE_BYTES + 1));
+    else if (path === '/slow') clock.advance(WORKER_TIMEOUT_MS);
+    else if (path === '/denied') response.writeHead(401).end();
+    else response.end('<html>');
+  });
+  const worker = new ConnectWorker(stub.url, clock);
+  const failures = {
+    '/redirect': 'responded with HTTP status 302',
+    '/large': 'sent more than',
+    '/slow': 'did not respond',
+    '/denied': 'rejected',
+    '/html': 'sent an unexpected response',
+  };
+  for (const [path, detail] of Object.entries(failures))
+    await assert.rejects(worker.call(path, z.object({}), { signal: new AbortController().signal }), {
+      status: 424,
+      message: new RegExp(`^The Connect worker at http://127.0.0.1:\\d+ ${detail}`),
+    });
+  assert.equal(stub.requests.length, Object.keys(failures).length);
+});

@@ -1,0 +1,387 @@
+// Lists and manages connectors through the REST API of a Kafka Connect worker.
+//
+// Kafka Connect has no ACLs, and a connector acts with the worker's access to Kafka. The console therefore
+// asks the broker what the user may do with the cluster. A user with ALTER can already grant itself any ACL.
+//
+// Invariant: no request reaches the worker unless the user has DESCRIBE_CONFIGS on the cluster. A request
+// other than GET also needs ALTER.
+import { createRoute, z } from '@hono/zod-openapi';
+import type { Context } from 'hono';
+import { ApiError, ifAvailable, toApiError } from '../api-error.ts';
+import { type ApiEnv, createEndpoints, type Endpoints, jsonBody, returnsJson } from '../endpoint.ts';
+import { listPage, listQuery, selectPage } from '../list.ts';
+import { type ConnectWorker, workerPath } from './connect-worker.ts';
+import {
+  ConfigDefinition,
+  Connector,
+  ConnectorConfig,
+  ConnectorSummary,
+  NamePath,
+  NewConnector,
+  Plugin,
+  Validation,
+} from './connector-contract.ts';
+import { findLostSecrets, maskConfig, maskText } from './connector-secrets.ts';
+
+const tags = ['Connectors'];
+
+/** The number of concurrent requests for the active topics of the connectors on one page. */
+const TOPIC_REQUESTS = 8;
+
+// The parts of the worker's responses that the console reads.
+const WorkerConfig = z.record(
+  z.string(),
+  z
+    .string()
+    .nullable()
+    .transform((value) => value ?? ''),
+);
+const WorkerState = z.object({
+  state: z.string(),
+  worker_id: z.string().nullish(),
+  trace: z.string().nullish(),
+});
+const WorkerStatus = z.object({
+  type: z.string().default('unknown'),
+  connector: WorkerState,
+  tasks: z.array(WorkerState.extend({ id: z.number() })),
+});
+const WorkerConnectors = z.record(
+  z.string(),
+  z.object({ status: WorkerStatus.optional(), info: z.object({ config: WorkerConfig }).optional() }),
+);
+const WorkerTopics = z.record(z.string(), z.object({ topics: z.array(z.string()) }));
+const WorkerPlugins = z.array(z.object({ class: z.string(), type: z.string() }));
+const WorkerDefinitions = z.array(
+  z.object({
+    name: z.string(),
+    type: z.string(),
+    required: z.boolean(),
+    default_value: z.string().nullish(),
+    documentation: z.string().nullish(),
+  }),
+);
+const WorkerValidation = z.object({
+  configs: z.array(
+    z.object({ value: z.object({ name: z.string(), errors: z.array(z.string()) }).nullable() }),
+  ),
+});
+
+/** Apache Kafka Connect has no status for a connector that has not started yet. */
+const NO_STATUS = { type: 'unknown', connector: { state: 'UNASSIGNED' }, tasks: [] };
+
+const ACTIONS = {
+  pause: { method: 'PUT', query: '', summary: 'Pause a connector' },
+  resume: { method: 'PUT', query: '', summary: 'Resume a paused or stopped connector' },
+  restart: { method: 'POST', query: '?includeTasks=true', summary: 'Restart a connector and its tasks' },
+} as const;
+
+/** The worker, for one request of a user who has passed the permission check. */
+interface AuthorizedWorker {
+  get<Result>(path: string, schema: z.ZodType<Result>): Promise<Result>;
+  send(method: 'POST' | 'PUT' | 'DELETE', path: string, body?: unknown): Promise<unknown>;
+  validate(plugin: string, config: object): Promise<z.infer<typeof WorkerValidation>>;
+}
+
+type Authorize = (c: Context<ApiEnv>) => Promise<AuthorizedWorker>;
+
+async function authorizeWorker(
+  c: Context<ApiEnv>,
+  worker: ConnectWorker | undefined,
+): Promise<AuthorizedWorker> {
+  if (worker === undefined)
+    throw new ApiError(501, 'CONNECT_NOT_CONFIGURED', 'No Connect worker is configured. Pass --connect-url.');
+  const { kafka, call } = c.var;
+  const { authorizedOperations = [] } = await kafka.admin.cluster.describe({
+    ...call,
+    authorizedOperations: true,
+  });
+  const isChange = c.req.method !== 'GET' && c.req.method !== 'HEAD';
+  // A broker reports the authorized operations only to a user with DESCRIBE, which ALTER implies.
+  const required = [isChange ? 'alter' : 'describe', 'describe-configs'] as const;
+  if (!required.every((operation) => authorizedOperations.includes(operation)))
+    throw new ApiError(
+      403,
+      'CLUSTER_AUTHORIZATION_FAILED',
+      `${isChange ? 'Changing connectors needs ALTER' : 'Viewing connectors needs DESCRIBE'} and DESCRIBE_CONFIGS on the cluster.`,
+    );
+  const { signal } = call;
+  return {
+    get: (path, schema) => worker.call(path, schema, { signal }),
+    send: (method, path, body) => worker.call(path, z.unknown(), { method, body, signal }),
+    validate: (plugin, body) =>
+      worker.call(workerPath`/connector-plugins/${plugin}/config/validate`, WorkerValidation, {
+        method: 'PUT',
+        body,
+        signal,
+      }),
+  };
+}
+
+/** @param worker undefined if the operator has not configured a worker */
+export function connectorEndpoints(worker: ConnectWorker | undefined): Endpoints {
+  const endpoints = createEndpoints();
+  const authorize: Authorize = (c) => authorizeWorker(c, worker);
+  addReadEndpoints(endpoints, authorize);
+  addChangeEndpoints(endpoints, authorize);
+  addPluginEndpoints(endpoints, authorize);
+  return endpoints;
+}
+
+function addReadEndpoints(endpoints: Endpoints, authorize: Authorize): void {
+  endpoints.openapi(
+    createRoute({
+      method: 'get',
+      path: '/connectors',
+      tags,
+      summary: 'List the connectors',
+      request: { query: listQuery(['name', 'state', 'plugin', 'lag']) },
+      responses: returnsJson('One page of connectors.', listPage(ConnectorSummary)),
+    }),
+    async (c) => {
+      const worker = await authorize(c);
+      const [found, lags] = await Promise.all([
+        worker.get('/connectors?expand=status&expand=info', WorkerConnectors),
+        fetchLags(c),
+      ]);
+      const connectors = Object.entries(found).flatMap(([name, { status = NO_STATUS, info }]) =>
+        info === undefined ? [] : summarize(name, status, info.config, lags),
+      );
+      const page = selectPage(connectors, c.req.valid('query'), ({ name }) => name);
+      await addActiveTopics(worker, page.items);
+      return c.json(page, 200);
+    },
+  );
+
+  endpoints.openapi(
+    createRoute({
+      method: 'get',
+      path: '/connectors/{name}',
+      tags,
+      summary: 'Describe a connector, its tasks and its config',
+      request: { params: NamePath },
+      responses: returnsJson('The connector.', Connector),
+    }),
+    async (c) => {
+      const worker = await authorize(c);
+      const { name } = c.req.valid('param');
+      const [config, status, lags] = await Promise.all([
+        worker.get(workerPath`/connectors/${name}/config`, WorkerConfig),
+        ifFound(worker.get(workerPath`/connectors/${name}/status`, WorkerStatus)),
+        fetchLags(c),
+      ]);
+      const definitions = await ifFound(fetchDefinitions(worker, config['connector.class'] ?? ''));
+      const masked = maskConfig(config, definitions ?? []);
+      const toStatus = ({ state, worker_id, trace }: z.infer<typeof WorkerState>) => ({
+        state,
+        worker: worker_id ?? null,
+        trace: trace ? maskText(trace, config, masked) : null,
+      });
+      const summary = summarize(name, status ?? NO_STATUS, config, lags);
+      await addActiveTopics(worker, [summary]);
+      return c.json(
+        {
+          ...summary,
+          status: toStatus((status ?? NO_STATUS).connector),
+          taskStatuses: (status?.tasks ?? []).map((task) => ({ id: task.id, ...toStatus(task) })),
+          config: masked,
+        },
+        200,
+      );
+    },
+  );
+}
+
+function addChangeEndpoints(endpoints: Endpoints, authorize: Authorize): void {
+  const responses = returnsJson('The worker has accepted the change.', z.object({}));
+
+  endpoints.openapi(
+    createRoute({
+      method: 'post',
+      path: '/connectors',
+      tags,
+      summary: 'Create a connector',
+      request: { body: jsonBody(NewConnector) },
+      responses,
+    }),
+    async (c) => {
+      const worker = await authorize(c);
+      const { name, config } = c.req.valid('json');
+      await worker.send('POST', '/connectors', { name, config: { ...config, name } });
+      return c.json({}, 200);
+    },
+  );
+
+  endpoints.openapi(
+    createRoute({
+      method: 'put',
+      path: '/connectors/{name}/config',
+      tags,
+      summary: "Replace a connector's config. On a Moldau worker, ******** keeps a stored secret.",
+      request: { params: NamePath, body: jsonBody(ConnectorConfig) },
+      responses,
+    }),
+    async (c) => {
+      const worker = await authorize(c);
+      const [{ name }, { config }] = [c.req.valid('param'), c.req.valid('json')];
+      const path = workerPath`/connectors/${name}/config`;
+      const lost = findLostSecrets(config, await worker.get(path, WorkerConfig));
+      if (lost.length > 0)
+        throw new ApiError(
+          400,
+          'SECRET_REQUIRED',
+          `The worker cannot keep a masked value. Enter ${lost.join(', ')} again.`,
+        );
+      await worker.send('PUT', path, { ...config, name });
+      return c.json({}, 200);
+    },
+  );
+
+  endpoints.openapi(
+    createRoute({
+      method: 'delete',
+      path: '/connectors/{name}',
+      tags,
+      summary: 'Delete a connector. Its offsets remain.',
+      request: { params: NamePath },
+      responses,
+    }),
+    async (c) => {
+      const worker = await authorize(c);
+      await worker.send('DELETE', workerPath`/connectors/${c.req.valid('param').name}`);
+      return c.json({}, 200);
+    },
+  );
+
+  for (const [action, { method, query, summary }] of Object.entries(ACTIONS))
+    endpoints.openapi(
+      createRoute({
+        method: 'post',
+        path: `/connectors/{name}/${action}`,
+        tags,
+        summary,
+        request: { params: NamePath },
+        responses,
+      }),
+      async (c) => {
+        const worker = await authorize(c);
+        await worker.send(method, workerPath`/connectors/${c.req.valid('param').name}/${action}` + query);
+        return c.json({}, 200);
+      },
+    );
+}
+
+function addPluginEndpoints(endpoints: Endpoints, authorize: Authorize): void {
+  endpoints.openapi(
+    createRoute({
+      method: 'get',
+      path: '/connector-plugins',
+      tags,
+      summary: "List the worker's connector plugins",
+      responses: returnsJson('The plugins.', z.object({ items: z.array(Plugin) })),
+    }),
+    async (c) => {
+      const plugins = await (await authorize(c)).get('/connector-plugins', WorkerPlugins);
+      // Apache Kafka Connect lists each installed version of a plugin.
+      const byName = new Map(plugins.map(({ class: name, type }) => [name, { name, type }]));
+      return c.json({ items: [...byName.values()] }, 200);
+    },
+  );
+
+  endpoints.openapi(
+    createRoute({
+      method: 'get',
+      path: '/connector-plugins/{name}',
+      tags,
+      summary: "List a plugin's config definitions",
+      request: { params: NamePath },
+      responses: returnsJson('The definitions.', z.object({ items: z.array(ConfigDefinition) })),
+    }),
+    async (c) =>
+      c.json({ items: await fetchDefinitions(await authorize(c), c.req.valid('param').name) }, 200),
+  );
+
+  endpoints.openapi(
+    createRoute({
+      method: 'post',
+      path: '/connector-plugins/{name}/validate',
+      tags,
+      summary: 'Have the worker validate a config. The plugin may connect to its destination.',
+      request: { params: NamePath, body: jsonBody(ConnectorConfig) },
+      responses: returnsJson('The errors, which are empty for a valid config.', Validation),
+    }),
+    async (c) => {
+      const worker = await authorize(c);
+      const { name } = c.req.valid('param');
+      const config = { ...c.req.valid('json').config, 'connector.class': name };
+      const { configs } = await worker.validate(name, config);
+      const errors = configs.flatMap(
+        ({ value }) => value?.errors.map((message) => ({ name: value.name, message })) ?? [],
+      );
+      return c.json({ errors }, 200);
+    },
+  );
+}
+
+async function fetchDefinitions(worker: AuthorizedWorker, plugin: string): Promise<ConfigDefinition[]> {
+  const definitions = await worker.get(workerPath`/connector-plugins/${plugin}/config`, WorkerDefinitions);
+  return definitions.map(({ name, type, required, default_value, documentation }) => ({
+    name,
+    type,
+    required,
+    defaultValue: default_value ?? null,
+    documentation: documentation ?? '',
+  }));
+}
+
+/** Resolves to undefined if the worker does not know the resource. */
+function ifFound<Result>(result: Promise<Result>): Promise<Result | undefined> {
+  return result.catch((error: unknown) => {
+    if (toApiError(error)?.status === 404) return undefined;
+    throw error;
+  });
+}
+
+/** Fills in the topics that a connector has used (KIP-558), if its config names none. */
+async function addActiveTopics(
+  worker: AuthorizedWorker,
+  connectors: readonly ConnectorSummary[],
+): Promise<void> {
+  const pending = connectors.filter(({ topics }) => topics.length === 0).values();
+  const drain = async (): Promise<void> => {
+    for (const connector of pending) {
+      const { name } = connector;
+      connector.topics =
+        (await worker.get(workerPath`/connectors/${name}/topics`, WorkerTopics))[name]?.topics ?? [];
+    }
+  };
+  // The topics are optional. A worker can have topic tracking disabled.
+  await Promise.allSettled(Array.from({ length: TOPIC_REQUESTS }, drain));
+}
+
+/** Returns the lag of each group that the user may describe. */
+async function fetchLags(c: Context<ApiEnv>): Promise<ReadonlyMap<string, number | null>> {
+  const groups = await ifAvailable(c.var.activity.groups());
+  return new Map(groups?.map(({ name, lag }) => [name, lag]));
+}
+
+function summarize(
+  name: string,
+  { type, connector, tasks }: z.infer<typeof WorkerStatus>,
+  config: Readonly<Record<string, string>>,
+  lags: ReadonlyMap<string, number | null>,
+): ConnectorSummary {
+  const groupId = config['consumer.override.group.id'] ?? config['group.id'] ?? `connect-${name}`;
+  const topics = config['topics'] ?? config['topic'] ?? config['kafka.topic'] ?? '';
+  return {
+    name,
+    type,
+    plugin: config['connector.class'] ?? '',
+    state: tasks.some(({ state }) => state === 'FAILED') ? 'FAILED' : connector.state,
+    tasks: tasks.length,
+    runningTasks: tasks.filter(({ state }) => state === 'RUNNING').length,
+    topics: [...new Set(topics.split(',').map((topic) => topic.trim()))].filter((topic) => topic !== ''),
+    group: type === 'sink' ? groupId : null,
+    lag: type === 'sink' ? (lags.get(groupId) ?? null) : null,
+  };
+}

@@ -1,0 +1,361 @@
+// The Connectors section: the list, and the page of one connector.
+import { Alert, Badge, Code, Paper, Stack, Text } from '@mantine/core';
+import { Cable, CircleAlert, Pause, Pencil, Play, Plus, RotateCw, Trash2 } from 'lucide-react';
+import { useLocation } from 'wouter';
+import type { Connector, ConnectorSummary } from '../../../src/api/connectors/connector-contract.ts';
+import { ActionButton, ActionDialog } from '../../components/action.tsx';
+import { CodeBlock, moldauCommand } from '../../components/code-block.tsx';
+import { type Column, DataTable, ListTable } from '../../components/data-table.tsx';
+import { ConnectorLink, GroupLink, TopicLink } from '../../components/links.tsx';
+import { Page, Section, Stats } from '../../components/page.tsx';
+import { EmptyState, Loaded, LoadingState } from '../../components/states.tsx';
+import { path, request, useApi, useErrorCode } from '../../data/api.ts';
+import { usePathSegments } from '../../data/url-state.ts';
+import { formatCount } from '../../i18n/format.ts';
+import { defineMessages } from '../../i18n/locale.ts';
+import { ConnectorForm, shortPluginName } from './connector-form.tsx';
+
+const t = defineMessages({
+  en: {
+    title: 'Connectors',
+    description:
+      'A source connector copies data into topics. A sink connector copies topics to another system.',
+    name: 'Name',
+    state: 'State',
+    plugin: 'Plugin',
+    tasks: 'Tasks',
+    tasksDetail: 'The worker splits a connector into tasks, which copy the data.',
+    runningTasks: 'Running tasks',
+    noTasks: 'The connector has no tasks',
+    task: 'Task',
+    worker: 'Worker',
+    topics: 'Topics',
+    lag: 'Lag',
+    config: 'Config',
+    configDetail: 'Secrets are shown as ********.',
+    value: 'Value',
+    types: { sink: 'Sink', source: 'Source' },
+    states: {
+      RUNNING: 'Running',
+      PAUSED: 'Paused',
+      STOPPED: 'Stopped',
+      FAILED: 'Failed',
+      RESTARTING: 'Restarting',
+      UNASSIGNED: 'Unassigned',
+    },
+    connectorError: 'The connector reported an error',
+    taskError: (id: number) => `Task ${id} reported an error`,
+    trace: 'Full trace',
+    none: 'No connectors',
+    noneDetail: 'Create a connector to move data without writing code.',
+    noWorker: 'No Connect worker is configured',
+    noWorkerDetail:
+      'Connectors run in a worker process. Start one, then restart moldau serve or moldau console with its URL. Apache Kafka Connect works too.',
+    create: 'Create connector',
+    edit: 'Edit',
+    pause: {
+      label: 'Pause',
+      effect: 'The tasks stop copying and keep their positions.',
+      done: 'Pausing the connector',
+    },
+    resume: {
+      label: 'Resume',
+      effect: 'The tasks continue from their positions.',
+      done: 'Resuming the connector',
+    },
+    restart: {
+      label: 'Restart',
+      effect: 'The connector and all its tasks start again from their committed offsets.',
+      done: 'Restarting the connector',
+    },
+    remove: 'Delete',
+    removeTitle: 'Delete connector',
+    removeWarning: 'The connector stops and its config is deleted. Its offsets and the copied data remain.',
+    removed: 'Deleted the connector',
+  },
+  ko: {
+    title: '커넥터',
+    description: '소스 커넥터는 데이터를 토픽으로 가져오고, 싱크 커넥터는 토픽을 다른 시스템으로 내보냅니다.',
+    name: '이름',
+    state: '상태',
+    plugin: '플러그인',
+    tasks: '태스크',
+    tasksDetail: '워커는 커넥터를 태스크로 나누고, 각 태스크가 데이터를 복사합니다.',
+    runningTasks: '실행 중인 태스크',
+    noTasks: '태스크가 없습니다',
+    task: '태스크',
+    worker: '워커',
+    topics: '토픽',
+    lag: '랙',
+    config: '설정',
+    configDetail: '비밀 값은 ********로 표시됩니다.',
+    value: '값',
+    types: { sink: '싱크', source: '소스' },
+    states: {
+      RUNNING: '실행 중',
+      PAUSED: '일시 중지됨',
+      STOPPED: '중지됨',
+      FAILED: '실패',
+      RESTARTING: '재시작 중',
+      UNASSIGNED: '미할당',
+    },
+    connectorError: '커넥터에서 오류가 발생했습니다',
+    taskError: (id) => `태스크 ${id}에서 오류가 발생했습니다`,
+    trace: '전체 트레이스',
+    none: '커넥터가 없습니다',
+    noneDetail: '커넥터를 만들면 코드를 작성하지 않고 데이터를 옮길 수 있습니다.',
+    noWorker: '설정된 Connect 워커가 없습니다',
+    noWorkerDetail:
+      '커넥터는 워커 프로세스에서 실행됩니다. 워커를 시작한 뒤 그 URL을 지정해 moldau serve 또는 moldau console을 다시 시작하세요. Apache Kafka Connect도 사용할 수 있습니다.',
+    create: '커넥터 만들기',
+    edit: '편집',
+    pause: {
+      label: '일시 중지',
+      effect: '태스크가 현재 위치를 유지한 채 복사를 멈춥니다.',
+      done: '커넥터를 일시 중지합니다',
+    },
+    resume: { label: '재개', effect: '태스크가 멈춘 위치부터 계속합니다.', done: '커넥터를 재개합니다' },
+    restart: {
+      label: '재시작',
+      effect: '커넥터와 모든 태스크가 커밋된 오프셋부터 다시 시작합니다.',
+      done: '커넥터를 재시작합니다',
+    },
+    remove: '삭제',
+    removeTitle: '커넥터 삭제',
+    removeWarning: '커넥터가 중지되고 설정이 삭제됩니다. 오프셋과 이미 복사된 데이터는 유지됩니다.',
+    removed: '커넥터를 삭제했습니다',
+  },
+});
+
+const TYPE_LABELS: Readonly<Record<string, string>> = t.types;
+const STATE_LABELS: Readonly<Record<string, string>> = t.states;
+const STATE_COLORS: Readonly<Record<string, string>> = { RUNNING: 'green', FAILED: 'red', PAUSED: 'yellow' };
+const ACTION_ICONS = { pause: Pause, resume: Play, restart: RotateCw };
+const SETUP_COMMANDS = 'moldau connect serve\nmoldau serve --connect-url http://127.0.0.1:8083';
+/** A worker applies a change after it has responded, so the page of a connector polls more often. */
+const DETAIL_INTERVAL_MS = 2000;
+
+export default function Connectors() {
+  const [, name = ''] = usePathSegments();
+  return name === '' ? <ConnectorList /> : <ConnectorPage key={name} name={name} />;
+}
+
+function StateBadge({ state }: { readonly state: string }) {
+  return <Badge color={STATE_COLORS[state] ?? 'gray'}>{STATE_LABELS[state] ?? state}</Badge>;
+}
+
+function TopicLinks({ topics }: { readonly topics: readonly string[] }) {
+  if (topics.length === 0) return '–';
+  return topics.map((topic, index) => (
+    <span key={topic}>
+      {index > 0 && ', '}
+      <TopicLink name={topic} />
+    </span>
+  ));
+}
+
+const formatTasks = ({ runningTasks, tasks }: ConnectorSummary): string => `${runningTasks} / ${tasks}`;
+
+const COLUMNS: readonly Column<ConnectorSummary>[] = [
+  { title: t.name, sort: 'name', cell: ({ name }) => <ConnectorLink name={name} /> },
+  { title: t.state, sort: 'state', cell: ({ state }) => <StateBadge state={state} /> },
+  {
+    title: t.plugin,
+    sort: 'plugin',
+    secondary: true,
+    cell: ({ plugin, type }) => (
+      <span className="name">
+        {shortPluginName(plugin)}{' '}
+        <Text span c="dimmed" inherit>
+          {TYPE_LABELS[type]}
+        </Text>
+      </span>
+    ),
+  },
+  { title: t.topics, secondary: true, cell: ({ topics }) => <TopicLinks topics={topics} /> },
+  { title: t.runningTasks, numeric: true, secondary: true, cell: formatTasks },
+  { title: t.lag, sort: 'lag', numeric: true, cell: ({ lag }) => formatCount(lag) },
+];
+
+function ConnectorList() {
+  const plugins = useApi('/connector-plugins', {}, { interval: false });
+  const errorCode = useErrorCode(plugins);
+  const create = (
+    <ActionButton
+      label={t.create}
+      icon={Plus}
+      variant="filled"
+      dialog={(close) => <ConnectorForm close={close} />}
+    />
+  );
+  return (
+    <Page title={t.title} description={t.description} actions={plugins.data !== undefined && create}>
+      {!plugins.isFetched ? (
+        <LoadingState />
+      ) : errorCode === 'CONNECT_NOT_CONFIGURED' ? (
+        <Paper>
+          <EmptyState icon={Cable} title={t.noWorker} description={t.noWorkerDetail}>
+            <Stack ta="left" w="100%" maw={520}>
+              <CodeBlock code={SETUP_COMMANDS} />
+            </Stack>
+          </EmptyState>
+        </Paper>
+      ) : (
+        <ListTable
+          label={t.title}
+          url="/connectors"
+          columns={COLUMNS}
+          rowKey={({ name }) => name}
+          empty={<EmptyState icon={Cable} title={t.none} description={t.noneDetail} />}
+        />
+      )}
+    </Page>
+  );
+}
+
+function ConnectorPage({ name }: { readonly name: string }) {
+  const query = useApi<Connector>(path`/connectors/${name}`, {}, { interval: DETAIL_INTERVAL_MS });
+  const { data } = query;
+  return (
+    <Page
+      title={name}
+      parent={{ title: t.title, href: '/connectors' }}
+      badges={data && <StateBadge state={data.state} />}
+      actions={data && <Actions connector={data} />}
+    >
+      <Loaded query={query}>{(connector) => <Details connector={connector} />}</Loaded>
+    </Page>
+  );
+}
+
+function Actions({ connector }: { readonly connector: Connector }) {
+  const [, navigate] = useLocation();
+  const { name, status } = connector;
+  const isIdle = status.state === 'PAUSED' || status.state === 'STOPPED';
+  return (
+    <>
+      {([isIdle ? 'resume' : 'pause', 'restart'] as const).map((action) => (
+        <ActionButton
+          key={action}
+          label={t[action].label}
+          icon={ACTION_ICONS[action]}
+          dialog={(close) => (
+            <ActionDialog
+              title={`${t[action].label}: ${name}`}
+              submit={t[action].label}
+              cli={moldauCommand('connect', action, name)}
+              run={() => request('POST', path`/connectors/${name}/${action}`, {})}
+              done={t[action].done}
+              close={close}
+            >
+              <Text size="sm">{t[action].effect}</Text>
+            </ActionDialog>
+          )}
+        />
+      ))}
+      <ActionButton
+        label={t.edit}
+        icon={Pencil}
+        dialog={(close) => <ConnectorForm existing={connector} close={close} />}
+      />
+      <ActionButton
+        label={t.remove}
+        icon={Trash2}
+        dialog={(close) => (
+          <ActionDialog
+            title={t.removeTitle}
+            submit={t.removeTitle}
+            warning={t.removeWarning}
+            confirmName={name}
+            cli={moldauCommand('connect', 'delete', name)}
+            run={() => request('DELETE', path`/connectors/${name}`)}
+            done={t.removed}
+            onDone={() => navigate('/connectors')}
+            close={close}
+          />
+        )}
+      />
+    </>
+  );
+}
+
+const TASK_COLUMNS: readonly Column<Connector['taskStatuses'][number]>[] = [
+  { title: t.task, cell: ({ id }) => id },
+  { title: t.state, cell: ({ state }) => <StateBadge state={state} /> },
+  { title: t.worker, cell: ({ worker }) => <span className="name">{worker ?? '–'}</span> },
+];
+
+const CONFIG_COLUMNS: readonly Column<[string, string]>[] = [
+  {
+    title: t.name,
+    cell: ([name]) => (
+      <Text size="sm" miw={130} className="name">
+        {name}
+      </Text>
+    ),
+  },
+  { title: t.value, cell: ([, value]) => <Code className="name">{value}</Code> },
+];
+
+function Details({ connector }: { readonly connector: Connector }) {
+  const { plugin, type, topics, group, lag, status, taskStatuses, config } = connector;
+  return (
+    <>
+      <ErrorTrace title={t.connectorError} trace={status.trace} />
+      {taskStatuses.map(({ id, trace }) => (
+        <ErrorTrace key={id} title={t.taskError(id)} trace={trace} />
+      ))}
+      <Stats
+        items={[
+          {
+            label: t.plugin,
+            value: <span className="name">{shortPluginName(plugin)}</span>,
+            detail: TYPE_LABELS[type],
+          },
+          { label: t.runningTasks, value: formatTasks(connector) },
+          {
+            label: t.topics,
+            value: topics.length === 0 ? '–' : formatCount(topics.length),
+            detail: topics.length > 0 && <TopicLinks topics={topics} />,
+          },
+          { label: t.lag, value: formatCount(lag), detail: group !== null && <GroupLink name={group} /> },
+        ]}
+      />
+      <Section title={t.tasks} description={t.tasksDetail} flush>
+        {taskStatuses.length === 0 ? (
+          <EmptyState title={t.noTasks} />
+        ) : (
+          <DataTable label={t.tasks} columns={TASK_COLUMNS} rows={taskStatuses} rowKey={({ id }) => id} />
+        )}
+      </Section>
+      <Section title={t.config} description={t.configDetail} flush>
+        <DataTable
+          label={t.config}
+          columns={CONFIG_COLUMNS}
+          rows={Object.entries(config).sort(([a], [b]) => (a < b ? -1 : 1))}
+          rowKey={([name]) => name}
+        />
+      </Section>
+    </>
+  );
+}
+
+/** Shows the first line of a trace and its root cause, and the rest on request. */
+function ErrorTrace({ title, trace }: { readonly title: string; readonly trace: string | null }) {
+  if (trace === null) return null;
+  const lines = trace.trim().split('\n');
+  return (
+    <Alert color="red" icon={<CircleAlert size={18} />} title={title} className="name">
+      <Stack gap="xs">
+        <div>{lines[0]}</div>
+        {lines.findLast((line) => line.startsWith('Caused by:'))}
+        {lines.length > 1 && (
+          <details>
+            <summary>{t.trace}</summary>
+            <CodeBlock code={trace} />
+          </details>
+        )}
+      </Stack>
+    </Alert>
+  );
+}
