@@ -4,6 +4,7 @@
 // `withDynamicConfigs` applies dynamic broker configs (KIP-226) on top of this static config. Topic overrides
 // are applied in topic-config.ts.
 import { type Environment, parseProperties } from '@moldau/primitives/config';
+import { normalizeAddress } from '@moldau/protocol/acls';
 import type { ConfigOverrides } from '../metadata/image/image.ts';
 import type { ConfigOf, ConfigValue } from './config-definition.ts';
 import { type ConfigError, ConfigValues, findBrokerDefinition, unprefixedName } from './config-lookup.ts';
@@ -174,7 +175,7 @@ function parseConnectionOverrides(values: ConfigValues): ReadonlyMap<string, num
         address !== '',
         `${key.name}: ${pair.trim()} must have the form address:number. Separate entries with commas.`,
       );
-      return [address.trim(), Number(count)];
+      return [normalizeAddress(address.trim().replace(/^\[(.*)\]$/, '$1')), Number(count)];
     }),
   );
 }

@@ -85,3 +85,8 @@ test('connections above the creation rate are delayed in order', () => {
     ],
   );
 });
+
+test('max.connections.per.ip.overrides accepts any spelling of an IPv6 address', () => {
+  const { config } = parseBrokerConfig('', ['max.connections.per.ip.overrides=0:0:0:0:0:0:0:1:5,[::2]:6']);
+  assert.deepEqual(Object.fromEntries(config.maxConnectionsPerIpOverrides), { '::1': 5, '::2': 6 });
+});

@@ -55,7 +55,7 @@ export interface AclBinding {
   readonly patternType: number;
   /** `User:name`, or `User:*` for all users. */
   readonly principal: string;
-  /** An IP address, or `*`. */
+  /** An IP address, a CIDR range such as `10.0.0.0/8`, or `*`. */
   readonly host: string;
   readonly operation: number;
   readonly permissionType: number;

@@ -151,3 +151,25 @@ test('isAllowedOnAnyResource does not compare every DENY with every ALLOW', () =
   assert.equal(built.isAllowedOnAnyResource(ALICE, READ, TOPIC), false);
   assert.ok(reads < 20 * names.length, `${reads} reads`);
 });
+
+test('the host of an ALLOW or a DENY matches a CIDR range and any spelling of an IPv6 address', () => {
+  for (const [host, inside, outside] of [
+    ['10.1.0.0/16', '10.1.255.255', '10.2.0.0'],
+    ['10.1.2.3/24', '10.1.2.0', '10.1.3.3'],
+    ['0.0.0.0/0', '192.0.2.1', '::1'],
+    ['::/0', 'fe80::1%eth0', '192.0.2.1'],
+    ['2001:db8::/32', '2001:db8:ffff::1', '2001:db9::1'],
+    ['2001:db8:0:0:0:0:0:1', '2001:db8::1', '2001:db8::10'],
+  ] as const) {
+    const decide = (...acls: AclBinding[]): boolean[] => {
+      const subject = authorizer(acls);
+      return [inside, outside].flatMap((host) => [
+        subject.isAllowed({ ...ALICE, host }, READ, TOPIC, 'orders'),
+        subject.isAllowedOnAnyResource({ ...ALICE, host }, READ, TOPIC),
+      ]);
+    };
+    assert.deepEqual(decide(testAcl({ host })), [true, true, false, false], host);
+    const denial = testAcl({ host, permissionType: PermissionType.DENY });
+    assert.deepEqual(decide(testAcl(), denial), [false, false, true, true], host);
+  }
+});

@@ -9,8 +9,10 @@
 //
 // An ACL matches a resource by literal name, wildcard (`*`) or prefix. Allowing READ, WRITE, DELETE or ALTER
 // implies DESCRIBE. Allowing ALTER_CONFIGS implies DESCRIBE_CONFIGS. A DENY implies nothing.
+// The host of an ACL is an IP address, a CIDR range (KIP-1276) or the wildcard.
 //
 // Invariants: a decision examines only the ACLs that match the resource.
+import { addressBits, rangeBits } from './ip-address.ts';
 import {
   AclOperation,
   WILDCARD_PRINCIPAL,
@@ -94,6 +96,10 @@ class AclIndex {
 export class Authorizer {
   readonly #config: AuthorizerConfig;
   readonly #byType = new Map<number, AclIndex>();
+  /** The address prefix of each ACL host that can match an address with a different spelling. */
+  readonly #hostBits = new Map<string, string>();
+  /** The last client address that was converted. A request needs many decisions for the same address. */
+  #client: { readonly host: string; readonly bits: string | undefined } | undefined;
 
   constructor(config: AuthorizerConfig) {
     this.#config = config;
@@ -101,6 +107,9 @@ export class Authorizer {
       let index = this.#byType.get(acl.resourceType);
       if (index === undefined) this.#byType.set(acl.resourceType, (index = new AclIndex()));
       index.add(acl);
+      if (this.#hostBits.has(acl.host) || !/[/:]/.test(acl.host)) continue;
+      const bits = rangeBits(acl.host) ?? addressBits(acl.host);
+      if (bits !== undefined) this.#hostBits.set(acl.host, bits);
     }
   }
 
@@ -120,7 +129,7 @@ export class Authorizer {
     let allowingAcl: AclBinding | undefined;
     for (const acl of this.#byType.get(resourceType)?.matching(name) ?? []) {
       hasAcl = true;
-      if (!appliesTo(acl, subject)) continue;
+      if (!this.#appliesTo(acl, subject)) continue;
       if (acl.permissionType === PermissionType.DENY) {
         if (acl.operation === operation || acl.operation === AclOperation.ALL)
           return { allowed: false, reason: acl };
@@ -140,7 +149,7 @@ export class Authorizer {
     const denied = new Map<string, AclBinding>();
     const allowed: AclBinding[] = [];
     for (const acl of this.#byType.get(resourceType)?.all() ?? []) {
-      if (!appliesTo(acl, subject)) continue;
+      if (!this.#appliesTo(acl, subject)) continue;
       if (acl.permissionType === PermissionType.DENY) {
         if (acl.operation === operation || acl.operation === AclOperation.ALL)
           denied.set(`${acl.patternType} ${acl.resourceName}`, acl);
@@ -154,13 +163,15 @@ export class Authorizer {
       (acl) => ![...denials.matching(acl.resourceName)].some((denial) => covers(denial, acl)),
     );
   }
-}
 
-function appliesTo(acl: AclBinding, { principal, host }: Subject): boolean {
-  return (
-    (acl.principal === principal || acl.principal === WILDCARD_PRINCIPAL) &&
-    (acl.host === host || acl.host === WILDCARD)
-  );
+  #appliesTo(acl: AclBinding, { principal, host }: Subject): boolean {
+    if (acl.principal !== principal && acl.principal !== WILDCARD_PRINCIPAL) return false;
+    if (acl.host === host || acl.host === WILDCARD) return true;
+    const prefix = this.#hostBits.get(acl.host);
+    if (prefix === undefined) return false;
+    if (this.#client?.host !== host) this.#client = { host, bits: addressBits(host) };
+    return this.#client.bits?.startsWith(prefix) === true;
+  }
 }
 
 function allows(acl: AclBinding, operation: number): boolean {

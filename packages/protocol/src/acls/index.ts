@@ -11,3 +11,4 @@ export {
   WILDCARD_PRINCIPAL,
 } from './acl-binding.ts';
 export { Authorizer, type Subject } from './authorizer.ts';
+export { normalizeAddress, rangeBits } from './ip-address.ts';

@@ -107,7 +107,7 @@ describe('adopting ACLs, SCRAM users and quotas', () => {
   });
 
   it('rejects an ACL that Moldau cannot enforce, unless security is skipped', async () => {
-    for (const overrides of [{ host: '10.0.0.0/8', permissionType: DENY }, { operation: 99 }]) {
+    for (const overrides of [{ host: '10.0.0.0/33', permissionType: DENY }, { operation: 99 }]) {
       const disk = await writeKafka([acl(1, overrides), credential('alice', 1)]);
       await assertAdoptRejected(disk, 'UNSUPPORTED', /ACL for User:alice on "orders".*--without-security/);
       const { notices } = await runAdopt(disk, { withoutSecurity: true });
@@ -126,14 +126,14 @@ describe('adopting ACLs, SCRAM users and quotas', () => {
     assert.match(notices.join('\n'), /"alice" is skipped.*\n.*user=<default> are skipped/);
   });
 
-  it('reports an allowed address range, a quota for a host name and a user named admin', () => {
-    const kafka = replay(
-      acl(1, { host: '10.0.0.0/8' }),
-      credential('admin', 1),
-      quota({ ip: 'db.example' }, 'connection_creation_rate', 1),
-    );
+  it('adopts an ACL that denies an address range', () => {
+    const kafka = replay(acl(1, { host: '10.0.0.0/8', permissionType: DENY }));
+    assert.equal(planSecurity(kafka, emptyImage()).counts.acls, 1);
+  });
+
+  it('reports a quota for a host name and a user named admin', () => {
+    const kafka = replay(credential('admin', 1), quota({ ip: 'db.example' }, 'connection_creation_rate', 1));
     const notices = planSecurity(kafka, emptyImage()).notices.join('\n');
-    assert.match(notices, /10\.0\.0\.0\/8 allows nothing/);
     assert.match(notices, /security\/admin\.password/);
     assert.match(notices, /ip="db\.example" are skipped/);
   });

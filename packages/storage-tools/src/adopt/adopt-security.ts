@@ -12,7 +12,6 @@ import {
   createAcls,
   type MetadataChange,
   type MetadataImage,
-  PermissionType,
   quotaEntityKey,
   type ScramCredential,
   scramKey,
@@ -131,14 +130,6 @@ function planAcls(kafka: KafkaSecurity, image: MetadataImage): SecurityPart {
   for (const [i, acl] of acls.entries()) {
     const { errorCode, errorMessage } = response[i]!;
     if (errorCode !== ErrorCode.NONE) throw unsupportedAcl(acl, errorMessage ?? `error ${errorCode}`);
-    // Kafka 4.4 accepts an address range as the host. Moldau compares the host with the client's address.
-    if (!acl.host.includes('/')) continue;
-    if (acl.permissionType === PermissionType.DENY)
-      throw unsupportedAcl(acl, 'Moldau does not match address ranges, so it would not deny anything');
-    notices.push(
-      `The ACL ${describeAcl(acl)} allows nothing, because Moldau does not match address ranges. Add an ` +
-        'ACL for each address.',
-    );
   }
   if (acls.length > 0) {
     notices.push(

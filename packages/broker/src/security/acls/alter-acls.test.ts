@@ -45,6 +45,7 @@ test('an invalid ACL gets the Kafka error message and does not affect the others
     [{ operation: 99 }, /Invalid operation UNKNOWN/],
     [{ permissionType: PermissionType.ANY }, /Invalid permissionType ANY/],
     [{ principal: 'alice' }, /no colon is present/],
+    [{ host: '10.0.0.0/33' }, /Invalid CIDR notation '10.0.0.0\/33'/],
   ];
   const { changes, response } = createAcls(emptyImage(), [
     ...invalid.map(([fields]) => ({ ...ACL, ...fields })),

@@ -7,6 +7,7 @@ import {
   CLUSTER_NAME,
   PatternType,
   PermissionType,
+  rangeBits,
   ResourceType,
   type AclBinding,
 } from '@moldau/protocol/acls';
@@ -113,6 +114,8 @@ function validateAclBinding(acl: AclBinding): string | undefined {
   const maxLength = Math.max(resourceName.length, principal.length, host.length);
   if (maxLength > MAX_TEXT_LENGTH)
     return `The resource name, principal or host has ${maxLength} characters; the limit is ${MAX_TEXT_LENGTH}.`;
+  if (host.includes('/') && rangeBits(host) === undefined)
+    return `Invalid CIDR notation '${host.slice(0, 100)}': expected a range such as 10.0.0.0/8 or 2001:db8::/32`;
   return undefined;
 }
 

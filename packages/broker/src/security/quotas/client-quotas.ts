@@ -9,10 +9,10 @@
 // - The memory used for rates is bounded (see TrackedClients).
 // - A quota change takes effect with the next request. Usage measured before the change counts against the
 //   new limit.
+import { normalizeAddress } from '@moldau/protocol/acls';
 import type { MetadataImage } from '../../metadata/image/image.ts';
 import {
   CONSUMER_BYTE_RATE,
-  normalizeAddress,
   PRODUCER_BYTE_RATE,
   type QuotaClient,
   QuotaLimits,

@@ -79,10 +79,12 @@ describe('QuotaLimits.connectionRate', () => {
   it('returns the limit of the address, or else the default', () => {
     const limits = createLimits([
       [{ ip: '10.0.0.1' }, 5],
+      [{ ip: '0:0:0:0:0:0:0:1' }, 6],
       [{ ip: null }, 7],
     ]);
     assert.equal(limits.connectionRate('10.0.0.1'), 5);
     assert.equal(limits.connectionRate('::ffff:10.0.0.1'), 5);
+    assert.equal(limits.connectionRate('::1'), 6);
     assert.equal(limits.connectionRate('10.0.0.2'), 7);
     assert.equal(createLimits([]).connectionRate('10.0.0.1'), undefined);
   });

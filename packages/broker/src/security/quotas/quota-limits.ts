@@ -11,7 +11,7 @@
 //   8. default client ID                  client ID
 //
 // For a connection without a client ID, only rows 3 and 6 apply.
-import { isIPv4 } from 'node:net';
+import { normalizeAddress } from '@moldau/protocol/acls';
 import type { QuotaEntity } from '../../metadata/image/client-quota-entity.ts';
 import type { MetadataImage } from '../../metadata/image/image.ts';
 
@@ -163,7 +163,8 @@ export class QuotaLimits {
     };
     for (const { entity, values } of quotas.values()) {
       const limit = values.get(CONNECTION_CREATION_RATE);
-      if (entity.ip !== undefined && limit !== undefined) this.#addresses.set(entity.ip, limit);
+      if (entity.ip !== undefined && limit !== undefined)
+        this.#addresses.set(entity.ip === null ? null : normalizeAddress(entity.ip), limit);
     }
   }
 
@@ -176,12 +177,4 @@ export class QuotaLimits {
   connectionRate(address: string): number | undefined {
     return this.#addresses.get(normalizeAddress(address)) ?? this.#addresses.get(null);
   }
-}
-
-const MAPPED_PREFIX = '::ffff:';
-
-/** Converts an IPv4-mapped IPv6 address to IPv4. */
-export function normalizeAddress(address: string): string {
-  const rest = address.slice(MAPPED_PREFIX.length);
-  return address.startsWith(MAPPED_PREFIX) && isIPv4(rest) ? rest : address;
 }

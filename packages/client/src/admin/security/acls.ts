@@ -54,7 +54,7 @@ export interface Acl {
   readonly pattern?: 'literal' | 'prefixed';
   /** The principal that the ACL applies to, for example `User:alice` or `User:*`. */
   readonly principal: string;
-  /** The IP address of the client. Defaults to `*`, which matches any address. */
+  /** The client's IP address, or a CIDR range (Kafka 4.4). Defaults to `*`, which matches any address. */
   readonly host?: string;
   readonly operation: AclOperation;
   readonly permission: 'allow' | 'deny';
