@@ -310,6 +310,17 @@ describe('in a cluster', () => {
       assert.deepEqual([values(LAG), values('kafka_brokers')], [[27], [2]]);
       for (const partition of [0, 1, 2])
         assert.deepEqual(values(`kafka_topic_partition_current_offset t ${partition}`), [10]);
+      const sum = (prefix: string): number =>
+        scrapes
+          .flatMap((series) => [...series])
+          .reduce((total, [key, value]) => (key.startsWith(prefix) ? total + value : total), 0);
+      assert.equal(sum('kafka_controller_kafkacontroller_activecontrollercount'), 1);
+      assert.equal(
+        sum('kafka_server_replicamanager_leadercount'),
+        sum('kafka_topic_partitions '),
+        'each partition has one leader',
+      );
+      for (const partition of [0, 1, 2]) assert.equal(values(`kafka_log_log_size t ${partition}`).length, 1);
       assert(values('moldau_leader_changes_total').some((count) => count > 0));
     }));
 });

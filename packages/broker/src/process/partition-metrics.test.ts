@@ -106,6 +106,7 @@ test('three brokers in one process count each partition once', () =>
     assert.equal(sum(`${REPLICAS}_leadercount`), 6);
     assert.equal(sum(`${REPLICAS}_partitioncount`), 12);
     assert.equal(sum('kafka_cluster_partition_atminisr'), 6);
+    assert.equal(sum('kafka_cluster_partition_replicascount'), 12);
     assert.equal(sum(`${CONTROLLER}_activecontrollercount`), 1);
   }));
 

@@ -69,6 +69,10 @@ const PARTITION_METRICS = defineMetrics('Partitions and controller', {
     ['broker'],
     'Partitions led by the broker that have exactly min.insync.replicas in-sync replicas.',
   ),
+  kafka_cluster_partition_replicascount: gauge(
+    ['topic'],
+    'Replicas of the partitions that the process leads. Unlike in Kafka, there is one series per topic.',
+  ),
   kafka_cluster_partition_underminisr: gauge(
     ['topic'],
     'Partitions with fewer in-sync replicas than min.insync.replicas. Unlike in Kafka, there is one series per topic.',
