@@ -36,6 +36,7 @@ x-broker: &broker
   cap_drop: [ALL]
   security_opt: [no-new-privileges:true]
   restart: unless-stopped
+  stop_grace_period: 25s
 
 services:
   broker-1:

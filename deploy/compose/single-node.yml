@@ -30,6 +30,7 @@ services:
     cap_drop: [ALL]
     security_opt: [no-new-privileges:true]
     restart: unless-stopped
+    stop_grace_period: 25s
 
 volumes:
   data:

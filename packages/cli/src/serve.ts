@@ -115,9 +115,9 @@ async function selectStorage(options: DeploymentOptions): Promise<OpenStorage | 
 
 /**
  * How long shutdown may take before the process exits anyway. This is safe because acknowledged data is
- * already durable.
+ * already durable. A busy broker needs several seconds, and the grace periods in deploy/ are at least 25 s.
  */
-const SHUTDOWN_TIMEOUT_MS = 5000;
+const SHUTDOWN_TIMEOUT_MS = 20_000;
 /**
  * The delay before scheduleStartupGc() collects garbage. It is long enough for an idle broker to finish its
  * background startup work.
