@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { applyChanges, emptyImage } from '@moldau/broker/metadata';
 import type { AccessControlEntryRecord } from '@moldau/protocol/messages/metadata/access-control-entry-record';
+import { Authorizer } from '@moldau/protocol/acls';
 import { buildBatch } from '@moldau/protocol/records';
 import { readMetadataRecord, writeMetadataRecord } from '@moldau/protocol/records/metadata';
 import { SimulatedDisk } from '@moldau/runtime/simulated';
@@ -139,7 +140,15 @@ describe('adopting ACLs, SCRAM users and quotas', () => {
   });
 });
 
-it("converts an IPv6 host from Java's notation to that of a client's address", () => {
-  const { acls } = replay(acl(1, { host: '2001:db8:0:0:0:0:0:1', permissionType: DENY }));
-  assert.equal(acls.values().next().value?.host, '2001:db8::1');
+it("an adopted DENY for an IPv6 host in Java's notation matches the client's address", () => {
+  const kafka = replay(acl(1, { host: '2001:db8:0:0:0:0:0:1', permissionType: DENY }));
+  const { acls } = applyChanges(emptyImage(), planSecurity(kafka, emptyImage()).changes);
+  const denial = acls.values().next().value!;
+  const { reason } = new Authorizer({ acls, superUsers: new Set(), allowEveryoneIfNoAclFound: true }).decide(
+    { principal: denial.principal, host: '2001:db8::1' },
+    denial.operation,
+    denial.resourceType,
+    denial.resourceName,
+  );
+  assert.equal(reason, denial);
 });

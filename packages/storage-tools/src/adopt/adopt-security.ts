@@ -4,7 +4,6 @@
 // Invariants:
 // - ACLs are adopted completely or not at all, because a missing ACL can grant access that Kafka denied.
 // - The credentials and quotas that the data directory already has are unchanged.
-import { isIPv6, SocketAddress } from 'node:net';
 import {
   type AclBinding,
   aclKey,
@@ -41,7 +40,7 @@ export class KafkaSecurity {
     if (record.message === undefined) return;
     if (record.name === 'AccessControlEntryRecord') {
       const { id, unknownTaggedFields: _, ...acl } = record.message;
-      this.acls.set(uuidToString(id), { ...acl, host: toClientAddress(acl.host) });
+      this.acls.set(uuidToString(id), acl);
     } else if (record.name === 'RemoveAccessControlEntryRecord') {
       this.acls.delete(uuidToString(record.message.id));
     } else if (record.name === 'UserScramCredentialRecord') {
@@ -70,13 +69,6 @@ export class KafkaSecurity {
     else this.quotas.set(id, quotas);
   }
 }
-
-/**
- * ACL hosts are compared as text. Java writes an IPv6 address in full (`0:0:0:0:0:0:0:1`), but Node.js
- * compresses it (`::1`), so an unconverted DENY would match no client.
- */
-const toClientAddress = (host: string): string =>
-  isIPv6(host) && !host.includes('%') ? new SocketAddress({ address: host, family: 'ipv6' }).address : host;
 
 const toBase64 = (bytes: Uint8Array): string => Buffer.from(bytes).toString('base64');
 
