@@ -33,7 +33,7 @@ export function flowEndpoints(): Endpoints {
       path: '/flow',
       tags,
       summary: 'Get the graph of producers, topics, groups and connectors',
-      description: 'Returns the 20 busiest topics that the user may describe, and up to 40 of their clients.',
+      description: 'Returns the 15 busiest topics that the user may describe, and up to 40 of their clients.',
       request: { query: FlowQuery },
       responses: returnsJson('The graph.', FlowGraph),
     }),

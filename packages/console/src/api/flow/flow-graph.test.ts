@@ -84,13 +84,19 @@ test('selects the busiest topics, gives each its groups, and counts the rest', (
     [...new Set(edges.map(({ from }) => from))],
     times(MAX_TOPICS, (index) => `topic:t${5000 - MAX_TOPICS + index}`),
   );
-  assert.deepEqual(omitted, { topics: 4980, groups: 14_960, producers: 0, edges: 0 });
+  assert.deepEqual(omitted, { topics: 5000 - MAX_TOPICS, groups: 14_960, producers: 0, edges: 0 });
 });
 
 test('selects the neighbors of a search, and an exact match before busier topics', () => {
   assert.deepEqual(listEdges(large, {}, 'G14999'), ['t4999 > group g14999: 1']);
   assert.ok(listEdges(large, {}, 't1').includes('t1 > group g1: 1'));
   assert.deepEqual(listEdges(large, {}, 'missing'), []);
+});
+
+test("keeps a topic's producer among busier groups", () => {
+  const groups = times(100, (index) => group(`g${index}`, 'in'));
+  const producers = [{ ...producer('slow', 'in'), recordsPerSecond: 0.1 }];
+  assert.ok(listEdges({ topics, groups, producers }).includes('producer slow > in: 0.1'));
 });
 
 test('limits the edges when every group reads every topic', () => {

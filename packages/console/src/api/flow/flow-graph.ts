@@ -11,9 +11,9 @@ import type { GroupActivity, ProducerActivity } from '../../activity/activity-co
 import { sumKnown } from '../../activity/activity-source.ts';
 import type { FlowEdge, FlowGraph, FlowGroup, FlowNode } from './flow-contract.ts';
 
-export const MAX_TOPICS = 20;
+export const MAX_TOPICS = 15;
 export const MAX_CLIENTS = 40;
-export const MAX_EDGES = 100;
+export const MAX_EDGES = 80;
 /** A node that is on screen is replaced only by one that is this many times as busy. */
 const SHOWN_NODE_WEIGHT = 4;
 /** Three times the default commit interval. The lag of a healthy group grows between its commits. */
@@ -123,9 +123,12 @@ export function selectFlow(
   ).slice(0, MAX_TOPICS);
 
   // The topics take turns, so that one topic with thousands of groups leaves nodes for the others.
-  const queues = topics.map((topic) =>
-    rank(matches(topic) ? linksOf(topic) : linksOf(topic).filter(matches), linkScore),
-  );
+  const queues = topics.map((topic) => {
+    const ranked = rank(matches(topic) ? linksOf(topic) : linksOf(topic).filter(matches), linkScore);
+    // The busiest producer goes first, so that the graph shows where the topic's records come from.
+    const writer = ranked.find(({ group }) => group === undefined);
+    return writer === undefined ? ranked : [writer, ...ranked.filter((link) => link !== writer)];
+  });
   const clientIds = new Set<string>();
   const links: Link[] = [];
   for (let turn = 0; queues.some(({ length }) => turn < length); turn++)

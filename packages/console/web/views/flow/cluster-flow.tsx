@@ -14,7 +14,7 @@ import { useUrlState } from '../../data/url-state.ts';
 import { formatCompact, formatCount, formatRate } from '../../i18n/format.ts';
 import { defineMessages } from '../../i18n/locale.ts';
 import { Captions, formatLag, PauseButton, ProgressBadge, SearchField } from './flow-controls.tsx';
-import { layOutGraph, NODE_SIZE } from './graph-layout.ts';
+import { layOutGraph } from './graph-layout.ts';
 
 const t = defineMessages({
   en: {
@@ -106,7 +106,7 @@ const t = defineMessages({
 const ICONS = { producer: Send, topic: Layers, group: Users, application: Cog, connector: Plug };
 /** A wider graph scrolls, because smaller text would be illegible. */
 const MIN_SCALE = 0.8;
-const MAX_SCALE = 1.15;
+const MAX_SCALE = 1.1;
 
 export function ClusterFlow() {
   const isPhone = useMediaQuery('(max-width: 48em)', false, { getInitialValueInEffect: false });
@@ -212,7 +212,7 @@ const dotSpacing = (rate: number): number => (rate < 10 ? 24 : rate < 1000 ? 12 
 function Diagram({ graph }: { readonly graph: FlowGraph }) {
   const { nodes, edges } = graph;
   const shape = JSON.stringify([nodes.map(({ id }) => id), edges.map(({ from, to }) => [from, to])]);
-  const { width, height, corners, routes } = useMemo(() => layOutGraph(graph), [shape]);
+  const { width, height, nodeSize, corners, routes } = useMemo(() => layOutGraph(graph), [shape]);
   const viewport = useElementSize();
   const scale = Math.max(MIN_SCALE, Math.min(viewport.width / width, MAX_SCALE));
   const [activeId, setActiveId] = useState<string>();
@@ -272,7 +272,7 @@ function Diagram({ graph }: { readonly graph: FlowGraph }) {
             <div key={node.id}>
               <NodeLink
                 node={node}
-                style={{ position: 'absolute', left: x, top: y, ...NODE_SIZE }}
+                style={{ position: 'absolute', left: x, top: y, ...nodeSize }}
                 aria-describedby={`${prefix}-${index}`}
                 onMouseEnter={() => setActiveId(node.id)}
                 onFocus={() => setActiveId(node.id)}

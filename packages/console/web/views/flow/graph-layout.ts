@@ -4,8 +4,11 @@
 import { Graph, layout, type Point } from '@dagrejs/dagre';
 import type { FlowGraph } from '../../../src/api/flow/flow-contract.ts';
 
-export const NODE_SIZE = { width: 164, height: 78 };
+const NODE_SIZE = { width: 164, height: 78 };
 const COLUMN_GAP = 76;
+/** A narrower graph is stretched towards this width, which leaves more space for names and edges. */
+const PREFERRED_WIDTH = 1080;
+const MAX_STRETCH = 1.8;
 const MARGIN = 20;
 /** Separates an edge that runs backwards, in a cycle, from the forward edge between the same nodes. */
 const BACK_EDGE_SHIFT = 24;
@@ -15,6 +18,7 @@ const ROOT = 'root';
 export interface GraphLayout {
   readonly width: number;
   readonly height: number;
+  readonly nodeSize: typeof NODE_SIZE;
   /** The top left corner of each node, by ID. */
   readonly corners: ReadonlyMap<string, Point>;
   /** The SVG path and the label's center of each edge, in the order of the graph's edges. */
@@ -22,7 +26,7 @@ export interface GraphLayout {
 }
 
 export function layOutGraph({ nodes, edges }: FlowGraph): GraphLayout {
-  const graph = new Graph().setGraph({ rankdir: 'LR', ranksep: COLUMN_GAP, nodesep: 22, edgesep: 14 });
+  const graph = new Graph().setGraph({ rankdir: 'LR', ranksep: COLUMN_GAP, nodesep: 18, edgesep: 14 });
   graph.setNode(ROOT, { width: 0, height: 0 });
   // dagre uses IDs as object keys and joins them with control characters, so it gets indexes instead.
   const keys = new Map(nodes.map(({ id }, index) => [id, `n${index}`]));
@@ -43,10 +47,17 @@ export function layOutGraph({ nodes, edges }: FlowGraph): GraphLayout {
       .filter((_, index) => index % 2 === 1),
   );
   const all = [...nodes.map(({ id }) => centerOf(id)), ...bends.flat()];
-  const [xs, ys] = [all.map(({ x }) => x), all.map(({ y }) => y)];
-  const [halfWidth, halfHeight] = [NODE_SIZE.width / 2, NODE_SIZE.height / 2];
+  const naturalWidth =
+    Math.max(...all.map(({ x }) => x)) - Math.min(...all.map(({ x }) => x)) + NODE_SIZE.width;
+  const stretch = Math.max(1, Math.min((PREFERRED_WIDTH - 2 * MARGIN) / naturalWidth, MAX_STRETCH));
+  const nodeSize = { ...NODE_SIZE, width: Math.round(NODE_SIZE.width * stretch ** 0.7) };
+  const [xs, ys] = [all.map(({ x }) => x * stretch), all.map(({ y }) => y)];
+  const [halfWidth, halfHeight] = [nodeSize.width / 2, nodeSize.height / 2];
   const [left, top] = [Math.min(...xs) - halfWidth - MARGIN, Math.min(...ys) - halfHeight - MARGIN];
-  const move = ({ x, y }: Point, dx: number, dy: number): Point => ({ x: x - left + dx, y: y - top + dy });
+  const move = ({ x, y }: Point, dx: number, dy: number): Point => ({
+    x: x * stretch - left + dx,
+    y: y - top + dy,
+  });
 
   const routes = edges.map(({ from, to }, index) => {
     const isForward = centerOf(from).x < centerOf(to).x;
@@ -70,6 +81,7 @@ export function layOutGraph({ nodes, edges }: FlowGraph): GraphLayout {
   return {
     width: Math.max(...xs) + halfWidth + MARGIN - left,
     height: Math.max(...ys) + halfHeight + MARGIN - top,
+    nodeSize,
     corners: new Map(nodes.map(({ id }) => [id, move(centerOf(id), -halfWidth, -halfHeight)])),
     routes,
   };

@@ -78,7 +78,8 @@ export function drawLog(canvas: HTMLCanvasElement, frame: LogFrame, colors: read
   fillRounded(gradient, xOf(frame.start), RULER_HEIGHT, LOG_HEIGHT);
 
   // Each pass draws the boundaries of blocks of 1, 5, 10, 50, ... records, until they become too narrow.
-  const [gapColor, textColor] = [color('--mantine-color-body'), color('--mantine-color-dimmed')];
+  const labels: { readonly x: number; readonly offset: number }[] = [];
+  context.fillStyle = color('--mantine-color-body');
   context.font = `10px ${style.fontFamily}`;
   const labelWidth = formatCount(frame.end).length * DIGIT_WIDTH + 8;
   for (let step = 1, pass = 0; step <= frame.span * 10; step *= pass++ % 2 === 0 ? 5 : 2)
@@ -90,16 +91,19 @@ export function drawLog(canvas: HTMLCanvasElement, frame: LogFrame, colors: read
         Math.log1p(frame.span / frame.linear);
       if (blockWidth < MIN_BLOCK_WIDTH || offset - step === offset) break;
       context.globalAlpha = Math.min(blockWidth / MIN_BLOCK_WIDTH - 1, 1);
-      context.fillStyle = gapColor;
       if (offset > frame.start) context.fillRect(x - 0.75, RULER_HEIGHT, 1.5, LOG_HEIGHT);
-      if (blockWidth < labelWidth * LABEL_SPACING || x + labelWidth > width + 4) continue;
-      context.globalAlpha = 1;
-      // A larger block replaces the label that a smaller one has drawn at the same offset.
-      context.clearRect(x, 0, labelWidth - 4, RULER_HEIGHT);
-      context.fillStyle = textColor;
-      context.fillRect(x, RULER_HEIGHT - 11, 0.75, 11);
-      context.fillText(formatCount(offset), x + 3, RULER_HEIGHT - 4);
+      if (blockWidth >= labelWidth * LABEL_SPACING && x + labelWidth <= width) labels.push({ x, offset });
     }
+
+  // Of two labels that would overlap, the one of the larger block is drawn.
+  const labeledXs: number[] = [];
+  Object.assign(context, { globalAlpha: 1, fillStyle: color('--mantine-color-dimmed') });
+  for (const { x, offset } of labels.toReversed()) {
+    if (labeledXs.some((other) => Math.abs(other - x) < labelWidth)) continue;
+    labeledXs.push(x);
+    context.fillRect(x, RULER_HEIGHT - 11, 0.75, 11);
+    context.fillText(formatCount(offset), x + 3, RULER_HEIGHT - 4);
+  }
 
   for (const [lane, offset] of frame.offsets.entries()) {
     const x = Math.max(1, Math.min(xOf(offset), width - 1));
