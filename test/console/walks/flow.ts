@@ -1,7 +1,7 @@
 // The graph of the cluster, and the partitions of one topic.
 import assert from 'node:assert/strict';
 import { connect } from '@moldau/client';
-import { waitUntil } from '@moldau/runtime/test-support';
+import { eventually, waitUntil } from '@moldau/runtime/test-support';
 import type { Walk } from '../walk.ts';
 
 const HOSTILE = '<img src=x onerror=alert(1)>/100%';
@@ -72,8 +72,12 @@ export default {
     await Promise.all(Array.from({ length: 2000 }, send));
     const at = (offset: number) => [{ topic: TOPIC, partition: 0, offset }];
     const groups = { [HOSTILE]: 0, 'connect-flow-sink': 1995, 'flow-a': 1900, 'flow-b': 2000, 'flow-z': 7 };
-    for (const [group, offset] of Object.entries(groups)) await admin.groups.alterOffsets(group, at(offset));
-    (await admin.shareGroups.alterOffsets('flow-share', at(1500))).orThrow();
+    // The coordinators may not know the new topic yet, or may still be loading.
+    await eventually(async () => {
+      for (const [group, offset] of Object.entries(groups))
+        (await admin.groups.alterOffsets(group, at(offset))).orThrow();
+      (await admin.shareGroups.alterOffsets('flow-share', at(1500))).orThrow();
+    }, WAIT);
     await page.goto(`/flow?topic=${TOPIC}`);
     const position = (group: string) => partition(0).getByRole('listitem').filter({ hasText: group });
     await position('flow-share').getByText('at 1,500 · lag 500').waitFor();

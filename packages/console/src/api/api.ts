@@ -44,6 +44,7 @@ export function createApi({
   onError,
   schemaRegistryUrl,
 }: ApiOptions): Endpoints {
+  const worker = connectUrl === undefined ? undefined : new ConnectWorker(connectUrl, clock);
   const api = createEndpoints();
   api.use(async (c, next) => {
     await next();
@@ -57,17 +58,14 @@ export function createApi({
 
   api.route('/', sessionEndpoints({ readOnly, version }));
   api.route('/', overviewEndpoints());
-  api.route('/', flowEndpoints());
+  api.route('/', flowEndpoints(worker));
   api.route('/', topicEndpoints());
   api.route('/', recordEndpoints({ schemaRegistryUrl, onError }));
   api.route('/', groupEndpoints());
   api.route('/', clusterEndpoints());
   api.route('/', transactionEndpoints());
   api.route('/', securityEndpoints());
-  api.route(
-    '/',
-    connectorEndpoints(connectUrl === undefined ? undefined : new ConnectWorker(connectUrl, clock)),
-  );
+  api.route('/', connectorEndpoints(worker));
 
   api.doc31('/openapi.json', {
     openapi: '3.1.0',

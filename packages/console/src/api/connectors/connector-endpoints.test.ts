@@ -8,6 +8,7 @@ import { test } from 'node:test';
 import { SimulatedClock } from '@moldau/runtime/simulated';
 import { z } from '@hono/zod-openapi';
 import { startTestConsole } from '../../../test-support/test-console.ts';
+import type { FlowGraph } from '../flow/flow-contract.ts';
 import type { ListPage } from '../list.ts';
 import { ConnectWorker, MAX_RESPONSE_BYTES, WORKER_TIMEOUT_MS, workerPath } from './connect-worker.ts';
 import type { Connector, ConnectorSummary } from './connector-contract.ts';
@@ -161,4 +162,23 @@ test('fails on a redirect, an oversized or unexpected response and a timeout', a
       message: new RegExp(`^The Connect worker at http://127.0.0.1:\\d+ ${detail}`),
     });
   assert.equal(stub.requests.length, Object.keys(failures).length);
+});
+
+test('adds source connectors to the data flow only if the user may view them and the worker responds', async () => {
+  using stub = await startStub();
+  await using api = await startTestConsole({ secure: true, topics: { logs: 1 } }, { connectUrl: stub.url });
+  const bob = await api.createUser('bob');
+  await api.kafka.admin.acls.create({
+    principal: 'User:bob',
+    operation: 'describe',
+    permission: 'allow',
+    resourceType: 'topic',
+    resourceName: 'logs',
+  });
+  const listNodes = async (caller: typeof bob) =>
+    (await caller.request<FlowGraph>('GET', '/flow')).body.nodes.map(({ id }) => id);
+  assert.deepEqual(await listNodes(api), ['connector:tail', 'topic:logs']);
+  assert.deepEqual(await listNodes(bob), ['topic:logs']);
+  stub[Symbol.dispose]();
+  assert.deepEqual(await listNodes(api), ['topic:logs']);
 });

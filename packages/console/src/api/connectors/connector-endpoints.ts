@@ -27,6 +27,7 @@ const tags = ['Connectors'];
 
 /** The number of concurrent requests for the active topics of the connectors on one page. */
 const TOPIC_REQUESTS = 8;
+const MAX_TOPIC_LOOKUPS = 50;
 
 // The parts of the worker's responses that the console reads.
 const WorkerConfig = z.record(
@@ -88,6 +89,7 @@ type Authorize = (c: Context<ApiEnv>) => Promise<AuthorizedWorker>;
 async function authorizeWorker(
   c: Context<ApiEnv>,
   worker: ConnectWorker | undefined,
+  signal = c.var.call.signal,
 ): Promise<AuthorizedWorker> {
   if (worker === undefined)
     throw new ApiError(501, 'CONNECT_NOT_CONFIGURED', 'No Connect worker is configured. Pass --connect-url.');
@@ -105,7 +107,6 @@ async function authorizeWorker(
       'CLUSTER_AUTHORIZATION_FAILED',
       `${isChange ? 'Changing connectors needs ALTER' : 'Viewing connectors needs DESCRIBE'} and DESCRIBE_CONFIGS on the cluster.`,
     );
-  const { signal } = call;
   return {
     get: (path, schema) => worker.call(path, schema, { signal }),
     send: (method, path, body) => worker.call(path, z.unknown(), { method, body, signal }),
@@ -116,6 +117,27 @@ async function authorizeWorker(
         signal,
       }),
   };
+}
+
+/**
+ * Lists the connectors without their lag, for another endpoint. Looks up the active topics of at most
+ * MAX_TOPIC_LOOKUPS source connectors.
+ *
+ * @throws ApiError if there is no worker, the user may not view connectors, or the worker fails
+ */
+export async function listConnectors(
+  c: Context<ApiEnv>,
+  connectWorker: ConnectWorker | undefined,
+  signal: AbortSignal,
+): Promise<ConnectorSummary[]> {
+  const worker = await authorizeWorker(c, connectWorker, signal);
+  const found = await worker.get('/connectors?expand=status&expand=info', WorkerConnectors);
+  const connectors = Object.entries(found).flatMap(([name, { status = NO_STATUS, info }]) =>
+    info === undefined ? [] : summarize(name, status, info.config, new Map()),
+  );
+  const sources = connectors.filter(({ type, topics }) => type === 'source' && topics.length === 0);
+  await addActiveTopics(worker, sources.slice(0, MAX_TOPIC_LOOKUPS));
+  return connectors;
 }
 
 /** @param worker undefined if the operator has not configured a worker */

@@ -3,8 +3,12 @@
 // Invariant: the requests that a poll sends to the cluster are bounded by what the response contains.
 import { createRoute } from '@hono/zod-openapi';
 import type { TopicPartition } from '@moldau/client';
+import type { Context } from 'hono';
 import type { Activity } from '../../activity/activity.ts';
-import { ifAvailable } from '../api-error.ts';
+import { ifAvailable, toApiError } from '../api-error.ts';
+import type { ConnectWorker } from '../connectors/connect-worker.ts';
+import type { ConnectorSummary } from '../connectors/connector-contract.ts';
+import { listConnectors } from '../connectors/connector-endpoints.ts';
 import { type ApiEnv, createEndpoints, type Endpoints, returnsJson } from '../endpoint.ts';
 import { TopicParams } from '../topics/topic-contract.ts';
 import { FlowGraph, type FlowGroup, FlowQuery, TopicFlow, TopicFlowQuery } from './flow-contract.ts';
@@ -18,9 +22,10 @@ const GROUPS_PER_PAGE = 5;
 /** Short, so that one unavailable broker does not hold back what the others report. */
 const LOOKUP_TIMEOUT_MS = 3000;
 
-type Context = ApiEnv['Variables'];
+type Variables = ApiEnv['Variables'];
 
-export function flowEndpoints(): Endpoints {
+/** @param worker undefined if the operator has not configured a Connect worker */
+export function flowEndpoints(worker: ConnectWorker | undefined): Endpoints {
   const endpoints = createEndpoints();
   /** Each user's last selection without a search. It affects only the choice between similar nodes. */
   const shownIds = new WeakMap<Activity, ReadonlySet<string>>();
@@ -40,11 +45,12 @@ export function flowEndpoints(): Endpoints {
     async (c) => {
       const { activity } = c.var;
       const { search } = c.req.valid('query');
-      const [metadata, rates, groups, clients] = await Promise.all([
+      const [metadata, rates, groups, clients, connectors] = await Promise.all([
         activity.metadata(),
         activity.topics(),
         activity.groups(),
         ifAvailable(activity.clients()),
+        tryListConnectors(c, worker),
       ]);
       const topics = metadata
         .filter(({ internal }) => !internal)
@@ -55,7 +61,7 @@ export function flowEndpoints(): Endpoints {
           recordsPerSecond: rates.get(name)?.recordsInPerSecond ?? null,
         }));
       const previous = search === '' ? shownIds : foundIds;
-      const input = { topics, groups, producers: clients?.producers };
+      const input = { topics, groups, producers: clients?.producers, connectors };
       const selection = selectFlow(input, search, previous.get(activity));
       previous.set(activity, selection.ids);
       return c.json(buildGraph(selection, await listMemberClientIds(c.var, selection)), 200);
@@ -129,9 +135,27 @@ function slicePage<Item>(all: readonly Item[], requested: number, size: number) 
   return { items: all.slice((page - 1) * size, page * size), total: all.length, page, pages };
 }
 
+/** Returns no connectors if the worker is slow or fails, because the graph is useful without them. */
+async function tryListConnectors(
+  c: Context<ApiEnv>,
+  worker: ConnectWorker | undefined,
+): Promise<ConnectorSummary[]> {
+  const timeout = new AbortController();
+  const timer = c.var.clock.setTimer(LOOKUP_TIMEOUT_MS, () => timeout.abort());
+  const signal = AbortSignal.any([c.var.call.signal, timeout.signal]);
+  try {
+    return await listConnectors(c, worker, signal);
+  } catch (error) {
+    if (signal.aborted || toApiError(error) !== undefined) return [];
+    throw error;
+  } finally {
+    timer.cancel();
+  }
+}
+
 /** Leaves out a group that cannot be described. */
 async function listMemberClientIds(
-  { kafka, call }: Context,
+  { kafka, call }: Variables,
   { links }: FlowSelection,
 ): Promise<Map<string, string[]>> {
   const names = new Set(links.flatMap(({ group }) => (group?.name && group.members !== 0 ? group.name : [])));
@@ -148,7 +172,7 @@ interface Position extends TopicPartition {
 
 /** Leaves out a group whose offsets cannot be read. A share group also reports its other partitions. */
 async function listPositions(
-  { kafka, call }: Context,
+  { kafka, call }: Variables,
   groups: readonly FlowGroup[],
   partitions: readonly TopicPartition[],
 ): Promise<Position[]> {

@@ -71,6 +71,27 @@ test('recognizes connectors by their group and client IDs, and adds up their tas
   ]);
 });
 
+test("draws the connectors that a worker reports in place of the worker's shared producer", () => {
+  const source = (name: string, topic: string) => ({ name, type: 'source', topics: [topic], group: null });
+  const input = {
+    topics,
+    groups: [group('custom', 'in')],
+    producers: [producer('moldau', 'in'), producer('moldau', 'out')],
+    connectors: [
+      source('a', 'in'),
+      source('b', 'out'),
+      source('c', 'out'),
+      { name: 's3', type: 'sink', topics: ['in'], group: 'custom' },
+    ],
+  };
+  assert.deepEqual(listEdges(input), [
+    'connector a > in: 2',
+    'connector b > out: null',
+    'connector c > out: null',
+    'in > connector s3: 1',
+  ]);
+});
+
 const large: FlowInput = {
   topics: times(5000, (index) => topic(`t${index}`, index)),
   groups: times(15_000, (index) => group(`g${index}`, `t${Math.min(index, 4999)}`)),

@@ -9,6 +9,7 @@
 // - The order of nodes and edges does not depend on rates, so the page's layout stays still.
 import type { GroupActivity, ProducerActivity } from '../../activity/activity-contract.ts';
 import { sumKnown } from '../../activity/activity-source.ts';
+import type { ConnectorSummary } from '../connectors/connector-contract.ts';
 import type { FlowEdge, FlowGraph, FlowGroup, FlowNode } from './flow-contract.ts';
 
 export const MAX_TOPICS = 15;
@@ -23,6 +24,8 @@ const MAX_CURRENT_LAG_SECONDS = 15;
 const CONNECTOR_GROUP = /^connect-(.+)$/s;
 /** The client IDs of Kafka Connect's tasks. */
 const CONNECTOR_CLIENT = /^connector-(?:consumer|producer|dlq-producer)-(.+)-\d+$/s;
+/** The connectors of a Moldau worker share one producer, which has this client ID. */
+const WORKER_CLIENT_ID = 'moldau';
 /** Unrelated applications share the default client ID of their library. */
 const DEFAULT_CLIENT_ID = /^(?:|moldau|rdkafka|kafkajs|sarama|kgo|(?:kafka-python|aiokafka)-.*)$/;
 
@@ -38,16 +41,20 @@ export interface FlowInput {
   readonly groups: readonly GroupActivity[];
   /** Undefined if the producers are unknown. */
   readonly producers: readonly ProducerActivity[] | undefined;
+  /** The connectors that a Connect worker reports. Others are recognized by their group and client IDs. */
+  readonly connectors?: readonly Pick<ConnectorSummary, 'name' | 'type' | 'topics' | 'group'>[];
 }
 
 /** A producer that writes to a topic, or a group that reads it. */
 interface Link {
-  /** `producer:CLIENT_ID` or `group:NAME`. */
+  /** `producer:CLIENT_ID`, `connector:NAME` or `group:NAME`. */
   readonly id: string;
   readonly name: string;
   readonly topic: string;
   readonly recordsPerSecond: number | null;
   readonly group?: GroupActivity;
+  /** The name of the connector, if the link is known to belong to one. */
+  readonly connector?: string | undefined;
 }
 
 export interface FlowSelection extends Pick<FlowGraph, 'hasProducers' | 'omitted'> {
@@ -85,6 +92,36 @@ function rank<Item extends { readonly name: string }>(
     .map(({ item }) => item);
 }
 
+/** Lists the producers, and the source connectors that no producer's client ID identifies. */
+function listWriters({ producers = [], connectors = [] }: FlowInput): Link[] {
+  const links = new Map<string, Link>();
+  const add = (link: Link): unknown => links.set(`${link.topic}/${link.id}`, link);
+  for (const { clientId, topic, recordsPerSecond } of producers) {
+    const connector = CONNECTOR_CLIENT.exec(clientId)?.[1];
+    const id = connector === undefined ? `producer:${clientId}` : `connector:${connector}`;
+    const otherTasks = links.get(`${topic}/${id}`)?.recordsPerSecond ?? 0;
+    add({
+      id,
+      name: connector ?? clientId,
+      topic,
+      recordsPerSecond: recordsPerSecond + otherTasks,
+      connector,
+    });
+  }
+  const unidentified = connectors
+    .filter(({ type }) => type === 'source')
+    .flatMap(({ name, topics }) => topics.map((topic) => ({ id: `connector:${name}`, name, topic })))
+    .filter(({ id, topic }) => !links.has(`${topic}/${id}`));
+  for (const [topic, sources] of Map.groupBy(unidentified, ({ topic }) => topic)) {
+    const workerKey = `${topic}/producer:${WORKER_CLIENT_ID}`;
+    // The worker's rate cannot be divided between several connectors that write to one topic.
+    const recordsPerSecond = sources.length === 1 ? (links.get(workerKey)?.recordsPerSecond ?? null) : null;
+    links.delete(workerKey);
+    for (const source of sources) add({ ...source, recordsPerSecond, connector: source.name });
+  }
+  return [...links.values()];
+}
+
 /** @param shown the `ids` of the previous selection, which are preferred so that the graph rarely changes */
 export function selectFlow(
   input: FlowInput,
@@ -97,11 +134,13 @@ export function selectFlow(
     if (linksByTopic.get(link.topic)?.push(link) !== undefined)
       allIds[link.group === undefined ? 'producers' : 'groups'].add(link.id);
   };
-  for (const { clientId: name, topic, recordsPerSecond } of input.producers ?? [])
-    addLink({ id: `producer:${name}`, name, topic, recordsPerSecond });
-  for (const group of input.groups)
+  for (const link of listWriters(input)) addLink(link);
+  const sinksByGroup = new Map(input.connectors?.map(({ group, name }) => [group, name]));
+  for (const group of input.groups) {
+    const [id, connector] = [`group:${group.name}`, sinksByGroup.get(group.name)];
     for (const { name: topic, recordsPerSecond } of group.topics)
-      addLink({ id: `group:${group.name}`, name: group.name, topic, recordsPerSecond, group });
+      addLink({ id, name: connector ?? group.name, topic, recordsPerSecond, group, connector });
+  }
 
   const text = search.toLowerCase();
   const matches = ({ name }: { readonly name: string }): boolean => name.toLowerCase().includes(text);
@@ -177,10 +216,11 @@ export function buildGraph(
     Object.assign(addNode('topic', name), { topic: { partitions, records }, recordsPerSecond });
 
   const consumersByInstance = new Map<string, Set<FlowNode>>();
-  for (const { group, topic, recordsPerSecond } of links) {
+  for (const { group, topic, recordsPerSecond, connector: known } of links) {
     if (group === undefined) continue;
     const clientIds = memberClientIds.get(group.name) ?? [];
-    const connector = (CONNECTOR_CLIENT.exec(clientIds[0] ?? '') ?? CONNECTOR_GROUP.exec(group.name))?.[1];
+    const connector =
+      known ?? (CONNECTOR_CLIENT.exec(clientIds[0] ?? '') ?? CONNECTOR_GROUP.exec(group.name))?.[1];
     const node = connector === undefined ? addNode('group', group.name) : addNode('connector', connector);
     Object.assign(node, { group: toFlowGroup(group), recordsPerSecond: group.recordsPerSecond });
     addEdge(topicId(topic), node.id, recordsPerSecond);
@@ -189,9 +229,8 @@ export function buildGraph(
       consumersByInstance.set(instance, (consumersByInstance.get(instance) ?? new Set()).add(node));
   }
 
-  for (const { group, name, topic, recordsPerSecond } of links) {
+  for (const { group, name, topic, recordsPerSecond, connector } of links) {
     if (group !== undefined) continue;
-    const connector = CONNECTOR_CLIENT.exec(name)?.[1];
     const [consumer, ...others] = consumersByInstance.get(toInstance(name)) ?? [];
     let node: FlowNode;
     if (connector !== undefined) node = addNode('connector', connector);

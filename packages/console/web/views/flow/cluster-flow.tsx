@@ -200,7 +200,7 @@ function NodeLink({ node, ...anchor }: { readonly node: FlowNode } & Omit<Compon
         {group && <ProgressBadge group={group} />}
         {group && formatLag(group.lag)}
         {topic && t.records(formatCompact(topic.records))}
-        {!group && !topic && t.rate(formatCompact(recordsPerSecond))}
+        {!group && !topic && recordsPerSecond !== null && t.rate(formatCompact(recordsPerSecond))}
       </span>
     </Link>
   );
