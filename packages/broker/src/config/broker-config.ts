@@ -8,7 +8,6 @@ import { normalizeAddress } from '@moldau/protocol/acls';
 import type { ConfigOverrides } from '../metadata/image/image.ts';
 import type { ConfigOf, ConfigValue } from './config-definition.ts';
 import { type ConfigError, ConfigValues, findBrokerDefinition, unprefixedName } from './config-lookup.ts';
-import { chooseConsoleListener } from './console-listener.ts';
 import { ConfigPlaceholders, isProviderConfig } from './config-placeholders.ts';
 import { parseConfigValue } from './config-value.ts';
 import { GENERAL_CONFIGS, NODE_CONFIGS } from './definitions/broker-configs.ts';
@@ -111,14 +110,11 @@ function parseResolvedConfigs(originals: ReadonlyMap<string, string>, placeholde
       warnings.push(`The config ${name} is accepted for compatibility with Kafka, but has no effect.`);
     }
   }
-  const config = { ...toTypedConfig(new ConfigValues(values, errors)), originals, placeholders };
-  const issuer = chooseConsoleListener(config)?.sasl?.oauth?.expectedIssuer;
-  if (config.console.oidc.clientId !== undefined && !URL.canParse(issuer ?? '')) {
-    const { name } = GENERAL_CONFIGS.console.oidc.clientId;
-    const message = `${name} requires OAUTHBEARER on the first SASL listener, and a URL in sasl.oauthbearer.expected.issuer.`;
-    errors.push({ name, message });
-  }
-  return { config, errors, warnings };
+  return {
+    config: { ...toTypedConfig(new ConfigValues(values, errors)), originals, placeholders },
+    errors,
+    warnings,
+  };
 }
 
 /**

@@ -59,6 +59,7 @@ export interface ConsoleService {
 
 const NO_CONSOLE: ConsoleService = { url: undefined, close: () => {} };
 
+/** @throws Error if single sign-on is configured but cannot work */
 export function mountConsole(
   listener: HttpListener,
   running: RunningBrokers,
@@ -66,6 +67,13 @@ export function mountConsole(
   { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
 ): ConsoleService {
   if (flags.console === 'off') return NO_CONSOLE;
+  const config = running.brokers[0]!.context.staticConfig.console;
+  const issuer = running.consoleListener?.config.sasl?.oauth?.expectedIssuer;
+  if (config.oidc.clientId !== undefined && !URL.canParse(issuer ?? ''))
+    throw new Error(
+      'moldau.console.oidc.client.id requires OAUTHBEARER on the first SASL listener, and a URL in ' +
+        'sasl.oauthbearer.expected.issuer.',
+    );
   const rejection = findRejection(listener, running, flags);
   if (rejection !== undefined) {
     listener.mount('/', () => Promise.resolve(respondUnavailable(rejection)), { ownAuthentication: true });
@@ -77,7 +85,6 @@ export function mountConsole(
     const { ConsoleSupervisor } = await import('../console/console-supervisor.ts');
     const { ConsoleAccess } = await import('@moldau/broker/console-access');
     const access = new ConsoleAccess(running);
-    const config = running.brokers[0]!.context.staticConfig.console;
     const checksHosts = flags.consoleAllow?.includes('host-acls') !== true;
     const noUsers: readonly string[] = [];
     const started = (supervisor = new ConsoleSupervisor({
