@@ -142,10 +142,8 @@ async function describeState({ admin }: Kafka): Promise<unknown> {
 
 test('every endpoint needs authentication and ACLs, and rejects other sites', async () => {
   // Nothing listens on this port, so a request that reached the Connect worker would not get status 403.
-  await using api = await startTestConsole(
-    { secure: true, topics: { [PARTITION.topic]: {} } },
-    { connectUrl: 'http://127.0.0.1:1' },
-  );
+  const options = { readOnly: false, connectUrl: 'http://127.0.0.1:1' };
+  await using api = await startTestConsole({ secure: true, topics: { [PARTITION.topic]: {} } }, options);
   const { kafka } = api;
   const producer = kafka.producer({ transactionalId: TRANSACTIONAL_ID });
   await producer.transaction((transaction) => transaction.send(PARTITION.topic, { value: SECRET }));

@@ -78,9 +78,7 @@ export default function Login({ hasEnded, logo, preferences }: LoginProps) {
         <Stack gap="md">
           <Stack align="center" gap={6} ta="center">
             {logo}
-            <Title order={1} size="h3">
-              {t.title}
-            </Title>
+            <Title order={1}>{t.title}</Title>
             <Text c="dimmed" size="sm">
               {t.subtitle}
             </Text>
