@@ -4,7 +4,7 @@ import { connect, type Kafka } from '@moldau/client';
 import { startBroker, type StartBrokerOptions, type TestBroker } from '@moldau/testing';
 import { type ConsoleOptions, createConsole, type RunningConsole } from '../src/console.ts';
 
-export interface TestResponse<Body> {
+interface TestResponse<Body> {
   readonly status: number;
   readonly body: Body;
 }

@@ -1,4 +1,4 @@
-// Applies the access rules to every endpoint in the OpenAPI document. A new endpoint needs a row in
+// Checks the protection of every endpoint in the OpenAPI document. A new endpoint needs a row in ENDPOINTS.
 // ENDPOINTS.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -142,7 +142,7 @@ async function describeState({ admin }: Kafka): Promise<unknown> {
 
 test('every endpoint needs authentication and ACLs, and rejects other sites', async () => {
   // Nothing listens on this port, so a request that reached the Connect worker would not get status 403.
-  const options = { readOnly: false, connectUrl: 'http://127.0.0.1:1' };
+  const options = { connectUrl: 'http://127.0.0.1:1' };
   await using api = await startTestConsole({ secure: true, topics: { [PARTITION.topic]: {} } }, options);
   const { kafka } = api;
   const producer = kafka.producer({ transactionalId: TRANSACTIONAL_ID });
@@ -157,11 +157,7 @@ test('every endpoint needs authentication and ACLs, and rejects other sites', as
 
   const endpoints = await listEndpoints(api);
   const secured = endpoints.filter((endpoint) => !PUBLIC.includes(endpoint));
-  assert.deepEqual(
-    secured.filter((endpoint) => !(endpoint in ENDPOINTS)),
-    [],
-    'endpoints without a row',
-  );
+  assert.deepEqual(secured.toSorted(), Object.keys(ENDPOINTS).sort());
   const problems: string[] = [];
   const expect = (what: string, response: string, pattern: RegExp): void => {
     if (!pattern.test(response)) problems.push(`${what}: ${response.slice(0, 200)}`);
