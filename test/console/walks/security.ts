@@ -13,9 +13,10 @@ import type { Walk, WalkContext } from '../walk.ts';
 const HOSTILE = '<img src=x onerror=alert(1)>/%';
 const PASSWORD = 'correct-horse';
 
-const AUTHORIZER = configFlags([
+const BROKER_CONFIGS = configFlags([
   'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
   'super.users=User:ANONYMOUS',
+  'moldau.console.niceness=0',
 ]);
 
 async function walkUsers({ tab, kafka }: WalkContext): Promise<void> {
@@ -47,7 +48,7 @@ async function walkUsers({ tab, kafka }: WalkContext): Promise<void> {
 async function walkAcls(context: WalkContext): Promise<void> {
   using data = mkdtempDisposableSync(join(tmpdir(), 'moldau-console-'));
   const http = `127.0.0.1:${await freePort()}`;
-  const broker = new BrokerProcess(data.path, 0, ['--http', http, ...AUTHORIZER]);
+  const broker = new BrokerProcess(data.path, 0, ['--http', http, ...BROKER_CONFIGS]);
   await using _stop = { [Symbol.asyncDispose]: () => broker.kill() };
   await broker.start();
   await using kafka = connect({ brokers: [broker.bootstrap] });

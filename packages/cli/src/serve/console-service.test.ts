@@ -144,3 +144,13 @@ test('moldau console detects that a cluster needs a login, and stays on loopback
   assert.match(await call(topics, { auth: `admin:${secured.connection.sasl!.password}` }), /^200/);
   await assert.rejects(start(anonymous), /--allow-anonymous/);
 });
+
+test('passes --connect-url to the console, and does not print its password', async (t) => {
+  const { broker, api } = await serve(t, '--connect-url', 'http://console:hunter2@127.0.0.1:1');
+  const response = await call(`${api}/connectors`);
+  assert.match(response, /^424 .*The Connect worker at http:\/\/127\.0\.0\.1:1 is unreachable/);
+  const invalid = new ServeProcess(t, createTempDirectory(t), '--connect-url', 'console:hunter2@worker');
+  await assert.rejects(invalid.ready());
+  assert.match(invalid.output, /--connect-url must be an HTTP or HTTPS URL/);
+  assert.doesNotMatch(response + broker.output + invalid.output, /hunter2/);
+});
