@@ -4,7 +4,7 @@ export { replaceReplicas, unregisterBroker } from '../metadata/controller/broker
 export { PRODUCER_ID_BLOCK_SIZE } from '../metadata/controller/producer-ids.ts';
 export { createTopics } from '../metadata/controller/topics.ts';
 export { newClusterId, newTopicId } from '../metadata/ids.ts';
-export { type AclBinding, aclKey, PermissionType } from '@moldau/protocol/acls';
+export { type AclBinding, aclKey } from '@moldau/protocol/acls';
 export { applyChanges, emptyImage } from '../metadata/image/apply-change.ts';
 export type { ConfigResource, MetadataChange } from '../metadata/image/change.ts';
 export { quotaEntityKey } from '../metadata/image/client-quota-entity.ts';
