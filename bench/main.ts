@@ -13,8 +13,8 @@ import { type Options, parseOptions, USAGE, UsageError } from './options.ts';
 import { OVERHEAD_USAGE, overheadBench } from './paired/overhead-bench.ts';
 import { PAIRED_USAGE, pairedBench } from './paired/paired-bench.ts';
 import { comparison, markdown, number, type RunResult } from './report.ts';
+import { CONSOLE_USAGE, consoleBench } from './scale/console-bench.ts';
 import { SCRAPE_USAGE, scrapeBench } from './scale/scrape-bench.ts';
-import { SEARCH_USAGE, searchBench } from './scale/search-bench.ts';
 import { clusterScenarios } from './scenarios/cluster.ts';
 import { compactedScenario } from './scenarios/compacted.ts';
 import { durableScenario } from './scenarios/durable.ts';
@@ -232,16 +232,16 @@ function cleanUpAtExit(dataDir: string): void {
 
 const readNote = (name: string): string => readFileSync(name, 'utf8');
 
-/** The other benchmarks, by subcommand: clients, connectors, before/after comparison, scrapes, searches. */
+/** The other benchmarks, by subcommand. */
 const SUBCOMMANDS: Readonly<
   Record<string, { usage: string; run: (args: readonly string[], dataDir: string) => Promise<string> }>
 > = {
   client: { usage: CLIENT_USAGE, run: (args, dataDir) => clientBench(args, dataDir, readNote) },
   connect: { usage: CONNECT_USAGE, run: connectorBench },
+  console: { usage: CONSOLE_USAGE, run: consoleBench },
   overhead: { usage: OVERHEAD_USAGE, run: overheadBench },
   paired: { usage: PAIRED_USAGE, run: pairedBench },
   scrape: { usage: SCRAPE_USAGE, run: scrapeBench },
-  search: { usage: SEARCH_USAGE, run: searchBench },
 };
 
 async function runSubcommand(name: string, args: readonly string[]): Promise<number> {

@@ -36,11 +36,12 @@ import { WireClient } from '../../test/harness/wire-client.ts';
 
 export interface Population {
   readonly topics: number;
+  /** A multiple of 10. */
+  readonly partitionsPerTopic: number;
   readonly groups: number;
 }
 
-export const FULL_POPULATION: Population = { topics: 1_000, groups: 15_000 };
-export const PARTITIONS_PER_TOPIC = 50;
+export const FULL_POPULATION: Population = { topics: 1_000, partitionsPerTopic: 50, groups: 15_000 };
 const PARTITIONS_PER_GROUP = 10;
 const RECORDS_PER_PARTITION = 10;
 /** A partition with records costs several files, so only every tenth topic gets any. */
@@ -79,11 +80,11 @@ export async function populate(port: number, population = FULL_POPULATION): Prom
       const names = range(Math.min(TOPICS_PER_REQUEST, population.topics - from), from).map(
         (i) => `topic-${i}`,
       );
-      await createTopics(client, names, PARTITIONS_PER_TOPIC);
+      await createTopics(client, names, population.partitionsPerTopic);
     }
     const values = range(RECORDS_PER_PARTITION).map((i) => Buffer.from(`record-${i}`));
     for (let topic = 0; topic < population.topics; topic += FILLED_TOPIC_INTERVAL)
-      await produce(client, `topic-${topic}`, range(PARTITIONS_PER_TOPIC), values);
+      await produce(client, `topic-${topic}`, range(population.partitionsPerTopic), values);
     const find = newFindCoordinatorRequest({ coordinatorKeys: ['group-0'] });
     await pollUntil(
       'the group coordinator',
@@ -128,7 +129,8 @@ export async function produce(
 
 async function commit(client: WireClient, population: Population, group: number): Promise<void> {
   const { topic: name, offset: committedOffset } = describeGroup(population, group);
-  const first = (Math.floor(group / population.topics) * PARTITIONS_PER_GROUP) % PARTITIONS_PER_TOPIC;
+  const first =
+    (Math.floor(group / population.topics) * PARTITIONS_PER_GROUP) % population.partitionsPerTopic;
   const partitions = range(PARTITIONS_PER_GROUP, first).map((partitionIndex) =>
     newOffsetCommitRequestPartition({ partitionIndex, committedOffset }),
   );

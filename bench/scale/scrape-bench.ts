@@ -4,73 +4,33 @@
 //   populate --> check a scrape --> idle scrapes --> produce: without | with | with | without ...
 //
 // Each produce phase lasts one scrape interval, and a phase "with" contains one scrape.
-import { mkdirSync, writeFileSync } from 'node:fs';
 import { get } from 'node:http';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { eventually, freePort } from '@moldau/runtime/test-support';
-import { serveCommand } from '../../test/harness/serve-command.ts';
+import { eventually } from '@moldau/runtime/test-support';
 import { WireClient } from '../../test/harness/wire-client.ts';
-import { run } from '../child.ts';
-import { median } from '../measurement.ts';
-import { parseOptions } from '../options.ts';
 import { memory, threadSeconds } from '../process-tree.ts';
-import { LOAD_CORE, type Server, startServer } from '../systems/system.ts';
-import {
-  createTopics,
-  FULL_POPULATION,
-  PARTITIONS_PER_TOPIC,
-  populate,
-  produce,
-  totalLag,
-} from './populate.ts';
+import type { Server } from '../systems/system.ts';
+import { percentiles, produceFor, runOnOneBroker, summarize } from './one-broker.ts';
+import { createTopics, FULL_POPULATION, populate, totalLag } from './populate.ts';
 
 export const SCRAPE_USAGE = `npm run bench -- scrape [--rounds 3] [--out DIR]
   --rounds N   number of produce phases with a scrape, and without one; a round takes 30 seconds`;
 
-const root = resolve(import.meta.dirname, '..', '..');
 const SCRAPE_INTERVAL_MS = 15_000;
 const IDLE_SCRAPES = 7;
 /** Lets the checkpoint of the population finish, and warms up the produce path. */
 const WARMUP_MS = 10_000;
-const VALUE = [new Uint8Array(1024)];
 
 /** Runs the benchmark and returns the path of its report. */
-export async function scrapeBench(args: readonly string[], dataDir: string): Promise<string> {
-  const { rounds, out = join(root, 'bench', 'results') } = parseOptions(args);
-  await run(['taskset', '-acp', LOAD_CORE, String(process.pid)], { timeoutMs: 10_000 });
-  const httpPort = await freePort();
-  const server = await startServer('Moldau', {
-    command: (port) => [
-      ...serveCommand(root, ['--import', join(import.meta.dirname, 'stall-probe.ts')]),
-      '--listen',
-      `127.0.0.1:${port}`,
-      '--http',
-      `127.0.0.1:${httpPort}`,
-      '--data',
-      dataDir,
-    ],
-    cwd: root,
-    timeoutMs: 30_000,
+export function scrapeBench(args: readonly string[], dataDir: string): Promise<string> {
+  const { topics, partitionsPerTopic, groups } = FULL_POPULATION;
+  return runOnOneBroker(args, dataDir, {
+    name: 'scrape',
+    title: `Scrapes with ${topics * partitionsPerTopic} partitions and ${groups} groups`,
+    nodeFlags: ['--import', join(import.meta.dirname, 'stall-probe.ts')],
+    measure: (server, url, rounds) => measure(server, `${url}/metrics`, rounds),
   });
-  try {
-    const rows = await measure(server, `http://127.0.0.1:${httpPort}/metrics`, rounds);
-    const { topics, groups } = FULL_POPULATION;
-    const date = new Date().toISOString().slice(0, 10);
-    const lines = [
-      `# Scrapes with ${topics * PARTITIONS_PER_TOPIC} partitions and ${groups} groups (${date})`,
-      '',
-      '| Measurement | Result |',
-      '|---|---|',
-      ...rows.map((row) => `| ${row.join(' | ')} |`),
-    ];
-    mkdirSync(out, { recursive: true });
-    const file = join(out, `${date}-scrape.md`);
-    writeFileSync(file, `${lines.join('\n')}\n`);
-    return file;
-  } finally {
-    await server.stop();
-  }
 }
 
 async function measure(server: Server, url: string, rounds: number): Promise<(readonly string[])[]> {
@@ -152,26 +112,4 @@ function createStallReader(server: Server): () => Promise<number> {
     process.kill(server.pids().at(-1)!, 'SIGUSR2');
     return eventually(async () => Number(pattern.exec(server.tail())![1]));
   };
-}
-
-/** Sends one request per millisecond without waiting for responses. Returns their latencies in ms. */
-export async function produceFor(client: WireClient, durationMs: number): Promise<number[]> {
-  const latencies: Promise<number>[] = [];
-  const startMs = performance.now();
-  while (latencies.length < durationMs) {
-    while (latencies.length < Math.min(durationMs, performance.now() - startMs)) {
-      const sentMs = performance.now();
-      latencies.push(produce(client, 'latency', [0], VALUE).then(() => performance.now() - sentMs));
-    }
-    await sleep(1);
-  }
-  return Promise.all(latencies);
-}
-
-const summarize = (values: readonly number[]): string =>
-  `${Math.round(median(values))} ms (${Math.round(Math.max(...values))} ms)`;
-
-export function percentiles(values: readonly number[]): string {
-  const sorted = Float64Array.from(values).sort();
-  return `${[0.5, 0.99, 0.999].map((rank) => sorted[Math.floor(sorted.length * rank)]!.toFixed(2)).join(', ')} ms`;
 }

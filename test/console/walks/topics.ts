@@ -31,7 +31,7 @@ export default {
     await page.getByRole('tab', { name: 'Configs' }).click();
     await page.getByLabel('Search configs').fill('retention');
     const row = page.getByRole('row').filter({ hasText: 'Set on this topic' });
-    await row.getByText('unlimited').waitFor();
+    await row.getByText('-1unlimited').waitFor();
     await tab.check('configs');
     await row.getByRole('button', { name: 'Edit' }).click();
     await dialog.getByLabel('Value').fill('7200000');

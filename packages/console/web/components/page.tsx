@@ -61,9 +61,9 @@ export function PageTabs({ base, current, tabs }: PageTabsProps) {
   const active = tabs.find(({ id }) => id === current) ?? tabs[0]!;
   return (
     <Tabs value={active.id} onChange={(id) => navigate(id === tabs[0]!.id ? base : `${base}/${id}`)}>
-      <Tabs.List>
+      <Tabs.List style={{ flexWrap: 'nowrap', overflowX: 'auto' }}>
         {tabs.map(({ id, label }) => (
-          <Tabs.Tab key={id} value={id} fw={500}>
+          <Tabs.Tab key={id} value={id} fw={500} px={{ base: 'xs', sm: 'md' }}>
             {label}
           </Tabs.Tab>
         ))}
