@@ -7,7 +7,7 @@
 // They are HTTP clients, because ten browsers would starve the load generator.
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Page } from 'playwright-core';
-import { findChromium, launchBrowser } from '../../test/console/browser.ts';
+import { launchBrowser } from '../../test/console/browser.ts';
 import { WireClient } from '../../test/harness/wire-client.ts';
 import { memory } from '../process-tree.ts';
 import type { Server } from '../systems/system.ts';
@@ -66,9 +66,7 @@ async function measure(server: Server, url: string, rounds: number): Promise<(re
 
 /** Returns the time from a click until the list's rows are in the page. The page itself measures it. */
 async function measureLists(url: string): Promise<(readonly string[])[]> {
-  const chromium = findChromium();
-  if (chromium === undefined) throw new Error('Chromium is not on the PATH. Install it, or set CHROMIUM.');
-  await using browser = await launchBrowser(chromium);
+  await using browser = await launchBrowser();
   const durations = new Map(Object.keys(LISTS).map((name) => [name, [] as number[]]));
   const firstPage: number[] = [];
   for (let visit = 0; visit < 5; visit++) {

@@ -7,7 +7,7 @@
 //     deploy/                the repository's deploy/ directory
 //     licenses/              the licenses of Node.js and of all third-party packages
 //     sbom.cdx.json          the software bill of materials; see sbom.ts
-//     LICENSE, README.md, CHANGELOG.md
+//     docs/, LICENSE, README.md, CHANGELOG.md
 //
 // Invariants:
 // - Every third-party file comes from a package in package-lock.json, and npm verifies its checksum.
@@ -121,7 +121,7 @@ export function assembleArchive(root: string, cli: string, platform: Platform, d
     bundled: readManifests(root, readJson(cli, BUNDLED_PACKAGES_FILE) as string[]),
   });
   writeFileSync(join(directory, SBOM_FILE), sbom);
-  for (const name of ['LICENSE', 'README.md', 'CHANGELOG.md', 'deploy'])
+  for (const name of ['LICENSE', 'README.md', 'CHANGELOG.md', 'deploy', 'docs'])
     if (existsSync(join(root, name))) cpSync(join(root, name), join(directory, name), { recursive: true });
 }
 

@@ -324,7 +324,7 @@ export class HttpListener {
         (await this.#limitAuthentications(request, clientAddress, () =>
           authenticator.authenticate(credentials, clientAddress),
         )));
-    if (user === undefined) throw new HttpError(401, 'User cannot access the resource.');
+    if (user === undefined) throw new HttpError(401, 'The credentials are missing or wrong.');
     return user;
   }
 

@@ -11,6 +11,9 @@ metadata:
 automountServiceAccountToken: false
 {{- end }}
 {{- if eq (include "moldau.zoneSource" .) "node" }}
+{{- if eq (include "moldau.serviceAccount" .) "default" }}
+{{- fail "Reading the zone from the node needs its own service account. Set serviceAccount.name or .create." }}
+{{- end }}
 {{- $role := printf "%s:%s:read-zone" .Release.Namespace (include "moldau.name" .) }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
