@@ -29,7 +29,7 @@ const WORKER_CLIENT_ID = 'moldau';
 /** Unrelated applications share the default client ID of their library. */
 const DEFAULT_CLIENT_ID = /^(?:|moldau|rdkafka|kafkajs|sarama|kgo|(?:kafka-python|aiokafka)-.*)$/;
 
-export interface FlowTopic {
+interface FlowTopic {
   readonly name: string;
   readonly partitions: number;
   readonly records: number | null;
