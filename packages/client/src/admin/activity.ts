@@ -9,6 +9,7 @@ import {
   newDescribeActivityRequest,
 } from '@moldau/protocol/messages/describe-activity';
 import type { Cluster } from '../cluster/cluster.ts';
+import { KafkaError } from '../errors/kafka-error.ts';
 import { AdminContext } from './core/admin-context.ts';
 import type { CallOptions } from './core/call-options.ts';
 import { executeOnBrokers, fetchBrokerIds } from './core/executor.ts';
@@ -17,6 +18,7 @@ import type { Results } from './core/results.ts';
 export type { DescribeActivityRequest, DescribeActivityResponse };
 
 const DESCRIPTION = 'describing activity';
+const BROKER_LIST_TIMEOUT_MS = 1000;
 const api = { request: describeActivityRequest, response: describeActivityResponse };
 
 /**
@@ -34,12 +36,24 @@ export async function describeActivity(
   return executeOnBrokers<DescribeActivityResponse | undefined>(
     context,
     DESCRIPTION,
-    await fetchBrokerIds(context, DESCRIPTION, call),
+    await listBrokers(context, call),
     async (broker, options) => {
       if ((await cluster.version(broker, api, options)) === undefined) return { value: undefined };
       const { message } = await context.request(broker, api, newDescribeActivityRequest(sections), options);
       return message.errorCode === 0 ? { value: message } : { errorCode: message.errorCode };
     },
     call,
+  );
+}
+
+/** Falls back to the known brokers, because the request for the list can go to a frozen broker. */
+async function listBrokers(context: AdminContext, call: CallOptions): Promise<readonly number[]> {
+  const known = [...context.cluster.image.brokers.keys()];
+  if (known.length === 0) return fetchBrokerIds(context, DESCRIPTION, call);
+  return fetchBrokerIds(context, DESCRIPTION, { ...call, timeout: BROKER_LIST_TIMEOUT_MS }).catch(
+    (error: unknown) => {
+      if (error instanceof KafkaError && error.code === 'TIMED_OUT') return known;
+      throw error;
+    },
   );
 }

@@ -8,6 +8,7 @@ export {
 export { createAdmin } from '../admin/admin.ts';
 export { type ConfigEntry, type ConfigResource, RESOURCE_TYPES } from '../admin/configs/describe-configs.ts';
 export type { CallOptions } from '../admin/core/call-options.ts';
+export type { GroupDescription } from '../admin/groups/describe-groups.ts';
 export type { GroupLag } from '../admin/groups/group-lag.ts';
 export type { SeekTarget } from '../admin/groups/seek-group.ts';
 export type { ShareGroupOffset } from '../admin/groups/share-groups.ts';

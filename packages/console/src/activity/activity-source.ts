@@ -21,6 +21,10 @@ export const sumKnown = (values: readonly Measured[]): Measured =>
 export const maxKnown = (values: readonly Measured[]): Measured =>
   values.reduce((max, value) => (value === null ? max : Math.max(max ?? value, value)), null);
 
+/** Returns the lag as Kafka's tools and the broker's metrics define it. It includes deleted records. */
+export const lagOf = (committed: number | undefined, end: number | undefined): Measured =>
+  committed === undefined || end === undefined ? null : Math.max(0, end - committed);
+
 /** Completes a group with the totals of its topics. */
 export function withTotals(
   group: Pick<GroupActivity, 'name' | 'type' | 'state' | 'members' | 'topics'>,

@@ -4,6 +4,7 @@ import { connect, type Kafka } from '@moldau/client';
 import { SimulatedClock } from '@moldau/runtime/simulated';
 import { eventually } from '@moldau/runtime/test-support';
 import { startBroker } from '@moldau/testing';
+import { removeLeader } from '../../test-support/offline-partition.ts';
 import { mergeHistories, MoldauActivity } from './moldau-activity.ts';
 import { interpolateTimestamp, SampledActivity } from './sampled-activity.ts';
 
@@ -155,4 +156,19 @@ test('interpolates a timestamp between the nearest known records', () => {
     [1000, 3000, 9000],
   );
   assert.equal(interpolateTimestamp([], 5), undefined);
+});
+
+test('samples the other partitions without asking for the offsets of an offline one', async (t) => {
+  await using broker = await startBroker({ topics });
+  await using kafka = connect(broker.connection);
+  await sendOrders(kafka);
+  await commit(kafka, 'billing', 'orders', 4);
+  removeLeader(t, kafka, 'orders', 1);
+  await kafka.cluster.refreshMetadata();
+  // The admin client refreshes the metadata before each retry.
+  const { mock: refreshes } = t.mock.method(kafka.cluster, 'refreshMetadata');
+  const sampled = new SampledActivity(kafka, new SimulatedClock());
+  assert.equal((await sampled.topics()).get('orders')!.records, 10);
+  assert.equal((await sampled.groups())[0]!.lag, 6);
+  assert.equal(refreshes.callCount(), 1);
 });

@@ -7,7 +7,7 @@
 import { KafkaError, type Kafka, type TopicPartition } from '@moldau/client';
 import type { Clock } from '@moldau/runtime';
 import type { ClusterSample, GroupActivity, LagSample, TopicActivity } from './activity-contract.ts';
-import { type ActivitySource, maxKnown, sumKnown, withTotals } from './activity-source.ts';
+import { type ActivitySource, lagOf, maxKnown, sumKnown, withTotals } from './activity-source.ts';
 
 const CALL = { timeout: 20_000 };
 const MAX_SAMPLES = 360;
@@ -78,12 +78,13 @@ export class SampledActivity implements ActivitySource {
   }
 
   async topics(): Promise<ReadonlyMap<string, TopicActivity>> {
-    const listed = (await this.#kafka.admin.topics.list({ ...CALL, internal: true })).map(
-      ({ name, partitions }) => ({
-        name,
-        partitions: Array.from({ length: partitions }, (_, partition) => ({ topic: name, partition })),
-      }),
-    );
+    // A request for an offline partition would be retried until the timeout.
+    const listed = (await this.#kafka.cluster.allTopics(CALL)).map(({ name, partitions }) => ({
+      name,
+      partitions: partitions
+        .filter(({ leader }) => leader >= 0)
+        .map(({ partition }) => ({ topic: name, partition })),
+    }));
     const all = listed.flatMap(({ partitions }) => partitions);
     const [starts, ends, logDirs] = await Promise.all([
       this.#listOffsets(all, 'earliest'),
@@ -135,7 +136,7 @@ export class SampledActivity implements ActivitySource {
         listed.filter(({ state }) => state !== 'Empty').map(({ group }) => group),
         CALL,
       ),
-      admin.groups.lag(names(false), CALL),
+      admin.groups.lag(names(false), { ...CALL, isolation: 'read_uncommitted' }),
       admin.shareGroups.offsets(names(true), CALL),
     ]);
     const descriptions = new Map(described.values.map((description) => [description.group, description]));
@@ -143,8 +144,8 @@ export class SampledActivity implements ActivitySource {
     for (const { group, partitions } of lags.values)
       positions.set(
         group,
-        partitions.flatMap(({ topic, partition, committed, lag }) =>
-          committed === undefined ? [] : { topic, partition, offset: committed, lag: lag ?? null },
+        partitions.flatMap(({ topic, partition, committed, end }) =>
+          committed === undefined ? [] : { topic, partition, offset: committed, lag: lagOf(committed, end) },
         ),
       );
     for (const { item, value = [] } of shareOffsets)

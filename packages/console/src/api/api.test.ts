@@ -40,6 +40,13 @@ test('changes nothing in read-only mode', async () => {
 
 test('describes its endpoints with OpenAPI', async () => {
   await using api = await startTestConsole();
-  const { body } = await api.request<{ paths: Record<string, object> }>('GET', '/openapi.json');
+  type Path = Record<string, { parameters?: { in: string; required: boolean }[] }>;
+  const { body } = await api.request<{ paths: Record<string, Path> }>('GET', '/openapi.json');
+  for (const [path, operations] of Object.entries(body.paths))
+    for (const { parameters = [] } of Object.values(operations))
+      assert.ok(
+        parameters.every((it) => it.in !== 'path' || it.required),
+        `${path} has an optional segment`,
+      );
   assert.deepEqual(Object.keys(body.paths['/topics']!), ['get', 'post']);
 });

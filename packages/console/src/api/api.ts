@@ -1,7 +1,8 @@
 // Assembles the HTTP API from its endpoint groups, and applies the rules that hold for all of them.
 //
 // Invariants:
-// - A GET request changes nothing. In read-only mode, every other request is rejected.
+// - A GET request changes nothing. In read-only mode, every request that could change something is
+//   rejected.
 // - Only the login endpoints work without authentication.
 // - Every error response is JSON with a `code` and a `message`.
 import type { Clock } from '@moldau/runtime';

@@ -58,6 +58,8 @@ const ENDPOINTS: Readonly<Record<string, Row>> = {
   'POST /topics/{topic}/partitions/{partition}/records/{offset}/encode': { body: { json: '{}' } },
   'GET /topics/{topic}/records/search': {},
   'GET /topics/{topic}/records/follow': {},
+  'POST /topics/{topic}/records/search': { body: {} },
+  'POST /topics/{topic}/records/follow': { body: {} },
   'GET /topics/{topic}/records/export': {},
   'POST /topics/{topic}/records': { body: { records: [{ value: 'x' }] } },
   'POST /topics/{topic}/records/redrive': {
@@ -187,6 +189,6 @@ test('every endpoint needs authentication and ACLs, and rejects other sites', as
 test('read-only mode rejects every change', async () => {
   await using api = await startTestConsole({}, { readOnly: true });
   for (const endpoint of await listEndpoints(api))
-    if (!endpoint.startsWith('GET ') && !PUBLIC.includes(endpoint))
+    if (!/^GET |\/records\/(?:search|follow)$/.test(endpoint) && !PUBLIC.includes(endpoint))
       assert.match(await send(api, endpoint), /^403 .*READ_ONLY/, endpoint);
 });

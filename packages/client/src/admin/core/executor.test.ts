@@ -167,3 +167,13 @@ test('returns or throws for a single item and returns Results for an array', asy
       error instanceof ItemErrors && error.code === 'TIMED_OUT' && error.errors.length === 2,
   );
 });
+
+test('finds the coordinator again after a request to it has timed out', async () => {
+  const { context } = createFixture();
+  const requests: string[] = [];
+  context.cluster.invalidateCoordinator = (type, key) => void requests.push(`invalidate ${type} ${key}`);
+  const timeout = clientError('TIMED_OUT', 'no response', { retriable: true });
+  const route = () => Promise.resolve([{ target: { coordinator: 'group', key: 'g' } } as const]);
+  await executeBatch(context, createOperation(['g'], requests, [timeout, [{ value: 'G' }]], { route }));
+  assert.equal(requests[1], 'invalidate group g');
+});

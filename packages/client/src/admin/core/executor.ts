@@ -113,7 +113,7 @@ export async function executeBatch<Item, Value>(
   let pending = operation.items.map((_, index) => index);
   for (let attempt = 1; pending.length > 0; attempt++) {
     const timeout = Math.min(deadline.remainingMs, cluster.requestTimeout);
-    await runAttempt(operation, pending, outcomes, { timeout, signal: call.signal });
+    await runAttempt(context, operation, pending, outcomes, { timeout, signal: call.signal });
     pending = pending.filter((index) => shouldRetry(outcomes[index]!));
     if (pending.length === 0) break;
     const backoffMs = backoff(cluster.retryBackoff, attempt, cluster.random);
@@ -158,6 +158,7 @@ function invalidateMovedCoordinator(context: AdminContext, target: Target, error
 }
 
 async function runAttempt<Item, Value>(
+  context: AdminContext,
   operation: BatchOperation<Item, Value>,
   pending: readonly number[],
   outcomes: (Outcome<Value> | KafkaError)[],
@@ -198,6 +199,8 @@ async function runAttempt<Item, Value>(
         for (const [at, index] of indexes.entries()) outcomes[index] = responses[at] ?? MISSING_FROM_RESPONSE;
       } catch (error) {
         recordFailure(indexes, error);
+        // A frozen broker keeps its connection open, so nothing else would look for its successor.
+        if (typeof target === 'object') context.cluster.invalidateCoordinator(target.coordinator, target.key);
       }
     }),
   );

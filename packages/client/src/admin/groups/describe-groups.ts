@@ -156,6 +156,11 @@ export interface GroupDescription {
   /** The group epoch. Undefined in classic groups. */
   readonly epoch: number | undefined;
   readonly members: readonly GroupMember[];
+  /**
+   * Only in streams groups: the topics that each subtopology reads, by subtopology ID. The assignments of a
+   * streams group have that ID as their `topic`.
+   */
+  readonly subtopologies?: Readonly<Record<string, readonly string[]>>;
   /** The operations that the caller is allowed to perform on the group. Undefined unless requested. */
   readonly authorizedOperations?: readonly AclOperation[] | undefined;
 }
@@ -341,6 +346,14 @@ function describeStreams(group: DescribedStreamsGroup): GroupDescription {
     type: 'streams',
     state: group.groupState,
     protocolType: 'streams',
+    subtopologies: Object.fromEntries(
+      (group.topology?.subtopologies ?? []).map(
+        ({ subtopologyId, sourceTopics, repartitionSourceTopics }) => [
+          subtopologyId,
+          [...sourceTopics, ...repartitionSourceTopics.map(({ name }) => name)],
+        ],
+      ),
+    ),
     assignor: group.assignorName ?? '',
     epoch: group.groupEpoch,
     members: group.members.map((member) => ({

@@ -64,9 +64,11 @@ export function groupLag(context: AdminContext): OneOrMany<string, GroupLag, Lag
       options.topics ?? committed.values.flatMap((offsets) => offsets.map(({ topic }) => topic)),
     );
     const partitions = await listPartitions(context, [...wanted], call);
+    // A request for an offline partition would be retried until the timeout.
+    const online = partitions.filter(({ leader }) => leader >= 0);
     const [starts, ends] = await Promise.all([
-      offsetsAt(context, partitions, 'earliest', call),
-      offsetsAt(context, partitions, 'latest', { ...call, isolation: options.isolation ?? 'read_committed' }),
+      offsetsAt(context, online, 'earliest', call),
+      offsetsAt(context, online, 'latest', { ...call, isolation: options.isolation ?? 'read_committed' }),
     ]);
     return new Results(
       Array.from(committed, (result) => {
@@ -109,11 +111,16 @@ async function listPartitions(
   context: AdminContext,
   topics: readonly string[],
   call: CallOptions,
-): Promise<readonly TopicPartition[]> {
+): Promise<readonly (TopicPartition & { readonly leader: number })[]> {
   if (topics.length === 0) return [];
-  const known = await getTopicMetadata(context, topics, call);
+  let known = await getTopicMetadata(context, topics, call);
+  // The cached metadata can predate the election of a leader.
+  if (known.values().some(({ partitions }) => partitions.some(({ leader }) => leader < 0))) {
+    await context.cluster.refreshMetadata();
+    known = await getTopicMetadata(context, topics, call);
+  }
   return Array.from(known.values()).flatMap(({ name, partitions }) =>
-    partitions.map(({ partition }) => ({ topic: name, partition })),
+    partitions.map(({ partition, leader }) => ({ topic: name, partition, leader })),
   );
 }
 

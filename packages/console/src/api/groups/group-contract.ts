@@ -43,6 +43,7 @@ export const GroupPosition = TopicPartition.extend({
   offset: int.nullable().describe("The committed offset, or a share group's start offset."),
   endOffset: int.nullable().describe('Null for a share group.'),
   lag: int.nullable(),
+  deletedRecords: int.describe('The part of the lag that was deleted before the group processed it.'),
   clientIds: z.array(z.string()).describe('The members to which the partition is assigned.'),
 }).openapi('GroupPosition');
 export type GroupPosition = z.infer<typeof GroupPosition>;

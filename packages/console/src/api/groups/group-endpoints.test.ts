@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { GroupDescription } from '@moldau/client/admin';
 import { startTestConsole, type TestConsole } from '../../../test-support/test-console.ts';
 import type { ListPage } from '../list.ts';
 import type { Group, GroupMember, GroupPosition, ResetStep } from './group-contract.ts';
+import { listMembers } from './group-endpoints.ts';
 
 const NAME = 'team/billing 100%2F';
 const PATH = `/groups/${encodeURIComponent(NAME)}`;
@@ -33,6 +35,7 @@ test('describes a group whose name needs escaping, with partitions in numeric or
     offset: 3,
     endOffset: 5,
     lag: 2,
+    deletedRecords: 0,
     clientIds: [],
   });
   assert.equal((await api.request<ListPage<Group>>('GET', '/groups?type=share')).body.total, 0);
@@ -67,4 +70,20 @@ test('lists members, and rejects a reset or a deletion while there are any', asy
     offsets: [{ topic: 'orders', partition: 0, offset: 0 }],
   });
   assert.deepEqual([reset.status, (await api.request('DELETE', PATH)).status], [409, 409]);
+});
+
+test('reports the same lag for a group and its partitions after unread records were deleted', async () => {
+  await using api = await startWithGroup();
+  await api.request('POST', '/topics/orders/delete-records', { partition: 0, before: 4 });
+  const { body: group } = await api.request<Group>('GET', PATH);
+  const [first] = (await api.request<ListPage<GroupPosition>>('GET', `${PATH}/offsets`)).body.items;
+  assert.deepEqual([group.lag, first!.lag, first!.deletedRecords], [2, 2, 1]);
+});
+
+test('shows the task of a streams group as the partitions that it reads', () => {
+  const members = [{ assignment: [{ topic: '0', partition: 3 }] }] as unknown as GroupDescription['members'];
+  assert.deepEqual(listMembers({ members, subtopologies: { 0: ['orders', 'users'] } })[0]!.assignment, [
+    { topic: 'orders', partition: 3 },
+    { topic: 'users', partition: 3 },
+  ]);
 });

@@ -1,9 +1,9 @@
 // Lists, describes and deletes groups of all four types, and resets their offsets.
 import { createRoute, z } from '@hono/zod-openapi';
 import type { TopicPartition } from '@moldau/client';
-import type { SeekTarget } from '@moldau/client/admin';
+import type { GroupDescription, SeekTarget } from '@moldau/client/admin';
 import { GroupActivity } from '../../activity/activity-contract.ts';
-import { withTotals } from '../../activity/activity-source.ts';
+import { lagOf, withTotals } from '../../activity/activity-source.ts';
 import { ApiError } from '../api-error.ts';
 import { type ApiEnv, createEndpoints, type Endpoints, jsonBody, returnsJson } from '../endpoint.ts';
 import { listPage, listQuery, selectPage } from '../list.ts';
@@ -80,7 +80,9 @@ function addQueries(endpoints: Endpoints): void {
       responses: returnsJson('One page of members.', listPage(GroupMember)),
     }),
     async (c) => {
-      const { members } = await c.var.kafka.admin.groups.describe(c.req.valid('param').group, c.var.call);
+      const members = listMembers(
+        await c.var.kafka.admin.groups.describe(c.req.valid('param').group, c.var.call),
+      );
       const listed = members.map(({ memberId, instanceId, clientId, clientHost, assignment }) => ({
         memberId,
         instanceId: instanceId ?? null,
@@ -200,30 +202,49 @@ function toSeekTarget({ to, value }: z.infer<typeof ResetQuery>): SeekTarget {
 
 const keyOf = ({ topic, partition }: TopicPartition): string => `${topic}-${partition}`;
 
+/** Returns the members. A task of a streams group is replaced by the partitions that it reads. */
+export function listMembers({
+  members,
+  subtopologies,
+}: Pick<GroupDescription, 'members' | 'subtopologies'>): GroupDescription['members'] {
+  if (subtopologies === undefined) return members;
+  const topicsOf = new Map(Object.entries(subtopologies));
+  return members.map((member) => ({
+    ...member,
+    assignment: member.assignment.flatMap(({ topic: id, partition }) =>
+      (topicsOf.get(id) ?? []).map((topic) => ({ topic, partition })),
+    ),
+  }));
+}
+
 async function listPositions(
   { kafka: { admin }, call }: ApiEnv['Variables'],
   group: string,
 ): Promise<GroupPosition[]> {
-  const { type, members } = await admin.groups.describe(group, call);
+  const described = await admin.groups.describe(group, call);
   const assigned = Map.groupBy(
-    members.flatMap(({ clientId, assignment }) => assignment.map((id) => ({ ...id, clientId }))),
+    listMembers(described).flatMap(({ clientId, assignment }) =>
+      assignment.map((id) => ({ ...id, clientId })),
+    ),
     keyOf,
   );
   const positions =
-    type === 'share'
+    described.type === 'share'
       ? (await admin.shareGroups.offsets(group, call)).map((it) => ({
           ...it,
           committed: it.startOffset < 0 ? undefined : it.startOffset,
+          start: undefined,
           end: undefined,
         }))
       : // The totals in src/activity are also measured against the high watermark.
         (await admin.groups.lag(group, { ...call, isolation: 'read_uncommitted' })).partitions;
-  return positions.map(({ topic, partition, committed, end, lag }) => ({
+  return positions.map(({ topic, partition, committed, start, end, lag }) => ({
     topic,
     partition,
     offset: committed ?? null,
     endOffset: end ?? null,
-    lag: lag ?? null,
+    lag: lagOf(committed, end) ?? lag ?? null,
+    deletedRecords: lagOf(committed, start) ?? 0,
     clientIds: assigned.get(keyOf({ topic, partition }))?.map(({ clientId }) => clientId) ?? [],
   }));
 }

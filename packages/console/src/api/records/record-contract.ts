@@ -6,8 +6,10 @@ const index = z.coerce.number().int().min(0);
 const topic = z.string().min(1).max(249);
 
 export const TopicPath = z.object({ topic });
-export const PartitionPath = TopicPath.extend({ partition: index });
-export const RecordPath = PartitionPath.extend({ offset: index });
+// Coercion accepts null, so the generator would describe the parameter as optional, which OpenAPI forbids.
+const pathIndex = index.openapi({ type: 'integer', minimum: 0, param: { required: true } });
+export const PartitionPath = TopicPath.extend({ partition: pathIndex });
+export const RecordPath = PartitionPath.extend({ offset: pathIndex });
 
 const Bytes = z
   .union([z.string(), z.object({ base64: z.string() }), z.null()])
@@ -138,18 +140,22 @@ export const SearchQuery = SelectQuery.extend({
   limit: index.min(1).max(500).default(50),
 });
 
+export const SearchBody = z.strictObject({ cursor });
+
 export const FollowQuery = SelectQuery.extend({
   from: from.default('latest'),
   preview: z.enum(['true', 'false']).default('false').describe('Sends previews instead of whole records.'),
 });
 
-export const FollowHeaders = z.object({
-  'last-event-id': z
-    .string()
-    .regex(/^\d{1,9}:\d{1,15}(?:,\d{1,9}:\d{1,15})*$/, 'Expected positions such as 0:10,1:0')
-    .optional()
-    .describe('The ID of the last event received. It replaces `from`.'),
-});
+const lastEventId = z
+  .string()
+  .regex(/^\d{1,9}:\d{1,15}(?:,\d{1,9}:\d{1,15})*$/, 'Expected positions such as 0:10,1:0')
+  .optional()
+  .describe('The ID of the last event received. It replaces `from`.');
+
+export const FollowHeaders = z.object({ 'last-event-id': lastEventId });
+
+export const FollowBody = z.strictObject({ lastEventId });
 
 export const ExportQuery = SelectQuery.extend({
   from: from.default('earliest'),
@@ -224,6 +230,9 @@ export const SearchEvents = z
     start: z.object({
       remaining: int,
       partitionCount: int,
+      offlinePartitions: z
+        .array(int)
+        .describe('The partitions that are left out because they have no leader.'),
       endPosition: z.string().describe('A Last-Event-ID from which to follow the topic without a gap.'),
     }),
     progress: SearchProgress.extend({ records: z.array(RecordPreview) }),

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { deflateRawSync } from 'node:zlib';
 import { startTestRegistry } from '@moldau/connect/test-support';
+import { removeLeader } from '../../../test-support/offline-partition.ts';
 import { readEvents } from '../../../test-support/server-events.ts';
 import { startTestConsole, type TestConsole } from '../../../test-support/test-console.ts';
 import { createConsole } from '../../console.ts';
@@ -307,4 +308,35 @@ test('responds with 403 and changes nothing without the ACL', async () => {
   assert.equal((await admin.offsets.list({ topic: 'orders', partition: 0, at: 'latest' })).offset, 0);
   await allow('read', 'dlq');
   assert.equal(await redrive(), 200);
+});
+
+test('takes a cursor and an event ID from the body, even in read-only mode', async () => {
+  await using api = await startTestConsole(ORDERS, { readOnly: true });
+  await fill(api, 10);
+  const firstKeys = async (endpoint: string, body: object) => {
+    const init = { method: 'POST', headers: { 'content-type': 'application/json' } };
+    const response = await api.fetch(`${RECORDS}/${endpoint}`, { ...init, body: JSON.stringify(body) });
+    for await (const { event, data } of readEvents(response))
+      if (event === 'progress' || event === 'records') {
+        const records = event === 'records' ? data : (data as SearchEvents['progress']).records;
+        if ((records as []).length > 0) return keysOf({ records: records as RecordPreview[] });
+      }
+    return [];
+  };
+  assert.deepEqual(await firstKeys('search', { cursor: '1:0-1' }), [3]);
+  assert.deepEqual(await firstKeys('follow?preview=true', { lastEventId: '0:6,1:2,2:1' }), [9]);
+  assert.equal(
+    (await api.request('POST', '/topics/orders/records', { records: [{ value: '' }] })).status,
+    403,
+  );
+});
+
+test('searches the other partitions while one is offline, but exports nothing incomplete', async (t) => {
+  await using api = await startTestConsole(ORDERS);
+  await fill(api, 10);
+  removeLeader(t, api.kafka, 'orders', 0);
+  assert.deepEqual(keysOf(await search(api, '')), [9, 8, 4, 3]);
+  assert.match(await (await api.fetch(`${RECORDS}/search`)).text(), /"offlinePartitions":\[0\]/);
+  const { body } = await api.request('GET', '/topics/orders/records/export');
+  assert.match(body.message, /^Partition 0 of topic orders has no leader/);
 });

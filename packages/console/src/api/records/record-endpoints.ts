@@ -14,6 +14,7 @@ import {
   EncodedValue,
   type ExactRecord,
   ExportQuery,
+  FollowBody,
   FollowEvents,
   FollowHeaders,
   FollowQuery,
@@ -22,6 +23,7 @@ import {
   RecordDetail,
   RecordPage,
   RecordPath,
+  SearchBody,
   SearchEvents,
   SearchQuery,
   type SelectQuery,
@@ -54,6 +56,7 @@ const DETAIL_LENGTH = 512 * 1024;
 
 // The second header keeps nginx from buffering the events.
 const EVENT_STREAM = { 'content-type': 'text/event-stream', 'x-accel-buffering': 'no' };
+const EVENTS = 'Server-sent events. The schema lists them by name.';
 const EXPORT_TYPES = { jsonl: 'application/jsonl', csv: 'text/csv' };
 
 const returnsStream = (description: string, types: readonly string[], schema: z.ZodType) => ({
@@ -182,91 +185,115 @@ export function recordEndpoints({ schemaRegistryUrl, onError }: RecordOptions): 
     },
   );
 
+  const search = (context: ApiEnv['Variables'], topic: string, query: z.infer<typeof SearchQuery>) =>
+    stream(context, { topic, kind: 'scan', query }, async (reader, matcher, decoder) => {
+      const { from, limit } = query;
+      const isBackward = from === 'latest';
+      const readsAll = query.partitions === undefined && query.cursor === undefined;
+      const offline = new Set(readsAll ? reader.offlinePartitions : []);
+      const ranges = await selectRanges(reader, query, isBackward ? 'earliest' : from, offline);
+      const select = matcher.select((record) => decoder.preview(record));
+      async function* events(): AsyncGenerator<string> {
+        const endPosition = formatPosition(ranges.map(({ partition, end }) => [partition, end]));
+        yield event('start', {
+          remaining: countOffsets(ranges),
+          partitionCount: reader.partitionCount,
+          offlinePartitions: [...offline],
+          endPosition,
+        });
+        for await (const progress of new RecordSearch(reader, { ranges, isBackward, limit, select }).run())
+          yield event('progress', { ...progress, skipped: matcher.skipped });
+        yield event('end', {});
+      }
+      return withErrorEvent(events(), onError);
+    });
+
+  const searchRoute = {
+    path: '/topics/{topic}/records/search',
+    tags,
+    responses: returnsStream(EVENTS, ['text/event-stream'], SearchEvents),
+  } as const;
+
   endpoints.openapi(
     createRoute({
+      ...searchRoute,
       method: 'get',
-      path: '/topics/{topic}/records/search',
-      tags,
       summary: 'Search the records of a topic',
       description:
         'From `latest`, the search runs backwards and returns the newest records first. Otherwise it runs ' +
         'forwards. Close the connection to cancel. To continue, repeat the request with the last `cursor`.',
       request: { params: TopicPath, query: SearchQuery },
-      responses: returnsStream(
-        'Server-sent events. The schema lists them by name.',
-        ['text/event-stream'],
-        SearchEvents,
-      ),
+    }),
+    async (c) =>
+      c.body(await search(c.var, c.req.valid('param').topic, c.req.valid('query')), 200, EVENT_STREAM),
+  );
+
+  endpoints.openapi(
+    createRoute({
+      ...searchRoute,
+      method: 'post',
+      summary: 'Search the records of a topic, with a cursor that is too long for a URL',
+      description: 'This changes nothing.',
+      request: { params: TopicPath, query: SearchQuery.omit({ cursor: true }), body: jsonBody(SearchBody) },
     }),
     async (c) => {
-      const query = c.req.valid('query');
-      const { from, limit } = query;
-      const isBackward = from === 'latest';
-      const body = await stream(
-        c.var,
-        { ...c.req.valid('param'), kind: 'scan', query },
-        async (reader, matcher, decoder) => {
-          const ranges = await selectRanges(reader, query, isBackward ? 'earliest' : from);
-          const select = matcher.select((record) => decoder.preview(record));
-          async function* events(): AsyncGenerator<string> {
-            const endPosition = formatPosition(ranges.map(({ partition, end }) => [partition, end]));
-            yield event('start', {
-              remaining: countOffsets(ranges),
-              partitionCount: reader.partitionCount,
-              endPosition,
-            });
-            for await (const progress of new RecordSearch(reader, {
-              ranges,
-              isBackward,
-              limit,
-              select,
-            }).run())
-              yield event('progress', { ...progress, skipped: matcher.skipped });
-            yield event('end', {});
-          }
-          return withErrorEvent(events(), onError);
-        },
-      );
+      const query = { ...c.req.valid('query'), ...c.req.valid('json') };
+      return c.body(await search(c.var, c.req.valid('param').topic, query), 200, EVENT_STREAM);
+    },
+  );
+
+  const followFrom = (
+    context: ApiEnv['Variables'],
+    topic: string,
+    query: z.infer<typeof FollowQuery>,
+    lastEventId: string | undefined,
+  ) =>
+    stream(context, { topic, kind: 'follow', query }, async (reader, matcher, decoder) => {
+      const resumed = lastEventId === undefined ? undefined : parsePosition(lastEventId);
+      // A partition that the ID does not name was added later, so all its records are new.
+      const ranges = await selectRanges(reader, query, resumed === undefined ? query.from : 'earliest');
+      const events = follow(reader, {
+        offsets: new Map(ranges.map(({ partition, start }) => [partition, resumed?.get(partition) ?? start])),
+        addsNewPartitions: query.partitions === undefined,
+        select: matcher.select((record) =>
+          query.preview === 'true' ? decoder.preview(record) : toExactRecord(record),
+        ),
+        skipped: () => matcher.skipped,
+      });
+      return withErrorEvent(events, onError);
+    });
+
+  const followRoute = {
+    path: '/topics/{topic}/records/follow',
+    tags,
+    responses: returnsStream(EVENTS, ['text/event-stream'], FollowEvents),
+  } as const;
+
+  endpoints.openapi(
+    createRoute({
+      ...followRoute,
+      method: 'get',
+      summary: 'Follow a topic',
+      request: { params: TopicPath, query: FollowQuery, headers: FollowHeaders },
+    }),
+    async (c) => {
+      const lastEventId = c.req.valid('header')['last-event-id'];
+      const body = await followFrom(c.var, c.req.valid('param').topic, c.req.valid('query'), lastEventId);
       return c.body(body, 200, EVENT_STREAM);
     },
   );
 
   endpoints.openapi(
     createRoute({
-      method: 'get',
-      path: '/topics/{topic}/records/follow',
-      tags,
-      summary: 'Follow a topic',
-      request: { params: TopicPath, query: FollowQuery, headers: FollowHeaders },
-      responses: returnsStream(
-        'Server-sent events. The schema lists them by name.',
-        ['text/event-stream'],
-        FollowEvents,
-      ),
+      ...followRoute,
+      method: 'post',
+      summary: 'Follow a topic, from an event ID that is too long for a header',
+      description: 'This changes nothing.',
+      request: { params: TopicPath, query: FollowQuery, body: jsonBody(FollowBody) },
     }),
     async (c) => {
-      const query = c.req.valid('query');
-      const lastEventId = c.req.valid('header')['last-event-id'];
-      const body = await stream(
-        c.var,
-        { ...c.req.valid('param'), kind: 'follow', query },
-        async (reader, matcher, decoder) => {
-          const resumed = lastEventId === undefined ? undefined : parsePosition(lastEventId);
-          // A partition that the ID does not name was added later, so all its records are new.
-          const ranges = await selectRanges(reader, query, resumed === undefined ? query.from : 'earliest');
-          const events = follow(reader, {
-            offsets: new Map(
-              ranges.map(({ partition, start }) => [partition, resumed?.get(partition) ?? start]),
-            ),
-            addsNewPartitions: query.partitions === undefined,
-            select: matcher.select((record) =>
-              query.preview === 'true' ? decoder.preview(record) : toExactRecord(record),
-            ),
-            skipped: () => matcher.skipped,
-          });
-          return withErrorEvent(events, onError);
-        },
-      );
+      const { lastEventId } = c.req.valid('json');
+      const body = await followFrom(c.var, c.req.valid('param').topic, c.req.valid('query'), lastEventId);
       return c.body(body, 200, EVENT_STREAM);
     },
   );
@@ -317,6 +344,7 @@ async function selectRanges(
   reader: TopicReader,
   { partitions, key, cursor }: SelectQuery & { readonly cursor?: string | undefined },
   from: string,
+  excluded: ReadonlySet<number> = new Set(),
 ): Promise<OffsetRange[]> {
   if (cursor !== undefined) {
     const wanted = new Map(parseCursor(cursor).map((range) => [range.partition, range]));
@@ -327,7 +355,9 @@ async function selectRanges(
   }
   if (partitions === undefined)
     return reader.ranges(
-      Array.from({ length: reader.partitionCount }, (_, index) => index),
+      Array.from({ length: reader.partitionCount }, (_, index) => index).filter(
+        (index) => !excluded.has(index),
+      ),
       from,
     );
   if (partitions !== 'key') return reader.ranges([...new Set(partitions.split(',').map(Number))], from);

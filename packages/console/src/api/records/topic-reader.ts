@@ -5,6 +5,7 @@
 // - The consumer fetches ahead by at most BUFFER_BYTES, so a caller that stops iterating stops the fetching.
 // - close(), or the end of the HTTP request, releases the consumer and the place in the ReadLimiter.
 import { type Consumer, type ConsumerRecord, type Kafka, KafkaError } from '@moldau/client';
+import type { TopicDescription } from '@moldau/client/admin';
 import type { RecordBytes } from '@moldau/client/record-lines';
 import type { Clock } from '@moldau/runtime';
 import { ApiError } from '../api-error.ts';
@@ -54,18 +55,18 @@ interface ReaderOptions {
 }
 
 /**
- * Returns the topic's partition count. The check of the ACL lets a stream fail with status 403 before it
+ * Returns the topic's partitions. The check of the ACL lets a stream fail with status 403 before it
  * starts. The broker still authorizes every request.
  */
 export async function describeTopic(
   { kafka, call }: Context,
   topic: string,
   operation: 'read' | 'write',
-): Promise<number> {
+): Promise<TopicDescription['partitions']> {
   const described = await kafka.admin.topics.describe(topic, { ...call, authorizedOperations: true });
   if (described.authorizedOperations?.includes(operation) === false)
     throw new ApiError(403, 'TOPIC_AUTHORIZATION_FAILED', `You may not ${operation} topic ${topic}.`);
-  return described.partitions.length;
+  return described.partitions;
 }
 
 export function requirePartition(topic: string, partition: number, partitionCount: number): void {
@@ -89,6 +90,8 @@ export class TopicReader implements Disposable {
   /** Aborted when the reader is closed. */
   readonly signal: AbortSignal;
   partitionCount = 0;
+  /** The partitions without a leader. */
+  offlinePartitions: readonly number[] = [];
   readonly #kafka: Kafka;
   readonly #call: Context['call'];
   readonly #options: ReaderOptions;
@@ -114,16 +117,26 @@ export class TopicReader implements Disposable {
     call.signal.addEventListener('abort', () => this.close(), { signal: this.signal });
   }
 
-  /** Updates `partitionCount`. Throws if the topic was deleted or the user may no longer read it. */
+  /** Updates the partitions. Throws if the topic was deleted or the user may no longer read it. */
   async refresh(): Promise<void> {
     const context = { kafka: this.#kafka, call: this.#call, clock: this.clock };
-    this.partitionCount = await describeTopic(context, this.topic, 'read');
+    const partitions = await describeTopic(context, this.topic, 'read');
+    this.partitionCount = partitions.length;
+    this.offlinePartitions = partitions.filter(({ leader }) => leader < 0).map(({ partition }) => partition);
   }
 
   /** Returns the current offsets of each partition, from the position `from` of the API to the end. */
   async ranges(partitions: readonly number[], from = 'earliest'): Promise<OffsetRange[]> {
     const { topic, isolation } = this.#options;
     for (const partition of partitions) requirePartition(topic, partition, this.partitionCount);
+    const offline = new Set(this.offlinePartitions);
+    const unreadable = partitions.find((partition) => offline.has(partition));
+    if (unreadable !== undefined)
+      throw new ApiError(
+        503,
+        'LEADER_NOT_AVAILABLE',
+        `Partition ${unreadable} of topic ${topic} has no leader. Select other partitions, or start its brokers.`,
+      );
     const list = async (at: 'earliest' | 'latest' | { time: number }): Promise<number[]> => {
       const specs = partitions.map((partition) => ({ topic, partition, at }));
       const found = await this.#kafka.admin.offsets.list(specs, { ...this.#call, isolation });

@@ -45,7 +45,7 @@ export function writeEndpoints(limiter: ReadLimiter): Endpoints {
     }),
     async (c) => {
       const { topic } = c.req.valid('param');
-      const partitionCount = await describeTopic(c.var, topic, 'write');
+      const { length: partitionCount } = await describeTopic(c.var, topic, 'write');
       return c.json(await send(c.var, topic, partitionCount, parseRecords(await c.req.text())), 200);
     },
   );
@@ -65,7 +65,7 @@ export function writeEndpoints(limiter: ReadLimiter): Endpoints {
     async (c) => {
       const { topic } = c.req.valid('param');
       const { to, records: positions } = c.req.valid('json');
-      const partitionCount = await describeTopic(c.var, to, 'write');
+      const { length: partitionCount } = await describeTopic(c.var, to, 'write');
       using source = new RecordLookup(c.var, topic, limiter);
       using originals = new RecordLookup(c.var, to, limiter);
       const records: RecordInput[] = [];

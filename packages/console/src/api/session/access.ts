@@ -13,7 +13,11 @@ import { type Authenticator, clientAddress } from './authenticator.ts';
 /** The timeout of each call to the cluster. It is short, so that the page reports an outage promptly. */
 const CALL_TIMEOUT_MS = 10_000;
 
-const isChange = (c: Context): boolean => c.req.method !== 'GET' && c.req.method !== 'HEAD';
+/** These reads also accept POST, because their positions can be too long for a URL or a header. */
+const READ_BY_POST = /^\/api\/v1\/topics\/[^/]+\/records\/(?:search|follow)$/;
+
+const isGet = (c: Context): boolean => c.req.method === 'GET' || c.req.method === 'HEAD';
+const isChange = (c: Context): boolean => !isGet(c) && !READ_BY_POST.test(c.req.path);
 
 /** Browsers send Sec-Fetch-Site only to HTTPS and localhost. They send Origin with every change. */
 function isCrossSite(c: Context): boolean {
@@ -26,7 +30,7 @@ function isCrossSite(c: Context): boolean {
 
 /** Rejects requests from other origins. A link is allowed, because an OIDC provider redirects to the API. */
 export const rejectCrossSite: MiddlewareHandler<ApiEnv> = async (c, next) => {
-  const isLink = !isChange(c) && c.req.header('sec-fetch-dest') === 'document';
+  const isLink = isGet(c) && c.req.header('sec-fetch-dest') === 'document';
   if (!isLink && isCrossSite(c))
     throw new ApiError(
       403,

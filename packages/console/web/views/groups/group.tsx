@@ -20,6 +20,7 @@ const t = defineMessages({
   en: {
     lag: 'Lag',
     lagDetail: 'records not processed yet',
+    deletedUnread: (count: string) => `${count} deleted unread`,
     lagTime: 'Behind by',
     lagTimeDetail: 'age of the oldest of them',
     rate: 'Rate',
@@ -51,6 +52,7 @@ const t = defineMessages({
     lag: '랙',
     lagDetail: '아직 처리하지 않은 레코드',
     lagTime: '지연',
+    deletedUnread: (count) => `${count}개는 읽기 전에 삭제됨`,
     lagTimeDetail: '그중 가장 오래된 레코드의 나이',
     rate: '처리 속도',
     rateDetail: '커밋된 레코드',
@@ -89,7 +91,21 @@ const POSITION_COLUMNS: readonly Column<GroupPosition>[] = [
   },
   { title: t.offset, numeric: true, secondary: true, cell: ({ offset }) => formatCount(offset) },
   { title: t.end, numeric: true, secondary: true, cell: ({ endOffset }) => formatCount(endOffset) },
-  { title: t.lag, sort: 'lag', numeric: true, cell: ({ lag }) => formatCount(lag) },
+  {
+    title: t.lag,
+    sort: 'lag',
+    numeric: true,
+    cell: ({ lag, deletedRecords }) => (
+      <>
+        {formatCount(lag)}
+        {deletedRecords > 0 && (
+          <Text size="xs" c="dimmed">
+            {t.deletedUnread(formatCount(deletedRecords))}
+          </Text>
+        )}
+      </>
+    ),
+  },
 ];
 
 const MEMBER_COLUMNS: readonly Column<GroupMember>[] = [

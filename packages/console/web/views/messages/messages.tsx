@@ -45,8 +45,12 @@ const t = defineMessages({
     received: (count: string) => `${count} new`,
     skipped: (count: string) =>
       `Messages that were too large for this filter: ${count}. A search for plain text works at any size.`,
+    offline: (partitions: string) =>
+      `These partitions have no leader, so their messages are missing and the live tail cannot start: ${partitions}.`,
     empty: 'No messages here yet',
-    emptyDetail: 'Produce one, or start the live tail to see messages as they arrive.',
+    emptyDetail:
+      'Produce one, or start the live tail to see messages as they arrive. ' +
+      'Messages in or after an open transaction appear only with "Include uncommitted".',
     noMatch: 'No message matches',
     noMatchDetail: 'The search reached the end of the selected partitions.',
     stopped: 'The search was stopped before it found a message',
@@ -76,8 +80,12 @@ const t = defineMessages({
     received: (count) => `새 메시지 ${count}개`,
     skipped: (count) =>
       `메시지 ${count}개는 너무 커서 이 필터를 적용하지 못했습니다. 일반 텍스트 검색은 크기와 관계없이 동작합니다.`,
+    offline: (partitions) =>
+      `다음 파티션에는 리더가 없어 메시지를 표시하거나 실시간으로 따라갈 수 없습니다: ${partitions}`,
     empty: '아직 메시지가 없습니다',
-    emptyDetail: '메시지를 보내거나 실시간 보기를 켜서 도착하는 메시지를 확인하세요.',
+    emptyDetail:
+      '메시지를 보내거나 실시간 보기를 켜서 도착하는 메시지를 확인하세요. ' +
+      '진행 중인 트랜잭션과 그 뒤의 메시지는 "커밋되지 않은 메시지 포함"을 선택해야 보입니다.',
     noMatch: '조건에 맞는 메시지가 없습니다',
     noMatchDetail: '선택한 파티션을 끝까지 검색했습니다.',
     stopped: '메시지를 찾기 전에 검색을 중단했습니다',
@@ -138,9 +146,11 @@ interface ResultsProps {
 function Results({ topic, url, selection, update, refresh, onProduced }: ResultsProps) {
   const search = useSearch(url);
   const isLive = selection.live === 'on' && selection.from === 'latest';
+  const offline = search.start?.offlinePartitions ?? [];
   const tail = useTail(
     streamUrl(topic, 'follow', selection, { preview: 'true' }),
-    search.start?.endPosition,
+    // The tail would read a partition that the position omits from its beginning.
+    offline.length === 0 ? search.start?.endPosition : undefined,
     isLive,
   );
   // Once the tail has dropped records, the results of the search no longer connect to it.
@@ -229,6 +239,11 @@ function Results({ topic, url, selection, update, refresh, onProduced }: Results
           />
         )}
       </Group>
+      {offline.length > 0 && (
+        <Alert color="red" radius={0} py="xs" role="note">
+          {t.offline(offline.join(', '))}
+        </Alert>
+      )}
       {skipped > 0 && (
         <Alert color="yellow" radius={0} py="xs" role="note">
           {t.skipped(formatCount(skipped))}

@@ -30,13 +30,18 @@ interface ServerEvent {
 async function* readEvents(
   url: string,
   signal: AbortSignal,
-  lastEventId?: string,
+  position: { readonly cursor?: string } | { readonly lastEventId: string },
 ): AsyncGenerator<ServerEvent> {
   const unreachable = (error: Error): never => {
     throw new RequestError(0, 'UNREACHABLE', error.message);
   };
-  const headers: HeadersInit = lastEventId === undefined ? {} : { 'last-event-id': lastEventId };
-  const response = await fetch(`${API_PREFIX}${url}`, { signal, headers }).catch(unreachable);
+  // The position grows with the number of partitions, so it would not fit into the URL or a header.
+  const response = await fetch(`${API_PREFIX}${url}`, {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: JSON.stringify(position),
+    signal,
+  }).catch(unreachable);
   if (!response.ok) {
     const error = (await response.json().catch(() => ({}))) as { code?: string; message?: string };
     const { status, statusText } = response;
@@ -115,10 +120,7 @@ export function useSearch(url: string): Search {
     if (!isRunning) return undefined;
     const attempt = async (signal: AbortSignal): Promise<void> => {
       const before = latest.current;
-      for await (const { name, data } of readEvents(
-        before.cursor === null ? url : `${url}&cursor=${before.cursor}`,
-        signal,
-      )) {
+      for await (const { name, data } of readEvents(url, signal, { cursor: before.cursor ?? undefined })) {
         if (name === 'start') {
           const start = data as SearchEvents['start'];
           update({
@@ -170,7 +172,9 @@ export function useTail(url: string, position: string | undefined, isActive: boo
     if (!isActive || position === undefined) return undefined;
     const attempt = async (signal: AbortSignal): Promise<void> => {
       const skippedBefore = latest.current.skipped;
-      for await (const { name, id, data } of readEvents(url, signal, lastEventId.current ?? position)) {
+      for await (const { name, id, data } of readEvents(url, signal, {
+        lastEventId: lastEventId.current ?? position,
+      })) {
         lastEventId.current = id;
         const { records, received } = latest.current;
         if (name === 'records') {
