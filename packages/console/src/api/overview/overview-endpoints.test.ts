@@ -50,6 +50,7 @@ test('forecasts a full disk only from two minutes of shrinking free space', () =
   const forecast = (...free: (number | null)[]) =>
     forecastDiskFull(free.map((diskFreeBytes, minute) => ({ timeMs: minute * 60_000, diskFreeBytes })));
   assert.equal(forecast(1200, 1140, 1080), 1080);
+  assert.equal(forecast(9000, 1140, 1080), 1080);
   assert.deepEqual(
     [forecast(1200, 1140), forecast(5, 5, 5), forecast(1, 2, 3), forecast(null)],
     [null, null, null, null],

@@ -119,7 +119,10 @@ export function listProblems(
   return problems.sort((a, b) => Number(b.severity === 'critical') - Number(a.severity === 'critical'));
 }
 
-/** Fits a line to the free space, and returns the seconds until it reaches zero. */
+/**
+ * Returns the seconds until the free space reaches zero. The rate is that of the slower half of the history,
+ * so that a single large write, perhaps by another program, does not look like a trend.
+ */
 export function forecastDiskFull(
   samples: readonly Pick<ClusterSample, 'timeMs' | 'diskFreeBytes'>[],
 ): number | null {
@@ -128,12 +131,9 @@ export function forecastDiskFull(
   );
   const last = points.at(-1);
   if (last === undefined || last.timeMs - points[0]!.timeMs < MIN_FORECAST_HISTORY_MS) return null;
-  const meanTimeMs = points.reduce((sum, { timeMs }) => sum + timeMs, 0) / points.length;
-  let [covariance, variance] = [0, 0];
-  for (const { timeMs, free } of points) {
-    covariance += (timeMs - meanTimeMs) * (free - last.free);
-    variance += (timeMs - meanTimeMs) ** 2;
-  }
-  const bytesPerSecond = (-covariance / variance) * 1000;
+  const middle = points[Math.floor(points.length / 2)]!;
+  const shrinkRate = (from: typeof last, to: typeof last): number =>
+    ((from.free - to.free) / (to.timeMs - from.timeMs)) * 1000;
+  const bytesPerSecond = Math.min(shrinkRate(points[0]!, middle), shrinkRate(middle, last));
   return bytesPerSecond > 0 ? Math.round(last.free / bytesPerSecond) : null;
 }
