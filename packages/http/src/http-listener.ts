@@ -77,7 +77,7 @@ export interface MountOptions {
    * exposed, any Host header is accepted for them.
    */
   readonly monitoring?: boolean;
-  /** Default: 1 MiB. */
+  /** With Infinity, the listener buffers no body, and the app must set a limit. Default: 1 MiB. */
   readonly maxBodyBytes?: number;
 }
 
@@ -386,6 +386,7 @@ function loadApp(mount: Mount): Promise<HttpApp | NodeHandler> {
  * @throws HttpError 413
  */
 async function limitBody(request: IncomingMessage & { rawBody?: Buffer }, maxBytes: number): Promise<void> {
+  if (maxBytes === Infinity) return;
   const check = (bytes: number): void => {
     if (bytes > maxBytes)
       throw new HttpError(413, `The request body exceeds the limit of ${maxBytes} bytes.`);

@@ -10,8 +10,13 @@ export function connectUrlOption(): Option {
     "manage this Connect worker's connectors in the console: http[s]://[user:password@]host:port",
   )
     .env('MOLDAU_CONNECT_URL')
-    .argParser((text) => {
-      if (/^https?:$/.test(URL.parse(text)?.protocol ?? '')) return text;
-      throw usageFailure('--connect-url must be an HTTP or HTTPS URL, such as http://127.0.0.1:8083.');
-    });
+    .argParser(httpUrlParser('--connect-url'));
+}
+
+/** Commander would repeat the value in the message of an InvalidArgumentError. */
+export function httpUrlParser(flag: string): (text: string) => string {
+  return (text) => {
+    if (/^https?:$/.test(URL.parse(text)?.protocol ?? '')) return text;
+    throw usageFailure(`${flag} must be an HTTP or HTTPS URL, such as http://HOST:PORT.`);
+  };
 }

@@ -8,7 +8,7 @@ import type { ConsoleOptions } from '@moldau/console';
 import { HttpListener } from '@moldau/http';
 import type { Address } from '@moldau/runtime';
 import { NodeClock } from '@moldau/runtime/node';
-import { type Command, InvalidArgumentError, Option } from 'commander';
+import { type Command, Option } from 'commander';
 import { waitForAbort } from '../command/abort.ts';
 import {
   clientCommand,
@@ -19,9 +19,8 @@ import {
 import { toConnectOptions } from '../command/client-options.ts';
 import { usageFailure } from '../command/command-failure.ts';
 import { collectHostNames, parseAddress } from '../command/option-values.ts';
-import { MAX_CONSOLE_BODY_BYTES } from '../serve/console-service.ts';
 import { VERSION } from '../version.ts';
-import { connectUrlOption } from './connect-url-option.ts';
+import { connectUrlOption, httpUrlParser } from './connect-url-option.ts';
 
 const DEFAULT_ADDRESS: Address = { host: '127.0.0.1', port: 9080 };
 const MIN_SECRET_LENGTH = 32;
@@ -57,11 +56,15 @@ export function addConsole(parent: Command): void {
     .addOption(
       new Option('--schema-registry-url <url>', 'decode records with this schema registry')
         .env('MOLDAU_SCHEMA_REGISTRY_URL')
-        .argParser(parseHttpUrl),
+        .argParser(httpUrlParser('--schema-registry-url')),
     )
     .option('--login', "ignore the profile's SASL credentials, and make each user log in")
     .option('--allow-anonymous', 'permit a non-loopback address although users do not log in')
-    .option('--oidc-issuer <url>', 'offer single sign-on with this OpenID Connect provider', parseHttpUrl)
+    .option(
+      '--oidc-issuer <url>',
+      'offer single sign-on with this OpenID Connect provider',
+      httpUrlParser('--oidc-issuer'),
+    )
     .option('--oidc-client-id <id>', 'the client ID; put its secret in MOLDAU_CONSOLE_OIDC_CLIENT_SECRET')
     .option('--oidc-parameters <query>', 'parameters of the authorization request (default: scope=openid)')
     .action(commandAction<Options>(serveConsole));
@@ -110,7 +113,8 @@ async function serveConsole(context: CommandContext, options: Options): Promise<
     onError,
   });
   stack.defer(() => running.close());
-  listener.mount('/', () => Promise.resolve(running.app), { maxBodyBytes: MAX_CONSOLE_BODY_BYTES });
+  // The console limits a body after authentication.
+  listener.mount('/', () => Promise.resolve(running.app), { maxBodyBytes: Infinity });
   process.stdout.write(`READY ${listener.url}\n`);
   await waitForAbort(context.signal);
 }
@@ -135,11 +139,6 @@ function toLoginOptions(
     throw usageFailure(`MOLDAU_CONSOLE_SESSION_SECRET must have at least ${MIN_SECRET_LENGTH} characters.`);
   const oidc = issuer && clientId ? { issuer, clientId, clientSecret, parameters } : undefined;
   return mechanisms && { mechanisms, secret, oidc };
-}
-
-function parseHttpUrl(text: string): string {
-  if (/^https?:$/.test(URL.parse(text)?.protocol ?? '')) return text;
-  throw new InvalidArgumentError('It must be an http or https URL.');
 }
 
 function loadCertificate({ httpTlsCert, httpTlsKey }: Options): SecureContext | undefined {

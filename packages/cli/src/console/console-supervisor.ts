@@ -7,12 +7,14 @@
 // - The child runs only between a request and IDLE_TIMEOUT_MS without requests. A request restarts a dead
 //   one.
 // - Bodies are streamed with backpressure, and a client's disconnect reaches the child.
+// - At most MAX_REQUESTS requests are forwarded at a time, and at most one for each connection.
 // - Secrets reach the child through IPC, never through its command line or environment.
 import { type ChildProcess, fork } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import type { Agent, IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
 import { getPriority, setPriority } from 'node:os';
 import { pipeline } from 'node:stream';
+import { setImmediate } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import type { BrokerAccess } from '@moldau/broker/console-access';
 import type { Logger } from '@moldau/broker/logger';
@@ -30,6 +32,11 @@ export const RESTART_DELAY_MS = 1000;
 const STOP_TIMEOUT_MS = 2000;
 /** A child is killed if it does not start, or does not respond to a probe, within this time. */
 export const HANG_TIMEOUT_MS = 120_000;
+/**
+ * The listener cannot close a connection whose response is in progress, and it holds 256 connections. This
+ * limit keeps some free for the probes, even if anonymous clients never read their responses.
+ */
+export const MAX_REQUESTS = 192;
 const MAX_IDLE_SOCKETS = 16;
 /** The bundle has all its files in one directory. */
 const PROGRAM = fileURLToPath(
@@ -93,8 +100,16 @@ export class ConsoleSupervisor {
     this.#options = options;
   }
 
-  /** @throws HttpError 503 if the child fails before it responds */
+  /**
+   * @throws HttpError 429 if too many requests are in progress, or 503 if the child fails before it responds
+   */
   async forward(request: IncomingMessage, response: ServerResponse, clientAddress: string): Promise<void> {
+    // A response has no socket until the previous one has ended, which may be reported a moment late.
+    if (response.socket === null) await setImmediate();
+    // Node.js does not limit pipelined requests, and does not emit `close` for their responses.
+    if (response.socket === null) throw new HttpError(429, 'The console does not support HTTP pipelining.');
+    if (this.#requests >= MAX_REQUESTS)
+      throw new HttpError(429, `The console is serving ${MAX_REQUESTS} requests. Retry in a moment.`);
     this.#requests += 1;
     this.#idleTimer?.cancel();
     try {
@@ -215,7 +230,7 @@ function lowerPriority({ pid }: ChildProcess, niceness: number): void {
 
 /** Resolves when the response has ended or the client has disconnected. */
 function relay(
-  request: IncomingMessage & { readonly rawBody?: Buffer },
+  request: IncomingMessage,
   response: ServerResponse,
   {
     port,
@@ -223,9 +238,9 @@ function relay(
     agent,
   }: { readonly port: number; readonly headers: IncomingHttpHeaders; readonly agent: Agent },
 ): Promise<void> {
-  // The listener has already read a chunked body, to limit its size.
-  const { method, url: path, rawBody } = request;
-  if (rawBody !== undefined) headers['content-length'] = String(rawBody.length);
+  const { method, url: path } = request;
+  // Without this header, Node.js sends the body of a GET unframed, and the child reads it as a request.
+  if (request.headers['transfer-encoding'] !== undefined) headers['transfer-encoding'] = 'chunked';
   return new Promise((resolve, reject) => {
     const upstream = http.request({ host: '127.0.0.1', port, method, path, headers, agent }, (reply) => {
       response.writeHead(reply.statusCode!, withoutHopByHop(reply.headers));
@@ -242,7 +257,6 @@ function relay(
       if (!response.writableFinished || !upstream.writableEnded) upstream.destroy();
       resolve();
     });
-    if (rawBody === undefined) request.pipe(upstream);
-    else upstream.end(rawBody);
+    request.pipe(upstream);
   });
 }

@@ -1,5 +1,6 @@
 // Tests the console of `moldau serve` and `moldau console` as processes.
 import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { type IncomingMessage, request as httpRequest } from 'node:http';
@@ -152,5 +153,8 @@ test('passes --connect-url to the console, and does not print its password', asy
   const invalid = new ServeProcess(t, createTempDirectory(t), '--connect-url', 'console:hunter2@worker');
   await assert.rejects(invalid.ready());
   assert.match(invalid.output, /--connect-url must be an HTTP or HTTPS URL/);
-  assert.doesNotMatch(response + broker.output + invalid.output, /hunter2/);
+  const args = [MAIN, 'console', '--schema-registry-url', 'console:hunter2@registry'];
+  const { stderr } = spawnSync(process.execPath, args, { encoding: 'utf8' });
+  assert.match(stderr, /--schema-registry-url must be/);
+  assert.doesNotMatch(response + broker.output + invalid.output + stderr, /hunter2/);
 });

@@ -13,8 +13,6 @@ import { collectList } from '../command/option-values.ts';
 import { connectUrlOption } from '../console/connect-url-option.ts';
 import type { ConsoleSupervisor } from '../console/console-supervisor.ts';
 
-/** It allows a record of 10 MB in Base64. */
-export const MAX_CONSOLE_BODY_BYTES = 16 * 1024 * 1024;
 const MAX_HEAP_MEGABYTES = 1024;
 const MIN_HEAP_MEGABYTES = 96;
 /** The fraction of the machine's or container's memory that the console's heap may use. */
@@ -105,7 +103,8 @@ export function mountConsole(
     }));
     return (...args) => started.forward(...args);
   };
-  listener.mount('/', load, { ownAuthentication: true, maxBodyBytes: MAX_CONSOLE_BODY_BYTES });
+  // The console limits a body after authentication. The broker must not buffer one for an anonymous client.
+  listener.mount('/', load, { ownAuthentication: true, maxBodyBytes: Infinity });
   return { url: listener.url, close: () => supervisor?.close() };
 }
 

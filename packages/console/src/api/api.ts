@@ -17,12 +17,17 @@ import { groupEndpoints } from './groups/group-endpoints.ts';
 import { overviewEndpoints } from './overview/overview-endpoints.ts';
 import { recordEndpoints } from './records/record-endpoints.ts';
 import { securityEndpoints } from './security/security-endpoints.ts';
-import { type AccessOptions, actAsUser, rejectCrossSite } from './session/access.ts';
+import { type AccessOptions, actAsUser, limitBody, rejectCrossSite } from './session/access.ts';
 import type { Authenticator } from './session/authenticator.ts';
 import { loginEndpoints, sessionEndpoints } from './session/session-endpoints.ts';
 import { topicEndpoints } from './topics/topic-endpoints.ts';
 
 export const API_PREFIX = '/api/v1';
+
+/** It allows a record of 10 MB in Base64. */
+const MAX_BODY_BYTES = 16 * 1024 * 1024;
+/** Anyone can send a login request, and parsing JSON can need 50 times its size in memory. */
+const MAX_LOGIN_BODY_BYTES = 8 * 1024;
 
 export interface ApiOptions {
   readonly authenticator: Authenticator;
@@ -53,9 +58,11 @@ export function createApi({
     c.header('x-content-type-options', 'nosniff');
   });
   api.use(rejectCrossSite);
+  api.use('/login', limitBody(MAX_LOGIN_BODY_BYTES));
   api.route('/', loginEndpoints({ authenticator, clock, onError }));
   // Every endpoint below this line needs authentication.
   api.use(actAsUser({ authenticator, authorize, clock, readOnly }));
+  api.use(limitBody(MAX_BODY_BYTES));
 
   api.route('/', sessionEndpoints({ readOnly, version }));
   api.route('/', overviewEndpoints());

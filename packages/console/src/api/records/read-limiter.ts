@@ -28,16 +28,17 @@ interface Cost {
 }
 
 export class ReadLimiter {
-  readonly #reads = new Set<{ readonly kind: ReadKind; readonly user: object }>();
+  readonly #reads = new Set<{ readonly kind: ReadKind; readonly user: object | string }>();
   /** The monotonic time at which all work so far is paid for. */
   #paidUntil = -Infinity;
 
   /**
    * Registers a read until `signal` is aborted.
    *
+   * @param user the user's name, or the user's client if the name is unknown
    * @throws ApiError 429 if too many reads are in progress
    */
-  admit(kind: ReadKind, user: object, signal: AbortSignal): void {
+  admit(kind: ReadKind, user: object | string, signal: AbortSignal): void {
     signal.throwIfAborted();
     const same = [...this.#reads].filter((read) => read.kind === kind);
     const own = same.filter((read) => read.user === user);

@@ -45,7 +45,7 @@ export interface Slice<Item> {
 export type Select<Item> = (record: RecordBytes) => Item | undefined | Promise<Item | undefined>;
 
 type RawRecord = ConsumerRecord<string, Uint8Array | null, Uint8Array | null>;
-type Context = Pick<ApiEnv['Variables'], 'kafka' | 'call' | 'clock'>;
+type Context = Pick<ApiEnv['Variables'], 'kafka' | 'user' | 'call' | 'clock'>;
 
 interface ReaderOptions {
   readonly topic: string;
@@ -102,7 +102,9 @@ export class TopicReader implements Disposable {
   static async open(context: Context, options: ReaderOptions): Promise<TopicReader> {
     const reader = new TopicReader(context, options);
     await reader.refresh();
-    if (!reader.signal.aborted) options.limiter.admit(options.kind, context.kafka, reader.signal);
+    // A user has one client for each token.
+    if (!reader.signal.aborted)
+      options.limiter.admit(options.kind, context.user || context.kafka, reader.signal);
     return reader;
   }
 

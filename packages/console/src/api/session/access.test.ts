@@ -21,3 +21,14 @@ test('detects whether a cluster needs SASL, and its mechanisms', async () => {
   const mechanisms = await detectMechanisms(secured.broker.connection, 10_000);
   assert.deepEqual(mechanisms?.sort(), ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512']);
 });
+
+test('limits a body, and reads only a small one before authentication', async () => {
+  await using api = await startTestConsole({ secure: true });
+  const anonymous = api.withHeaders({});
+  assert.equal((await anonymous.request('POST', '/login', { user: 'x'.repeat(9000) })).status, 413);
+  const large = { name: 'x'.repeat(16 * 1024 * 1024) };
+  assert.equal((await anonymous.request('POST', '/topics', large)).status, 401);
+  assert.equal((await api.request('POST', '/topics', large)).status, 413);
+  const declared = { method: 'POST', headers: { 'content-length': '9000' }, body: '{}' };
+  assert.equal((await anonymous.fetch('/api/v1/login', declared)).status, 413);
+});

@@ -40,6 +40,40 @@ export const rejectCrossSite: MiddlewareHandler<ApiEnv> = async (c, next) => {
   await next();
 };
 
+/**
+ * Rejects a larger request body with status 413. A chunked body has no declared length, so it is read here.
+ */
+export function limitBody(maxBytes: number): MiddlewareHandler<ApiEnv> {
+  const check = (bytes: number): void => {
+    if (bytes > maxBytes)
+      throw new ApiError(
+        413,
+        'REQUEST_TOO_LARGE',
+        `The request body exceeds the limit of ${maxBytes} bytes.`,
+      );
+  };
+  return async (c, next) => {
+    const length = c.req.header('content-length');
+    check(Number(length ?? 0));
+    if (length === undefined && isChange(c) && c.req.raw.body !== null) {
+      const { url, method, headers, signal, body } = c.req.raw;
+      const chunks: Uint8Array[] = [];
+      let bytes = 0;
+      try {
+        for await (const chunk of body.values({ preventCancel: true }) as AsyncIterable<Uint8Array>) {
+          if ((bytes += chunk.length) > maxBytes) break;
+          chunks.push(chunk);
+        }
+      } catch (cause) {
+        throw new ApiError(400, 'INVALID_REQUEST', 'The request body is incomplete.', { cause });
+      }
+      check(bytes);
+      c.req.raw = new Request(url, { method, headers, signal, body: Buffer.concat(chunks) });
+    }
+    await next();
+  };
+}
+
 export interface AccessOptions {
   readonly authorize: ((user: string | undefined, clientAddress: string) => string | undefined) | undefined;
   readonly authenticator: Authenticator;

@@ -136,10 +136,11 @@ export class Authenticator {
   }
 
   async #acquire(credentials: Credentials, maxAgeMs?: number): Promise<UserLease> {
-    return { ...(await this.#pool.acquire(credentials, maxAgeMs)), user: this.#userName(credentials) };
+    const user = this.#userName(credentials);
+    return { ...(await this.#pool.acquire(credentials, user, maxAgeMs)), user };
   }
 
-  /** The cluster has verified the token, so its claims are trusted. */
+  /** The name can be trusted once the cluster has accepted the credentials. */
   #userName(credentials: Credentials): string {
     if (credentials.scheme === 'basic') return credentials.user;
     try {

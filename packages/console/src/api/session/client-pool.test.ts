@@ -4,7 +4,13 @@ import { test } from 'node:test';
 import { connect } from '@moldau/client';
 import { SimulatedClock } from '@moldau/runtime/simulated';
 import { startBroker } from '@moldau/testing';
-import { ClientPool, IDLE_TIMEOUT_MS, MAX_CLIENTS, VERIFY_INTERVAL_MS } from './client-pool.ts';
+import {
+  ClientPool,
+  IDLE_TIMEOUT_MS,
+  MAX_CLIENTS,
+  MAX_CLIENTS_PER_USER,
+  VERIFY_INTERVAL_MS,
+} from './client-pool.ts';
 
 test('closes an idle client, and a leased one only when its password has changed', async () => {
   await using broker = await startBroker({ secure: true });
@@ -19,7 +25,7 @@ test('closes an idle client, and a leased one only when its password has changed
 
   const streaming = await pool.acquire(credentials);
   clock.advance(2 * IDLE_TIMEOUT_MS);
-  assert.equal((await pool.acquire(credentials, 0)).kafka, streaming.kafka);
+  assert.equal((await pool.acquire(credentials, '', 0)).kafka, streaming.kafka);
   await using kafka = connect(broker.connection);
   await kafka.admin.users.set({ user: sasl!.username, password: 'new', mechanism: sasl!.mechanism });
   clock.advance(VERIFY_INTERVAL_MS);
@@ -27,16 +33,21 @@ test('closes an idle client, and a leased one only when its password has changed
   await pool.close();
 });
 
-test('a full pool replaces only a client that is not leased', async () => {
-  const users = Array.from({ length: MAX_CLIENTS + 1 }, (_, i) => `u${i}`);
+const users = Array.from({ length: MAX_CLIENTS + 1 }, (_, i) => `u${i}`);
+
+function startWithUsers() {
   const jaas = `org.apache.kafka.common.security.plain.PlainLoginModule required ${users.map((user) => `user_${user}="p"`).join(' ')};`;
-  await using broker = await startBroker({
+  return startBroker({
     config: {
       listeners: 'SASL_PLAINTEXT://127.0.0.1:0',
       'sasl.enabled.mechanisms': 'PLAIN',
       'listener.name.sasl_plaintext.plain.sasl.jaas.config': jaas,
     },
   });
+}
+
+test('a full pool replaces only a client that is not leased', async () => {
+  await using broker = await startWithUsers();
   const pool = new ClientPool(broker.connection, ['PLAIN'], new SimulatedClock());
   const acquire = (user: string) => pool.acquire({ scheme: 'basic', user, password: 'p' });
   const leases = await Promise.all(users.slice(1).map(acquire));
@@ -49,5 +60,19 @@ test('a full pool replaces only a client that is not leased', async () => {
     leases.filter(({ closed }) => closed.aborted),
     [leases[5]],
   );
+  await pool.close();
+});
+
+test('limits the clients of a user who has many credentials', async () => {
+  await using broker = await startWithUsers();
+  const pool = new ClientPool(broker.connection, ['PLAIN'], new SimulatedClock());
+  const acquire = (user: string, owner = 'mallory') =>
+    pool.acquire({ scheme: 'basic', user, password: 'p' }, owner);
+  const leases = await Promise.all(users.slice(-MAX_CLIENTS_PER_USER).map((user) => acquire(user)));
+  await assert.rejects(acquire('u0'), { status: 429 });
+  await acquire('u1', 'alice');
+  leases[0]!.release();
+  await acquire('u0');
+  assert.ok(leases[0]!.closed.aborted);
   await pool.close();
 });

@@ -4,6 +4,7 @@
 // - A client is handed out only for a credential that the cluster has recently accepted on a new connection.
 //   An established connection proves nothing, because it outlives a password change.
 // - A rejected credential never takes a place in the pool.
+// - One user cannot fill the pool, although a user can have any number of tokens.
 // - A client is not closed while it is leased, unless its credential is rejected or the pool is closed.
 import { createHash } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
@@ -13,6 +14,7 @@ import type { Clock, Timer } from '@moldau/runtime';
 import { ApiError } from '../api-error.ts';
 
 export const MAX_CLIENTS = 64;
+export const MAX_CLIENTS_PER_USER = 16;
 /** A changed password or a deleted user is noticed after this time. */
 export const VERIFY_INTERVAL_MS = 30_000;
 export const IDLE_TIMEOUT_MS = 600_000;
@@ -32,8 +34,13 @@ export interface ClientLease {
   release(): void;
 }
 
-interface Entry {
+/** A credential's hash, and its user's name. The name is empty if it is unknown. */
+interface Identity {
   readonly key: string;
+  readonly user: string;
+}
+
+interface Entry extends Identity {
   readonly kafka: Kafka;
   /** Undefined for the client that uses the connection options as they are. */
   readonly sasl: Sasl | undefined;
@@ -86,17 +93,24 @@ export class ClientPool {
 
   /**
    * @param credentials undefined selects the client that uses the connection options as they are
+   * @param user the name of the user that the credentials belong to, or '' if it is unknown
    * @param maxAgeMs how long ago the cluster may have last accepted the credentials
-   * @throws ApiError 401 if the cluster rejects the credentials, or 503 if all clients are in use
+   * @throws ApiError 401 if the cluster rejects the credentials, 429 if all of the user's clients are in use,
+   * or 503 if all clients are
    * @throws KafkaError if the cluster cannot be reached
    */
-  async acquire(credentials: Credentials | undefined, maxAgeMs = VERIFY_INTERVAL_MS): Promise<ClientLease> {
+  async acquire(
+    credentials: Credentials | undefined,
+    user = '',
+    maxAgeMs = VERIFY_INTERVAL_MS,
+  ): Promise<ClientLease> {
     const key = credentials ? createHash('sha256').update(JSON.stringify(credentials)).digest('hex') : '';
     const cached = this.#entries.get(key);
     if (credentials === undefined) {
-      if (cached === undefined) this.#add(key, undefined);
-    } else if (cached === undefined) await this.#verify(key, this.#candidates(credentials));
-    else if (this.#clock.monotonic() - cached.verifiedMs >= maxAgeMs) await this.#verify(key, [cached.sasl!]);
+      if (cached === undefined) this.#add({ key, user }, undefined);
+    } else if (cached === undefined) await this.#verify({ key, user }, this.#candidates(credentials));
+    else if (this.#clock.monotonic() - cached.verifiedMs >= maxAgeMs)
+      await this.#verify(cached, [cached.sasl!]);
     const entry = this.#entries.get(key);
     if (entry === undefined) throw unavailable();
     entry.leases += 1;
@@ -127,18 +141,21 @@ export class ClientPool {
     );
   }
 
-  #verify(key: string, candidates: readonly Sasl[]): Promise<void> {
+  #verify(identity: Identity, candidates: readonly Sasl[]): Promise<void> {
+    const { key } = identity;
     const verifying =
-      this.#verifying.get(key) ?? this.#tryEach(key, candidates).finally(() => this.#verifying.delete(key));
+      this.#verifying.get(key) ??
+      this.#tryEach(identity, candidates).finally(() => this.#verifying.delete(key));
     this.#verifying.set(key, verifying);
     return verifying;
   }
 
-  async #tryEach(key: string, candidates: readonly Sasl[]): Promise<void> {
+  async #tryEach(identity: Identity, candidates: readonly Sasl[]): Promise<void> {
+    const { key } = identity;
     for (const sasl of candidates) {
       const error = await probe({ ...this.#connection, sasl }, VERIFY_TIMEOUT_MS);
       if (error === undefined) {
-        (this.#entries.get(key) ?? this.#add(key, sasl)).verifiedMs = this.#clock.monotonic();
+        (this.#entries.get(key) ?? this.#add(identity, sasl)).verifiedMs = this.#clock.monotonic();
         return;
       }
       if (!/^(?:SASL_AUTHENTICATION_FAILED|INVALID_ARGUMENT)$/.test(error.code)) throw error;
@@ -148,21 +165,31 @@ export class ClientPool {
     throw new ApiError(401, 'SASL_AUTHENTICATION_FAILED', 'The cluster rejected the credentials.');
   }
 
-  #add(key: string, sasl: Sasl | undefined): Entry {
+  #add({ key, user }: Identity, sasl: Sasl | undefined): Entry {
     if (this.#isClosed) throw unavailable();
-    if (this.#entries.size >= MAX_CLIENTS) {
-      const unused = [...this.#entries.values()].filter(({ leases }) => leases === 0);
-      const [oldest] = unused.sort((a, b) => a.usedMs - b.usedMs);
-      if (oldest === undefined) throw unavailable();
-      void this.#remove(oldest);
-    }
+    const all = [...this.#entries.values()];
+    const own = all.filter((entry) => user !== '' && entry.user === user);
+    if (own.length >= MAX_CLIENTS_PER_USER && !this.#removeOldestUnused(own))
+      throw new ApiError(
+        429,
+        'TOO_MANY_SESSIONS',
+        `The user "${user}" has requests in progress with ${own.length} tokens. End one, or retry later.`,
+      );
+    if (this.#entries.size >= MAX_CLIENTS && !this.#removeOldestUnused(all)) throw unavailable();
     const kafka = connect(sasl === undefined ? this.#connection : { ...this.#connection, sasl });
     const [closed, nowMs] = [new AbortController(), this.#clock.monotonic()];
     setMaxListeners(0, closed.signal);
-    const entry = { key, kafka, sasl, closed, leases: 0, usedMs: nowMs, verifiedMs: nowMs };
+    const entry = { key, user, kafka, sasl, closed, leases: 0, usedMs: nowMs, verifiedMs: nowMs };
     this.#entries.set(key, entry);
     if (sasl !== undefined) this.#scheduleCheck(entry);
     return entry;
+  }
+
+  /** Returns false if all of the entries are leased. */
+  #removeOldestUnused(entries: readonly Entry[]): boolean {
+    const [oldest] = entries.filter(({ leases }) => leases === 0).sort((a, b) => a.usedMs - b.usedMs);
+    if (oldest !== undefined) void this.#remove(oldest);
+    return oldest !== undefined;
   }
 
   /** Closes an idle client. Verifies a leased one, because a stream sends no further HTTP request. */
@@ -170,7 +197,7 @@ export class ClientPool {
     entry.timer = this.#clock.setTimer(VERIFY_INTERVAL_MS, () => {
       this.#scheduleCheck(entry);
       // After an outage, the next check retries.
-      if (entry.leases > 0) this.#verify(entry.key, [entry.sasl!]).catch(() => {});
+      if (entry.leases > 0) this.#verify(entry, [entry.sasl!]).catch(() => {});
       else if (this.#clock.monotonic() - entry.usedMs >= IDLE_TIMEOUT_MS) void this.#remove(entry);
     });
   }
