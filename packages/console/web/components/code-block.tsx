@@ -31,24 +31,6 @@ export function CodeBlock({ code }: { readonly code: string }) {
   );
 }
 
-/** Quotes one argument for a POSIX shell. */
-export function shellQuote(argument: string): string {
-  return /^[\w@%+=:,./-]+$/.test(argument) ? argument : `'${argument.replaceAll("'", "'\\''")}'`;
-}
-
-type Argument = string | number | false | undefined | readonly Argument[];
-
-/** Builds a `moldau` command line. Arrays are flattened, and false and undefined are left out. */
-export function moldauCommand(...parts: readonly Argument[]): string {
-  const flatten = (part: Argument): string[] =>
-    typeof part === 'object'
-      ? part.flatMap(flatten)
-      : part === false || part === undefined
-        ? []
-        : [String(part)];
-  return ['moldau', ...flatten(parts).map(shellQuote)].join(' ');
-}
-
 /** Shows the CLI equivalent of an action. */
 export function CliEquivalent({ command }: { readonly command: string }) {
   return (

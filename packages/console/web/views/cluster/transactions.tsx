@@ -2,8 +2,8 @@
 import { Badge, Button, Group, Text } from '@mantine/core';
 import { CircleCheck } from 'lucide-react';
 import type { HangingTransaction, OpenTransaction } from '../../../src/api/cluster/cluster-contract.ts';
+import { moldauCommand, operands } from '../../../src/command-line.ts';
 import { ActionButton, ActionDialog } from '../../components/action.tsx';
-import { moldauCommand } from '../../components/code-block.tsx';
 import { type Column, DataTable, ListTable } from '../../components/data-table.tsx';
 import { TopicLink } from '../../components/links.tsx';
 import { Section } from '../../components/page.tsx';
@@ -130,7 +130,7 @@ const OPEN_COLUMNS: readonly Column<OpenTransaction>[] = [
         url="/transactions/abort"
         body={{ transactionalId }}
         name={transactionalId}
-        cli={moldauCommand('transactions', 'abort', transactionalId)}
+        cli={moldauCommand('transactions', 'abort', operands(transactionalId))}
         warning={t.abortWarning}
       />
     ),
@@ -150,7 +150,7 @@ const HANGING_COLUMNS: readonly Column<HangingTransaction>[] = [
         url="/transactions/hanging/abort"
         body={{ topic, partition, startOffset }}
         name={`${topic}-${partition}`}
-        cli={moldauCommand('transactions', 'abort', topic, partition, '--start', startOffset)}
+        cli={moldauCommand('transactions', 'abort', operands(topic, partition), '--start', startOffset)}
         warning={t.abortHangingWarning}
       />
     ),

@@ -3,8 +3,9 @@ import { Alert, Badge, Code, Paper, Stack, Text } from '@mantine/core';
 import { Cable, CircleAlert, Pause, Pencil, Play, Plus, RotateCw, Trash2 } from 'lucide-react';
 import { useLocation } from 'wouter';
 import type { Connector, ConnectorSummary } from '../../../src/api/connectors/connector-contract.ts';
+import { moldauCommand, operands } from '../../../src/command-line.ts';
 import { ActionButton, ActionDialog } from '../../components/action.tsx';
-import { CodeBlock, moldauCommand } from '../../components/code-block.tsx';
+import { CodeBlock } from '../../components/code-block.tsx';
 import { type Column, DataTable, ListTable } from '../../components/data-table.tsx';
 import { ConnectorLink, GroupLink, TopicLink } from '../../components/links.tsx';
 import { Page, Section, Stats } from '../../components/page.tsx';
@@ -243,7 +244,7 @@ function Actions({ connector }: { readonly connector: Connector }) {
             <ActionDialog
               title={`${t[action].label}: ${name}`}
               submit={t[action].label}
-              cli={moldauCommand('connect', action, name)}
+              cli={moldauCommand('connect', action, operands(name))}
               run={() => request('POST', path`/connectors/${name}/${action}`, {})}
               done={t[action].done}
               close={close}
@@ -267,7 +268,7 @@ function Actions({ connector }: { readonly connector: Connector }) {
             submit={t.removeTitle}
             warning={t.removeWarning}
             confirmName={name}
-            cli={moldauCommand('connect', 'delete', name)}
+            cli={moldauCommand('connect', 'delete', operands(name))}
             run={() => request('DELETE', path`/connectors/${name}`)}
             done={t.removed}
             onDone={() => navigate('/connectors')}

@@ -3,8 +3,8 @@ import { Badge, Paper, SimpleGrid, Text } from '@mantine/core';
 import { History, Trash2, Users } from 'lucide-react';
 import { useLocation } from 'wouter';
 import type { Group, GroupMember, GroupPosition } from '../../../src/api/groups/group-contract.ts';
+import { moldauCommand, operands } from '../../../src/command-line.ts';
 import { ActionButton, ActionDialog } from '../../components/action.tsx';
-import { moldauCommand } from '../../components/code-block.tsx';
 import { type Column, ListTable } from '../../components/data-table.tsx';
 import { GroupState, LagTime } from '../../components/group-lag.tsx';
 import { TopicLink } from '../../components/links.tsx';
@@ -164,7 +164,7 @@ export function GroupPage({ name, tab, listTitle }: GroupPageProps) {
             submit={t.delete}
             warning={t.deleteWarning}
             confirmName={name}
-            cli={moldauCommand('groups', 'delete', name)}
+            cli={moldauCommand('groups', 'delete', operands(name))}
             run={() => request('DELETE', url)}
             done={t.deleted(name)}
             onDone={() => navigate('/groups')}

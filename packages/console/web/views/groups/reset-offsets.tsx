@@ -4,8 +4,8 @@
 import { Alert, NativeSelect, Paper, SimpleGrid, Text, TextInput } from '@mantine/core';
 import { useState } from 'react';
 import type { Group, ResetStep } from '../../../src/api/groups/group-contract.ts';
+import { moldauCommand, operands } from '../../../src/command-line.ts';
 import { ActionDialog } from '../../components/action.tsx';
-import { moldauCommand } from '../../components/code-block.tsx';
 import { type Column, DataTable } from '../../components/data-table.tsx';
 import { Loaded } from '../../components/states.tsx';
 import { path, request, useApi } from '../../data/api.ts';
@@ -119,7 +119,14 @@ export function ResetOffsets({ group, close }: { readonly group: Group; readonly
       title={t.title}
       submit={t.title}
       confirmName={group.name}
-      cli={moldauCommand('groups', 'seek', group.name, '--to', position, topic !== '' && ['--topic', topic])}
+      cli={moldauCommand(
+        'groups',
+        'seek',
+        operands(group.name),
+        '--to',
+        position,
+        topic !== '' && ['--topic', topic],
+      )}
       run={() =>
         request('PUT', url, {
           offsets: steps?.map((step) => ({ topic: step.topic, partition: step.partition, offset: step.to })),

@@ -1,5 +1,5 @@
 // The state of the Messages view in its URL, and the API requests and CLI commands that it stands for.
-import { moldauCommand } from '../../components/code-block.tsx';
+import { moldauCommand, operands } from '../../../src/command-line.ts';
 import { path, withQuery } from '../../data/api.ts';
 import { useUrlState } from '../../data/url-state.ts';
 
@@ -74,7 +74,8 @@ export function consumeCommand(topic: string, selection: Selection): string {
   const conditions = [...(key === '' ? [] : [`key=${key}`]), ...conditionsOf(selection)];
   const newest = conditions.length === 0 ? ['--last', limit] : ['--from', 'earliest'];
   return moldauCommand(
-    ['consume', topic],
+    'consume',
+    operands(topic),
     live === '' && [from === 'latest' ? newest : ['--from', from, '--count', limit], '--exit'],
     live !== '' && ['--from', 'latest'],
     partitions !== '' && partitions !== 'key' && ['--partition', partitions],

@@ -22,8 +22,8 @@ import type {
   RecordPreview,
   StoredRecords,
 } from '../../../src/api/records/record-contract.ts';
+import { moldauCommand, operands, shellQuote } from '../../../src/command-line.ts';
 import { ActionDialog } from '../../components/action.tsx';
-import { moldauCommand, shellQuote } from '../../components/code-block.tsx';
 import { LoadingState } from '../../components/states.tsx';
 import { path, request, type RequestError } from '../../data/api.ts';
 import { defineMessages } from '../../i18n/locale.ts';
@@ -219,7 +219,7 @@ export function ProduceDialog({ topic: initialTopic, original, decoded, close, o
     partition: partition === '' ? undefined : Number(partition),
   };
   const line = value.text.length > MAX_COMMAND_LENGTH ? undefined : JSON.stringify(record);
-  const produce = moldauCommand('produce', topic, '--format', 'json');
+  const produce = moldauCommand('produce', operands(topic), '--format', 'json');
   return (
     <ActionDialog
       title={original === undefined ? t.produceTitle : t.resendTitle}
@@ -354,7 +354,7 @@ export function RedriveDialog({
     const source = origin!.isComplete ? { topic, ...position } : origin!;
     const consume = moldauCommand(
       'consume',
-      source.topic,
+      operands(source.topic),
       '-P',
       source.partition,
       '--from',
@@ -364,7 +364,7 @@ export function RedriveDialog({
       '-o',
       'json',
     );
-    return `${consume} | ${moldauCommand('produce', to, '--format', 'json', origin!.isComplete && '--redrive')}`;
+    return `${consume} | ${moldauCommand('produce', operands(to), '--format', 'json', origin!.isComplete && '--redrive')}`;
   });
   const records = chosen.map(({ partition, offset }) => ({ partition, offset }));
   return (

@@ -1,6 +1,7 @@
 // Shows how to send the first record to an empty cluster.
 import { Tabs, Text } from '@mantine/core';
-import { CodeBlock, shellQuote } from '../../components/code-block.tsx';
+import { shellQuote } from '../../../src/command-line.ts';
+import { CodeBlock } from '../../components/code-block.tsx';
 import { Section } from '../../components/page.tsx';
 import { API_PREFIX } from '../../data/api.ts';
 import { useUrlState } from '../../data/url-state.ts';

@@ -2,7 +2,8 @@
 import { Alert, Badge, NativeSelect, Paper, SimpleGrid, Stack, Text, TextInput } from '@mantine/core';
 import { ShieldQuestionMark, TriangleAlert } from 'lucide-react';
 import type { AccessCheck } from '../../../src/api/security/security-contract.ts';
-import { CliEquivalent, moldauCommand } from '../../components/code-block.tsx';
+import { moldauCommand } from '../../../src/command-line.ts';
+import { CliEquivalent } from '../../components/code-block.tsx';
 import { type Column, DataTable } from '../../components/data-table.tsx';
 import { Section } from '../../components/page.tsx';
 import { EmptyState, Loaded } from '../../components/states.tsx';

@@ -12,8 +12,8 @@ import {
 import { Plus, ShieldCheck } from 'lucide-react';
 import { useState } from 'react';
 import type { Acl } from '../../../src/api/security/security-contract.ts';
+import { moldauCommand, operands } from '../../../src/command-line.ts';
 import { ActionButton, ActionDialog } from '../../components/action.tsx';
-import { moldauCommand } from '../../components/code-block.tsx';
 import { type Column, ListTable } from '../../components/data-table.tsx';
 import { EmptyState } from '../../components/states.tsx';
 import { request } from '../../data/api.ts';
@@ -147,9 +147,13 @@ function aclCommand(verb: 'add' | 'remove', acl: Acl): string {
   const fitsSentence = !/\s/.test(principal + resourceName) && !/.\*$/.test(resourceName);
   if (fitsSentence)
     return moldauCommand(
-      ['acls', verb, principal, 'may', permission === 'deny' && 'not', operation, resourceType],
-      resourceType !== 'cluster' && formatPattern(acl),
-      host !== '*' && ['from', host],
+      'acls',
+      verb,
+      operands(
+        [principal, 'may', permission === 'deny' && 'not', operation, resourceType],
+        resourceType !== 'cluster' && formatPattern(acl),
+        host !== '*' && ['from', host],
+      ),
     );
   return moldauCommand(
     ['acls', verb, '--principal', principal, '--operation', operation, '--host', host],

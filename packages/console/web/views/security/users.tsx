@@ -6,8 +6,8 @@ import { Plus, UserRound } from 'lucide-react';
 import { useState } from 'react';
 import { Link } from 'wouter';
 import type { User } from '../../../src/api/security/security-contract.ts';
+import { moldauCommand, operands } from '../../../src/command-line.ts';
 import { ActionButton, ActionDialog } from '../../components/action.tsx';
-import { moldauCommand } from '../../components/code-block.tsx';
 import { type Column, ListTable } from '../../components/data-table.tsx';
 import { EmptyState } from '../../components/states.tsx';
 import { path, request, withQuery } from '../../data/api.ts';
@@ -112,7 +112,7 @@ const COLUMNS: readonly Column<User>[] = [
               submit={t.removeTitle}
               warning={t.removeWarning}
               confirmName={user.name}
-              cli={moldauCommand('users', 'remove', user.name)}
+              cli={moldauCommand('users', 'remove', operands(user.name))}
               run={() => request('DELETE', path`/users/${user.name}`)}
               done={t.removed(user.name)}
               close={close}
@@ -167,7 +167,7 @@ function UserForm({ existing, close }: { readonly existing?: User; readonly clos
           run: () => request('PUT', path`/users/${name}/password`, { password }),
         };
   const commands = (existing?.mechanisms ?? [mechanism]).map((each) =>
-    moldauCommand('users', 'set', name || 'NAME', '--mechanism', each),
+    moldauCommand('users', 'set', operands(name || 'NAME'), '--mechanism', each),
   );
   return (
     <ActionDialog

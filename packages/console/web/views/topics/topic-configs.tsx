@@ -3,8 +3,8 @@ import { Badge, Code, Group, Paper, Switch, Text, TextInput } from '@mantine/cor
 import { Search, SearchX } from 'lucide-react';
 import { useState } from 'react';
 import type { TopicConfig } from '../../../src/api/topics/topic-contract.ts';
+import { moldauCommand, operands } from '../../../src/command-line.ts';
 import { ActionButton, ActionDialog } from '../../components/action.tsx';
-import { moldauCommand } from '../../components/code-block.tsx';
 import { type Column, DataTable } from '../../components/data-table.tsx';
 import { EmptyState, Loaded } from '../../components/states.tsx';
 import { path, request, useApi } from '../../data/api.ts';
@@ -191,7 +191,7 @@ function ChangeConfig({ topic, config, isReset = false, close }: ChangeConfigPro
       cli={moldauCommand(
         'topics',
         'alter',
-        topic,
+        operands(topic),
         isReset ? ['--unset', name] : ['--config', `${name}=${value}`],
       )}
       run={() =>

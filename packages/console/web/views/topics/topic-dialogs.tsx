@@ -3,8 +3,8 @@ import { NativeSelect, NumberInput, SimpleGrid, TextInput } from '@mantine/core'
 import { useState } from 'react';
 import { useLocation } from 'wouter';
 import type { TopicSummary } from '../../../src/api/topics/topic-contract.ts';
+import { moldauCommand, operands } from '../../../src/command-line.ts';
 import { ActionDialog } from '../../components/action.tsx';
-import { moldauCommand } from '../../components/code-block.tsx';
 import { path, request } from '../../data/api.ts';
 import { formatCount, formatDuration } from '../../i18n/format.ts';
 import { defineMessages } from '../../i18n/locale.ts';
@@ -118,7 +118,7 @@ export function CreateTopic({ close }: Pick<DialogProps, 'close'>) {
       cli={moldauCommand(
         'topics',
         'create',
-        name || 'NAME',
+        operands(name || 'NAME'),
         partitions !== undefined && ['--partitions', partitions],
         replicationFactor !== undefined && ['--replication-factor', replicationFactor],
         retention !== '' && ['--config', retention],
@@ -169,7 +169,7 @@ export function AddPartitions({ topic: { name, partitions }, close }: DialogProp
       submit={t.add}
       warning={t.addWarning}
       confirmName={name}
-      cli={moldauCommand('topics', 'add-partitions', name, '--total', total)}
+      cli={moldauCommand('topics', 'add-partitions', operands(name), '--total', total)}
       run={() => request('POST', path`/topics/${name}/partitions`, { total })}
       isValid={total > partitions}
       done={t.added}
@@ -199,9 +199,9 @@ export function DeleteRecords({ topic: { name, partitions }, close }: DialogProp
       confirmName={name}
       cli={moldauCommand(
         'topics',
-        isAll
-          ? ['empty', name]
-          : ['delete-records', name, '--partition', partition ?? 'N', '--before', before ?? 'OFFSET'],
+        isAll ? 'empty' : 'delete-records',
+        operands(name),
+        !isAll && ['--partition', partition ?? 'N', '--before', before ?? 'OFFSET'],
       )}
       run={() =>
         request('POST', path`/topics/${name}/delete-records`, isAll ? { all: true } : { partition, before })
@@ -239,7 +239,7 @@ export function DeleteTopic({ topic: { name, records, groups }, close }: DialogP
       submit={t.delete}
       warning={t.deleteWarning(formatCount(records), formatCount(groups))}
       confirmName={name}
-      cli={moldauCommand('topics', 'delete', name)}
+      cli={moldauCommand('topics', 'delete', operands(name))}
       run={() => request('DELETE', path`/topics/${name}`)}
       done={t.deleted(name)}
       onDone={() => navigate('/topics')}
