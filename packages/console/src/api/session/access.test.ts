@@ -29,6 +29,7 @@ test('limits a body, and reads only a small one before authentication', async ()
   const large = { name: 'x'.repeat(16 * 1024 * 1024) };
   assert.equal((await anonymous.request('POST', '/topics', large)).status, 401);
   assert.equal((await api.request('POST', '/topics', large)).status, 413);
+  assert.equal((await api.request('POST', '/topics/a/records/search', large)).status, 413);
   const declared = { method: 'POST', headers: { 'content-length': '9000' }, body: '{}' };
   assert.equal((await anonymous.fetch('/api/v1/login', declared)).status, 413);
 });

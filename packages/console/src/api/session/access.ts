@@ -55,7 +55,7 @@ export function limitBody(maxBytes: number): MiddlewareHandler<ApiEnv> {
   return async (c, next) => {
     const length = c.req.header('content-length');
     check(Number(length ?? 0));
-    if (length === undefined && isChange(c) && c.req.raw.body !== null) {
+    if (length === undefined && !isGet(c) && c.req.raw.body !== null) {
       const { url, method, headers, signal, body } = c.req.raw;
       const chunks: Uint8Array[] = [];
       let bytes = 0;
