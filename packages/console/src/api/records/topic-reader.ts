@@ -45,7 +45,7 @@ export interface Slice<Item> {
 export type Select<Item> = (record: RecordBytes) => Item | undefined | Promise<Item | undefined>;
 
 type RawRecord = ConsumerRecord<string, Uint8Array | null, Uint8Array | null>;
-type Context = Pick<ApiEnv['Variables'], 'kafka' | 'user' | 'call' | 'clock'>;
+type Context = Pick<ApiEnv['Variables'], 'kafka' | 'call' | 'clock'>;
 
 interface ReaderOptions {
   readonly topic: string;
@@ -99,7 +99,7 @@ export class TopicReader implements Disposable {
   #consumer: Consumer<RawRecord> | undefined;
 
   /** @throws ApiError or KafkaError if the user may not read the topic, or too many reads are in progress */
-  static async open(context: Context, options: ReaderOptions): Promise<TopicReader> {
+  static async open(context: ApiEnv['Variables'], options: ReaderOptions): Promise<TopicReader> {
     const reader = new TopicReader(context, options);
     await reader.refresh();
     // A user has one client for each token.
