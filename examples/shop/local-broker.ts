@@ -22,7 +22,7 @@ export async function startBroker(directory: string): Promise<LocalBroker> {
   const address = await new Promise<string>((resolve, reject) => {
     const read = (chunk: Buffer): void => {
       output = (output + chunk.toString()).slice(-4000);
-      const found = /127\.0\.0\.1:[1-9]\d*/.exec(output)?.[0];
+      const found = /^READY (\S+)\n/m.exec(output)?.[1];
       if (found !== undefined) resolve(found);
     };
     broker.stdout!.on('data', read);

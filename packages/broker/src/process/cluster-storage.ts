@@ -71,8 +71,8 @@ async function openClusterStorage(
     );
     cleanup.push(async () => bucketStore.close());
     const measuredStore = new MeasuredObjectStore(bucketStore, clock, {
-      put: config.clusterPutPrice,
-      get: config.clusterGetPrice,
+      put: config.clusterPutPrice / 1000,
+      get: config.clusterGetPrice / 1000,
     });
     const objects = readOnly ? readOnlyStore(measuredStore) : measuredStore;
     const intervalMs = leaseMs;

@@ -8,7 +8,7 @@ const words = async (...typed: string[]): Promise<string[]> =>
 
 test('completes commands, options and option values', async () => {
   assert.deepEqual(await words('to'), ['topics', 'tokens']);
-  assert.deepEqual(await words('topics', 'de'), ['describe', 'delete']);
+  assert.deepEqual(await words('topics', 'de'), ['describe', 'delete', 'delete-records']);
   assert.deepEqual(await words('consume', 't', '--fo'), ['--format']);
   assert.deepEqual(await words('topics', 'list', '-o', ''), ['table', 'json', 'yaml']);
   assert.deepEqual(await words('configs', 'get', 'to'), ['topic']);
@@ -28,5 +28,5 @@ test('completes position keywords for --from and --to', async () => {
 });
 
 test('completes command names after "help"', async () => {
-  assert.deepEqual(await words('help', 'topics', 'de'), ['describe', 'delete']);
+  assert.deepEqual(await words('help', 'topics', 'de'), ['describe', 'delete', 'delete-records']);
 });

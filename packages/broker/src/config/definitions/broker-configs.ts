@@ -127,13 +127,13 @@ export const GENERAL_CONFIGS = {
     valid: '[100,...,86400000]',
     doc: 'Cluster mode: the average time between two runs of storage garbage collection on one broker, in ms.',
   }),
-  clusterPutPrice: double('moldau.cluster.price.put.per.1000', 0.005, {
+  clusterPutPrice: double('moldau.cluster.price.put.per.million', '5.0', {
     valid: '[0,...]',
-    doc: "Cluster mode: the object store's price for 1,000 PUT or LIST requests, in dollars. It is used only for the estimated cost metric.",
+    doc: "Cluster mode: the object store's price for a million PUT or LIST requests, in dollars. It is used only for the estimated cost metric.",
   }),
-  clusterGetPrice: double('moldau.cluster.price.get.per.1000', 0.0004, {
+  clusterGetPrice: double('moldau.cluster.price.get.per.million', 0.4, {
     valid: '[0,...]',
-    doc: "Cluster mode: the object store's price for 1,000 GET requests, in dollars. It is used only for the estimated cost metric.",
+    doc: "Cluster mode: the object store's price for a million GET requests, in dollars. It is used only for the estimated cost metric.",
   }),
   quotaWindowNum: int('quota.window.num', 11, {
     valid: '[1,...]',
