@@ -57,6 +57,12 @@ export default {
     assert.equal(page.url(), target);
     assert.equal(await page.evaluate('document.cookie'), '');
     await tab.check('logged-in');
+    await page.goto('/?client=curl');
+    await page.getByText('This cluster requires authentication').waitFor();
+    await page.getByText(`curl --user '${USER}'`).waitFor();
+    await tab.check('first-record');
+    await page.goto(target);
+    await page.getByRole('button', { name: `Log out ${USER}` }).waitFor();
 
     // This is what the browser does when the session expires.
     await page.context().clearCookies();

@@ -1,8 +1,9 @@
 // The console of an empty broker, and its recovery after the broker has been killed.
+import { execFile } from 'node:child_process';
 import { mkdtempDisposableSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { connect } from '@moldau/client';
+import { promisify } from 'node:util';
 import { freePort } from '@moldau/runtime/test-support';
 import { BrokerProcess } from '../../harness/broker-process.ts';
 import type { Walk } from '../walk.ts';
@@ -25,6 +26,8 @@ export default {
     const { page } = tab;
     await page.goto('/');
     await page.getByText('Send your first record').waitFor();
+    await page.getByText('node_modules/.bin/node hello.mjs').waitFor();
+    const snippet = await page.getByRole('tabpanel').locator('pre').innerText();
     await tab.check('empty');
 
     await broker.kill();
@@ -32,9 +35,9 @@ export default {
     await warning.waitFor();
     await tab.check('outage');
     await broker.start();
-    await using kafka = connect({ brokers: [broker.bootstrap] });
-    await kafka.admin.topics.create('greetings');
-    await kafka.producer().send('greetings', { value: 'hello' });
+    await promisify(execFile)(process.execPath, ['--input-type=module', '--eval', snippet], {
+      cwd: import.meta.dirname,
+    });
     await page.getByText('Records in').waitFor();
     await warning.waitFor({ state: 'detached' });
   },

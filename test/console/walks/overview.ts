@@ -31,6 +31,9 @@ export default {
     await page.getByRole('link', { name: 'payments' }).waitFor();
     await page.keyboard.type('/pay');
     await page.waitForURL('/topics?search=pay');
+    await page.keyboard.press('Escape');
+    await page.keyboard.type('gg');
+    await page.waitForURL('/groups');
     await page.keyboard.press('Control+k');
     await page.getByRole('dialog').getByRole('textbox').fill('custom');
     await page.getByRole('dialog').getByText('customers').waitFor();
@@ -38,6 +41,7 @@ export default {
     await page.keyboard.press('ArrowDown');
     await page.keyboard.press('Enter');
     await page.waitForURL('/topics/customers');
+    await page.locator('main:focus').waitFor();
 
     await page.getByRole('button', { name: 'light and dark theme' }).click();
     await page.getByRole('button', { name: '한국어' }).click();

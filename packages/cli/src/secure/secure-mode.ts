@@ -98,6 +98,7 @@ The user "${ADMIN}" is a super user. Client configs for it are in ${directory.pa
   Kafka's scripts   kafka-topics.sh --bootstrap-server ${brokerAddress} --command-config '${directory.file('java.properties')}' --list
   kcat, librdkafka  kcat -F '${directory.file('librdkafka.conf')}' -L
   @moldau/client    import { options } from '${directory.file('client.mjs')}'; connect(options)
+  Web console       Log in as ${ADMIN}, with the password in '${directory.file('admin.password')}'
 
 To create a user and ACLs for an application:
 

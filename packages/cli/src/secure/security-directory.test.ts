@@ -89,4 +89,7 @@ test('keeps user-added profiles across a restart', (t) => {
 test('the connection instructions contain no password', (t) => {
   const directory = prepareDirectory(t);
   assert.ok(!formatConnectInstructions(directory, 'localhost:9092').includes(directory.password));
+  assert.ok(
+    formatConnectInstructions(directory, 'localhost:9092').includes(directory.file('admin.password')),
+  );
 });

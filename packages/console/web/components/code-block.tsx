@@ -31,6 +31,19 @@ export function CodeBlock({ code }: { readonly code: string }) {
   );
 }
 
+/** Shows the parts of a text that are between backticks as code. */
+export function WithInlineCode({ text }: { readonly text: string }) {
+  return text.split(/`([^`]+)`/).map((part, index) =>
+    index % 2 === 0 ? (
+      part
+    ) : (
+      <Code key={index} fz="0.92em">
+        {part}
+      </Code>
+    ),
+  );
+}
+
 /** Shows the CLI equivalent of an action. */
 export function CliEquivalent({ command }: { readonly command: string }) {
   return (

@@ -27,6 +27,21 @@ const t = defineMessages({
   },
 });
 
+/** English keeps Kafka's names of the states. */
+const STATE_NAMES = defineMessages<Readonly<Record<string, string>>>({
+  en: {},
+  ko: {
+    Stable: '안정',
+    Empty: '멤버 없음',
+    Dead: '삭제됨',
+    PreparingRebalance: '리밸런스 준비 중',
+    CompletingRebalance: '리밸런스 마무리 중',
+    Assigning: '할당 중',
+    Reconciling: '조정 중',
+    NotReady: '준비 안 됨',
+  },
+});
+
 /** Consumers commit every few seconds, so a group that keeps up still shows that much lag. */
 const NOTABLE_LAG_SECONDS = 30;
 
@@ -34,7 +49,7 @@ const STATE_COLORS: Readonly<Record<string, string>> = { Stable: 'green', Empty:
 
 /** The other states are phases of a rebalance. */
 export function GroupState({ state }: { readonly state: string }) {
-  return <Badge color={STATE_COLORS[state] ?? 'yellow'}>{state}</Badge>;
+  return <Badge color={STATE_COLORS[state] ?? 'yellow'}>{STATE_NAMES[state] ?? state}</Badge>;
 }
 
 export function LagTime({ seconds }: { readonly seconds: number | null }) {

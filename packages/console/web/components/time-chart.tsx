@@ -26,6 +26,14 @@ interface TimeChartProps {
   readonly height?: number;
 }
 
+/** Returns the indexes of the values between two gaps. A line does not show them, so they need a dot. */
+function findIsolated(values: ArrayLike<number | null | undefined>): number[] {
+  const isPresent = Array.from(values, (value) => typeof value === 'number');
+  return isPresent.flatMap((present, index) =>
+    present && !isPresent[index - 1] && !isPresent[index + 1] ? [index] : [],
+  );
+}
+
 export function TimeChart({ label, times, series, format, height = 170 }: TimeChartProps) {
   const { ref: sizeRef, width } = useElementSize<HTMLDivElement>();
   const ref = useRef<HTMLDivElement>(null);
@@ -74,7 +82,7 @@ export function TimeChart({ label, times, series, format, height = 170 }: TimeCh
           stroke: color(`--series-${index + 1}`),
           fill: `${color(`--series-${index + 1}`)}1a`,
           width: 2,
-          points: { show: false },
+          points: { show: false, size: 6, filter: (plot, line) => findIsolated(plot.data[line] ?? []) },
           value: (plot, value, line, point) => format(point === null ? plot.data[line]?.at(-1) : value),
         })),
       ],

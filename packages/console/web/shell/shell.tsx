@@ -14,19 +14,10 @@ import {
   useComputedColorScheme,
   useMantineColorScheme,
 } from '@mantine/core';
-import { useDisclosure, useHotkeys, useMediaQuery, useWindowEvent } from '@mantine/hooks';
+import { useDidUpdate, useDisclosure, useHotkeys, useMediaQuery, useWindowEvent } from '@mantine/hooks';
 import { notifications } from '@mantine/notifications';
 import { CircleAlert, LogOut, Moon, Search, SearchX, Sun, Unplug } from 'lucide-react';
-import {
-  Component,
-  lazy,
-  type ReactNode,
-  Suspense,
-  useEffect,
-  useRef,
-  useState,
-  useSyncExternalStore,
-} from 'react';
+import { Component, lazy, type ReactNode, Suspense, useRef, useState, useSyncExternalStore } from 'react';
 import { Link, useLocation } from 'wouter';
 import { EmptyState, LoadingState } from '../components/states.tsx';
 import { queryClient, RequestError } from '../data/api.ts';
@@ -96,8 +87,10 @@ function Frame() {
   const session = useSession();
   const section = SECTIONS.find(({ segment }) => segment === sectionSegment);
   useShortcuts(navigate, () => setPaletteOpen(true));
-  useEffect(() => {
+  useDidUpdate(() => {
     window.scrollTo(0, 0);
+    // Otherwise the next Tab would start at the header again.
+    document.getElementById('content')?.focus({ preventScroll: true });
   }, [sectionSegment, resource]);
 
   return (
@@ -166,7 +159,7 @@ function Frame() {
           {session?.version}
         </Text>
       </AppShell.Navbar>
-      <AppShell.Main id="content" tabIndex={-1}>
+      <AppShell.Main id="content" tabIndex={-1} style={{ outline: 'none' }}>
         <Box maw={1400} mx="auto">
           <OutageWarning />
           <ViewBoundary key={section?.segment}>
@@ -187,14 +180,17 @@ function Frame() {
   );
 }
 
-/** Ctrl+K opens the command palette, `/` focuses the search field, and `g` plus a letter opens a section. */
+/**
+ * Ctrl+K opens the command palette, `/` focuses the search field, Escape leaves it, and `g` plus a letter
+ * opens a section.
+ */
 function useShortcuts(navigate: (url: string) => void, openPalette: () => void): void {
   const prefixTime = useRef(-Infinity);
   useHotkeys([['mod+K', openPalette]], []);
   useWindowEvent('keydown', (event) => {
-    const isTyping =
-      (event.target as Element).closest('input, textarea, select, [contenteditable], [role="dialog"]') !==
-      null;
+    const target = event.target as HTMLElement;
+    if (event.key === 'Escape' && !event.isComposing && target.matches('[data-search]')) target.blur();
+    const isTyping = target.closest('input, textarea, select, [contenteditable], [role="dialog"]') !== null;
     if (isTyping || event.ctrlKey || event.metaKey || event.altKey) return;
     const section = SECTIONS.find(({ shortcut }) => shortcut === event.key);
     if (section !== undefined && event.timeStamp - prefixTime.current < SHORTCUT_TIMEOUT_MS) {

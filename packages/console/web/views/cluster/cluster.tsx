@@ -33,6 +33,8 @@ const t = defineMessages({
     problems: (count: number) => (count === 1 ? '1 problem' : `${count} problems`),
     leaders: 'Leads partitions',
     replicas: 'Replicas',
+    internal:
+      'The partition counts include internal topics, such as the one that stores the offsets of groups.',
     lease: 'Lease',
     held: 'Held',
     expired: 'Expired',
@@ -63,6 +65,7 @@ const t = defineMessages({
     problems: (count) => `문제 ${count}건`,
     leaders: '리더 파티션',
     replicas: '복제본',
+    internal: '파티션 수에는 그룹의 오프셋을 저장하는 토픽 같은 내부 토픽도 포함됩니다.',
     lease: '리스',
     held: '유효',
     expired: '만료',
@@ -82,18 +85,23 @@ export default function Cluster() {
   const [, tab = ''] = usePathSegments();
   const query = useApi<ClusterDescription>('/cluster');
   const brokers = (
-    <Paper>
-      <Loaded query={query}>
-        {(cluster) => (
-          <DataTable
-            label={t.brokers}
-            columns={brokerColumns(cluster.brokers)}
-            rows={cluster.brokers}
-            rowKey={({ id }) => id}
-          />
-        )}
-      </Loaded>
-    </Paper>
+    <>
+      <Paper>
+        <Loaded query={query}>
+          {(cluster) => (
+            <DataTable
+              label={t.brokers}
+              columns={brokerColumns(cluster.brokers)}
+              rows={cluster.brokers}
+              rowKey={({ id }) => id}
+            />
+          )}
+        </Loaded>
+      </Paper>
+      <Text c="dimmed" size="xs">
+        {t.internal}
+      </Text>
+    </>
   );
   const clients = (
     <ListTable

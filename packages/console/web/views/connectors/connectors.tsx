@@ -94,7 +94,7 @@ const t = defineMessages({
     types: { sink: '싱크', source: '소스' },
     states: {
       RUNNING: '실행 중',
-      PAUSED: '일시 중지됨',
+      PAUSED: '일시 정지됨',
       STOPPED: '중지됨',
       FAILED: '실패',
       RESTARTING: '재시작 중',
@@ -111,9 +111,9 @@ const t = defineMessages({
     create: '커넥터 만들기',
     edit: '편집',
     pause: {
-      label: '일시 중지',
+      label: '일시 정지',
       effect: '태스크가 현재 위치를 유지한 채 복사를 멈춥니다.',
-      done: '커넥터를 일시 중지합니다',
+      done: '커넥터를 일시 정지합니다',
     },
     resume: { label: '재개', effect: '태스크가 멈춘 위치부터 계속합니다.', done: '커넥터를 재개합니다' },
     restart: {

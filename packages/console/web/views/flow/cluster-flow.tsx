@@ -93,10 +93,13 @@ const t = defineMessages({
     counts: { topics: '토픽', groups: '그룹', producers: '프로듀서', edges: '연결' },
     count: (noun, count) => `${noun} ${count}개`,
     captions: [
-      ['프로듀서는 씁니다', '프로듀서는 토픽 끝에 레코드를 추가합니다. 누가 읽을지는 알 필요가 없습니다.'],
-      ['토픽은 보관합니다', '토픽은 이미 읽은 레코드도 보존 기간이 끝날 때까지 보관합니다.'],
       [
-        '그룹은 읽습니다',
+        '프로듀서가 레코드를 씁니다',
+        '프로듀서는 토픽 끝에 레코드를 추가합니다. 누가 읽을지는 알 필요가 없습니다.',
+      ],
+      ['토픽이 레코드를 보관합니다', '토픽은 이미 읽은 레코드도 보존 기간이 끝날 때까지 보관합니다.'],
+      [
+        '그룹이 레코드를 읽습니다',
         '각 그룹은 모든 레코드를 자기 속도로 읽습니다. 랙은 아직 읽지 않은 레코드 수입니다.',
       ],
     ],
@@ -301,7 +304,8 @@ function FlowList({ graph: { nodes, edges } }: { readonly graph: FlowGraph }) {
             <li key={edge[side]}>
               <NodeLink node={nodes.find(({ id }) => id === edge[side])!} />
               <span className="flow-list-rate">
-                <ArrowDown size={14} /> {t.rate(formatCompact(edge.recordsPerSecond))}
+                <ArrowDown size={14} />{' '}
+                {edge.recordsPerSecond !== null && t.rate(formatCompact(edge.recordsPerSecond))}
               </span>
             </li>
           ))}

@@ -60,8 +60,8 @@ const t = defineMessages({
       'Reading here joins no consumer group and commits no offsets, so it does not affect applications.',
   },
   ko: {
-    produce: '보내기',
-    refresh: '새로 고침',
+    produce: '메시지 보내기',
+    refresh: '새로고침',
     tail: '실시간 보기',
     pause: '일시 정지',
     resume: '재개',

@@ -24,7 +24,7 @@ const t = defineMessages({
     label: '메시지',
     partition: '파티션',
     offset: '오프셋',
-    time: '시간',
+    time: '시각',
     key: '키',
     value: '값',
     size: '크기',

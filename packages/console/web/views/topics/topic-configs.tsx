@@ -5,6 +5,7 @@ import { useState } from 'react';
 import type { TopicConfig } from '../../../src/api/topics/topic-contract.ts';
 import { moldauCommand, operands } from '../../../src/command-line.ts';
 import { ActionButton, ActionDialog } from '../../components/action.tsx';
+import { WithInlineCode } from '../../components/code-block.tsx';
 import { type Column, DataTable } from '../../components/data-table.tsx';
 import { EmptyState, Loaded } from '../../components/states.tsx';
 import { path, request, useApi } from '../../data/api.ts';
@@ -91,7 +92,7 @@ export function TopicConfigs({ topic }: { readonly topic: string }) {
             {name}
           </Text>
           <Text size="xs" c="dimmed" maw={560} lineClamp={3} lang="en" visibleFrom="sm">
-            {documentation}
+            <WithInlineCode text={documentation} />
           </Text>
         </>
       ),
@@ -205,7 +206,7 @@ function ChangeConfig({ topic, config, isReset = false, close }: ChangeConfigPro
       close={close}
     >
       <Text size="sm" lang="en">
-        {config.documentation}
+        <WithInlineCode text={config.documentation} />
       </Text>
       {isReset ? (
         <Text size="sm">{describeOrigin(config)}</Text>

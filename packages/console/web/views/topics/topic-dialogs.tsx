@@ -44,7 +44,7 @@ const t = defineMessages({
     deleted: (name: string) => `Deleted topic ${name}`,
   },
   ko: {
-    create: '토픽 생성',
+    create: '토픽 만들기',
     name: '이름',
     invalidName: '영문자, 숫자, ".", "_", "-"만 사용하세요.',
     partitions: '파티션',
@@ -55,7 +55,7 @@ const t = defineMessages({
     retention: '레코드 보존',
     forever: '영구 보존',
     compact: '키마다 최신 레코드 (컴팩션)',
-    created: (name) => `${name} 토픽을 생성했습니다`,
+    created: (name) => `${name} 토픽을 만들었습니다`,
     add: '파티션 추가',
     addWarning:
       '추가한 파티션은 다시 제거할 수 없습니다. 대부분의 키가 다른 파티션으로 가게 되므로, 같은 키의 새 레코드가 이전 레코드보다 먼저 읽힐 수 있습니다.',

@@ -33,7 +33,7 @@ const t = defineMessages({
   },
   ko: {
     title: '토픽',
-    description: '토픽은 하나 이상의 추가 전용 파티션에 레코드를 저장합니다.',
+    description: '토픽은 레코드를 하나 이상의 파티션에 나누어 도착한 순서대로 저장합니다.',
     name: '이름',
     partitions: '파티션',
     records: '레코드',
@@ -46,7 +46,7 @@ const t = defineMessages({
     showInternal: '내부 토픽 표시',
     empty: '아직 토픽이 없습니다',
     emptyDetail: '여기서 만들거나 애플리케이션에서 만들 수 있습니다.',
-    create: '토픽 생성',
+    create: '토픽 만들기',
   },
 });
 
