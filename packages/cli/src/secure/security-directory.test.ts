@@ -86,7 +86,7 @@ test('keeps user-added profiles across a restart', (t) => {
   assert.deepEqual(Object.keys(readProfiles(path).profiles), ['admin']);
 });
 
-test('the connection instructions contain no password', (t) => {
+test('the connection instructions name the password file, not the password', (t) => {
   const directory = prepareDirectory(t);
   assert.ok(!formatConnectInstructions(directory, 'localhost:9092').includes(directory.password));
   assert.ok(

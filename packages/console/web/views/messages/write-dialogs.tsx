@@ -161,6 +161,7 @@ function FieldInput({ name, field, onChange }: FieldProps) {
   return (
     <Group gap={6} wrap="nowrap" flex="2 1 200px">
       <TextInput
+        data-autofocus
         aria-label={name}
         placeholder={isNull ? 'null' : undefined}
         value={isNull ? '' : field.text}
