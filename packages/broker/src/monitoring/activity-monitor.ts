@@ -31,9 +31,14 @@ import type { StateMetrics } from './state-metrics.ts';
 
 const INTERVAL_MS = 5000;
 const WATCH_MS = 3_600_000;
-/** A lag measurement is reused for this many times as long as it took. */
-const REUSE_PER_MEASUREMENT_TIME = 10;
-const MAX_REUSE_MS = 15_000;
+/**
+ * A lag measurement is reused in proportion to its size. With thousands of groups, the garbage of one
+ * measurement causes pauses that producers notice.
+ */
+const REUSE_MS_PER_GROUP = 2;
+/** Up to this many groups, every request gets a new measurement. */
+const MAX_GROUPS_WITHOUT_REUSE = 500;
+const MAX_REUSE_MS = 30_000;
 /** The shortest time over which a group's rate is computed. Java consumers commit every five seconds. */
 const GROUP_RATE_WINDOW_MS = 10_000;
 const MAX_CLIENTS = 10_000;
@@ -250,14 +255,18 @@ export class ActivityMonitor implements ActivitySource {
 
   #recentGroups(): Promise<ReadonlyMap<string, ActivityGroup>> {
     const { clock } = this.#process;
-    const startedMs = clock.monotonic();
-    if (this.#groups !== undefined && startedMs < this.#groupsExpireAtMs) return this.#groups;
+    if (this.#groups !== undefined && clock.monotonic() < this.#groupsExpireAtMs) return this.#groups;
     this.#groupsExpireAtMs = Infinity;
-    return (this.#groups = this.#measureGroups().finally(() => {
-      const nowMs = clock.monotonic();
-      this.#groupsExpireAtMs =
-        nowMs + Math.min((nowMs - startedMs) * REUSE_PER_MEASUREMENT_TIME, MAX_REUSE_MS);
-    }));
+    const reuse = (size: number): void => {
+      const reuseMs = (size - MAX_GROUPS_WITHOUT_REUSE) * REUSE_MS_PER_GROUP;
+      this.#groupsExpireAtMs = clock.monotonic() + Math.min(reuseMs, MAX_REUSE_MS);
+    };
+    this.#groups = this.#measureGroups();
+    this.#groups.then(
+      ({ size }) => reuse(size),
+      () => reuse(0),
+    );
+    return this.#groups;
   }
 
   async #measureGroups(): Promise<ReadonlyMap<string, ActivityGroup>> {

@@ -1,7 +1,9 @@
 // The interface that both kinds of cluster provide, and the arithmetic on values that may be unknown.
+import type { TopicInfo } from '@moldau/client/cluster';
 import type { ClusterSample, GroupActivity, LagSample, TopicActivity } from './activity-contract.ts';
 
 export interface ActivitySource {
+  metadata(): Promise<readonly TopicInfo[]>;
   /** By topic name. A topic is missing if its leaders did not respond. */
   topics(): Promise<ReadonlyMap<string, TopicActivity>>;
   groups(): Promise<readonly GroupActivity[]>;

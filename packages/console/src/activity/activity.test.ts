@@ -119,6 +119,18 @@ test("Moldau reports only what the user's ACLs allow", async () => {
   assert.deepEqual([latest!.action, latest!.user, latest!.operation], ['denied', 'bob', 'alter']);
 });
 
+test('reloads the metadata only after a change', async () => {
+  await using broker = await startBroker({ brokers: 2, topics });
+  await using kafka = connect(broker.connection);
+  const activity = new MoldauActivity(kafka);
+  assert.equal(await activity.metadata(), await activity.metadata());
+  await kafka.admin.topics.delete('secrets');
+  assert.deepEqual(
+    (await activity.metadata()).map(({ name }) => name),
+    ['orders'],
+  );
+});
+
 test('merges the histories of processes up to the last time that all have sampled', () => {
   const sample = (timeMs: number, rate: number, diskFreeBytes = -1) => ({
     timeMs,

@@ -20,8 +20,6 @@ import { CachedValue } from './cached-value.ts';
 import { type Clients, MoldauActivity, type Processes } from './moldau-activity.ts';
 import { SampledActivity } from './sampled-activity.ts';
 
-const METADATA_TIMEOUT_MS = 10_000;
-
 const instances = new WeakMap<Kafka, Activity>();
 
 /** Every method can throw a KafkaError. Results are shared between requests and must not be modified. */
@@ -44,7 +42,7 @@ export class Activity {
     this.#source = new CachedValue<ActivitySource>(clock, async () =>
       (await moldau.isSupported()) ? moldau : sampled,
     );
-    this.#metadata = new CachedValue(clock, () => kafka.cluster.allTopics({ timeout: METADATA_TIMEOUT_MS }));
+    this.#metadata = new CachedValue(clock, async () => (await this.#source.get()).metadata());
     this.#topics = new CachedValue(clock, async () => (await this.#source.get()).topics());
     this.#groups = new CachedValue(clock, async () => (await this.#source.get()).groups());
     this.#clients = new CachedValue(clock, async () =>

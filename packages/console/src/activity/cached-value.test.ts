@@ -15,9 +15,9 @@ async function loadedCache(loadMs = 0) {
   return { clock, loads, cache };
 }
 
-test('keeps the result of a slow load for ten times as long as the load took', async () => {
+test('keeps the result of a slow load for 30 times as long as the load took', async () => {
   const { clock, loads, cache } = await loadedCache(500);
-  clock.advance(4999);
+  clock.advance(14_999);
   assert.deepEqual([await cache.get(), loads.length], ['first', 1]);
   clock.advance(1);
   const reloaded = cache.get();

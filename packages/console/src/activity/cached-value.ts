@@ -8,10 +8,10 @@ import type { Clock } from '@moldau/runtime';
 
 const MIN_FRESH_MS = 2000;
 /** A value stays fresh for this many times as long as it took to load, up to MAX_FRESH_MS. */
-const FRESH_PER_LOAD_TIME = 10;
+const FRESH_PER_LOAD_TIME = 30;
 const MAX_FRESH_MS = 20_000;
 /** How long a caller waits for a reload before it gets the old value. */
-const MAX_WAIT_MS = 100;
+const MAX_WAIT_MS = 50;
 /** An older value is never returned. */
 const MAX_AGE_MS = 60_000;
 

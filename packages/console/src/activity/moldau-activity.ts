@@ -7,6 +7,7 @@ import {
   type DescribeActivityRequest,
   type DescribeActivityResponse,
 } from '@moldau/client/admin';
+import type { TopicInfo } from '@moldau/client/cluster';
 import type {
   AuditEntry,
   BrokerProcess,
@@ -40,6 +41,7 @@ export interface Clients {
 
 export class MoldauActivity implements ActivitySource {
   readonly #kafka: Kafka;
+  #metadata: { readonly versions: string; readonly topics: readonly TopicInfo[] } | undefined;
 
   constructor(kafka: Kafka) {
     this.#kafka = kafka;
@@ -48,6 +50,22 @@ export class MoldauActivity implements ActivitySource {
   /** Returns whether the brokers support DescribeActivity. */
   async isSupported(): Promise<boolean> {
     return (await this.#describe({})).reports.length > 0;
+  }
+
+  /**
+   * Reloads the metadata only if it has changed, because listing 50,000 partitions delays the broker's other
+   * clients. A change of the ACLs also changes the version.
+   */
+  async metadata(): Promise<readonly TopicInfo[]> {
+    const { reports } = await this.#describe({});
+    const versions = [
+      this.#kafka.cluster.image.clusterId,
+      ...reports.map((it) => it.metadataVersion).sort((a, b) => a - b),
+    ].join();
+    if (this.#metadata?.versions === versions) return this.#metadata.topics;
+    const topics = await this.#kafka.cluster.allTopics({ timeout: 2 * TIMEOUT_MS });
+    this.#metadata = { versions, topics };
+    return topics;
   }
 
   async topics(): Promise<ReadonlyMap<string, TopicActivity>> {

@@ -5,6 +5,7 @@
 // - It needs only DESCRIBE permissions, and reads no records.
 // - History and timestamp lookups are bounded.
 import { KafkaError, type Kafka, type TopicPartition } from '@moldau/client';
+import type { TopicInfo } from '@moldau/client/cluster';
 import type { Clock } from '@moldau/runtime';
 import type { ClusterSample, GroupActivity, LagSample, TopicActivity } from './activity-contract.ts';
 import { type ActivitySource, lagOf, maxKnown, sumKnown, withTotals } from './activity-source.ts';
@@ -75,6 +76,10 @@ export class SampledActivity implements ActivitySource {
   constructor(kafka: Kafka, clock: Clock) {
     this.#kafka = kafka;
     this.#clock = clock;
+  }
+
+  metadata(): Promise<readonly TopicInfo[]> {
+    return this.#kafka.cluster.allTopics(CALL);
   }
 
   async topics(): Promise<ReadonlyMap<string, TopicActivity>> {

@@ -9,17 +9,17 @@ import {
   Users,
   Workflow,
 } from 'lucide-react';
-import { type ComponentType, lazy } from 'react';
+import type { ComponentType } from 'react';
 import { defineMessages } from '../i18n/locale.ts';
 
-interface Section {
+export interface Section {
   /** The first segment of the section's URLs. The view reads the others with `usePathSegments()`. */
   readonly segment: string;
   readonly title: string;
   readonly icon: LucideIcon;
   /** The key that opens the section after `g`. */
   readonly shortcut: string;
-  readonly View: ComponentType;
+  readonly load: () => Promise<{ readonly default: ComponentType }>;
 }
 
 export const SECTIONS: readonly Section[] = [
@@ -28,48 +28,48 @@ export const SECTIONS: readonly Section[] = [
     title: defineMessages({ en: 'Overview', ko: '개요' }),
     icon: LayoutDashboard,
     shortcut: 'o',
-    View: lazy(() => import('../views/overview/overview.tsx')),
+    load: () => import('../views/overview/overview.tsx'),
   },
   {
     segment: 'flow',
     title: defineMessages({ en: 'Data flow', ko: '데이터 흐름' }),
     icon: Workflow,
     shortcut: 'f',
-    View: lazy(() => import('../views/flow/flow.tsx')),
+    load: () => import('../views/flow/flow.tsx'),
   },
   {
     segment: 'topics',
     title: defineMessages({ en: 'Topics', ko: '토픽' }),
     icon: Layers,
     shortcut: 't',
-    View: lazy(() => import('../views/topics/topics.tsx')),
+    load: () => import('../views/topics/topics.tsx'),
   },
   {
     segment: 'groups',
     title: defineMessages({ en: 'Groups', ko: '그룹' }),
     icon: Users,
     shortcut: 'g',
-    View: lazy(() => import('../views/groups/groups.tsx')),
+    load: () => import('../views/groups/groups.tsx'),
   },
   {
     segment: 'connectors',
     title: defineMessages({ en: 'Connectors', ko: '커넥터' }),
     icon: Cable,
     shortcut: 'c',
-    View: lazy(() => import('../views/connectors/connectors.tsx')),
+    load: () => import('../views/connectors/connectors.tsx'),
   },
   {
     segment: 'cluster',
     title: defineMessages({ en: 'Cluster', ko: '클러스터' }),
     icon: Server,
     shortcut: 'b',
-    View: lazy(() => import('../views/cluster/cluster.tsx')),
+    load: () => import('../views/cluster/cluster.tsx'),
   },
   {
     segment: 'security',
     title: defineMessages({ en: 'Security', ko: '보안' }),
     icon: Shield,
     shortcut: 's',
-    View: lazy(() => import('../views/security/security.tsx')),
+    load: () => import('../views/security/security.tsx'),
   },
 ];

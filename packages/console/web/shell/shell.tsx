@@ -16,6 +16,7 @@ import {
 } from '@mantine/core';
 import { useDidUpdate, useDisclosure, useHotkeys, useMediaQuery, useWindowEvent } from '@mantine/hooks';
 import { notifications } from '@mantine/notifications';
+import { useQuery } from '@tanstack/react-query';
 import { CircleAlert, LogOut, Moon, Search, SearchX, Sun, Unplug } from 'lucide-react';
 import { Component, lazy, type ReactNode, Suspense, useRef, useState, useSyncExternalStore } from 'react';
 import { Link, useLocation } from 'wouter';
@@ -24,7 +25,7 @@ import { queryClient, RequestError } from '../data/api.ts';
 import { logOut, useLoginState, useSession } from '../data/session.ts';
 import { usePathSegments } from '../data/url-state.ts';
 import { defineMessages, locale, switchLocale } from '../i18n/locale.ts';
-import { SECTIONS } from './sections.ts';
+import { type Section, SECTIONS } from './sections.ts';
 
 const Login = lazy(() => import('./login.tsx'));
 const CommandPalette = lazy(() => import('./command-palette.tsx'));
@@ -163,9 +164,11 @@ function Frame() {
         <Box maw={1400} mx="auto">
           <OutageWarning />
           <ViewBoundary key={section?.segment}>
-            <Suspense fallback={<LoadingState />}>
-              {section === undefined ? <EmptyState icon={SearchX} title={t.noPage} /> : <section.View />}
-            </Suspense>
+            {section === undefined ? (
+              <EmptyState icon={SearchX} title={t.noPage} />
+            ) : (
+              <SectionView section={section} />
+            )}
           </ViewBoundary>
         </Box>
       </AppShell.Main>
@@ -205,6 +208,18 @@ function useShortcuts(navigate: (url: string) => void, openPalette: () => void):
       else field.focus();
     }
   });
+}
+
+/** Loads a section's code. `React.lazy` would show the loading state for at least 300 ms. */
+function SectionView({ section: { segment, load } }: { readonly section: Section }) {
+  const { data: module } = useQuery({
+    queryKey: ['section', segment],
+    queryFn: load,
+    staleTime: 'static',
+    structuralSharing: false,
+    throwOnError: true,
+  });
+  return module === undefined ? <LoadingState /> : <module.default />;
 }
 
 function Preferences() {

@@ -77,6 +77,7 @@ export interface DescribeActivityResponse {
   throttleTimeMs: number;
   errorCode: number;
   brokerIds: number[];
+  metadataVersion: number;
   topics: ActivityTopic[];
   groups: ActivityGroup[];
   groupHistory: ActivityLagSample[];
@@ -200,6 +201,7 @@ export function newDescribeActivityResponse(
     throttleTimeMs: init.throttleTimeMs ?? 0,
     errorCode: init.errorCode ?? 0,
     brokerIds: init.brokerIds ?? [],
+    metadataVersion: init.metadataVersion ?? 0,
     topics: init.topics ?? [],
     groups: init.groups ?? [],
     groupHistory: init.groupHistory ?? [],
@@ -361,6 +363,7 @@ function readDescribeActivityResponse(r: Reader, v: number): DescribeActivityRes
     throttleTimeMs: r.int32('throttleTimeMs'),
     errorCode: r.int16('errorCode'),
     brokerIds: r.int32Array(r.compactArrayLength('brokerIds', 4), 'brokerIds'),
+    metadataVersion: r.int64('metadataVersion'),
     topics: readActivityTopicArray(r, v, r.compactArrayLength('topics', 42), 'topics'),
     groups: readActivityGroupArray(r, v, r.compactArrayLength('groups', 9), 'groups'),
     groupHistory: readActivityLagSampleArray(r, v, r.compactArrayLength('groupHistory', 25), 'groupHistory'),
@@ -379,6 +382,7 @@ function writeDescribeActivityResponse(w: Writer, m: DescribeActivityResponse, v
   w.int16(m.errorCode, 'errorCode');
   w.compactArrayLength(m.brokerIds, 'brokerIds');
   w.int32Array(m.brokerIds, 'brokerIds');
+  w.int64(m.metadataVersion, 'metadataVersion');
   w.compactArrayLength(m.topics, 'topics');
   writeActivityTopicArray(w, m.topics, v, 'topics');
   w.compactArrayLength(m.groups, 'groups');

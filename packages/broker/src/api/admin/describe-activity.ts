@@ -29,7 +29,7 @@ const clusterOperations = (request: DescribeActivityRequest): number[] => [
 export const describeActivity = defineApi<DescribeActivityRequest, DescribeActivityResponse>({
   request: describeActivityRequest,
   response: describeActivityResponse,
-  async handle({ access, audit, activity, brokerId, scheduler }, context, request) {
+  async handle({ access, audit, activity, brokerId, metadata, scheduler }, context, request) {
     for (const operation of clusterOperations(request)) {
       if (access.isAllowed(context, operation, ResourceType.CLUSTER, CLUSTER_NAME)) continue;
       audit.denied(context, enumName(AclOperation, operation), `cluster ${CLUSTER_NAME}`);
@@ -40,6 +40,7 @@ export const describeActivity = defineApi<DescribeActivityRequest, DescribeActiv
     if (source?.brokerIds[0] !== brokerId) return response;
     source.markWatched();
     response.brokerIds = [...source.brokerIds];
+    response.metadataVersion = metadata.image.version;
     const mayDescribe = (type: number, name: string): boolean =>
       access.isAllowed(context, AclOperation.DESCRIBE, type, name);
     const isVisible = ({ name }: { readonly name: string }): boolean => mayDescribe(ResourceType.TOPIC, name);

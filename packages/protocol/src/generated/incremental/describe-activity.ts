@@ -35,6 +35,7 @@ function* writeDescribeActivityResponse(
   w.int16(m.errorCode, 'errorCode');
   w.compactArrayLength(m.brokerIds, 'brokerIds');
   w.int32Array(m.brokerIds, 'brokerIds');
+  w.int64(m.metadataVersion, 'metadataVersion');
   w.compactArrayLength(m.topics, 'topics');
   yield* writeActivityTopicArray(w, m.topics, v, 'topics');
   w.compactArrayLength(m.groups, 'groups');
