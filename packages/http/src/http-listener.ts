@@ -1,4 +1,4 @@
-// The HTTP listener of a process. It answers the two probes itself, and passes every other request to the
+// The HTTP listener of a process. It serves the two probes itself, and passes every other request to the
 // Hono app that is mounted at the longest matching path prefix.
 //
 //   request -> /healthz, /readyz
@@ -165,7 +165,7 @@ export class HttpListener {
   }
 
   /**
-   * Binds the address and starts to answer the probes.
+   * Binds the address and starts to serve the probes.
    *
    * @throws Error with a code such as EADDRINUSE if the address cannot be bound
    */
@@ -264,7 +264,7 @@ export class HttpListener {
     // Parse the path as the app will, so that `..` cannot select one mount's rules for another path.
     const target = request.url ?? '/';
     const path = URL.parse(target.startsWith('/') ? `http://listener${target}` : target)?.pathname ?? '';
-    if (path === '/healthz' || path === '/readyz') return this.#answerProbe(path, request, response);
+    if (path === '/healthz' || path === '/readyz') return this.#respondToProbe(path, request, response);
     const mount = this.#mounts.find(({ prefix }) => path === prefix || path.startsWith(`${prefix}/`));
     const clientAddress = request.socket.remoteAddress?.replace(/^::ffff:(?=\d+\.)/, '') ?? '';
     const user =
@@ -293,7 +293,7 @@ export class HttpListener {
     await serve(request, response);
   }
 
-  #answerProbe(path: string, { method }: IncomingMessage, response: ServerResponse): void {
+  #respondToProbe(path: string, { method }: IncomingMessage, response: ServerResponse): void {
     if (method !== 'GET' && method !== 'HEAD') throw new HttpError(405, 'HTTP 405 Method Not Allowed');
     const reason = path === '/readyz' ? this.#notReadyReason() : undefined;
     response.statusCode = reason === undefined ? 200 : 503;

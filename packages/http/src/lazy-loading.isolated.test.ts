@@ -4,7 +4,7 @@ import { registerHooks } from 'node:module';
 import { test } from 'node:test';
 import { NodeClock } from '@moldau/runtime/node';
 
-test('answers the probes without loading Hono', async (t) => {
+test('serves the probes without loading Hono', async (t) => {
   const imported: string[] = [];
   const hooks = registerHooks({
     resolve: (specifier, context, next) => (imported.push(specifier), next(specifier, context)),

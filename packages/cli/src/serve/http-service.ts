@@ -1,7 +1,7 @@
 // The HTTP listener of `moldau serve`: its flags, and the apps that are mounted on it.
 //
 // Invariants:
-// - The listener is bound before recovery starts, so that the probes are answered during a long recovery.
+// - The listener is bound before recovery starts, so that the probes get a response during a long recovery.
 // - If any listener of the broker requires SASL or requests client certificates, only the probes and apps
 //   with their own authentication are served without credentials.
 // - Every app is imported lazily, at its first request.

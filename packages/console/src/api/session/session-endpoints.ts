@@ -1,4 +1,4 @@
-// Logs users in and out, and tells the page who the user is and what the console allows.
+// Logs users in and out, and describes the current session.
 //
 // Invariants:
 // - An OIDC login completes only in the browser that started it.
