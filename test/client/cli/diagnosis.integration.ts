@@ -97,7 +97,7 @@ describe('moldau diagnostic commands', () => {
         .trimEnd()
         .split('\n')
         .map((line) => line.split('\t')[0]!);
-    assert.deepEqual(await words('topics', 'de'), ['describe', 'delete']);
+    assert.deepEqual(await words('topics', 'de'), ['describe', 'delete', 'delete-records']);
     assert.deepEqual(await words('consume', '--fr'), ['--from']);
     // Completion has a short timeout, so retry until the brokers respond in time.
     await eventually(async () =>
