@@ -33,6 +33,7 @@ export default {
     await broker.kill();
     const warning = page.getByText('The cluster is not responding');
     await warning.waitFor();
+    await page.getByText('Healthy').waitFor({ state: 'detached' });
     await tab.check('outage');
     await broker.start();
     await promisify(execFile)(process.execPath, ['--input-type=module', '--eval', snippet], {

@@ -45,6 +45,7 @@ test('both sources report the same sizes and lag, and count each of three broker
   await commit(kafka, 'billing', 'orders', 9);
   clock.advance(5000);
   assert.equal((await sampled.topics()).get('orders')!.recordsInPerSecond, 2);
+  assert.equal((await sampled.history()).at(-1)!.recordsInPerSecond, 2, 'the commit is not counted');
   assert.equal((await sampled.groups())[0]!.recordsPerSecond, 1);
   assert.deepEqual(
     (await sampled.groupHistory('billing')).map(({ lag }) => lag),

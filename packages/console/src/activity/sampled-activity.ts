@@ -84,8 +84,9 @@ export class SampledActivity implements ActivitySource {
 
   async topics(): Promise<ReadonlyMap<string, TopicActivity>> {
     // A request for an offline partition would be retried until the timeout.
-    const listed = (await this.#kafka.cluster.allTopics(CALL)).map(({ name, partitions }) => ({
+    const listed = (await this.#kafka.cluster.allTopics(CALL)).map(({ name, internal, partitions }) => ({
       name,
+      internal,
       partitions: partitions
         .filter(({ leader }) => leader >= 0)
         .map(({ partition }) => ({ topic: name, partition })),
@@ -120,7 +121,9 @@ export class SampledActivity implements ActivitySource {
       .sort((a, b) => a.usableBytes - b.usableBytes);
     appendSample(this.#history, {
       timeMs: this.#clock.now(),
-      recordsInPerSecond: sumKnown(Array.from(topics.values(), (topic) => topic.recordsInPerSecond)),
+      recordsInPerSecond: sumKnown(
+        listed.map(({ name, internal }) => (internal ? null : topics.get(name)!.recordsInPerSecond)),
+      ),
       bytesInPerSecond: null,
       bytesOutPerSecond: null,
       produceP50Ms: null,

@@ -127,13 +127,16 @@ export default function Overview() {
   const history = useApi<History>('/overview/history');
   const { data } = summary;
   const latest = history.data?.samples.at(-1);
-  const isHealthy = data?.problems.length === 0;
+  // During an outage, the last report says nothing about the current health.
+  const isCurrent = summary.error === null;
+  const isHealthy = isCurrent && data?.problems.length === 0;
   const isCritical = data?.problems.some(({ severity }) => severity === 'critical') === true;
   return (
     <Page
       title={t.title}
       badges={
-        data && (
+        data &&
+        isCurrent && (
           <Badge
             size="lg"
             color={isHealthy ? 'green' : isCritical ? 'red' : 'yellow'}
