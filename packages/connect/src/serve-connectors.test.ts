@@ -127,7 +127,7 @@ void test('workers share the tasks, and the tasks of a dead worker are reassigne
   await one.close().catch(() => {});
 });
 
-void test('answers the probes, and exports the state and counts of its tasks', async () => {
+void test('serves the probes, and exports the state and counts of its tasks', async () => {
   await using broker = await startBroker({ topics: { clicks: 2 } });
   await using worker = await startWorker(broker, new Map(), 'one');
   const get = async (path: string): Promise<string> =>

@@ -78,7 +78,7 @@ export function createDecoder(
     const bare = avroDecoder(schema);
     return choosing(format, (bytes) => {
       if (!mayHaveHeader(bytes)) return bare;
-      // Bare Avro data can also start with 0. The decoder rejects trailing bytes, which tells them apart.
+      // Bare Avro data can also start with 0. The decoder rejects trailing bytes, which distinguishes them.
       try {
         bare.decode(bytes);
         return bare;

@@ -142,7 +142,7 @@ test('replaces a shown topic only by a much busier one', () => {
   );
 });
 
-test('tells groups that keep up from those that are behind or stopped', () => {
+test('distinguishes groups that keep up from those that are behind or stopped', () => {
   const changes: Partial<GroupActivity>[] = [
     {},
     { lagSeconds: 60 },
