@@ -10,7 +10,7 @@ import type { AddressInfo } from 'node:net';
 import { getRequestListener } from '@hono/node-server';
 import type { BrokerAccess } from '@moldau/broker/console-access';
 import { createConsole } from '@moldau/console';
-import type { Address, Dialer } from '@moldau/runtime';
+import { type Dialer, formatAddress } from '@moldau/runtime';
 import { NodeNetwork, NodeTlsNetwork } from '@moldau/runtime/node';
 import { VERSION } from './version.ts';
 import {
@@ -24,8 +24,6 @@ import {
 /** How long responses in progress may take at shutdown. */
 const EXIT_TIMEOUT_MS = 1000;
 
-const formatAddress = ({ host, port }: Address): string =>
-  `${host.includes(':') ? `[${host}]` : host}:${port}`;
 const send = (message: ChildMessage): void => void process.send?.(message, () => {});
 
 let hostRestrictedUsers: ReadonlySet<string> = new Set();

@@ -11,7 +11,7 @@ import { type BrokerConfig, parseBrokerConfig } from '@moldau/broker/config';
 import { LOG_LEVELS, type LogLevel } from '@moldau/broker/log-level';
 import { createLogger, type Logger } from '@moldau/broker/logger';
 import type { OpenStorage } from '@moldau/broker/local-storage';
-import type { Address, Clock } from '@moldau/runtime';
+import { type Address, type Clock, formatAddress } from '@moldau/runtime';
 import { NodeClock, NodeNetwork, NodeRandom } from '@moldau/runtime/node';
 import { NodeDisk, openFileLimit, readUrl } from '@moldau/runtime/node/files';
 import { type Command, InvalidArgumentError, Option } from 'commander';
@@ -82,12 +82,11 @@ function parseLease(text: string): number {
 
 /** Converts --advertise and --rack to `key=value` broker configs. */
 function toDeploymentConfigs({ advertise, rack, secure }: DeploymentOptions): string[] {
-  const host = advertise?.host.includes(':') ? `[${advertise.host}]` : advertise?.host;
   return [
     // With --secure, the listener is named SASL_SSL, and secure-mode.ts sets `advertised.listeners`.
     ...(advertise === undefined || secure === true
       ? []
-      : [`advertised.listeners=PLAINTEXT://${host}:${advertise.port}`]),
+      : [`advertised.listeners=PLAINTEXT://${formatAddress(advertise)}`]),
     // Kubernetes passes an empty rack on a node that has no zone label.
     ...(rack === undefined || rack === '' ? [] : [`broker.rack=${rack}`]),
   ];
@@ -383,9 +382,7 @@ function announce(
   location: BrokerLocation,
   logger: Logger,
 ): void {
-  const addresses = running.addresses
-    .map(({ host, port }) => (host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`))
-    .join(',');
+  const addresses = running.addresses.map(formatAddress).join(',');
   logger.info(
     {
       event: 'broker.ready',

@@ -14,6 +14,7 @@ import { MetricRegistry } from '@moldau/metrics';
 import { monitorProcess } from '@moldau/metrics/process';
 import { NodeClock } from '@moldau/runtime/node';
 import { Hono } from 'hono';
+import { formatAddress } from '@moldau/runtime';
 import { ConfigError, type RawConfig } from './config/parse-config.ts';
 import { type Allowlists, type ConnectorAccess, workerAccess } from './connector-access.ts';
 import type { ConnectorDefinition } from './connector.ts';
@@ -123,7 +124,7 @@ export async function serveConnectors(options: ServeOptions): Promise<ServedConn
         'or pass --allow-anonymous if something else restricts access to it.',
     ]);
   }
-  const address = `${host.includes(':') ? `[${host}]` : host}:${listener.address.port}`;
+  const address = formatAddress({ host, port: listener.address.port });
   const ownsClient = !('cluster' in options.kafka);
   const kafka = 'cluster' in options.kafka ? options.kafka : connect(options.kafka);
   const close = async (): Promise<void> => {

@@ -14,7 +14,7 @@ import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';
 import type { SecureContext } from 'node:tls';
 import type { HttpBindings } from '@hono/node-server';
-import type { Address, Clock } from '@moldau/runtime';
+import { type Address, type Clock, formatAddress } from '@moldau/runtime';
 import { guardServerTls } from '@moldau/runtime/node';
 import type { Hono } from 'hono';
 import { AuthenticationLimiter } from './authentication-limiter.ts';
@@ -204,7 +204,7 @@ export class HttpListener {
   get url(): string {
     const { host, port } = this.#address;
     const name = host === '0.0.0.0' || host === '::' ? '127.0.0.1' : host;
-    return `${this.tls ? 'https' : 'http'}://${name.includes(':') ? `[${name}]` : name}:${port}`;
+    return `${this.tls ? 'https' : 'http'}://${formatAddress({ host: name, port })}`;
   }
 
   /**

@@ -13,6 +13,7 @@ export type {
   TlsPeer,
   Network,
 } from './network.ts';
+export { formatAddress } from './network.ts';
 export { type ObjectRange, type ObjectStore, ObjectStoreError, type StoredObject } from './object-store.ts';
 export {
   makeDurableDirectory,

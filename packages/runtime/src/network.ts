@@ -58,6 +58,11 @@ export interface Address {
   readonly port: number;
 }
 
+/** Returns `host:port`, with an IPv6 host in brackets. */
+export function formatAddress({ host, port }: Address): string {
+  return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
+}
+
 export interface TlsPeer {
   /**
    * The verified client certificate in DER format. Undefined if the client presented none, and always

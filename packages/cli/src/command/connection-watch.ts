@@ -8,6 +8,7 @@
 // - At most MAX_NOTES addresses are reported.
 
 import { connectionChannel, type ConnectionMessage } from '@moldau/client/diagnostics';
+import { formatAddress } from '@moldau/runtime';
 import { explainError, isRetriable } from './command-failure.ts';
 
 /**
@@ -36,7 +37,7 @@ export function watchFirstConnections(
   let notes = 0;
   const onMessage = (message: unknown): void => {
     const { event, host, port, error } = message as ConnectionMessage;
-    const address = host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
+    const address = formatAddress({ host, port });
     if (event === 'closed' || handled.has(address)) return;
     if (event === 'failed' && (now() - started < GRACE_PERIOD_MS || !isRetriable(error))) return;
     handled.add(address);

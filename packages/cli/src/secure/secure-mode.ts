@@ -10,7 +10,7 @@ import { createHmac } from 'node:crypto';
 import { ensureUser, type RunningBrokers } from '@moldau/broker';
 import type { BrokerConfig } from '@moldau/broker/config';
 import type { Logger } from '@moldau/broker/logger';
-import type { Address, Clock } from '@moldau/runtime';
+import { type Address, type Clock, formatAddress } from '@moldau/runtime';
 import { type Profile, type ProfileFile, readProfiles, writeProfiles } from '../profile/profile-store.ts';
 import { ADMIN, getLocalHosts, SecurityDirectory } from './security-directory.ts';
 
@@ -213,8 +213,4 @@ function scheduleRenewal(
 /** Maps a wildcard listen address to localhost. */
 function toConnectableAddress({ host, port }: Address): Address {
   return { host: ['0.0.0.0', '::', ''].includes(host) ? 'localhost' : host, port };
-}
-
-function formatAddress({ host, port }: Address): string {
-  return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
 }

@@ -1,6 +1,7 @@
 // Lists brokers, client connections and quotas, and changes quotas.
 import { createRoute, z } from '@hono/zod-openapi';
 import type { QuotaEntity } from '@moldau/client/admin';
+import { formatAddress } from '@moldau/runtime';
 import { ifAvailable } from '../api-error.ts';
 import { createEndpoints, type Endpoints, jsonBody, returnsJson } from '../endpoint.ts';
 import { listPage, listQuery, selectPage } from '../list.ts';
@@ -33,7 +34,7 @@ export function clusterEndpoints(): Endpoints {
             id,
             {
               id,
-              address: `${host.includes(':') ? `[${host}]` : host}:${port}`,
+              address: formatAddress({ host, port }),
               rack,
               isController: id === cluster.controller,
               isReachable: reports?.unreachableBrokers.includes(id) !== true,

@@ -1,6 +1,7 @@
 // Summarizes the cluster's health, size and recent traffic.
 import { createRoute } from '@hono/zod-openapi';
 import type { TopicInfo } from '@moldau/client/cluster';
+import { formatAddress } from '@moldau/runtime';
 import type { ClusterSample } from '../../activity/activity-contract.ts';
 import { sumKnown } from '../../activity/activity-source.ts';
 import type { Processes } from '../../activity/moldau-activity.ts';
@@ -36,10 +37,7 @@ export function overviewEndpoints(): Endpoints {
       ]);
       const topics = metadata.filter(({ internal }) => !internal);
       const overview = {
-        brokers: Array.from(
-          kafka.cluster.image.brokers.values(),
-          ({ host, port }) => `${host.includes(':') ? `[${host}]` : host}:${port}`,
-        ),
+        brokers: Array.from(kafka.cluster.image.brokers.values(), formatAddress),
         topics: topics.length,
         partitions: topics.reduce((sum, { partitions }) => sum + partitions.length, 0),
         groups: groups.length,
