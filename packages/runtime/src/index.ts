@@ -14,7 +14,14 @@ export type {
   Network,
 } from './network.ts';
 export { formatAddress } from './network.ts';
-export { type ObjectRange, type ObjectStore, ObjectStoreError, type StoredObject } from './object-store.ts';
+export {
+  type ObjectRange,
+  type ObjectStore,
+  ObjectStoreError,
+  type PutOptions,
+  type RequestOptions,
+  type StoredObject,
+} from './object-store.ts';
 export {
   makeDurableDirectory,
   readFileIfExists,

@@ -2,8 +2,8 @@
 //
 // Invariants:
 // - After `put` resolves, the complete object is visible to all readers and survives the loss of any machine.
-// - After `put` rejects with UNAVAILABLE, the object might exist now or appear later. After any other error,
-//   the write had no effect.
+// - After `put` rejects with UNAVAILABLE or CANCELLED, the object might exist now or appear later. After any
+//   other error, the write had no effect.
 // - A key is never reused for different bytes, even after its object is deleted. An abandoned write that
 //   completes late is therefore harmless.
 
@@ -25,7 +25,7 @@ export interface ObjectStore {
    *
    * @throws ObjectStoreError with code `NOT_FOUND` if the object does not exist
    */
-  get(key: string, range?: ObjectRange): Promise<Uint8Array>;
+  get(key: string, range?: ObjectRange, options?: RequestOptions): Promise<Uint8Array>;
   /**
    * Deletes objects. Missing objects are ignored.
    *
@@ -48,7 +48,12 @@ export interface ObjectRange {
   readonly into?: Uint8Array;
 }
 
-export interface PutOptions {
+export interface RequestOptions {
+  /** Cancels the request, which then rejects with CANCELLED without waiting for the server. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+export interface PutOptions extends RequestOptions {
   /**
    * If true, `put` fails with EXISTS when the key already exists. The existing object can be the caller's
    * own, from an earlier write that seemed to fail.
@@ -69,8 +74,9 @@ export interface StoredObject {
  * - `EXISTS`: `ifAbsent` was set and the object already exists.
  * - `REFUSED`: a permanent error, such as invalid credentials, a missing bucket or an unsupported feature.
  *   Retrying does not help.
+ * - `CANCELLED`: the caller aborted the request's signal. The operation might have taken effect.
  */
-export type ObjectStoreErrorCode = 'UNAVAILABLE' | 'NOT_FOUND' | 'EXISTS' | 'REFUSED';
+export type ObjectStoreErrorCode = 'UNAVAILABLE' | 'NOT_FOUND' | 'EXISTS' | 'REFUSED' | 'CANCELLED';
 
 export class ObjectStoreError extends Error {
   override readonly name = 'ObjectStoreError';

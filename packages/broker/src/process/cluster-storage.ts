@@ -135,6 +135,7 @@ async function openClusterStorage(
     cleanup.push(() => logs.close());
     options.metrics?.register((out) => {
       logs.metrics.collect(out);
+      logs.objects.collect(out);
       postgresMetrics.collect(out);
       measuredStore.collect(out);
       out.set('moldau_cluster_lease_held', Number(cluster.holdsLease));

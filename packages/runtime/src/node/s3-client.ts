@@ -43,20 +43,22 @@ export interface RetryOptions {
   readonly maxAttempts: number;
   /** The timeout of each attempt. */
   readonly timeoutMs: number;
+  /** Cancels the current attempt and all further attempts. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 /**
  * Runs `work` until it succeeds, fails with a permanent error or runs out of attempts.
  *
- * @param work performs one attempt. The signal is aborted when the attempt times out. The attempt should then
- *   stop soon, but this function does not wait for it.
+ * @param work performs one attempt. The signal is aborted when the attempt times out or is cancelled. The
+ *   attempt should then stop soon, but this function does not wait for it.
  * @throws ObjectStoreError from the last attempt
  */
 export async function withRetries<T>(
   options: RetryOptions,
   work: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
-  const { clock, random, maxAttempts } = options;
+  const { clock, random, maxAttempts, signal } = options;
   for (let attemptNumber = 1; ; attemptNumber++) {
     try {
       return await withTimeout(options, work);
@@ -65,23 +67,33 @@ export async function withRetries<T>(
         error instanceof ObjectStoreError && error.code === 'UNAVAILABLE' && attemptNumber < maxAttempts;
       if (!shouldRetry) throw error;
     }
-    await sleep(clock, backoff(BACKOFF, attemptNumber, random));
+    await sleep(clock, backoff(BACKOFF, attemptNumber, random), signal);
   }
 }
 
 function withTimeout<T>(
-  { clock, action, timeoutMs }: RetryOptions,
+  { clock, action, timeoutMs, signal }: RetryOptions,
   work: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
   return new Promise((resolve, reject) => {
     const controller = new AbortController();
-    const timer = clock.setTimer(timeoutMs, () => {
-      reject(new ObjectStoreError('UNAVAILABLE', `${action}: no response within ${timeoutMs} ms`));
+    const cleanUp = (): void => {
+      timer.cancel();
+      signal?.removeEventListener('abort', cancel);
+    };
+    const abort = (error: ObjectStoreError): void => {
+      cleanUp();
+      reject(error);
       controller.abort();
-    });
-    work(controller.signal)
-      .finally(() => timer.cancel())
-      .then(resolve, reject);
+    };
+    const cancel = (): void =>
+      abort(new ObjectStoreError('CANCELLED', `${action}: the request was cancelled`));
+    const timer = clock.setTimer(timeoutMs, () =>
+      abort(new ObjectStoreError('UNAVAILABLE', `${action}: no response within ${timeoutMs} ms`)),
+    );
+    signal?.addEventListener('abort', cancel);
+    if (signal?.aborted === true) cancel();
+    else work(controller.signal).finally(cleanUp).then(resolve, reject);
   });
 }
 
@@ -231,6 +243,7 @@ export interface S3Request {
   readonly bytes?: number;
   /** Disables retries. */
   readonly noRetry?: boolean;
+  readonly signal?: AbortSignal | undefined;
 }
 
 export class S3Client {
@@ -294,6 +307,7 @@ export class S3Client {
       action,
       maxAttempts: request.noRetry === true ? 1 : MAX_ATTEMPTS,
       timeoutMs: timeoutMs + Math.ceil((request.bytes ?? 0) / MIN_BYTES_PER_MS),
+      signal: request.signal,
     };
     return withRetries(retryOptions, async (signal) => {
       try {
@@ -367,6 +381,8 @@ export class S3Client {
       signal,
       ...(port === '' ? {} : { port }),
     };
+    // A request that was aborted while it was being signed must not take a connection from the pool.
+    signal.throwIfAborted();
     return new Promise((resolve, reject) => {
       const outgoing = (protocol === 'https:' ? https : http).request(options, resolve);
       outgoing.on('error', reject);

@@ -15,6 +15,7 @@ import {
   type ObjectStore,
   ObjectStoreError,
   type PutOptions,
+  type RequestOptions,
   type StoredObject,
 } from '../object-store.ts';
 import type { S3Client } from './s3-client.ts';
@@ -42,7 +43,11 @@ export class S3ObjectStore implements ObjectStore {
     this.#client = client;
   }
 
-  put(key: string, body: readonly Uint8Array[], { ifAbsent = false }: PutOptions = {}): Promise<void> {
+  put(
+    key: string,
+    body: readonly Uint8Array[],
+    { ifAbsent = false, signal }: PutOptions = {},
+  ): Promise<void> {
     const bytes = body.reduce((sum, chunk) => sum + chunk.length, 0);
     const checksum = Buffer.alloc(4);
     checksum.writeUInt32BE(body.reduce((sum, chunk) => crc32(chunk, sum), 0));
@@ -62,13 +67,14 @@ export class S3ObjectStore implements ObjectStore {
       body,
       bytes,
       noRetry: ifAbsent,
+      signal,
     } as const;
     return this.#client.send(request, drain);
   }
 
-  async get(key: string, range?: ObjectRange): Promise<Uint8Array> {
+  async get(key: string, range?: ObjectRange, { signal }: RequestOptions = {}): Promise<Uint8Array> {
     const action = `read ${key} from ${this.name}`;
-    const request = { action, method: 'GET', key: this.#prefixedKey(key) } as const;
+    const request = { action, method: 'GET', key: this.#prefixedKey(key), signal } as const;
     if (range === undefined) return this.#client.send(request, (response) => readBody(response));
     const { start, length, into = new Uint8Array(length) } = range;
     const headers = { range: `bytes=${start}-${start + length - 1}` };

@@ -65,6 +65,25 @@ describe('withRetries', () => {
     );
   });
 
+  it('aborts the attempt and does not retry when the caller cancels', async () => {
+    const { clock, random, run } = createFixture(1);
+    const caller = new AbortController();
+    const signals: AbortSignal[] = [];
+    const work = withRetries(
+      { clock, random, action: 'Cannot read', maxAttempts: 3, timeoutMs: 1000, signal: caller.signal },
+      (signal) => {
+        signals.push(signal);
+        return new Promise<never>(() => {});
+      },
+    );
+    clock.setTimer(10, () => caller.abort());
+    await assert.rejects(run(work), { code: 'CANCELLED' });
+    assert.deepEqual(
+      [signals.map(({ aborted }) => aborted), clock.monotonic(), clock.pending],
+      [[true], 10, 0],
+    );
+  });
+
   it('cancels its timer on success', async () => {
     const { clock, random, run } = createFixture(1);
     await run(

@@ -13,7 +13,7 @@
 //
 // A LOST or LATE `remove` deletes a random subset of its objects. After `setAvailable(false)`, every request
 // is FAILED, LOST or LATE. Latencies can be set and scaled. Without a scheduler, each latency is one
-// microtask.
+// microtask. A cancelled request is rejected immediately, and still takes effect.
 //
 // The following bugs in the caller abort the entire simulation. If they only rejected the request, the caller
 // could mistake the rejection for a storage error.
@@ -31,6 +31,7 @@ import {
   type ObjectStore,
   ObjectStoreError,
   type PutOptions,
+  type RequestOptions,
   type StoredObject,
 } from '../object-store.ts';
 import { SeededRandom } from './seeded-random.ts';
@@ -75,6 +76,8 @@ export class SimulatedObjectStore implements ObjectStore {
    * position of `bytes` in the object.
    */
   tamper: ((key: string, bytes: Uint8Array, start: number) => Uint8Array) | undefined;
+  /** Delays a fraction of all requests by another `ms`, as the slowest requests to a real store are. */
+  tail: { readonly probability: number; readonly ms: number } | undefined;
   readonly #objects = new Map<string, Uint8Array>();
   /** The digest of the content of every key that was ever written. */
   readonly #digestsByKey = new Map<string, string>();
@@ -133,12 +136,12 @@ export class SimulatedObjectStore implements ObjectStore {
       this.#digestsByKey.set(key, digest);
       this.#objects.set(key, sent);
     });
-    return request.finally(() => {
+    return cancellable(request, options.signal).finally(() => {
       callerIsWaiting = false;
     });
   }
 
-  get(key: string, range?: ObjectRange): Promise<Uint8Array> {
+  get(key: string, range?: ObjectRange, options: RequestOptions = {}): Promise<Uint8Array> {
     assertObjectKey(key);
     assert(
       range === undefined || (range.start >= 0 && range.length > 0),
@@ -157,8 +160,9 @@ export class SimulatedObjectStore implements ObjectStore {
       return range.into.subarray(0, found.length);
     });
     const onSettled = (): void => void (callerIsWaiting = false);
-    request.then(onSettled, onSettled);
-    return request;
+    const response = cancellable(request, options.signal);
+    response.then(onSettled, onSettled);
+    return response;
   }
 
   remove(keys: readonly string[]): Promise<void> {
@@ -198,7 +202,8 @@ export class SimulatedObjectStore implements ObjectStore {
       ? this.faults.next(operation, key, this.#random)
       : (['FAILED', 'LOST', 'LATE'] as const)[this.#random.integer(3)];
     const { minMs, maxMs } = this.faults.latency(operation);
-    const oneWay = { minMs: minMs / 2, maxMs: maxMs / 2 };
+    const tailMs = this.tail !== undefined && this.#random.chance(this.tail.probability) ? this.tail.ms : 0;
+    const oneWay = { minMs: (minMs + tailMs) / 2, maxMs: (maxMs + tailMs) / 2 };
     return new Promise((resolve, reject) => {
       const fail = (code: 'UNAVAILABLE' | 'REFUSED'): void => {
         reject(
@@ -252,8 +257,8 @@ export class SimulatedProcessObjectStore implements ObjectStore {
     return this.#whileAlive(() => this.#store.put(key, body, options));
   }
 
-  get(key: string, range?: ObjectRange): Promise<Uint8Array> {
-    return this.#whileAlive(() => this.#store.get(key, range));
+  get(key: string, range?: ObjectRange, options?: RequestOptions): Promise<Uint8Array> {
+    return this.#whileAlive(() => this.#store.get(key, range, options));
   }
 
   remove(keys: readonly string[]): Promise<void> {
@@ -282,6 +287,17 @@ export class SimulatedProcessObjectStore implements ObjectStore {
       }
     });
   }
+}
+
+function cancellable<T>(request: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
+  if (signal === undefined) return request;
+  return new Promise((resolve, reject) => {
+    const cancel = (): void =>
+      reject(new ObjectStoreError('CANCELLED', 'The request was cancelled (simulated)'));
+    signal.addEventListener('abort', cancel);
+    if (signal.aborted) cancel();
+    void request.then(resolve, reject).finally(() => signal.removeEventListener('abort', cancel));
+  });
 }
 
 /**

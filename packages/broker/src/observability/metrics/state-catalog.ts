@@ -132,6 +132,10 @@ const CLUSTER_METRICS = defineMetrics('Cluster mode', {
     'Operations that failed after all retries. UNAVAILABLE indicates an outage. REFUSED is permanent.',
   ),
   moldau_objectstore_bytes_total: counter(['operation'], 'Bytes written by put and read by get.'),
+  moldau_objectstore_hedges_total: counter(
+    ['operation', 'outcome'],
+    'Slow requests, by the outcome of the second (hedged) request: won, lost, or skipped because of the hedge budget.',
+  ),
   moldau_objectstore_estimated_cost_dollars_total: counter(
     ['operation'],
     'Request charges at the moldau.cluster.price.* prices. Storage and data transfer are not included.',

@@ -35,6 +35,7 @@ import { type ClusterLogContext, ClusterPartitionLog } from './cluster-partition
 import { type ClusterLogConfig, DEFAULT_CLUSTER_LOG_CONFIG } from './config.ts';
 import { Followers } from './followers.ts';
 import { GroupCommit } from './group-commit.ts';
+import { HedgedObjectStore } from './hedged-object-store.ts';
 import { type DeletionPolicy, GarbageCollector } from './maintenance/garbage-collector.ts';
 import { type Maintenance, PostgresMaintenance } from './maintenance/maintenance.ts';
 import { Merger } from './maintenance/merger.ts';
@@ -186,6 +187,7 @@ export class ClusterLogStore implements SharedLogStore {
   readonly #memory: TailMemory<ClusterPartitionLog>;
   readonly #uploads: UploadQueue;
   readonly metrics = new StorageMetrics();
+  readonly objects: HedgedObjectStore;
   readonly #commit: GroupCommit;
   readonly #snapshots: SnapshotManager;
   readonly #openBatcher: OpenBatcher;
@@ -203,7 +205,9 @@ export class ClusterLogStore implements SharedLogStore {
   #closing: Promise<void> | undefined;
 
   constructor(options: ClusterLogStoreOptions, tables: ClusterLogTables) {
-    const { clock, random, objects, logger, deletion, readOnly = false } = options;
+    const { clock, random, logger, deletion, readOnly = false } = options;
+    const objects = new HedgedObjectStore(options.objects, clock);
+    this.objects = objects;
     const { maintenance } = tables;
     const config = { ...DEFAULT_CLUSTER_LOG_CONFIG, ...options.config };
     const upload = async (body: readonly PartitionBatches[]): Promise<string> => {

@@ -1,12 +1,15 @@
 // An ObjectStore that measures the latency, errors, bytes and estimated cost of another one.
 //
 // Invariant: NOT_FOUND and EXISTS are results, not errors, because the engine probes for objects routinely.
+// A cancelled request is not an error either, and it is billed.
 import { Histogram } from '@moldau/metrics';
 import {
   type Clock,
   type ObjectRange,
   type ObjectStore,
   ObjectStoreError,
+  type PutOptions,
+  type RequestOptions,
   type StoredObject,
 } from '@moldau/runtime';
 import type { BrokerCollection } from '../../observability/metrics/catalog.ts';
@@ -40,14 +43,14 @@ export class MeasuredObjectStore implements ObjectStore {
     this.#prices = prices;
   }
 
-  async put(key: string, body: readonly Uint8Array[], options?: { ifAbsent?: boolean }): Promise<void> {
+  async put(key: string, body: readonly Uint8Array[], options?: PutOptions): Promise<void> {
     const bytes = body.reduce((sum, chunk) => sum + chunk.length, 0);
     await this.#measure(this.#put, () => this.#store.put(key, body, options));
     this.#put.bytes += bytes;
   }
 
-  async get(key: string, range?: ObjectRange): Promise<Uint8Array> {
-    const bytes = await this.#measure(this.#get, () => this.#store.get(key, range));
+  async get(key: string, range?: ObjectRange, options?: RequestOptions): Promise<Uint8Array> {
+    const bytes = await this.#measure(this.#get, () => this.#store.get(key, range, options));
     this.#get.bytes += bytes.length;
     return bytes;
   }

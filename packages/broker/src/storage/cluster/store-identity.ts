@@ -119,7 +119,7 @@ export function readOnlyStore(objects: ObjectStore): ObjectStore {
     );
   return {
     name: objects.name,
-    get: (key, range) => objects.get(key, range),
+    get: (key, range, options) => objects.get(key, range, options),
     list: (prefix, after) => objects.list(prefix, after),
     put: reject,
     remove: reject,
