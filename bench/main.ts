@@ -71,22 +71,21 @@ async function checkPrograms(): Promise<void> {
 }
 
 function systems(options: Options, home: KafkaHome): System[] {
-  const known: readonly System[] = [
-    moldau(root),
-    kafka(home),
-    kafkaFsync(home),
-    moldauCluster(root),
-    kafkaCluster(home),
+  const before = options.before === undefined ? undefined : resolve(options.before);
+  const warmUpPostgres = options.scale >= 1;
+  const cluster = (loopback: boolean) => (): System[] => [
+    moldauCluster(root, { loopback, warmUpPostgres }),
+    ...(before === undefined ? [] : [moldauCluster(root, { loopback, warmUpPostgres, before })]),
   ];
-  const selected = known.filter(({ name }) => options.systems.includes(name));
-  if (options.before === undefined) return selected;
-  const before = resolve(options.before);
-  const hasCluster = options.systems.includes('moldau-cluster');
-  return [
-    ...selected,
-    ...(options.systems.includes('moldau') || !hasCluster ? [moldauBefore(before)] : []),
-    ...(hasCluster ? [moldauCluster(root, before)] : []),
-  ];
+  const known = {
+    moldau: () => [moldau(root), ...(before === undefined ? [] : [moldauBefore(before)])],
+    kafka: () => [kafka(home)],
+    'kafka-fsync': () => [kafkaFsync(home)],
+    'moldau-cluster': cluster(false),
+    'moldau-loopback': cluster(true),
+    'kafka-cluster': () => [kafkaCluster(home)],
+  };
+  return options.systems.flatMap((name) => known[name]());
 }
 
 /**

@@ -7,7 +7,7 @@ export const USAGE = `npm run bench [-- OPTION...]
   --quick              smoke test: one round at a quarter of the size
   --only GROUP,...     any of ${GROUPS.join(', ')}
   --systems NAME,...   default: moldau, kafka (default configs), kafka-fsync (log.flush.interval.messages=1);
-                       also moldau-cluster, kafka-cluster (three brokers each)
+                       also moldau-cluster (with injected latency), moldau-loopback, kafka-cluster
   --before DIR         also measure the Moldau in this checkout, as moldau-before
   --rounds N           number of rounds; medians are reported (3; 1 with --quick)
   --scale F            multiply the workload sizes by this factor (1; 0.25 with --quick)
@@ -22,9 +22,11 @@ const SYSTEMS = [
   'kafka',
   'kafka-fsync',
   'moldau-cluster',
+  'moldau-loopback',
   'kafka-cluster',
 ] as const satisfies readonly SystemName[];
-const DEFAULT_SYSTEMS: readonly SystemName[] = ['moldau', 'kafka', 'kafka-fsync'];
+type SelectableSystem = (typeof SYSTEMS)[number];
+const DEFAULT_SYSTEMS: readonly SelectableSystem[] = ['moldau', 'kafka', 'kafka-fsync'];
 const FULL_ROUNDS = 3;
 const QUICK_SCALE = 0.25;
 const MIN_SCALE = 0.01;
@@ -33,7 +35,7 @@ const MAX_ROUNDS = 50;
 
 export interface Options {
   readonly groups: readonly Group[];
-  readonly systems: readonly SystemName[];
+  readonly systems: readonly SelectableSystem[];
   readonly before: string | undefined;
   readonly rounds: number;
   readonly scale: number;

@@ -1,65 +1,128 @@
-// `node tools/run.mjs bench/serve-cluster.ts --port P --dir D`
+// Runs a Moldau cluster with a private PostgreSQL (including a synchronous standby) and S3 store until
+// SIGTERM. By default, the brokers reach both through proxies that add the latency of a cloud deployment.
 //
-// Runs three Moldau processes on ports P to P + 2, with a private PostgreSQL (including a synchronous
-// standby) and S3 store, until SIGTERM.
-import { writeFileSync } from 'node:fs';
+//   brokers --> proxy: +2 ms per round trip ---------------------> PostgreSQL --> standby
+//           --> proxy: +50 ms per request, 500 ms for 1 in 100 --> S3 store
+//
+// It prints "READY host:port,..." when all brokers serve. SIGUSR2 restarts all brokers, including killed
+// ones, and prints that line again. storage.json in the data directory has the addresses of the services.
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { ProgramProcess, READY_LINE } from '@moldau/runtime/test-support';
-import { BUCKET, Services } from '../test/harness/services.ts';
-import { STORAGE_FILE, type ClusterStorage } from './systems/moldau.ts';
 import { serveCommand } from '../test/harness/serve-command.ts';
+import { BUCKET, Services } from '../test/harness/services.ts';
+import { delayRequests, delayRoundTrips } from './systems/latency-proxy.ts';
+import { STORAGE_FILE, type ClusterStorage } from './systems/moldau.ts';
 
-const BROKERS = 3;
+const USAGE = `node tools/run.mjs bench/serve-cluster.ts --port PORT --dir DIR [OPTION...] [-- BROKER_FLAG...]
+  --brokers N        number of brokers, on consecutive ports (3)
+  --loopback         add no latency; requests to the store are still counted
+  --store-ms MS      latency of each request to the store (50)
+  --slow-one-in N    one request in N takes 500 ms; 0 for none (100)
+  --seed N           determines which requests are slow (1)
+  --postgres-ms MS   latency of each round trip to PostgreSQL (2)
+  --no-warm-up       start sooner; PostgreSQL then pauses whenever it creates a WAL file
+  --checkout DIR     the checkout that provides the brokers (this one)
+  --node-flag=FLAG   pass a flag to each broker's Node.js, such as --cpu-prof; repeatable`;
+const SLOW_MS = 500;
+const MAX_REPLICATION_FACTOR = 3;
+const STOP_GRACE_MS = 10_000;
 
-const { values } = parseArgs({
-  options: { port: { type: 'string' }, dir: { type: 'string' }, checkout: { type: 'string' } },
+const text = { type: 'string' } as const;
+const { values, positionals: brokerFlags } = parseArgs({
+  allowPositionals: true,
+  options: {
+    port: text,
+    dir: text,
+    brokers: { ...text, default: '3' },
+    loopback: { type: 'boolean', default: false },
+    'store-ms': { ...text, default: '50' },
+    'slow-one-in': { ...text, default: '100' },
+    seed: { ...text, default: '1' },
+    'postgres-ms': { ...text, default: '2' },
+    'no-warm-up': { type: 'boolean', default: false },
+    checkout: { ...text, default: resolve(import.meta.dirname, '..') },
+    'node-flag': { ...text, multiple: true, default: [] },
+  },
 });
-/** The checkout that provides the brokers. */
-const root = values.checkout ?? resolve(import.meta.dirname, '..');
-const services = await Services.start();
-await services.warmUpPostgres();
-const postgres = `postgres://postgres@127.0.0.1:${services.primaryPort}/postgres`;
-// `bench/systems/moldau.ts` reads this file to measure storage usage.
-const { AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION } = services.credentials;
-const storage: ClusterStorage = {
-  postgres,
-  bucket: `s3://${BUCKET}`,
-  endpoint: `http://127.0.0.1:${services.storePort}`,
-  region: AWS_REGION,
-  credentials: { accessKeyId: AWS_ACCESS_KEY_ID!, secretAccessKey: AWS_SECRET_ACCESS_KEY! },
-};
-writeFileSync(join(values.dir!, STORAGE_FILE), JSON.stringify(storage));
-const processes: ProgramProcess[] = [];
-for (const signal of ['SIGTERM', 'SIGINT'] as const) process.once(signal, () => void stop());
-// The benchmark waits for the first port, so start that broker last.
-for (let index = BROKERS - 1; index >= 0; index--) await startBroker(index);
+if (values.port === undefined || values.dir === undefined) {
+  process.stderr.write(`${USAGE}\n`);
+  process.exit(2);
+}
+const dir = resolve(values.dir);
+const root = resolve(values.checkout);
+const addresses = Array.from(
+  { length: Number(values.brokers) },
+  (_, index) => `127.0.0.1:${Number(values.port) + index}`,
+);
+let brokers: ProgramProcess[] = [];
+// Services stops PostgreSQL and the store on exit, and the proxies exit with this process.
+process.once('exit', () => brokers.forEach((broker) => broker.signal('SIGKILL')));
+for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => process.exit(0));
 
-/** Resolves when the broker prints READY. */
-async function startBroker(index: number): Promise<void> {
-  const { storePort, credentials } = services;
-  const flags = [
-    ['--cluster', postgres],
-    ['--bucket', `s3://${BUCKET}`],
-    ['--s3-endpoint', `http://127.0.0.1:${storePort}`],
-    ['--listen', `127.0.0.1:${Number(values.port) + index}`],
-    ['--data', join(values.dir!, `broker-${index}`)],
-    ['--set', `default.replication.factor=${BROKERS}`],
-  ];
-  const broker = new ProgramProcess({
-    name: `broker ${index}`,
-    command: [...serveCommand(root), ...flags.flat()],
-    cwd: root,
-    env: { ...process.env, ...credentials },
-    readyPattern: READY_LINE,
-    onOutput: (text) => process.stderr.write(text),
+const services = await Services.start();
+if (!values['no-warm-up']) await services.warmUpPostgres();
+const storage = await startProxies();
+mkdirSync(dir, { recursive: true });
+writeFileSync(join(dir, STORAGE_FILE), JSON.stringify(storage));
+await startBrokers();
+process.on('SIGUSR2', () => void restartBrokers());
+
+async function startProxies(): Promise<ClusterStorage> {
+  const unlessLoopback = (value: string): number => (values.loopback ? 0 : Number(value));
+  const store = await delayRequests(services.storePort, {
+    delayMs: unlessLoopback(values['store-ms']),
+    slowOneIn: unlessLoopback(values['slow-one-in']),
+    slowMs: SLOW_MS,
+    seed: Number(values.seed),
   });
-  processes.push(broker);
-  await broker.ready();
+  const postgresMs = unlessLoopback(values['postgres-ms']);
+  const { primaryPort, storePort, credentials } = services;
+  const postgresPort = postgresMs === 0 ? primaryPort : (await delayRoundTrips(primaryPort, postgresMs)).port;
+  return {
+    postgres: `postgres://postgres@127.0.0.1:${postgresPort}/postgres`,
+    endpoint: `http://127.0.0.1:${store.port}`,
+    direct: {
+      postgres: `postgres://postgres@127.0.0.1:${primaryPort}/postgres`,
+      endpoint: `http://127.0.0.1:${storePort}`,
+    },
+    bucket: `s3://${BUCKET}`,
+    region: credentials['AWS_REGION'],
+    credentials: {
+      accessKeyId: credentials['AWS_ACCESS_KEY_ID']!,
+      secretAccessKey: credentials['AWS_SECRET_ACCESS_KEY']!,
+    },
+  };
 }
 
-async function stop(): Promise<void> {
-  for (const each of processes) each.signal('SIGKILL');
-  await services.stop();
-  process.exit(0);
+async function startBrokers(): Promise<void> {
+  brokers = [];
+  // A caller may wait only for the first port, so start that broker last.
+  for (const [index, address] of [...addresses.entries()].toReversed()) {
+    const flags = [
+      ['--cluster', storage.postgres],
+      ['--bucket', storage.bucket],
+      ['--s3-endpoint', storage.endpoint!],
+      ['--listen', address],
+      ['--data', join(dir, `broker-${index}`)],
+      ['--set', `default.replication.factor=${Math.min(addresses.length, MAX_REPLICATION_FACTOR)}`],
+    ];
+    const broker = new ProgramProcess({
+      name: `broker ${index}`,
+      command: [...serveCommand(root, values['node-flag']), ...flags.flat(), ...brokerFlags],
+      cwd: root,
+      env: { ...process.env, ...services.credentials },
+      readyPattern: READY_LINE,
+      onOutput: (output) => process.stderr.write(output),
+    });
+    brokers.push(broker);
+    await broker.ready();
+  }
+  process.stdout.write(`READY ${addresses.join(',')}\n`);
+}
+
+async function restartBrokers(): Promise<void> {
+  await Promise.all(brokers.map((broker) => broker.terminate(STOP_GRACE_MS)));
+  await startBrokers();
 }

@@ -10,6 +10,7 @@ import { existsSync } from 'node:fs';
 import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
+import { buildProgram } from '../c-program.ts';
 import { run } from '../child.ts';
 import { NotFound } from '../systems/kafka.ts';
 import { LOAD_CORE } from '../systems/system.ts';
@@ -161,28 +162,13 @@ export async function librdkafkaLoad(benchDir: string, cache: string): Promise<L
   const sources = join(dir, SOURCES);
   const performance = join(sources, 'examples', 'rdkafka_performance');
   if (!existsSync(join(dir, 'ok'))) await build(dir, sources);
+  const library = join(sources, 'src');
+  const flags = ['-I', library, join(library, 'librdkafka.a'), '-lm', '-ldl', '-lrt'];
   return new LibrdkafkaLoad({
     performance,
-    latency: await buildProgram(benchDir, 'paced-latency', dir, sources),
-    transactions: await buildProgram(benchDir, 'transaction-rate', dir, sources),
+    latency: await buildProgram(join(benchDir, 'paced-latency.c'), flags),
+    transactions: await buildProgram(join(benchDir, 'transaction-rate.c'), flags),
   });
-}
-
-/** Builds one of the benchmark's C programs, cached by the hash of its source. Returns the binary's path. */
-async function buildProgram(benchDir: string, name: string, dir: string, sources: string): Promise<string> {
-  const source = join(benchDir, `${name}.c`);
-  const digest = createHash('sha256')
-    .update(await readFile(source))
-    .digest('hex')
-    .slice(0, 16);
-  const built = join(dir, `${name}-${digest}`);
-  if (existsSync(built)) return built;
-  const library = join(sources, 'src', 'librdkafka.a');
-  const libraries = ['-lpthread', '-lm', '-ldl', '-lrt'];
-  await run(['cc', '-O2', '-Wall', '-I', join(sources, 'src'), '-o', built, source, library, ...libraries], {
-    timeoutMs: BUILD_TIMEOUT_MS,
-  });
-  return built;
 }
 
 async function build(dir: string, sources: string): Promise<void> {

@@ -34,7 +34,7 @@ const scenario = (
 export const clusterScenarios: readonly Scenario[] = [
   scenario('cluster, one partition', async (server, bench, { name }) => {
     const measurements = await onePartition(server, bench);
-    if (!name.endsWith('-cluster')) return measurements;
+    if (!/-(cluster|loopback)$/.test(name)) return measurements;
     const value = await measureFailover(server);
     return [...measurements, { group: 'cluster', row: 'the leader is killed', metric: 'takeOverMs', value }];
   }),

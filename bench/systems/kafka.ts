@@ -9,7 +9,7 @@ import { startChild } from '../child.ts';
 import { serverPort, startServer, type System, type SystemName } from './system.ts';
 import { configFlags } from '../../test/harness/serve-command.ts';
 
-const KAFKA_VERSION = '4.4.0';
+const KAFKA_VERSION = '4.3.1';
 /** The first start downloads about 120 jars with Maven. */
 const INSTALL_TIMEOUT_MS = 600_000;
 
@@ -98,15 +98,14 @@ export function kafkaFsync(home: KafkaHome): System {
   ]);
 }
 
-/** Three brokers on one core. A record is acknowledged when at least two have it on disk. */
+/** Three brokers on one core. A record is acknowledged when all in-sync replicas have it in memory. */
 export function kafkaCluster(home: KafkaHome): System {
   const configs = [
-    'log.flush.interval.messages=1',
     'default.replication.factor=3',
     'min.insync.replicas=2',
     'offsets.topic.replication.factor=3',
   ];
-  const title = 'Kafka, three brokers with log.flush.interval.messages=1';
+  const title = 'Kafka, three brokers with default configs (no fsync), replication factor 3';
   const cluster = createKafkaSystem(home, 'kafka-cluster', title, configs, 3);
   return {
     ...cluster,

@@ -7,6 +7,7 @@ import { clusterStatus } from '@moldau/storage-tools/status';
 import { NodeClock, NodeRandom } from '@moldau/runtime/node';
 import type { BucketOptions } from '@moldau/runtime/node/s3';
 import { buildPackages } from '../../tools/build-packages.ts';
+import { requestCost, storeCounts } from './latency-proxy.ts';
 import { startServer, type StorageUsage, type System } from './system.ts';
 import { configFlags, serveCommand } from '../../test/harness/serve-command.ts';
 
@@ -14,7 +15,10 @@ import { configFlags, serveCommand } from '../../test/harness/serve-command.ts';
 export const STORAGE_FILE = 'storage.json';
 
 export interface ClusterStorage extends Omit<BucketOptions, 'clock' | 'random'> {
+  /** The URL that the brokers use. Like `endpoint`, it may lead through a proxy. */
   readonly postgres: string;
+  /** Addresses that bypass the proxies. */
+  readonly direct: { readonly postgres: string; readonly endpoint: string };
 }
 
 const START_TIMEOUT_MS = 30_000;
@@ -84,23 +88,38 @@ export async function moldauInstalled(root: string, cache: string): Promise<Syst
   };
 }
 
+export interface ClusterOptions {
+  /** Adds no latency to the object store and to PostgreSQL. */
+  readonly loopback: boolean;
+  /** Another checkout that provides the brokers. */
+  readonly before?: string;
+  readonly warmUpPostgres: boolean;
+}
+
 /**
  * Three single-broker processes. PostgreSQL, its standby and the object store run on the same core, but their
  * CPU time and memory are not counted.
  */
-export function moldauCluster(root: string, before?: string): System {
-  const program = [join(root, 'tools', 'run.mjs'), 'bench/serve-cluster.ts', '--checkout', before ?? root];
+export function moldauCluster(root: string, options: ClusterOptions): System {
+  const { loopback, before, warmUpPostgres } = options;
+  const program = [
+    join(root, 'tools', 'run.mjs'),
+    'bench/serve-cluster.ts',
+    ...(before === undefined ? [] : ['--checkout', before]),
+    ...(loopback ? ['--loopback'] : []),
+    ...(warmUpPostgres ? [] : ['--no-warm-up']),
+  ];
+  const subject = before === undefined ? 'Moldau' : 'Moldau before the change';
+  const distance = loopback ? 'on loopback' : '+50 ms (one request in 100 takes 500 ms), PostgreSQL +2 ms';
   return {
-    name: before === undefined ? 'moldau-cluster' : 'moldau-before-cluster',
-    title:
-      before !== undefined
-        ? 'The cluster before the change'
-        : 'Moldau, three processes on PostgreSQL with a synchronous standby and an S3 store',
+    name: `${before === undefined ? 'moldau' : 'moldau-before'}-${loopback ? 'loopback' : 'cluster'}`,
+    title: `${subject}, three brokers, object store ${distance}`,
     async start(dir) {
       const server = await startServer('the cluster', {
         command: (port) => [process.execPath, ...program, '--port', String(port), '--dir', dir],
         cwd: root,
         timeoutMs: CLUSTER_TIMEOUT_MS,
+        process: (name) => !name.startsWith('latency-proxy'),
       });
       const storage = JSON.parse(readFileSync(join(dir, STORAGE_FILE), 'utf8')) as ClusterStorage;
       return { ...server, storageUsage: () => measureStorage(storage) };
@@ -108,17 +127,19 @@ export function moldauCluster(root: string, before?: string): System {
   };
 }
 
-async function measureStorage({ postgres: url, ...bucket }: ClusterStorage): Promise<StorageUsage> {
+async function measureStorage(cluster: ClusterStorage): Promise<StorageUsage> {
+  const { postgres: url, ...bucket } = { ...cluster, ...cluster.direct };
+  const counts = await storeCounts(cluster.endpoint!);
   const clock = new NodeClock();
   const database = await openPostgres({ url, clock });
   try {
     const random = new NodeRandom();
     const { storage } = (await clusterStatus(database, { clock, random }))!;
-    const { unreferencedBytes } = await withCluster({ ...bucket, database, clock, random }, (cluster) =>
-      verifyCluster(cluster, { checksums: false }),
+    const { unreferencedBytes } = await withCluster({ ...bucket, database, clock, random }, (opened) =>
+      verifyCluster(opened, { checksums: false }),
     );
     const [wal] = await database.query<Pick<StorageUsage, 'walBytes'>>(WAL_BYTES, []);
-    return { ...storage, ...wal!, unreferencedBytes };
+    return { ...storage, ...wal!, unreferencedBytes, requestDollars: requestCost(counts) };
   } finally {
     await database.close();
   }

@@ -79,6 +79,8 @@ export type SystemName =
   | 'kafka-fsync'
   | 'moldau-cluster'
   | 'moldau-before-cluster'
+  | 'moldau-loopback'
+  | 'moldau-before-loopback'
   | 'kafka-cluster';
 
 export interface Server {
@@ -105,6 +107,8 @@ export interface StorageUsage {
   readonly walBytes: number;
   /** Size of the unreferenced objects that are retained for the deletion grace period. */
   readonly unreferencedBytes: number;
+  /** The price of all requests to the object store so far. */
+  readonly requestDollars: number;
 }
 
 export interface System {
