@@ -103,6 +103,22 @@ tests:
             value: 1
       - { eval_time: 11m, expr: *firing, exp_samples: [] }
 
+  - name: repeated failovers raise an alert, but one failover of many processes does not
+    interval: 1m
+    input_series:
+      - series: 'moldau_cluster_failovers_total{job="m",instance="a",reason="disconnected"}'
+        values: 0 1x4 2x4 3x4 4x4 5x20
+      - series: 'moldau_cluster_failovers_total{job="m",instance="a",reason="lease_expired"}'
+        values: 0 16x40
+    promql_expr_test:
+      - { eval_time: 20m, expr: *firing, exp_samples: [] }
+      - eval_time: 22m
+        expr: *firing
+        exp_samples:
+          - labels: '{alertname="MoldauRepeatedFailovers",severity="warning",job="m",reason="disconnected"}'
+            value: 1
+      - { eval_time: 32m, expr: *firing, exp_samples: [] }
+
   - name: a PostgreSQL outage raises one alert, although every process loses its lease
     interval: 1m
     input_series:

@@ -63,6 +63,16 @@ groups:
           description: '{{ $labels.instance }} has no lease and serves no partitions.'
           runbook_url: docs/operations/runbook.md#moldauleaselost
 
+      # One failover keeps the expression true for only 10 minutes.
+      - alert: MoldauRepeatedFailovers
+        expr: sum by (namespace, job, reason) (increase(moldau_cluster_failovers_total[10m])) > 0
+        for: 20m
+        labels: { severity: warning }
+        annotations:
+          summary: Brokers are evicted from the cluster repeatedly.
+          description: 'Brokers of job {{ $labels.job }} keep failing over. Reason: {{ $labels.reason }}.'
+          runbook_url: docs/operations/runbook.md#moldaurepeatedfailovers
+
   - name: moldau-storage
     rules:
       - alert: MoldauPostgresUnavailable

@@ -488,6 +488,12 @@ export const ROWS: readonly Row[] = [
         queries: { '{{instance}}': sum('moldau_cluster_lease_held', 'instance') },
       },
       {
+        title: 'Failovers',
+        description: 'Processes that were evicted, because they disconnected or their lease expired.',
+        unit: 'ops',
+        queries: { '{{reason}}': rate('moldau_cluster_failovers_total', 'reason') },
+      },
+      {
         title: 'Leader changes',
         description: 'Partitions for which the process became the leader.',
         unit: 'ops',

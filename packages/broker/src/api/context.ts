@@ -14,7 +14,7 @@ import type { BrokerConfig } from '../config/broker-config.ts';
 import type { GroupCoordinator } from '../coordinator/group/group-coordinator.ts';
 import type { PartitionVerifier } from '../coordinator/transaction/partition-verifier.ts';
 import type { TransactionCoordinator } from '../coordinator/transaction/transaction-coordinator.ts';
-import type { MetadataStore } from '../metadata/metadata-store.ts';
+import type { MembershipConfirmation, MetadataStore } from '../metadata/metadata-store.ts';
 import type { AuditLog } from '../observability/audit-log.ts';
 import type { ClientTelemetry } from '../observability/client-metrics/client-telemetry.ts';
 import type { Logger } from '../observability/logger.ts';
@@ -55,11 +55,10 @@ export interface StorageContext {
    * A lasting secret that all processes of a cluster share. Undefined if the broker is not in cluster mode.
    */
   readonly clusterSecret?: string | undefined;
-  /**
-   * Returns false if this process's cluster membership lease may have expired. Another process may then have
-   * become the leader of this process's partitions and appended to them.
-   */
+  /** Returns false if this process's cluster membership lease may have expired. For monitoring. */
   readonly holdsLease: () => boolean;
+  /** Guards responses that depend on a current log end offset. */
+  readonly confirmation: MembershipConfirmation;
 }
 
 export interface GroupHistory {

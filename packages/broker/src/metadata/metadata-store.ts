@@ -138,3 +138,14 @@ export function logLeaderChanges(
     }
   });
 }
+
+/**
+ * Tells whether this process still belongs to its cluster. If it does not, another process has become the
+ * leader of its partitions and may have appended to them.
+ */
+export interface MembershipConfirmation {
+  /** True if no other process can have evicted this one. */
+  readonly isConfirmed: boolean;
+  /** Resolves once `isConfirmed` is true, or after a short time. */
+  waitForConfirmation(): Promise<void>;
+}

@@ -139,6 +139,8 @@ async function openClusterStorage(
       postgresMetrics.collect(out);
       measuredStore.collect(out);
       out.set('moldau_cluster_lease_held', Number(cluster.holdsLease));
+      for (const [reason, count] of Object.entries(cluster.failovers))
+        out.set('moldau_cluster_failovers_total', count, reason);
     });
     const ownershipCallbacks = {
       session: () => cluster.members.id,
@@ -170,6 +172,7 @@ async function openClusterStorage(
       ready: () => cluster.ready(),
       onClusterUnreachable: (callback) => cluster.onClusterUnreachable(callback),
       holdsLease: () => cluster.holdsLease,
+      confirmation: cluster.confirmation,
       reportUnopened: (partitions) => cluster.reportUnopened(partitions),
       leave: () => cluster.leave(),
       close: () => cleanup.run(),

@@ -71,6 +71,7 @@ async function openLocalStorage(options: StorageOptions, durability: 'fsync' | '
       join: (brokers) => registerBrokers(options, metadata, brokers),
       onClusterUnreachable: () => {},
       holdsLease: () => true,
+      confirmation: { isConfirmed: true, waitForConfirmation: async () => {} },
       ready: () => localClock.startSaving(),
       leave: async () => {},
       close: () => cleanup.run(),

@@ -73,6 +73,8 @@ export const listOffsets = defineApi<ListOffsetsRequest, ListOffsetsResponse>({
     rejectsDuplicates: true,
   },
   async handle(broker, context, request) {
+    // One slow statement or a pause of this process must not cause errors.
+    if (!broker.confirmation.isConfirmed) await broker.confirmation.waitForConfirmation();
     const response = newListOffsetsResponse();
     const readCommitted = request.isolationLevel === READ_COMMITTED;
     for (const topic of request.topics) {
@@ -110,9 +112,10 @@ async function listPartitionOffset(
   if (resolved.partition === undefined) return partitionError(requested.partitionIndex, resolved.error);
   const epochError = checkLeaderEpoch(requested.currentLeaderEpoch, resolved.image.leaderEpoch);
   if (epochError !== ErrorCode.NONE) return partitionError(requested.partitionIndex, epochError);
-  // Offsets must never go backwards (KIP-207). If this process has lost its cluster membership lease, a new
+  // Offsets must never go backwards (KIP-207). If this process has been evicted from its cluster, a new
   // leader may already have reported a higher offset, so the client must retry.
-  if (!broker.holdsLease()) return partitionError(requested.partitionIndex, offsetNotAvailableError(context));
+  if (!broker.confirmation.isConfirmed)
+    return partitionError(requested.partitionIndex, offsetNotAvailableError(context));
   try {
     const found = await findOffset(
       resolved.partition,

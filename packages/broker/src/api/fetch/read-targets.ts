@@ -277,12 +277,12 @@ function checkTarget(broker: BrokerContext, target: FetchTarget, limits: FetchLi
 
 /**
  * Returns the error for a fetch offset beyond the log end. OFFSET_OUT_OF_RANGE makes a consumer reset its
- * position, so it is returned only by a leader whose cluster membership lease is still valid.
+ * position, so it is returned only by a leader whose cluster membership is confirmed.
  */
-function beyondEndError({ brokerId, holdsLease }: BrokerContext, leader: number): ErrorCode {
+function beyondEndError({ brokerId, confirmation }: BrokerContext, leader: number): ErrorCode {
   // A follower may lag the leader.
   if (leader !== brokerId) return ErrorCode.OFFSET_NOT_AVAILABLE;
-  return holdsLease() ? ErrorCode.OFFSET_OUT_OF_RANGE : ErrorCode.NOT_LEADER_OR_FOLLOWER;
+  return confirmation.isConfirmed ? ErrorCode.OFFSET_OUT_OF_RANGE : ErrorCode.NOT_LEADER_OR_FOLLOWER;
 }
 
 function resolveTarget(broker: BrokerContext, target: FetchTarget, limits: FetchLimits): LeaderLookup {

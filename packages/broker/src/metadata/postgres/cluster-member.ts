@@ -2,135 +2,29 @@
 // brokers in the metadata.
 //   register --> join --> ready --> renew, renew ... --> leave
 //                  ^         |
-//                  |         v  the lease expired, and other processes took over its partitions
+//                  |         v  other processes evicted it and took over its partitions
 //                  +--- register again
 //
-// Each renewal also checks whether the leases of other processes have expired. An expired session is evicted:
-// one transaction deletes it and removes its brokers from the metadata. After a PostgreSQL outage longer than
-// a lease, all leases have expired although every process is alive. A process therefore evicts others only
-// after it has renewed its own lease without a gap for a full lease period. That gives the other processes
-// time to renew their leases.
+// The heartbeat (heartbeat.ts) renews the lease, and reports the sessions of other processes that have failed
+// (failure-detector.ts). Those sessions are evicted: one transaction deletes them and removes their brokers
+// from the metadata.
 //
 // Invariants:
 // - A broker is in the metadata only while its process has a session.
-// - Renewal has a dedicated connection and never waits for other cluster work, which runs in the background.
+// - Work that the heartbeat triggers runs in the background, so that it never delays a renewal.
 import { sleep } from '@moldau/primitives';
-import type { Clock, Timer } from '@moldau/runtime';
-import { DatabaseError, type OrderedQueries } from '../../storage/postgres/database.ts';
+import { DatabaseError } from '../../storage/postgres/database.ts';
 import { MIGRATIONS } from '../../storage/postgres/schema.ts';
 import { planMembershipChange } from '../controller/membership.ts';
 import { newUuid } from '../ids.ts';
 import type { MetadataChange } from '../image/change.ts';
 import type { BrokerImage, MetadataImage } from '../image/image.ts';
 import { MetadataError } from '../metadata-store.ts';
-import {
-  brokerIdsInUseError,
-  type Cluster,
-  ClusterError,
-  type ClusterOptions,
-  lostHistoryError,
-  outdatedError,
-} from './cluster.ts';
+import { brokerIdsInUseError, type Cluster, type ClusterOptions, outdatedError } from './cluster.ts';
+import { Heartbeat, RENEWALS_PER_LEASE } from './heartbeat.ts';
 import type { PostgresMetadataStore } from './postgres-metadata-store.ts';
 import * as sessions from './sessions.ts';
-import type { SessionInfo } from './sessions.ts';
-
-// Logs once when lease renewal starts to fail, and once when it works again.
-
-export class LeaseOutageLogger {
-  readonly #options: Pick<ClusterOptions, 'clock' | 'logger'>;
-  /** When the outage began, in monotonic time. */
-  #since: number | undefined;
-
-  constructor(options: Pick<ClusterOptions, 'clock' | 'logger'>) {
-    this.#options = options;
-  }
-
-  onFailure(error: unknown): void {
-    if (this.#since !== undefined) return;
-    const { clock, logger } = this.#options;
-    this.#since = clock.monotonic();
-    logger.error(
-      { event: 'cluster.lease_renewal_failed', err: error },
-      'lease renewal in PostgreSQL failed, will retry',
-    );
-  }
-
-  onSuccess(): void {
-    if (this.#since === undefined) return;
-    const { clock, logger } = this.#options;
-    const ms = Math.round(clock.monotonic() - this.#since);
-    this.#since = undefined;
-    logger.info({ event: 'cluster.lease_renewed', ms }, 'lease renewal works again');
-  }
-}
-
-// Tracks this process's lease on the local clock. While the lease is held, no other process can take over its
-// partitions.
-//
-//   held --not renewed in time--> lapsed --renewed and caught up with the metadata--> held
-//
-// Invariant: the lease expires locally no later than in PostgreSQL. This keeps the process from serving stale
-// responses. Durability does not depend on it, because commits are fenced.
-
-export class LocalLease {
-  readonly #clock: Clock;
-  readonly #leaseMs: number;
-  /** When the lease expires, in monotonic time. */
-  #expiresAt = -Infinity;
-  #timer: Timer | undefined;
-  #lapsed = false;
-  onLapseChange: (lapsed: boolean) => void = () => {};
-
-  constructor(clock: Clock, leaseMs: number) {
-    this.#clock = clock;
-    this.#leaseMs = leaseMs;
-  }
-
-  get isLapsed(): boolean {
-    return this.#lapsed;
-  }
-
-  /**
-   * Whether the lease is valid now. This reads the clock and does not rely on the timer alone, because a
-   * process that resumes from a pause handles requests before its timers fire.
-   */
-  get isHeld(): boolean {
-    return !this.#lapsed && this.#clock.monotonic() < this.#expiresAt;
-  }
-
-  /**
-   * Records that PostgreSQL has granted or renewed the lease.
-   * @param requestedAt the monotonic time at which the request was sent. The local lease starts at this time,
-   *   so it expires no later than the lease in PostgreSQL.
-   */
-  extendFrom(requestedAt: number): void {
-    this.stop();
-    this.#expiresAt = requestedAt + this.#leaseMs;
-    const remainingMs = Math.max(0, this.#expiresAt - this.#clock.monotonic());
-    this.#timer = this.#clock.setTimer(remainingMs, () => this.#setLapsed(true));
-  }
-
-  /**
-   * Records that this process has caught up with the metadata, which ends the lapsed state. Has no effect if
-   * the lease has expired again in the meantime.
-   */
-  markCaughtUp(): void {
-    if (this.#clock.monotonic() < this.#expiresAt) this.#setLapsed(false);
-  }
-
-  stop(): void {
-    this.#timer?.cancel();
-  }
-
-  #setLapsed(lapsed: boolean): void {
-    if (lapsed === this.#lapsed) return;
-    this.#lapsed = lapsed;
-    this.onLapseChange(lapsed);
-  }
-}
-
-const RENEWALS_PER_LEASE = 6;
+import type { EndReason, SessionInfo, SessionToEnd } from './sessions.ts';
 
 /** Delay between two steps of moving leadership to a new broker. */
 const REBALANCE_STEP_MS = 400;
@@ -155,38 +49,39 @@ export class ClusterMember implements Cluster {
   readonly #deps: ClusterMemberDeps;
   #brokerIds: readonly number[] = [];
   #brokers: readonly BrokerImage[] = [];
-  #session = '';
   #secret = '';
   readonly members: Cluster['members'];
-  #renewals = 0;
-  /** When the current unbroken series of renewals began, in monotonic time. */
-  #steadySince = 0;
-  /** When the lease was last renewed, in monotonic time. */
-  #renewedAt = -Infinity;
-  readonly #outage: LeaseOutageLogger;
-  #timer: Timer | undefined;
-  /** A dedicated connection for renewals. */
-  readonly #renewalConnection: OrderedQueries;
-  #renewing: Promise<void> = Promise.resolve();
+  readonly failovers = { disconnected: 0, lease_expired: 0 };
+  readonly #connection: sessions.SessionConnection;
+  readonly #heartbeat: Heartbeat;
   /** The background task in progress, if any. */
   #task: Promise<void> | undefined;
   /** True if the session was evicted and the brokers have not rejoined yet. */
   #evicted = false;
   /** True if the brokers are serving but leadership has not been rebalanced to them yet. */
   #needsRebalance = false;
-  readonly #lease: LocalLease;
   #unopened: () => readonly string[] = () => [];
   #ended = false;
 
   constructor(options: ClusterOptions, deps: ClusterMemberDeps) {
     this.#options = options;
     this.#deps = deps;
-    this.#renewalConnection = options.database.ordered();
-    this.#outage = new LeaseOutageLogger(options);
-    this.#lease = new LocalLease(options.clock, options.leaseMs);
+    this.#connection = sessions.openSessionConnection(options.database, options.random);
+    this.#heartbeat = new Heartbeat(options, {
+      connection: this.#connection,
+      databaseName: options.database.name,
+      getState: () => ({ seen: this.metadata.position.version, unopened: this.#unopened() }),
+      onRenewed: (head, hasExpiredSessions) => {
+        this.metadata.observeHead(head);
+        this.#startDueTask(hasExpiredSessions);
+        deps.onRenewed();
+      },
+      onEvicted: () => this.#runInBackground(() => this.#rejoin()),
+      onDisconnected: (others) => this.#runInBackground(() => this.#evict(others, 'disconnected')),
+    });
     this.metadata = deps.metadata;
     // Use getters, because the id and the secret change each time the process rejoins.
-    const current = (): { id: string; secret: string } => ({ id: this.#session, secret: this.#secret });
+    const current = (): { id: string; secret: string } => ({ id: this.session.id, secret: this.#secret });
     this.members = {
       get id() {
         return current().id;
@@ -204,7 +99,7 @@ export class ClusterMember implements Cluster {
   }
 
   get session(): sessions.KnownSession {
-    return { id: this.#session, renewals: this.#renewals };
+    return this.#heartbeat.session;
   }
 
   /**
@@ -213,7 +108,7 @@ export class ClusterMember implements Cluster {
    */
   async begin(): Promise<void> {
     await this.#register(true);
-    this.#scheduleRenewal();
+    this.#heartbeat.start();
   }
 
   async join(brokers: readonly BrokerImage[]): Promise<void> {
@@ -224,7 +119,7 @@ export class ClusterMember implements Cluster {
   async ready(): Promise<void> {
     this.#needsRebalance = true;
     // If this fails, the other brokers keep leading, and rebalancing is retried after the next renewal.
-    await this.#rebalanceLeaders().catch((error: unknown) => this.#handleError(error));
+    await this.#rebalanceLeaders().catch((error: unknown) => this.#heartbeat.handleError(error));
   }
 
   /**
@@ -254,7 +149,7 @@ export class ClusterMember implements Cluster {
     if (this.#ended) return;
     await this.#stop();
     try {
-      await this.#endSession({ id: this.#session, brokerIds: this.#brokerIds }, false);
+      await this.#endSessions([{ ...this.session, brokerIds: this.#brokerIds }], 'stopped');
     } catch (error) {
       if (!(error instanceof MetadataError)) throw error;
       this.#options.logger.warn(
@@ -269,12 +164,12 @@ export class ClusterMember implements Cluster {
     // the lease to expire.
     if (this.#brokers.length === 0) await this.leave();
     await this.#stop();
-    this.#renewalConnection.close();
+    this.#connection.close();
     await this.metadata.close();
   }
 
   onClusterUnreachable(callback: (unreachable: boolean) => void): void {
-    this.#lease.onLapseChange = callback;
+    this.#heartbeat.onUnreachable = callback;
   }
 
   reportUnopened(partitions: () => readonly string[]): void {
@@ -282,106 +177,70 @@ export class ClusterMember implements Cluster {
   }
 
   get holdsLease(): boolean {
-    return this.#lease.isHeld;
+    return this.#heartbeat.holdsLease;
+  }
+
+  get confirmation(): Cluster['confirmation'] {
+    return this.#heartbeat;
   }
 
   async #stop(): Promise<void> {
     this.#ended = true;
-    this.#timer?.cancel();
-    this.#lease.stop();
-    await this.#renewing;
+    await this.#heartbeat.stop();
     await this.#task;
   }
 
-  #scheduleRenewal(): void {
-    if (this.#ended) return;
-    const { clock, leaseMs } = this.#options;
-    this.#timer = clock.setTimer(leaseMs / RENEWALS_PER_LEASE, () => {
-      this.#renewing = this.#renew().finally(() => this.#scheduleRenewal());
-    });
-  }
-
-  /** Renews the lease, and starts any background task that is due. Never rejects. */
-  async #renew(): Promise<void> {
-    const { clock, database, leaseMs } = this.#options;
-    const requestedAt = clock.monotonic();
-    const session = this.#session;
-    const state = { seen: this.metadata.position.version, unopened: this.#unopened() };
-    try {
-      const renewed = await sessions.renewSession(
-        this.#renewalConnection,
-        session,
-        leaseMs,
-        state,
-        leaseMs / 2,
-      );
-      this.#outage.onSuccess();
-      this.metadata.observeHead(renewed);
-      const isSteady = this.#recordRenewal();
-      // This process has started a new session in the meantime. The renewal applied to the old one, so ignore
-      // it.
-      if (session !== this.#session) return;
-      if (renewed.renewals === null) this.#runInBackground(() => this.#rejoin());
-      else {
-        if (renewed.renewals <= this.#renewals)
-          throw lostHistoryError(database.name, 'the last lease renewal');
-        this.#renewals = renewed.renewals;
-        this.#lease.extendFrom(requestedAt);
-        if (this.#evicted) this.#runInBackground(() => this.#rejoin());
-        else if (this.#lease.isLapsed) this.#runInBackground(() => this.#resumeAfterOutage());
-        else if (this.#needsRebalance) this.#runInBackground(() => this.#rebalanceLeaders());
-        else if (renewed.othersOver && isSteady) this.#runInBackground(() => this.#evictExpiredSessions());
-      }
-      this.#deps.onRenewed();
-    } catch (error) {
-      this.#handleError(error);
-    }
+  #startDueTask(hasExpiredSessions: boolean): void {
+    if (this.#evicted) this.#runInBackground(() => this.#rejoin());
+    else if (this.#heartbeat.needsCatchUp) this.#runInBackground(() => this.#resumeAfterOutage());
+    else if (this.#needsRebalance) this.#runInBackground(() => this.#rebalanceLeaders());
+    else if (hasExpiredSessions) this.#runInBackground(() => this.#evictExpiredSessions());
   }
 
   /**
-   * Runs `work` unless another background task is running. If `work` is skipped, the next renewal triggers it
-   * again.
+   * Runs `work` unless another background task is running. The heartbeat triggers skipped work again.
    */
   #runInBackground(work: () => Promise<void>): void {
     this.#task ??= work()
-      .catch((error: unknown) => this.#handleError(error))
+      .catch((error: unknown) => this.#heartbeat.handleError(error))
       .finally(() => {
         this.#task = undefined;
       });
   }
 
-  #handleError(error: unknown): void {
-    if (error instanceof ClusterError) this.#options.onFatal(error);
-    else this.#outage.onFailure(error);
-  }
-
-  /**
-   * Records a successful renewal. Returns true if renewals have succeeded without a gap for a full lease
-   * period.
-   */
-  #recordRenewal(): boolean {
-    const { clock, leaseMs } = this.#options;
-    const now = clock.monotonic();
-    if (now - this.#renewedAt > leaseMs / 2) this.#steadySince = now;
-    this.#renewedAt = now;
-    return now - this.#steadySince >= leaseMs;
-  }
-
   async #evictExpiredSessions(): Promise<void> {
-    for (const other of await sessions.findExpiredSessions(this.#options.database)) {
-      if (!(await this.#endSession(other, true))) continue;
-      const { host, brokerIds } = other;
-      this.#options.logger.warn(
-        { event: 'cluster.lease_expired', host, brokerIds },
-        'broker lease expired, partition leadership reassigned',
-      );
+    await this.#evict(await sessions.findExpiredSessions(this.#options.database), 'lease_expired');
+  }
+
+  /** Evicts the sessions together, so that no partition moves from one failed broker to another. */
+  async #evict(
+    others: readonly (SessionToEnd & { readonly host: string })[],
+    reason: keyof Cluster['failovers'],
+  ): Promise<void> {
+    if (others.length === 0 || !(await this.#endSessions(others, reason))) return;
+    this.failovers[reason] += others.length;
+    const { logger } = this.#options;
+    for (const { host, brokerIds } of others) {
+      if (reason === 'disconnected')
+        logger.warn(
+          { event: 'cluster.broker_disconnected', host, brokerIds },
+          'broker disconnected from PostgreSQL, partition leadership reassigned',
+        );
+      else
+        logger.warn(
+          { event: 'cluster.lease_expired', host, brokerIds },
+          'broker lease expired, partition leadership reassigned',
+        );
     }
   }
 
   async #rejoin(): Promise<void> {
     if (!this.#evicted) {
       this.#evicted = true;
-      this.#options.logger.warn({ event: 'cluster.rejoining' }, 'own lease expired, rejoining the cluster');
+      this.#options.logger.warn(
+        { event: 'cluster.rejoining' },
+        'evicted by another broker, rejoining the cluster',
+      );
     }
     if (this.#brokers.length === 0) await this.#register(false);
     else {
@@ -400,7 +259,7 @@ export class ClusterMember implements Cluster {
    */
   async #resumeAfterOutage(): Promise<void> {
     await this.metadata.propose(() => ({ changes: [], response: undefined }));
-    this.#lease.markCaughtUp();
+    this.#heartbeat.markCaughtUp();
   }
 
   /**
@@ -425,7 +284,8 @@ export class ClusterMember implements Cluster {
       if (others.length === 0) return;
       const isDead = ({ ended, folder: directory }: SessionInfo): boolean =>
         ended || (replacePrevious && directory === this.#directoryIdentity);
-      for (const other of others.filter(isDead)) await this.#endSession(other, other.ended);
+      for (const other of others.filter(isDead))
+        await this.#endSessions([other], other.ended ? 'lease_expired' : 'stopped');
       const possiblyLive = others.filter((other) => !isDead(other));
       for (const other of possiblyLive) {
         if (other.renewals > (renewals.get(other.id) ?? other.renewals)) throw brokerIdsInUseError(other);
@@ -472,10 +332,8 @@ export class ClusterMember implements Cluster {
       if (error !== idsTaken) throw error;
       return others;
     }
-    this.#session = id;
     this.#secret = secret;
-    this.#renewals = 0;
-    this.#lease.extendFrom(requestedAt);
+    this.#heartbeat.setSession(id, requestedAt);
     return [];
   }
 
@@ -485,7 +343,7 @@ export class ClusterMember implements Cluster {
       await this.metadata.propose(
         (image) => this.#withBrokers(image, this.#brokerIds, brokers),
         async (queries) => {
-          if (!(await sessions.lockSession(queries, this.#session))) throw sessionEnded;
+          if (!(await sessions.lockSession(queries, this.session.id))) throw sessionEnded;
         },
       );
     } catch (error) {
@@ -496,19 +354,17 @@ export class ClusterMember implements Cluster {
   }
 
   /**
-   * Ends a session and removes its brokers from the metadata. Returns false if nothing was changed.
-   * @param onlyIfExpired if true, the session is ended only if its lease has expired
+   * Ends the sessions and removes their brokers from the metadata. Returns false, and changes nothing, if the
+   * reason no longer applies to one of them.
    */
-  async #endSession(
-    session: Pick<SessionInfo, 'id' | 'brokerIds'>,
-    onlyIfExpired: boolean,
-  ): Promise<boolean> {
-    const notEnded = new Error('the session was renewed or no longer exists');
+  async #endSessions(ending: readonly SessionToEnd[], reason: EndReason): Promise<boolean> {
+    const notEnded = new Error('a session was renewed or no longer exists');
+    const ids = ending.flatMap(({ brokerIds }) => brokerIds);
     try {
       await this.metadata.propose(
-        (image) => this.#withBrokers(image, session.brokerIds, []),
+        (image) => this.#withBrokers(image, ids, []),
         async (queries) => {
-          if (!(await sessions.endSession(queries, session.id, onlyIfExpired))) throw notEnded;
+          if (!(await sessions.deleteSessions(queries, ending, reason))) throw notEnded;
         },
       );
       return true;

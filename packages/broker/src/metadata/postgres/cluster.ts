@@ -3,18 +3,18 @@
 //
 //   openCluster --> listeners open --> join --> ready --> ... --> leave --> close
 //                                       ^         |
-//                                       |         v  no renewal for a full lease (paused or partitioned)
+//                                       |         v  no contact with PostgreSQL (paused or partitioned)
 //                                       +---- onClusterUnreachable(true)
 //
-// If the process fails to renew its lease in time, other processes may take over its partitions. The process
-// then rejoins automatically.
+// If the process fails to renew its lease in time, or loses its connection and does not reconnect in time,
+// other processes may take over its partitions. The process then rejoins automatically.
 import type { Clock, Disk, Random } from '@moldau/runtime';
 import type { Database } from '../../storage/postgres/database.ts';
 import type { BrokerImage } from '../image/image.ts';
 import type { BrokerConfig } from '../../config/broker-config.ts';
 import type { Logger } from '../../observability/logger.ts';
 import type { Membership } from '../../security/sasl/peer-authentication.ts';
-import type { MetadataStore } from '../metadata-store.ts';
+import type { MembershipConfirmation, MetadataStore } from '../metadata-store.ts';
 import type { ConfigCipher } from './config-cipher.ts';
 
 export interface ClusterOptions {
@@ -83,13 +83,12 @@ export interface Cluster {
   leave(): Promise<void>;
   /**
    * Stops renewing the lease and releases resources. Without a prior `leave`, this process's partitions fail
-   * over only when its lease expires.
+   * over as after a crash.
    */
   close(): Promise<void>;
   /**
-   * Registers a callback. It is called with true when the lease may have expired, which means that other
-   * brokers may have taken over the partitions. It is called with false once the lease is renewed and the
-   * metadata is current again.
+   * Registers a callback. It is called with true when other brokers may have taken over the partitions. It is
+   * called with false once the membership is confirmed and the metadata is current again.
    */
   onClusterUnreachable(callback: (unreachable: boolean) => void): void;
   /**
@@ -102,6 +101,10 @@ export interface Cluster {
    * process has renewed it and caught up with the metadata.
    */
   readonly holdsLease: boolean;
+  /** Whether this process is still a member. The lease alone does not prove that. */
+  readonly confirmation: MembershipConfirmation;
+  /** The number of other processes that this process has evicted, by reason. */
+  readonly failovers: Readonly<Record<'disconnected' | 'lease_expired', number>>;
 }
 
 /**

@@ -7,7 +7,7 @@ import type { Clock } from '@moldau/runtime';
 import type { Queries, Statement } from '../../storage/postgres/database.ts';
 import { planMembershipChange } from '../controller/membership.ts';
 import type { PostgresMetadataStore } from './postgres-metadata-store.ts';
-import { endSession, type SessionInfo } from './sessions.ts';
+import { deleteSessions, type SessionInfo } from './sessions.ts';
 
 const POLL_MS = 250;
 /**
@@ -64,7 +64,7 @@ export async function endSessions(
       return { changes: planMembershipChange(image, remaining, { rebalance: false }), response: undefined };
     },
     async (queries) => {
-      for (const { id } of sessions) await endSession(queries, id, false);
+      await deleteSessions(queries, sessions, 'stopped');
     },
   );
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { SimulatedClock } from '@moldau/runtime/simulated';
-import { LocalLease } from './cluster-member.ts';
+import { LocalLease } from './local-lease.ts';
 
 const LEASE_MS = 6000;
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { after, describe, it } from 'node:test';
 import { NodeClock, NodeRandom } from '@moldau/runtime/node';
-import { SeededRandom, SimulatedDisk } from '@moldau/runtime/simulated';
+import { SeededRandom, SimulatedClock, SimulatedDisk } from '@moldau/runtime/simulated';
 import { readFileIfExists, replaceFileAtomically } from '@moldau/runtime';
 import { TcpProxy } from '@moldau/runtime/test-support';
 import type { Database } from '../../storage/postgres/database.ts';
@@ -131,7 +131,7 @@ describe('cluster processes', { skip: postgres.missing }, () => {
     assert.deepEqual((await open(database, 'a')).brokerIds, ids[0]);
   });
 
-  it('fail over immediately on a clean shutdown, and after lease expiry on a crash', async () => {
+  it('fail over immediately on a clean shutdown, and later on a crash', async () => {
     const database = await openDatabase(newSchema());
     const leaseMs = SHORT_LEASE_MS;
     const a = await start(database, 'a1', { leaseMs });
@@ -147,6 +147,30 @@ describe('cluster processes', { skip: postgres.missing }, () => {
     await b.close();
     const one = await waitForImage(a.metadata, ({ brokers }) => brokers.size === 1);
     assert.ok(leaders(one).every(([leader]) => leader === 0));
+  });
+
+  it('fail over together, long before their leases expire, when their locks are released', async () => {
+    const database = await openDatabase(newSchema());
+    const logLines: string[] = [];
+    const simulated = new SimulatedClock();
+    const watching = { clock: simulated, logger: recordingLogger(logLines) };
+    const [a, b] = [await start(database, 'a10', watching), await start(database, 'b10', watching)];
+    for (const name of ['c10', 'd10']) await start(database, name, { clock: new SimulatedClock() });
+    await createTopic(a.metadata, 2, 3);
+    const releaseLocks = `update sessions set lock_key = 1, reconnect_ms = 1000 where broker_ids && '{2,3}'`;
+    await database.query({ name: '', text: releaseLocks });
+    // The leases last for a minute on PostgreSQL's clock, while the simulated clock runs much faster.
+    while (logLines.length < 2) {
+      simulated.advance(LONG_LEASE_MS / 60);
+      await database.query({ name: '', text: 'select pg_sleep(0.003)' });
+    }
+    for (const line of logLines) assert.match(line, /cluster.broker_disconnected/);
+    assert.equal(a.failovers.disconnected + b.failovers.disconnected, 2);
+    const image = await waitForImage(a.metadata, ({ brokers }) => brokers.size === 2);
+    assert.deepEqual(
+      leaders(image).map(([, epoch]) => epoch),
+      [1, 1],
+    );
   });
 
   it('resume leadership with new epochs after a restart, without waiting for the old lease', async () => {

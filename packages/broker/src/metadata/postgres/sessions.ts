@@ -1,10 +1,19 @@
 // The `sessions` table. Each process in the cluster has a row with a lease that it renews. Expiry is judged
 // by PostgreSQL's clock.
 //
+// The connection that renews the lease also holds a session-level advisory lock, whose key is in `lock_key`.
+// PostgreSQL releases the lock when that connection closes, which shows other processes that the process may
+// have died. Each connection has its own key, because PostgreSQL can keep the backend of a broken connection,
+// and so its lock, for hours. Older releases take no lock. Their `lock_key` is null.
+//
 // Invariants:
 // - No two sessions share a broker id.
 // - A session ends in the same transaction that removes its brokers from the metadata.
-import type { Queries, Statement } from '../../storage/postgres/database.ts';
+// - The statement that takes a session's lock also increments `renewals`. If the lock was free at some time
+//   and `renewals` is unchanged, the lock has therefore been free ever since.
+import type { Random } from '@moldau/runtime';
+import type { Database, Queries, Statement } from '../../storage/postgres/database.ts';
+import { newUuid } from '../ids.ts';
 import type { ChainPosition } from './metadata-tables.ts';
 
 export interface Session {
@@ -78,17 +87,36 @@ const BEGIN: Statement = {
     where (select max(needs) from migrations) <= $5::integer
     returning id`,
 };
+/**
+ * The key of the current connection's lock. $2 identifies the connection on the client side. The backend's
+ * process ID reveals a proxy that has replaced the server connection without closing the client's.
+ */
+const LOCK_KEY = `hashtextextended($2::text || ' ' || pg_backend_pid(), 0)`;
+/** $1 session ID, $2 connection ID. */
 const RENEW: Statement = {
   name: 'session_renew',
   text: `
     with renewed as (
-      update sessions set renewals = renewals + 1, lease_end = clock_timestamp() + $2 * interval '1 millisecond', seen_version = $3,
-        unopened = $4, unopened_names = $5
+      update sessions set renewals = renewals + 1, lease_end = clock_timestamp() + $3 * interval '1 millisecond', reconnect_ms = $4,
+        lock_key = case when pg_try_advisory_lock(${LOCK_KEY}) then ${LOCK_KEY} end,
+        seen_version = $5, unopened = $6, unopened_names = $7
       where id = $1 returning renewals
     )
     select version, change_id as id, (select renewals from renewed) as renewals,
       exists (select from sessions where lease_end < clock_timestamp() and id <> $1) as "othersOver"
     from metadata`,
+};
+/**
+ * $1 session ID, $2 connection ID. A shared lock is granted only if the exclusive lock is free, and does not
+ * conflict with the probes of other processes. Reading `pg_locks` instead would briefly block all locking.
+ */
+const PROBE: Statement = {
+  name: 'sessions_probe',
+  text: `
+    select count(*) as "sessionCount", coalesce(bool_or(lock_key = ${LOCK_KEY}) filter (where id = $1), false) as "holdsLock",
+      coalesce(json_agg(json_build_object('id', id, 'host', host, 'brokerIds', broker_ids, 'renewals', renewals, 'reconnectMs', reconnect_ms))
+        filter (where id <> $1 and pg_try_advisory_xact_lock_shared(lock_key)), '[]') as disconnected
+    from sessions`,
 };
 const SECRET: Statement = {
   name: 'session_secret',
@@ -103,10 +131,16 @@ const FEWER_RENEWALS: Statement = {
   text: 'select id from sessions where id = $1 and renewals < $2',
 };
 const LOCK_SESSION: Statement = { name: '', text: 'select id from sessions where id = $1 for key share' };
-const END: Statement = { name: '', text: 'delete from sessions where id = $1 returning id' };
-const END_IF_EXPIRED: Statement = {
+/** $1 session IDs, $2 their renewal counts, $3 the `EndReason`. */
+const END: Statement = {
   name: '',
-  text: 'delete from sessions where id = $1 and lease_end < clock_timestamp() returning id',
+  text: `
+    delete from sessions s using unnest($1::text[], $2::bigint[]) as seen (id, renewals)
+    where s.id = seen.id and case $3::text
+      when 'lease_expired' then s.lease_end < clock_timestamp()
+      when 'disconnected' then s.renewals = seen.renewals
+      else true end
+    returning s.id`,
 };
 
 /**
@@ -170,18 +204,65 @@ export interface ProcessState {
   readonly unopened: readonly string[];
 }
 
-/** Renews the lease. The result also contains the position of the latest metadata change. */
-export async function renewSession(
-  queries: Queries,
-  id: string,
-  leaseMs: number,
-  { seen, unopened }: ProcessState,
-  limitMs: number,
-): Promise<RenewalResult> {
-  const values = [id, leaseMs, seen, unopened.length, unopened.slice(0, MAX_UNOPENED_NAMES)];
-  const [row] = await queries.query<RenewalResult>({ ...RENEW, limitMs }, values);
-  if (row === undefined) throw new Error('the metadata table is empty');
-  return row;
+export interface SessionToEnd extends KnownSession {
+  readonly brokerIds: readonly number[];
+}
+
+/** A session whose lock is free, because the connection that held it has closed. */
+export interface DisconnectedSession extends SessionToEnd {
+  readonly host: string;
+  /** How long the session's process may take to reconnect. */
+  readonly reconnectMs: number;
+}
+
+export interface ProbeResult {
+  /** True if the session exists and the current connection holds its lock. */
+  readonly holdsLock: boolean;
+  /** The number of sessions in the cluster. */
+  readonly sessionCount: number;
+  /** The disconnected sessions of other processes. */
+  readonly disconnected: readonly DisconnectedSession[];
+}
+
+/** The dedicated connection that holds a session's lock. After a failure, the next call reconnects. */
+export interface SessionConnection {
+  /**
+   * Renews the lease and takes the lock. The result also contains the position of the latest metadata change.
+   * @throws DatabaseError
+   */
+  renew(
+    id: string,
+    terms: { readonly leaseMs: number; readonly reconnectMs: number },
+    state: ProcessState,
+    limitMs: number,
+  ): Promise<RenewalResult>;
+  /**
+   * Checks the locks of all sessions. Writes nothing.
+   * @throws DatabaseError
+   */
+  probe(id: string, limitMs: number): Promise<ProbeResult>;
+  close(): void;
+}
+
+export function openSessionConnection(database: Database, random: Random): SessionConnection {
+  let connectionId = newUuid(random);
+  const queries = database.ordered(() => {
+    connectionId = newUuid(random);
+  });
+  return {
+    async renew(id, { leaseMs, reconnectMs }, { seen, unopened }, limitMs) {
+      const names = unopened.slice(0, MAX_UNOPENED_NAMES);
+      const values = [id, connectionId, leaseMs, reconnectMs, seen, unopened.length, names];
+      const [row] = await queries.query<RenewalResult>({ ...RENEW, limitMs }, values);
+      if (row === undefined) throw new Error('the metadata table is empty');
+      return row;
+    },
+    async probe(id, limitMs) {
+      const [row] = await queries.query<ProbeResult>({ ...PROBE, limitMs }, [id, connectionId]);
+      return row!;
+    },
+    close: () => queries.close(),
+  };
 }
 
 /**
@@ -212,9 +293,19 @@ export async function lockSession(queries: Queries, id: string): Promise<boolean
 }
 
 /**
- * Deletes the session. Returns true if it was deleted.
- * @param onlyIfExpired if true, the session is deleted only if its lease has expired
+ * Why a session ends:
+ * - `stopped`: its process is leaving, or is known not to run.
+ * - `lease_expired`: its lease has expired.
+ * - `disconnected`: its lock was free, and it has not been renewed since.
  */
-export async function endSession(queries: Queries, id: string, onlyIfExpired: boolean): Promise<boolean> {
-  return (await queries.query(onlyIfExpired ? END_IF_EXPIRED : END, [id])).length > 0;
+export type EndReason = 'stopped' | 'lease_expired' | 'disconnected';
+
+/** Deletes the sessions to which the reason still applies. Returns true if all of them were deleted. */
+export async function deleteSessions(
+  queries: Queries,
+  sessions: readonly KnownSession[],
+  reason: EndReason,
+): Promise<boolean> {
+  const values = [sessions.map(({ id }) => id), sessions.map(({ renewals }) => renewals), reason];
+  return (await queries.query(END, values)).length === sessions.length;
 }

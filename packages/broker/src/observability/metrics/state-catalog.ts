@@ -108,6 +108,10 @@ const STORAGE_METRICS = defineMetrics('Storage', {
 
 const CLUSTER_METRICS = defineMetrics('Cluster mode', {
   moldau_cluster_lease_held: gauge([], "1 while the process's membership lease is valid, else 0."),
+  moldau_cluster_failovers_total: counter(
+    ['reason'],
+    'Other processes that this process has evicted. The reason is `disconnected` (the process died or lost its PostgreSQL connection) or `lease_expired`.',
+  ),
   moldau_postgres_query_duration_seconds: histogram(
     [],
     'Duration of a statement, excluding the wait for a connection.',

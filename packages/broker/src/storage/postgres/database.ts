@@ -63,8 +63,9 @@ export interface Database extends Queries {
    * Opens a dedicated connection that pipelines statements and executes them in order. A failed statement
    * does not affect later ones. If the connection fails, in-flight statements fail with `UNKNOWN` and the
    * next statement reconnects.
+   * @param onDisconnect called each time a connection ends, and with it the server's session state
    */
-  ordered(): OrderedQueries;
+  ordered(onDisconnect?: () => void): OrderedQueries;
   /**
    * Calls `listener` for each notification on the channel. Also calls it each time the connection is
    * established, because a notification might have been missed. Use notifications only for rare events,

@@ -323,8 +323,8 @@ class PostgresDatabase implements Database {
     }
   }
 
-  ordered(): OrderedQueries {
-    const queries = new OrderedConnection(this.#connect);
+  ordered(onDisconnect?: () => void): OrderedQueries {
+    const queries = new OrderedConnection(this.#connect, onDisconnect);
     this.#dedicated.add(queries);
     return queries;
   }
@@ -365,11 +365,13 @@ async function inTransaction<Result>(
 /** Executes statements in order on a dedicated connection, and reconnects after a failure. */
 class OrderedConnection implements OrderedQueries {
   readonly #connect: Connect;
+  readonly #onDisconnect: (() => void) | undefined;
   #connection: Promise<Connection> | undefined;
   #closed = false;
 
-  constructor(connect: Connect) {
+  constructor(connect: Connect, onDisconnect: (() => void) | undefined) {
     this.#connect = connect;
+    this.#onDisconnect = onDisconnect;
   }
 
   async query<Row extends object>(
@@ -394,6 +396,7 @@ class OrderedConnection implements OrderedQueries {
   #open(): Promise<Connection> {
     const reset = (): void => {
       this.#connection = undefined;
+      this.#onDisconnect?.();
     };
     const opening = this.#connect(true).then((connection) => {
       connection.onEnded(reset);

@@ -335,4 +335,14 @@ export const MIGRATIONS: readonly Migration[] = [
     needs: 6,
     sql: OWNERSHIP_SCHEMA,
   },
+  {
+    version: 11,
+    name: 'session locks, for early failover',
+    // Older processes leave the columns null, so their partitions fail over only when their lease expires.
+    needs: 6,
+    sql: `
+      -- The advisory lock of the process's connection, and how long the process may take to reconnect.
+      alter table sessions add column lock_key bigint, add column reconnect_ms integer;
+    `,
+  },
 ];
