@@ -185,11 +185,10 @@ export interface BrokerPoolOptions {
   readonly advertisedTimeout: number;
   /** Opens a connection. Rejects with a KafkaError. */
   connect(broker: number, host: string, port: number): Promise<KafkaConnection>;
-  /**
-   * Called when connecting to a known broker fails, or when a broker with queued requests is removed or
-   * changes its address. `waiting` holds the requests that were queued for the affected link.
-   */
+  /** Called when connecting to a known broker fails, with the requests that were queued for the link. */
   onUnreachable(error: KafkaError, waiting: PendingRequest[]): void;
+  /** Called when a broker with queued requests is removed or changes its address. */
+  onRetired(error: KafkaError, waiting: PendingRequest[]): void;
   /** Called when a connection to a known broker is lost. */
   onDisconnected(broker: BrokerInfo): void;
   onConnected(connection: KafkaConnection): void;
@@ -439,7 +438,7 @@ export class BrokerPool {
       if (link.connection !== undefined && link.connection.load > 0) hasPendingRequests = true;
       else {
         const waiting = link.close(error);
-        if (waiting.length > 0) this.#options.onUnreachable(error, waiting);
+        if (waiting.length > 0) this.#options.onRetired(error, waiting);
       }
     }
     if (hasPendingRequests) this.#retired.add(broker);

@@ -111,6 +111,7 @@ class ConnectedCluster implements OpenCluster {
       advertisedTimeout: config.advertisedTimeout,
       connect: (broker, host, port) => this.#connect(broker, host, port),
       onUnreachable: (error, waiting) => this.#router.onUnreachable(error, waiting),
+      onRetired: (error, waiting) => this.#router.onRetired(error, waiting),
       onDisconnected: () => {
         void this.refreshMetadata().catch(() => {});
       },

@@ -227,21 +227,36 @@ export class RequestRouter {
 
   /** Handles the requests that were queued for a broker that could not be reached. */
   onUnreachable(error: KafkaError, waiting: readonly PendingRequest[]): void {
+    this.#recordFailure(error, waiting);
+    // Fail immediately on a non-retriable error.
+    if (!error.retriable) for (const request of waiting) request.reject(error);
+    else if (waiting.length > 0) this.#afterRefresh(waiting, () => this.#rejectOrReroute(error, waiting));
+  }
+
+  /**
+   * Handles the requests that were queued for a broker that the metadata no longer lists at its address.
+   * Another refresh would add nothing but its backoff.
+   */
+  onRetired(error: KafkaError, waiting: readonly PendingRequest[]): void {
+    this.#recordFailure(error, waiting);
+    // Wait until the pool and the other listeners have applied the new metadata.
+    queueMicrotask(() => this.#rejectOrReroute(error, waiting));
+  }
+
+  #recordFailure(error: KafkaError, waiting: readonly PendingRequest[]): void {
     for (const request of waiting) {
       request.failure = error;
       const target = this.#routes.get(request)?.target;
       if (typeof target === 'object') this.#options.coordinators.invalidate(target.coordinator, target.key);
-      // Fail immediately on a non-retriable error.
-      if (!error.retriable) request.reject(error);
     }
-    if (!error.retriable || waiting.length === 0) return;
-    this.#afterRefresh(waiting, () => {
-      for (const request of waiting) {
-        const target = this.#routes.get(request)?.target;
-        if (typeof target === 'number') request.reject(error);
-        else this.routeRequest(request);
-      }
-    });
+  }
+
+  /** Rejects the requests for a specific broker, whose callers choose the next one. Reroutes the others. */
+  #rejectOrReroute(error: KafkaError, waiting: readonly PendingRequest[]): void {
+    for (const request of waiting) {
+      if (typeof this.#routes.get(request)?.target === 'number') request.reject(error);
+      else this.routeRequest(request);
+    }
   }
 
   #findBroker(request: PendingRequest, id: number, connectionKey: ConnectionKey): void {

@@ -1,10 +1,10 @@
-// Tests a network partition in which connections stay open but nothing arrives.
+// Tests a leader that has died, and a network partition in which connections stay open but nothing arrives.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
 import { forEachSeed } from '../../test-support/scripted/scripted-broker.ts';
-import { ScriptedCluster } from '../../test-support/scripted/scripted-cluster.ts';
+import { METADATA, ScriptedCluster } from '../../test-support/scripted/scripted-cluster.ts';
 import { createProducer } from './producer.ts';
 
 void describe('an unresponsive leader', () => {
@@ -31,4 +31,35 @@ void describe('an unresponsive leader', () => {
       await producer.close();
       await client.close();
     }));
+});
+
+void describe('a leader that has died', () => {
+  // The metadata either arrives while the batch waits for a connection, or is what the batch waits for.
+  for (const refreshedByOthers of [false, true]) {
+    void it(`is replaced without a backoff once ${refreshedByOthers ? 'any' : "the batch's"} refresh names the next leader`, () =>
+      forEachSeed(async (simulation) => {
+        const cluster = new ScriptedCluster(simulation, { brokers: 2 });
+        const [partition] = cluster.topic('t', [{ leader: 2, epoch: 3 }]);
+        await cluster.listen();
+        const client = cluster.client({ reconnectBackoff: { max: refreshedByOthers ? 60_000 : 1_000 } });
+        const producer = createProducer(client);
+        await producer.send('t', { value: 'a' });
+        await cluster.broker(2).stop();
+        const sent = producer.send('t', { value: 'b' });
+        await simulation.sleep(refreshedByOthers ? 20_000 : 3_000);
+        Object.assign(partition!, { leader: 1, epoch: 4 });
+        let learnedAt = Infinity;
+        cluster.broker(1).on(METADATA, () => {
+          learnedAt = Math.min(learnedAt, client.clock.monotonic());
+          const response = cluster.metadata(undefined);
+          return { ...response, brokers: response.brokers.slice(0, 1) };
+        });
+        if (refreshedByOthers) await client.refreshMetadata();
+        await sent;
+        const elapsed = client.clock.monotonic() - learnedAt;
+        assert.ok(elapsed < 50, `${elapsed} ms`);
+        await producer.close();
+        await client.close();
+      }));
+  }
 });

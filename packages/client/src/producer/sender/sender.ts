@@ -81,9 +81,11 @@ export class BatchOutcomeHandler {
 
   handle(queue: PartitionQueue, batch: ProducerBatch, outcome: BatchOutcome, broker: number): void {
     queue.markNotInFlight(batch);
-    if ('requestError' in outcome)
+    if ('requestError' in outcome) {
       this.#handleRequestError(queue, batch, outcome.requestError, outcome.unsent);
-    else this.#handleResponse(queue, batch, outcome, broker);
+      // The backoff protects the broker that failed. It must not delay a retry to the next leader.
+      if (queue.leader !== broker && queue.leader !== NO_LEADER) queue.retryNow();
+    } else this.#handleResponse(queue, batch, outcome, broker);
   }
 
   /** Fails the batch permanently. */
