@@ -54,6 +54,13 @@ export interface Codec {
    * @throws CompressionError
    */
   decompressChunks(bytes: Uint8Array, maxSize: number): AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
+  /**
+   * Like `decompressChunks`, but never uses the thread pool, and reuses buffers and contexts where possible.
+   * Each step does a bounded amount of work, so a chunk can be empty. A caller that stops early must call
+   * `return`. Returns undefined if the codec cannot decode this input in bounded, synchronous steps.
+   * @throws CompressionError
+   */
+  decompressChunksSync(bytes: Uint8Array, maxSize: number): Generator<Uint8Array, void, void> | undefined;
 }
 
 /**

@@ -12,7 +12,14 @@ import {
   type CompressionErrorCode,
 } from './codec.ts';
 import { codecs as browserCodecs } from './codecs-browser.ts';
-import { compress, compressAsync, decompress, decompressAsync, decompressChunks } from './compression.ts';
+import {
+  compress,
+  compressAsync,
+  decompress,
+  decompressAsync,
+  decompressChunks,
+  decompressChunksSync,
+} from './compression.ts';
 
 const compressing = CODEC_NAMES.filter((name) => name !== 'none');
 
@@ -24,6 +31,11 @@ function withCode(code: CompressionErrorCode): (error: unknown) => boolean {
 async function collectChunks(codec: CodecName, bytes: Uint8Array, maxSize?: number): Promise<Uint8Array> {
   const chunks: Uint8Array[] = [];
   for await (const chunk of decompressChunks(codec, bytes, maxSize)) chunks.push(chunk.slice());
+  return new Uint8Array(Buffer.concat(chunks));
+}
+
+function collectChunksSync(codec: CodecName, bytes: Uint8Array, maxSize?: number): Uint8Array {
+  const chunks = Array.from(decompressChunksSync(codec, bytes, maxSize)!, (chunk) => chunk.slice());
   return new Uint8Array(Buffer.concat(chunks));
 }
 
@@ -90,6 +102,8 @@ for (const codec of compressing) {
       const compressed = compress(codec, bytes);
       assert.ok(Buffer.from(await collectChunks(codec, compressed, bytes.length)).equals(bytes));
       await assert.rejects(collectChunks(codec, compressed, bytes.length - 1), withCode('TOO_LARGE'));
+      assert.ok(Buffer.from(collectChunksSync(codec, compressed, bytes.length)).equals(bytes));
+      assert.throws(() => collectChunksSync(codec, compressed, bytes.length - 1), withCode('TOO_LARGE'));
     }
   });
 
@@ -107,6 +121,8 @@ for (const codec of compressing) {
         }
         if (full === undefined) await assert.rejects(collectChunks(codec, compressed), CompressionError);
         else assert.deepEqual(await collectChunks(codec, compressed), full);
+        if (full === undefined) assert.throws(() => collectChunksSync(codec, compressed), CompressionError);
+        else assert.deepEqual(collectChunksSync(codec, compressed), full);
       }),
       { numRuns: 200 },
     );
@@ -184,6 +200,13 @@ test('rejects a decompression bomb', () => {
     const bomb = compress(codec, zeros);
     assert.throws(() => decompress(codec, bomb, 1024 * 1024), withCode('TOO_LARGE'), codec);
   }
+});
+
+test('snappy: declines synchronous steps for a large block, or for very many blocks', () => {
+  const declaresThreeMb = Buffer.concat([Buffer.from([0x80, 0x80, 0xc0, 0x01]), Buffer.alloc(200_000)]);
+  const emptyBlocks = Buffer.alloc(5 * 5000, Buffer.from([0, 0, 0, 1, 0]));
+  for (const bytes of [declaresThreeMb, Buffer.concat([compress('snappy', new Uint8Array(0)), emptyBlocks])])
+    assert.equal(decompressChunksSync('snappy', bytes), undefined);
 });
 
 test('the browser build has no codecs', () => {

@@ -92,3 +92,20 @@ export async function* decompressChunks(
   if (name === 'none') yield bytes;
   else yield* getCodec(name).decompressChunks(bytes, maxSize);
 }
+
+/**
+ * The cheapest way to read compressed data once. Like `decompressChunks`, but each step is synchronous and
+ * bounded, and can yield an empty chunk. A caller that stops early must call `return`.
+ *
+ * Returns undefined if the data cannot be decoded that way. The caller must then use another function.
+ * @throws CompressionError
+ */
+export function decompressChunksSync(
+  codec: CodecName | number,
+  bytes: Uint8Array,
+  maxSize = MAX_DECOMPRESSED_SIZE,
+): Generator<Uint8Array, void, void> | undefined {
+  const name = resolveCodecName(codec);
+  checkLimit(maxSize);
+  return name === 'none' ? undefined : getCodec(name).decompressChunksSync(bytes, maxSize);
+}

@@ -7,5 +7,6 @@ export {
   decompress,
   decompressAsync,
   decompressChunks,
+  decompressChunksSync,
   MAX_DECOMPRESSED_SIZE,
 } from './compression.ts';

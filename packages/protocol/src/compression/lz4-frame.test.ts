@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { compressFrameSync } from 'lz4-napi';
 import { CompressionError } from './codec.ts';
-import { decodeLz4Frame } from './lz4-frame.ts';
+import { decodeLz4Chunks, decodeLz4Frame } from './lz4-frame.ts';
 import { xxh32 } from './xxh32.ts';
 
 const MAX = 1_000_000;
@@ -58,6 +58,36 @@ test('decodes frames from the native library, with and without checksums', () =>
         assert.deepEqual(Buffer.from(decodeLz4Frame(compressFrameSync(bytes, options), bytes.length)), bytes);
       },
     ),
+  );
+});
+
+test('decodes any series of sequences, and rejects a match before the start of the block', () => {
+  const length = fc.oneof(fc.nat(20), fc.integer({ min: 260, max: 280 }));
+  const sequence = fc.record({ literals: length, match: length, offset: fc.oneof(fc.nat(20), fc.nat(300)) });
+  const extra = (count: number) => (count < 15 ? [] : count < 270 ? [count - 15] : [255, count - 270]);
+  fc.assert(
+    fc.property(fc.array(sequence, { maxLength: 30, size: 'max' }), fc.nat(60), (sequences, invalidIndex) => {
+      const encoded: number[] = [];
+      const content: number[] = [];
+      for (const [index, { literals, match, offset }] of sequences.entries()) {
+        const count = index === 0 ? literals + 1 : literals;
+        const bytes = Array.from({ length: count }, (_, at) => (content.length + at * 7) % 251);
+        content.push(...bytes);
+        const distance = index === invalidIndex ? content.length + 1 : (offset % content.length) + 1;
+        encoded.push((Math.min(count, 15) << 4) | Math.min(match, 15), ...extra(count), ...bytes);
+        encoded.push(distance & 0xff, distance >> 8, ...extra(match));
+        for (let copied = 0; copied < match + 4; copied++) content.push(content.at(-distance)!);
+      }
+      // The stored block precedes the start of the independent block, so no match may refer to it.
+      const bytes = frame(0x60, 0x40, NO_SIZE, stored('x'), block(...encoded, 0), END);
+      for (const decode of [
+        () => Buffer.from(decodeLz4Frame(bytes, MAX)),
+        () => Buffer.concat(Array.from(decodeLz4Chunks(bytes, MAX), (chunk) => chunk.slice())),
+      ]) {
+        if (invalidIndex < sequences.length) assert.throws(decode, corrupt);
+        else assert.deepEqual(decode(), Buffer.from([0x78, ...content]));
+      }
+    }),
   );
 });
 

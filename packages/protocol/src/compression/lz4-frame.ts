@@ -33,6 +33,85 @@ const MIN_MATCH = 4;
 /** Up to this many bytes, a loop is faster than `copyWithin` or `set`. */
 const SHORT_COPY = 24;
 
+/** `decodeShortSequences` copies this many bytes at a time, even if the literals or the match are shorter. */
+const WIDE_COPY = 16;
+/** The longest literals or match that `decodeShortSequences` handles: those with one extra length byte. */
+const MAX_SHORT_LENGTH = 15 + 254 + MIN_MATCH;
+
+/** The input and the output of a frame, as bytes and as views for reading and writing whole words. */
+class Lz4Buffers {
+  readonly input: Uint8Array;
+  readonly output: Uint8Array;
+  readonly inputView: DataView;
+  readonly outputView: DataView;
+  /** The input position at which `decodeShortSequences` stopped. */
+  stoppedAt = 0;
+
+  constructor(input: Uint8Array, output: Uint8Array) {
+    this.input = input;
+    this.output = output;
+    this.inputView = new DataView(input.buffer, input.byteOffset, input.length);
+    this.outputView = new DataView(output.buffer, output.byteOffset, output.length);
+  }
+}
+
+/**
+ * The hot loop. Decodes sequences as long as they are short, valid, and not near `end` or `limit`. It leaves
+ * every other sequence, and all error reporting, to `decodeLz4Block`. Returns the output position, and stores
+ * the input position in `buffers.stoppedAt`.
+ *
+ * Copies are rounded up to WIDE_COPY bytes, which avoids most branches. The next sequence overwrites the
+ * excess.
+ */
+function decodeShortSequences(
+  buffers: Lz4Buffers,
+  at: number,
+  end: number,
+  out: number,
+  limit: number,
+  historyStart: number,
+): number {
+  const { inputView: input, outputView: output } = buffers;
+  const lastAt = end - 2 * WIDE_COPY;
+  const lastOut = limit - 2 * MAX_SHORT_LENGTH - WIDE_COPY;
+  while (at < lastAt && out < lastOut) {
+    const token = input.getUint8(at);
+    let literalsAt = at + 1;
+    let literalCount = token >> 4;
+    if (literalCount === 15) {
+      literalCount += input.getUint8(literalsAt++);
+      if (literalCount === 15 + 255 || literalsAt + literalCount >= lastAt) break;
+    }
+    let next = literalsAt + literalCount;
+    const offset = input.getUint16(next, true);
+    next += 2;
+    let length = (token & 15) + MIN_MATCH;
+    if (length === 15 + MIN_MATCH) {
+      length += input.getUint8(next++);
+      if (length > MAX_SHORT_LENGTH) break;
+    }
+    const matchAt = out + literalCount;
+    // A word can be copied only if the match is at least one word back.
+    if (offset < 4 || offset > matchAt - historyStart) break;
+    for (let from = literalsAt; out < matchAt; from += WIDE_COPY, out += WIDE_COPY)
+      copyWide(input, from, output, out);
+    out = matchAt + length;
+    let to = matchAt;
+    do copyWide(output, to - offset, output, to);
+    while ((to += WIDE_COPY) < out);
+    at = next;
+  }
+  buffers.stoppedAt = at;
+  return out;
+}
+
+function copyWide(source: DataView, from: number, target: DataView, to: number): void {
+  target.setInt32(to, source.getInt32(from, true), true);
+  target.setInt32(to + 4, source.getInt32(from + 4, true), true);
+  target.setInt32(to + 8, source.getInt32(from + 8, true), true);
+  target.setInt32(to + 12, source.getInt32(from + 12, true), true);
+}
+
 /** The reason why a block cannot be decoded. */
 type Lz4BlockFailure = 'corrupt' | 'output-full';
 
@@ -43,7 +122,7 @@ interface Lz4Pause {
 }
 
 /**
- * Decodes `input[at, end)` into `output`, starting at `start`. Returns the output position after the last
+ * Decodes `input[at, end)` into the output, starting at `start`. Returns the output position after the last
  * written byte, or the reason for a failure. It never writes past `limit`, and never copies a match from
  * before `historyStart`.
  *
@@ -51,18 +130,21 @@ interface Lz4Pause {
  * `pause`.
  */
 function decodeLz4Block(
-  input: Uint8Array,
+  buffers: Lz4Buffers,
   at: number,
   end: number,
-  output: Uint8Array,
   start: number,
   limit: number,
   historyStart: number,
   pause?: Lz4Pause,
   pauseAt = Infinity,
 ): number | Lz4BlockFailure {
+  const { input, output } = buffers;
+  const shortLimit = pauseAt < limit ? pauseAt : limit;
   let out = start;
   while (at < end) {
+    out = decodeShortSequences(buffers, at, end, out, shortLimit, historyStart);
+    at = buffers.stoppedAt;
     const token = input[at++]!;
     let literalCount = token >> 4;
     if (literalCount === 15) {
@@ -225,6 +307,7 @@ export function decodeLz4Frame(bytes: Uint8Array, maxSize: number): Uint8Array {
   const capacity = Math.min(upperBound, maxSize, contentSize ?? maxSize);
   const isCappedByMaxSize = contentSize === undefined && maxSize < upperBound;
   const output = capacity <= scratch.length ? scratch : new Uint8Array(capacity);
+  const buffers = new Lz4Buffers(bytes, output);
   let out = 0;
   let at = header.size;
   for (let blockHeader = uint32(bytes, at); blockHeader !== 0; blockHeader = uint32(bytes, at)) {
@@ -243,7 +326,7 @@ export function decodeLz4Frame(bytes: Uint8Array, maxSize: number): Uint8Array {
       out += end - start;
     } else {
       const limit = Math.min(capacity, out + maxBlockSize);
-      const result = decodeLz4Block(bytes, start, end, output, out, limit, header.independent ? out : 0);
+      const result = decodeLz4Block(buffers, start, end, out, limit, header.independent ? out : 0);
       if (result === 'output-full' && isCappedByMaxSize && limit - out < maxBlockSize)
         throw tooLarge('lz4', maxSize);
       if (typeof result === 'string') throw corrupt('lz4', `invalid block at position ${start}`);
@@ -271,6 +354,9 @@ export function decodeLz4Frame(bytes: Uint8Array, maxSize: number): Uint8Array {
 const WINDOW_SIZE = 64 * 1024;
 const CHUNK_SIZE = 256 * 1024;
 
+/** The output buffer of the last frame that was decoded to its end. The next frame reuses it. */
+let idleOutput: Uint8Array | undefined;
+
 /**
  * Decodes a frame in chunks. Each chunk is a view that is valid only until the next one is requested.
  *
@@ -280,8 +366,11 @@ export function* decodeLz4Chunks(bytes: Uint8Array, maxSize: number): Generator<
   const header = readLz4FrameHeader(bytes);
   const { contentSize, blockChecksums, independent, maxBlockSize } = header;
   if (contentSize !== undefined && contentSize > maxSize) throw tooLarge('lz4', maxSize);
-  const upperBound = maxLz4ContentSize(bytes, header);
-  const output = new Uint8Array(WINDOW_SIZE + Math.min(maxBlockSize, upperBound));
+  const capacity = WINDOW_SIZE + Math.min(maxBlockSize, maxLz4ContentSize(bytes, header));
+  const output =
+    idleOutput !== undefined && idleOutput.length >= capacity ? idleOutput : new Uint8Array(capacity);
+  idleOutput = undefined;
+  const buffers = new Lz4Buffers(bytes, output);
   const hash = header.contentChecksum ? new Xxh32() : undefined;
   const pause = { at: 0 };
   let total = 0;
@@ -303,18 +392,7 @@ export function* decodeLz4Chunks(bytes: Uint8Array, maxSize: number): Generator<
         pause.at += size;
       } else {
         const limit = Math.min(output.length, historySize + maxBlockSize);
-        const historyStart = independent ? historySize : 0;
-        const result = decodeLz4Block(
-          bytes,
-          pause.at,
-          end,
-          output,
-          out,
-          limit,
-          historyStart,
-          pause,
-          out + CHUNK_SIZE,
-        );
+        const result = decodeLz4Block(buffers, pause.at, end, out, limit, 0, pause, out + CHUNK_SIZE);
         if (typeof result === 'string') throw corrupt('lz4', `invalid block at position ${start}`);
         out = result;
       }
@@ -323,7 +401,7 @@ export function* decodeLz4Chunks(bytes: Uint8Array, maxSize: number): Generator<
       hash?.update(output, from, out);
       if (out > from) yield output.subarray(from, out);
     }
-    const kept = Math.min(WINDOW_SIZE, out);
+    const kept = independent ? 0 : Math.min(WINDOW_SIZE, out);
     output.copyWithin(0, out - kept, out);
     historySize = kept;
     at = end + (blockChecksums ? 4 : 0);
@@ -332,4 +410,5 @@ export function* decodeLz4Chunks(bytes: Uint8Array, maxSize: number): Generator<
     throw corrupt('lz4', `expected ${contentSize} bytes of content, found ${total}`);
   if (hash !== undefined && hash.digest() !== uint32(bytes, at + 4))
     throw corrupt('lz4', 'content checksum mismatch');
+  idleOutput = output;
 }

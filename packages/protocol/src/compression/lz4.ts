@@ -112,4 +112,5 @@ export const lz4: Codec = {
     return Buffer.concat(chunks);
   },
   decompressChunks: decodeLz4Chunks,
+  decompressChunksSync: decodeLz4Chunks,
 };

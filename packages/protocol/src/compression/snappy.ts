@@ -114,6 +114,10 @@ const XERIAL_VERSION = 1;
 const XERIAL_BLOCK_SIZE = 64 * 1024;
 /** The maximum compression ratio: a 3-byte element can copy 64 bytes. */
 const MAX_RATIO = 64 / 3;
+/** A block cannot be decoded in steps. One of this size takes about 2 ms. librdkafka writes up to 1 MB. */
+const MAX_SYNC_BLOCK_SIZE = 2 * 1024 * 1024;
+/** The number of blocks in 128 MiB of data from the Java client. */
+const MAX_SYNC_BLOCKS = 4096;
 /** Makes the native library copy its output, which is cheaper than transferring native memory to V8. */
 const COPY_OUTPUT = { copyOutputData: true };
 
@@ -163,13 +167,15 @@ function uncompressedSize(bytes: Uint8Array): number {
 }
 
 /**
- * Splits the input into blocks without decompressing them. Throws if their total decompressed size exceeds
- * `maxSize`.
+ * Yields the blocks of the input without decompressing them. Throws once their total decompressed size
+ * exceeds `maxSize`.
  */
-function splitBlocks(bytes: Uint8Array, maxSize: number): Block[] {
-  if (!isXerial(bytes, 0)) return [checkedBlock(bytes, maxSize)];
+function* readBlocks(bytes: Uint8Array, maxSize: number): Generator<Block, void, void> {
+  if (!isXerial(bytes, 0)) {
+    yield checkedBlock(bytes, maxSize);
+    return;
+  }
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  const blocks: Block[] = [];
   let remaining = maxSize;
   let at = 0;
   while (at < bytes.length) {
@@ -184,10 +190,14 @@ function splitBlocks(bytes: Uint8Array, maxSize: number): Block[] {
       throw corrupt('snappy', `invalid block length ${size} at position ${at}`);
     const block = checkedBlock(bytes.subarray(at, at + size), remaining);
     remaining -= block.size;
-    blocks.push(block);
+    yield block;
     at += size;
   }
-  return blocks;
+}
+
+/** Returns all blocks, so that an oversized input is rejected before anything is decompressed. */
+function splitBlocks(bytes: Uint8Array, maxSize: number): Block[] {
+  return [...readBlocks(bytes, maxSize)];
 }
 
 function checkedBlock(bytes: Uint8Array, remaining: number): Block {
@@ -204,6 +214,17 @@ function checkedOutput(output: string | Uint8Array, block: Block): Uint8Array {
     throw corrupt('snappy', `a block declared ${block.size} bytes but decompressed to ${output.length}`);
   }
   return output;
+}
+
+function* decompressBlocks(blocks: readonly Block[]): Generator<Uint8Array, void, void> {
+  const { uncompressSync } = blockCodec();
+  for (const block of blocks) {
+    try {
+      yield checkedOutput(uncompressSync(block.bytes, COPY_OUTPUT), block);
+    } catch (error) {
+      throw corrupt('snappy', (error as Error).message, error);
+    }
+  }
 }
 
 function concatParts(parts: readonly Uint8Array[]): Uint8Array {
@@ -252,18 +273,7 @@ export const snappy: Codec = {
     return Buffer.concat(parts);
   },
 
-  decompress(bytes, maxSize) {
-    const { uncompressSync } = blockCodec();
-    const parts: Uint8Array[] = [];
-    for (const block of splitBlocks(bytes, maxSize)) {
-      try {
-        parts.push(checkedOutput(uncompressSync(block.bytes, COPY_OUTPUT), block));
-      } catch (error) {
-        throw corrupt('snappy', (error as Error).message, error);
-      }
-    }
-    return concatParts(parts);
-  },
+  decompress: (bytes, maxSize) => concatParts([...decompressBlocks(splitBlocks(bytes, maxSize))]),
 
   async decompressAsync(bytes, maxSize) {
     const { uncompress } = blockCodec();
@@ -280,7 +290,7 @@ export const snappy: Codec = {
 
   async *decompressChunks(bytes, maxSize) {
     const { uncompress, uncompressSync } = blockCodec();
-    for (const block of splitBlocks(bytes, maxSize)) {
+    for (const block of readBlocks(bytes, maxSize)) {
       try {
         const output =
           block.size > XERIAL_BLOCK_SIZE
@@ -291,5 +301,12 @@ export const snappy: Codec = {
         throw corrupt('snappy', (error as Error).message, error);
       }
     }
+  },
+
+  decompressChunksSync(bytes, maxSize) {
+    const blocks: Block[] = [];
+    for (const block of readBlocks(bytes, maxSize))
+      if (block.size > MAX_SYNC_BLOCK_SIZE || blocks.push(block) > MAX_SYNC_BLOCKS) return undefined;
+    return decompressBlocks(blocks);
   },
 };

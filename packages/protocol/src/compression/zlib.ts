@@ -5,6 +5,7 @@ import { promisify } from 'node:util';
 import type * as Zlib from 'node:zlib';
 import type { ZlibOptions, ZstdOptions } from 'node:zlib';
 import { type Codec, type CompressionError, corrupt, tooLarge } from './codec.ts';
+import { NO_FLUSH, ZlibDecoder } from './zlib-decoder.ts';
 import { splitZstdFrames } from './zstd-frames.ts';
 
 // node:zlib is loaded on first use. It costs 4 MB of memory and a few milliseconds, and most applications do
@@ -86,6 +87,16 @@ function toGzipError(error: unknown, maxSize: number): CompressionError {
   return corrupt('gzip', (error as Error).message, error);
 }
 
+const Z_FINISH = 4;
+
+const gzipDecoder = new ZlibDecoder({
+  codec: 'gzip',
+  createStream: () => zlib().createGunzip(),
+  compress: (bytes) => zlib().gzipSync(bytes),
+  split: (bytes) => [bytes],
+  finalFlush: Z_FINISH,
+});
+
 export const gzip: Codec = {
   compress: (bytes, level = GZIP_DEFAULT_LEVEL) => zlib().gzipSync(bytes, { level }),
   compressAsync: (bytes, level = GZIP_DEFAULT_LEVEL) => promisify(zlib().gzip)(bytes, { level }),
@@ -114,6 +125,8 @@ export const gzip: Codec = {
       (error) => toGzipError(error, maxSize),
       () => tooLarge('gzip', maxSize),
     ),
+
+  decompressChunksSync: (bytes, maxSize) => gzipDecoder.chunks(bytes, maxSize),
 };
 
 // zstd levels match Kafka's `compression.zstd.level`: -131072 to 22, with a default of 3.
@@ -133,6 +146,14 @@ function toZstdError(error: unknown, maxSize: number): CompressionError {
   if (code === 'ERR_BUFFER_TOO_LARGE') return tooLarge('zstd', maxSize, error);
   return corrupt('zstd', (error as Error).message, error);
 }
+
+const zstdDecoder = new ZlibDecoder({
+  codec: 'zstd',
+  createStream: () => zlib().createZstdDecompress(),
+  compress: (bytes) => zlib().zstdCompressSync(bytes),
+  split: splitZstdFrames,
+  finalFlush: NO_FLUSH,
+});
 
 const nodeZstd: Codec = {
   compress: (bytes, level = ZSTD_DEFAULT_LEVEL) => zlib().zstdCompressSync(bytes, levelOptions(level)),
@@ -163,6 +184,8 @@ const nodeZstd: Codec = {
       (error) => toZstdError(error, maxSize),
       () => tooLarge('zstd', maxSize),
     ),
+
+  decompressChunksSync: (bytes, maxSize) => zstdDecoder.chunks(bytes, maxSize),
 };
 
 /** Wraps a zstd codec whose decoder handles only one complete frame. */

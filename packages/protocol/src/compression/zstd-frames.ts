@@ -5,7 +5,8 @@
 //   skippable frame:  magic (4) | size (4) | content
 //
 // Older Node.js versions, such as 22, need this. Their decoder stops after the first frame, and returns
-// partial output for a truncated frame. It reports an error in neither case.
+// partial output for a truncated frame. It reports an error in neither case. The synchronous decoder in
+// zlib-decoder.ts uses it on every version.
 //
 // Invariant: the input consists entirely of complete frames, or it is rejected.
 
