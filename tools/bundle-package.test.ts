@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { mkdtempSync, readFileSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { after, before, test } from 'node:test';
+import { MessageChannel, Worker } from 'node:worker_threads';
 import { bundlePackage } from './bundle-package.ts';
 import { findThirdPartyDependencies } from './third-party.ts';
 
@@ -55,6 +57,13 @@ test('a local broker loads no cluster-only dependencies', () => {
   assert.ok(packages.has('pino') && !packages.has('pg'));
   assert.doesNotMatch(code, /node_modules\/@(?:aws-sdk|smithy)\//);
   assert.ok(files < 70, `startup loads ${files} files, and each one adds latency`);
+});
+
+test("the program of the broker's worker threads runs on its own", async () => {
+  const { port1, port2 } = new MessageChannel();
+  const worker = new Worker(join(directory, 'batch-worker.js'), { workerData: port2, transferList: [port2] });
+  assert.deepEqual(await once(port1, 'message'), ['ready']);
+  await worker.terminate();
 });
 
 /** Returns everything that Node.js loads when it imports the chunk that matches `text`. */

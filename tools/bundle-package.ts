@@ -13,7 +13,11 @@
 
 import { globSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { build as esbuild, transformSync, type Plugin } from 'esbuild';
+import { build as esbuild, type BuildOptions, transformSync, type Plugin } from 'esbuild';
+
+/** The module that starts the broker's worker threads, and the program that they run. */
+const WORKER_STARTER = 'packages/broker/src/partition/batch-preparer.ts';
+const WORKER_PROGRAM = 'packages/broker/src/partition/batch-worker.ts';
 
 /**
  * Bundles `entries` (paths under src/, without extension) into `directory` as ES modules.
@@ -28,13 +32,10 @@ export async function bundlePackage(
   external: readonly string[],
 ): Promise<readonly string[]> {
   const sources = join(root, 'packages', name, 'src');
-  const { metafile } = await esbuild({
+  const options = {
     absWorkingDir: root,
-    entryPoints: entries.map((entry) => join(sources, `${entry}.ts`)),
-    outbase: sources,
     outdir: directory,
     bundle: true,
-    splitting: true,
     format: 'esm',
     platform: 'node',
     // The oldest Node.js that a package supports. It lacks `using`, as do some bundlers.
@@ -46,7 +47,11 @@ export async function bundlePackage(
     plugins: [commonJsBuiltinsPlugin, brokerCodecsPlugin],
     metafile: true,
     logLevel: 'error',
-  });
+  } satisfies BuildOptions;
+  const entryPoints = entries.map((entry) => join(sources, `${entry}.ts`));
+  const { metafile } = await esbuild({ ...options, entryPoints, outbase: sources, splitting: true });
+  // The worker is bundled separately. Shared chunks would add files to the startup of every broker.
+  if (WORKER_STARTER in metafile.inputs) await esbuild({ ...options, entryPoints: [WORKER_PROGRAM] });
   return Object.keys(metafile.inputs);
 }
 

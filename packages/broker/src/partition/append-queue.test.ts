@@ -7,7 +7,7 @@ import { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';
 import { emptyImage } from '../metadata/image/apply-change.ts';
 import { parseBrokerConfig } from '../config/broker-config.ts';
 import { getTopicConfig, type TopicConfig } from '../config/topic-config.ts';
-import { BatchPreparer } from './batch-preparer.ts';
+import { BatchPreparer, type PreparedBatch, type ProducedBatch } from './batch-preparer.ts';
 import { AppendQueue } from './append-queue.ts';
 
 const DEFAULTS = getTopicConfig(emptyImage(), parseBrokerConfig('', []).config, 'topic');
@@ -17,11 +17,18 @@ const CONNECTION = {};
 /**
  * Records appended and rejected batches as lines. Batches above `maxSyncBytes` are prepared asynchronously.
  */
-function setUp(config: Partial<TopicConfig>, maxSyncBytes = Number.POSITIVE_INFINITY) {
+function setUp(
+  config: Partial<TopicConfig>,
+  maxSyncBytes = Number.POSITIVE_INFINITY,
+  preparer: Pick<BatchPreparer, 'prepare'> = new BatchPreparer(
+    new CooperativeScheduler(new SimulatedClock()),
+    maxSyncBytes,
+  ),
+) {
   const lines: string[] = [];
   let current: TopicConfig = { ...DEFAULTS, ...config };
   const appends = new AppendQueue({
-    preparer: new BatchPreparer(new CooperativeScheduler(new SimulatedClock()), maxSyncBytes),
+    preparer,
     config: () => current,
     append: ({ records, leaderEpoch }) => lines.push(`${leaderEpoch}: codec ${batchCodecId(records, 0)}`),
   });
@@ -76,6 +83,37 @@ test('an asynchronous batch does not delay other connections', async () => {
   assert.deepEqual(lines, ['3: codec 4']);
   await until(3);
   assert.deepEqual(lines, ['3: codec 4', '1: codec 4', '2: codec 4']);
+});
+
+/** A preparer whose batches finish when the test says so. */
+function manualPreparer() {
+  const started: { finish: () => void; fail: () => void }[] = [];
+  const prepare = ({ records }: ProducedBatch) =>
+    new Promise<PreparedBatch>((resolve, reject) => {
+      started.push({ finish: () => resolve(records), fail: () => reject(new Error('the thread exited')) });
+    });
+  return { started, prepare };
+}
+
+test('prepares five batches of a connection concurrently, and appends them in order', async () => {
+  const preparer = manualPreparer();
+  const { append, lines, until } = setUp({}, undefined, preparer);
+  for (let epoch = 1; epoch <= 6; epoch++) append(plain(), epoch);
+  assert.equal(preparer.started.length, 5);
+  preparer.started[2]!.fail();
+  for (const { finish } of preparer.started.toReversed()) finish();
+  await until(5);
+  preparer.started[5]!.finish();
+  await until(6);
+  const expected = [1, 2, 3, 4, 5, 6].map((epoch) => `${epoch}: codec 0`);
+  assert.deepEqual(lines, expected.with(2, `3: error ${ErrorCode.KAFKA_STORAGE_ERROR}`));
+});
+
+test('recompresses one batch of a connection at a time', () => {
+  const preparer = manualPreparer();
+  const { append } = setUp({ compressionType: 'zstd' }, undefined, preparer);
+  for (let epoch = 1; epoch <= 3; epoch++) append(plain(), epoch);
+  assert.equal(preparer.started.length, 1);
 });
 
 test('rejects unreadable batches in order', async () => {

@@ -1,8 +1,9 @@
 // Orders produced batches before they are appended to a partition's log. Each batch is first prepared: its
 // records are validated and, if necessary, recompressed. Most batches are prepared synchronously and appended
-// immediately. While a batch is prepared asynchronously, later batches of the same connection are queued.
-//   connection A:  [ preparing ][ queued ][ queued ]
-//   connection B:  [ preparing ]                        ----> appended as each becomes ready
+// immediately. While a batch is prepared asynchronously, later batches of the same connection are queued. The
+// first few of them are prepared concurrently, so that one producer can use several cores.
+//   connection A:  [ preparing ][ prepared ][ preparing ][ waiting ]
+//   connection B:  [ preparing ]                        ----> each is appended after the batch before it
 // Invariants:
 // - Every batch is appended or rejected exactly once.
 // - Batches of one connection keep their order. Connections never wait for each other.
@@ -11,7 +12,7 @@ import type { PooledBuffer } from '../storage/buffer-pool.ts';
 import type { TopicConfig } from '../config/topic-config.ts';
 import { appendError, type AppendResult } from './append-result.ts';
 import type { BatchPreparer, PreparedBatch, ProducedBatch } from './batch-preparer.ts';
-import { validateSegmentSize, validateMessageSize } from './log-validator.ts';
+import { findRecompression, validateSegmentSize, validateMessageSize } from './log-validator.ts';
 import type { Verified } from './transaction-verifications.ts';
 
 export interface ProducedAppend extends ProducedBatch {
@@ -27,17 +28,26 @@ export interface ProducedAppend extends ProducedBatch {
 }
 
 export interface AppendQueueOptions {
-  readonly preparer: BatchPreparer;
+  readonly preparer: Pick<BatchPreparer, 'prepare'>;
   /** Returns the current topic config. */
   readonly config: () => TopicConfig;
   /** Appends the batch to the log or rejects it. */
   readonly append: (append: ProducedAppend) => void;
 }
 
+/** An idempotent producer has at most this many batches in flight for one partition. */
+const MAX_CONCURRENT_PREPARATIONS = 5;
+
+interface QueuedAppend {
+  readonly append: ProducedAppend;
+  /** Undefined until the preparation starts. */
+  prepared: PreparedBatch | Promise<PreparedBatch> | undefined;
+}
+
 export class AppendQueue {
   readonly #options: AppendQueueOptions;
   /** The queued batches of each connection that has a batch in preparation. */
-  readonly #waiting = new Map<object, ProducedAppend[]>();
+  readonly #waiting = new Map<object, QueuedAppend[]>();
 
   constructor(options: AppendQueueOptions) {
     this.#options = options;
@@ -46,7 +56,8 @@ export class AppendQueue {
   append(append: ProducedAppend): void {
     const queue = this.#waiting.get(append.owner);
     if (queue !== undefined) {
-      queue.push(append);
+      queue.push({ append, prepared: undefined });
+      this.#prepareAhead(queue);
       return;
     }
     const prepared = this.#prepare(append);
@@ -56,18 +67,28 @@ export class AppendQueue {
 
   async #appendLater(first: ProducedAppend, prepared: Promise<PreparedBatch>): Promise<void> {
     const { owner } = first;
-    const waiting: ProducedAppend[] = [];
-    this.#waiting.set(owner, waiting);
-    this.#finish(first, await prepared);
-    while (waiting.length > 0) {
-      // A batch's `done` callback can add batches to `waiting`. The next iteration of the outer loop handles
-      // them.
-      for (const next of waiting.splice(0)) {
-        const result = this.#prepare(next);
-        this.#finish(next, result instanceof Promise ? await result : result);
-      }
+    const queue: QueuedAppend[] = [{ append: first, prepared }];
+    this.#waiting.set(owner, queue);
+    // A batch's `done` callback can add batches to the queue.
+    for (let next = queue[0]; next !== undefined; next = queue[0]) {
+      next.prepared ??= this.#prepare(next.append);
+      this.#prepareAhead(queue);
+      this.#finish(next.append, next.prepared instanceof Promise ? await next.prepared : next.prepared);
+      queue.shift();
     }
     this.#waiting.delete(owner);
+  }
+
+  /**
+   * Starts preparing the batches after the first one. A batch that needs recompression waits for its turn,
+   * because no memory limit would cover its result while it is queued.
+   */
+  #prepareAhead(queue: readonly QueuedAppend[]): void {
+    for (const queued of queue.slice(1, MAX_CONCURRENT_PREPARATIONS)) {
+      const { append, prepared } = queued;
+      if (prepared === undefined && findRecompression(append.records, this.#options.config()) === undefined)
+        queued.prepared = this.#prepare(append);
+    }
   }
 
   #prepare(append: ProducedAppend): PreparedBatch | Promise<PreparedBatch> {

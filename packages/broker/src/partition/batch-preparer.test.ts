@@ -31,6 +31,8 @@ import {
   RECORD_BATCH_OVERHEAD,
 } from '@moldau/protocol/records';
 import { SimulatedClock } from '@moldau/runtime/simulated';
+import { CountingSemaphore } from '../../test-support/counting-semaphore.ts';
+import { Decompressor } from '../resources/decompressor.ts';
 import { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';
 import { emptyImage } from '../metadata/image/apply-change.ts';
 import { parseBrokerConfig } from '../config/broker-config.ts';
@@ -59,7 +61,7 @@ function prepareSync(batch: Uint8Array, config: TopicConfig): PreparedBatch {
   return prepared;
 }
 
-/** Prepares the batch on the thread pool. */
+/** Prepares the batch as if it were large. */
 async function prepareAsync(batch: Uint8Array, config: TopicConfig): Promise<PreparedBatch> {
   const prepared = asyncPreparer.prepare({ records: batch, nowMs: NOW, owner: scheduler }, config);
   assert.ok(prepared instanceof Promise);
@@ -169,6 +171,50 @@ describe('a produced batch', () => {
       prepare(buildBatch({ codec: 'gzip', records: [{ timestamp: 1 }] }), topicConfig('zstd')) instanceof
         Uint8Array,
     );
+  });
+
+  it('is validated synchronously up to 1 MB of records, with any codec', () => {
+    const preparer = new BatchPreparer(scheduler);
+    for (const codec of CODEC_NAMES) {
+      const batch = buildBatch({ codec, records: [{ timestamp: 1, value: Buffer.alloc(1_000_000, 'ab') }] });
+      assert.equal(
+        preparer.prepare({ records: batch, nowMs: NOW, owner: scheduler }, topicConfig('producer')),
+        batch,
+      );
+    }
+  });
+
+  it('yields to the event loop, with a permit, if its decompression is slow', async () => {
+    // Each reading of this clock takes 1 ms.
+    let nowMs = 0;
+    let iterations = 0;
+    const clock = Object.assign(new SimulatedClock(), {
+      monotonic: () => nowMs++,
+      defer: (callback: () => void) => void setImmediate(() => (iterations++, callback())),
+    });
+    const semaphore = new CountingSemaphore(1);
+    const slow = new CooperativeScheduler(clock);
+    const preparer = new BatchPreparer(slow, Infinity, new Decompressor(undefined, semaphore));
+    const batch = buildBatch({ codec: 'zstd', records: [{ timestamp: 1, value: Buffer.alloc(6_000_000) }] });
+    // The second batch waits for the permit, and then starts over.
+    const prepared = [{}, {}].map(async (owner) =>
+      preparer.prepare({ records: batch, nowMs: NOW, owner }, topicConfig('producer')),
+    );
+    for (const result of prepared) assert.equal(await result, batch);
+    assert.deepEqual([semaphore.acquired, semaphore.released], [2, 2]);
+    assert.ok(iterations > 10, `${iterations}`);
+  });
+
+  it('is validated on the thread pool if it cannot be decompressed in synchronous steps', async () => {
+    // Snappy data with too many blocks: the records, followed by empty blocks.
+    const valid = buildBatch({ codec: 'snappy', records: [{ timestamp: 1 }] }).subarray(
+      RECORD_BATCH_OVERHEAD,
+    );
+    const emptyBlocks = Buffer.alloc(5 * 5000, Buffer.from([0, 0, 0, 1, 0]));
+    const prepare = (...parts: Uint8Array[]) =>
+      prepareBothWays(withPayload('snappy', Buffer.concat(parts)), topicConfig('producer'));
+    assert.equal(await prepare(valid, emptyBlocks), ErrorCode.NONE);
+    assert.equal(await prepare(valid, emptyBlocks, valid), ErrorCode.INVALID_RECORD);
   });
 
   it("is rejected if it cannot be decompressed, whatever the topic's codec", async () => {

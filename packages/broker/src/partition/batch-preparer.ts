@@ -1,51 +1,64 @@
 // Validates the records of produced batches and recompresses them if the topic requires it. One instance
-// serves all partitions of the process.
+// serves all partitions of the process. It decides where and when the work of batch-job.ts runs:
 //
-//   uncompressed        scanned in place; the scan of a large batch yields to the event loop
-//   compressed, small   decompressed synchronously, which is faster than using a thread
-//   compressed, large   decompressed on the thread pool in chunks, so it is never fully in memory
-//   to be recompressed  decompressed in full: synchronously if small, on the thread pool if large
+//   uncompressed         scanned in place; the scan of a large batch yields to the event loop
+//   compressed           decompressed and scanned in chunks, so it is never fully in memory: on a worker
+//                        thread if one has room, else on the event loop, which a large batch yields to
+//   to be recompressed   decompressed in full: on a worker thread if one has room, else on the event loop if
+//                        small, and on the libuv thread pool if large
 //
 // Invariants:
-// - A batch is decompressed once, except that the start of a large batch can be decompressed twice.
+// - A batch is decompressed once, except that the start of a large batch can be decompressed again.
 // - Memory is bounded. A waiting batch is still part of its request, which counts towards
-//   `queued.max.request.bytes`. A batch on the thread pool holds either a few chunks, or one decompressed
-//   copy (at most MAX_DECOMPRESSED_SIZE) and one compressed copy.
+//   `queued.max.request.bytes`. A batch that pauses with a decoder, or with a decompressed copy (at most
+//   MAX_DECOMPRESSED_SIZE), holds a permit of the Decompressor.
 // - One connection's backlog does not delay the batches of other connections.
-import {
-  compress,
-  compressAsync,
-  CompressionError,
-  decompressAsync,
-  decompressChunks,
-} from '@moldau/protocol/compression';
+import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { compressAsync, decompressAsync, decompressChunks } from '@moldau/protocol/compression';
 import {
   batchCodecId,
   batchMaxTimestamp,
   RECORD_BATCH_OVERHEAD,
-  RecordError,
   setBatchMaxTimestamp,
 } from '@moldau/protocol/records';
 import type { TopicConfig } from '../config/topic-config.ts';
 import type { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';
-import { Decompressor, decompressSmall } from '../resources/decompressor.ts';
-import { type BatchValidationError, unreadableRecordsError } from './append-result.ts';
+import { Decompressor } from '../resources/decompressor.ts';
+import type { ThreadEvents, WorkerPool, WorkerThread } from '../resources/worker-pool.ts';
+import { startWorkerThread } from '../resources/worker-thread.ts';
+import type { BatchValidationError } from './append-result.ts';
 import {
-  BatchRecordValidator,
+  type BatchJob,
+  type BatchOutcome,
+  CompressedBatchScan,
+  newValidator,
+  recordBytes,
+  runInMemory,
+  toValidationError,
+} from './batch-job.ts';
+import {
+  type BatchRecordValidator,
   findRecompression,
   rebuildBatch,
-  type Recompression,
+  toValidationConfig,
 } from './log-validator.ts';
 
 /**
- * An uncompressed batch up to this size is scanned synchronously. That takes about 1 ms if the batch consists
- * of tiny records. The value equals the default `max.message.bytes`.
+ * Records up to this total size are scanned synchronously. That takes about 1 ms if they are tiny. The value
+ * equals the default `max.message.bytes`.
  */
 const MAX_SYNC_SCAN_BYTES = 1_048_588;
 /** The number of bytes scanned between chances to yield to the event loop. */
 const BYTES_PER_YIELD = 256 * 1024;
 /** The fixed overhead of preparing one batch, expressed as an equivalent number of scanned bytes. */
 const BATCH_COST_BYTES = 1024;
+/** Sending a job to a worker thread costs the event loop about as much as running a job of this cost. */
+const MIN_WORKER_COST = 8 * 1024;
+/** Recompression takes roughly this many times as long as validation. */
+const RECOMPRESSION_COST_FACTOR = 8;
+/** A larger batch is not copied to a worker thread, which would probably give it back. */
+const MAX_WORKER_BATCH_BYTES = 8 * 1024 * 1024;
 
 /** The batch to append, or the reason for rejecting it. */
 export type PreparedBatch = Uint8Array | BatchValidationError;
@@ -62,23 +75,41 @@ export interface ProducedBatch {
   readonly owner: object;
 }
 
+/** The result of a job is undefined if the job exceeds the limits of a worker thread. */
+export type BatchWorkers = WorkerPool<BatchJob, BatchOutcome | undefined>;
+
+/** Starts a thread for `BatchWorkers`. */
+export function startBatchWorker(events: ThreadEvents<BatchOutcome | undefined>): WorkerThread<BatchJob> {
+  // In the CommonJS build, `import.meta.url` is a path.
+  const url = import.meta.url;
+  const directory = dirname(url.startsWith('file:') ? fileURLToPath(url) : url);
+  return startWorkerThread(
+    join(directory, url.endsWith('.ts') ? 'batch-worker.ts' : 'batch-worker.js'),
+    events,
+  );
+}
+
 export class BatchPreparer {
   readonly #scheduler: CooperativeScheduler;
   readonly #decompression: Decompressor;
+  readonly #workers: Pick<BatchWorkers, 'find'> | undefined;
   readonly #maxSyncScanBytes: number;
+  readonly #isOverdue = (): boolean => this.#scheduler.isOverdue;
   #bytesSinceYield = 0;
 
   /**
-   * @param maxSyncBytes the size up to which a batch is processed synchronously. Pass Infinity to do all work
-   *   on the event loop, as simulation tests require.
+   * @param maxSyncBytes the size up to which a batch is processed synchronously. Pass Infinity and no
+   *   `workers` to do all work on the event loop, as simulation tests require.
    */
   constructor(
     scheduler: CooperativeScheduler,
     maxSyncBytes?: number,
     decompression = new Decompressor(maxSyncBytes),
+    workers?: Pick<BatchWorkers, 'find'>,
   ) {
     this.#scheduler = scheduler;
     this.#decompression = decompression;
+    this.#workers = workers;
     this.#maxSyncScanBytes = maxSyncBytes ?? MAX_SYNC_SCAN_BYTES;
   }
 
@@ -86,14 +117,15 @@ export class BatchPreparer {
    * Validates the batch and recompresses it if necessary. Returns synchronously if possible. Throws or
    * rejects only for system errors, never for an invalid batch.
    */
-  prepare(batch: ProducedBatch, config: TopicConfig): PreparedBatch | Promise<PreparedBatch> {
-    const { records, owner } = batch;
+  prepare(
+    { records, nowMs, owner }: ProducedBatch,
+    config: TopicConfig,
+  ): PreparedBatch | Promise<PreparedBatch> {
+    const job = { records, config, nowMs, recompression: findRecompression(records, config) };
     this.#bytesSinceYield += records.length + BATCH_COST_BYTES;
-    if (batchCodecId(records, 0) !== 0 || this.#bytesSinceYield >= BYTES_PER_YIELD) {
-      const yielded = this.#maybeYield(owner);
-      if (yielded !== undefined) return yielded.then(() => this.#prepare(batch, config));
-    }
-    return this.#prepare(batch, config);
+    const mayYield = !isScannedInPlace(job) || this.#bytesSinceYield >= BYTES_PER_YIELD;
+    const yielded = mayYield ? this.#maybeYield(owner) : undefined;
+    return yielded === undefined ? this.#prepare(job, owner) : yielded.then(() => this.#prepare(job, owner));
   }
 
   #maybeYield(owner: object): Promise<void> | undefined {
@@ -101,81 +133,93 @@ export class BatchPreparer {
     return this.#scheduler.yieldIfNeeded(owner);
   }
 
-  #prepare(batch: ProducedBatch, config: TopicConfig): PreparedBatch | Promise<PreparedBatch> {
-    const { records: bytes, nowMs, owner } = batch;
-    const recompression = findRecompression(bytes, config);
+  #prepare(job: BatchJob, owner: object): PreparedBatch | Promise<PreparedBatch> {
     try {
-      const prepared = this.#prepareSync(
-        bytes,
-        recompression,
-        new BatchRecordValidator(bytes, config, nowMs),
-      );
-      if (prepared !== undefined) return prepared;
+      const outcome = isScannedInPlace(job)
+        ? this.#scanInPlace(job, owner)
+        : (this.#runOnWorker(job, owner) ?? this.#runHere(job, owner));
+      if (!(outcome instanceof Promise)) return toPrepared(job, outcome);
+      return outcome.then((settled) => toPrepared(job, settled), toValidationError);
     } catch (error) {
       return toValidationError(error);
     }
-    return this.#prepareAsync(
-      bytes,
-      recompression,
-      new BatchRecordValidator(bytes, config, nowMs),
-      owner,
-    ).catch(toValidationError);
   }
 
-  /** Prepares the batch synchronously. Returns undefined if it is too large for that. */
-  #prepareSync(
-    batch: Uint8Array,
-    recompression: Recompression | undefined,
-    validator: BatchRecordValidator,
-  ): PreparedBatch | undefined {
-    const codec = batchCodecId(batch, 0);
-    if (codec === 0 && recompression === undefined) {
-      if (batch.length > this.#maxSyncScanBytes) return undefined;
-      validator.push(batch, RECORD_BATCH_OVERHEAD, batch.length);
-      return validator.finish() ?? correctMaxTimestamp(batch, validator);
-    }
-    const payload = decompressSmall(codec, recordBytes(batch), this.#decompression.maxInlineBytes);
-    if (payload === undefined) return undefined;
-    validator.push(payload, 0, payload.length);
-    const error = validator.finish();
-    if (error !== undefined) return error;
-    if (recompression === undefined) return correctMaxTimestamp(batch, validator);
-    return rebuildBatch(
-      batch,
-      recompression.codec,
-      compress(recompression.codec, payload, recompression.level),
-      validator.maxTimestamp,
+  #scanInPlace(job: BatchJob, owner: object): BatchOutcome | Promise<BatchOutcome> {
+    const { records } = job;
+    const validator = newValidator(job);
+    if (records.length > this.#maxSyncScanBytes)
+      return this.#scan(validator, records, RECORD_BATCH_OVERHEAD, owner).then(() => finish(validator));
+    validator.push(records, RECORD_BATCH_OVERHEAD, records.length);
+    return finish(validator);
+  }
+
+  /** Returns undefined if the job does not suit a worker thread, or if no thread has room. */
+  #runOnWorker(job: BatchJob, owner: object): Promise<BatchOutcome> | undefined {
+    const { records, recompression } = job;
+    const cost = records.length * (recompression === undefined ? 1 : RECOMPRESSION_COST_FACTOR);
+    if (cost < MIN_WORKER_COST || records.length > MAX_WORKER_BATCH_BYTES) return undefined;
+    const run = this.#workers?.find(cost);
+    if (run === undefined) return undefined;
+    // The batch is a view of its request, which must stay on this thread.
+    const copy = new Uint8Array(records);
+    return run({ ...job, records: copy, config: toValidationConfig(job.config) }, [copy.buffer]).then(
+      (outcome) => outcome ?? this.#runLarge(job, undefined, owner),
     );
   }
 
-  async #prepareAsync(
-    batch: Uint8Array,
-    recompression: Recompression | undefined,
-    validator: BatchRecordValidator,
+  #runHere(job: BatchJob, owner: object): BatchOutcome | Promise<BatchOutcome> {
+    const scan = job.records.length > this.#maxSyncScanBytes ? undefined : CompressedBatchScan.start(job);
+    const outcome =
+      scan === undefined
+        ? runInMemory(job, this.#decompression.maxInlineBytes)
+        : scan.advance(this.#maxSyncScanBytes, this.#isOverdue);
+    return outcome ?? this.#runLarge(job, scan, owner);
+  }
+
+  /** @param paused the scan of the batch, if it has begun */
+  async #runLarge(
+    job: BatchJob,
+    paused: CompressedBatchScan | undefined,
     owner: object,
-  ): Promise<PreparedBatch> {
-    const codec = batchCodecId(batch, 0);
-    if (codec === 0 && recompression === undefined) {
-      await this.#scan(validator, batch, RECORD_BATCH_OVERHEAD, owner);
-      return validator.finish() ?? correctMaxTimestamp(batch, validator);
-    }
+  ): Promise<BatchOutcome> {
     const { semaphore } = this.#decompression;
-    await semaphore.acquire(owner);
+    const acquired = semaphore.acquire(owner);
+    if (acquired !== undefined) {
+      // A decoder can hold a large window, so a batch that waits for a permit starts over.
+      paused?.close();
+      paused = undefined;
+      await acquired;
+    }
     try {
-      if (recompression === undefined) {
-        for await (const chunk of decompressChunks(codec, recordBytes(batch)))
-          await this.#scan(validator, chunk, 0, owner);
-        return validator.finish() ?? correctMaxTimestamp(batch, validator);
+      await this.#maybeYield(owner);
+      const scan = paused ?? CompressedBatchScan.start(job);
+      if (scan === undefined) return await this.#runOnThreadPool(job, owner);
+      for (;;) {
+        const outcome = scan.advance(0, () => true);
+        if (outcome !== undefined) return outcome;
+        await this.#maybeYield(owner);
       }
-      const payload = await decompressAsync(codec, recordBytes(batch));
-      await this.#scan(validator, payload, 0, owner);
-      const error = validator.finish();
-      if (error !== undefined) return error;
-      const compressed = await compressAsync(recompression.codec, payload, recompression.level);
-      return rebuildBatch(batch, recompression.codec, compressed, validator.maxTimestamp);
     } finally {
       semaphore.release();
     }
+  }
+
+  async #runOnThreadPool(job: BatchJob, owner: object): Promise<BatchOutcome> {
+    const { records, recompression } = job;
+    const codec = batchCodecId(records, 0);
+    const validator = newValidator(job);
+    if (recompression === undefined) {
+      for await (const chunk of decompressChunks(codec, recordBytes(job)))
+        await this.#scan(validator, chunk, 0, owner);
+      return finish(validator);
+    }
+    const payload = await decompressAsync(codec, recordBytes(job));
+    await this.#scan(validator, payload, 0, owner);
+    const error = validator.finish();
+    if (error !== undefined) return error;
+    const compressed = await compressAsync(recompression.codec, payload, recompression.level);
+    return { recompressed: rebuildBatch(records, recompression.codec, compressed, validator.maxTimestamp) };
   }
 
   async #scan(
@@ -192,21 +236,21 @@ export class BatchPreparer {
   }
 }
 
-function recordBytes(batch: Uint8Array): Uint8Array {
-  return batch.subarray(RECORD_BATCH_OVERHEAD);
+function isScannedInPlace({ records, recompression }: BatchJob): boolean {
+  return recompression === undefined && batchCodecId(records, 0) === 0;
+}
+
+/** @throws RecordError if records are missing */
+function finish(validator: BatchRecordValidator): BatchOutcome {
+  return validator.finish() ?? validator.maxTimestamp;
 }
 
 /**
- * Corrects the header's max timestamp in place if it differs from the records' largest timestamp. Timestamp
- * searches rely on this header field.
+ * Returns the batch to append, or the error. Corrects the header's max timestamp in place if it differs from
+ * the records' largest timestamp, because timestamp searches rely on this header field.
  */
-function correctMaxTimestamp(batch: Uint8Array, { maxTimestamp }: BatchRecordValidator): Uint8Array {
-  if (batchMaxTimestamp(batch, 0) !== maxTimestamp)
-    setBatchMaxTimestamp(batch, 0, 'CreateTime', maxTimestamp);
-  return batch;
-}
-
-function toValidationError(error: unknown): BatchValidationError {
-  if (error instanceof CompressionError || error instanceof RecordError) return unreadableRecordsError(error);
-  throw error;
+function toPrepared({ records }: BatchJob, outcome: BatchOutcome): PreparedBatch {
+  if (typeof outcome !== 'number') return 'recompressed' in outcome ? outcome.recompressed : outcome;
+  if (batchMaxTimestamp(records, 0) !== outcome) setBatchMaxTimestamp(records, 0, 'CreateTime', outcome);
+  return records;
 }

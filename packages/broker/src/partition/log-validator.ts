@@ -173,20 +173,40 @@ export function validateSegmentSize(size: number, config: TopicConfig): BatchVal
  */
 const MAX_RECORD_ERRORS = 10_000;
 
+/** The topic configs that record validation reads. */
+export type ValidationConfig = Pick<
+  TopicConfig,
+  | 'messageTimestampType'
+  | 'messageTimestampBeforeMaxMs'
+  | 'messageTimestampAfterMaxMs'
+  | 'maxDecompressedMessageBytes'
+> & { readonly log: Pick<TopicConfig['log'], 'compacts'> };
+
+/** Copies only the fields of ValidationConfig, so that the result is cheap to send to another thread. */
+export function toValidationConfig(config: ValidationConfig): ValidationConfig {
+  return {
+    messageTimestampType: config.messageTimestampType,
+    messageTimestampBeforeMaxMs: config.messageTimestampBeforeMaxMs,
+    messageTimestampAfterMaxMs: config.messageTimestampAfterMaxMs,
+    maxDecompressedMessageBytes: config.maxDecompressedMessageBytes,
+    log: { compacts: config.log.compacts },
+  };
+}
+
 /** Validates the decompressed records of one batch. The caller can pass the bytes in several `push` calls. */
 export class BatchRecordValidator implements RecordRules {
   readonly requiresKey: boolean;
   readonly minAllowedTimestamp: number;
   readonly maxAllowedTimestamp: number;
   readonly maxRecordBytes: number;
-  readonly #config: TopicConfig;
+  readonly #config: ValidationConfig;
   readonly #scanner: RecordValidator;
   #invalidCount = 0;
   #hasTimestampError = false;
   #errors: InvalidRecord[] | undefined;
 
   /** The header of `batch` must already be validated. */
-  constructor(batch: Uint8Array, config: TopicConfig, nowMs: number) {
+  constructor(batch: Uint8Array, config: ValidationConfig, nowMs: number) {
     const usesCreateTime = config.messageTimestampType === 'CreateTime';
     this.#config = config;
     this.requiresKey = config.log.compacts;

@@ -6,6 +6,7 @@
 // Invariants:
 // - No request is served before recovery is complete.
 // - A failed startup releases everything that it had acquired.
+import { availableParallelism } from 'node:os';
 import { MetricRegistry } from '@moldau/metrics';
 import type { Address, Clock, Disk, Network, Random } from '@moldau/runtime';
 import type { ProcessContext } from '../api/context.ts';
@@ -29,13 +30,14 @@ import { BROKER_METRICS, type BrokerMetrics } from '../observability/metrics/cat
 import { collectClientSeries } from '../observability/metrics/client-series.ts';
 import { RequestMetrics } from '../observability/metrics/request-metrics.ts';
 import { ProducerRates } from '../observability/producer-rates.ts';
-import { BatchPreparer } from '../partition/batch-preparer.ts';
+import { BatchPreparer, type BatchWorkers, startBatchWorker } from '../partition/batch-preparer.ts';
 import { PartitionManager } from '../partition/partition-manager.ts';
 import { ProducerMemory } from '../partition/producer-state-manager.ts';
 import { InProcessConnections } from '../peers/peers.ts';
 import { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';
 import { Decompressor } from '../resources/decompressor.ts';
 import { createMemoryBudget, type MemoryBudget, perBrokerBudget } from '../resources/memory-budget.ts';
+import { maxWorkerThreads, WorkerPool } from '../resources/worker-pool.ts';
 import { QUOTA_TYPE_COUNT } from '../security/quotas/client-quotas.ts';
 import { MutationQuotas } from '../security/quotas/mutation-quotas.ts';
 import { BufferPool } from '../storage/buffer-pool.ts';
@@ -198,7 +200,9 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
         'stored ACLs are not enforced, use --secure or set authorizer.class.name',
       );
     const memoryBudget = createMemoryBudget(config);
-    const shared = createProcessContext(options, storage, memoryBudget, metrics);
+    const workers = createBatchWorkers(options, clock);
+    cleanup.push(async () => workers?.close());
+    const shared = createProcessContext(options, storage, memoryBudget, metrics, workers);
     const { partitions } = shared;
     cleanup.push(async () => partitions.close());
     storage.reportUnopened?.(() => partitions.unopened());
@@ -303,11 +307,22 @@ async function openTls(...options: Parameters<typeof openListenersTls>): ReturnT
   return await tls.openListenersTls(...options);
 }
 
+/** Returns undefined if the process uses no worker threads. */
+function createBatchWorkers(
+  { runtime, config, logger }: StartOptions,
+  clock: Clock,
+): BatchWorkers | undefined {
+  const maxThreads = maxWorkerThreads(config.workerThreads, availableParallelism());
+  if (runtime.threads === false || maxThreads === 0) return undefined;
+  return new WorkerPool({ maxThreads, clock, logger, startThread: startBatchWorker });
+}
+
 function createProcessContext(
   { runtime, config, logger }: StartOptions,
   storage: Storage,
   memoryBudget: MemoryBudget,
   metrics: BrokerMetrics,
+  workers: BatchWorkers | undefined,
 ): ProcessContext {
   const { clock, metadata, logs } = storage;
   const image = (): MetadataImage => metadata.image;
@@ -331,7 +346,7 @@ function createProcessContext(
       shared: storage.shared && { logs: storage.shared, brokerIds: new Set(storage.brokerIds) },
       config,
       clock,
-      preparer: new BatchPreparer(scheduler, maxEventLoopBytes, decompression),
+      preparer: new BatchPreparer(scheduler, maxEventLoopBytes, decompression, workers),
       producerMemory: new ProducerMemory(clock, memoryBudget.producers),
       logger,
     }),

@@ -16,6 +16,8 @@ import { FairQueue } from './fair-queue.ts';
 
 /** The length of a time slice. */
 const SLICE_MS = 2;
+/** A slice is overdue once it has lasted this many times its length. */
+const OVERDUE_FACTOR = 3;
 
 export class CooperativeScheduler {
   readonly #clock: Clock;
@@ -36,6 +38,15 @@ export class CooperativeScheduler {
   /** The number of tasks waiting to resume. */
   get waiting(): number {
     return this.#waiting.size;
+  }
+
+  /**
+   * True if the current slice has lasted far too long. Work that is costly to pause checks this property
+   * instead of calling `yieldIfNeeded`.
+   */
+  get isOverdue(): boolean {
+    const startMs = this.#sliceStartMs;
+    return startMs !== undefined && this.#clock.monotonic() - startMs > OVERDUE_FACTOR * this.#sliceMs;
   }
 
   /**

@@ -198,6 +198,13 @@ export const GENERAL_CONFIGS = {
     valid: '[1,...]',
     doc: 'The maximum size of the metrics that a client may push in one request, in bytes as sent (KIP-714).',
   }),
+  workerThreads: int('moldau.worker.threads', -1, {
+    valid: '[-1,...,64]',
+    doc:
+      'The maximum number of worker threads that validate and recompress compressed batches. Threads start ' +
+      'under load and stop when idle. -1 means one less than the available cores, and at most 4. With 0, ' +
+      'the event loop does this work.',
+  }),
   metricsMaxSeries: int('moldau.metrics.max.series', 1_000_000, {
     valid: '[2000,...]',
     doc:
