@@ -4,6 +4,7 @@ import { join, resolve } from 'node:path';
 import { drawChart } from './chart.ts';
 import { CommandFailed, killAll, run } from './child.ts';
 import { CLIENT_USAGE, clientBench } from './clients/client-bench.ts';
+import { COMPRESSED_USAGE, compressedBench } from './compressed/compressed-bench.ts';
 import { CONNECT_USAGE, connectorBench } from './connectors/connector-bench.ts';
 import { JavaLoad } from './load/java.ts';
 import { librdkafkaLoad, type LibrdkafkaLoad } from './load/librdkafka.ts';
@@ -236,6 +237,7 @@ const SUBCOMMANDS: Readonly<
   Record<string, { usage: string; run: (args: readonly string[], dataDir: string) => Promise<string> }>
 > = {
   client: { usage: CLIENT_USAGE, run: (args, dataDir) => clientBench(args, dataDir, readNote) },
+  compressed: { usage: COMPRESSED_USAGE, run: compressedBench },
   connect: { usage: CONNECT_USAGE, run: connectorBench },
   console: { usage: CONSOLE_USAGE, run: consoleBench },
   overhead: { usage: OVERHEAD_USAGE, run: overheadBench },
