@@ -212,7 +212,7 @@ async function buildCli(directory: string): Promise<object> {
   );
   const external = Object.keys({ ...dependencies, ...optional });
   writeLicenses(directory, [
-    ...(await bundlePackage(root, 'cli', ['main', 'console-process'], dist, external)),
+    ...(await bundlePackage(root, 'cli', ['main', 'broker-process', 'console-process'], dist, external)),
     ...(await buildWeb(join(dist, 'console-web'))),
   ]);
   const file = join(dist, 'main.js');

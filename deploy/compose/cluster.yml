@@ -6,6 +6,9 @@
 #
 # Clients on this machine connect to localhost:9092, and other containers to broker-1:19092. Grafana is at
 # http://localhost:3000, and Prometheus at http://localhost:9090.
+#
+# Each container runs one process, because the three share a machine. With one container per machine, set
+# MOLDAU_PROCESSES (see docs/operations/processes.md).
 name: moldau-cluster
 
 x-object-store-keys: &object-store-keys

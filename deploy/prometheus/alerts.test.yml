@@ -23,6 +23,22 @@ tests:
             value: 1
       - { eval_time: 11m, expr: *firing, exp_samples: [] }
 
+  - name: one supervised process is down, and another keeps restarting
+    interval: 1m
+    input_series:
+      - { series: 'moldau_supervised_process_up{job="m",instance="a",process="0"}', values: 1 0x9 1x20 }
+      - { series: 'moldau_supervised_process_restarts_total{job="m",instance="a",process="1"}', values: 0+1x10 10x20 }
+    promql_expr_test:
+      - { eval_time: 3m, expr: *firing, exp_samples: [] }
+      - eval_time: 9m
+        expr: *firing
+        exp_samples:
+          - labels: '{alertname="MoldauProcessDown",severity="warning",job="m",instance="a",process="0"}'
+            value: 1
+          - labels: '{alertname="MoldauProcessDown",severity="warning",job="m",instance="a",process="1"}'
+            value: 1
+      - { eval_time: 25m, expr: *firing, exp_samples: [] }
+
   - name: the only process is down
     interval: 1m
     input_series:

@@ -21,12 +21,17 @@ groups:
           runbook_url: docs/operations/runbook.md#moldauclusterdown
 
       - alert: MoldauProcessDown
-        expr: up == 0 and on (namespace, job) last_over_time(moldau_build_info[1d])
+        expr: |
+          up == 0 and on (namespace, job) last_over_time(moldau_build_info[1d])
+          or moldau_supervised_process_up == 0
+          or increase(moldau_supervised_process_restarts_total[10m]) > 3
         for: 3m
         labels: { severity: warning }
         annotations:
           summary: A Moldau process does not respond.
-          description: Prometheus cannot scrape {{ $labels.instance }}.
+          description: >-
+            Prometheus cannot scrape {{ $labels.instance }}, or one of its supervised processes is down or
+            keeps restarting.
           runbook_url: docs/operations/runbook.md#moldauprocessdown
 
       - alert: MoldauOfflinePartitions

@@ -274,13 +274,17 @@ export const ROWS: readonly Row[] = [
         title: 'Event loop utilization',
         description: 'One event loop handles all requests of a process. Near 100%, the process is saturated.',
         unit: 'percentunit',
-        queries: { '{{instance}}': rate('moldau_event_loop_busy_seconds_total', 'instance') },
+        queries: {
+          '{{instance}} {{process}}': rate('moldau_event_loop_busy_seconds_total', 'instance, process'),
+        },
       },
       {
         title: 'Event loop delay (p99)',
         description: 'How long a request waits before the process looks at it.',
         unit: 's',
-        queries: { '{{instance}}': quantile(0.99, 'moldau_event_loop_delay_seconds', 'instance') },
+        queries: {
+          '{{instance}} {{process}}': quantile(0.99, 'moldau_event_loop_delay_seconds', 'instance, process'),
+        },
       },
       {
         title: 'CPU',
@@ -299,9 +303,9 @@ export const ROWS: readonly Row[] = [
         description: 'JavaScript heap in use, relative to its limit. At the limit, the process exits.',
         unit: 'percentunit',
         queries: {
-          '{{instance}}': ratio(
-            sum('nodejs_heap_size_used_bytes', 'instance'),
-            sum('nodejs_heap_size_limit_bytes', 'instance'),
+          '{{instance}} {{process}}': ratio(
+            sum('nodejs_heap_size_used_bytes', 'instance, process'),
+            sum('nodejs_heap_size_limit_bytes', 'instance, process'),
           ),
         },
       },
@@ -310,7 +314,7 @@ export const ROWS: readonly Row[] = [
         description: 'Usage of each budget in the process where it is highest. See docs/reference/limits.md.',
         unit: 'percentunit',
         queries: {
-          '{{budget}}': `max by (budget) (${ratio(sum('moldau_memory_budget_used_bytes', 'instance, budget'), sum('moldau_memory_budget_limit_bytes', 'instance, budget'))})`,
+          '{{budget}}': `max by (budget) (${ratio(sum('moldau_memory_budget_used_bytes', 'instance, process, budget'), sum('moldau_memory_budget_limit_bytes', 'instance, process, budget'))})`,
         },
       },
     ],
@@ -485,7 +489,7 @@ export const ROWS: readonly Row[] = [
         title: 'Leases',
         description: '1 while the process holds its lease. Without one, it serves no partitions.',
         unit: 'none',
-        queries: { '{{instance}}': sum('moldau_cluster_lease_held', 'instance') },
+        queries: { '{{instance}} {{process}}': sum('moldau_cluster_lease_held', 'instance, process') },
       },
       {
         title: 'Failovers',
@@ -530,7 +534,10 @@ export const ROWS: readonly Row[] = [
         description: 'File descriptors in use, relative to the limit.',
         unit: 'percentunit',
         queries: {
-          '{{instance}}': ratio(sum('process_open_fds', 'instance'), sum('process_max_fds', 'instance')),
+          '{{instance}} {{process}}': ratio(
+            sum('process_open_fds', 'instance, process'),
+            sum('process_max_fds', 'instance, process'),
+          ),
         },
       },
       {

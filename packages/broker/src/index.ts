@@ -6,4 +6,5 @@ export {
   InvalidRequestError,
   type RequestInterceptor,
 } from './network/dispatcher.ts';
+export type { HealthReport } from './observability/health/health-report.ts';
 export { ensureUser } from './process/first-user.ts';

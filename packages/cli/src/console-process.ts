@@ -12,6 +12,7 @@ import type { BrokerAccess } from '@moldau/broker/console-access';
 import { createConsole } from '@moldau/console';
 import { type Dialer, formatAddress } from '@moldau/runtime';
 import { NodeNetwork, NodeTlsNetwork } from '@moldau/runtime/node';
+import { ignoreStopSignals, sendToParent } from './child-program.ts';
 import { VERSION } from './version.ts';
 import {
   ADDRESS_HEADER,
@@ -24,7 +25,7 @@ import {
 /** How long responses in progress may take at shutdown. */
 const EXIT_TIMEOUT_MS = 1000;
 
-const send = (message: ChildMessage): void => void process.send?.(message, () => {});
+const send = sendToParent<ChildMessage>;
 
 let hostRestrictedUsers: ReadonlySet<string> = new Set();
 let exemptUsers: ReadonlySet<string> = new Set();
@@ -95,8 +96,7 @@ async function serve({ access, options }: ConsoleSetup, token: Buffer): Promise<
 }
 
 process.title = 'moldau-console';
-// A terminal and systemd signal the whole process group. The broker decides when the console stops.
-for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => {});
+ignoreStopSignals();
 process.once('disconnect', () => setTimeout(() => process.exit(0), EXIT_TIMEOUT_MS).unref());
 process.on('message', (message: SupervisorMessage) => {
   if (message.type === 'start') void serve(message.setup, Buffer.from(message.token));

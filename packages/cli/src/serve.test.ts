@@ -43,3 +43,9 @@ test('--admin-password-file rejects an empty file', async (t) => {
   assert.equal(await broker.exited, 'ended with status 2');
   assert.match(broker.output, /The file is empty/);
 });
+
+test('--processes is rejected without --cluster', async (t) => {
+  const broker = new ServeProcess(t, createTempDirectory(t), '--processes', '2');
+  assert.equal(await broker.exited, 'ended with status 2');
+  assert.match(broker.output, /--processes requires --cluster/);
+});

@@ -1,33 +1,37 @@
-// `moldau serve`: runs the broker in the foreground until SIGTERM or SIGINT.
+// `moldau serve`: runs the broker in the foreground until SIGTERM or SIGINT. With --processes, the brokers
+// run in child processes, and this process never loads the broker's code.
 //
 // Exit codes: 0 clean shutdown, 1 failed startup, fatal error or failed shutdown, 2 invalid arguments or
 // configs.
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
-import { ensureUser, type RunningBrokers, startBrokers } from '@moldau/broker';
 import { type BrokerConfig, parseBrokerConfig } from '@moldau/broker/config';
 import { LOG_LEVELS, type LogLevel } from '@moldau/broker/log-level';
 import { createLogger, type Logger } from '@moldau/broker/logger';
-import type { OpenStorage } from '@moldau/broker/local-storage';
 import { type Address, type Clock, formatAddress } from '@moldau/runtime';
-import { NodeClock, NodeNetwork, NodeRandom } from '@moldau/runtime/node';
-import { NodeDisk, openFileLimit, readUrl } from '@moldau/runtime/node/files';
+import { NodeClock } from '@moldau/runtime/node';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { collect, parseAddress, parseDuration } from './command/option-values.ts';
 import type { SecureMode } from './secure/secure-mode.ts';
 import {
+  type BrokerHost,
+  type BrokerSpec,
+  type ConfigSource,
+  describeStartupError,
+  type HostDeps,
+} from './serve/broker-host.ts';
+import {
   addHttpOptions,
+  httpAddress,
   type HttpOptions,
   type HttpService,
   startHttpService,
 } from './serve/http-service.ts';
-import { startMetrics } from './serve/metrics-service.ts';
 import { VERSION } from './version.ts';
 
 const DEFAULT_LEASE = '6s';
 const MIN_LEASE_MS = 1000;
+const MAX_PROCESSES = 128;
 
 /** The options for the advertised address, the rack and cluster mode. */
 interface DeploymentOptions {
@@ -39,6 +43,7 @@ interface DeploymentOptions {
   readonly s3Endpoint?: string;
   readonly lease: number;
   readonly readOnly?: boolean;
+  readonly processes: number | 'auto';
 }
 
 function addDeploymentOptions(command: Command): void {
@@ -68,10 +73,25 @@ function addDeploymentOptions(command: Command): void {
       parseLease,
       parseLease(DEFAULT_LEASE),
     )
-    .option(
-      '--read-only',
-      'cluster mode: serve a restored copy of the database without modifying the bucket',
+    .option('--read-only', 'cluster mode: serve a restored copy of the database without modifying the bucket')
+    .addOption(
+      new Option(
+        '--processes <n>',
+        'cluster mode: number of broker processes to run on consecutive ports, or "auto" for one per core',
+      )
+        .env('MOLDAU_PROCESSES')
+        .argParser(parseProcesses)
+        .default(1),
     );
+}
+
+function parseProcesses(text: string): number | 'auto' {
+  if (text === 'auto') return text;
+  // Compose passes an undefined ${VARIABLE} as an empty value.
+  const count = text === '' ? 1 : Number(text);
+  if (!Number.isInteger(count) || count < 1 || count > MAX_PROCESSES)
+    throw new InvalidArgumentError(`It must be "auto" or an integer from 1 to ${MAX_PROCESSES}.`);
+  return count;
 }
 
 function parseLease(text: string): number {
@@ -92,24 +112,18 @@ function toDeploymentConfigs({ advertise, rack, secure }: DeploymentOptions): st
   ];
 }
 
-/** Returns the cluster storage engine if --cluster is set, or undefined for the local engine. */
-async function selectStorage(options: DeploymentOptions): Promise<OpenStorage | undefined> {
+/** Returns the options of the cluster engine if --cluster is set, or undefined for the local engine. */
+function toClusterOptions(options: DeploymentOptions): BrokerSpec['cluster'] {
   const { cluster, bucket, s3Endpoint, lease, readOnly } = options;
   if (cluster === undefined) {
     if (readOnly === true) throw new Error('--read-only requires --cluster');
+    if (options.processes !== 1)
+      throw new Error('--processes requires --cluster, because only one process can use the local engine');
     if (bucket === undefined && s3Endpoint === undefined) return undefined;
     throw new Error('--bucket and --s3-endpoint require --cluster');
   }
   if (bucket === undefined) throw new Error('--cluster requires --bucket, for example --bucket s3://name');
-  const { clusterStorageEngine } = await import('@moldau/broker/cluster-engine');
-  return clusterStorageEngine({
-    postgres: cluster,
-    bucket,
-    endpoint: s3Endpoint,
-    leaseMs: lease,
-    program: VERSION,
-    readOnly,
-  });
+  return { postgres: cluster, bucket, endpoint: s3Endpoint, leaseMs: lease, program: VERSION, readOnly };
 }
 
 /**
@@ -117,13 +131,6 @@ async function selectStorage(options: DeploymentOptions): Promise<OpenStorage | 
  * already durable. A busy broker needs several seconds, and the grace periods in deploy/ are at least 25 s.
  */
 const SHUTDOWN_TIMEOUT_MS = 20_000;
-/**
- * The delay before scheduleStartupGc() collects garbage. It is long enough for an idle broker to finish its
- * background startup work.
- */
-const STARTUP_GC_DELAY_MS = 10_000;
-/** The broker is idle if its event loop utilization is below this fraction. */
-const IDLE_UTILIZATION = 0.05;
 const MAX_BROKERS = 100;
 const DEFAULT_ADDRESS: Address = { host: '127.0.0.1', port: 9092 };
 const WILDCARD_ADDRESS = '0.0.0.0';
@@ -151,8 +158,8 @@ export function addServe(program: Command): void {
     )
     .option(
       '--listen <host:port>',
-      'listen address; with --brokers, the other brokers use the next higher ports; port 0 picks ' +
-        'free ports (default: the listeners config, or 127.0.0.1:9092)',
+      'listen address; with --brokers or --processes, the other brokers use the next higher ports; port 0 ' +
+        'picks free ports (default: the listeners config, or 127.0.0.1:9092)',
       parseAddress,
     )
     .option('--data <dir>', 'data directory, created if missing (default: log.dirs, or ./data)')
@@ -236,63 +243,33 @@ async function serve(commandLine: ServeOptions): Promise<void> {
   }
   const options = containerMode?.options ?? commandLine;
   const userConfig = readConfig(options, logger);
-  const location = userConfig && resolveLocation(options, userConfig);
+  const location = userConfig && resolveLocation(options, userConfig.config);
   const secureMode =
     options.secure === true &&
     location &&
-    (await prepareSecureMode(options, location, userConfig, clock, logger));
-  const config = secureMode ? readConfig(options, logger, secureMode.config) : userConfig;
-  if (config === undefined || location === undefined || (options.secure === true && !secureMode)) {
+    (await prepareSecureMode(options, location, userConfig.config, clock, logger));
+  const loaded = secureMode ? readConfig(options, logger, secureMode.config) : userConfig;
+  if (loaded === undefined || location === undefined || (options.secure === true && !secureMode)) {
     process.exitCode = 2;
     return;
   }
-  let storage: OpenStorage | undefined;
+  let start: () => Promise<BrokerHost>;
   try {
-    storage = await selectStorage(options);
+    start = await prepareBrokers(options, location, loaded, { clock, logger });
   } catch (error) {
     process.stderr.write(`moldau: ${(error as Error).message}\n`);
     process.exitCode = 2;
     return;
   }
-  let running: RunningBrokers;
+  let running: BrokerHost;
   let http: HttpService | undefined;
   try {
-    http = await startHttpService(options, config, { clock, logger });
-    running = await startBrokers({
-      runtime: {
-        clock,
-        random: new NodeRandom(),
-        disk: new NodeDisk(),
-        network: new NodeNetwork(),
-        readUrl,
-        openFiles: openFileLimit(),
-      },
-      dir: location.data,
-      storage,
-      listen: location.listen,
-      brokers: options.brokers,
-      durability: options.durability,
-      version: VERSION,
-      config,
-      logger,
-      onFatal: (reason) => {
-        logger.fatal(
-          { event: 'broker.fatal_error', err: reason },
-          'broker cannot store data durably, exiting',
-        );
-        process.exit(1);
-      },
-    });
+    http = await startHttpService(options, loaded.config, { clock, logger });
+    running = await start();
     if (secureMode) await secureMode.onStarted(running);
-    if (options.adminPasswordFile !== undefined)
-      await ensureUser(running.brokers[0]!, 'admin', options.adminPasswordFile);
+    if (options.adminPasswordFile !== undefined) await running.ensureUser('admin', options.adminPasswordFile);
     await containerMode?.onStarted(running);
-    await startMetrics(running, {
-      engine: options.cluster === undefined ? 'local' : 'cluster',
-      clock,
-      logger,
-    });
-    http?.onStarted(running);
+    await http?.onStarted(running);
   } catch (error) {
     logger.debug({ event: 'broker.startup_failed', err: error }, 'broker startup failed');
     process.stderr.write(
@@ -300,10 +277,34 @@ async function serve(commandLine: ServeOptions): Promise<void> {
     );
     process.exit(1);
   }
-  scheduleStartupGc();
   stopOnSignal(running, http, logger);
   onStartupFinished();
   announce(running, { ...options, consoleUrl: http?.consoleUrl }, location, logger);
+}
+
+/**
+ * Returns a function that starts the brokers, in this process or in child processes.
+ *
+ * @throws Error if the options conflict with each other or with the configs
+ */
+async function prepareBrokers(
+  options: ServeOptions,
+  location: BrokerLocation,
+  { config, source }: LoadedConfig,
+  deps: HostDeps,
+): Promise<() => Promise<BrokerHost>> {
+  const { brokers, durability, processes, logLevel } = options;
+  const spec = { ...location, brokers, durability, cluster: toClusterOptions(options) };
+  if (processes !== 1) {
+    const { describeMachine, planProcesses } = await import('./serve/processes/process-plan.ts');
+    const request = { processes, spec, config, source, logLevel, http: httpAddress(options) };
+    const plans = planProcesses(request, describeMachine());
+    if (plans.length > 1)
+      return async () =>
+        (await import('./serve/processes/supervised-brokers.ts')).startSupervisedBrokers(plans, config, deps);
+  }
+  const { prepareLocalBrokers } = await import('./serve/local-brokers.ts');
+  return await prepareLocalBrokers(spec, config, deps);
 }
 
 /** Prepares --secure mode. Prints the reason and returns undefined if the configs conflict with it. */
@@ -322,6 +323,11 @@ async function prepareSecureMode(
   return undefined;
 }
 
+interface LoadedConfig {
+  readonly config: BrokerConfig;
+  readonly source: ConfigSource;
+}
+
 /**
  * Reads the configs from the config file, the command line and the environment. If the file is unreadable or
  * a config is invalid, prints the errors and returns undefined.
@@ -331,7 +337,7 @@ function readConfig(
   options: ServeOptions,
   logger: Logger,
   defaults: readonly string[] = [],
-): BrokerConfig | undefined {
+): LoadedConfig | undefined {
   let file = '';
   try {
     if (options.config !== undefined) file = readFileSync(options.config, 'utf8');
@@ -339,14 +345,14 @@ function readConfig(
     process.stderr.write(`moldau: cannot read the config file: ${(error as Error).message}\n`);
     return undefined;
   }
-  const { config, errors, warnings } = parseBrokerConfig(
-    `${defaults.join('\n').replaceAll('\\', '\\\\')}\n${file}`,
-    [...(options.set ?? []), ...toDeploymentConfigs(options)],
-    process.env,
-  );
+  const source = {
+    file: `${defaults.join('\n').replaceAll('\\', '\\\\')}\n${file}`,
+    assignments: [...(options.set ?? []), ...toDeploymentConfigs(options)],
+  };
+  const { config, errors, warnings } = parseBrokerConfig(source.file, source.assignments, process.env);
   for (const reason of warnings) logger.warn({ event: 'config.ignored', reason }, 'config ignored');
   for (const problem of errors) process.stderr.write(`moldau: ${problem}\n`);
-  return errors.length > 0 ? undefined : config;
+  return errors.length > 0 ? undefined : { config, source };
 }
 
 interface BrokerLocation {
@@ -369,15 +375,9 @@ function resolveLocation(options: ServeOptions, config: BrokerConfig): BrokerLoc
   };
 }
 
-function describeStartupError(error: NodeJS.ErrnoException): string {
-  if (error.code === 'EADDRINUSE')
-    return `${error.message}. Another process is using this port. Stop it, or choose another port with --listen.`;
-  return error.message;
-}
-
 /** Logs the addresses and the data directory, and prints the READY line for scripts. */
 function announce(
-  running: RunningBrokers,
+  running: BrokerHost,
   options: ServeOptions & { readonly consoleUrl: string | undefined },
   location: BrokerLocation,
   logger: Logger,
@@ -403,23 +403,6 @@ function announce(
 }
 
 /**
- * Runs one garbage collection if the broker is idle after startup. V8 releases memory only when it collects,
- * so an idle broker would otherwise keep the garbage that startup produced. A busy broker triggers
- * collections anyway.
- */
-function scheduleStartupGc(): void {
-  const start = performance.eventLoopUtilization();
-  setTimeout(() => {
-    if (performance.eventLoopUtilization(start).utilization > IDLE_UTILIZATION) return;
-    setFlagsFromString('--expose-gc');
-    const collect = runInNewContext('gc') as (options: object) => Promise<void>;
-    // A 'last-resort' collection, unlike a regular one, also shrinks V8's young generation and discards
-    // compiled code that ran only once.
-    void collect({ type: 'major', execution: 'async', flavor: 'last-resort' });
-  }, STARTUP_GC_DELAY_MS).unref();
-}
-
-/**
  * Makes SIGTERM and SIGINT end a startup that is in progress. Linux does not apply a signal's default action
  * to PID 1, so a container would otherwise ignore them. Returns a function that removes the handlers.
  */
@@ -430,7 +413,7 @@ function exitOnSignalDuringStartup(): () => void {
   return () => void process.off('SIGTERM', exit).off('SIGINT', exit);
 }
 
-function stopOnSignal(running: RunningBrokers, http: HttpService | undefined, logger: Logger): void {
+function stopOnSignal(running: BrokerHost, http: HttpService | undefined, logger: Logger): void {
   let stopping = false;
   const stop = (signal: NodeJS.Signals): void => {
     if (stopping) return;

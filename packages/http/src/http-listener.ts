@@ -71,7 +71,10 @@ export interface MountOptions {
   /** True if the app authenticates requests itself, for example with a login page. */
   readonly ownAuthentication?: boolean;
   /** Returns the reason to reject an authenticated user with 403, or undefined to accept the user. */
-  readonly authorize?: (user: string, clientAddress: string) => string | undefined;
+  readonly authorize?: (
+    user: string,
+    clientAddress: string,
+  ) => string | undefined | Promise<string | undefined>;
   /**
    * True for read-only endpoints that monitoring systems request under service names. If the listener is
    * exposed, any Host header is accepted for them.
@@ -271,7 +274,7 @@ export class HttpListener {
       mount?.ownAuthentication === true ? undefined : await this.#authenticate(request, clientAddress);
     this.#checkBrowserRequest(request, mount);
     if (mount === undefined) throw this.#unmountedError();
-    const denial = user === undefined ? undefined : mount.authorize?.(user, clientAddress);
+    const denial = user === undefined ? undefined : await mount.authorize?.(user, clientAddress);
     if (denial !== undefined) throw new HttpError(403, denial);
     await limitBody(request, mount.maxBodyBytes ?? DEFAULT_MAX_BODY_BYTES);
     const app = await loadApp(mount);

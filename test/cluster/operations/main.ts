@@ -8,6 +8,7 @@ import { Deployment, type OperationsCase } from './deployment.ts';
 import { HEALTH_CASES } from './health-cases.ts';
 import { OWNERSHIP_CASES } from './ownership-cases.ts';
 import { POSTGRES_CASES } from './postgres-cases.ts';
+import { PROCESS_CASES } from './process-cases.ts';
 import { READ_CASES } from './read-cases.ts';
 import { RELEASE_UPGRADE_CASES } from './release-upgrade-cases.ts';
 import { REPLICA_CASES } from './replica-cases.ts';
@@ -24,6 +25,7 @@ const CASES: readonly OperationsCase[] = [
   ...UPGRADE_CASES,
   ...OWNERSHIP_CASES,
   ...HEALTH_CASES,
+  ...PROCESS_CASES,
 ];
 
 const { values: options } = parseArgs({

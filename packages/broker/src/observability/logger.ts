@@ -91,12 +91,6 @@ export type Logger = PinoLogger;
  * @param terminal if true, writes human-readable lines instead of JSON
  */
 export function createLogger(level: LogLevel, terminal: boolean, clock: Pick<Clock, 'monotonic'>): Logger {
-  const stderr = pino.destination({ dest: 2, sync: true });
-  // A closed pipe or a full disk must not stop the broker.
-  stderr.on('error', () => {});
-  const destination = terminal
-    ? { write: (line: string): boolean => stderr.write(formatForTerminal(line)) }
-    : stderr;
   return pino(
     {
       level,
@@ -106,8 +100,16 @@ export function createLogger(level: LogLevel, terminal: boolean, clock: Pick<Clo
       serializers: { err: serializeError },
       hooks: { logMethod: createRateLimitHook(clock) },
     },
-    destination,
+    openLogStream(terminal),
   );
+}
+
+/** Opens stderr for whole JSON lines, which it reformats if `terminal` is true. */
+export function openLogStream(terminal: boolean): { write(line: string): void } {
+  const stderr = pino.destination({ dest: 2, sync: true });
+  // A closed pipe or a full disk must not stop the broker.
+  stderr.on('error', () => {});
+  return terminal ? { write: (line) => stderr.write(formatForTerminal(line)) } : stderr;
 }
 
 /**

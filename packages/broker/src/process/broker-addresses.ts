@@ -18,7 +18,22 @@ export function addressForBroker({ host, port }: Address, index: number, listene
   return { host, port: port === 0 ? 0 : port + index * listenerCount };
 }
 
-export function toBindAddress({ host, port }: ListenerAddress): Address {
+/**
+ * Returns the address that a broker binds for each listener.
+ *
+ * @param first the address of the first broker's first listener
+ */
+export function listBindAddresses({ listeners }: BrokerConfig, first: Address, index: number): Address[] {
+  return listeners.map(({ address }, i) =>
+    addressForBroker(
+      i === 0 || address === undefined ? first : toBindAddress(address),
+      index,
+      listeners.length,
+    ),
+  );
+}
+
+function toBindAddress({ host, port }: ListenerAddress): Address {
   return { host: host === '' ? '0.0.0.0' : host, port };
 }
 
@@ -52,17 +67,19 @@ export function findPeerAddress(
  * Builds the broker registrations for the metadata, with their advertised addresses.
  *
  * @param addresses the bound addresses of each broker, in the order of `listeners`
+ * @param precedingBrokers the number of brokers in other processes whose ports precede those of `brokers`
  */
 export function buildBrokerRegistrations(
   { listeners, brokerRack: rack }: BrokerConfig,
   brokers: readonly { readonly id: number }[],
   addresses: readonly (readonly Address[])[],
+  precedingBrokers = 0,
 ): BrokerImage[] {
   return brokers.map(({ id }, index) => {
     const advertised = listeners.map((listener, i) =>
       listener.advertised === undefined
         ? defaultAdvertisedAddress(listener, addresses[index]![i] as Address)
-        : addressForBroker(listener.advertised, index, listeners.length),
+        : addressForBroker(listener.advertised, precedingBrokers + index, listeners.length),
     );
     const { host, port } = advertised[0] as Address;
     const endpoints = Object.fromEntries(listeners.map(({ name }, i) => [name, advertised[i] as Address]));

@@ -8,7 +8,7 @@ import type { Broker } from './broker.ts';
 export { ListenerCertificates } from '../security/tls/listener-certificates.ts';
 export { createCertificateMapper } from '../security/tls/principal-mapping.ts';
 
-export type HttpSecurity = Pick<HttpAuthenticator, 'authenticate'>;
+type HttpSecurity = Pick<HttpAuthenticator, 'authenticate'>;
 
 /** Uses the first listener that requires SASL. Returns undefined if there is none. */
 export function createHttpSecurity({ context }: Broker, readUrl: ReadUrl): HttpSecurity | undefined {

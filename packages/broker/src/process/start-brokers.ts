@@ -41,12 +41,7 @@ import { maxWorkerThreads, WorkerPool } from '../resources/worker-pool.ts';
 import { QUOTA_TYPE_COUNT } from '../security/quotas/client-quotas.ts';
 import { MutationQuotas } from '../security/quotas/mutation-quotas.ts';
 import { BufferPool } from '../storage/buffer-pool.ts';
-import {
-  addressForBroker,
-  buildBrokerRegistrations,
-  toBindAddress,
-  toLocalAddress,
-} from './broker-addresses.ts';
+import { buildBrokerRegistrations, listBindAddresses, toLocalAddress } from './broker-addresses.ts';
 import { Broker } from './broker.ts';
 import { CleanupStack } from './cleanup-stack.ts';
 import { chooseConsoleListener } from '../config/console-listener.ts';
@@ -125,6 +120,8 @@ export interface StartOptions {
    */
   readonly listen: Address;
   readonly brokers: number;
+  /** The number of brokers in other processes whose ports precede those of this process. Default: 0. */
+  readonly precedingBrokers?: number;
   /**
    * The durability mode of the local engine. With `fsync`, records are synced before they are acknowledged.
    * With `os`, they are only written to the page cache.
@@ -237,7 +234,7 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
       network.localAddresses.set(broker.id, toLocalAddress(listeners[i]![peerListenerIndex] as Address));
     const stopLeaderLog = logLeaderChanges(metadata, storage.brokerIds, logger);
     cleanup.push(async () => stopLeaderLog());
-    await storage.join(buildBrokerRegistrations(config, brokers, listeners));
+    await storage.join(buildBrokerRegistrations(config, brokers, listeners, options.precedingBrokers));
     await partitions.start();
     const placement = new CoordinatorPlacement(brokers, metadata, partitions, clock, logger);
     cleanup.push(async () => placement.close());
@@ -410,18 +407,13 @@ const rejectUrlRead = (url: string): Promise<never> =>
 /** Binds all listeners. Returns each broker's bound addresses, in the order of `config.listeners`. */
 async function listen(
   brokers: readonly Broker[],
-  { listen: first, config: { listeners } }: StartOptions,
+  { listen: first, config, precedingBrokers = 0 }: StartOptions,
   cleanup: CleanupStack,
 ): Promise<Address[][]> {
-  const bindAddresses = listeners.map(({ address }, i) =>
-    i === 0 || address === undefined ? first : toBindAddress(address),
-  );
   const listening: Address[][] = [];
   for (const [i, broker] of brokers.entries()) {
     cleanup.push(() => broker.close());
-    listening.push(
-      await broker.listen(bindAddresses.map((address) => addressForBroker(address, i, listeners.length))),
-    );
+    listening.push(await broker.listen(listBindAddresses(config, first, precedingBrokers + i)));
   }
   return listening;
 }

@@ -6,6 +6,7 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   serve: [
     'moldau serve --secure',
     'moldau serve --data /var/lib/moldau --listen 0.0.0.0:9092 --set advertised.listeners=PLAINTEXT://kafka.example:9092',
+    'moldau serve --cluster postgres://moldau@db.example/moldau --bucket s3://records --processes auto',
   ],
   console: ['moldau console -b localhost:9092', 'moldau console --profile prod --read-only'],
   health: ['moldau health', 'moldau health --ready https://kafka.example:9080'],

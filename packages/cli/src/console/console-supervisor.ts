@@ -15,12 +15,12 @@ import type { Agent, IncomingHttpHeaders, IncomingMessage, ServerResponse } from
 import { getPriority, setPriority } from 'node:os';
 import { pipeline } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
-import { fileURLToPath } from 'node:url';
 import type { BrokerAccess } from '@moldau/broker/console-access';
 import type { Logger } from '@moldau/broker/logger';
 import type { ConsoleOptions } from '@moldau/console';
 import { HttpError } from '@moldau/http';
 import type { Clock, Timer } from '@moldau/runtime';
+import { programPath, sendToChild } from '../child-program.ts';
 
 export const TOKEN_HEADER = 'x-moldau-token';
 export const ADDRESS_HEADER = 'x-moldau-client-address';
@@ -38,10 +38,6 @@ export const HANG_TIMEOUT_MS = 120_000;
  */
 export const MAX_REQUESTS = 192;
 const MAX_IDLE_SOCKETS = 16;
-/** The bundle has all its files in one directory. */
-const PROGRAM = fileURLToPath(
-  new URL(import.meta.url.endsWith('.ts') ? '../console-process.ts' : 'console-process.js', import.meta.url),
-);
 /**
  * These variables can hold the broker's storage credentials, or options that are meant only for the broker.
  */
@@ -64,8 +60,8 @@ export type ChildMessage =
 export interface SupervisorOptions {
   /** Called each time the child starts. */
   readonly setup: () => Promise<ConsoleSetup>;
-  /** Returns the same array for as long as the users are the same. */
-  readonly hostRestrictedUsers: () => readonly string[];
+  /** The child gets the users again whenever the result is a different array. */
+  readonly hostRestrictedUsers: () => readonly string[] | Promise<readonly string[]>;
   readonly tls: boolean;
   readonly heapMegabytes: number;
   /** How far the child's scheduling priority is below the broker's, from 0 to 19. */
@@ -115,8 +111,9 @@ export class ConsoleSupervisor {
     try {
       const child = (this.#child ??= this.#start());
       const port = await child.port;
-      const users = this.#options.hostRestrictedUsers();
-      if (users !== child.hostRestrictedUsers) send(child.process, { type: 'host-restricted', users });
+      const users = await this.#options.hostRestrictedUsers();
+      if (users !== child.hostRestrictedUsers)
+        sendToChild<SupervisorMessage>(child.process, { type: 'host-restricted', users });
       child.hostRestrictedUsers = users;
       const headers = {
         ...withoutHopByHop(request.headers),
@@ -155,7 +152,7 @@ export class ConsoleSupervisor {
   #start(): Child {
     const { clock, logger, heapMegabytes, niceness, setup } = this.#options;
     if (clock.monotonic() < this.#nextStartMs) throw unavailable();
-    const forked = fork(PROGRAM, {
+    const forked = fork(programPath('console-process'), {
       execArgv: [`--max-old-space-size=${heapMegabytes}`],
       env: Object.fromEntries(Object.entries(process.env).filter(([name]) => !PRIVATE_VARIABLE.test(name))),
       stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
@@ -186,7 +183,8 @@ export class ConsoleSupervisor {
       else logger.error({ event: 'console.request_failed', error: message.stack }, 'console request failed');
     });
     setup().then(
-      (loaded) => send(forked, { type: 'start', setup: loaded, token: child.token }),
+      (loaded) =>
+        sendToChild<SupervisorMessage>(forked, { type: 'start', setup: loaded, token: child.token }),
       (error: Error) => onExit(error.message),
     );
     this.#watchForHang(child);
@@ -212,11 +210,6 @@ export class ConsoleSupervisor {
       else child.process.kill('SIGKILL');
     });
   }
-}
-
-function send(child: ChildProcess, message: SupervisorMessage): void {
-  // If the child has died, its `close` event reports that.
-  if (child.connected) child.send(message, () => {});
 }
 
 /** On Linux, a priority applies to one thread and those that it creates later, so call this immediately. */

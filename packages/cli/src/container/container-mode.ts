@@ -2,9 +2,9 @@
 // environment-config.ts, and is loaded only if the option is set.
 import { readFileSync } from 'node:fs';
 import { hostname } from 'node:os';
-import { ensureUser, type RunningBrokers } from '@moldau/broker';
 import type { Logger } from '@moldau/broker/logger';
 import type { Address } from '@moldau/runtime';
+import type { BrokerHost } from '../serve/broker-host.ts';
 import {
   DEFAULT_PORT,
   defaultAdvertisedHost,
@@ -26,7 +26,7 @@ export interface ContainerMode<Options> {
   /** The options with the environment's configs in `set`. */
   readonly options: Options;
   /** Creates the users that the environment lists. An existing user keeps its password. */
-  onStarted(running: RunningBrokers): Promise<void>;
+  onStarted(running: BrokerHost): Promise<void>;
 }
 
 /** Reads the environment. Prints the errors and returns undefined if it is invalid. */
@@ -70,8 +70,8 @@ export function createContainerMode<Options extends ContainerOptions>(
   const assignments = [...configs].map(([name, value]) => `${name}=${value}`);
   return {
     options: { ...options, ...addresses, set: [...assignments, ...malformed] },
-    async onStarted({ brokers }) {
-      for (const [name, password] of users) await ensureUser(brokers[0]!, name, password);
+    async onStarted(running) {
+      for (const [name, password] of users) await running.ensureUser(name, password);
     },
   };
 }

@@ -7,11 +7,11 @@
 // Invariant: configs that the user sets override these defaults. The exceptions are `listeners` and
 // `advertised.listeners`, which the user must not set with --secure.
 import { createHmac } from 'node:crypto';
-import { ensureUser, type RunningBrokers } from '@moldau/broker';
 import type { BrokerConfig } from '@moldau/broker/config';
 import type { Logger } from '@moldau/broker/logger';
 import { type Address, type Clock, formatAddress } from '@moldau/runtime';
 import { type Profile, type ProfileFile, readProfiles, writeProfiles } from '../profile/profile-store.ts';
+import type { BrokerHost } from '../serve/broker-host.ts';
 import { ADMIN, getLocalHosts, SecurityDirectory } from './security-directory.ts';
 
 const MECHANISM = 'SCRAM-SHA-512';
@@ -123,7 +123,7 @@ export interface SecureMode {
    * @throws Error if the admin user already exists and its password was not in the security directory at
    *   startup
    */
-  onStarted(running: RunningBrokers): Promise<void>;
+  onStarted(running: BrokerHost): Promise<void>;
 }
 
 /** Returns an error message if the configs conflict with --secure. */
@@ -160,8 +160,7 @@ export function createSecureMode(options: {
       `delegation.token.secret.key=${deriveTokenKey(directory)}`,
     ],
     async onStarted(running) {
-      const [first] = running.brokers;
-      const created = first !== undefined && (await ensureUser(first, ADMIN, directory.password));
+      const created = await running.ensureUser(ADMIN, directory.password);
       if (!created && !hadPassword) {
         directory.rollBack(isNewCa);
         throw new Error(missingAdminPasswordMessage(directory));

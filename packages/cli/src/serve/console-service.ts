@@ -4,7 +4,7 @@
 // - The broker's process never loads the console or the client. It loads the supervisor at the first request.
 // - Unless users log in, the console is served only on loopback or with `--console-allow anonymous`.
 import { totalmem } from 'node:os';
-import type { RunningBrokers } from '@moldau/broker';
+import { chooseConsoleListener } from '@moldau/broker/config';
 import type { Logger } from '@moldau/broker/logger';
 import type { HttpListener, NodeHandler } from '@moldau/http';
 import type { Clock } from '@moldau/runtime';
@@ -12,6 +12,7 @@ import { type Command, InvalidArgumentError, Option } from 'commander';
 import { collectList } from '../command/option-values.ts';
 import { connectUrlOption } from '../console/connect-url-option.ts';
 import type { ConsoleSupervisor } from '../console/console-supervisor.ts';
+import type { BrokerHost } from './broker-host.ts';
 
 const MAX_HEAP_MEGABYTES = 1024;
 const MIN_HEAP_MEGABYTES = 96;
@@ -60,41 +61,39 @@ const NO_CONSOLE: ConsoleService = { url: undefined, close: () => {} };
 /** @throws Error if single sign-on is configured but cannot work */
 export function mountConsole(
   listener: HttpListener,
-  running: RunningBrokers,
+  running: BrokerHost,
   flags: ConsoleFlags,
   { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
 ): ConsoleService {
   if (flags.console === 'off') return NO_CONSOLE;
-  const config = running.brokers[0]!.context.staticConfig.console;
-  const issuer = running.consoleListener?.config.sasl?.oauth?.expectedIssuer;
+  const config = running.config.console;
+  const consoleListener = chooseConsoleListener(running.config);
+  const issuer = consoleListener?.sasl?.oauth?.expectedIssuer;
   if (config.oidc.clientId !== undefined && !URL.canParse(issuer ?? ''))
     throw new Error(
       'moldau.console.oidc.client.id requires OAUTHBEARER on the first SASL listener, and a URL in ' +
         'sasl.oauthbearer.expected.issuer.',
     );
-  const rejection = findRejection(listener, running, flags);
+  const rejection = findRejection(listener, consoleListener, flags);
   if (rejection !== undefined) {
     listener.mount('/', () => Promise.resolve(respondUnavailable(rejection)), { ownAuthentication: true });
     return NO_CONSOLE;
   }
-  running.recordHistory();
   let supervisor: ConsoleSupervisor | undefined;
   const load = async (): Promise<NodeHandler> => {
     const { ConsoleSupervisor } = await import('../console/console-supervisor.ts');
-    const { ConsoleAccess } = await import('@moldau/broker/console-access');
-    const access = new ConsoleAccess(running);
     const checksHosts = flags.consoleAllow?.includes('host-acls') !== true;
     const noUsers: readonly string[] = [];
     const started = (supervisor = new ConsoleSupervisor({
       setup: async () => ({
-        access: await access.describe(),
+        access: await running.describeConsoleAccess(),
         options: {
           readOnly: flags.console === 'read-only',
           schemaRegistryUrl: config.schemaRegistryUrl,
           connectUrl: flags.connectUrl,
         },
       }),
-      hostRestrictedUsers: () => (checksHosts ? access.hostRestrictedUsers() : noUsers),
+      hostRestrictedUsers: () => (checksHosts ? running.hostRestrictedUsers() : noUsers),
       tls: listener.tls,
       heapMegabytes: heapMegabytes(),
       niceness: config.niceness,
@@ -116,19 +115,16 @@ function heapMegabytes(): number {
 /** Returns why the console is not served, or undefined if it is. */
 function findRejection(
   listener: HttpListener,
-  running: RunningBrokers,
+  consoleListener: ReturnType<typeof chooseConsoleListener>,
   flags: ConsoleFlags,
 ): string | undefined {
-  const { consoleListener } = running;
   if (consoleListener === undefined)
     return (
       'The broker authenticates clients by certificate, and the console has none. Add a SASL listener ' +
       'that requires none, or run "moldau console --tls-cert FILE --tls-key FILE".'
     );
   const isAllowed =
-    !listener.exposed ||
-    consoleListener.config.sasl !== undefined ||
-    flags.consoleAllow?.includes('anonymous');
+    !listener.exposed || consoleListener.sasl !== undefined || flags.consoleAllow?.includes('anonymous');
   if (isAllowed === true) return undefined;
   return (
     'Other machines can reach this address, and the broker has no users who could log in. Start the broker ' +

@@ -5,15 +5,13 @@
 // - If any listener of the broker requires SASL or requests client certificates, only the probes and apps
 //   with their own authentication are served without credentials.
 // - Every app is imported lazily, at its first request.
-import type { RunningBrokers } from '@moldau/broker';
 import type { BrokerConfig } from '@moldau/broker/config';
-import type { HttpSecurity } from '@moldau/broker/http-security';
 import type { Logger } from '@moldau/broker/logger';
 import { type Authenticator, HttpError, HttpListener, type MountOptions } from '@moldau/http';
 import type { Address, Clock } from '@moldau/runtime';
-import { readUrl } from '@moldau/runtime/node/files';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { collectHostNames, tryParseAddress } from '../command/option-values.ts';
+import type { BrokerHost } from './broker-host.ts';
 import { loadMetricsApp } from './metrics-service.ts';
 import {
   addHttpTlsOptions,
@@ -55,11 +53,16 @@ export function addHttpOptions(command: Command): void {
   addConsoleOptions(command);
 }
 
+/** Returns the address that the listener binds first, or undefined for `--http off`. */
+export function httpAddress({ http = DEFAULT_ADDRESS }: HttpOptions): Address | undefined {
+  return http === 'off' ? undefined : http;
+}
+
 export interface HttpService {
   /** Undefined until `onStarted()`, and if the console is not served. */
   readonly consoleUrl: string | undefined;
   /** Mounts the apps. Call it once the brokers are running. */
-  onStarted(running: RunningBrokers): void;
+  onStarted(running: BrokerHost): Promise<void>;
   /** Makes /readyz fail and ends streaming responses. */
   drain(): void;
   close(): Promise<void>;
@@ -75,29 +78,29 @@ export async function startHttpService(
   config: BrokerConfig,
   { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
 ): Promise<HttpService | undefined> {
-  if (options.http === 'off') return undefined;
-  let brokers: RunningBrokers | undefined;
+  const address = httpAddress(options);
+  if (address === undefined) return undefined;
+  let brokers: BrokerHost | undefined;
   let webConsole: ConsoleService | undefined;
-  let security: HttpSecurity | undefined;
   const sasl = config.listeners.find((listener) => listener.sasl !== undefined)?.sasl;
   const clientAuth = findClientAuthTls(config);
-  const securityModule = (sasl ?? clientAuth) && (await import('@moldau/broker/http-security'));
+  const securityModule = clientAuth && (await import('@moldau/broker/http-security'));
   const authenticator =
     clientAuth === undefined
-      ? sasl && createAuthenticator(sasl.oauth !== undefined, () => security)
+      ? sasl && createAuthenticator(sasl.oauth !== undefined, () => brokers)
       : createCertificateAuthenticator(
           securityModule!.createCertificateMapper(clientAuth.principalMappingRules),
         );
-  const currentConfig = (): BrokerConfig => brokers?.brokers[0]?.context.config ?? config;
+  const currentConfig = (): BrokerConfig => brokers?.config ?? config;
   const certificates = await openHttpCertificates(options, currentConfig, { clock, logger });
   const listener = await HttpListener.listen({
-    address: options.http ?? DEFAULT_ADDRESS,
+    address,
     fallBackToFreePort: options.http === undefined,
     allowedHosts: options.httpAllowHost ?? [],
     allowHostFlag: '--http-allow-host',
     secureContext: certificates && (() => certificates.context),
     authenticator,
-    notReadyReason: () => (brokers === undefined ? 'recovering' : brokers.health.notReadyReason),
+    notReadyReason: () => (brokers === undefined ? 'recovering' : brokers.notReadyReason),
     clock,
     onError: (err) => logger.error({ event: 'http.request_failed', err }, 'http request failed'),
   }).catch((error: NodeJS.ErrnoException) => {
@@ -110,21 +113,19 @@ export async function startHttpService(
     get consoleUrl() {
       return webConsole?.url;
     },
-    onStarted(running) {
-      brokers = running;
-      security = securityModule?.createHttpSecurity(running.brokers[0]!, readUrl);
-      if (certificates !== undefined)
-        running.health.watchCertificate('HTTP', () => certificates.validUntilMs);
-      const monitoring = monitoringOptions(
-        (user, address) => securityModule?.canDescribeCluster(running.brokers[0]!, user, address) === true,
-      );
+    async onStarted(running) {
+      if (certificates !== undefined) running.watchHttpCertificate(() => certificates.validUntilMs);
+      const monitoring = monitoringOptions(running);
       listener.mount(
         '/health',
         async () => (await import('./health-app.ts')).createHealthApp(running),
         monitoring,
       );
+      const metrics = { collect: () => running.collectMetrics() };
+      listener.mount('/metrics', () => loadMetricsApp(metrics, clock), monitoring);
       webConsole = mountConsole(listener, running, options, { clock, logger });
-      listener.mount('/metrics', () => loadMetricsApp(running.metrics, clock), monitoring);
+      brokers = running;
+      if (webConsole.url !== undefined) await running.recordHistory();
     },
     drain() {
       listener.drain();
@@ -144,18 +145,15 @@ function parseHttpAddress(text: string): Address | 'off' {
   return address;
 }
 
-/** @param security returns undefined until recovery has loaded the users */
-function createAuthenticator(
-  acceptsTokens: boolean,
-  security: () => HttpSecurity | undefined,
-): Authenticator {
+/** @param brokers returns undefined until recovery has loaded the users */
+function createAuthenticator(acceptsTokens: boolean, brokers: () => BrokerHost | undefined): Authenticator {
   return {
     challenges: [
       'Basic realm="moldau", charset="UTF-8"',
       ...(acceptsTokens ? ['Bearer realm="moldau"'] : []),
     ],
     async authenticate(credentials, address) {
-      const current = security();
+      const current = brokers();
       if (current === undefined) throw new HttpError(503, 'The server is not ready: recovering.');
       return current.authenticate(credentials, address);
     },
@@ -178,11 +176,11 @@ function createCertificateAuthenticator(toPrincipal: (certificate: Uint8Array) =
 }
 
 /** The mount options of /health and /metrics, which reveal the names of topics and groups. */
-function monitoringOptions(canDescribeCluster: (user: string, address: string) => boolean): MountOptions {
+function monitoringOptions(brokers: BrokerHost): MountOptions {
   return {
     monitoring: true,
-    authorize: (user, address) =>
-      canDescribeCluster(user, address)
+    authorize: async (user, address) =>
+      (await brokers.canDescribeCluster(user, address))
         ? undefined
         : `The user "${user}" needs the DESCRIBE permission on the cluster.`,
   };

@@ -48,7 +48,10 @@ export interface HealthFacts {
 }
 
 interface HealthProblem {
-  readonly id: (typeof HEALTH_CHECKS)[number];
+  /** Only the supervisor of `moldau serve --processes` reports `process`. */
+  readonly id: (typeof HEALTH_CHECKS)[number] | 'process';
+  /** The numbers of the supervised processes that have the problem. */
+  readonly processes?: readonly number[];
   /** `critical`: requests fail now, or are about to. `warning`: they will fail unless an operator acts. */
   readonly severity: 'warning' | 'critical';
   readonly message: string;

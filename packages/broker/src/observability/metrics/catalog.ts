@@ -198,6 +198,18 @@ const HEALTH_METRICS = defineMetrics('Health', {
   ),
 });
 
+/** The supervisor of `moldau serve --processes` reports these. */
+export const SUPERVISOR_METRICS = defineMetrics('Supervised processes', {
+  moldau_supervised_process_up: gauge(
+    ['process'],
+    '1 if the process has started and responded to this scrape, otherwise 0. Only with --processes.',
+  ),
+  moldau_supervised_process_restarts_total: counter(
+    ['process'],
+    'Times that the supervisor has started the process again. Only with --processes.',
+  ),
+});
+
 export const BROKER_METRICS = {
   ...HEALTH_METRICS,
   ...TOPIC_METRICS,
@@ -206,6 +218,7 @@ export const BROKER_METRICS = {
   ...LIMIT_METRICS,
   ...STATE_METRICS,
   ...CLIENT_METRICS,
+  ...SUPERVISOR_METRICS,
   ...PROCESS_METRICS,
 };
 

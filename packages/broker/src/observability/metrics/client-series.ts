@@ -16,8 +16,8 @@ export const MAX_CLIENT_METRIC_NAMES = 2000;
 export const MAX_CLIENT_METRIC_ATTRIBUTES = 8;
 
 const CLIENT_LABELS = ['client_id', 'client_instance_id', 'client_software_name'] as const;
-/** Labels that Prometheus assigns or interprets. An attribute with such a name is renamed. */
-const RESERVED_LABELS = new Set<string>([...CLIENT_LABELS, 'job', 'instance', 'le', 'quantile']);
+/** Labels that Prometheus or --processes assigns or interprets. An attribute with such a name is renamed. */
+const RESERVED_LABELS = new Set<string>([...CLIENT_LABELS, 'job', 'instance', 'process', 'le', 'quantile']);
 const UNITS_PER_SECOND: Readonly<Record<string, number>> = { ms: 1e3, ns: 1e9 };
 
 type PushedValue = ClientMetricsSnapshot['values'][number];

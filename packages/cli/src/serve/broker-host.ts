@@ -1,0 +1,72 @@
+// What `moldau serve` needs from its brokers. They run either in its own process (local-brokers.ts) or in
+// child processes (processes/supervised-brokers.ts).
+//
+// Invariant: a BrokerSpec, and the arguments and results of BrokerOperations, are plain data, because they
+// can cross an IPC channel.
+import type { HealthReport } from '@moldau/broker';
+import type { ClusterStorageOptions } from '@moldau/broker/cluster-engine';
+import type { BrokerConfig } from '@moldau/broker/config';
+import type { BrokerAccess } from '@moldau/broker/console-access';
+import type { Logger } from '@moldau/broker/logger';
+import type { Credentials } from '@moldau/http';
+import type { MetricFamily } from '@moldau/metrics';
+import type { Address, Clock } from '@moldau/runtime';
+
+/** The inputs of `parseBrokerConfig`. */
+export interface ConfigSource {
+  readonly file: string;
+  readonly assignments: readonly string[];
+}
+
+/** Describes the brokers of one process. */
+export interface BrokerSpec {
+  readonly listen: Address;
+  readonly data: string;
+  readonly brokers: number;
+  /** The number of brokers in other processes whose ports precede those of this process. Default: 0. */
+  readonly precedingBrokers?: number;
+  readonly durability: 'fsync' | 'os';
+  /** Undefined for the local engine. */
+  readonly cluster: ClusterStorageOptions | undefined;
+}
+
+export interface HostDeps {
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+export interface BrokerOperations {
+  /** Creates a SCRAM user. Resolves to false, and changes nothing, if the user exists. */
+  ensureUser(name: string, password: string): Promise<boolean>;
+  /** Resolves to the user of an HTTP request, or to undefined if the credentials are wrong. */
+  authenticate(credentials: Credentials, clientAddress: string): Promise<string | undefined>;
+  canDescribeCluster(user: string, clientAddress: string): Promise<boolean>;
+  /** @param maxWaitMs how long to wait for the probes of PostgreSQL and object storage */
+  reportHealth(maxWaitMs?: number): Promise<HealthReport>;
+  collectMetrics(): Promise<readonly MetricFamily[]>;
+  /** Starts recording the history for the console's charts. */
+  recordHistory(): Promise<void>;
+  describeConsoleAccess(): Promise<BrokerAccess>;
+  /** Lists the users that have an ACL for a specific host. */
+  hostRestrictedUsers(): Promise<readonly string[]>;
+}
+
+export interface BrokerHost extends BrokerOperations {
+  /** The address of each broker's first listener. */
+  readonly addresses: readonly Address[];
+  /** The first broker's config, with dynamic configs applied. */
+  readonly config: BrokerConfig;
+  /** Why clients should not be sent here, or undefined if the brokers are ready. */
+  readonly notReadyReason: string | undefined;
+  /** Includes the certificate of the HTTP listener in the health report. */
+  watchHttpCertificate(validUntilMs: () => number): void;
+  /** Shuts down gracefully. */
+  stop(): Promise<void>;
+}
+
+/** Returns the message for an error that has ended the startup. */
+export function describeStartupError(error: NodeJS.ErrnoException): string {
+  if (error.code === 'EADDRINUSE')
+    return `${error.message}. Another process is using this port. Stop it, or choose another port with --listen.`;
+  return error.message;
+}

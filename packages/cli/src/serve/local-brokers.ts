@@ -1,0 +1,114 @@
+// Runs brokers in this process. Both `moldau serve` and its child processes use this module.
+//
+// Invariant: the cluster engine, and the code for HTTP authentication and the console, are loaded only if
+// they are used.
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
+import { ensureUser, type RunningBrokers, startBrokers } from '@moldau/broker';
+import type { BrokerConfig } from '@moldau/broker/config';
+import type { ConsoleAccess } from '@moldau/broker/console-access';
+import { NodeNetwork, NodeRandom } from '@moldau/runtime/node';
+import { NodeDisk, openFileLimit, readUrl } from '@moldau/runtime/node/files';
+import { VERSION } from '../version.ts';
+import type { BrokerHost, BrokerSpec, HostDeps } from './broker-host.ts';
+import { startMetrics } from './metrics-service.ts';
+
+/**
+ * The delay before scheduleStartupGc() collects garbage. It is long enough for an idle broker to finish its
+ * background startup work.
+ */
+const STARTUP_GC_DELAY_MS = 10_000;
+/** The broker is idle if its event loop utilization is below this fraction. */
+const IDLE_UTILIZATION = 0.05;
+
+export interface LocalBrokers extends BrokerHost {
+  readonly running: RunningBrokers;
+}
+
+/** Loads the storage engine, and returns a function that starts the brokers. */
+export async function prepareLocalBrokers(
+  spec: BrokerSpec,
+  config: BrokerConfig,
+  { clock, logger }: HostDeps,
+): Promise<() => Promise<LocalBrokers>> {
+  const { cluster, data, ...options } = spec;
+  const storage = cluster && (await import('@moldau/broker/cluster-engine')).clusterStorageEngine(cluster);
+  return async () => {
+    const running = await startBrokers({
+      ...options,
+      runtime: {
+        clock,
+        random: new NodeRandom(),
+        disk: new NodeDisk(),
+        network: new NodeNetwork(),
+        readUrl,
+        openFiles: openFileLimit(),
+      },
+      dir: data,
+      storage,
+      version: VERSION,
+      config,
+      logger,
+      onFatal: (reason) => {
+        logger.fatal(
+          { event: 'broker.fatal_error', err: reason },
+          'broker cannot store data durably, exiting',
+        );
+        process.exit(1);
+      },
+    });
+    await startMetrics(running, { engine: cluster === undefined ? 'local' : 'cluster', clock, logger });
+    scheduleStartupGc();
+    return await createHost(running);
+  };
+}
+
+async function createHost(running: RunningBrokers): Promise<LocalBrokers> {
+  const first = running.brokers[0]!;
+  const loadSecurity = () => import('@moldau/broker/http-security');
+  const usesSasl = first.context.config.listeners.some(({ sasl }) => sasl !== undefined);
+  const security = usesSasl ? (await loadSecurity()).createHttpSecurity(first, readUrl) : undefined;
+  let consoleAccess: Promise<ConsoleAccess> | undefined;
+  const loadConsoleAccess = (): Promise<ConsoleAccess> =>
+    (consoleAccess ??= import('@moldau/broker/console-access').then(
+      ({ ConsoleAccess }) => new ConsoleAccess(running),
+    ));
+  return {
+    running,
+    addresses: running.addresses,
+    get config() {
+      return first.context.config;
+    },
+    get notReadyReason() {
+      return running.health.notReadyReason;
+    },
+    watchHttpCertificate: (validUntilMs) => running.health.watchCertificate('HTTP', validUntilMs),
+    ensureUser: (name, password) => ensureUser(first, name, password),
+    authenticate: async (credentials, address) => security?.authenticate(credentials, address),
+    canDescribeCluster: async (user, address) =>
+      (await loadSecurity()).canDescribeCluster(first, user, address),
+    reportHealth: (maxWaitMs) => running.health.report(maxWaitMs),
+    collectMetrics: () => running.metrics.collect(),
+    recordHistory: async () => running.recordHistory(),
+    describeConsoleAccess: async () => (await loadConsoleAccess()).describe(),
+    hostRestrictedUsers: async () => (await loadConsoleAccess()).hostRestrictedUsers(),
+    stop: () => running.stop(),
+  };
+}
+
+/**
+ * Runs one garbage collection if the broker is idle after startup. V8 releases memory only when it collects,
+ * so an idle broker would otherwise keep the garbage that startup produced. A busy broker triggers
+ * collections anyway.
+ */
+function scheduleStartupGc(): void {
+  const start = performance.eventLoopUtilization();
+  setTimeout(() => {
+    if (performance.eventLoopUtilization(start).utilization > IDLE_UTILIZATION) return;
+    setFlagsFromString('--expose-gc');
+    const collect = runInNewContext('gc') as (options: object) => Promise<void>;
+    // A 'last-resort' collection, unlike a regular one, also shrinks V8's young generation and discards
+    // compiled code that ran only once.
+    void collect({ type: 'major', execution: 'async', flavor: 'last-resort' });
+  }, STARTUP_GC_DELAY_MS).unref();
+}
