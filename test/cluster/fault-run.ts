@@ -6,7 +6,7 @@ import { listOffsetsOnce } from '@moldau/client/test-support/internals';
 import type { SeededRandom } from '@moldau/runtime/simulated';
 import { poll, waitUntil } from '@moldau/runtime/test-support';
 import type { Brokers } from '../harness/brokers.ts';
-import { type Fault, OUTAGE_MS } from './faults.ts';
+import { type Fault, LEASE_MS, OUTAGE_MS } from './faults.ts';
 import { END, History, LATE } from './history/history.ts';
 import { type Pause, PauseTracker } from './history/pauses.ts';
 import type { Report } from './history/report.ts';
@@ -121,6 +121,8 @@ export interface FaultImpact {
   readonly readMs: number;
   /** Number of errors that clients saw. */
   readonly errors: number;
+  /** Number of times that a partition's leader epoch rose. Always 0 in embedded mode. */
+  readonly leaderChanges: number;
 }
 
 /** Table label for periods without a fault. */
@@ -132,6 +134,8 @@ const RECOVERY_TIMEOUT_MS = 60_000;
 /** Quiet period between two faults. */
 const QUIET_MS = 1500;
 const POLL_MS = 100;
+/** Longer than the interval at which a broker that has rejoined takes partitions back. */
+const REBALANCE_QUIET_MS = 1000;
 
 export class FaultRun {
   readonly history: History = new History();
@@ -204,7 +208,10 @@ export class FaultRun {
   }
 
   async inject(fault: Fault): Promise<void> {
-    const { print } = this.#options;
+    const { print, short } = this.#options;
+    if (fault.needsSteadyCluster && !short) await delay(LEASE_MS);
+    if (fault.expectsNoFailover) await this.#waitForStableLeaders();
+    const epochsBefore = await this.#sumLeaderEpochs();
     this.#resetPauses();
     this.#errors = [];
     const startedAt = Date.now();
@@ -215,14 +222,33 @@ export class FaultRun {
     const now = Date.now();
     const [write, read] = [this.#writes.longest(now), this.#reads.longest(now)];
     const errors = this.#errors.length;
-    this.impacts.push({ fault: fault.name, writeMs: write.ms, readMs: read.ms, errors });
+    const leaderChanges = (await this.#sumLeaderEpochs()) - epochsBefore;
+    this.impacts.push({ fault: fault.name, writeMs: write.ms, readMs: read.ms, errors, leaderChanges });
+    if (fault.expectsNoFailover && leaderChanges > 0)
+      this.violations.push(`${fault.name}: ${leaderChanges} leader changes, but none is allowed`);
     print(
       `${new Date(startedAt).toISOString().slice(11, 19)} ${fault.name}: nothing written for ${write.ms} ms (${write.key}), ` +
         `nothing read for ${read.ms} ms (${read.key}), ${errors} errors, ${((now - startedAt) / 1000).toFixed(1)} s`,
     );
     for (const error of this.#errors.slice(0, 2)) print(`         ${error.slice(0, 200)}`);
-    if (!this.#options.short) this.#checkImpact(fault, downtimeMs, write, read);
+    if (!short) this.#checkImpact(fault, downtimeMs, write, read);
     await this.#measureBaseline();
+  }
+
+  async #sumLeaderEpochs(): Promise<number> {
+    const rows = await this.#options.services?.query('select sum(leader_epoch) from partitions');
+    return Number(rows?.[0]?.[0] ?? 0);
+  }
+
+  /** Waits until the rebalancing that the previous fault caused has ended. */
+  async #waitForStableLeaders(): Promise<void> {
+    let previous = -1;
+    const isStable = async (): Promise<boolean> => {
+      const before = previous;
+      previous = await this.#sumLeaderEpochs();
+      return previous === before;
+    };
+    await poll(isStable, { timeoutMs: RECOVERY_TIMEOUT_MS, intervalMs: REBALANCE_QUIET_MS });
   }
 
   /**
@@ -231,7 +257,9 @@ export class FaultRun {
    */
   #checkImpact(fault: Fault, downtimeMs: number, write: Pause, read: Pause): void {
     const errors = this.#errors.length;
-    const limitMs = (fault.limitMs ?? OUTAGE_MS) + downtimeMs;
+    // In embedded mode, the clients wait for a restart and not for a failover.
+    const faultLimitMs = this.#options.services === undefined ? undefined : fault.limitMs;
+    const limitMs = (faultLimitMs ?? OUTAGE_MS) + downtimeMs;
     for (const [what, pause, baselineMs] of [
       ['written', write, this.#baseline.writeMs],
       ['read', read, this.#baseline.readMs],

@@ -3,15 +3,21 @@
 import { availableParallelism } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { SeededRandom } from '@moldau/runtime/simulated';
+import { poll } from '@moldau/runtime/test-support';
 import type { BrokerProcess } from '../harness/broker-process.ts';
 import type { Brokers } from '../harness/brokers.ts';
 import type { Services } from '../harness/services.ts';
 
 /** How long an unresponsive broker keeps its partitions. Matches the cluster's default lease. */
-const LEASE_MS = 6000;
+export const LEASE_MS = 6000;
 /** Maximum time from lease expiry to the end of the outage. */
 const FAILOVER_MS = 5000;
 export const OUTAGE_MS: number = LEASE_MS + FAILOVER_MS;
+/**
+ * The limit after a process dies. A failover that waits for the lease takes longer. The slowest client sets
+ * it, because an open transaction of one client blocks the readers of all.
+ */
+const EARLY_FAILOVER_MS = 4500;
 /**
  * A graceful shutdown hands over partitions within a second. The limit is higher on machines with few cores,
  * where the restarting process starves the other brokers, the services and the clients of CPU.
@@ -20,6 +26,7 @@ const HANDOVER_MS = availableParallelism() < 6 ? 4000 : 1000;
 /** Long enough for the partitions of an unavailable broker to fail over. */
 const DOWNTIME_MS = 9000;
 const STABILIZE_MS = 2500;
+const POLL_MS = 500;
 
 interface FaultContext {
   readonly brokers: Brokers;
@@ -41,6 +48,10 @@ export interface Fault {
   readonly limitMs?: number;
   /** Whether any error seen by a client is a violation. */
   readonly expectsNoErrors?: true;
+  /** Whether any leader change is a violation. */
+  readonly expectsNoFailover?: true;
+  /** Whether `limitMs` assumes that the brokers have had no fault for a lease period. */
+  readonly needsSteadyCluster?: true;
   /**
    * Injects the fault and resolves once it is removed. The cluster may still be recovering. If a service with
    * no standby was down, resolves to its downtime in ms, which is added to the allowed outage.
@@ -57,10 +68,18 @@ export const FAULTS: readonly Fault[] = [
     name: 'kill',
     embedded: true,
     short: true,
+    needsSteadyCluster: true,
+    limitMs: EARLY_FAILOVER_MS,
     async inject(context) {
+      const { brokers, services } = context;
       const broker = randomBroker(context);
       await broker.kill();
-      if (context.services !== undefined) await delay(DOWNTIME_MS);
+      if (services !== undefined) {
+        const isEvicted = async (): Promise<boolean> =>
+          (await services.query('select id from sessions')).length < brokers.processes.length;
+        await poll(isEvicted, { timeoutMs: DOWNTIME_MS, intervalMs: POLL_MS });
+        await delay(STABILIZE_MS);
+      }
       await broker.start();
     },
   },
@@ -126,6 +145,21 @@ export const FAULTS: readonly Fault[] = [
         for (const routes of brokers.proxies) routes.disconnect();
         await delay(random.integer(1000));
       }
+    },
+  },
+  {
+    name: 'brief-outage',
+    short: true,
+    expectsNoFailover: true,
+    async inject(context) {
+      // One broker reconnects much later than the others, to which it looks like a process that has died.
+      const { proxies } = context.brokers;
+      const late = proxies[context.random.integer(proxies.length)];
+      for (const routes of proxies) routes.injectFault('cut');
+      await delay(300);
+      for (const routes of proxies) if (routes !== late) routes.restore();
+      await delay(2200);
+      late?.restore();
     },
   },
   {

@@ -133,10 +133,11 @@ function formatTable(outcomes: readonly FaultImpact[]): string {
         max(({ writeMs }) => writeMs),
         max(({ readMs }) => readMs),
         String(errors),
+        max(({ leaderChanges }) => leaderChanges),
       ],
     ];
   });
-  const head = ['fault', 'times', 'longest write pause, ms', 'longest read pause, ms', 'client errors'];
+  const head = ['fault', 'times', 'longest write pause, ms', 'longest read pause, ms', 'client errors', 'most leader changes'];
   const widths = head.map((title, column) =>
     Math.max(title.length, ...rows.map((row) => row[column]!.length)),
   );
