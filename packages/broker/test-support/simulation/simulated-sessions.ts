@@ -75,6 +75,7 @@ export class SimulatedProcess {
   readonly #table: SimulatedSessions;
   readonly #clock: SimulatedProcessClock;
   readonly #leaseMs: number;
+  readonly #connection: SessionConnection;
   #backend: Backend = { isOpen: false };
   #sessionCount = 0;
   #pausedUntil = 0;
@@ -84,10 +85,11 @@ export class SimulatedProcess {
     this.#table = table;
     this.#leaseMs = leaseMs;
     this.#clock = table.scheduler.clock.forProcess();
+    this.#connection = this.#createConnection();
     const options = { clock: this.#clock, logger: silentLogger(), leaseMs, onFatal: assert.fail };
     const allSessions = (): KnownSession[] => Array.from(table.rows, ([id, row]) => ({ ...row, id }));
     this.heartbeat = new Heartbeat(options, {
-      connection: this.#createConnection(),
+      connection: this.#connection,
       databaseName: 'simulated',
       getState: () => ({ seen: 0, unopened: [] }),
       onRenewed: (_, hasExpiredSessions) => {
@@ -109,6 +111,7 @@ export class SimulatedProcess {
 
   resetConnection(): void {
     this.#backend.isOpen = false;
+    this.#connection.onDisconnect();
   }
 
   /** Closes the connection, and refuses new ones for `ms`. */
@@ -140,6 +143,7 @@ export class SimulatedProcess {
     const table = this.#table;
     const { rows } = table;
     return {
+      onDisconnect: () => {},
       renew: (id, { leaseMs, reconnectMs }, _, limitMs) =>
         this.#execute(limitMs, () => {
           const row = rows.get(id);

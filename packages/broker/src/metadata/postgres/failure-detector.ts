@@ -50,12 +50,12 @@ export class FailureDetector {
   /** The sessions that were disconnected at the last probe, by ID. */
   #suspects: ReadonlyMap<string, Suspect> = new Map();
 
-  /** @param reconnectMs this process's reconnect period. A longer gap between probes is an interruption. */
-  constructor(clock: Pick<Clock, 'monotonic'>, leaseMs: number, reconnectMs: number) {
+  /** @param maxProbeGapMs a longer gap between two probes counts as an interruption */
+  constructor(clock: Pick<Clock, 'monotonic'>, leaseMs: number, maxProbeGapMs: number) {
     this.#clock = clock;
     this.#leaseMs = leaseMs;
     this.#renewals = new UnbrokenSeries(leaseMs / 2);
-    this.#probes = new UnbrokenSeries(reconnectMs);
+    this.#probes = new UnbrokenSeries(maxProbeGapMs);
   }
 
   /** The next time at which a reconnect period ends, in monotonic time. Infinity if none is running. */

@@ -41,7 +41,7 @@ describe('a process is evicted after its reconnect period', () => {
       a.kill();
       await run(2000);
       assert.deepEqual(evicted(), ['a disconnected']);
-      assertEvictedBetween(1000, 1350);
+      assertEvictedBetween(750, 1100);
     }
   });
 
@@ -65,7 +65,7 @@ describe('a process is evicted after its reconnect period', () => {
     const patient = new SimulatedProcess(table, 'd', 5 * LEASE_MS);
     await run(2000);
     patient.kill();
-    await run(5000);
+    await run(3750);
     assert.deepEqual(evicted(), []);
     await run(400);
     assert.deepEqual(evicted(), ['d disconnected']);
@@ -113,9 +113,20 @@ describe('no process is evicted', () => {
       a.resetConnection();
       await run(330);
     }
-    a.disconnectFor(600);
+    a.disconnectFor(400);
     await run(LEASE_MS);
     assert.deepEqual(evicted(), []);
+  });
+
+  it('when a connection is reset, because the process takes a new lock before its next probe is due', async () => {
+    const { a, run } = await startCluster();
+    for (let reset = 0; reset < 10; reset++) {
+      const { renewals } = a.heartbeat.session;
+      a.resetConnection();
+      await run(130);
+      assert.ok(a.heartbeat.session.renewals > renewals);
+      await run(200);
+    }
   });
 
   for (const outageMs of [0, 500, 20_000]) {

@@ -4,7 +4,7 @@
 //
 // A renewal extends the lease, and takes the session's lock on the current connection (sessions.ts). A probe
 // only reads. It checks that this connection still holds the lock, and lists the sessions whose lock is free.
-// After its connection was reset, the process renews at the next probe and so takes a new lock.
+// If its connection is reset, the process probes and renews immediately, and so takes a new lock.
 //
 // Other processes may end the session one reconnect period after its lock is released, long before the lease
 // expires. A valid lease therefore does not prove that the process is still a member. A statement that finds
@@ -21,9 +21,13 @@ import type { ChainPosition } from './metadata-tables.ts';
 import type { DisconnectedSession, KnownSession, ProcessState, SessionConnection } from './sessions.ts';
 
 export const RENEWALS_PER_LEASE = 6;
-/** Leaves time for a few attempts to connect, each with a TLS handshake and authentication. */
-const MIN_RECONNECT_MS = 1000;
-const PROBES_PER_RECONNECT_PERIOD = 4;
+/**
+ * Leaves time for three attempts to connect. Clients can need another two seconds to find the new leader, so
+ * a longer period would push a failover past three seconds.
+ */
+const MIN_RECONNECT_MS = 750;
+const RECONNECT_PERIODS_PER_LEASE = 8;
+const PROBES_PER_RECONNECT_PERIOD = 3;
 /** The longest wait in `waitForConfirmation`. It covers a slow commit or a reconnect, but not an outage. */
 const CONFIRMATION_WAIT_MS = 2000;
 
@@ -90,7 +94,10 @@ export class Heartbeat {
   #session: KnownSession = { id: '', renewals: 0 };
   /** When the next renewal is due, in monotonic time. */
   #renewAt = -Infinity;
+  /** The timer of the next probe. Undefined while a statement is in flight. */
   #timer: Timer | undefined;
+  /** Whether the last probe, and its renewal if any, succeeded. */
+  #isConnected = false;
   #beating: Promise<void> = Promise.resolve();
   #stopped = false;
   #unreachable = false;
@@ -104,13 +111,17 @@ export class Heartbeat {
     this.#options = options;
     this.#deps = deps;
     const renewalMs = leaseMs / RENEWALS_PER_LEASE;
-    this.#reconnectMs = Math.max(MIN_RECONNECT_MS, Math.ceil(renewalMs));
+    this.#reconnectMs = Math.max(MIN_RECONNECT_MS, Math.ceil(leaseMs / RECONNECT_PERIODS_PER_LEASE));
     this.#intervalMs = Math.min(renewalMs, this.#reconnectMs / PROBES_PER_RECONNECT_PERIOD);
     this.#lease = new LocalLease(clock, leaseMs);
     this.#confirmation = new LocalLease(clock, this.#reconnectMs);
     for (const lease of [this.#lease, this.#confirmation]) lease.onLapseChange = () => this.#publishState();
-    this.#detector = new FailureDetector(clock, leaseMs, this.#reconnectMs);
+    this.#detector = new FailureDetector(clock, leaseMs, this.#reconnectMs + this.#intervalMs);
     this.#outage = new LeaseOutageLogger(options);
+    deps.connection.onDisconnect = () => {
+      // A statement in flight fails by itself.
+      if (this.#timer !== undefined && this.#isConnected) this.#scheduleRetry(clock.monotonic());
+    };
   }
 
   get session(): KnownSession {
@@ -186,13 +197,28 @@ export class Heartbeat {
   #schedule(previousAt: number): void {
     if (this.#stopped) return;
     const { clock } = this.#options;
+    this.#timer?.cancel();
     const dueAt = Math.min(previousAt + this.#intervalMs, this.#detector.nextDeadline);
     this.#timer = clock.setTimer(Math.max(0, dueAt - clock.monotonic()), () => {
+      this.#timer = undefined;
       const startedAt = clock.monotonic();
-      this.#beating = this.#beat()
-        .catch((error: unknown) => this.handleError(error))
-        .finally(() => this.#schedule(startedAt));
+      this.#beating = this.#beat().then(
+        () => {
+          this.#isConnected = true;
+          this.#schedule(startedAt);
+        },
+        (error: unknown) => {
+          this.handleError(error);
+          this.#scheduleRetry(startedAt);
+        },
+      );
     });
+  }
+
+  /** Retries immediately after the first failure, because the reconnect period has already begun. */
+  #scheduleRetry(previousAt: number): void {
+    this.#schedule(this.#isConnected ? -Infinity : previousAt);
+    this.#isConnected = false;
   }
 
   async #beat(): Promise<void> {

@@ -226,6 +226,8 @@ export interface ProbeResult {
 
 /** The dedicated connection that holds a session's lock. After a failure, the next call reconnects. */
 export interface SessionConnection {
+  /** Called each time the connection ends, which releases the lock. */
+  onDisconnect: () => void;
   /**
    * Renews the lease and takes the lock. The result also contains the position of the latest metadata change.
    * @throws DatabaseError
@@ -248,8 +250,10 @@ export function openSessionConnection(database: Database, random: Random): Sessi
   let connectionId = newUuid(random);
   const queries = database.ordered(() => {
     connectionId = newUuid(random);
+    connection.onDisconnect();
   });
-  return {
+  const connection: SessionConnection = {
+    onDisconnect: () => {},
     async renew(id, { leaseMs, reconnectMs }, { seen, unopened }, limitMs) {
       const names = unopened.slice(0, MAX_UNOPENED_NAMES);
       const values = [id, connectionId, leaseMs, reconnectMs, seen, unopened.length, names];
@@ -263,6 +267,7 @@ export function openSessionConnection(database: Database, random: Random): Sessi
     },
     close: () => queries.close(),
   };
+  return connection;
 }
 
 /**
