@@ -345,4 +345,14 @@ export const MIGRATIONS: readonly Migration[] = [
       alter table sessions add column lock_key bigint, add column reconnect_ms integer;
     `,
   },
+  {
+    version: 12,
+    name: 'which writer has opened a partition',
+    // An older process changes `writer` alone. The next leader then materializes the whole journal.
+    needs: 6,
+    sql: `
+      -- Equal to writer once the journal has no entries of earlier writers for the partition.
+      alter table partitions add column opened_by uuid;
+    `,
+  },
 ];

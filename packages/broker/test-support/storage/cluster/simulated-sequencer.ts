@@ -26,6 +26,7 @@ import type {
   HeldPartition,
   JournalWrite,
   JournalWriteResult,
+  JournalWriters,
   MaterializeOutcome,
   OpenResult,
   SequencerTables,
@@ -47,6 +48,7 @@ import type {
 export interface SimulatedPartition {
   readonly logId: number;
   writer: string | undefined;
+  openedBy: string | undefined;
   leaderEpoch: number;
   claim: number;
   startOffset: number;
@@ -123,6 +125,7 @@ export class SimulatedSequencer implements SequencerTables {
     const created: SimulatedPartition = {
       logId: this.partitions.length,
       writer: undefined,
+      openedBy: undefined,
       leaderEpoch,
       claim: 0,
       startOffset: 0,
@@ -156,12 +159,13 @@ export class SimulatedSequencer implements SequencerTables {
     this.#fencingTokens.set(last.writer, last.fencingToken);
   }
 
-  async assign(writer: string, requested: readonly PartitionToOpen[]): Promise<boolean> {
+  async assign(writer: string, requested: readonly PartitionToOpen[]): Promise<JournalWriters> {
     const found = requested.flatMap((partition) => this.#find(partition) ?? []);
     const owners = new Set(found.flatMap((partition) => partition.writer ?? []));
     for (const owner of owners) await this.advanceFencingToken(owner);
-    for (const partition of found) partition.writer = writer;
-    return owners.size > 0;
+    const hasUnopened = found.some((partition) => partition.writer !== partition.openedBy);
+    for (const partition of found) Object.assign(partition, { writer, openedBy: undefined });
+    return hasUnopened ? 'any' : [...owners];
   }
 
   async open(writer: string, requested: readonly PartitionToOpen[]): Promise<OpenResult> {
@@ -169,6 +173,7 @@ export class SimulatedSequencer implements SequencerTables {
       const partition = this.#find(item);
       if (partition?.writer !== writer) return undefined;
       partition.claim += 1;
+      partition.openedBy = writer;
       const { logId, claim, startOffset, nextOffset, bytes, snapshot } = partition;
       return { logId, claim, startOffset, nextOffset, sizeInBytes: bytes, snapshot };
     });

@@ -198,7 +198,7 @@ export class FencedSequencer implements Sequencer {
 
   async open(requested: readonly PartitionToOpen[]): Promise<readonly (OpenedPartition | undefined)[]> {
     const tables = this.#tables;
-    if (await tables.assign(this.#writer, requested)) await this.materializer.materializeAll();
+    await this.materializer.materializeAll(await tables.assign(this.#writer, requested));
     const { fencingToken, partitions } = await tables.open(this.#writer, requested);
     if (this.#lastClaimToken === -1 && partitions.some((found) => found !== undefined)) {
       // These are the writer's first partitions, so it has no commits yet.

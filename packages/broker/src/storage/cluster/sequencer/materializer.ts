@@ -24,7 +24,7 @@ import {
   planMaterialization,
   selectLargeRuns,
 } from './journal.ts';
-import type { SequencerTables } from './sequencer-tables.ts';
+import type { JournalWriters, SequencerTables } from './sequencer-tables.ts';
 
 /**
  * Each row counts this many bytes towards `materializeBytes`, in addition to its inline bytes. A row whose
@@ -128,11 +128,13 @@ export class JournalMaterializer {
   }
 
   /**
-   * Materializes all entries that are in the journal now. Later entries are excluded, because the journal of
-   * a busy cluster is never empty.
+   * Materializes all entries that the writers have in the journal now. Later entries are excluded, because
+   * the journal of a busy cluster is never empty.
    */
-  async materializeAll(): Promise<void> {
-    for (const last of await this.#tables.journalEnds()) await this.materializeUpTo(last);
+  async materializeAll(writers: JournalWriters = 'any'): Promise<void> {
+    if (writers !== 'any' && writers.length === 0) return;
+    for (const last of await this.#tables.journalEnds())
+      if (writers === 'any' || writers.includes(last.writer)) await this.materializeUpTo(last);
   }
 
   /**

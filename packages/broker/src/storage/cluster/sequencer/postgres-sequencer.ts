@@ -26,6 +26,7 @@ import type {
   FollowResult,
   JournalWrite,
   JournalWriteResult,
+  JournalWriters,
   MaterializeOutcome,
   OpenResult,
   SequencerTables,
@@ -208,12 +209,12 @@ export class PostgresSequencer implements SequencerTables {
     this.#commits.close();
   }
 
-  async assign(writer: string, requested: readonly PartitionToOpen[]): Promise<boolean> {
-    const [result] = await this.#database.query<{ owned: boolean }>(ASSIGN, [
+  async assign(writer: string, requested: readonly PartitionToOpen[]): Promise<JournalWriters> {
+    const [result] = await this.#database.query<{ writers: string[]; unopened: boolean }>(ASSIGN, [
       writer,
       ...toPartitionParams(requested),
     ]);
-    return result!.owned;
+    return result!.unopened ? 'any' : result!.writers;
   }
 
   async open(writer: string, requested: readonly PartitionToOpen[]): Promise<OpenResult> {

@@ -25,15 +25,22 @@ import type {
   Sequencer,
 } from './sequencer.ts';
 
+/**
+ * The writers that can have journal entries for some partitions. A writer materializes the entries of its
+ * predecessors before it opens a partition, so only the previous writer can have any. If that writer is not
+ * known to have opened the partition, `any` writer can.
+ */
+export type JournalWriters = readonly string[] | 'any';
+
 export interface SequencerTables extends Omit<Sequencer, 'open' | 'claim' | 'commit' | 'follow'> {
   /**
-   * Assigns the partitions to this writer and fences their previous writers. Returns false if none of the
-   * partitions had a writer before, which means that nothing was ever committed to them.
+   * Assigns the partitions to this writer and fences their previous writers. Returns the writers whose
+   * journal entries can contain the partitions.
    */
-  assign(writer: string, requested: readonly PartitionToOpen[]): Promise<boolean>;
+  assign(writer: string, requested: readonly PartitionToOpen[]): Promise<JournalWriters>;
   /**
    * Renews the claims of the requested partitions that are assigned to this writer, and returns the state of
-   * those partitions.
+   * those partitions. The caller must first materialize the entries of the writers that `assign` returned.
    */
   open(writer: string, requested: readonly PartitionToOpen[]): Promise<OpenResult>;
   /** Advances the writer's fencing token, so that no commit sent earlier can still succeed. */

@@ -75,6 +75,30 @@ await describeOnBothBackends('sequencer', (setUp) => {
     assert.deepEqual([again.startOffset, again.nextOffset, again.sizeInBytes], [0, 5, 5]);
   });
 
+  it("materializes only the previous leader's journal entries when it takes over a partition", async () => {
+    const one = await openPartition(fixture, 1, 0);
+    await sequencer.commit(commitGroup({ to: one, from: 0, texts: ['abc'] }));
+    const bystander = newObjectId(random);
+    const other = { ...fixture, sequencer: new FencedSequencer(fixture.tables, bystander) };
+    await other.sequencer.commit(
+      commitGroup({ to: await openPartition(other, 2, 0), from: 0, texts: ['x'] }),
+    );
+    const next = { ...fixture, sequencer: new FencedSequencer(fixture.tables, newObjectId(random)) };
+    assert.equal((await openPartition(next, 1, 1)).nextOffset, 3);
+    assert.deepEqual(
+      (await fixture.tables.journalEnds()).map(({ writer }) => writer),
+      [bystander],
+    );
+  });
+
+  it('finds the entries of an earlier leader if the previous one died while it took over', async () => {
+    const one = await openPartition(fixture, 1, 0);
+    await sequencer.commit(commitGroup({ to: one, from: 0, texts: ['abc'] }));
+    await fixture.tables.assign(newObjectId(random), [{ topicId: TOPIC_ID, partition: 1, leaderEpoch: 0 }]);
+    const next = { ...fixture, sequencer: new FencedSequencer(fixture.tables, newObjectId(random)) };
+    assert.equal((await openPartition(next, 1, 1)).nextOffset, 3);
+  });
+
   it('reports offsets to a follower without fencing the leader', async () => {
     const one = await openPartition(fixture, 1, 0);
     await sequencer.commit(commitGroup({ to: one, from: 0, texts: ['abc'] }));

@@ -34,7 +34,7 @@ export const ASSIGN: Statement = {
     with made as (
       insert into writers (id) values ($1::uuid) on conflict do nothing
     ), found as materialized (
-      select p.id, p.writer ${REQUESTED_PARTITIONS}
+      select p.id, p.writer, p.opened_by ${REQUESTED_PARTITIONS}
     ), owners as materialized (
       select id from writers where id in (select writer from found) order by id for no key update
     ), ended as (
@@ -45,9 +45,10 @@ export const ASSIGN: Statement = {
       order by p.id
       for no key update of p
     ), taken as (
-      update partitions p set writer = $1::uuid from held where p.id = held.id
+      update partitions p set writer = $1::uuid, opened_by = null from held where p.id = held.id
     )
-    select exists (select from found where writer is not null) as owned`,
+    select array(select distinct writer::text from found where writer is not null) as writers,
+      exists (select from found where writer is distinct from opened_by) as unopened`,
 };
 
 /**
@@ -62,7 +63,7 @@ export const OPEN: Statement = {
       order by p.id
       for no key update of p
     ), claimed as (
-      update partitions p set claim = p.claim + 1
+      update partitions p set claim = p.claim + 1, opened_by = p.writer
       from held where p.id = held.id
       returning p.id, p.topic_id, p.partition, p.claim, p.start_offset, p.next_offset, p.bytes
     )
