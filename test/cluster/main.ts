@@ -137,7 +137,14 @@ function formatTable(outcomes: readonly FaultImpact[]): string {
       ],
     ];
   });
-  const head = ['fault', 'times', 'longest write pause, ms', 'longest read pause, ms', 'client errors', 'most leader changes'];
+  const head = [
+    'fault',
+    'times',
+    'longest write pause, ms',
+    'longest read pause, ms',
+    'client errors',
+    'most leader changes',
+  ];
   const widths = head.map((title, column) =>
     Math.max(title.length, ...rows.map((row) => row[column]!.length)),
   );
