@@ -232,7 +232,7 @@ class WalScan {
   async run(): Promise<boolean> {
     const live = this.#files
       .filter((file) => file.first !== undefined && file.first.epoch >= this.#options.fromEpoch)
-      .sort((a, b) => a.first!.sequence - b.first!.sequence);
+      .sort((a, b) => a.first!.sequence - b.first!.sequence || a.epoch - b.epoch);
     let lastScannedFile: ScannedFile | undefined;
     let stopPosition = 0;
     for (const [i, file] of live.entries()) {
@@ -240,19 +240,24 @@ class WalScan {
       if (following !== undefined && following.first!.sequence <= this.expectedSequence) continue;
       if (file.first!.sequence > this.expectedSequence) break;
       lastScannedFile = file;
-      stopPosition = await this.#scanFile(file);
+      stopPosition = await this.#scanFile(file, following?.first!.sequence ?? Infinity);
     }
     await this.#throwIfConfirmedDurable(lastScannedFile, stopPosition);
     return this.#failure !== undefined;
   }
 
-  /** Passes the frames of one file to `onFrame`. Returns the position after the file's last valid frame. */
-  async #scanFile(file: ScannedFile): Promise<number> {
+  /**
+   * Passes the frames of one file to `onFrame`. Returns the position after the file's last valid frame.
+   *
+   * @param endSequence the sequence number that starts the next file. A commit that failed on a full disk can
+   *   leave a valid frame with that number in this file, because the next commit reuses the number.
+   */
+  async #scanFile(file: ScannedFile, endSequence: number): Promise<number> {
     const partitions = new Map<number, PartitionId>();
     let position = 0;
     let header = file.first;
     let previous = 0;
-    while (header !== undefined && header.epoch === file.first!.epoch) {
+    while (header !== undefined && header.epoch === file.first!.epoch && header.sequence < endSequence) {
       if (previous !== 0 && header.sequence !== previous + 1) break;
       for (const [walNumber, id] of header.definitions) partitions.set(walNumber, id);
       if (header.sequence >= this.expectedSequence) {
