@@ -22,11 +22,15 @@ import { type SeededRandom, SimulatedDisk, SimulatedScheduler } from '@moldau/ru
 
 import { ModelPartition } from './log-model.ts';
 
+export interface RemovedSync {
+  readonly method: 'writeDurably' | 'sync';
+  /** The method skips the sync for files whose name ends with this text. */
+  readonly suffix: string;
+}
+
 export interface SimulatedCrashOptions {
-  /**
-   * Injects a bug: writes are acknowledged without a sync. The run is then expected to fail for most seeds.
-   */
-  readonly acknowledgeBeforeSync?: boolean;
+  /** Injects a bug by removing one kind of sync. The run is then expected to fail for many seeds. */
+  readonly removedSync?: RemovedSync;
 }
 
 export interface SimulatedCrashResult {
@@ -66,6 +70,15 @@ const STORE_CONFIG = {
   diskFullProbeMs: 3,
   diskFullReserveBytes: 96 * KB,
 } as const;
+
+/** The write paths. The seed modulo the number of variants selects one. */
+export const STORE_VARIANTS = [
+  {},
+  // All WAL files but the first are sparse. The checkpoint interval depends on the dirty partitions.
+  { walZeroFillMaxCommitBytes: 1, walCheckpointBytes: 192 * KB, walCheckpointBytesPerPartition: 32 * KB },
+  // Commits linger, and most of them are direct writes.
+  { commitLingerMs: 2, directMinBytes: 2 * KB, directMaxPartitions: PARTITIONS },
+] as const;
 
 const LOG_CONFIG: LogConfig = {
   segmentBytes: 24 * KB,
@@ -163,12 +176,17 @@ class CrashSimulation {
   }
 
   async #openAll(): Promise<void> {
+    const { removedSync } = this.#options;
     this.#store = await openLocalLogStore({
-      disk: this.#options.acknowledgeBeforeSync === true ? withoutSync(this.#disk) : this.#disk,
+      disk: removedSync === undefined ? this.#disk : withoutSync(this.#disk, removedSync),
       clock: this.#scheduler.clock,
       directory: DIRECTORY,
-      // Half of the runs leave the recovered batches in the write-ahead log.
-      config: { ...STORE_CONFIG, maxFlushedAtStartup: this.#seed % 2 === 0 ? 0 : PARTITIONS },
+      config: {
+        ...STORE_CONFIG,
+        ...STORE_VARIANTS[this.#seed % STORE_VARIANTS.length],
+        // Half of the runs leave the recovered batches in the write-ahead log.
+        maxFlushedAtStartup: this.#seed % 2 === 0 ? 0 : PARTITIONS,
+      },
       onFatal: () => {
         this.#fatal = true;
       },
@@ -319,7 +337,7 @@ class CrashSimulation {
   #scheduleFault(): void {
     const { faults } = this.#disk;
     const after = this.#random.integer(30);
-    switch (this.#random.integer(4)) {
+    switch (this.#random.integer(5)) {
       case 0:
         faults.fail({ operation: 'sync', after });
         break;
@@ -328,6 +346,10 @@ class CrashSimulation {
         break;
       case 2:
         faults.fail({ operation: 'metadata', after });
+        break;
+      case 3:
+        // A sparse WAL file can run out of space.
+        faults.fail({ operation: 'write', path: '.wal', code: 'NO_SPACE', after: after % 10 });
         break;
       default:
         this.#scheduleDiskFull(
@@ -399,8 +421,8 @@ class CrashSimulation {
   }
 }
 
-/** Wraps a disk so that durable writes skip the sync. */
-function withoutSync(disk: Disk): Disk {
+/** Wraps a disk so that one method of some files skips the sync. */
+function withoutSync(disk: Disk, { method, suffix }: RemovedSync): Disk {
   return new Proxy(disk, {
     get(target, property) {
       if (property !== 'open') {
@@ -409,7 +431,9 @@ function withoutSync(disk: Disk): Disk {
       }
       return async (...args: Parameters<Disk['open']>): Promise<DiskFile> => {
         const file = await target.open(...args);
-        file.writeDurably = (buffers, position) => file.write(buffers, position);
+        if (!file.path.endsWith(suffix)) return file;
+        if (method === 'sync') file.sync = async () => {};
+        else file.writeDurably = (buffers, position) => file.write(buffers, position);
         return file;
       };
     },

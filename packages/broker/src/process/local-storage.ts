@@ -51,6 +51,8 @@ async function openLocalStorage(options: StorageOptions, durability: 'fsync' | '
       directory: directory.logs,
       config: {
         durability,
+        commitLingerMs: config.logCommitLingerMs,
+        directMinBytes: config.logDirectWriteMinBytes,
         maxOpenFiles: options.maxOpenFiles,
         retentionCheckIntervalMs: config.logRetentionCheckIntervalMs,
       },

@@ -37,8 +37,13 @@ export const MIN_PART_BYTES = 1 << 20;
  */
 const MAX_PARTS = 3;
 
-/** The size of each write that `allocate` makes. */
-const ALLOCATION_CHUNK_BYTES = 1 << 20;
+/**
+ * The size of each write that `allocate` makes. Linux caches a large write in equally large folios, and ext4
+ * visits every block of a folio whenever a later write changes one of them.
+ */
+const ALLOCATION_WRITE_BYTES = 1 << 16;
+/** `allocate` syncs after this many bytes, which bounds the delay of a concurrent durable write. */
+const ALLOCATION_SYNC_BYTES = 1 << 20;
 
 /** The signature of fs.writev. Tests inject an implementation that makes short writes. */
 export type Writev = (
@@ -151,12 +156,12 @@ export class NodeFile implements DiskFile {
       if (oldSize >= size) {
         return;
       }
-      const zeros = new Uint8Array(Math.min(ALLOCATION_CHUNK_BYTES, size - oldSize));
+      const zeros = new Uint8Array(Math.min(ALLOCATION_WRITE_BYTES, size - oldSize));
       try {
         for (let cursor = oldSize; cursor < size; cursor += zeros.length) {
           await this.#writeAll(this.#fd, [zeros.subarray(0, size - cursor)], cursor);
-          // Sync after each chunk, so that a concurrent durable write waits for at most one chunk.
-          await this.#fdatasync();
+          const end = cursor + zeros.length;
+          if (end >= size || (end - oldSize) % ALLOCATION_SYNC_BYTES === 0) await this.#fdatasync();
         }
       } catch (error) {
         // Truncate the file to its old size, to free the space. If the truncation also fails, report the

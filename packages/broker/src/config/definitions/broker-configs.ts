@@ -41,6 +41,19 @@ export const GENERAL_CONFIGS = {
     valid: '[1,...]',
     doc: 'How often the broker checks for segments to delete, in ms.',
   }),
+  logDirectWriteMinBytes: int('moldau.log.direct.write.min.bytes', 524_288, {
+    valid: '[1,...]',
+    doc:
+      'Local engine: a commit with at least this many bytes per partition, for at most 16 partitions, ' +
+      'bypasses the write-ahead log. Its records are written once instead of twice, but each partition ' +
+      'needs an fsync.',
+  }),
+  logCommitLingerMs: int('moldau.log.commit.linger.ms', 0, {
+    valid: '[0,...,100]',
+    doc:
+      'Local engine: how long a commit waits for more records, in ms. The wait ends when the commit reaches ' +
+      'moldau.log.direct.write.min.bytes per partition, or has more than 16 partitions.',
+  }),
   cleaner: {
     enabled: boolean('log.cleaner.enable', true, {
       doc: 'Whether the log cleaner compacts topics whose cleanup.policy includes compact.',

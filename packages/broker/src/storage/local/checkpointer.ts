@@ -105,8 +105,13 @@ export class Checkpointer {
     if (this.#stopped) return;
     const { config, wal, commit } = this.#deps;
     if (this.#flushIsDue) this.flush();
+    // The cost of a checkpoint grows with the number of partitions that it syncs, so its interval does too.
+    const intervalBytes = Math.min(
+      config.walCheckpointBytes,
+      config.walCheckpointBytesPerPartition * Math.max(1, this.#dirtyLogs.size),
+    );
     const reachedSizeThreshold =
-      wal.sealedBytes >= config.walCheckpointBytes || commit.directBytes >= config.directCheckpointBytes;
+      wal.sealedBytes >= intervalBytes || commit.directBytes >= config.directCheckpointBytes;
     if (reachedSizeThreshold || wal.full) this.start();
   }
 

@@ -19,12 +19,24 @@ export interface LocalLogConfig {
    * The maximum size of the WAL files in use. At this size, commits wait for a checkpoint to free some files.
    */
   readonly walMaxBytes: number;
-  /** A checkpoint starts once the WAL files that have been filled total this many bytes. */
+  /** A checkpoint starts at the latest when the WAL files that have been filled total this many bytes. */
   readonly walCheckpointBytes: number;
+  /**
+   * A checkpoint starts earlier if the filled WAL files total this many bytes for each partition that it
+   * would sync. With few active partitions, the engine then reuses two WAL files instead of allocating more.
+   */
+  readonly walCheckpointBytesPerPartition: number;
+  /**
+   * A new WAL file is filled with zeros only while the average commit is smaller than this. For larger
+   * commits, writing the zeros takes longer than allocating the blocks during the commit.
+   */
+  readonly walZeroFillMaxCommitBytes: number;
   /** The total size of the free WAL files that a clean shutdown keeps for reuse. */
   readonly walKeptBytes: number;
   /** The maximum size of a group commit. A single append is never split. */
   readonly commitMaxBytes: number;
+  /** How long a commit waits to become large enough for a direct write. The value 0 disables the wait. */
+  readonly commitLingerMs: number;
   /**
    * Limit on the batches in memory, across all partitions. This covers unwritten batches and recent batches
    * cached for consumers.
@@ -93,14 +105,17 @@ export const DEFAULT_LOCAL_LOG_CONFIG: LocalLogConfig = {
   walFileBytes: 32 * MB,
   walMaxBytes: 1024 * MB,
   walCheckpointBytes: 512 * MB,
+  walCheckpointBytesPerPartition: 4 * MB,
+  walZeroFillMaxCommitBytes: 128 * 1024,
   walKeptBytes: 64 * MB,
   commitMaxBytes: 8 * MB,
+  commitLingerMs: 0,
   tailMaxBytes: 24 * MB,
   flushBytes: 8 * MB,
   pressureBytes: 16 * MB,
   unwrittenMaxBytes: 256 * MB,
   directMinBytes: 512 * 1024,
-  directMaxPartitions: 4,
+  directMaxPartitions: 16,
   directCheckpointBytes: 256 * MB,
   idleMarkMs: 50,
   maxFlushedAtStartup: 100,

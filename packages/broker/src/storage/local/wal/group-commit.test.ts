@@ -73,6 +73,44 @@ describe('group commit', () => {
   });
 });
 
+describe('a lingering commit', () => {
+  const LINGER = { commitLingerMs: 50, directMinBytes: 10 * KB };
+
+  it('starts when the linger of its first batch has passed', async () => {
+    const fixture = await LocalLogFixture.start(LINGER);
+    const log = await fixture.open();
+    for (let round = 0; round < 2; round++) {
+      appendMany(log, 1);
+      await fixture.runFor(40);
+      appendMany(log, 1);
+      await fixture.runFor(9);
+      assert.equal(log.durableEndOffset, 2 * round);
+      await fixture.runFor(10);
+      assert.equal(log.durableEndOffset, 2 * round + 2);
+    }
+  });
+
+  it('starts as soon as it has enough bytes per partition for direct writes', async () => {
+    const fixture = await LocalLogFixture.start(LINGER);
+    const [a, b] = [await fixture.open(0), await fixture.open(1)];
+    appendMany(a, 9, { size: KB });
+    appendMany(b, 9, { size: KB });
+    await fixture.runFor(10);
+    assert.equal(a.durableEndOffset, 0);
+    appendMany(b, 2, { size: KB });
+    await fixture.runFor(10);
+    assert.deepEqual([a.durableEndOffset, b.durableEndOffset], [9, 11]);
+  });
+
+  it('does not wait if it has too many partitions for direct writes', async () => {
+    const fixture = await LocalLogFixture.start({ ...LINGER, directMaxPartitions: 1 });
+    const logs = [await fixture.open(0), await fixture.open(1)];
+    for (const log of logs) appendMany(log, 1);
+    await fixture.runFor(10);
+    assert(logs.every((log) => log.durableEndOffset === 1));
+  });
+});
+
 describe('a failed sync', () => {
   it('fails the pending batches of every partition and stops the store', async () => {
     const fixture = await LocalLogFixture.start();

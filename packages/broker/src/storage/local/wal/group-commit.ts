@@ -1,7 +1,8 @@
 // Group commit for the local engine. The pending batches of all partitions are committed with one write to
 // the write-ahead log (WAL). The data of that write is called a frame. Batches appended during the write join
 // the next commit. A large commit for few partitions uses direct writes instead: the batches go straight to
-// their segments, and the frame records only their location.
+// their segments, and the frame records only their location. With `commitLingerMs`, a commit waits for more
+// batches until it is large enough for direct writes.
 //
 // With `durability: 'fsync'`, each write is synced to disk. With `durability: 'os'`, a batch counts as
 // durable once the operating system has it.
@@ -98,6 +99,7 @@ export class GroupCommit {
   #nextSequence: number;
   #durableSequence: number;
   #idleMarkTimer: Timer | undefined;
+  #lingerTimer: Timer | undefined;
   #waiters: (() => void)[] = [];
   /** Called when a commit fails, before any waiter is woken, so that the store can handle the error. */
   onFailure: (error: unknown) => void = () => {};
@@ -160,6 +162,7 @@ export class GroupCommit {
   clearPending(): void {
     for (const member of this.#pending) member.waiting = false;
     this.#pending = [];
+    this.#stopLingering();
   }
 
   /** Stops committing. */
@@ -175,12 +178,29 @@ export class GroupCommit {
       this.#scheduled = true;
       this.#clock.defer(() => {
         this.#scheduled = false;
-        void this.#run();
+        if (!this.#shouldLinger()) void this.#run();
+        else this.#lingerTimer ??= this.#clock.setTimer(this.#config.commitLingerMs, () => void this.#run());
       });
     }
   }
 
+  /** Returns true if lingering is enabled, and more batches could make the pending commit a direct write. */
+  #shouldLinger(): boolean {
+    const { commitLingerMs, directMaxPartitions, directMinBytes, commitMaxBytes } = this.#config;
+    if (commitLingerMs === 0 || this.#running || this.#pending.length > directMaxPartitions) return false;
+    let bytes = 0;
+    for (const { tail } of this.#pending)
+      for (let i = tail.taken; i < tail.end; i++) bytes += tail.at(i).bytes.length;
+    return bytes < Math.min(commitMaxBytes, directMinBytes * this.#pending.length);
+  }
+
+  #stopLingering(): void {
+    this.#lingerTimer?.cancel();
+    this.#lingerTimer = undefined;
+  }
+
   async #run(): Promise<void> {
+    this.#stopLingering();
     if (this.#running || this.#stopped || this.#pending.length === 0) return;
     this.#running = true;
     this.#idleMarkTimer?.cancel();

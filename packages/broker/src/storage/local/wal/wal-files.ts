@@ -5,6 +5,9 @@
 //     free ----------> next --> current --> sealed, sealed, ... --------> free
 //      ^ a new file is allocated if none is free
 //
+// A new file is filled with zeros, so that a commit changes no file system metadata. While commits are large,
+// a new file is sparse instead. A write to a sparse file can fail because the disk is full.
+//
 // Invariants:
 // - A reused file gets an epoch that no file has had before, so that its old frames are recognized as stale.
 // - A sealed file is unchanged until `release` declares all of its frames obsolete.
@@ -51,6 +54,10 @@ export class WalFiles {
   #current: WalFile | undefined;
   #next: Promise<WalFile> | undefined;
   #waiting: (() => void)[] = [];
+  /** The number of frames in the current file. */
+  #frames = 0;
+  /** The average size of the frames in the file that was written last. */
+  #averageFrameBytes = 0;
   /** Called when a file has been sealed, or when a commit is waiting for a file to be released. */
   onCheckpointMayBeDue: () => void = () => {};
 
@@ -121,6 +128,7 @@ export class WalFiles {
     file.epoch = this.#nextEpoch++;
     file.end = 0;
     file.lastSequence = 0;
+    this.#frames = 0;
     this.#current = file;
     return file;
   }
@@ -129,6 +137,8 @@ export class WalFiles {
   recordWrite(file: WalFile, bytes: number, sequence: number): void {
     file.end += bytes;
     file.lastSequence = sequence;
+    this.#frames += 1;
+    this.#averageFrameBytes = file.end / this.#frames;
     if (
       this.#next === undefined &&
       file.end > file.capacity / 2 &&
@@ -221,7 +231,8 @@ export class WalFiles {
     const path = `${this.#directory}/${walFileName(this.#nextFileNumber++)}`;
     const file = await this.#disk.open(path, { mode: 'create' });
     try {
-      await file.allocate(capacity);
+      if (this.#averageFrameBytes < this.#config.walZeroFillMaxCommitBytes) await file.allocate(capacity);
+      else await file.truncate(capacity);
       await this.#disk.syncDirectory(this.#directory);
     } catch (error) {
       await file.close().catch(() => {});
