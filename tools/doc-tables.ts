@@ -10,6 +10,7 @@ import {
   GROUP_CONFIG_DEFS,
   MANY_SEGMENTS,
   maxResidentBytes,
+  READ_LIMITS,
   TOPIC_CONFIG_DEFS,
 } from '@moldau/broker/test-support/internals';
 import { BROKER_CONFIG_DEFS, parseBrokerConfig } from '@moldau/broker/config';
@@ -269,9 +270,24 @@ export const STORAGE_SECTIONS: Readonly<Record<string, () => string>> = {
         ['the same, hard limit', formatMegabytes(config.unwrittenMaxBytes), 'KAFKA_STORAGE_ERROR'],
         ['recent records cached in memory', formatMegabytes(config.tailMaxBytes), 'the oldest are evicted'],
         [
-          'read cache for object storage',
-          formatMegabytes(config.readCacheBytes + config.objectBlockBytes),
-          'the least recently used are evicted',
+          'read cache and read-ahead for object storage',
+          formatMegabytes(config.readCacheBytes),
+          'the least recently used records are evicted from the cache',
+        ],
+        [
+          'of that, [read-ahead](../internals/cluster.md#the-read-path)',
+          formatMegabytes(config.readCacheBytes * READ_LIMITS.memoryFraction),
+          'consumers divide it equally and read less far ahead',
+        ],
+        [
+          'concurrent range requests for reads; concurrent row lookups in PostgreSQL',
+          `${READ_LIMITS.downloads}; ${READ_LIMITS.lookups}`,
+          'reads wait, and those that block a fetch go first',
+        ],
+        [
+          'positions that are read ahead; time for which an unused position is kept',
+          `${READ_LIMITS.streams.toLocaleString('en')}; ${READ_LIMITS.abandonedMs / 1000} s`,
+          'the data that was read ahead is dropped, and is downloaded again if needed',
         ],
         [
           'records stored inline in PostgreSQL',

@@ -19,7 +19,7 @@ export { readSubject } from '../src/security/tls/distinguished-name.ts';
 export { compilePrincipalMapping } from '../src/security/tls/principal-mapping.ts';
 export { bindToObject, BOUND_SUFFIX } from '../src/storage/cluster/bound-checksum.ts';
 export { ClusterLogStore } from '../src/storage/cluster/cluster-log-store.ts';
-export { DEFAULT_CLUSTER_LOG_CONFIG } from '../src/storage/cluster/config.ts';
+export { DEFAULT_CLUSTER_LOG_CONFIG, READ_LIMITS } from '../src/storage/cluster/config.ts';
 export { OutageTracker } from '../src/storage/cluster/outage-tracker.ts';
 export { StorageHealth } from '../src/storage/cluster/storage-health.ts';
 export { readOnlyStore } from '../src/storage/cluster/store-identity.ts';

@@ -40,6 +40,6 @@ export {
   otherClusters,
   readStoreId,
 } from '../storage/cluster/store-identity.ts';
-export { fetchVerifiedRow, verifyRow } from '../storage/cluster/stored-batches.ts';
+export { fetchVerifiedRow, verifyRow } from '../storage/cluster/read/row-verification.ts';
 export { type Database, DatabaseError, type Queries, type Statement } from '../storage/postgres/database.ts';
 export { migrate } from '../storage/postgres/migrate.ts';

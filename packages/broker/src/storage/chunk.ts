@@ -111,6 +111,14 @@ export class ChunkCache<Source, Chunk extends BatchChunk> {
     return chunk;
   }
 
+  /** Evicts the least recently used chunks until the total size is at most `maxBytes`. */
+  shrinkTo(maxBytes: number): void {
+    for (const [oldest, source] of this.#sources) {
+      if (this.#bytes <= maxBytes) break;
+      this.#evict(source, oldest);
+    }
+  }
+
   invalidate(source: Source): void {
     // Iterate over a copy, because `#evict` modifies the list.
     for (const chunk of this.chunks(source).slice()) this.#evict(source, chunk);

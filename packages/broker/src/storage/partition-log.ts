@@ -194,10 +194,11 @@ export interface PartitionLog {
    */
   read(offset: number, limits: ReadLimits): LogSlice | Promise<LogSlice>;
   /**
-   * Starts the lookup in remote storage that an upcoming `read` at `offset` will need. Returns false if that
-   * read needs no such lookup, for example because the batches are in memory.
+   * Starts loading the batches at `offset` from remote storage. Returns true if a `read` at that offset would
+   * have to wait for them.
+   * @param reader identifies the client, usually by its connection. Readers divide the read-ahead memory.
    */
-  prefetch?(offset: number): boolean;
+  prefetch?(offset: number, reader: object): boolean;
   /**
    * Returns the first batch with a max timestamp at or after `timestamp`, or undefined if there is none.
    * @param fromOffset batches that end before this offset are ignored. The default and minimum is

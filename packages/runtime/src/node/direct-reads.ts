@@ -8,7 +8,10 @@
 // Invariants: the buffer of the caller is never written to after the request has completed or been aborted.
 import type { Address, Connection, ConnectionHandler, Dialer } from '../network.ts';
 
-const MAX_CONNECTIONS = 64;
+/**
+ * Exceeds the number of reads that a broker sends at a time, so that they never use the pool of the uploads.
+ */
+const MAX_CONNECTIONS = 128;
 const MAX_HEAD_BYTES = 8 * 1024;
 
 const PARTIAL_CONTENT = /^HTTP\/1\.1 206 /;

@@ -92,6 +92,7 @@ export const fetch = defineApi<FetchRequest, FetchResponse>({
       ),
       readCommitted: request.isolationLevel === READ_COMMITTED,
       rack: request.rackId,
+      reader: context.connection,
       isReadAuthorized: (topic) => authorizeRead(broker, context, topic),
       yieldIfNeeded,
     };

@@ -1,6 +1,10 @@
 // Reads each target (requested partition) of a fetch once, within the request's byte limits. One such round
 // of reads is called a pass.
 //
+// A partition whose batches must first be loaded from object storage is left out of the pass while they load.
+// All partitions therefore load concurrently, and they do not delay the partitions that are in memory. A
+// fetch waits for object storage only if it has nothing else to return.
+//
 // Invariants:
 // - The first partition with data returns at least one whole batch, however large. All other batches stay
 //   within the limits (KIP-74).
@@ -16,41 +20,6 @@ import type { BrokerContext } from '../context.ts';
 import { type FetchTarget, TARGETS_PER_STEP, type YieldIfNeeded } from './fetch-targets.ts';
 import { findPreferredReadReplica, findReadablePartition } from './follower-fetch.ts';
 
-const MAX_PREFETCHED_PARTITIONS = 8;
-
-/**
- * Prefetches the next few partitions of a fetch while the current partition is being read. Partitions are
- * read sequentially, because each partition may use only the response bytes that the earlier partitions left
- * unused. Without prefetching, each partition would wait for its own round trip to object storage. The
- * prefetcher visits each partition at most once.
- */
-export class PartitionPrefetcher<Target> {
-  readonly #targets: Iterator<Target>;
-  readonly #prefetch: (target: Target) => void;
-  #visited = 0;
-
-  constructor(targets: Iterable<Target>, prefetch: (target: Target) => void) {
-    this.#targets = targets[Symbol.iterator]();
-    this.#prefetch = prefetch;
-  }
-
-  /**
-   * Call this when starting to read the partition at `position` (1-based) in the fetch's list of partitions.
-   *
-   * @param remainingCapacity how many more partitions would fit in the response if each one reached its
-   *   per-partition byte limit
-   */
-  onRead(position: number, remainingCapacity: number): void {
-    const last = position + Math.min(MAX_PREFETCHED_PARTITIONS, Math.floor(remainingCapacity));
-    while (this.#visited < last) {
-      const next = this.#targets.next();
-      if (next.done === true) return;
-      this.#visited += 1;
-      if (this.#visited > position) this.#prefetch(next.value);
-    }
-  }
-}
-
 export interface FetchLimits {
   readonly maxBytes: number;
   readonly readCommitted: boolean;
@@ -61,6 +30,8 @@ export interface FetchLimits {
    * because ACLs can change during a session.
    */
   isReadAuthorized(topic: string): boolean;
+  /** Identifies the client connection. See `PartitionLog.prefetch`. */
+  readonly reader: object;
   /** Called periodically while reading many partitions. */
   readonly yieldIfNeeded: YieldIfNeeded;
 }
@@ -88,7 +59,7 @@ export interface FetchPass {
    * a preferred read replica.
    */
   readonly urgent: boolean;
-  /** True if more data is available than the response limit allows. */
+  /** True if more data is available than the response limit allows, or if more is being loaded. */
   readonly full: boolean;
 }
 
@@ -109,10 +80,12 @@ export const EMPTY_PASS: FetchPass = { reads: [], byteLength: 0, urgent: false, 
 const EMPTY_SLICE: LogSlice = { buffers: [], byteLength: 0 };
 const NONE_ABORTED: readonly AbortedTransaction[] = [];
 
+/** @param awaited the target to read even if its batches are still being loaded */
 export async function readTargets(
   broker: BrokerContext,
   targets: Iterable<FetchTarget>,
   limits: FetchLimits,
+  awaited?: FetchTarget,
 ): Promise<FetchPass> {
   const reads: TargetRead[] = [];
   let byteLength = 0;
@@ -120,7 +93,7 @@ export async function readTargets(
   let full = false;
   let oversizedReads = 0;
   let processed = 0;
-  let prefetcher: PartitionPrefetcher<FetchTarget> | undefined;
+  let firstLoading: FetchTarget | undefined;
   for (const target of targets) {
     processed += 1;
     if (processed % TARGETS_PER_STEP === 0) await limits.yieldIfNeeded();
@@ -134,18 +107,18 @@ export async function readTargets(
     const { partition, read } = checked;
     const upToOffset = readableEnd(partition, limits);
     const maxReadBytes = Math.min(target.maxBytes, limits.maxBytes - byteLength);
-    if (
-      target.fetchOffset >= upToOffset ||
-      (maxReadBytes <= 0 && byteLength > 0) ||
-      oversizedReads === MAX_OVERSIZED_READS
-    ) {
-      full ||= target.fetchOffset < upToOffset && limits.maxBytes <= byteLength;
+    const hasRecords = target.fetchOffset < upToOffset;
+    // Do this even if the response is full, because the next fetch will read this partition.
+    const isLoading = hasRecords && partition.log.prefetch?.(target.fetchOffset, limits.reader) === true;
+    if (isLoading && target !== awaited) {
+      firstLoading ??= target;
       reads.push(read);
       continue;
     }
-    if (partition.log.prefetch?.(target.fetchOffset) === true) {
-      prefetcher ??= new PartitionPrefetcher(targets, (next) => prefetch(broker, next, limits));
-      prefetcher.onRead(processed, (limits.maxBytes - byteLength - maxReadBytes) / Math.max(1, maxReadBytes));
+    if (!hasRecords || (maxReadBytes <= 0 && byteLength > 0) || oversizedReads === MAX_OVERSIZED_READS) {
+      full ||= hasRecords && limits.maxBytes <= byteLength;
+      reads.push(read);
+      continue;
     }
     const readLimits = { maxBytes: maxReadBytes, atLeastOneBatch: byteLength === 0, upToOffset };
     const outcome = await readSlice(broker, partition, target.fetchOffset, readLimits, limits.readCommitted);
@@ -158,17 +131,13 @@ export async function readTargets(
       maxReadBytes < target.maxBytes &&
       (outcome.slice.byteLength === 0 || sliceEndOffset(outcome.slice) < upToOffset);
   }
-  return { reads, byteLength, urgent, full };
+  if (firstLoading === undefined) return { reads, byteLength, urgent, full };
+  if (byteLength === 0 && awaited === undefined) return readTargets(broker, targets, limits, firstLoading);
+  return { reads, byteLength, urgent, full: true };
 }
 
 const readableEnd = (partition: Partition, { readCommitted }: FetchLimits): number =>
   readCommitted ? partition.lastStableOffset : partition.highWatermark;
-
-function prefetch(broker: BrokerContext, target: FetchTarget, limits: FetchLimits): void {
-  const { partition } = checkTarget(broker, target, limits);
-  if (partition !== undefined && target.maxBytes > 0 && target.fetchOffset < readableEnd(partition, limits))
-    partition.log.prefetch?.(target.fetchOffset);
-}
 
 /**
  * Returns true if a read returned nothing because the next batch was too large. Valid only for a partition

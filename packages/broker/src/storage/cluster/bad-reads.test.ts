@@ -7,7 +7,7 @@ import type { PartitionLog } from '../partition-log.ts';
 import { BOUND_SUFFIX, bindToObject } from './bound-checksum.ts';
 import { objectKey } from './object-ids.ts';
 import { ClusterFixture } from '../../../test-support/storage/cluster/cluster-fixture.ts';
-import { verifyRow } from './stored-batches.ts';
+import { verifyRow } from './read/row-verification.ts';
 
 const TO_OBJECTS = { inlineMaxBytes: 0, inlinePartitionMaxBytes: 0 };
 const LIMITS = { maxBytes: 1e6, atLeastOneBatch: true, upToOffset: Infinity };

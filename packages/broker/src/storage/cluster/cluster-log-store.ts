@@ -42,6 +42,7 @@ import { Merger } from './maintenance/merger.ts';
 import { newObjectId, ObjectIdAllocator, writeObject } from './object-ids.ts';
 import { OutageTracker } from './outage-tracker.ts';
 import type { LogEnd } from './ownership/ownership-tables.ts';
+import { ReadScheduler } from './read/read-scheduler.ts';
 import { ReadCache } from './read-cache.ts';
 import { FencedSequencer } from './sequencer/fenced-sequencer.ts';
 import { PostgresSequencer } from './sequencer/postgres-sequencer.ts';
@@ -49,7 +50,7 @@ import type { SequencerTables } from './sequencer/sequencer-tables.ts';
 import type { OpenedPartition, PartitionToOpen, Sequencer } from './sequencer/sequencer.ts';
 import { SnapshotManager } from './snapshots.ts';
 import { StorageHealth } from './storage-health.ts';
-import { replay, StoredBatches } from './stored-batches.ts';
+import { replay } from './stored-batches.ts';
 import { UploadQueue } from './uploads.ts';
 
 // OpenBatcher opens many partitions with one SQL statement, by combining concurrent requests. This matters
@@ -191,7 +192,7 @@ export class ClusterLogStore implements SharedLogStore {
   readonly #commit: GroupCommit;
   readonly #snapshots: SnapshotManager;
   readonly #openBatcher: OpenBatcher;
-  readonly #stored: StoredBatches;
+  readonly #stored: ReadScheduler;
   readonly #context: ClusterLogContext;
   readonly #merger: Merger;
   readonly #compactor: Compactor;
@@ -254,7 +255,7 @@ export class ClusterLogStore implements SharedLogStore {
     });
     this.#snapshots = new SnapshotManager({ clock, sequencer, config });
     this.#openBatcher = new OpenBatcher({ clock, sequencer, database });
-    this.#stored = new StoredBatches({ sequencer, objects, config, logger, outage: store });
+    this.#stored = new ReadScheduler({ clock, sequencer, objects, config, logger, outage: store });
     const cleaner = (): CleanerConfig => ({ ...DEFAULT_CLEANER_CONFIG, ...options.cleaner?.() });
     this.#context = {
       clock,

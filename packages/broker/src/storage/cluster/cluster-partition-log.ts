@@ -39,10 +39,11 @@ import {
   findCleanableRows,
 } from './maintenance/compact-rows.ts';
 import type { MergeMember } from './maintenance/merger.ts';
-import { prefetchStored, type ReadCache, readStored, type StoredLog } from './read-cache.ts';
+import type { ReadScheduler } from './read/read-scheduler.ts';
+import type { ReadCache, StoredLog } from './read-cache.ts';
 import type { MoveStartResult, OpenedPartition, Sequencer, Span } from './sequencer/sequencer.ts';
 import type { SnapshotManager, SnapshotMember } from './snapshots.ts';
-import type { StoredBatches, StoredChunk } from './stored-batches.ts';
+import { readChunks } from './stored-batches.ts';
 import type { CommitMember } from './uploads.ts';
 
 // Retention treats the rows of the `batches` table the way Kafka treats segments. The oldest row is deleted
@@ -98,7 +99,7 @@ async function findRetentionStart(
 
 interface TimeSearchDeps {
   readonly sequencer: Pick<Sequencer, 'findByTimestamp' | 'findMaxTimestamp'>;
-  readonly stored: StoredBatches;
+  readonly stored: ReadScheduler;
 }
 
 interface SearchedLog {
@@ -158,7 +159,7 @@ async function findMaxTimestamp(
 }
 
 async function findInRow(
-  stored: StoredBatches,
+  stored: ReadScheduler,
   logId: number,
   from: number,
   end: number,
@@ -174,20 +175,6 @@ async function findInRow(
     }
   }
   return undefined;
-}
-
-async function* readChunks(
-  stored: StoredBatches,
-  logId: number,
-  from: number,
-  end: number,
-): AsyncGenerator<StoredChunk> {
-  let chunk: StoredChunk | undefined;
-  for (let offset = from; offset < end; offset = chunk.toOffset) {
-    chunk = await stored.read(logId, offset, chunk);
-    if (chunk === undefined) return;
-    yield chunk;
-  }
 }
 
 /** The components shared by all logs of a store. */
@@ -380,11 +367,11 @@ export class ClusterPartitionLog
     const bounded = { ...limits, upToOffset };
     const index = this.tail.find(offset);
     if (index !== undefined) return readTail(this.tail, index, bounded);
-    return readStored(this.#context.cache, this, offset, bounded);
+    return this.#context.cache.read(this, offset, bounded);
   }
 
-  prefetch(offset: number): boolean {
-    return prefetchStored(this.#context.cache, this, offset);
+  prefetch(offset: number, reader: object): boolean {
+    return this.#context.cache.prefetch(this, offset, reader);
   }
 
   get firstOffset(): number {

@@ -56,13 +56,13 @@ export interface ClusterLogConfig extends TailLimits {
   readonly snapshotBytes: number;
   /** A producer snapshot is also saved after this interval, if the log has changed. */
   readonly snapshotIntervalMs: number;
-  /** The size of the read cache. */
+  /**
+   * The memory for reads of stored batches. Read-ahead may use three quarters, and the cache gets the rest.
+   */
   readonly readCacheBytes: number;
-  /** The total size of the cache that holds byte ranges (blocks) downloaded from objects. */
-  readonly objectBlockBytes: number;
-  /** The size of the first read at a new position. */
+  /** The size of the first read at a new position, which is also the smallest read-ahead window. */
   readonly firstReadBytes: number;
-  /** The size of subsequent sequential reads. */
+  /** The maximum size of one range request to object storage. */
   readonly readAheadBytes: number;
   /**
    * The maximum number of attempts for a read. A read is retried if the data fails verification, or if a
@@ -122,8 +122,7 @@ export const DEFAULT_CLUSTER_LOG_CONFIG: ClusterLogConfig = {
   maxRetryMs: 1_000,
   snapshotBytes: 4 * MB,
   snapshotIntervalMs: 10_000,
-  readCacheBytes: 64 * MB,
-  objectBlockBytes: 32 * MB,
+  readCacheBytes: 128 * MB,
   firstReadBytes: 1 * MB,
   readAheadBytes: 2 * MB,
   readAttempts: 5,
@@ -139,3 +138,19 @@ export const DEFAULT_CLUSTER_LOG_CONFIG: ClusterLogConfig = {
   retentionCheckIntervalMs: 300_000,
   closeTimeoutMs: 5_000,
 };
+
+/** The fixed limits on reads of stored batches, per process. */
+export const READ_LIMITS = {
+  /** Read-ahead may use this fraction of `readCacheBytes`. */
+  memoryFraction: 3 / 4,
+  /** Concurrent range requests to object storage. */
+  downloads: 96,
+  /**
+   * Concurrent row lookups. The rest of the PostgreSQL pool stays available for materialization and metadata.
+   */
+  lookups: 2,
+  /** Open read streams. Beyond this number, the least recently used are closed. */
+  streams: 16_384,
+  /** A stream that has not been used for this long is closed. */
+  abandonedMs: 30_000,
+} as const;

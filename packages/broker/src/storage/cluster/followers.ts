@@ -16,9 +16,10 @@ import {
 } from '../partition-log.ts';
 import { DatabaseError } from '../postgres/database.ts';
 import { AbortedTransactions } from './aborted-transactions.ts';
-import { prefetchStored, type ReadCache, readStored, type StoredLog } from './read-cache.ts';
+import type { ReadScheduler } from './read/read-scheduler.ts';
+import type { ReadCache, StoredLog } from './read-cache.ts';
 import type { FollowedPartition, OffsetRange, Sequencer } from './sequencer/sequencer.ts';
-import { replay, type StoredBatches } from './stored-batches.ts';
+import { replay } from './stored-batches.ts';
 
 // A FollowedPartitionLog replays the leader's commits to its observer, which tracks producers, transactions
 // and the high watermark.
@@ -48,6 +49,8 @@ export class FollowedPartitionLog implements PartitionLog, StoredLog {
   readonly sizeInBytes: number;
   startOffset: number;
   endOffset: number;
+  /** The confirmed end offset of the leader. It exceeds `endOffset` while the log replays new batches. */
+  storedEnd: number;
   readonly #deps: FollowedLogDeps;
   readonly #observer: LogObserver;
 
@@ -62,6 +65,7 @@ export class FollowedPartitionLog implements PartitionLog, StoredLog {
     this.logId = found.logId;
     this.startOffset = found.startOffset;
     this.endOffset = found.nextOffset;
+    this.storedEnd = found.nextOffset;
     this.sizeInBytes = found.sizeInBytes;
     this.epochs = new LeaderEpochCache(found.snapshot?.epochs);
     this.aborted = new AbortedTransactions(deps.sequencer, found);
@@ -80,10 +84,6 @@ export class FollowedPartitionLog implements PartitionLog, StoredLog {
     return this.startOffset;
   }
 
-  get storedEnd(): number {
-    return this.endOffset;
-  }
-
   get latestEpoch(): number | undefined {
     return this.epochs.latest;
   }
@@ -94,10 +94,9 @@ export class FollowedPartitionLog implements PartitionLog, StoredLog {
    * @throws LogError
    */
   async follow({ startOffset, nextOffset }: OffsetRange): Promise<void> {
-    const { cache } = this.#deps;
+    this.storedEnd = Math.max(this.storedEnd, nextOffset);
     while (this.endOffset < nextOffset) {
-      const cached = cache.find(this, this.endOffset);
-      const chunk = cached ?? (await cache.load(this, this.endOffset));
+      const chunk = await this.#deps.cache.load(this, this.endOffset);
       if (chunk === undefined) break;
       for (const [i, at] of chunk.starts.entries()) {
         // Skip batches that were already replayed. Also skip those at or after `nextOffset`, which might not
@@ -106,7 +105,7 @@ export class FollowedPartitionLog implements PartitionLog, StoredLog {
         this.epochs.assign(batchLeaderEpoch(chunk.bytes, at), batchBaseOffset(chunk.bytes, at));
         this.#observer.replay(chunk.bytes, at);
       }
-      if (cached === undefined) chunk.memory?.release();
+      chunk.memory?.release();
       this.endOffset = Math.min(chunk.toOffset, nextOffset);
       this.#observer.durable(this.endOffset);
     }
@@ -119,11 +118,11 @@ export class FollowedPartitionLog implements PartitionLog, StoredLog {
   read(offset: number, limits: ReadLimits): LogSlice | Promise<LogSlice> {
     const upToOffset = Math.min(limits.upToOffset, this.endOffset);
     if (offset >= upToOffset || offset < this.startOffset) return EMPTY_SLICE;
-    return readStored(this.#deps.cache, this, offset, { ...limits, upToOffset });
+    return this.#deps.cache.read(this, offset, { ...limits, upToOffset });
   }
 
-  prefetch(offset: number): boolean {
-    return prefetchStored(this.#deps.cache, this, offset);
+  prefetch(offset: number, reader: object): boolean {
+    return this.#deps.cache.prefetch(this, offset, reader);
   }
 
   endOffsetForEpoch(epoch: number): { readonly epoch: number; readonly endOffset: number } | undefined {
@@ -192,7 +191,7 @@ async function wrapDatabaseErrors<Result>(work: () => Promise<Result>): Promise<
 }
 
 export interface FollowersDeps extends FollowedLogDeps {
-  readonly stored: StoredBatches;
+  readonly stored: ReadScheduler;
 }
 
 export class Followers implements FollowedLogs<FollowedPartitionLog> {

@@ -12,19 +12,16 @@ import {
 } from '../../../test-support/storage/log-fixture.ts';
 import type { PartitionLog } from '../partition-log.ts';
 import { BufferPool } from '../buffer-pool.ts';
-import { MAX_PREFETCHES } from './read-cache.ts';
 import { ClusterFixture } from '../../../test-support/storage/cluster/cluster-fixture.ts';
 
 const PARTITIONS = 120;
 const ROUNDS = 16;
-const BLOCKS = 8;
 const LIMITS = { maxBytes: 1024 * KB, atLeastOneBatch: true, upToOffset: Infinity };
 
-test('reading many partitions fetches each object block about once', async (t) => {
+test('reading many partitions fetches each megabyte about once', async (t) => {
   const config = {
     inlineBytesPerSecond: 1,
-    objectBlockBytes: BLOCKS * 1024 * KB,
-    readCacheBytes: 1024 * KB,
+    readCacheBytes: 9 * 1024 * KB,
   };
   const fixture = new ClusterFixture({ ...config, mergeIntervalMs: 1e9 });
   const writer = fixture.start();
@@ -46,11 +43,13 @@ test('reading many partitions fetches each object block about once', async (t) =
   }
   const stored = [...fixture.objects.objects.values()].reduce((sum, { length }) => sum + length, 0);
   const gets = t.mock.method(SimulatedObjectStore.prototype, 'get').mock;
-  while (read.some(({ length }) => length < ROUNDS))
+  while (read.some(({ length }) => length < ROUNDS)) {
+    for (const [partition, log] of readerLogs.entries()) log.prefetch!(read[partition]!.length, reader);
     for (const [partition, log] of readerLogs.entries()) {
       const slice = await fixture.run(Promise.resolve(log.read(read[partition]!.length, LIMITS)));
       read[partition]!.push(...sliceBaseOffsets(slice));
     }
+  }
   for (const bases of read) assert.deepEqual(bases, range(0, ROUNDS));
   const minRequests = stored / (1024 * KB) + fixture.objects.objects.size;
   assert(
@@ -90,17 +89,6 @@ test('batches stuck in an upload during an outage are committed inline, exactly 
   appendMany(logs[0]!, 1);
   await fixture.runFor();
   assert.deepEqual(await readAll(fixture, await fixture.start().lead(0, 1)), [0, 1, 2]);
-});
-
-test('prefetches run concurrently, up to the limit, and are not repeated', async () => {
-  const fixture = new ClusterFixture({ tailMaxBytes: 0 });
-  const logs = (await appendBurst(fixture)).slice(0, -1);
-  await fixture.runFor(500);
-  for (const log of logs) log.prefetch!(0);
-  assert.deepEqual(sliceBaseOffsets(await fixture.run(Promise.resolve(logs[0]!.read(0, LIMITS)))), [0]);
-  await fixture.runFor(500);
-  assert.equal(fixture.objects.requests.get, MAX_PREFETCHES);
-  assert.equal(logs.filter((log) => !(log.read(0, LIMITS) instanceof Promise)).length, MAX_PREFETCHES);
 });
 
 test('does not reuse the buffer of a batch committed inline while its upload is being retried', async () => {

@@ -3,12 +3,13 @@ import { it } from 'node:test';
 
 import { KB, appendMany, range } from '../../../test-support/storage/log-fixture.ts';
 import type { LogSlice, PartitionLog } from '../partition-log.ts';
-import { ReadCache } from './read-cache.ts';
 import { ClusterFixture } from '../../../test-support/storage/cluster/cluster-fixture.ts';
-import type { StoredChunk } from './stored-batches.ts';
+import { ReadFixture } from '../../../test-support/storage/cluster/read-fixture.ts';
 
 it('reuses a buffer only after all readers have released it', async () => {
   const fixture = new ClusterFixture({
+    inlineMaxBytes: 0,
+    inlinePartitionMaxBytes: 0,
     tailMaxBytes: 8 * KB,
     readCacheBytes: 64 * KB,
     firstReadBytes: 16 * KB,
@@ -17,7 +18,7 @@ it('reuses a buffer only after all readers have released it', async () => {
   const log = await fixture.start().lead(0);
   for (let group = 0; group < 50; group++) {
     appendMany(log, 4, { size: 2 * KB, timestamp: group });
-    await fixture.runFor();
+    await fixture.runFor(200);
   }
   const read = (from: PartitionLog, offset: number): Promise<LogSlice> =>
     fixture.run(
@@ -37,21 +38,9 @@ it('reuses a buffer only after all readers have released it', async () => {
 });
 
 it('limits the number of cached chunks, however small they are', async () => {
-  const chunk = (offset: number): StoredChunk => ({
-    bytes: new Uint8Array(100),
-    starts: [0],
-    baseOffsets: [offset],
-    lastOffset: offset,
-    byteLength: 100,
-    memory: undefined,
-    fromOffset: offset,
-    toOffset: offset + 1,
-    rest: undefined,
-  });
-  const stored = { read: async (_: number, offset: number) => chunk(offset) };
-  const cache = new ReadCache(stored, { readCacheBytes: 64 * KB, readAheadBytes: 16 * KB });
-  const owner = { logId: 1 };
-  for (let offset = 0; offset < 1000; offset++) await cache.load(owner, offset);
-  const cached = range(0, 1000).filter((offset) => cache.find(owner, offset) !== undefined);
-  assert.deepEqual(cached, range(984, 1000));
+  const fixture = new ReadFixture({ readCacheBytes: 128 * KB });
+  for (const _ of range(0, 100)) await fixture.write([0], { batches: 1, batchBytes: 100 });
+  await fixture.scheduler.run(fixture.consume(fixture.logs));
+  const cached = range(0, 100).filter((offset) => !fixture.cache.prefetch(fixture.logs[0]!, offset, fixture));
+  assert.deepEqual(cached, range(84, 100));
 });

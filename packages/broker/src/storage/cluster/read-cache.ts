@@ -1,130 +1,31 @@
-// Caches stored batches for reads. Batches are loaded from PostgreSQL and object storage in chunks. A chunk
-// is a sequence of consecutive, verified batches in one buffer. When a consumer reaches the end of a chunk,
-// the next chunk is prefetched. The leader serves its newest batches from memory, without this cache.
+// Serves reads of batches that are stored in PostgreSQL and object storage. A chunk is a sequence of
+// consecutive, verified batches in one buffer. Each position at which a log is being read has a stream, which
+// reads ahead (read/). The chunks that a stream has delivered stay in an LRU cache for other readers. The
+// leader serves its newest batches from memory, without this cache.
 //
 // Invariants:
-// - Cached chunks total at most `readCacheBytes`, apart from the chunk just read.
-// - Read-ahead uses at most half of `readCacheBytes` in addition.
+// - The streams and the cached chunks together use at most `readCacheBytes`, apart from the chunk just read.
+//   Only the cached chunks are evicted to make room, so one reader does not evict another's unread data.
+// - A read stops at the first batch that does not fit. If the read skipped to a later batch, the consumer
+//   would mistake the gap for compaction and lose data.
 import { batchLastOffset } from '@moldau/protocol/records';
-import { ChunkCache, EMPTY_SLICE, ReadAhead, sliceChunk } from '../chunk.ts';
+import type { PooledBuffer } from '../buffer-pool.ts';
+import { ChunkCache, EMPTY_SLICE, sliceChunk } from '../chunk.ts';
 import { LogError, type LogSlice, type ReadLimits } from '../partition-log.ts';
 import type { ClusterLogConfig } from './config.ts';
-import type { StoredBatches, StoredChunk } from './stored-batches.ts';
+import type { OpenStream, ReadScheduler } from './read/read-scheduler.ts';
+import type { StoredChunk, StreamSource } from './read/read-stream.ts';
 
 /**
  * A smaller chunk counts as this many bytes towards the cache limit, which bounds the number of chunks.
- * Without this minimum, small chunks could accumulate, because follower fetching adds up to 50 of them per
- * second for each partition.
+ * Without this minimum, small chunks could accumulate, because follower fetching adds one for each commit.
  */
-const MIN_CHUNK_WEIGHT = 4 * 1024;
+const MIN_CHUNK_WEIGHT = 8 * 1024;
 
-/** The maximum number of concurrent `prefetch` reads. */
-export const MAX_PREFETCHES = 16;
+/** A read adds no further chunk beyond this size, because verification blocks the event loop. */
+const MAX_READ_BYTES = 4 * 1024 * 1024;
 
-/** The log that a chunk belongs to. */
-export interface ChunkOwner {
-  readonly logId: number;
-}
-
-export class ReadCache {
-  readonly #stored: Pick<StoredBatches, 'read'>;
-  readonly #cache: ChunkCache<ChunkOwner, StoredChunk>;
-  readonly #ahead: ReadAhead<ChunkOwner, StoredChunk>;
-  /** Counts the invalidations per log. A read that overlaps an invalidation is stale and must be repeated. */
-  readonly #invalidations = new WeakMap<ChunkOwner, number>();
-  readonly #prefetches = new Map<ChunkOwner, { readonly offset: number; readonly loaded: Promise<void> }>();
-
-  constructor(
-    stored: Pick<StoredBatches, 'read'>,
-    config: Pick<ClusterLogConfig, 'readCacheBytes' | 'readAheadBytes'>,
-  ) {
-    this.#stored = stored;
-    this.#cache = new ChunkCache(config.readCacheBytes, MIN_CHUNK_WEIGHT);
-    this.#ahead = new ReadAhead(config);
-  }
-
-  get bytes(): number {
-    return this.#cache.bytes;
-  }
-
-  /** Returns the cached chunk that contains `offset`, if any. */
-  find(owner: ChunkOwner, offset: number): StoredChunk | undefined {
-    const chunk = this.#cache
-      .chunks(owner)
-      // Search from the newest chunk, because most consumers read near the end of the log.
-      .findLast(({ fromOffset, toOffset }) => offset >= fromOffset && offset < toOffset);
-    return chunk && this.#cache.touch(owner, chunk);
-  }
-
-  /**
-   * Reads the chunk that contains `offset`, or returns undefined if nothing is stored there. The caller must
-   * release the chunk's buffer after use.
-   * @throws LogError `CORRUPT` or `IO`
-   */
-  async load(owner: ChunkOwner, offset: number): Promise<StoredChunk | undefined> {
-    const pending = this.#prefetches.get(owner);
-    if (pending?.offset !== offset) return this.#load(owner, offset);
-    await pending.loaded;
-    const chunk = this.find(owner, offset);
-    chunk?.memory?.retain();
-    return chunk ?? this.#load(owner, offset);
-  }
-
-  /**
-   * Starts loading the chunk that contains `offset`, because a read is about to request it. Does nothing if
-   * the chunk is cached, if the log already has a prefetch in flight, or if `MAX_PREFETCHES` has been
-   * reached.
-   */
-  prefetch(owner: ChunkOwner, offset: number): void {
-    if (this.#prefetches.size >= MAX_PREFETCHES || this.#prefetches.has(owner)) return;
-    if (this.find(owner, offset) !== undefined) return;
-    const loaded = this.#load(owner, offset)
-      .then((chunk) => chunk?.memory?.release())
-      .finally(() => this.#prefetches.delete(owner));
-    // Ignore the error here. A `load` that is waiting for this promise reports it, and a later `load` repeats
-    // the read.
-    loaded.catch(() => {});
-    this.#prefetches.set(owner, { offset, loaded });
-  }
-
-  async #load(owner: ChunkOwner, offset: number): Promise<StoredChunk | undefined> {
-    for (;;) {
-      const invalidations = this.#invalidations.get(owner);
-      const chunk = await this.#read(owner, offset);
-      if (invalidations === this.#invalidations.get(owner)) return chunk && this.#cache.insert(owner, chunk);
-      chunk?.memory?.release();
-    }
-  }
-
-  async #read(owner: ChunkOwner, offset: number): Promise<StoredChunk | undefined> {
-    const ahead = await this.#ahead.take(owner, offset);
-    const previous = this.#cache.chunks(owner).findLast(({ toOffset }) => toOffset === offset);
-    return ahead ?? this.#stored.read(owner.logId, offset, previous);
-  }
-
-  /**
-   * Prefetches the chunk that follows `chunk`, provided that the following chunk starts below `endOffset`.
-   */
-  readAhead(owner: ChunkOwner, chunk: StoredChunk, endOffset: number): void {
-    const offset = chunk.toOffset;
-    if (offset >= endOffset || this.find(owner, offset) !== undefined) return;
-    this.#ahead.prefetch(owner, offset, () => this.#stored.read(owner.logId, offset, chunk));
-  }
-
-  invalidate(owner: ChunkOwner): void {
-    this.#invalidations.set(owner, (this.#invalidations.get(owner) ?? 0) + 1);
-    this.#cache.invalidate(owner);
-    this.#ahead.drop(owner);
-  }
-}
-
-// The functions below serve reads of one partition from PostgreSQL and object storage, through the read
-// cache.
-//
-// Invariant: a read stops at the first batch that does not fit. If the read skipped to a later batch, the
-// consumer would mistake the gap for compaction and lose data.
-
-export interface StoredLog extends ChunkOwner {
+export interface StoredLog extends StreamSource {
   /** The first readable offset. */
   readonly firstOffset: number;
   /**
@@ -134,50 +35,147 @@ export interface StoredLog extends ChunkOwner {
   readonly storedEnd: number;
 }
 
-/**
- * Reads batches starting at `offset`, which must be below `limits.upToOffset`. Returns synchronously on a
- * cache hit.
- * @throws LogError `CORRUPT` or `IO`
- */
-export function readStored(
-  cache: ReadCache,
-  log: StoredLog,
-  offset: number,
-  limits: ReadLimits,
-): LogSlice | Promise<LogSlice> {
-  const chunk = cache.find(log, offset);
-  if (chunk === undefined) return loadSlice(cache, log, offset, limits);
-  const { slice, complete } = sliceChunk(chunk, offset, limits);
-  if (complete) cache.readAhead(log, chunk, log.storedEnd);
-  return hasBatchFrom(chunk, offset) ? slice : loadSlice(cache, log, chunk.toOffset, limits);
-}
+export class ReadCache {
+  readonly #scheduler: ReadScheduler;
+  readonly #cache: ChunkCache<StoredLog, StoredChunk>;
+  readonly #streams = new Map<StoredLog, Set<OpenStream>>();
 
-/** Starts prefetching at `offset`. Returns false if the offset is outside the stored range. */
-export function prefetchStored(cache: ReadCache, log: StoredLog, offset: number): boolean {
-  const isStored = offset >= log.firstOffset && offset < log.storedEnd;
-  if (isStored) cache.prefetch(log, offset);
-  return isStored;
-}
-
-async function loadSlice(
-  cache: ReadCache,
-  log: StoredLog,
-  from: number,
-  limits: ReadLimits,
-): Promise<LogSlice> {
-  let offset = from;
-  while (offset < limits.upToOffset) {
-    const cached = cache.find(log, offset);
-    const chunk = cached ?? (await loadChunk(cache, log, offset));
-    if (chunk === undefined) return EMPTY_SLICE;
-    const { slice, complete } = sliceChunk(chunk, offset, limits);
-    if (complete) cache.readAhead(log, chunk, log.storedEnd);
-    const isFound = hasBatchFrom(chunk, offset);
-    if (cached === undefined) chunk.memory?.release();
-    if (isFound) return slice;
-    offset = chunk.toOffset;
+  constructor(scheduler: ReadScheduler, { readCacheBytes }: Pick<ClusterLogConfig, 'readCacheBytes'>) {
+    this.#scheduler = scheduler;
+    this.#cache = new ChunkCache(readCacheBytes, MIN_CHUNK_WEIGHT);
+    scheduler.onMemoryNeeded = (bytes) => this.#cache.shrinkTo(readCacheBytes - bytes);
   }
-  return EMPTY_SLICE;
+
+  get bytes(): number {
+    return this.#cache.bytes + this.#scheduler.bytes;
+  }
+
+  /**
+   * Reads batches starting at `offset`, which must be below `limits.upToOffset`. Returns synchronously if the
+   * first batch is in memory. The result ends before the first batch that is not in memory.
+   * @throws LogError `CORRUPT` or `IO`
+   */
+  read(log: StoredLog, offset: number, limits: ReadLimits): LogSlice | Promise<LogSlice> {
+    const result = this.#readAvailable(log, offset, limits);
+    return typeof result === 'number' ? this.#waitAndRead(log, result, limits) : result;
+  }
+
+  /**
+   * Returns the chunk that contains `offset`, or undefined if nothing is stored there. The caller must
+   * release the chunk's buffer after use.
+   * @throws LogError `CORRUPT` or `IO`
+   */
+  async load(log: StoredLog, offset: number): Promise<StoredChunk | undefined> {
+    for (;;) {
+      const stream = this.#findStream(log, offset, true);
+      const chunk = this.#findChunk(log, stream, offset);
+      if (chunk !== undefined) {
+        chunk.memory?.retain();
+        if (stream?.state.chunk === chunk) this.#scheduler.release(stream);
+        return chunk;
+      }
+      if (!(await this.#scheduler.wait(stream ?? this.#open(log, offset)))) return undefined;
+    }
+  }
+
+  /** See `PartitionLog.prefetch`. */
+  prefetch(log: StoredLog, offset: number, reader: object): boolean {
+    if (offset < log.firstOffset || offset >= log.storedEnd) return false;
+    const stream = this.#findStream(log, offset, true);
+    if (stream !== undefined && (offset < stream.state.offset || this.#scheduler.isReady(stream)))
+      return false;
+    if (this.#findCached(log, offset) !== undefined) return false;
+    if (stream === undefined) this.#open(log, offset, reader);
+    return true;
+  }
+
+  /** Drops all data of the log. A read that is in progress starts again. */
+  invalidate(log: StoredLog): void {
+    this.#cache.invalidate(log);
+    for (const stream of this.#streams.get(log) ?? []) this.#scheduler.close(stream);
+  }
+
+  async #waitAndRead(log: StoredLog, from: number, limits: ReadLimits): Promise<LogSlice> {
+    for (let offset = from; ;) {
+      try {
+        const stream = this.#findStream(log, offset, true) ?? this.#open(log, offset);
+        if (!(await this.#scheduler.wait(stream))) return EMPTY_SLICE;
+      } catch (error) {
+        // Retention deleted the rows during the read.
+        if (error instanceof LogError && offset < log.firstOffset) return EMPTY_SLICE;
+        throw error;
+      }
+      const result = this.#readAvailable(log, offset, limits);
+      if (typeof result !== 'number') return result;
+      offset = result;
+    }
+  }
+
+  /** Returns the batches that are in memory. If the first batch is not, returns the offset to wait for. */
+  #readAvailable(log: StoredLog, from: number, limits: ReadLimits): LogSlice | number {
+    const buffers: Uint8Array[] = [];
+    const memory: PooledBuffer[] = [];
+    let byteLength = 0;
+    for (let offset = from; offset < limits.upToOffset && byteLength < MAX_READ_BYTES;) {
+      const isFirst = byteLength === 0;
+      const stream = this.#findStream(log, offset, isFirst);
+      const chunk = this.#findChunk(log, stream, offset);
+      if (chunk === undefined) {
+        if (isFirst) return offset;
+        break;
+      }
+      if (hasBatchFrom(chunk, offset)) {
+        const { slice, complete } = sliceChunk(chunk, offset, {
+          maxBytes: limits.maxBytes - byteLength,
+          atLeastOneBatch: limits.atLeastOneBatch && isFirst,
+          upToOffset: limits.upToOffset,
+        });
+        buffers.push(...slice.buffers);
+        memory.push(...(slice.memory ?? []));
+        byteLength += slice.byteLength;
+        if (!complete) break;
+      }
+      if (stream?.state.chunk === chunk) this.#scheduler.release(stream);
+      offset = chunk.toOffset;
+    }
+    return byteLength === 0 ? EMPTY_SLICE : { buffers, byteLength, memory };
+  }
+
+  /** Returns the chunk that contains `offset`, if it is in memory. */
+  #findChunk(log: StoredLog, stream: OpenStream | undefined, offset: number): StoredChunk | undefined {
+    if (stream !== undefined && offset < stream.state.offset) return stream.state.chunk;
+    const chunk = stream && this.#scheduler.poll(stream);
+    return chunk === undefined ? this.#findCached(log, offset) : this.#cache.insert(log, chunk);
+  }
+
+  /** @param startsRead false if the read has already found batches before `offset` */
+  #findStream(log: StoredLog, offset: number, startsRead: boolean): OpenStream | undefined {
+    for (const stream of this.#streams.get(log) ?? []) {
+      if (!stream.state.covers(offset)) continue;
+      if (startsRead) stream.state.startRead(offset);
+      this.#scheduler.use(stream);
+      return stream;
+    }
+    return undefined;
+  }
+
+  #findCached(log: StoredLog, offset: number): StoredChunk | undefined {
+    const chunk = this.#cache
+      .chunks(log)
+      // Search from the newest chunk, because most consumers read near the end of the log.
+      .findLast(({ fromOffset, toOffset }) => offset >= fromOffset && offset < toOffset);
+    return chunk && this.#cache.touch(log, chunk);
+  }
+
+  #open(log: StoredLog, offset: number, reader?: object): OpenStream {
+    const streams = this.#streams.get(log) ?? new Set();
+    const stream = this.#scheduler.open(log, offset, reader, () => {
+      streams.delete(stream);
+      if (streams.size === 0) this.#streams.delete(log);
+    });
+    this.#streams.set(log, streams.add(stream));
+    return stream;
+  }
 }
 
 /**
@@ -187,14 +185,4 @@ async function loadSlice(
 function hasBatchFrom({ bytes, starts }: StoredChunk, offset: number): boolean {
   const last = starts.at(-1);
   return last !== undefined && batchLastOffset(bytes, last) >= offset;
-}
-
-async function loadChunk(cache: ReadCache, log: StoredLog, offset: number): Promise<StoredChunk | undefined> {
-  try {
-    return await cache.load(log, offset);
-  } catch (error) {
-    // Retention deleted the rows during the read.
-    if (error instanceof LogError && offset < log.firstOffset) return undefined;
-    throw error;
-  }
 }

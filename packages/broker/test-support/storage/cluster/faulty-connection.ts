@@ -40,6 +40,7 @@ export function databaseFaults(): DatabaseFaults {
       saveSnapshots: COMMIT,
       moveStart: COMMIT,
       rows: QUERY,
+      rowsOfMany: QUERY,
       describe: QUERY,
       follow: QUERY,
       readJournalBytes: QUERY,

@@ -39,6 +39,7 @@ import type {
   PartitionToFollow,
   PartitionToOpen,
   RowLimits,
+  RowRequest,
   Snapshot,
   SnapshotToSave,
   Span,
@@ -313,6 +314,19 @@ export class SimulatedSequencer implements SequencerTables {
       bytes += row.length;
     }
     return found;
+  }
+
+  rowsOfMany(requests: readonly RowRequest[]): Promise<readonly (readonly StoredRow[])[]> {
+    return Promise.all(
+      requests.map(async (request) => {
+        let inlineBytes = 0;
+        return (await this.rows(request.logId, request.offset, request)).filter(({ bytes }) => {
+          const isWanted = inlineBytes < request.maxInlineBytes;
+          inlineBytes += bytes?.length ?? 0;
+          return isWanted;
+        });
+      }),
+    );
   }
 
   async saveSnapshots(snapshots: readonly SnapshotToSave[]): Promise<void> {

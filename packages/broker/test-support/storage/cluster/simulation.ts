@@ -59,7 +59,7 @@ interface RemovedClockAndReadGuards {
   readonly readRetries?: boolean;
 }
 
-class ClockAndReadFaults {
+export class ClockAndReadFaults {
   readonly #trueClock: Clock;
   readonly #random: SeededRandom;
   readonly #removed: RemovedClockAndReadGuards;
@@ -315,7 +315,7 @@ class Simulation {
       claim: 0.1,
       commit: 0.02,
       reserve: 0.05,
-      rows: 0.02,
+      rowsOfMany: 0.02,
       follow: 0.02,
       readJournalBytes: 0.05,
       awaitReplication: 0.05,

@@ -36,8 +36,9 @@ import type { ClusterLogConfig } from '../config.ts';
 import { type ObjectIdAllocator, writeObject } from '../object-ids.ts';
 import type { OutageTracker } from '../outage-tracker.ts';
 import { RowPartsBuilder } from '../row-parts.ts';
+import type { ReadScheduler } from '../read/read-scheduler.ts';
 import type { OwnedPartition, Sequencer, Span } from '../sequencer/sequencer.ts';
-import type { StoredBatches, StoredChunk } from '../stored-batches.ts';
+import { readChunks } from '../stored-batches.ts';
 import type { Maintenance, Replacement } from './maintenance.ts';
 
 // Builds the compacted row that replaces one or more rows.
@@ -111,7 +112,7 @@ export interface CompactionDeps {
   readonly database: OutageTracker;
   readonly objects: ObjectStore;
   readonly ids: ObjectIdAllocator;
-  readonly stored: StoredBatches;
+  readonly stored: ReadScheduler;
   readonly config: Pick<ClusterLogConfig, 'mergedMaxBytes' | 'mergedInlineMaxBytes' | 'compactMinBytes'>;
   readonly logger: StorageLogger | undefined;
   cleaner(): CleanerConfig;
@@ -394,17 +395,12 @@ class RowCompaction {
     to: number,
     visit: (bytes: Uint8Array, at: number, size: number) => Promise<boolean>,
   ): Promise<void> {
-    let previous: StoredChunk | undefined;
-    for (let offset = from; offset < to;) {
-      const chunk = await this.#deps.stored.read(this.#log.logId, offset, previous);
+    for await (const chunk of readChunks(this.#deps.stored, this.#log.logId, from, to)) {
       this.#throwIfAborted();
-      if (chunk === undefined) return;
       for (const [i, at] of chunk.starts.entries()) {
         if (chunk.baseOffsets[i]! >= to) return;
         if (!(await visit(chunk.bytes, at, batchSizeInBytes(chunk.bytes, at)))) return;
       }
-      offset = chunk.toOffset;
-      previous = chunk;
     }
   }
 

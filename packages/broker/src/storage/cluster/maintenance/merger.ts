@@ -23,8 +23,9 @@ import { LogError, type StorageLogger } from '../../partition-log.ts';
 import type { StorageMetrics } from '../../storage-metrics.ts';
 import type { PartitionBatches } from '../bound-checksum.ts';
 import { type ObjectIdAllocator, objectKey, writeObject } from '../object-ids.ts';
+import { coalesce } from '../read/range-downloader.ts';
+import { fetchVerifiedRow } from '../read/row-verification.ts';
 import { RowPartsBuilder } from '../row-parts.ts';
-import { fetchVerifiedRow } from '../stored-batches.ts';
 import { type Maintenance, MAX_UNMERGED, type ReplacingRow, type UnmergedRow } from './maintenance.ts';
 
 // How rows are selected: a merge takes the small rows from recent commits. Working backwards, it then adds
@@ -129,24 +130,12 @@ export function packBySize<Item extends { readonly length: number }>(
 // `readSources` reads the input rows of a merge from PostgreSQL and object storage. Rows that are close
 // together in one object are read with one request.
 
-/**
- * Two rows of one object are read with one request if at most this many bytes lie between them. Reading the
- * gap is cheaper than sending another request.
- */
-const GAP_BYTES = 128 * 1024;
 const READ_CONCURRENCY = 4;
 /**
  * The maximum number of inline bytes per query. Parsing a PostgreSQL response blocks the event loop, so
  * responses are kept small to let commits run between them.
  */
 const INLINE_BYTES_PER_QUERY = 512 * 1024;
-
-interface Range {
-  readonly object: string;
-  readonly start: number;
-  end: number;
-  readonly rows: UnmergedRow[];
-}
 
 /**
  * Returns the bytes of each row, or undefined if a row was replaced concurrently.
@@ -163,35 +152,15 @@ async function readSources(
     if (group.some(({ length }, i) => bytes[i]?.length !== length)) return undefined;
     for (const [i, row] of group.entries()) found.set(row, bytes[i]!);
   }
-  await forEachConcurrent(
-    coalesceRanges(rows),
-    READ_CONCURRENCY,
-    async ({ object, start, end, rows: rangeRows }) => {
-      const range = await objects.get(objectKey(object), { start, length: end - start });
-      for (const row of rangeRows)
-        found.set(row, range.subarray(row.position - start, row.position - start + row.length));
-    },
+  const requests = [...Map.groupBy(rows, ({ object }) => object)].flatMap(([object, objectRows]) =>
+    object === undefined ? [] : coalesce(objectRows, Infinity).map((request) => ({ object, ...request })),
   );
+  await forEachConcurrent(requests, READ_CONCURRENCY, async ({ object, position: start, length, ranges }) => {
+    const bytes = await objects.get(objectKey(object), { start, length });
+    for (const row of ranges)
+      found.set(row, bytes.subarray(row.position - start, row.position - start + row.length));
+  });
   return found;
-}
-
-function coalesceRanges(rows: readonly UnmergedRow[]): Range[] {
-  const ranges: Range[] = [];
-  const inObjects = rows.flatMap((row) => (row.object === undefined ? [] : [{ row, object: row.object }]));
-  inObjects.sort((a, b) =>
-    a.object === b.object ? a.row.position - b.row.position : a.object < b.object ? -1 : 1,
-  );
-  for (const { row, object } of inObjects) {
-    const last = ranges.at(-1);
-    const end = row.position + row.length;
-    if (last?.object === object && row.position - last.end <= GAP_BYTES) {
-      last.end = end;
-      last.rows.push(row);
-    } else {
-      ranges.push({ object, start: row.position, end, rows: [row] });
-    }
-  }
-  return ranges;
 }
 
 /** The log of one partition, as the merger sees it. */

@@ -38,6 +38,7 @@ import type {
   PartitionToFollow,
   PartitionToOpen,
   RowLimits,
+  RowRequest,
   Sequencer,
   SnapshotToSave,
   Span,
@@ -303,6 +304,19 @@ export class FencedSequencer implements Sequencer {
     if (journalRows !== undefined) return journalRows;
     await this.materializer.materializeOwnAt(logId, offset);
     return this.#tables.rows(logId, offset, limits);
+  }
+
+  async rowsOfMany(requests: readonly RowRequest[]): Promise<readonly (readonly StoredRow[])[]> {
+    const journalRows = await Promise.all(
+      requests.map(async ({ logId, offset, maxRows, maxInlineBytes, isReadAhead }) => {
+        const rows = await this.#followed.rows(logId, offset, { maxRows, maxBytes: maxInlineBytes });
+        if (rows === undefined && !isReadAhead) await this.materializer.materializeOwnAt(logId, offset);
+        return rows;
+      }),
+    );
+    const remaining = requests.filter((_, i) => journalRows[i] === undefined);
+    const found = (remaining.length === 0 ? [] : await this.#tables.rowsOfMany(remaining)).values();
+    return journalRows.map((rows) => rows ?? found.next().value!);
   }
 
   async spans(logId: number, offset: number, maxRows: number): Promise<readonly Span[]> {

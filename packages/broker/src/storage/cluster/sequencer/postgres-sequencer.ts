@@ -42,6 +42,7 @@ import type {
   PartitionToOpen,
   RowLevel,
   RowLimits,
+  RowRequest,
   SnapshotToSave,
   Span,
   StoredRow,
@@ -158,6 +159,8 @@ interface SpanRow {
 }
 
 interface BatchesRow extends SpanRow {
+  /** The 1-based index of the request. */
+  readonly request: number;
   readonly object_id: string | null;
   readonly position: number;
   /** The batches, base64-encoded. Null if they are in object storage. */
@@ -354,15 +357,29 @@ export class PostgresSequencer implements SequencerTables {
   }
 
   async rows(logId: number, offset: number, limits: RowLimits): Promise<readonly StoredRow[]> {
-    const { maxRows, maxBytes } = limits;
-    const rows = await this.#database.query<BatchesRow>(ROWS, [logId, offset, maxRows, maxBytes]);
-    return rows.map((row) => ({
-      ...toSpan(row),
-      object: row.object_id ?? undefined,
-      position: row.position,
-      bytes: row.bytes === null ? undefined : Buffer.from(row.bytes, 'base64'),
-      parts: row.parts ?? undefined,
-    }));
+    const request = { logId, offset, ...limits, maxInlineBytes: limits.maxBytes, isReadAhead: false };
+    return (await this.rowsOfMany([request]))[0]!;
+  }
+
+  async rowsOfMany(requests: readonly RowRequest[]): Promise<readonly (readonly StoredRow[])[]> {
+    const rows = await this.#database.query<BatchesRow>(ROWS, [
+      requests.map(({ logId }) => logId),
+      requests.map(({ offset }) => offset),
+      requests.map(({ maxRows }) => maxRows),
+      requests.map(({ maxBytes }) => maxBytes),
+      requests.map(({ maxInlineBytes }) => maxInlineBytes),
+    ]);
+    const found = requests.map((): StoredRow[] => []);
+    for (const row of rows) {
+      found[row.request - 1]!.push({
+        ...toSpan(row),
+        object: row.object_id ?? undefined,
+        position: row.position,
+        bytes: row.bytes === null ? undefined : Buffer.from(row.bytes, 'base64'),
+        parts: row.parts ?? undefined,
+      });
+    }
+    return found;
   }
 
   async saveSnapshots(snapshots: readonly SnapshotToSave[]): Promise<void> {

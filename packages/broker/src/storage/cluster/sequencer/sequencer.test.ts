@@ -15,7 +15,7 @@ import { DatabaseError } from '../../postgres/database.ts';
 import { newObjectId } from '../object-ids.ts';
 import { FencedSequencer, FollowedJournal } from './fenced-sequencer.ts';
 import type { SequencerTables } from './sequencer-tables.ts';
-import type { OpenedPartition, Sequencer } from './sequencer.ts';
+import type { OpenedPartition, RowRequest, Sequencer } from './sequencer.ts';
 
 await describeOnBothBackends('sequencer', (setUp) => {
   let fixture: TablesFixture;
@@ -191,6 +191,24 @@ await describeOnBothBackends('sequencer', (setUp) => {
     assert.deepEqual(await bases(10, { maxRows: 1 }), [10]);
     assert.deepEqual(await bases(4, { maxBytes: 6 }), [0, 5]);
     assert.deepEqual(await bases(20), []);
+  });
+
+  it('returns the rows of several requests, each within its own limits', async () => {
+    const [one, two] = [await openPartition(fixture, 1, 0), await openPartition(fixture, 2, 0)];
+    await fillRows(fixture, one, ['aaaaa', 'bbbbb', 'ccccc']);
+    await fillRows(fixture, two, ['dd', 'ee']);
+    await sequencer.commit(commitGroup({ to: two, from: 4, texts: ['f'] }));
+    const request = { ...LIMITS, maxInlineBytes: 1000, isReadAhead: true };
+    const bases = async (requests: RowRequest[]): Promise<number[][]> =>
+      (await sequencer.rowsOfMany(requests)).map((rows) => rows.map(({ baseOffset }) => baseOffset));
+    const found = await bases([
+      { ...request, logId: two.logId, offset: 1 },
+      { ...request, logId: two.logId, offset: 4 },
+      { ...request, logId: one.logId, offset: 0, maxInlineBytes: 6 },
+      { ...request, logId: one.logId, offset: 5, maxRows: 1 },
+    ]);
+    assert.deepEqual(found, [[0, 2], [], [0, 5], [5]], 'read-ahead does not materialize the journal');
+    assert.deepEqual(await bases([{ ...request, logId: two.logId, offset: 4, isReadAhead: false }]), [[4]]);
   });
 
   it('rejects only the partitions with a stale epoch, a stale claim or a wrong offset', async () => {

@@ -60,6 +60,8 @@ export interface Sequencer {
   commit(group: CommitGroup): Promise<CommitOutcome>;
   /** Returns rows in offset order, starting with the row that contains `offset` or the first row after it. */
   rows(logId: number, offset: number, limits: RowLimits): Promise<readonly StoredRow[]>;
+  /** Like `rows`, but for several positions with one query. Returns one list per request. */
+  rowsOfMany(requests: readonly RowRequest[]): Promise<readonly (readonly StoredRow[])[]>;
   /**
    * Saves producer snapshots, so that the next leader need not replay the whole log. Never overwrites a newer
    * snapshot.
@@ -209,6 +211,15 @@ export interface RowLimits {
   readonly maxRows: number;
   /** A soft size limit. The last row returned is the one that brings the total size to `maxBytes` or more. */
   readonly maxBytes: number;
+}
+
+export interface RowRequest extends RowLimits {
+  readonly logId: number;
+  readonly offset: number;
+  /** A soft limit like `maxBytes`, but only for the inline rows, whose bytes the result contains. */
+  readonly maxInlineBytes: number;
+  /** If true, the result is empty if the rows would have to be materialized first. */
+  readonly isReadAhead: boolean;
 }
 
 export interface StoredRow extends Span, RowLocation {

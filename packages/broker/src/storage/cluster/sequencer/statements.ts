@@ -265,27 +265,36 @@ export const MATERIALIZE: Statement = {
  * Selects the rows of log $1, starting with the row that contains offset $2. Rows are contiguous, so an index
  * lookup finds the first one.
  */
-const FROM_OFFSET = `
-        partition_id = $1::int and next_offset > $2::bigint and base_offset >= coalesce(
-          (select max(base_offset) from batches where partition_id = $1::int and base_offset <= $2::bigint), 0)`;
+const fromOffset = (logId: string, offset: string): string => `
+        partition_id = ${logId} and next_offset > ${offset} and base_offset >= coalesce(
+          (select max(base_offset) from batches where partition_id = ${logId} and base_offset <= ${offset}), 0)`;
 
-/** $1 log ID, $2 offset, $3 row limit, $4 size limit. */
+const FROM_OFFSET = fromOffset('$1::int', '$2::bigint');
+
+/**
+ * Per request: $1 log ID, $2 offset, $3 row limit, $4 size limit, $5 size limit for inline rows. `request` is
+ * the 1-based index of the request that a result row belongs to.
+ */
 export const ROWS: Statement = {
   name: 'log_rows',
   text: `
-    with near as (
-      select b.*, sum(length) over (order by base_offset) - length as before
+    select r.request, base_offset, next_offset, max_timestamp, object_id, position, length,
+      encode(bytes, 'base64') as bytes, level, parts
+    from unnest($1::int[], $2::bigint[], $3::int[], $4::bigint[], $5::bigint[])
+      with ordinality as r(log_id, from_offset, max_rows, max_bytes, max_inline_bytes, request)
+    cross join lateral (
+      select b.*, sum(length) over earlier as before, sum(length) filter (where object_id is null) over earlier as inline_before
       from (
         select base_offset, next_offset, max_timestamp, object_id, position, length, bytes, level, parts
         from batches
-        where ${FROM_OFFSET}
+        where ${fromOffset('r.log_id', 'r.from_offset')}
         order by base_offset
-        limit $3::int
+        limit r.max_rows
       ) b
-    )
-    select base_offset, next_offset, max_timestamp, object_id, position, length, encode(bytes, 'base64') as bytes, level, parts
-    from near where before < $4::bigint
-    order by base_offset`,
+      window earlier as (order by base_offset rows between unbounded preceding and 1 preceding)
+    ) near
+    where coalesce(before, 0) < r.max_bytes and coalesce(inline_before, 0) < r.max_inline_bytes
+    order by r.request, base_offset`,
 };
 
 /**

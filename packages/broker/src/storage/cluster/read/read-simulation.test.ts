@@ -1,0 +1,19 @@
+// Set `SEEDS=500` and `FIRST_SEED` to run more seeds.
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+
+import { simulateReads } from '../../../../test-support/storage/cluster/read-simulation.ts';
+
+const FIRST_SEED = Number(process.env['FIRST_SEED'] ?? 1);
+const SEEDS = Number(process.env['SEEDS'] ?? 2);
+
+it('reads ahead correctly during merges, compaction, retention, faults and leader changes', async () => {
+  const exercised = new Set<string>();
+  for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
+    const counts = await simulateReads(seed).catch((cause: unknown) => {
+      throw new Error(`seed ${seed} failed`, { cause });
+    });
+    for (const [name, count] of Object.entries(counts)) if (count > 0) exercised.add(name);
+  }
+  assert.deepEqual([...exercised].sort(), ['badReads', 'compactedRecords', 'deletedRecords', 'records']);
+});
