@@ -37,12 +37,18 @@ const WIDTH = 1_000;
 const ROW_HEIGHT = 38;
 const HEADER_HEIGHT = 120;
 const FOOTER_HEIGHT = 50;
-const LABEL_WIDTH = 360;
+const LABEL_WIDTH = 420;
+/** Bars end at 64× and 1/64×. A ratio can be infinite, for example if a load causes no requests. */
+const MAX_EXPONENT = 6;
+
+const exponentOf = (value: number): number =>
+  Math.max(-MAX_EXPONENT, Math.min(MAX_EXPONENT, Math.log2(value)));
 
 /** Formats a ratio: 4 as "4×", 0.25 as "0.25×" and 1.53 as "1.5×". */
 export function formatRatio(value: number): string {
+  if (value === Infinity) return '∞';
   if (value >= 100) return `${Math.round(value)}×`;
-  if (value >= 0.95) return `${Number(value.toPrecision(2))}×`;
+  if (value >= 1) return `${Number(value.toPrecision(2))}×`;
   return `${Number(value.toFixed(2))}×`;
 }
 
@@ -60,8 +66,31 @@ export function drawChart({ title, subtitle, rows, subject, bases }: ChartInput)
     (row) => isCharted(row) && bases.some(({ name }) => timesBetter(row, subject, name)),
   );
   if (drawn.length === 0) return undefined;
-  const values = bases.map(({ name }) => drawn.map((row) => timesBetter(row, subject, name)));
-  const exponents = values.flat().map((value) => Math.log2(value ?? 1));
+  const series = bases.map((base, index) => ({
+    name: base.title,
+    color: COLORS[index % COLORS.length]!,
+    values: drawn.map((row) => timesBetter(row, subject, base.name)),
+  }));
+  return drawBars({ title, subtitle, labels: drawn.map(label), series });
+}
+
+export interface Bars {
+  readonly title: string;
+  readonly subtitle: string;
+  readonly labels: readonly string[];
+  readonly series: readonly {
+    readonly name: string;
+    readonly color: string;
+    /** One ratio for each label. */
+    readonly values: readonly (number | undefined)[];
+    /** Series with the same lane are drawn at the same height. At most one of them has a value per label. */
+    readonly lane?: string;
+  }[];
+}
+
+/** Returns an SVG document with one group of bars for each label. */
+export function drawBars({ title, subtitle, labels, series }: Bars): string {
+  const exponents = series.flatMap(({ values }) => values.map((value) => exponentOf(value ?? 1)));
   // Leave space for the label of the longest bar on each side.
   const left = Math.floor(Math.min(0, ...exponents) - 0.6);
   const right = Math.ceil(Math.max(0, ...exponents) + 0.6);
@@ -69,15 +98,15 @@ export function drawChart({ title, subtitle, rows, subject, bases }: ChartInput)
     renderer: 'svg',
     ssr: true,
     width: WIDTH,
-    height: HEADER_HEIGHT + drawn.length * ROW_HEIGHT + FOOTER_HEIGHT,
+    height: HEADER_HEIGHT + labels.length * ROW_HEIGHT + FOOTER_HEIGHT,
   });
   chart.setOption({
     animation: false,
     backgroundColor: '#ffffff',
-    color: COLORS,
+    color: series.map(({ color }) => color),
     title: { text: title, subtext: subtitle, left: 16, top: 12, textStyle: { fontSize: 18 } },
     // Without a browser, text widths are only estimated, so use a wide gap.
-    legend: { top: 76, left: LABEL_WIDTH, itemGap: 48, data: bases.map((base) => base.title) },
+    legend: { top: 76, left: LABEL_WIDTH, itemGap: 48, data: series.map(({ name }) => name) },
     grid: { left: LABEL_WIDTH, right: 60, top: HEADER_HEIGHT, bottom: FOOTER_HEIGHT },
     xAxis: {
       type: 'value',
@@ -92,18 +121,19 @@ export function drawChart({ title, subtitle, rows, subject, bases }: ChartInput)
     yAxis: {
       type: 'category',
       inverse: true,
-      data: drawn.map(label),
+      data: labels,
       axisLine: { show: false },
       axisTick: { show: false },
       axisLabel: { width: LABEL_WIDTH - 24, overflow: 'truncate', interval: 0 },
     },
-    series: bases.map((base, index) => ({
-      name: base.title,
+    series: series.map(({ name, values, lane }, index) => ({
+      name,
+      stack: lane ?? name,
       type: 'bar',
       barMaxWidth: 12,
       barGap: '30%',
-      data: (values[index] ?? []).map((value) => ({
-        value: value === undefined ? null : Math.log2(value),
+      data: values.map((value) => ({
+        value: value === undefined ? null : exponentOf(value),
         label: {
           show: value !== undefined,
           position: value !== undefined && value < 1 ? 'left' : 'right',

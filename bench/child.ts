@@ -21,6 +21,8 @@ export interface Child {
   readonly exited: Promise<Exit>;
   /** Returns the end of its stdout and stderr, for error messages. */
   tail(): string;
+  /** Requires `keepStdin`. */
+  writeLine(line: string): void;
   /** Sends SIGTERM to the group, then SIGKILL after `graceMs`. Resolves when the process has exited. */
   stop(graceMs?: number): Promise<void>;
 }
@@ -35,15 +37,19 @@ export interface SpawnOptions {
   readonly cwd?: string;
   readonly env?: NodeJS.ProcessEnv;
   readonly onStdout?: (text: string) => void;
+  /** Leaves the process's stdin open. */
+  readonly keepStdin?: boolean;
+  /** The signal from `killAll`. Use SIGTERM for a process that has to stop daemons. Default: SIGKILL. */
+  readonly killSignal?: NodeJS.Signals;
 }
 
 const TAIL_BYTES = 4_000;
 const STOP_GRACE_MS = 15_000;
-const groups = new Set<ProgramProcess>();
+const groups = new Map<ProgramProcess, NodeJS.Signals>();
 
 /** Kills all remaining process groups. It is synchronous, so an exit handler can call it. */
 export function killAll(): void {
-  for (const program of groups) program.signal('SIGKILL');
+  for (const [program, signal] of groups) program.signal(signal);
   groups.clear();
 }
 
@@ -65,8 +71,8 @@ export function startChild(command: readonly string[], options: SpawnOptions = {
     },
   });
   const { child } = program;
-  child.stdin.end();
-  groups.add(program);
+  if (options.keepStdin !== true) child.stdin.end();
+  groups.set(program, options.killSignal ?? 'SIGKILL');
   const exited = program.exited.then((exit) => {
     if (child.pid === undefined) throw new CommandFailed(`${file} ${exit}`);
     return { code: child.exitCode, signal: child.signalCode };
@@ -77,6 +83,7 @@ export function startChild(command: readonly string[], options: SpawnOptions = {
     spawnedAt,
     exited,
     tail: () => tail.trim(),
+    writeLine: (line) => program.writeLine(line),
     async stop(graceMs = STOP_GRACE_MS) {
       await program.terminate(graceMs);
       // A descendant may have outlived the program.
@@ -88,11 +95,11 @@ export function startChild(command: readonly string[], options: SpawnOptions = {
 
 /**
  * Runs a command to completion and returns its stdout. Rejects on a non-zero exit status or after
- * `timeoutMs`.
+ * `timeoutMs`. Aborting `signal` kills the command.
  */
 export async function run(
   command: readonly string[],
-  options: SpawnOptions & { readonly timeoutMs: number },
+  options: SpawnOptions & { readonly timeoutMs: number; readonly signal?: AbortSignal },
 ): Promise<string> {
   let stdout = '';
   const child = startChild(command, {
@@ -107,6 +114,8 @@ export async function run(
     timedOut = true;
     void child.stop(0);
   }, options.timeoutMs);
+  const abort = (): void => void child.stop(0);
+  options.signal?.addEventListener('abort', abort);
   try {
     const { code, signal } = await child.exited;
     if (timedOut)
@@ -116,6 +125,7 @@ export async function run(
     return stdout;
   } finally {
     clearTimeout(timer);
+    options.signal?.removeEventListener('abort', abort);
     await child.stop(0);
   }
 }

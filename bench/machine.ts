@@ -1,6 +1,6 @@
 // Describes the machine of a run, checks its disk and measures its background load. Nothing in the results
 // identifies the machine.
-import { readFileSync, statfsSync } from 'node:fs';
+import { readFileSync, statfsSync, statSync } from 'node:fs';
 import { availableParallelism, cpus, totalmem } from 'node:os';
 
 export interface Machine {
@@ -70,18 +70,39 @@ const SAMPLE_MS = 500;
 /** Background load above this many cores invalidates a run. */
 export const NOISY_CORES = 0.2;
 
-/** Parses the `cpu` line of /proc/stat. `idle` includes iowait. */
+/** Parses the first `cpu` line of /proc/stat. `idle` includes iowait. */
 export function parseTicks(text: string): { readonly total: number; readonly idle: number } {
   const fields = text.slice(0, text.indexOf('\n')).trim().split(/\s+/).slice(1, 9).map(Number);
   const total = fields.reduce((sum, ticks) => sum + ticks, 0);
   return { total, idle: (fields[3] ?? 0) + (fields[4] ?? 0) };
 }
 
-/** Returns the average number of busy cores over half a second. */
-export async function coresInUse(): Promise<number> {
-  const before = parseTicks(readFileSync('/proc/stat', 'utf8'));
-  await new Promise((resolve) => setTimeout(resolve, SAMPLE_MS));
-  const after = parseTicks(readFileSync('/proc/stat', 'utf8'));
-  const total = after.total - before.total;
-  return total === 0 ? 0 : (1 - (after.idle - before.idle) / total) * availableParallelism();
+/** Returns a function that gives the fraction of the time since this call during which a core was busy. */
+export function startCoreMeter(): (core: string) => number {
+  const start = readFileSync('/proc/stat', 'utf8');
+  return (core) => {
+    const ticks = (text: string) => parseTicks(text.slice(text.indexOf(`cpu${core} `)));
+    const before = ticks(start);
+    const after = ticks(readFileSync('/proc/stat', 'utf8'));
+    const total = after.total - before.total;
+    return total === 0 ? 0 : 1 - (after.idle - before.idle) / total;
+  };
+}
+
+/** Returns the average number of busy cores during the next `sampleMs`. */
+export async function coresInUse(sampleMs = SAMPLE_MS): Promise<number> {
+  const busy = startCoreMeter();
+  await new Promise((resolve) => setTimeout(resolve, sampleMs));
+  // The line without a number covers all cores.
+  return busy('') * cpus().length;
+}
+
+const SECTOR_BYTES = 512;
+
+/** Returns the bytes that all programs together have written to the block device of `dir` since boot. */
+export function deviceBytesWritten(dir: string): number {
+  const { dev } = statSync(dir);
+  const device = `${(dev >> 8) & 0xfff}:${(dev & 0xff) | ((dev >> 12) & 0xfff00)}`;
+  const fields = readFileSync(`/sys/dev/block/${device}/stat`, 'utf8').trim().split(/\s+/);
+  return Number(fields[6]) * SECTOR_BYTES;
 }

@@ -1,5 +1,5 @@
 // `npm run bench`: benchmarks Moldau against Apache Kafka on this machine, in the same run. See README.md.
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { drawChart } from './chart.ts';
 import { CommandFailed, killAll, run } from './child.ts';
@@ -13,10 +13,9 @@ import { type Failure, type Measurement, METRICS, type Sample, summarize } from 
 import { type Options, parseOptions, USAGE, UsageError } from './options.ts';
 import { OVERHEAD_USAGE, overheadBench } from './paired/overhead-bench.ts';
 import { PAIRED_USAGE, pairedBench } from './paired/paired-bench.ts';
-import { comparison, markdown, number, type RunResult } from './report.ts';
+import { comparison, log, markdown, number, type RunResult, writeResult } from './report.ts';
 import { CONSOLE_USAGE, consoleBench } from './scale/console-bench.ts';
 import { SCRAPE_USAGE, scrapeBench } from './scale/scrape-bench.ts';
-import { clusterScenarios } from './scenarios/cluster.ts';
 import { compactedScenario } from './scenarios/compacted.ts';
 import { durableScenario } from './scenarios/durable.ts';
 import { groupsScenario, jobsScenario } from './scenarios/groups.ts';
@@ -26,9 +25,11 @@ import type { Bench, Scenario } from './scenarios/scenario.ts';
 import { startScenario } from './scenarios/start.ts';
 import { tlsScenario } from './scenarios/tls.ts';
 import { transactionsScenario } from './scenarios/transactions.ts';
-import { findKafka, kafka, kafkaCluster, kafkaFsync, type KafkaHome, NotFound } from './systems/kafka.ts';
-import { moldau, moldauBefore, moldauCluster, moldauInstalled, moldauThroughNpm } from './systems/moldau.ts';
+import { findKafka, NotFound } from './systems/kafka.ts';
+import { moldauInstalled, moldauThroughNpm } from './systems/moldau.ts';
+import { selectSystems } from './systems/select.ts';
 import type { System } from './systems/system.ts';
+import { TARGETS_USAGE, targetsBench } from './targets/targets-bench.ts';
 
 const root = resolve(import.meta.dirname, '..');
 const SCENARIOS: readonly Scenario[] = [
@@ -39,19 +40,14 @@ const SCENARIOS: readonly Scenario[] = [
   partitionsScenario,
   transactionsScenario,
   compactedScenario,
-  ...clusterScenarios,
   groupsScenario,
   jobsScenario,
   tlsScenario,
 ];
-const NEED_LIBRDKAFKA = ['durable', 'latency', 'transactions', 'compacted', 'cluster'] as const;
+const NEED_LIBRDKAFKA = ['durable', 'latency', 'transactions', 'compacted'] as const;
 /** Errors that are printed without a stack trace. */
 const EXPECTED_ERRORS = [NotFound, CommandFailed, UnsuitableDisk];
 const PROBE_TIMEOUT_MS = 10_000;
-
-function log(text: string): void {
-  process.stderr.write(`${new Date().toTimeString().slice(0, 8)} ${text}\n`);
-}
 
 /** Checks the external programs up front, so that a missing one is reported before anything runs. */
 async function checkPrograms(): Promise<void> {
@@ -69,24 +65,6 @@ async function checkPrograms(): Promise<void> {
       );
     });
   }
-}
-
-function systems(options: Options, home: KafkaHome): System[] {
-  const before = options.before === undefined ? undefined : resolve(options.before);
-  const warmUpPostgres = options.scale >= 1;
-  const cluster = (loopback: boolean) => (): System[] => [
-    moldauCluster(root, { loopback, warmUpPostgres }),
-    ...(before === undefined ? [] : [moldauCluster(root, { loopback, warmUpPostgres, before })]),
-  ];
-  const known = {
-    moldau: () => [moldau(root), ...(before === undefined ? [] : [moldauBefore(before)])],
-    kafka: () => [kafka(home)],
-    'kafka-fsync': () => [kafkaFsync(home)],
-    'moldau-cluster': cluster(false),
-    'moldau-loopback': cluster(true),
-    'kafka-cluster': () => [kafkaCluster(home)],
-  };
-  return options.systems.flatMap((name) => known[name]());
 }
 
 /**
@@ -161,8 +139,6 @@ async function measure(
 
 /** Writes the run's Markdown, JSON and SVG files. Returns the path of the Markdown file. */
 function write(result: RunResult, out: string, note: string): string {
-  mkdirSync(out, { recursive: true });
-  const base = `${result.date}-${result.name}`;
   const { subject, bases } = comparison(result);
   const getTitle = (systemName: string) =>
     result.systems.find(({ name }) => name === systemName)?.title ?? systemName;
@@ -173,11 +149,7 @@ function write(result: RunResult, out: string, note: string): string {
     subject,
     bases: bases.map(({ name, title }) => ({ name, title: `than ${title}` })),
   });
-  if (svg !== undefined) writeFileSync(join(out, `${base}.svg`), svg);
-  writeFileSync(join(out, `${base}.json`), `${JSON.stringify(result, null, 1)}\n`);
-  const table = join(out, `${base}.md`);
-  writeFileSync(table, markdown(result, note, svg === undefined ? undefined : `${base}.svg`));
-  return table;
+  return writeResult(result, out, svg, (chartFile) => markdown(result, note, chartFile));
 }
 
 async function bench(options: Options, cache: string, dataDir: string): Promise<RunResult> {
@@ -197,7 +169,7 @@ async function bench(options: Options, cache: string, dataDir: string): Promise<
     scale: options.scale,
     isSelected: (group) => groups.has(group),
   };
-  const list = systems(options, home);
+  const list = selectSystems(root, home, options);
   return {
     date: new Date().toISOString().slice(0, 10),
     name: options.name,
@@ -221,9 +193,7 @@ function cleanUpAtExit(dataDir: string): void {
     ['SIGHUP', 129],
   ] as const) {
     process.once(signal, () => {
-      process.stderr.write(
-        '\nbench: interrupted; stopping servers and load generators without writing results\n',
-      );
+      process.stderr.write('\nbench: interrupted; stopping servers and load generators\n');
       process.exit(code);
     });
   }
@@ -243,6 +213,7 @@ const SUBCOMMANDS: Readonly<
   overhead: { usage: OVERHEAD_USAGE, run: overheadBench },
   paired: { usage: PAIRED_USAGE, run: pairedBench },
   scrape: { usage: SCRAPE_USAGE, run: scrapeBench },
+  targets: { usage: TARGETS_USAGE, run: targetsBench },
 };
 
 async function runSubcommand(name: string, args: readonly string[]): Promise<number> {
@@ -252,7 +223,8 @@ async function runSubcommand(name: string, args: readonly string[]): Promise<num
   try {
     const file = await start(args, dataDir);
     process.stdout.write(`${readFileSync(file, 'utf8')}\n${file}\n`);
-    return 0;
+    // A benchmark that continues after a failure sets the exit code.
+    return Number(process.exitCode ?? 0);
   } catch (error) {
     if (!(error instanceof UsageError)) throw error;
     process.stderr.write(`bench: ${error.message}\n\n${usage}\n`);

@@ -18,9 +18,9 @@ export const GROUPS = [
   'jobs',
   'tls',
   'start',
-  'cluster',
 ] as const;
-export type Group = (typeof GROUPS)[number];
+/** The samples of `npm run bench -- targets` have their own group. */
+export type Group = (typeof GROUPS)[number] | 'targets';
 
 interface MetricInfo {
   readonly title: string;
@@ -52,6 +52,7 @@ export const METRICS = {
   cpuMsPerConnection: { title: 'server CPU', unit: 'ms per connection', better: 'lower', digits: 2 },
   diskMegabytes: { title: 'on disk at the end', unit: 'MB', better: 'lower', digits: 0 },
   takeOverMs: { title: 'write outage', unit: 'ms', better: 'lower', digits: 0 },
+  dollarsPerTb: { title: 'request cost', unit: '$ per TB', better: 'lower', digits: 2 },
   putsPerGb: { title: 'objects written', unit: 'per GB', better: 'lower', digits: 0 },
   rowsPerGb: { title: 'rows stored', unit: 'per GB', better: 'lower', digits: 0 },
   graceMegabytesPerGb: {
@@ -64,9 +65,33 @@ export const METRICS = {
   startMs: { title: 'start', unit: 'ms', better: 'lower', digits: 0 },
   idleMegabytes: { title: 'memory idle', unit: 'MB', better: 'lower', digits: 0 },
   peakMegabytes: { title: 'memory peak', unit: 'MB', better: 'lower', digits: 0 },
+  deviceBytesPerByte: { title: 'written to the device', unit: 'bytes per byte', better: 'lower', digits: 2 },
+  storeReadMegabytesPerSecond: { title: 'read from the store', unit: 'MB/s', better: 'higher', digits: 0 },
+  serverCore: { title: 'server core', unit: '% busy', better: 'lower', digits: 0 },
+  loadCore: { title: 'client core', unit: '% busy', better: 'lower', digits: 0 },
+  // The remaining metrics are physical limits, which targets/limits.ts measures.
+  limitRecordsPerSecond: { title: 'limit', unit: 'records/s', better: 'higher', digits: 0 },
+  syncMs: { title: 'write and fdatasync', unit: 'ms', better: 'lower', digits: 2 },
+  postgresCommitMs: { title: 'commit through PostgreSQL', unit: 'ms', better: 'lower', digits: 1 },
+  objectCommitMs: { title: 'commit through an object', unit: 'ms', better: 'lower', digits: 1 },
+  bareRecordsPerSecond: {
+    title: 'bare loop with the same bytes in flight',
+    unit: 'records/s',
+    better: 'higher',
+    digits: 0,
+  },
+  rawGetMegabytesPerSecond: { title: 'raw GET', unit: 'MB/s', better: 'higher', digits: 0 },
+  rawPutMegabytesPerSecond: { title: 'raw PUT', unit: 'MB/s', better: 'higher', digits: 0 },
+  bareP50: { title: 'bare commit loop p50', unit: 'ms', better: 'lower', digits: 2 },
+  bareP99: { title: 'bare commit loop p99', unit: 'ms', better: 'lower', digits: 2 },
+  bareCallP99: { title: 'single call p99', unit: 'ms', better: 'lower', digits: 2 },
+  bareNodeMegabytes: { title: 'empty Node.js process', unit: 'MB', better: 'lower', digits: 0 },
 } as const satisfies Record<string, MetricInfo>;
 
 export type Metric = keyof typeof METRICS;
+
+/** The values that one load measured. */
+export type Values = Readonly<Partial<Record<Metric, number>>>;
 
 /** One measured value, without its system and round. */
 export interface Measurement {
@@ -104,6 +129,11 @@ export function median(values: readonly number[]): number {
   const upper = sorted[Math.floor(sorted.length / 2)] ?? 0;
   const lower = sorted[Math.floor((sorted.length - 1) / 2)] ?? 0;
   return (lower + upper) / 2;
+}
+
+/** @param fraction 0.99 for the 99th percentile */
+export function percentile(values: readonly number[], fraction: number): number {
+  return values.toSorted((a, b) => a - b)[Math.floor((values.length - 1) * fraction)]!;
 }
 
 /** Groups the samples by row and metric, in order of first appearance. */

@@ -26,8 +26,8 @@ const SYSTEMS = [
   'kafka-cluster',
 ] as const satisfies readonly SystemName[];
 type SelectableSystem = (typeof SYSTEMS)[number];
-const DEFAULT_SYSTEMS: readonly SelectableSystem[] = ['moldau', 'kafka', 'kafka-fsync'];
-const FULL_ROUNDS = 3;
+type Defaults = Pick<Options, 'name' | 'rounds' | 'systems'>;
+const DEFAULTS: Defaults = { name: 'side-by-side', rounds: 3, systems: ['moldau', 'kafka', 'kafka-fsync'] };
 const QUICK_SCALE = 0.25;
 const MIN_SCALE = 0.01;
 const MAX_SCALE = 10;
@@ -35,6 +35,9 @@ const MAX_ROUNDS = 50;
 
 export interface Options {
   readonly groups: readonly Group[];
+  /** The unparsed value of `--rows`, which only `targets` uses. */
+  readonly rows: string | undefined;
+  readonly update: string | undefined;
   readonly systems: readonly SelectableSystem[];
   readonly before: string | undefined;
   readonly rounds: number;
@@ -52,7 +55,8 @@ export class UsageError extends Error {
   readonly code = 'USAGE';
 }
 
-function choose<T extends string>(
+/** Returns the names that a comma-separated `value` selects, or all known names if it is undefined. */
+export function choose<T extends string>(
   flag: string,
   value: string | undefined,
   known: readonly T[],
@@ -66,8 +70,8 @@ function choose<T extends string>(
   return known.filter((name) => names.includes(name));
 }
 
-function rounds(value: string | undefined, quick: boolean): number {
-  if (value === undefined) return quick ? 1 : FULL_ROUNDS;
+function rounds(value: string | undefined, byDefault: number): number {
+  if (value === undefined) return byDefault;
   const count = Number(value);
   if (!Number.isInteger(count) || count < 1 || count > MAX_ROUNDS) {
     throw new UsageError(`--rounds ${value}: expected an integer from 1 to ${MAX_ROUNDS}`);
@@ -92,6 +96,8 @@ function parse(args: readonly string[]) {
       options: {
         quick: { type: 'boolean', default: false },
         only: text,
+        rows: text,
+        update: text,
         systems: text,
         before: text,
         rounds: text,
@@ -108,16 +114,18 @@ function parse(args: readonly string[]) {
   }
 }
 
-export function parseOptions(args: readonly string[]): Options {
+export function parseOptions(args: readonly string[], defaults = DEFAULTS): Options {
   const values = parse(args);
-  const name = values.name ?? (values.quick ? 'quick' : 'side-by-side');
+  const name = values.name ?? (values.quick ? 'quick' : defaults.name);
   if (!/^[\w.-]+$/.test(name))
     throw new UsageError(`--name ${name}: use only letters, digits, dots, dashes and underscores`);
   return {
     groups: choose('--only', values.only, GROUPS),
-    systems: values.systems === undefined ? DEFAULT_SYSTEMS : choose('--systems', values.systems, SYSTEMS),
+    systems: values.systems === undefined ? defaults.systems : choose('--systems', values.systems, SYSTEMS),
+    rows: values.rows,
+    update: values.update,
     before: values.before,
-    rounds: rounds(values.rounds, values.quick),
+    rounds: rounds(values.rounds, values.quick ? 1 : defaults.rounds),
     scale: scale(values.scale, values.quick),
     out: values.out,
     name,

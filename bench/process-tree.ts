@@ -1,8 +1,9 @@
-// Reads a server's CPU time and memory from /proc.
+// Reads a server's CPU time and memory from /proc, and pins its processes to cores.
 //
 // A server is a process tree (such as a shell and its JVM), and its cost is the sum over the tree. Exited
 // processes are not counted, so readings are taken while the server runs, and CPU time is used only as a
 // difference.
+import { spawnSync } from 'node:child_process';
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 
 /** USER_HZ, which is 100 on every Linux that Node supports. */
@@ -118,4 +119,10 @@ function readLink(path: string): string {
   } catch {
     return ''; // The descriptor was closed in the meantime.
   }
+}
+
+/** Restricts all threads of the processes to `cores`, a list such as `0,1`. */
+export function pin(pids: readonly number[], cores: string): void {
+  // A process may have exited, so failures are ignored.
+  for (const pid of pids) spawnSync('taskset', ['--all-tasks', '--cpu-list', '--pid', cores, String(pid)]);
 }

@@ -1,5 +1,7 @@
 // Renders a run's Markdown report: the systems, the goals, all measurements with their ratios, and the
 // method.
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { type Machine, NOISY_CORES } from './machine.ts';
 import {
   type Failure,
@@ -133,7 +135,7 @@ function ratioText(value: number | undefined): string {
   return value === undefined ? '' : number(value, value < 0.1 ? 3 : 2);
 }
 
-function table(
+export function table(
   header: readonly string[],
   right: readonly boolean[],
   rows: readonly (readonly string[])[],
@@ -203,8 +205,8 @@ function backgroundLoadNote(otherWork: readonly number[]): string {
         'results are unreliable.**';
 }
 
-export function markdown(result: RunResult, note: string, chartFile: string | undefined): string {
-  const rows = summarize(result.samples);
+/** Returns the report's title and its description of the machine and the systems. */
+export function introduction(result: RunResult): string {
   const { machine } = result;
   const amounts =
     result.scale >= 1 ? `amounts × ${result.scale}` : `amounts × ${result.scale}: a smoke test, not a result`;
@@ -214,16 +216,51 @@ export function markdown(result: RunResult, note: string, chartFile: string | un
       `${machine.memoryGb} GB, ${machine.filesystem}, Node ${machine.node}.`,
     result.systems.map(({ name, title }) => `- ${name}: ${title}`).join('\n'),
     backgroundLoadNote(result.otherWork),
+  ];
+  return parts.filter((part) => part !== '').join('\n\n');
+}
+
+export function failuresSection({ failures }: RunResult): string {
+  const lines = failures.map(
+    ({ scenario, system, round, reason }) => `- ${scenario}, ${system}, round ${round}: ${reason}`,
+  );
+  return lines.length === 0 ? '' : `## Failures\n\n${lines.join('\n')}`;
+}
+
+export function markdown(result: RunResult, note: string, chartFile: string | undefined): string {
+  const rows = summarize(result.samples);
+  const parts = [
+    introduction(result),
     chartFile === undefined ? '' : `![How many times better](${chartFile})`,
     note.trim(),
     goalsSection(rows),
     `## All measurements\n\n${measurementsTable(result, rows)}`,
-    result.failures.length === 0
-      ? ''
-      : `## Failures\n\n${result.failures
-          .map(({ scenario, system, round, reason }) => `- ${scenario}, ${system}, round ${round}: ${reason}`)
-          .join('\n')}`,
+    failuresSection(result),
     `## Method\n\n${METHOD}`,
   ];
   return `${parts.filter((part) => part !== '').join('\n\n')}\n`;
+}
+
+/**
+ * Writes a run's JSON, SVG and Markdown files. Returns the path of the Markdown file.
+ * @param render receives the name of the chart's file, if there is a chart
+ */
+export function writeResult(
+  result: RunResult,
+  out: string,
+  svg: string | undefined,
+  render: (chartFile: string | undefined) => string,
+): string {
+  mkdirSync(out, { recursive: true });
+  const base = `${result.date}-${result.name}`;
+  writeFileSync(join(out, `${base}.json`), `${JSON.stringify(result, null, 1)}\n`);
+  if (svg !== undefined) writeFileSync(join(out, `${base}.svg`), svg);
+  const file = join(out, `${base}.md`);
+  writeFileSync(file, render(svg === undefined ? undefined : `${base}.svg`));
+  return file;
+}
+
+/** Prints a line of progress. */
+export function log(text: string): void {
+  process.stderr.write(`${new Date().toTimeString().slice(0, 8)} ${text}\n`);
 }

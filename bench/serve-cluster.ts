@@ -13,7 +13,8 @@ import { ProgramProcess, READY_LINE } from '@moldau/runtime/test-support';
 import { serveCommand } from '../test/harness/serve-command.ts';
 import { BUCKET, Services } from '../test/harness/services.ts';
 import { delayRequests, delayRoundTrips } from './systems/latency-proxy.ts';
-import { STORAGE_FILE, type ClusterStorage } from './systems/moldau.ts';
+import { STORAGE_FILE } from './systems/moldau.ts';
+import type { ClusterStorage } from './systems/system.ts';
 
 const USAGE = `node tools/run.mjs bench/serve-cluster.ts --port PORT --dir DIR [OPTION...] [-- BROKER_FLAG...]
   --brokers N        number of brokers, on consecutive ports (3)

@@ -9,13 +9,14 @@ import type { KafkaHome } from '../systems/kafka.ts';
 import { LOAD_CORE } from '../systems/system.ts';
 
 const JVM_OPTIONS = [
-  '-Xmx512M',
   '-server',
   '-XX:+UseG1GC',
   '-XX:MaxGCPauseMillis=20',
   '-XX:InitiatingHeapOccupancyPercent=35',
   '-XX:+ExplicitGCInvokesConcurrent',
 ];
+const DEFAULT_HEAP = '512M';
+export const TOOLS_PACKAGE = 'org.apache.kafka.tools';
 const ADMIN_TIMEOUT_MS = 90_000;
 const LOAD_TIMEOUT_MS = 300_000;
 /**
@@ -30,6 +31,8 @@ export interface ProduceRun {
   /** Total number of records, including the warm-up. */
   readonly records: number;
   readonly warmupRecords: number;
+  /** A file with one record value per line. Default: random uppercase letters. */
+  readonly payloadFile?: string;
   /** Additional producer configs as `name=value`. */
   readonly configs?: readonly string[];
   /** Duration of each transaction. If undefined, the producer is not transactional. */
@@ -42,6 +45,9 @@ export interface ProduceResult {
   readonly recordsPerSecond: number;
   /** Average time from send to acknowledgement, including queueing in the client. */
   readonly averageAckMs: number;
+  /** Percentiles of the same time, in whole milliseconds. */
+  readonly p50Ms: number;
+  readonly p99Ms: number;
 }
 
 /**
@@ -58,13 +64,19 @@ export function parseProducer(output: string, records: number, warm: boolean): P
 
 function summaryLine(output: string, kind: string): ProduceResult & { readonly count: number } {
   const pattern = new RegExp(
-    String.raw`^(\d+) ${kind} sent, ([\d.]+) records/sec \([\d.]+ MB/sec\), ([\d.]+) ms avg latency.* 99\.9th\.$`,
+    String.raw`^(\d+) ${kind} sent, ([\d.]+) records/sec \([\d.]+ MB/sec\), ([\d.]+) ms avg latency.* (\d+) ms 50th.* (\d+) ms 99th.* 99\.9th\.$`,
     'gm',
   );
   const match = [...output.matchAll(pattern)].at(-1);
   if (match === null || match === undefined)
     throw new Error(`ProducerPerformance printed no summary:\n${output}`);
-  return { count: Number(match[1]), recordsPerSecond: Number(match[2]), averageAckMs: Number(match[3]) };
+  return {
+    count: Number(match[1]),
+    recordsPerSecond: Number(match[2]),
+    averageAckMs: Number(match[3]),
+    p50Ms: Number(match[4]),
+    p99Ms: Number(match[5]),
+  };
 }
 
 /** Parses the record count and the fetch.nMsg.sec column of the tool's result line. */
@@ -86,31 +98,45 @@ const connectionArgs = (address: string, topic: string, configFile: string | und
   ...(configFile === undefined ? [] : ['--command-config', configFile]),
 ];
 
+export function producerArgs(address: string, load: ProduceRun): string[] {
+  const { topic, recordSize, records, warmupRecords, payloadFile, configs = [], transactionMs } = load;
+  const args = [...connectionArgs(address, topic, load.configFile), '--throughput', '-1'];
+  args.push('--num-records', String(records));
+  if (payloadFile === undefined) args.push('--record-size', String(recordSize));
+  else args.push('--payload-file', payloadFile);
+  if (warmupRecords > 0) args.push('--warmup-records', String(warmupRecords));
+  if (configs.length > 0) args.push('--command-property', ...configs);
+  if (transactionMs !== undefined) args.push('--transaction-duration-ms', String(transactionMs));
+  return args;
+}
+
+/** Returns the command that starts a JVM on the load core, without its main class. */
+export function javaCommand({ dist }: KafkaHome, heap: string): string[] {
+  const log = `-Dlog4j2.configurationFile=${join(dist, 'log4j2.properties')}`;
+  const options = [`-Xmx${heap}`, ...JVM_OPTIONS, log, '-cp', join(dist, 'lib', '*')];
+  return ['taskset', '-c', LOAD_CORE, 'java', ...options];
+}
+
+/** A JVM that is already running. */
+interface ToolRunner {
+  runTool(tool: string, args: readonly string[]): Promise<string>;
+}
+
 export class JavaLoad {
   readonly #home: KafkaHome;
+  readonly #jvm: ToolRunner | undefined;
 
-  constructor(home: KafkaHome) {
+  /** @param jvm runs the tools. Without it, each tool starts a new JVM. */
+  constructor(home: KafkaHome, jvm?: ToolRunner) {
     this.#home = home;
+    this.#jvm = jvm;
   }
 
   #java(tool: string, args: readonly string[], timeoutMs: number): Promise<string> {
-    const { dist } = this.#home;
-    const log = `-Dlog4j2.configurationFile=${join(dist, 'log4j2.properties')}`;
-    const classPath = join(dist, 'lib', '*');
-    const main = `org.apache.kafka.tools.${tool}`;
-    const command = [
-      'taskset',
-      '-c',
-      LOAD_CORE,
-      'java',
-      ...JVM_OPTIONS,
-      log,
-      '-cp',
-      classPath,
-      main,
-      ...args,
-    ];
-    return run(command, { timeoutMs });
+    if (this.#jvm !== undefined) return this.#jvm.runTool(tool, args);
+    return run([...javaCommand(this.#home, DEFAULT_HEAP), `${TOOLS_PACKAGE}.${tool}`, ...args], {
+      timeoutMs,
+    });
   }
 
   /** @param configs topic configs as `name=value` */
@@ -125,20 +151,9 @@ export class JavaLoad {
     await this.#java('TopicCommand', ['--bootstrap-server', address, ...createArgs], ADMIN_TIMEOUT_MS);
   }
 
-  async produce(
-    address: string,
-    { topic, recordSize, records, warmupRecords, configs = [], transactionMs, configFile }: ProduceRun,
-  ): Promise<ProduceResult> {
-    const args = [...connectionArgs(address, topic, configFile), '--throughput', '-1'];
-    args.push('--num-records', String(records), '--record-size', String(recordSize));
-    if (warmupRecords > 0) args.push('--warmup-records', String(warmupRecords));
-    if (configs.length > 0) args.push('--command-property', ...configs);
-    if (transactionMs !== undefined) args.push('--transaction-duration-ms', String(transactionMs));
-    return parseProducer(
-      await this.#java('ProducerPerformance', args, LOAD_TIMEOUT_MS),
-      records,
-      warmupRecords > 0,
-    );
+  async produce(address: string, load: ProduceRun): Promise<ProduceResult> {
+    const output = await this.#java('ProducerPerformance', producerArgs(address, load), LOAD_TIMEOUT_MS);
+    return parseProducer(output, load.records, load.warmupRecords > 0);
   }
 
   /** Reads `records` from the start of the topic in a new group. Returns records per second. */

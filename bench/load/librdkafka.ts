@@ -41,6 +41,13 @@ interface Latency {
   readonly p999: number;
 }
 
+export interface Pace {
+  readonly perSecond: number;
+  readonly recordSize: number;
+  readonly warmupSeconds: number;
+  readonly seconds: number;
+}
+
 export interface PacedLatency {
   /** Time from a record's scheduled send until the consumer received it, in ms. */
   readonly endToEnd: Latency;
@@ -75,10 +82,16 @@ interface Programs {
   readonly transactions: string;
 }
 
+function partitionArgs(address: string, topic: string, records: number): string[] {
+  return ['-b', address, '-t', topic, '-p', '0', '-c', String(records), '-q'];
+}
+
 export class LibrdkafkaLoad {
   readonly #programs: Programs;
+  readonly #timeoutMs: number;
 
-  constructor(programs: Programs) {
+  constructor(programs: Programs, timeoutMs: number) {
+    this.#timeoutMs = timeoutMs;
     this.#programs = programs;
   }
 
@@ -106,15 +119,35 @@ export class LibrdkafkaLoad {
     return this.#runPerformance(address, topic, records, ['-C', '-o', 'beginning']);
   }
 
+  /**
+   * Reads `records` of partition 0 from `offset` again and again, until the signal is aborted. The reader has
+   * a low priority, so that it does not delay the other clients on its core.
+   */
+  async consumeUntil(
+    signal: AbortSignal,
+    address: string,
+    topic: string,
+    offset: number,
+    records: number,
+  ): Promise<void> {
+    const args = ['-C', '-o', String(offset), ...partitionArgs(address, topic, records)];
+    const command = ['taskset', '-c', LOAD_CORE, 'nice', '-n', '19', this.#programs.performance, ...args];
+    try {
+      while (!signal.aborted) await run(command, { timeoutMs: this.#timeoutMs, signal });
+    } catch (error) {
+      if (!signal.aborted) throw error;
+    }
+  }
+
   async #runPerformance(
     address: string,
     topic: string,
     records: number,
     modeArgs: readonly string[],
   ): Promise<number> {
-    const targetArgs = ['-b', address, '-t', topic, '-p', '0', '-c', String(records), '-q'];
+    const targetArgs = partitionArgs(address, topic, records);
     const command = ['taskset', '-c', LOAD_CORE, this.#programs.performance, ...modeArgs, ...targetArgs];
-    return parsePerformance(await run(command, { timeoutMs: LOAD_TIMEOUT_MS }));
+    return parsePerformance(await run(command, { timeoutMs: this.#timeoutMs }));
   }
 
   /**
@@ -124,11 +157,7 @@ export class LibrdkafkaLoad {
   async latency(
     address: string,
     topic: string,
-    pace: {
-      readonly perSecond: number;
-      readonly recordSize: number;
-      readonly warmupSeconds: number;
-      readonly seconds: number;
+    pace: Pace & {
       /** Number of distinct keys to cycle through. 0 means no keys. */
       readonly keys?: number;
     },
@@ -136,7 +165,7 @@ export class LibrdkafkaLoad {
     const { perSecond, recordSize, warmupSeconds, seconds, keys = 0 } = pace;
     const numbers = [perSecond, recordSize, warmupSeconds, seconds, keys].map(String);
     const command = ['taskset', '-c', LOAD_CORE, this.#programs.latency, address, topic, ...numbers];
-    return JSON.parse(await run(command, { timeoutMs: LOAD_TIMEOUT_MS })) as PacedLatency;
+    return JSON.parse(await run(command, { timeoutMs: this.#timeoutMs })) as PacedLatency;
   }
 
   /** Runs sequential transactions on partitions 0 to 2. The first `warmupSeconds` are excluded. */
@@ -152,23 +181,30 @@ export class LibrdkafkaLoad {
   ): Promise<TransactionRate> {
     const numbers = [load.records, load.recordSize, load.warmupSeconds, load.seconds].map(String);
     const command = ['taskset', '-c', LOAD_CORE, this.#programs.transactions, address, topic, ...numbers];
-    return JSON.parse(await run(command, { timeoutMs: LOAD_TIMEOUT_MS })) as TransactionRate;
+    return JSON.parse(await run(command, { timeoutMs: this.#timeoutMs })) as TransactionRate;
   }
 }
 
 /** Builds the load generators in `cache` if necessary. */
-export async function librdkafkaLoad(benchDir: string, cache: string): Promise<LibrdkafkaLoad> {
+export async function librdkafkaLoad(
+  benchDir: string,
+  cache: string,
+  timeoutMs = LOAD_TIMEOUT_MS,
+): Promise<LibrdkafkaLoad> {
   const dir = join(cache, TARBALL.replace('.tgz', ''));
   const sources = join(dir, SOURCES);
   const performance = join(sources, 'examples', 'rdkafka_performance');
   if (!existsSync(join(dir, 'ok'))) await build(dir, sources);
   const library = join(sources, 'src');
   const flags = ['-I', library, join(library, 'librdkafka.a'), '-lm', '-ldl', '-lrt'];
-  return new LibrdkafkaLoad({
-    performance,
-    latency: await buildProgram(join(benchDir, 'paced-latency.c'), flags),
-    transactions: await buildProgram(join(benchDir, 'transaction-rate.c'), flags),
-  });
+  return new LibrdkafkaLoad(
+    {
+      performance,
+      latency: await buildProgram(join(benchDir, 'paced-latency.c'), flags),
+      transactions: await buildProgram(join(benchDir, 'transaction-rate.c'), flags),
+    },
+    timeoutMs,
+  );
 }
 
 async function build(dir: string, sources: string): Promise<void> {

@@ -17,11 +17,15 @@ test("parses ProducerPerformance's last summary, excluding the warm-up if there 
     count: 1_000_000,
     recordsPerSecond: 70781.426954,
     averageAckMs: 412.16,
+    p50Ms: 344,
+    p99Ms: 1196,
   });
   assert.deepEqual(parseProducer(PRODUCER, 1_500_000, false), {
     count: 1_500_000,
     recordsPerSecond: 50890.585242,
     averageAckMs: 576.16,
+    p50Ms: 443,
+    p99Ms: 1908,
   });
   assert.throws(
     () => parseProducer('org.apache.kafka.common.KafkaException: no broker\n', 1, false),

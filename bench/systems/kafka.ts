@@ -54,7 +54,7 @@ async function install(script: string, dist: string, scratch: string): Promise<v
   });
 }
 
-const START_TIMEOUT_MS = 60_000;
+const START_TIMEOUT_MS = 240_000;
 const POLL_MS = 200;
 
 function createKafkaSystem(

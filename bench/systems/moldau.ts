@@ -2,27 +2,19 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { openPostgres } from '@moldau/broker/postgres';
-import { verifyCluster, withCluster } from '@moldau/storage-tools/recovery';
-import { clusterStatus } from '@moldau/storage-tools/status';
-import { NodeClock, NodeRandom } from '@moldau/runtime/node';
-import type { BucketOptions } from '@moldau/runtime/node/s3';
+import { NodeClock } from '@moldau/runtime/node';
+import { poll } from '@moldau/runtime/test-support';
 import { buildPackages } from '../../tools/build-packages.ts';
 import { requestCost, storeCounts } from './latency-proxy.ts';
-import { startServer, type StorageUsage, type System } from './system.ts';
+import { type ClusterStorage, startServer, type StorageUsage, type System } from './system.ts';
 import { configFlags, serveCommand } from '../../test/harness/serve-command.ts';
 
 /** A file in a cluster's data directory that contains its ClusterStorage as JSON. */
 export const STORAGE_FILE = 'storage.json';
 
-export interface ClusterStorage extends Omit<BucketOptions, 'clock' | 'random'> {
-  /** The URL that the brokers use. Like `endpoint`, it may lead through a proxy. */
-  readonly postgres: string;
-  /** Addresses that bypass the proxies. */
-  readonly direct: { readonly postgres: string; readonly endpoint: string };
-}
-
 const START_TIMEOUT_MS = 30_000;
 const CLUSTER_TIMEOUT_MS = 180_000;
+const POLL_MS = 50;
 const DURABILITY = 'fsync';
 const WAL_BYTES = { name: '', text: `select (pg_current_wal_lsn() - '0/0')::bigint as "walBytes"` };
 
@@ -115,31 +107,44 @@ export function moldauCluster(root: string, options: ClusterOptions): System {
     name: `${before === undefined ? 'moldau' : 'moldau-before'}-${loopback ? 'loopback' : 'cluster'}`,
     title: `${subject}, three brokers, object store ${distance}`,
     async start(dir) {
+      let readyLines = 0;
       const server = await startServer('the cluster', {
         command: (port) => [process.execPath, ...program, '--port', String(port), '--dir', dir],
         cwd: root,
         timeoutMs: CLUSTER_TIMEOUT_MS,
         process: (name) => !name.startsWith('latency-proxy'),
+        killSignal: 'SIGTERM',
+        onStdout: (text) => (readyLines += text.split('READY ').length - 1),
       });
+      const untilReady = async (lines: number): Promise<void> => {
+        const isReady = (): boolean => {
+          server.check();
+          return readyLines >= lines;
+        };
+        if ((await poll(isReady, { timeoutMs: CLUSTER_TIMEOUT_MS, intervalMs: POLL_MS })) === undefined)
+          throw new Error(`the cluster was not ready within ${CLUSTER_TIMEOUT_MS / 1000} s`);
+      };
+      await untilReady(1);
       const storage = JSON.parse(readFileSync(join(dir, STORAGE_FILE), 'utf8')) as ClusterStorage;
-      return { ...server, storageUsage: () => measureStorage(storage) };
+      return {
+        ...server,
+        storage,
+        storageUsage: () => measureStorage(storage),
+        restartBrokers() {
+          process.kill(server.pid, 'SIGUSR2');
+          return untilReady(readyLines + 1);
+        },
+      };
     },
   };
 }
 
-async function measureStorage(cluster: ClusterStorage): Promise<StorageUsage> {
-  const { postgres: url, ...bucket } = { ...cluster, ...cluster.direct };
-  const counts = await storeCounts(cluster.endpoint!);
-  const clock = new NodeClock();
-  const database = await openPostgres({ url, clock });
+async function measureStorage({ endpoint, direct }: ClusterStorage): Promise<StorageUsage> {
+  const counts = await storeCounts(endpoint!);
+  const database = await openPostgres({ url: direct.postgres, clock: new NodeClock() });
   try {
-    const random = new NodeRandom();
-    const { storage } = (await clusterStatus(database, { clock, random }))!;
-    const { unreferencedBytes } = await withCluster({ ...bucket, database, clock, random }, (opened) =>
-      verifyCluster(opened, { checksums: false }),
-    );
     const [wal] = await database.query<Pick<StorageUsage, 'walBytes'>>(WAL_BYTES, []);
-    return { ...storage, ...wal!, unreferencedBytes, requestDollars: requestCost(counts) };
+    return { ...wal!, puts: counts.PUT.requests, requestDollars: requestCost(counts) };
   } finally {
     await database.close();
   }

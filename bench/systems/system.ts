@@ -5,8 +5,9 @@
 // - Its data is on the same disk, in a directory that was empty when the scenario started.
 // - Measurements cover all of the server's processes and exclude its start script.
 import { connect } from 'node:net';
+import type { BucketOptions } from '@moldau/runtime/node/s3';
 import { freePorts, poll } from '@moldau/runtime/test-support';
-import { startChild } from '../child.ts';
+import { type SpawnOptions, startChild } from '../child.ts';
 import { processTree } from '../process-tree.ts';
 
 // Detects when a broker starts serving by sending ApiVersions. An open port is not enough, because a broker
@@ -67,7 +68,7 @@ export function serverPort(): Promise<number> {
 }
 
 /** The cores that the server and the load generator are pinned to. */
-const SERVER_CORE = '0';
+export const SERVER_CORE = '0';
 export const LOAD_CORE = '1';
 
 const HOST = '127.0.0.1';
@@ -83,7 +84,20 @@ export type SystemName =
   | 'moldau-before-loopback'
   | 'kafka-cluster';
 
+export const isKafka = (name: SystemName): boolean => name.startsWith('kafka');
+export const isCluster = (name: SystemName): boolean => /-(cluster|loopback)$/.test(name);
+
+/** The services of a Moldau cluster. */
+export interface ClusterStorage extends Omit<BucketOptions, 'clock' | 'random'> {
+  /** The URL that the brokers use. Like `endpoint`, it may lead through a proxy. */
+  readonly postgres: string;
+  /** Addresses that bypass the proxies. */
+  readonly direct: { readonly postgres: string; readonly endpoint: string };
+}
+
 export interface Server {
+  /** The process that was started. */
+  readonly pid: number;
   /** host:port */
   readonly address: string;
   /** Time from spawn to the first ApiVersions response. */
@@ -94,21 +108,22 @@ export interface Server {
   check(): void;
   /** Returns the end of the server's output. */
   tail(): string;
-  stop(): Promise<void>;
-  /** Returns the usage of PostgreSQL and object storage. Only the cluster engine implements it. */
+  /** Sends SIGTERM, then SIGKILL after `graceMs`. */
+  stop(graceMs?: number): Promise<void>;
+  /** Only a Moldau cluster has this and the following members. */
+  readonly storage?: ClusterStorage;
   storageUsage?(): Promise<StorageUsage>;
+  /** Restarts all brokers, including killed ones. PostgreSQL and the object store keep running. */
+  restartBrokers?(): Promise<void>;
 }
 
+/** Totals since the cluster was created. */
 export interface StorageUsage {
-  readonly rows: number;
-  /** Total since the cluster was created. */
-  readonly objectsWritten: number;
-  /** Total bytes that PostgreSQL has written to its WAL and sent to its standby. */
-  readonly walBytes: number;
-  /** Size of the unreferenced objects that are retained for the deletion grace period. */
-  readonly unreferencedBytes: number;
-  /** The price of all requests to the object store so far. */
+  readonly puts: number;
+  /** The price of all requests to the object store. */
   readonly requestDollars: number;
+  /** Bytes that PostgreSQL has written to its WAL and sent to its standby. */
+  readonly walBytes: number;
 }
 
 export interface System {
@@ -125,10 +140,8 @@ export interface System {
 /** Returns configs that depend on the server's port. */
 export type ConfigsForPort = (port: number) => readonly string[];
 
-export interface ServerCommand {
+export interface ServerCommand extends SpawnOptions {
   readonly command: (port: number) => readonly string[];
-  readonly env?: NodeJS.ProcessEnv;
-  readonly cwd?: string;
   readonly timeoutMs: number;
   /** Selects the server's processes from the tree by name. Default: all. */
   readonly process?: (name: string) => boolean;
@@ -156,6 +169,7 @@ export async function startServer(title: string, spec: ServerCommand): Promise<S
     throw reason;
   }
   return {
+    pid: child.pid,
     address: `${HOST}:${port}`,
     startMs: respondedAt - child.spawnedAt,
     pids: () => processTree(child.pid, spec.process),
@@ -163,6 +177,6 @@ export async function startServer(title: string, spec: ServerCommand): Promise<S
       if (ended !== undefined) throw fail(`${ended} in the middle of the run`);
     },
     tail: () => child.tail(),
-    stop: () => child.stop(),
+    stop: (graceMs) => child.stop(graceMs),
   };
 }

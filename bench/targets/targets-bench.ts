@@ -1,0 +1,222 @@
+// `npm run bench -- targets`: measures every performance target for Moldau and for Kafka in one run.
+//
+//   for each system:  start --> warm up --> for each row: all rounds --> write the report --> stop
+//
+// Invariants:
+// - The report is rewritten after every row, so an interrupted run keeps its results.
+// - A failed row is reported, and the run continues. A server that has exited is replaced by a new one.
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { JavaLoad } from '../load/java.ts';
+import { jsonEvents } from '../load/json-events.ts';
+import { librdkafkaLoad } from '../load/librdkafka.ts';
+import { LoadJvm } from '../load/load-jvm.ts';
+import { checkDataDir, coresInUse, machine } from '../machine.ts';
+import { type Metric, METRICS, type Values } from '../measurement.ts';
+import { choose, type Options, parseOptions } from '../options.ts';
+import { pin } from '../process-tree.ts';
+import { log, number, type RunResult, writeResult } from '../report.ts';
+import { findKafka } from '../systems/kafka.ts';
+import { moldauThroughNpm } from '../systems/moldau.ts';
+import { selectSystems } from '../systems/select.ts';
+import { isCluster, isKafka, LOAD_CORE, type System } from '../systems/system.ts';
+import { CLUSTER_ROWS } from './cluster-rows.ts';
+import { RECORD_BYTES } from './limits.ts';
+import { type Row, Session, type Setup } from './session.ts';
+import { SINGLE_NODE_ROWS } from './single-node-rows.ts';
+import { targetsChart, targetsMarkdown } from './targets-report.ts';
+import { warmUp } from './warm-up.ts';
+
+const ids = (rows: readonly Row[]): string[] => rows.map(({ id }) => id);
+
+export const TARGETS_USAGE = `npm run bench -- targets [OPTION...]
+  --rows ROW,...       single node: ${ids(SINGLE_NODE_ROWS).join(', ')}
+                       cluster: ${ids(CLUSTER_ROWS).join(', ')}
+  --systems NAME,...   default: moldau, kafka, moldau-cluster, moldau-loopback, kafka-cluster
+  --before DIR         also measure the Moldau in this checkout
+  --rounds N           number of rounds (2)
+  --scale F            multiply the durations and sizes by this factor (1); below 1, skip PostgreSQL's warm-up
+  --quick              one round at a quarter of the size
+  --update FILE.json   start from an earlier result, and replace the rows that are measured again
+  --out, --name, --note, --render   as for npm run bench`;
+
+const DEFAULTS = {
+  name: 'targets',
+  rounds: 2,
+  systems: ['moldau', 'kafka', 'moldau-cluster', 'moldau-loopback', 'kafka-cluster'],
+} as const;
+const LOAD_TIMEOUT_MS = 90_000;
+/** Enough that a batch rarely contains the same event twice. */
+const EVENTS = 10_000;
+
+const root = resolve(import.meta.dirname, '..', '..');
+
+const readResult = (file: string): RunResult => JSON.parse(readFileSync(file, 'utf8')) as RunResult;
+
+function describe(values: Values): string {
+  const parts = (Object.entries(values) as [Metric, number][]).map(([metric, value]) => {
+    const { title, unit, digits } = METRICS[metric];
+    return `${title} ${number(value, digits)} ${unit}`;
+  });
+  return parts.join(', ');
+}
+
+class TargetsRun {
+  result: RunResult;
+  readonly #setup: Setup;
+  readonly #save: (result: RunResult) => void;
+  #isJvmWarm = false;
+
+  constructor(result: RunResult, setup: Setup, save: (result: RunResult) => void) {
+    this.result = result;
+    this.#setup = setup;
+    this.#save = save;
+  }
+
+  async measureSystem(system: System, rows: readonly Row[]): Promise<void> {
+    this.result = { ...this.result, otherWork: [...this.result.otherWork, await coresInUse()] };
+    const dir = join(this.#setup.dataDir, system.name);
+    const usesJava = rows.some((row) => row.usesJava);
+    let session: Session | undefined;
+    const stop = async (): Promise<void> => {
+      // Kafka's clean shutdown takes long. A Moldau cluster needs its own to stop its services.
+      await session?.server.stop(isKafka(system.name) ? 0 : undefined);
+      session = undefined;
+      rmSync(dir, { recursive: true, force: true });
+    };
+    for (const row of rows) {
+      try {
+        session ??= await this.#start(system, dir);
+        if (row.needsFreshServer !== true) await this.#warmUp(session, usesJava);
+        await this.#measureRow(session, row);
+      } catch (error) {
+        this.#fail(system, row, error as Error, session);
+        // The remaining rows would fail in the same way.
+        if (session === undefined) break;
+        if (!(await this.#recover(session))) await stop();
+      }
+    }
+    await stop();
+  }
+
+  #start(system: System, dir: string): Promise<Session> {
+    log(`${system.name}: starting`);
+    mkdirSync(dir, { recursive: true });
+    return Session.start(system, this.#setup, dir);
+  }
+
+  #warmUp(session: Session, usesJava: boolean): Promise<void> {
+    return session.once('warm-up', async () => {
+      log(`${session.system.name}: warming up`);
+      const jvm = this.#isJvmWarm ? 'warm' : 'cold';
+      await warmUp(session, usesJava ? jvm : 'unused');
+      this.#isJvmWarm ||= usesJava;
+    });
+  }
+
+  async #measureRow(session: Session, row: Row): Promise<void> {
+    const system = session.system.name;
+    log(`${system}: ${row.id}`);
+    this.result = {
+      ...this.result,
+      samples: this.result.samples.filter((sample) => sample.system !== system || sample.row !== row.id),
+      failures: this.result.failures.filter((each) => each.system !== system || each.scenario !== row.id),
+    };
+    session.onValues = (values, round) => {
+      log(`    ${describe(values)}`);
+      const samples = (Object.entries(values) as [Metric, number][]).map(
+        ([metric, value]) => ({ group: 'targets', row: row.id, metric, value, system, round }) as const,
+      );
+      this.result = { ...this.result, samples: [...this.result.samples, ...samples] };
+    };
+    await row.measure(session);
+    session.server.check();
+    this.#save(this.result);
+  }
+
+  #fail(system: System, row: Row, error: Error, session: Session | undefined): void {
+    log(`FAILED: ${error.message}\nThe end of the server's output:\n${session?.server.tail() ?? ''}`);
+    // Keep only the first line in the results, because the rest may contain local paths.
+    const [reason = ''] = error.message.split('\n', 1);
+    const failure = { scenario: row.id, system: system.name, round: session?.round ?? 1, reason };
+    this.result = { ...this.result, failures: [...this.result.failures, failure] };
+    this.#save(this.result);
+  }
+
+  /** Returns whether the session can continue after a failed row. */
+  async #recover({ server }: Session): Promise<boolean> {
+    try {
+      server.check();
+      await server.restartBrokers?.();
+      return true;
+    } catch {
+      return false;
+    }
+  }
+}
+
+/** Returns the result that the run adds to. */
+function initialResult(options: Options, systems: readonly System[], dataDir: string): RunResult {
+  const earlier = options.update === undefined ? undefined : readResult(options.update);
+  const titles = [...(earlier?.systems ?? []), ...systems].map(({ name, title }) => [name, title] as const);
+  return {
+    date: new Date().toISOString().slice(0, 10),
+    name: options.name,
+    rounds: options.rounds,
+    scale: options.scale,
+    machine: machine(dataDir),
+    samples: [],
+    failures: [],
+    otherWork: [],
+    ...earlier,
+    systems: [...new Map(titles)].map(([name, title]) => ({ name, title })),
+  };
+}
+
+/** Runs the benchmark and returns the path of its report. */
+export async function targetsBench(args: readonly string[], dataDir: string): Promise<string> {
+  const options = parseOptions(args, DEFAULTS);
+  const note = options.note === undefined ? '' : readFileSync(options.note, 'utf8');
+  const out = resolve(options.out ?? join(root, 'bench', 'results'));
+  const save = (result: RunResult): string =>
+    writeResult(result, out, targetsChart(result), (chart) => targetsMarkdown(result, note, chart));
+  if (options.render !== undefined) return save(readResult(options.render));
+
+  const selected = choose('--rows', options.rows, ids([...SINGLE_NODE_ROWS, ...CLUSTER_ROWS]));
+  const rowsOf = ({ name }: System): Row[] =>
+    (isCluster(name) ? CLUSTER_ROWS : SINGLE_NODE_ROWS).filter(({ id }) => selected.includes(id));
+  mkdirSync(dataDir, { recursive: true });
+  checkDataDir(dataDir);
+  const home = await findKafka(root, dataDir);
+  // Kafka comes first, because its long warm-up also warms up the load JVM.
+  const systems = selectSystems(root, home, options)
+    .filter((system) => rowsOf(system).length > 0)
+    .toSorted((a, b) => order(a) - order(b));
+  const jvm = new LoadJvm(home, LOAD_TIMEOUT_MS);
+  const checkouts: Partial<Record<System['name'], string | undefined>> = {
+    moldau: root,
+    'moldau-before': options.before,
+  };
+  const setup: Setup = {
+    jvm,
+    java: new JavaLoad(home, jvm),
+    librdkafka: await librdkafkaLoad(join(root, 'bench'), join(root, '.cache', 'bench'), LOAD_TIMEOUT_MS),
+    eventsFile: join(dataDir, 'events.json'),
+    dataDir,
+    rounds: options.rounds,
+    scale: options.scale,
+    throughNpm: ({ name }) => (checkouts[name] === undefined ? undefined : moldauThroughNpm(checkouts[name])),
+  };
+  writeFileSync(setup.eventsFile, jsonEvents(EVENTS, RECORD_BYTES).join('\n'));
+  const run = new TargetsRun(initialResult(options, systems, dataDir), setup, save);
+  pin([process.pid], LOAD_CORE);
+  try {
+    for (const system of systems) await run.measureSystem(system, rowsOf(system));
+  } finally {
+    await jvm.stop();
+  }
+  if (run.result.failures.length > 0) process.exitCode = 1;
+  return save(run.result);
+}
+
+const order = ({ name }: System): number => (isCluster(name) ? 2 : 0) + (isKafka(name) ? 0 : 1);

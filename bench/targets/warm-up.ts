@@ -1,0 +1,50 @@
+// Warms up a server and the load JVM with every kind of load that the rows use.
+import { pin } from '../process-tree.ts';
+import { isCluster, isKafka, LOAD_CORE, SERVER_CORE } from '../systems/system.ts';
+import { RECORD_BYTES } from './limits.ts';
+import { produceWithJava, type Session } from './session.ts';
+import { produceCompressed } from './single-node-rows.ts';
+
+const KAFKA_SECONDS = 30;
+const KAFKA_CLUSTER_SECONDS = 45;
+/** V8 compiles the hot paths within seconds. A new load JVM needs longer. */
+const MOLDAU_SECONDS = 4;
+const COLD_JVM_SECONDS = 20;
+const RECORDS = 40_000;
+/** A JIT compiler counts calls, so many small requests warm it up faster than a few large ones. */
+const FAST_PACE = { perSecond: 5_000, recordSize: RECORD_BYTES, warmupSeconds: 0, seconds: 1 };
+
+/** @param jvm the state of the load JVM, or 'unused' if no selected row needs it */
+export async function warmUp(session: Session, jvm: 'cold' | 'warm' | 'unused'): Promise<void> {
+  const { address, server, setup, system } = session;
+  const kafkaSeconds = isCluster(system.name) ? KAFKA_CLUSTER_SECONDS : KAFKA_SECONDS;
+  const moldauSeconds = jvm === 'cold' ? COLD_JVM_SECONDS : MOLDAU_SECONDS;
+  const seconds = (isKafka(system.name) ? kafkaSeconds : moldauSeconds) * Math.min(1, setup.scale);
+  const records = session.scaled(RECORDS);
+  const one = await session.createTopic('warmup1', 1);
+  const twelve = await session.createTopic('warmup12', 12);
+  const steps = [
+    () => setup.librdkafka.produce(address, one, RECORD_BYTES, records),
+    () => setup.librdkafka.consume(address, one, records),
+    () => setup.librdkafka.latency(address, one, FAST_PACE),
+  ];
+  const javaSteps = [
+    () => produceWithJava(session, twelve, records),
+    () => setup.java.consume(address, twelve, records),
+    ...(isCluster(system.name)
+      ? []
+      : [
+          () => produceCompressed(session, twelve, records),
+          () => setup.jvm.latency(address, one, FAST_PACE),
+        ]),
+  ];
+  // Kafka's JIT compiler threads finish sooner if they may use both cores.
+  pin(server.pids(), `${SERVER_CORE},${LOAD_CORE}`);
+  try {
+    const deadline = performance.now() + seconds * 1000;
+    do for (const step of jvm === 'unused' ? steps : [...steps, ...javaSteps]) await step();
+    while (performance.now() < deadline);
+  } finally {
+    pin(server.pids(), SERVER_CORE);
+  }
+}
