@@ -42,14 +42,15 @@ test('a replaced coordinator returns NOT_COORDINATOR in OffsetFetch v1, which ha
   );
 });
 
-test('a leader with an expired lease reports neither a log end offset nor OFFSET_OUT_OF_RANGE', async () => {
+test('a leader whose membership is unconfirmed reports neither a log end offset nor OFFSET_OUT_OF_RANGE', async () => {
   const machines = new SimulatedMachines({ seed: 1, machines: 3 });
   await machines.scheduler.run(
     (async () => {
       await machines.startAll();
       const first = await machines.connect();
       await createTopic(first, 'clicks', 1, {}, 3);
-      const leader = await machines.connect(await findLeaderIndex(machines, first, 'clicks', 0));
+      const leaderIndex = await findLeaderIndex(machines, first, 'clicks', 0);
+      const leader = await machines.connect(leaderIndex);
       const latest = { topics: [{ name: 'clicks', partitions: [{ partitionIndex: 0, timestamp: -1 }] }] };
       const listOffsetsError = async (version: number) => {
         const { topics } = await sendRequest(
@@ -62,6 +63,14 @@ test('a leader with an expired lease reports neither a log end offset nor OFFSET
         return topics[0]?.partitions[0]?.errorCode;
       };
       const fetchError = async (offset: number) => (await fetch(leader, 'clicks', offset)).errorCode;
+
+      // The lease is valid, but a probe is late. ListOffsets waits for it.
+      const { metadata } = machines.process(leaderIndex)!;
+      metadata.confirmedFromMs = machines.scheduler.clock.monotonic() + 1000;
+      assert.equal(await fetchError(1), ErrorCode.NOT_LEADER_OR_FOLLOWER);
+      assert.equal(await listOffsetsError(5), ErrorCode.NONE);
+      assert.equal(metadata.isConfirmed, true);
+      assert.equal(await fetchError(1), ErrorCode.OFFSET_OUT_OF_RANGE);
 
       // The leader cannot know that the other machines are disconnected too.
       for (const machine of [0, 1, 2]) machines.disconnectFromDatabase(machine);

@@ -183,12 +183,7 @@ export class SimulatedMachines implements SimulatedBrokers {
         join: ([broker]) => metadata.join(broker!),
         onClusterUnreachable: (callback) => metadata.onSilence(callback),
         holdsLease: () => metadata.holdsLease,
-        confirmation: {
-          get isConfirmed() {
-            return metadata.holdsLease;
-          },
-          waitForConfirmation: async () => {},
-        },
+        confirmation: metadata,
         ready: async () => {},
         leave: () => metadata.leave(),
         close: () => logs.close().then(() => metadata.close()),

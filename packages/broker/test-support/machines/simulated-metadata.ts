@@ -9,6 +9,7 @@
 //
 // Invariants: as in PostgreSQL, a leader change and its fencing are atomic.
 import assert from 'node:assert/strict';
+import { sleep } from '@moldau/primitives';
 import type { SeededRandom, SimulatedScheduler } from '@moldau/runtime/simulated';
 import { planMembershipChange } from '../../src/metadata/controller/membership.ts';
 import { applyChanges, emptyImage } from '../../src/metadata/image/apply-change.ts';
@@ -118,6 +119,8 @@ export class MetadataMember implements MetadataStore {
   #disconnected = false;
   joined = false;
   renewedAtMs = 0;
+  /** Until this time, the membership is not confirmed although the lease is held. */
+  confirmedFromMs = 0;
 
   constructor(metadata: SimulatedMetadata) {
     this.#metadata = metadata;
@@ -168,6 +171,15 @@ export class MetadataMember implements MetadataStore {
 
   get holdsLease(): boolean {
     return this.#metadata.scheduler.clock.monotonic() - this.renewedAtMs <= LEASE_MS;
+  }
+
+  get isConfirmed(): boolean {
+    return this.holdsLease && this.#metadata.scheduler.clock.monotonic() >= this.confirmedFromMs;
+  }
+
+  async waitForConfirmation(): Promise<void> {
+    const { clock } = this.#metadata.scheduler;
+    if (this.holdsLease) await sleep(clock, Math.max(0, this.confirmedFromMs - clock.monotonic()));
   }
 
   /** Leaves gracefully, so that other brokers take over immediately. */
