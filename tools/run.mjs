@@ -97,9 +97,12 @@ function install() {
     process.exit(1);
   }
   writeFileSync(stamp, lockHash());
-  // Warm the compile cache, so that the first startup is fast.
-  const run = [join(root, 'tools', 'run.mjs'), 'packages/cli/src/main.ts', '--help'];
-  spawnSync(pinnedNode, run, { cwd: root, stdio: 'ignore', shell: process.platform === 'win32' });
+  // Fill the compile cache. The first broker then starts quickly, and does not load the type stripper, which
+  // would take 20 MB for as long as the broker runs.
+  for (const program of [['main.ts', 'serve', '--help'], ['serve/local-brokers.ts']]) {
+    const run = [join(root, 'tools', 'run.mjs'), `packages/cli/src/${program[0]}`, ...program.slice(1)];
+    spawnSync(pinnedNode, run, { cwd: root, stdio: 'ignore', shell: process.platform === 'win32' });
+  }
 }
 
 /**

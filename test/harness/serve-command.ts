@@ -5,6 +5,7 @@ import { join } from 'node:path';
 export function serveCommand(root: string, nodeFlags: readonly string[] = []): string[] {
   return [
     process.execPath,
+    '--v8-pool-size=0',
     ...nodeFlags,
     join(root, 'tools', 'run.mjs'),
     'packages/cli/src/main.ts',

@@ -44,7 +44,10 @@ export const PLATFORMS = {
 
 export type Platform = keyof typeof PLATFORMS;
 
-/** Uses only shell builtins unless it is started through a symbolic link, so it works with an empty PATH. */
+/**
+ * Uses only shell builtins unless it is started through a symbolic link, so it works with an empty PATH.
+ * docs/decisions/node-flags.md explains the flag.
+ */
 const LAUNCHER = `#!/bin/sh
 # Runs the moldau CLI on the Node.js of this archive. Node.js replaces the shell, so it receives signals.
 self=$0
@@ -57,10 +60,11 @@ while [ -L "$self" ]; do
   esac
 done
 home=$(CDPATH= cd -P -- "\${self%/*}/.." && pwd) || exit 1
-exec "$home/libexec/node" "$home/lib/dist/main.js" "$@"
+exec "$home/libexec/node" --v8-pool-size=0 "$home/lib/dist/main.js" "$@"
 `;
 
-const WINDOWS_LAUNCHER = '@"%~dp0..\\libexec\\node.exe" "%~dp0..\\lib\\dist\\main.js" %*\r\n';
+const WINDOWS_LAUNCHER =
+  '@"%~dp0..\\libexec\\node.exe" --v8-pool-size=0 "%~dp0..\\lib\\dist\\main.js" %*\r\n';
 
 /** The modification time of every entry. `npm pack` uses the same one. */
 const ENTRY_TIME = new Date('1985-10-26T08:15:00Z');

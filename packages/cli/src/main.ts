@@ -21,12 +21,15 @@ nodeModule.enableCompileCache();
 // resolver, whose file system calls would take about 10% of the startup time.
 const directory = new URL('.', import.meta.url).href;
 nodeModule.registerHooks({
-  resolve: (specifier, context, next) =>
-    specifier.startsWith('./') &&
-    specifier.endsWith('.js') &&
-    context.parentURL?.startsWith(directory) === true
+  resolve(specifier, context, next) {
+    // Node.js keeps each module's code cache in native memory until the cache is flushed.
+    nodeModule.flushCompileCache();
+    return specifier.startsWith('./') &&
+      specifier.endsWith('.js') &&
+      context.parentURL?.startsWith(directory) === true
       ? { url: new URL(specifier, directory).href, format: 'module', shortCircuit: true }
-      : next(specifier, context),
+      : next(specifier, context);
+  },
 });
 
 // EPIPE is not an error. It means that the reading program, such as `head` or `less`, closed the pipe.
