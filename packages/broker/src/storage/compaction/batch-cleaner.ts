@@ -166,7 +166,7 @@ export class BatchCleaner {
     from: number,
   ): Promise<number | undefined> {
     const { throttler } = this.#deps;
-    const records = await loadRecords(bytes, at);
+    const records = await loadRecords(bytes, at, throttler);
     // Parse all records before mapping any key. An unreadable batch must not supersede older records.
     for (const cursor = openCursor(bytes, at, records); cursor.next();)
       if (throttler.countRecord()) await throttler.yieldIfNeeded();

@@ -241,11 +241,12 @@ describe('filterBatch on markers', () => {
   });
 });
 
-test('decompresses a small batch with large content off the event loop', async () => {
+test('yields to the event loop while it decompresses a small batch with large content', async () => {
   const batch = buildBatch({ records: [{ timestamp: 1, value: new Uint8Array(1_000_000) }], codec: 'zstd' });
   assert.ok(batch.length < 1000);
   let done = false;
-  const records = loadRecords(batch, 0).finally(() => (done = true));
+  const throttler = { yieldIfNeeded: () => new Promise<void>((resolve) => setImmediate(resolve)) };
+  const records = loadRecords(batch, 0, throttler).finally(() => (done = true));
   for (let i = 0; i < 100; i++) await Promise.resolve();
   assert.equal(done, false, 'it should need an event loop iteration');
   const { at, end } = await records;

@@ -20,6 +20,7 @@ import {
   compress,
   compressAsync,
   decompressAsync,
+  decompressChunksSync,
 } from '@moldau/protocol/compression';
 import {
   batchAttributes,
@@ -49,7 +50,6 @@ import {
   writeVarint,
   writeVarlong,
 } from '@moldau/protocol/records';
-import { decompressSmall } from '../../resources/decompressor.ts';
 import type { ProducerLastRecord } from '../partition-log.ts';
 import type { KeyMap } from './key-map.ts';
 import type { Throttler } from './throttler.ts';
@@ -68,22 +68,38 @@ export interface RecordBytes {
 const SYNC_COMPRESS_MAX_BYTES = 16 * 1024;
 
 /**
- * Returns the decompressed records of the batch at `at`, so that they can be iterated several times. Small
- * batches are decompressed synchronously, which is faster than using the thread pool.
+ * Returns the decompressed records of the batch at `at`, so that they can be iterated several times.
  * @throws CompressionError
  */
-export async function loadRecords(bytes: Uint8Array, at: number): Promise<RecordBytes> {
+export async function loadRecords(
+  bytes: Uint8Array,
+  at: number,
+  throttler: Pick<Throttler, 'yieldIfNeeded'>,
+): Promise<RecordBytes> {
   const start = at + RECORD_BATCH_OVERHEAD;
   const end = at + batchSizeInBytes(bytes, at);
   const codec = batchCodecId(bytes, at);
   // An empty batch may specify a codec but has nothing to decompress.
   if (codec === 0 || batchRecordCount(bytes, at) === 0) return { bytes, at: start, end };
-  const stored = bytes.subarray(start, end);
-  // The compressed size does not predict the decompressed size, so always try `decompressSmall` first. It
-  // returns undefined if the batch is too large. Only one log is compacted at a time, so `decompressAsync`
-  // occupies at most one thread.
-  const records = decompressSmall(codec, stored) ?? (await decompressAsync(codec, stored));
+  const records = await decompressInSteps(codec, bytes.subarray(start, end), throttler);
   return { bytes: records, at: 0, end: records.length };
+}
+
+/** Decompresses on the event loop if possible, which costs the loop less than a stream on the thread pool. */
+async function decompressInSteps(
+  codec: number,
+  stored: Uint8Array,
+  throttler: Pick<Throttler, 'yieldIfNeeded'>,
+): Promise<Uint8Array> {
+  const chunks = decompressChunksSync(codec, stored);
+  // Only one log is compacted at a time, so this call occupies at most one thread.
+  if (chunks === undefined) return await decompressAsync(codec, stored);
+  const copies: Uint8Array[] = [];
+  for (const chunk of chunks) {
+    copies.push(Buffer.from(chunk));
+    await throttler.yieldIfNeeded();
+  }
+  return copies.length === 1 ? copies[0]! : Buffer.concat(copies);
 }
 
 /** Returns a new cursor over the records. */
@@ -132,7 +148,7 @@ export async function filterBatch(
   const dropAll = removable && (!control || (horizon !== undefined && horizon <= rules.nowMs));
   const count = batchRecordCount(bytes, at);
   if (dropAll || count === 0) return dropOrKeepHeader(bytes, at, count, rules);
-  const records = await loadRecords(bytes, at);
+  const records = await loadRecords(bytes, at, throttler);
   const keepFlags = new Uint8Array(count);
   let kept = 0;
   let hasTombstones = false;
