@@ -53,8 +53,8 @@ const MAX_SYNC_SCAN_BYTES = 1_048_588;
 const BYTES_PER_YIELD = 256 * 1024;
 /** The fixed overhead of preparing one batch, expressed as an equivalent number of scanned bytes. */
 const BATCH_COST_BYTES = 1024;
-/** Sending a job to a worker thread costs the event loop about as much as running a job of this cost. */
-const MIN_WORKER_COST = 8 * 1024;
+/** Sending a job to a worker thread takes the event loop about 40 µs, which a cheaper job does not repay. */
+const MIN_WORKER_COST = 32 * 1024;
 /** Recompression takes roughly this many times as long as validation. */
 const RECOMPRESSION_COST_FACTOR = 8;
 /** A larger batch is not copied to a worker thread, which would probably give it back. */

@@ -18,12 +18,13 @@ import { emptyImage } from '../metadata/image/apply-change.ts';
 import { silentLogger } from '../observability/logger.ts';
 import { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';
 import { WorkerPool } from '../resources/worker-pool.ts';
+import type { BatchValidationError } from './append-result.ts';
 import { type BatchJob, runOnWorker } from './batch-job.ts';
 import { BatchPreparer, type BatchWorkers, startBatchWorker } from './batch-preparer.ts';
 
 const DEFAULTS = getTopicConfig(emptyImage(), parseBrokerConfig('', []).config, 'topic');
 const MB = 1024 * 1024;
-const INCOMPRESSIBLE = new SeededRandom(1).bytes(10_000);
+const INCOMPRESSIBLE = new SeededRandom(1).bytes(40_000);
 
 const batchOf = (codec: CodecName, zeros = 0): Uint8Array =>
   buildBatch({
@@ -70,12 +71,12 @@ describe('a worker thread', () => {
       assert.deepEqual([batchCodecId(plain, 0), [...readRecords(plain)].length], [0, 2]);
 
       const withoutKeys = await prepare(batch, { log: { ...DEFAULTS.log, compacts: true } });
-      assert.partialDeepStrictEqual(withoutKeys, { records: [{ index: 0 }, { index: 1 }] });
+      assert.equal((withoutKeys as BatchValidationError).records?.length, 2);
       for (const rejected of [
         prepare(batch.subarray(0, -5)),
         prepare(batch, { maxDecompressedMessageBytes: 99 }),
       ])
-        assert.partialDeepStrictEqual(await rejected, { error: ErrorCode.INVALID_RECORD });
+        assert.equal(((await rejected) as BatchValidationError).error, ErrorCode.INVALID_RECORD);
     }
     const tooLargeForWorker = batchOf('zstd', 17 * MB);
     assert.equal(await prepare(tooLargeForWorker), tooLargeForWorker);

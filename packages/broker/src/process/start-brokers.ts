@@ -36,7 +36,12 @@ import { ProducerMemory } from '../partition/producer-state-manager.ts';
 import { InProcessConnections } from '../peers/peers.ts';
 import { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';
 import { Decompressor } from '../resources/decompressor.ts';
-import { createMemoryBudget, type MemoryBudget, perBrokerBudget } from '../resources/memory-budget.ts';
+import {
+  createMemoryBudget,
+  type MemoryBudget,
+  memoryMaxBytes,
+  perBrokerBudget,
+} from '../resources/memory-budget.ts';
 import { maxWorkerThreads, WorkerPool } from '../resources/worker-pool.ts';
 import { QUOTA_TYPE_COUNT } from '../security/quotas/client-quotas.ts';
 import { MutationQuotas } from '../security/quotas/mutation-quotas.ts';
@@ -309,7 +314,7 @@ function createBatchWorkers(
   { runtime, config, logger }: StartOptions,
   clock: Clock,
 ): BatchWorkers | undefined {
-  const maxThreads = maxWorkerThreads(config.workerThreads, availableParallelism());
+  const maxThreads = maxWorkerThreads(config.workerThreads, availableParallelism(), memoryMaxBytes(config));
   if (runtime.threads === false || maxThreads === 0) return undefined;
   return new WorkerPool({ maxThreads, clock, logger, startThread: startBatchWorker });
 }

@@ -117,7 +117,7 @@ export function maxPartitionsForHeap(heapBytes: number = getHeapStatistics().hea
 }
 
 /** Returns `moldau.memory.max.bytes`, or the default for this machine if it is not set. */
-function memoryMaxBytes({ memoryMaxBytes: configured }: MemoryConfig): number {
+export function memoryMaxBytes({ memoryMaxBytes: configured }: MemoryConfig): number {
   if (configured > 0) return configured;
   const containerBytes = process.constrainedMemory();
   const memory = containerBytes > 0 ? Math.min(containerBytes, totalmem()) : totalmem();

@@ -52,12 +52,16 @@ function setUp(maxThreads: number) {
 }
 
 describe('the worker pool', () => {
-  it('defaults to one thread less than the cores, and at most 4', () => {
+  it('defaults to one thread less than the cores, at most 4, and fewer with little memory', () => {
     assert.deepEqual(
-      [1, 2, 16].map((cores) => maxWorkerThreads(-1, cores)),
+      [1, 2, 16].map((cores) => maxWorkerThreads(-1, cores, 1024 * MB)),
       [0, 1, 4],
     );
-    assert.deepEqual([maxWorkerThreads(0, 16), maxWorkerThreads(8, 2)], [0, 8]);
+    assert.deepEqual([maxWorkerThreads(0, 16, 512 * MB), maxWorkerThreads(8, 2, 64 * MB)], [0, 8]);
+    assert.deepEqual(
+      [64, 256].map((mb) => maxWorkerThreads(-1, 16, mb * MB)),
+      [0, 2],
+    );
   });
 
   it('starts no thread under light load', () => {

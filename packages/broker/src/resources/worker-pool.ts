@@ -28,14 +28,18 @@ const IDLE_CHECK_MS = 15_000;
 const START_RETRY_MS = 10 * 60_000;
 /** With more threads than this, the event loop is the bottleneck. */
 const MAX_DEFAULT_THREADS = 4;
+/** A thread that recompresses can hold about this much garbage, so a small container gets fewer threads. */
+const MEMORY_PER_DEFAULT_THREAD = 128 * 1024 * 1024;
 
 /**
  * Returns the maximum number of worker threads.
  * @param configured `moldau.worker.threads`
  * @param cores the number of cores that the process may use
+ * @param memoryBytes the effective `moldau.memory.max.bytes`
  */
-export function maxWorkerThreads(configured: number, cores: number): number {
-  return configured >= 0 ? configured : Math.min(cores - 1, MAX_DEFAULT_THREADS);
+export function maxWorkerThreads(configured: number, cores: number, memoryBytes: number): number {
+  if (configured >= 0) return configured;
+  return Math.min(cores - 1, Math.floor(memoryBytes / MEMORY_PER_DEFAULT_THREAD), MAX_DEFAULT_THREADS);
 }
 
 export interface ThreadEvents<Result> {

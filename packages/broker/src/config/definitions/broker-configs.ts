@@ -215,8 +215,8 @@ export const GENERAL_CONFIGS = {
     valid: '[-1,...,64]',
     doc:
       'The maximum number of worker threads that validate and recompress compressed batches. Threads start ' +
-      'under load and stop when idle. -1 means one less than the available cores, and at most 4. With 0, ' +
-      'the event loop does this work.',
+      'under load and stop when idle. -1 means one less than the available cores, but at most 4, and at ' +
+      'most one per 128 MB of moldau.memory.max.bytes. With 0, the event loop does this work.',
   }),
   metricsMaxSeries: int('moldau.metrics.max.series', 1_000_000, {
     valid: '[2000,...]',
