@@ -20,6 +20,12 @@ import { startMetrics } from './metrics-service.ts';
 const STARTUP_GC_DELAY_MS = 10_000;
 /** The broker is idle if its event loop utilization is below this fraction. */
 const IDLE_UTILIZATION = 0.05;
+/**
+ * How much the heap may grow between two major garbage collections. V8 allows up to 300% under heavy load,
+ * but as little as 10% under light load. It would then collect every few seconds, which determines the p99
+ * latency. See docs/internals/performance.md.
+ */
+const HEAP_GROWING_PERCENT = 200;
 
 export interface LocalBrokers extends BrokerHost {
   readonly running: RunningBrokers;
@@ -58,6 +64,7 @@ export async function prepareLocalBrokers(
       },
     });
     await startMetrics(running, { engine: cluster === undefined ? 'local' : 'cluster', clock, logger });
+    setFlagsFromString(`--heap-growing-percent=${HEAP_GROWING_PERCENT}`);
     scheduleStartupGc();
     return await createHost(running);
   };
