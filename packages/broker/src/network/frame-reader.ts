@@ -12,7 +12,7 @@
 //
 // Invariant: frames are delivered complete and in order, each in a buffer that nothing else uses.
 import { ApiKey } from '@moldau/protocol';
-import type { BufferPool, PoolAllocation } from '../storage/buffer-pool.ts';
+import { type BufferPool, MIN_POOLED_BYTES, type PoolAllocation } from '../storage/buffer-pool.ts';
 
 const LENGTH_SIZE = 4;
 
@@ -135,8 +135,12 @@ export class FrameReader {
       this.#frame = this.#pooled.bytes;
       return;
     }
-    // A small frame can use Node's shared buffer pool. A large frame gets its own allocation, so that a view
-    // of the frame keeps no unrelated memory alive.
+    if (isProduce && size < MIN_POOLED_BYTES) {
+      this.#frame = this.#bufferPool.allocateSmall(size);
+      return;
+    }
+    // Any other small frame can use Node's shared buffer pool. A large frame gets its own allocation, so that
+    // a view of the frame keeps no unrelated memory alive.
     const initialSize = Math.min(size, MAX_EAGER_ALLOCATION_BYTES);
     this.#frame = initialSize < 4096 ? Buffer.allocUnsafe(initialSize) : Buffer.allocUnsafeSlow(initialSize);
   }

@@ -50,3 +50,17 @@ test('evicts idle buffers of the least recently used size class', () => {
   small.release();
   assert.ok(pool.allocate(5000)!.bytes.buffer === small.bytes.buffer);
 });
+
+test('packs small buffers into slabs that hold nothing else', () => {
+  const pool = new BufferPool(0);
+  const buffers = Array.from({ length: 128 }, (_, i) => {
+    Buffer.allocUnsafe(3000);
+    return pool.allocateSmall(1024).fill(i);
+  });
+  for (const [i, buffer] of buffers.entries()) assert.deepEqual(buffer, Buffer.alloc(1024, i));
+  const slabs = [...new Set(buffers.map(({ buffer }) => buffer))];
+  assert.equal(
+    slabs.reduce((sum, slab) => sum + slab.byteLength, 0),
+    128 * 1024,
+  );
+});

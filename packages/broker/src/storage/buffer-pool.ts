@@ -30,10 +30,11 @@ export interface PooledBuffer {
   release(): void;
 }
 
-/** Smaller allocations are left to Node's own Buffer pool. */
+/** Smaller buffers are not reused. See `allocateSmall`. */
 export const MIN_POOLED_BYTES = 4 * 1024;
 export const MAX_POOLED_BYTES = 2 * 1024 * 1024;
 const CLASSES_PER_DOUBLING = 4;
+const SLAB_BYTES = 64 * 1024;
 
 interface SizeClass {
   readonly idle: Buffer[];
@@ -46,6 +47,8 @@ export class BufferPool {
   readonly #classes = new Map<number, SizeClass>();
   #allocationCount = 0;
   #idleBytes = 0;
+  #slab = Buffer.alloc(0);
+  #slabUsed = 0;
 
   /** @param maxIdleBytes limit on the total size of idle buffers */
   constructor(maxIdleBytes: number) {
@@ -69,6 +72,20 @@ export class BufferPool {
     const idle = sizeClass.idle.pop();
     if (idle !== undefined) this.#idleBytes -= classSize;
     return new PoolAllocation(this, idle ?? Buffer.allocUnsafeSlow(classSize), size);
+  }
+
+  /**
+   * Returns a garbage-collected buffer of less than `MIN_POOLED_BYTES`, for bytes that a tail will hold. Any
+   * slice keeps its whole slab alive. The slabs of Node's Buffer pool also contain responses and other
+   * short-lived data, so a tail of slices from that pool would hold several times its size.
+   */
+  allocateSmall(size: number): Buffer {
+    if (this.#slabUsed + size > this.#slab.length) {
+      this.#slab = Buffer.allocUnsafeSlow(SLAB_BYTES);
+      this.#slabUsed = 0;
+    }
+    this.#slabUsed += size;
+    return this.#slab.subarray(this.#slabUsed - size, this.#slabUsed);
   }
 
   /** Puts a released buffer back into the pool. Called only by `PoolAllocation`. */
