@@ -25,6 +25,7 @@ import type { Bench, Scenario } from './scenarios/scenario.ts';
 import { startScenario } from './scenarios/start.ts';
 import { tlsScenario } from './scenarios/tls.ts';
 import { transactionsScenario } from './scenarios/transactions.ts';
+import { SOAK_USAGE, soakBench } from './soak/soak-bench.ts';
 import { findKafka, NotFound } from './systems/kafka.ts';
 import { moldauInstalled, moldauThroughNpm } from './systems/moldau.ts';
 import { selectSystems } from './systems/select.ts';
@@ -213,6 +214,7 @@ const SUBCOMMANDS: Readonly<
   overhead: { usage: OVERHEAD_USAGE, run: overheadBench },
   paired: { usage: PAIRED_USAGE, run: pairedBench },
   scrape: { usage: SCRAPE_USAGE, run: scrapeBench },
+  soak: { usage: SOAK_USAGE, run: soakBench },
   targets: { usage: TARGETS_USAGE, run: targetsBench },
 };
 

@@ -106,10 +106,19 @@ export function moldauCluster(root: string, options: ClusterOptions): System {
   return {
     name: `${before === undefined ? 'moldau' : 'moldau-before'}-${loopback ? 'loopback' : 'cluster'}`,
     title: `${subject}, three brokers, object store ${distance}`,
-    async start(dir) {
+    async start(dir, configs = () => []) {
       let readyLines = 0;
       const server = await startServer('the cluster', {
-        command: (port) => [process.execPath, ...program, '--port', String(port), '--dir', dir],
+        command: (port) => [
+          process.execPath,
+          ...program,
+          '--port',
+          String(port),
+          '--dir',
+          dir,
+          '--',
+          ...configFlags(configs(port)),
+        ],
         cwd: root,
         timeoutMs: CLUSTER_TIMEOUT_MS,
         process: (name) => !name.startsWith('latency-proxy'),

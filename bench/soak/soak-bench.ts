@@ -1,0 +1,174 @@
+// The soak test. It runs the mixed load on both engines at once, and samples their resources and latency at
+// the end of each window. librdkafka measures the latency, on a topic of its own.
+//
+// Invariants:
+// - The report is rewritten after each sample, so an interrupted run keeps its measurements.
+// - The exit status is 1 if the load fails or if a measurement grows.
+import { mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { inspect, parseArgs } from 'node:util';
+import { openPostgres } from '@moldau/broker/postgres';
+import { NodeClock, NodeRandom } from '@moldau/runtime/node';
+import { openBucket } from '@moldau/runtime/node/s3';
+import { librdkafkaLoad, type LibrdkafkaLoad } from '../load/librdkafka.ts';
+import { UsageError } from '../options.ts';
+import { cpuSeconds, findListenerPid, memory } from '../process-tree.ts';
+import { moldau, moldauCluster } from '../systems/moldau.ts';
+import type { ClusterStorage, Server } from '../systems/system.ts';
+import { expiryConfigs, LATENCY_TOPIC, MixedLoad } from './mixed-load.ts';
+import { type EngineResult, soakChart, soakMarkdown, type SoakSample, trends } from './soak-report.ts';
+
+export const SOAK_USAGE = `npm run bench -- soak [--minutes 60] [--out DIR]
+  --minutes N   duration of the load, from 1 to 1440; it needs about 30 to reach a steady state`;
+
+const root = resolve(import.meta.dirname, '..', '..');
+const WINDOWS = 60;
+const MIN_WINDOW_MS = 10_000;
+const MAX_WINDOW_MS = 60_000;
+const MAX_MINUTES = 1440;
+const CLUSTER_BROKERS = 3;
+const LATENCY_PACE = { perSecond: 200, recordSize: 1024, warmupSeconds: 1 };
+const MB = 1024 * 1024;
+const DATABASE_BYTES = { name: '', text: 'select pg_database_size(current_database()) as bytes' };
+
+interface Engine {
+  readonly server: Server;
+  readonly brokers: number;
+  storage(): Promise<Pick<SoakSample, 'storedMb' | 'postgresMb'>>;
+}
+
+/** Runs the soak test and returns the path of its report. */
+export async function soakBench(args: readonly string[], dataDir: string): Promise<string> {
+  const { minutes, out } = parse(args);
+  const windowMs = Math.min(MAX_WINDOW_MS, Math.max(MIN_WINDOW_MS, (minutes * 60_000) / WINDOWS));
+  const librdkafka = await librdkafkaLoad(join(root, 'bench'), join(root, '.cache', 'bench'));
+  const configs = expiryConfigs(windowMs);
+  const engines = {
+    local: await startLocal(join(dataDir, 'local'), configs),
+    cluster: await startCluster(join(dataDir, 'cluster'), configs),
+  };
+  const date = new Date().toISOString().slice(0, 10);
+  const base = join(out, `${date}-soak`);
+  const results: EngineResult[] = [];
+  const save = (): void => {
+    const title = `A mixed load for ${minutes} minutes (${date})`;
+    mkdirSync(out, { recursive: true });
+    writeFileSync(`${base}.json`, `${JSON.stringify(results)}\n`);
+    writeFileSync(`${base}.svg`, soakChart(results));
+    writeFileSync(`${base}.md`, soakMarkdown(title, results, `${date}-soak.svg`));
+  };
+  const runs = Object.entries(engines).map(async ([name, engine]) => {
+    const result: EngineResult = { engine: name, samples: [], outcome: 'not finished' };
+    results.push(result);
+    try {
+      result.outcome = await soak(engine, librdkafka, { minutes, windowMs }, (sample) => {
+        process.stderr.write(`${name} ${JSON.stringify(sample)}\n`);
+        result.samples.push(sample);
+        save();
+      });
+    } catch (error) {
+      result.outcome = `**failed**: ${(error as Error).message.split('\n')[0]}`;
+      process.stderr.write(`${name}: ${inspect(error)}\n${engine.server.tail()}\n`);
+      process.exitCode = 1;
+    } finally {
+      await engine.server.stop();
+    }
+  });
+  await Promise.all(runs);
+  save();
+  if (!results.flatMap(trends).every(({ isFlat }) => isFlat)) process.exitCode = 1;
+  return `${base}.md`;
+}
+
+function parse(args: readonly string[]): { minutes: number; out: string } {
+  const options = {
+    minutes: { type: 'string', default: '60' },
+    out: { type: 'string', default: join(root, 'bench', 'results') },
+  } as const;
+  let values: { minutes: string; out: string };
+  try {
+    ({ values } = parseArgs({ args: [...args], options }));
+  } catch (cause) {
+    throw new UsageError((cause as Error).message, { cause });
+  }
+  const minutes = Number(values.minutes);
+  if (!Number.isInteger(minutes) || minutes < 1 || minutes > MAX_MINUTES)
+    throw new UsageError(`--minutes ${values.minutes}: expected an integer from 1 to ${MAX_MINUTES}`);
+  return { minutes, out: resolve(values.out) };
+}
+
+/** Runs the load on one engine, and returns a description of what it did. */
+async function soak(
+  engine: Engine,
+  librdkafka: LibrdkafkaLoad,
+  { minutes, windowMs }: { minutes: number; windowMs: number },
+  onSample: (sample: SoakSample) => void,
+): Promise<string> {
+  const { server, brokers } = engine;
+  const port = Number(server.address.split(':')[1]);
+  const pids = Array.from({ length: brokers }, (_, index) => findListenerPid(port + index, server.pids()));
+  const pace = { ...LATENCY_PACE, seconds: windowMs / 1000 - LATENCY_PACE.warmupSeconds };
+  await using load = new MixedLoad(server.address, windowMs);
+  await load.start();
+  const startMs = performance.now();
+  while (performance.now() - startMs < minutes * 60_000) {
+    const before = { ms: performance.now(), cpuSeconds: cpuSeconds(pids) };
+    const latency = await Promise.race([
+      librdkafka.latency(server.address, LATENCY_TOPIC, pace),
+      load.failed,
+    ]);
+    const nowMs = performance.now();
+    onSample({
+      minute: round((nowMs - startMs) / 60_000),
+      residentMb: round(memory(pids).resident / MB),
+      descriptors: pids.reduce((sum, pid) => sum + readdirSync(`/proc/${pid}/fd`).length, 0),
+      p99Ms: latency.endToEnd.p99,
+      brokerCores: round(((cpuSeconds(pids) - before.cpuSeconds) * 1000) / (nowMs - before.ms)),
+      ...(await engine.storage()),
+    });
+  }
+  const { events, transactions, membersReplaced, visitors } = await load.finish();
+  return (
+    `both groups read all ${events} events. The load also ran ${transactions} transactions, replaced ` +
+    `${membersReplaced} members, and created ${visitors} short-lived topics and groups.`
+  );
+}
+
+const round = (value: number): number => Number(value.toFixed(3));
+
+async function startLocal(dir: string, configs: readonly string[]): Promise<Engine> {
+  const server = await moldau(root).start(dir, () => configs);
+  const storage = async () => {
+    const files = readdirSync(dir, { recursive: true, encoding: 'utf8' });
+    // Retention may delete a file after it was listed.
+    const sizes = files.map((file) => statSync(join(dir, file), { throwIfNoEntry: false })?.size ?? 0);
+    return { storedMb: round(sizes.reduce((sum, size) => sum + size, 0) / MB) };
+  };
+  return { server, brokers: 1, storage };
+}
+
+/** Starts three brokers with the benchmark's default latency to PostgreSQL and to the object store. */
+async function startCluster(dir: string, configs: readonly string[]): Promise<Engine> {
+  const server = await moldauCluster(root, { loopback: false, warmUpPostgres: true }).start(
+    dir,
+    () => configs,
+  );
+  return { server, brokers: CLUSTER_BROKERS, storage: () => measureStorage(server.storage!) };
+}
+
+async function measureStorage(cluster: ClusterStorage): ReturnType<Engine['storage']> {
+  const { postgres: url, ...options } = { ...cluster, ...cluster.direct };
+  const clock = new NodeClock();
+  const database = await openPostgres({ url, clock });
+  const bucket = await openBucket({ ...options, clock, random: new NodeRandom() });
+  try {
+    const [row] = await database.query<{ bytes: number }>(DATABASE_BYTES, []);
+    let storedBytes = 0;
+    for (let page = await bucket.list(''); page.length > 0; page = await bucket.list('', page.at(-1)!.key))
+      storedBytes += page.reduce((sum, { bytes }) => sum + bytes, 0);
+    return { postgresMb: round(row!.bytes / MB), storedMb: round(storedBytes / MB) };
+  } finally {
+    bucket.close();
+    await database.close();
+  }
+}
