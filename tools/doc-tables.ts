@@ -290,20 +290,25 @@ export const STORAGE_SECTIONS: Readonly<Record<string, () => string>> = {
           'the data that was read ahead is dropped, and is downloaded again if needed',
         ],
         [
-          'records stored inline in PostgreSQL',
+          'records stored inline in PostgreSQL (`moldau.cluster.inline.max.bytes.per.second`)',
           `${formatMegabytes(config.inlineMaxBytes)} per commit, ${formatMegabytes(config.inlineBytesPerSecond)} per second`,
-          'further records are written to object storage first',
+          'further records wait for up to 200 ms, or are written to object storage first',
         ],
         [
           'records committed to PostgreSQL but not yet ' +
             '[materialized](../operations/cluster.md#sizing-postgresql), also held in memory',
           formatMegabytes(config.materializeBytes),
-          'the broker materializes them; at twice the limit, new commits wait until it has finished',
+          'the broker materializes them; at three times the limit, new commits wait until it has finished',
         ],
         [
           'size of an object of new records; of a merged object',
           `${formatMegabytes(config.objectMaxBytes)}; ${formatMegabytes(config.mergedMaxBytes)}`,
           'a new object is started',
+        ],
+        [
+          'hedged requests to object storage',
+          '5 % of the PUTs or GETs; 4 of each at a time',
+          'a slow request is not hedged',
         ],
         ['concurrent uploads', String(config.maxUploads), 'records wait for the next upload'],
       ],

@@ -122,6 +122,7 @@ async function openClusterStorage(
       config: {
         retentionCheckIntervalMs: config.logRetentionCheckIntervalMs,
         gcIntervalMs: config.clusterGcIntervalMs,
+        inlineBytesPerSecond: config.clusterInlineBytesPerSecond,
       },
       cleaner: () => effectiveConfig.current.cleaner,
       deletion: {

@@ -140,6 +140,13 @@ export const GENERAL_CONFIGS = {
     valid: '[100,...,86400000]',
     doc: 'Cluster mode: the average time between two runs of storage garbage collection on one broker, in ms.',
   }),
+  clusterInlineBytesPerSecond: int('moldau.cluster.inline.max.bytes.per.second', 16_777_216, {
+    valid: '[1048576,...]',
+    doc:
+      'Cluster mode: the maximum rate at which one broker process commits records through PostgreSQL, in ' +
+      'bytes per second. The other records are uploaded to object storage first, which takes longer. A ' +
+      'higher value speeds up producers with little data in flight, and adds load to PostgreSQL.',
+  }),
   clusterPutPrice: double('moldau.cluster.price.put.per.million', '5.0', {
     valid: '[0,...]',
     doc: "Cluster mode: the object store's price for a million PUT or LIST requests, in dollars. It is used only for the estimated cost metric.",

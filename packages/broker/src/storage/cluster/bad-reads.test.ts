@@ -9,7 +9,7 @@ import { objectKey } from './object-ids.ts';
 import { ClusterFixture } from '../../../test-support/storage/cluster/cluster-fixture.ts';
 import { verifyRow } from './read/row-verification.ts';
 
-const TO_OBJECTS = { inlineMaxBytes: 0, inlinePartitionMaxBytes: 0 };
+const TO_OBJECTS = { inlineMaxBytes: 0 };
 const LIMITS = { maxBytes: 1e6, atLeastOneBatch: true, upToOffset: Infinity };
 
 /** Creates two partitions with identical offsets and sizes in separate objects, then restarts the leader. */

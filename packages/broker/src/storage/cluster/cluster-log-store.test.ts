@@ -38,7 +38,7 @@ describe('ClusterLogStore', () => {
   });
 
   it('uploads large appends of many partitions as one object without delaying small appends of others', async () => {
-    const fixture = new ClusterFixture({ inlineMaxBytes: 256 * KB, inlinePartitionMaxBytes: 128 * KB });
+    const fixture = new ClusterFixture({ objectBytes: 512 * KB });
     const process = fixture.start();
     const logs = [await process.lead(0), await process.lead(1), await process.lead(2)];
     appendMany(logs[0]!, 20, { size: 20 * KB });

@@ -247,6 +247,7 @@ export class ClusterLogStore implements SharedLogStore {
     this.#commit = new GroupCommit({
       clock,
       sequencer,
+      journal: materializer,
       uploads: this.#uploads,
       database,
       config,

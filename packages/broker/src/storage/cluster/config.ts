@@ -9,17 +9,18 @@ import type { TailLimits } from '../tail.ts';
 
 export interface ClusterLogConfig extends TailLimits {
   /**
-   * The maximum number of bytes that one commit stores inline. The limit is doubled while object storage is
-   * stalled. Batches beyond the limit are uploaded to object storage.
+   * The maximum number of bytes that one commit stores inline. Small writes can add a fifth, and the limit is
+   * doubled while object storage is stalled. A larger batch is always uploaded.
    */
   readonly inlineMaxBytes: number;
-  /** The maximum number of bytes that one commit stores inline for one partition. */
-  readonly inlinePartitionMaxBytes: number;
-  /**
-   * The sustained rate limit for inline bytes. Even when the limit is reached, each commit may still store a
-   * small number of bytes inline.
-   */
+  /** The sustained rate limit for inline bytes (`moldau.cluster.inline.max.bytes.per.second`). */
   readonly inlineBytesPerSecond: number;
+  /**
+   * A partition's write is small if its pending batches are at most this large on average. Examples are
+   * offset commits, markers and the batches of a producer that sends records as they occur. A producer with
+   * a backlog fills its batches, which hold 16 KB by default.
+   */
+  readonly smallBatchBytes: number;
   /**
    * The total size of journal entries that triggers materialization. A copy of the entries is kept in memory
    * until then. At three times this size, commits wait for materialization.
@@ -27,11 +28,11 @@ export interface ClusterLogConfig extends TailLimits {
   readonly materializeBytes: number;
   /** Materialization uploads an object only if the object would have at least this many bytes. */
   readonly materializedObjectMinBytes: number;
-  /** An upload starts once this many bytes are pending. */
+  /** The upload budget allows one PUT per this many bytes written. See write-policy.ts. */
   readonly objectBytes: number;
-  /** An upload also starts if no new batch has arrived for this long. */
+  /** Batches stop lingering for an upload if no new batch has arrived for this long. */
   readonly uploadIdleMs: number;
-  /** An upload also starts once this much time has passed since the previous upload finished. */
+  /** The maximum time that batches linger for an upload, or wait for the inline budget. */
   readonly uploadWaitMs: number;
   /**
    * Object storage is considered stalled if no upload finishes for this long. Batches are then committed
@@ -105,17 +106,19 @@ export const DEFAULT_CLUSTER_LOG_CONFIG: ClusterLogConfig = {
   tailMaxBytes: 64 * MB,
   pressureBytes: 64 * MB,
   unwrittenMaxBytes: 256 * MB,
-  inlineMaxBytes: 512 * KB,
-  inlinePartitionMaxBytes: 512 * KB,
+  // A batch of the default `message.max.bytes` fits.
+  inlineMaxBytes: 1.25 * MB,
   inlineBytesPerSecond: 16 * MB,
+  smallBatchBytes: 8 * KB,
   materializeBytes: 8 * MB,
   materializedObjectMinBytes: 1 * MB,
-  objectBytes: 4 * MB,
-  uploadIdleMs: 10,
-  uploadWaitMs: 100,
+  // At S3 prices, $1.91 per TB. That leaves room for merges and hedges within $2.50.
+  objectBytes: 2.5 * MB,
+  uploadIdleMs: 20,
+  uploadWaitMs: 200,
   uploadStalledMs: 2_000,
   objectMaxBytes: 16 * MB,
-  maxUploads: 4,
+  maxUploads: 8,
   reservedObjects: 64,
   reservationMs: 600_000,
   retryMs: 20,

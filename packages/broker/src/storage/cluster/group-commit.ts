@@ -1,6 +1,6 @@
 // Group commit for the cluster engine. One SQL statement commits the pending batches of all partitions. Small
 // writes are committed inline, which means that their bytes are stored in PostgreSQL. Large writes are first
-// uploaded to object storage, and the statement stores their location.
+// uploaded to object storage, and the statement stores their location. `WritePolicy` chooses the path.
 //
 // A "member" is the log of one partition that takes part in the group commit. A "section" is a range of
 // consecutive batches of one member within a commit or upload.
@@ -18,7 +18,8 @@
 // While object storage is stalled, batches that are stuck in an upload are committed inline if they fit.
 //
 // Only one statement is in flight at a time. A second statement would block anyway, because it needs the same
-// rows and connection.
+// rows and connection. Uploads start and run while a statement is in flight, and one partition can have
+// batches in several of them.
 //
 // Invariants:
 // - A partition's batches are committed in order. Batches that are appended during an upload wait for that
@@ -34,132 +35,12 @@ import type { ClusterLogConfig } from './config.ts';
 import type { OutageTracker } from './outage-tracker.ts';
 import type { CommitGroup, CommitRow, Sequencer } from './sequencer/sequencer.ts';
 import { type CommitMember, type Section, takeSection, type Upload, type UploadQueue } from './uploads.ts';
-
-// InlineBudget is a token bucket that limits how many batch bytes are stored inline in PostgreSQL. Inline
-// commits have the lowest latency, but they put load on PostgreSQL's disk, WAL and standby.
-//
-// Invariant: every commit may carry at least `GUARANTEED_BYTES` inline, so large writes cannot force small
-// writes to wait for an upload.
-
-const GUARANTEED_BYTES = 64 * 1024;
-/** The capacity of the token bucket, in seconds of the configured rate. */
-const BURST_SECONDS = 0.5;
-
-type InlineBudgetConfig = Pick<ClusterLogConfig, 'inlineMaxBytes' | 'inlineBytesPerSecond'>;
-
-export class InlineBudget {
-  readonly #clock: Clock;
-  readonly #config: InlineBudgetConfig;
-  #bytes: number;
-  #lastRefillMs: number;
-
-  constructor(clock: Clock, config: InlineBudgetConfig) {
-    this.#clock = clock;
-    this.#config = config;
-    this.#bytes = config.inlineBytesPerSecond * BURST_SECONDS;
-    this.#lastRefillMs = clock.monotonic();
-  }
-
-  /**
-   * The number of bytes that the next commit may carry inline. Reading this property also refills the token
-   * bucket.
-   */
-  get availableBytes(): number {
-    const { inlineMaxBytes, inlineBytesPerSecond } = this.#config;
-    const now = this.#clock.monotonic();
-    const refilled = this.#bytes + ((now - this.#lastRefillMs) / 1000) * inlineBytesPerSecond;
-    this.#bytes = Math.min(refilled, inlineBytesPerSecond * BURST_SECONDS);
-    this.#lastRefillMs = now;
-    return Math.min(inlineMaxBytes, Math.max(this.#bytes, GUARANTEED_BYTES));
-  }
-
-  spend(bytes: number): void {
-    this.#bytes -= bytes;
-  }
-}
-
-// UploadPacer decides when to upload pending batches to object storage.
-// Each object costs one PUT, so the pacer lingers while more batches keep arriving, for at most
-// `uploadWaitMs`. It stops lingering once no more batches arrive, because a producer at its in-flight limit
-// sends nothing until it gets a response. Acknowledging an upload triggers the next produce requests, so the
-// pacer waits for that burst. Otherwise each request would end up in its own object.
-//
-// An upload starts immediately if enough bytes are pending, if object storage is stalled, or if the last
-// upload finished more than `uploadWaitMs` ago.
-
-type UploadPacerConfig = Pick<
-  ClusterLogConfig,
-  'objectBytes' | 'uploadIdleMs' | 'uploadWaitMs' | 'uploadStalledMs'
->;
-
-export class UploadPacer {
-  readonly #clock: Clock;
-  readonly #config: UploadPacerConfig;
-  #inFlight = 0;
-  /**
-   * When the last upload finished, on the monotonic clock. If an upload starts while no other is in flight,
-   * this field is set to that upload's start time.
-   */
-  #lastProgressMs = -Infinity;
-  #nextCheckMs = 0;
-  /** The number of pending bytes at the last check. */
-  #bytesAtLastCheck = 0;
-
-  constructor(clock: Clock, config: UploadPacerConfig) {
-    this.#clock = clock;
-    this.#config = config;
-  }
-
-  /**
-   * The time in ms until object storage is considered stalled, or 0 if it is already stalled. Infinity if no
-   * upload is in flight.
-   */
-  get stalledInMs(): number {
-    if (this.#inFlight === 0) return Infinity;
-    return Math.max(0, this.#lastProgressMs + this.#config.uploadStalledMs - this.#clock.monotonic());
-  }
-
-  onUploadStarted(): void {
-    if (this.#inFlight === 0) this.#lastProgressMs = this.#clock.monotonic();
-    this.#inFlight += 1;
-  }
-
-  /** Records that `count` uploads have finished and that the commit of their batches has been resolved. */
-  onUploadsFinished(count: number): void {
-    if (count === 0) return;
-    this.#inFlight -= count;
-    this.#lastProgressMs = this.#clock.monotonic();
-    this.#nextCheckMs = this.#lastProgressMs + this.#config.uploadIdleMs;
-    this.#bytesAtLastCheck = 0;
-  }
-
-  /**
-   * Returns how many ms to wait before uploading, given that `bytes` bytes are pending. 0 means upload now. A
-   * call can also update the pacer's state, which is used to detect that no more batches are arriving.
-   */
-  lingerMs(bytes: number): number {
-    const { objectBytes, uploadIdleMs, uploadWaitMs } = this.#config;
-    if (bytes >= objectBytes) return 0;
-    if (this.#inFlight > 0) return this.stalledInMs;
-    const now = this.#clock.monotonic();
-    if (now >= this.#lastProgressMs + uploadWaitMs) return 0;
-    if (now < this.#nextCheckMs) return this.#nextCheckMs - now;
-    if (bytes <= this.#bytesAtLastCheck) return 0;
-    this.#bytesAtLastCheck = bytes;
-    this.#nextCheckMs = now + uploadIdleMs;
-    return uploadIdleMs;
-  }
-}
-
-/**
- * When the pending batches exceed the inline budget, a partition's writes are still committed inline if they
- * total at most this many bytes. Examples are offset commits, markers and single records.
- */
-const CONGESTED_INLINE_BYTES = 4 * 1024;
+import { type Backlog, type JournalState, WritePolicy } from './write-policy.ts';
 
 export interface GroupCommitDeps {
   readonly clock: Clock;
   readonly sequencer: Sequencer;
+  readonly journal: JournalState;
   readonly uploads: UploadQueue;
   readonly database: OutageTracker;
   readonly config: ClusterLogConfig;
@@ -170,31 +51,24 @@ export interface GroupCommitDeps {
 
 export class GroupCommit {
   readonly #deps: GroupCommitDeps;
-  readonly #budget: InlineBudget;
-  readonly #pacer: UploadPacer;
+  readonly #policy: WritePolicy;
   #pending: CommitMember[] = [];
   #scheduled = false;
-  #running = false;
-  /**
-   * True if another run is needed after the current one, because work arrived during the run or the run made
-   * a commit.
-   */
-  #rerun = false;
+  #committing = false;
   #stopped = false;
-  #uploadTimer: Timer | undefined;
+  #timer: Timer | undefined;
   #waiters: (() => void)[] = [];
   /** The number of commits since startup. */
   count = 0;
 
   constructor(deps: GroupCommitDeps) {
     this.#deps = deps;
-    this.#budget = new InlineBudget(deps.clock, deps.config);
-    this.#pacer = new UploadPacer(deps.clock, deps.config);
+    this.#policy = new WritePolicy(deps.clock, deps.config, deps.journal);
   }
 
   /** True if every appended batch has been committed or discarded. */
   get idle(): boolean {
-    return !this.#running && this.#pending.length === 0 && this.#deps.uploads.count === 0;
+    return !this.#committing && this.#pending.length === 0 && this.#deps.uploads.count === 0;
   }
 
   add(member: CommitMember): void {
@@ -205,20 +79,19 @@ export class GroupCommit {
     this.schedule();
   }
 
-  /** Schedules a commit. The commit runs after the event loop has handled the I/O that is currently ready. */
+  /** Schedules a dispatch, which runs after the event loop has handled the I/O that is currently ready. */
   schedule(): void {
-    if (this.#running) this.#rerun = true;
-    if (this.#scheduled || this.#running || this.#stopped) return;
+    if (this.#scheduled || this.#stopped) return;
     this.#scheduled = true;
     this.#deps.clock.defer(() => {
       this.#scheduled = false;
-      void this.#run();
+      if (!this.#stopped) this.#dispatch();
     });
   }
 
   /**
-   * Resolves when the current commit run finishes, or the next one if none is in progress. A run can finish
-   * without committing anything. Also resolves when `stop` is called.
+   * Resolves when the current commit finishes, or when a dispatch finds nothing to commit. Also resolves when
+   * `stop` is called.
    */
   next(): Promise<void> {
     return new Promise((resolve) => this.#waiters.push(resolve));
@@ -226,127 +99,74 @@ export class GroupCommit {
 
   stop(): void {
     this.#stopped = true;
-    this.#uploadTimer?.cancel();
+    this.#timer?.cancel();
     this.#wake();
   }
 
-  async #run(): Promise<void> {
-    if (this.#stopped) return;
-    this.#running = true;
+  /** Starts the upload and the commit that are due. An upload does not wait for the commit in flight. */
+  #dispatch(): void {
+    const { config, uploads } = this.#deps;
+    const policy = this.#policy;
+    this.#pending = this.#pending.filter((member) => {
+      member.waiting = !member.inactive && member.untakenBytes > 0;
+      return member.waiting;
+    });
+    const { small, large } = splitSmall(this.#pending, config.smallBatchBytes, policy.smallInlineBytes);
+    const decision = policy.decide(measureBacklog(large, config.inlineMaxBytes));
+    this.#scheduleRecheck(typeof decision === 'number' ? decision : Infinity);
+    if (decision === 'upload' && uploads.count < config.maxUploads) {
+      const sections = takeSections(large, config.objectMaxBytes);
+      policy.onUploadStarted(totalLength(sections), sections.length);
+      uploads.begin(sections);
+      this.schedule();
+    }
+    if (this.#committing) return;
+    const inline = decision === 'inline' ? takeReady(large, policy.inlineBytes) : [];
+    if (decision === 'inline') policy.onBacklogInline(totalLength(inline));
+    // A small write that follows an upload of its partition is committed inline once that upload finishes.
+    const smallSections = takeReady(small, Infinity);
+    policy.onInline(totalLength(smallSections));
+    const finished = uploads.takeFinished();
+    const sections = [...inline, ...smallSections, ...this.#takeStuck()];
+    if (sections.length > 0 || finished.length > 0) void this.#run(sections, finished);
+    else this.#wake();
+  }
+
+  async #run(inline: readonly Section[], finished: readonly Upload[]): Promise<void> {
+    const { clock, metrics } = this.#deps;
+    const startMs = clock.monotonic();
+    const bytes = finished.reduce((sum, { length }) => sum + length, totalLength(inline));
+    this.#committing = true;
     try {
-      const maxPartitionBytes = this.#inlineLimit();
-      const inline = this.#takeInline(maxPartitionBytes);
-      this.#scheduleRecheck(this.#upload(maxPartitionBytes));
-      const finished = this.#deps.uploads.takeFinished();
-      if (this.#pacer.stalledInMs === 0) inline.push(...this.#takeStuck(maxPartitionBytes));
-      if (inline.length > 0 || finished.length > 0) {
-        const { clock, metrics } = this.#deps;
-        const startMs = clock.monotonic();
-        const bytes = finished.reduce(
-          (sum, { sections }) => sum + totalLength(sections),
-          totalLength(inline),
-        );
-        await this.#commit(inline, finished);
-        metrics.recordCommit(bytes, clock.monotonic() - startMs);
-        this.count += 1;
-        this.#rerun = true;
-      }
+      await this.#commit(inline, finished);
+      metrics.recordCommit(bytes, clock.monotonic() - startMs);
+      this.count += 1;
     } catch (error) {
       if (!(error instanceof LogError)) throw error;
       this.stop();
       this.#deps.onFatal(error);
     } finally {
-      this.#running = false;
+      this.#committing = false;
       this.#wake();
     }
-    // Batches that are still waiting to be uploaded need no rerun here. A run is scheduled for them when an
-    // upload finishes or the upload timer fires.
-    if (this.#rerun) this.schedule();
-    this.#rerun = false;
+    this.schedule();
   }
 
   /**
-   * Takes the pending batches of each partition whose batches fit within the inline limits. The other
-   * partitions stay pending.
-   */
-  #takeInline(maxPartitionBytes: number): Section[] {
-    const { availableBytes } = this.#budget;
-    const sections: Section[] = [];
-    const remaining: CommitMember[] = [];
-    let bytes = 0;
-    for (const member of this.#pending) {
-      const { untakenBytes } = member;
-      if (member.inactive || untakenBytes === 0) {
-        member.waiting = false;
-      } else if (
-        member.uploads === 0 &&
-        untakenBytes <= maxPartitionBytes &&
-        bytes + untakenBytes <= availableBytes
-      ) {
-        member.waiting = false;
-        bytes += untakenBytes;
-        sections.push(takeSection(member, Infinity));
-      } else {
-        remaining.push(member);
-      }
-    }
-    this.#pending = remaining;
-    this.#budget.spend(bytes);
-    return sections;
-  }
-
-  /**
-   * Returns how many bytes one partition may commit inline.
-   *
-   * The limit is lowered if the pending batches exceed the inline budget, because an object must then be
-   * uploaded anyway. A produce request completes only when its last batch is committed, so inlining some of
-   * its batches would load PostgreSQL for no benefit. The limit is not lowered while object storage is
-   * stalled.
-   */
-  #inlineLimit(): number {
-    const { inlinePartitionMaxBytes } = this.#deps.config;
-    let bytes = 0;
-    for (const { untakenBytes } of this.#pending)
-      if (untakenBytes <= inlinePartitionMaxBytes) bytes += untakenBytes;
-    const isCongested = bytes > this.#budget.availableBytes && this.#pacer.stalledInMs > 0;
-    return isCongested ? Math.min(inlinePartitionMaxBytes, CONGESTED_INLINE_BYTES) : inlinePartitionMaxBytes;
-  }
-
-  /**
-   * Starts uploading the batches that do not fit inline, unless the pacer decides to linger. Returns the
-   * linger time in ms, or Infinity if there is nothing to wait for.
-   */
-  #upload(maxPartitionBytes: number): number {
-    const { config, uploads } = this.#deps;
-    // Skip small writes that are waiting for an earlier upload of their partition. They are committed inline
-    // once that upload finishes.
-    const uploadCandidates = this.#pending.filter(
-      (member) => member.uploads === 0 || member.untakenBytes > maxPartitionBytes,
-    );
-    if (uploadCandidates.length === 0 || uploads.count >= config.maxUploads) return Infinity;
-    const waitMs = this.#pacer.lingerMs(
-      uploadCandidates.reduce((sum, member) => sum + member.untakenBytes, 0),
-    );
-    if (waitMs > 0) return waitMs;
-    this.#pacer.onUploadStarted();
-    uploads.begin(takeSections(uploadCandidates, config.objectMaxBytes));
-    return Infinity;
-  }
-
-  /**
-   * Schedules a run after `waitMs`, or earlier if object storage would be considered stalled by then. During
-   * a stall, runs are scheduled periodically to use the inline budget as it refills.
+   * Schedules a dispatch after `waitMs`, or earlier if object storage would be considered stalled by then.
+   * During a stall, dispatches are scheduled periodically to use the inline budget as it refills.
    */
   #scheduleRecheck(waitMs: number): void {
     const { clock, config } = this.#deps;
-    const ms = Math.min(waitMs, Math.max(this.#pacer.stalledInMs, config.uploadWaitMs));
-    this.#uploadTimer?.cancel();
-    this.#uploadTimer = ms === Infinity ? undefined : clock.setTimer(ms, () => this.schedule());
+    const ms = Math.min(waitMs, Math.max(this.#policy.stalledInMs, config.uploadWaitMs));
+    this.#timer?.cancel();
+    this.#timer = ms === Infinity ? undefined : clock.setTimer(ms, () => this.schedule());
   }
 
-  #takeStuck(maxPartitionBytes: number): Section[] {
-    const sections = this.#deps.uploads.takeStuck(this.#budget.availableBytes, maxPartitionBytes);
-    for (const { length } of sections) this.#budget.spend(length);
+  #takeStuck(): Section[] {
+    if (this.#policy.stalledInMs > 0) return [];
+    const sections = this.#deps.uploads.takeStuck(this.#policy.inlineBytes);
+    this.#policy.onInline(totalLength(sections));
     return sections;
   }
 
@@ -363,7 +183,7 @@ export class GroupCommit {
       const remaining = unresolvedSections([...inline, ...finished.flatMap(({ sections }) => sections)]);
       if (remaining.size === 0) {
         this.#deps.uploads.done(finished);
-        this.#pacer.onUploadsFinished(finished.length);
+        this.#policy.onUploadsFinished(finished.length);
         return;
       }
       try {
@@ -432,6 +252,55 @@ export class GroupCommit {
     this.#waiters = [];
     for (const wake of waiters) wake();
   }
+}
+
+/** Separates up to `maxBytes` of small writes, smallest first, from the other partitions. */
+function splitSmall(
+  members: readonly CommitMember[],
+  smallBatchBytes: number,
+  maxBytes: number,
+): { readonly small: readonly CommitMember[]; readonly large: readonly CommitMember[] } {
+  const small: CommitMember[] = [];
+  const large: CommitMember[] = [];
+  let bytes = 0;
+  for (const member of members) {
+    const { untakenBytes, tail } = member;
+    const isSmall = untakenBytes <= (tail.end - tail.taken) * smallBatchBytes;
+    (isSmall ? small : large).push(member);
+    if (isSmall) bytes += untakenBytes;
+  }
+  if (bytes > maxBytes) small.sort((a, b) => a.untakenBytes - b.untakenBytes);
+  while (bytes > maxBytes && small.length > 0) {
+    const member = small.pop()!;
+    bytes -= member.untakenBytes;
+    large.push(member);
+  }
+  return { small, large };
+}
+
+const nextBatchBytes = ({ tail }: CommitMember): number => tail.at(tail.taken).bytes.length;
+
+function measureBacklog(members: readonly CommitMember[], inlineMaxBytes: number): Backlog {
+  const backlog = { bytes: 0, partitions: members.length, readyBytes: 0, hasOversizedBatch: false };
+  for (const member of members) {
+    backlog.bytes += member.untakenBytes;
+    if (nextBatchBytes(member) > inlineMaxBytes) backlog.hasOversizedBatch = true;
+    else if (member.uploads === 0) backlog.readyBytes += member.untakenBytes;
+  }
+  return backlog;
+}
+
+/** Takes at most `maxBytes` of pending batches from the partitions that have no upload in flight. */
+function takeReady(members: readonly CommitMember[], maxBytes: number): Section[] {
+  const sections: Section[] = [];
+  let availableBytes = maxBytes;
+  for (const member of members) {
+    if (member.uploads > 0 || nextBatchBytes(member) > availableBytes) continue;
+    const section = takeSection(member, availableBytes);
+    sections.push(section);
+    availableBytes -= section.length;
+  }
+  return sections;
 }
 
 /**

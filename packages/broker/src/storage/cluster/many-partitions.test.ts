@@ -92,7 +92,7 @@ test('batches stuck in an upload during an outage are committed inline, exactly 
 });
 
 test('does not reuse the buffer of a batch committed inline while its upload is being retried', async () => {
-  const fixture = new ClusterFixture({ tailMaxBytes: 0 });
+  const fixture = new ClusterFixture({ tailMaxBytes: 0, objectBytes: 512 * KB });
   const writer = fixture.start();
   const logs = [await writer.lead(0), await writer.lead(1)];
   fixture.objects.setAvailable(false);

@@ -9,7 +9,6 @@ import { ReadFixture } from '../../../test-support/storage/cluster/read-fixture.
 it('reuses a buffer only after all readers have released it', async () => {
   const fixture = new ClusterFixture({
     inlineMaxBytes: 0,
-    inlinePartitionMaxBytes: 0,
     tailMaxBytes: 8 * KB,
     readCacheBytes: 64 * KB,
     firstReadBytes: 16 * KB,

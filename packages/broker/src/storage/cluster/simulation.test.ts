@@ -24,8 +24,9 @@ async function detects(
 describe('cluster simulation with leader changes and faults', () => {
   it('keeps every acknowledged batch exactly once, at its offset', async () => {
     for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
-      const { problems, badReads } = await simulate({ seed });
+      const { problems, badReads, hedgesWon } = await simulate({ seed });
       assert.ok(badReads > 0);
+      assert.ok(hedgesWon.put > 0 && hedgesWon.get > 0, `seed ${seed} hedges no request`);
       assert.deepEqual(problems, [], `seed ${seed}`);
     }
   });

@@ -150,20 +150,14 @@ export class UploadQueue {
    * Selects sections of queued uploads that the caller will commit inline, without waiting for those uploads.
    * A section qualifies only if all earlier batches of its partition are committed.
    * @param maxBytes the maximum total size of the returned sections
-   * @param maxPartitionBytes the maximum size of one section
    */
-  takeStuck(maxBytes: number, maxPartitionBytes: number): Section[] {
+  takeStuck(maxBytes: number): Section[] {
     const taken: Section[] = [];
     let availableBytes = maxBytes;
     for (const { sections, inlined } of this.#uploads) {
       for (const section of sections) {
         const { member, from, length } = section;
-        if (
-          member.inactive ||
-          from !== member.tail.durable ||
-          length > Math.min(availableBytes, maxPartitionBytes)
-        )
-          continue;
+        if (member.inactive || from !== member.tail.durable || length > availableBytes) continue;
         const retainedBuffers = section.buffers.flatMap((_, i) => member.tail.at(from + i).memory ?? []);
         for (const memory of retainedBuffers) memory.retain();
         inlined.set(section, retainedBuffers);

@@ -39,8 +39,7 @@ const RECOVERY_LIMIT_MS = 120_000;
 const COPY_KINDS: readonly CopyKind[] = ['dump', 'snapshot', 'promotion'];
 
 const CONFIG = {
-  inlineMaxBytes: 2 * KB,
-  inlinePartitionMaxBytes: KB,
+  inlineMaxBytes: KB,
   objectBytes: 8 * KB,
   tailMaxBytes: 16 * KB,
   snapshotIntervalMs: 3000,

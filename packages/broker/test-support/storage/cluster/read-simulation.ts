@@ -26,7 +26,6 @@ const CONSUMERS = 3;
 const KEY_PERIOD = 30;
 const CONFIG = {
   inlineMaxBytes: KB,
-  inlinePartitionMaxBytes: KB,
   tailMaxBytes: 4 * KB,
   firstReadBytes: 2 * KB,
   readAheadBytes: 4 * KB,

@@ -236,6 +236,8 @@ export interface SimulationResult {
   readonly rejected: number;
   readonly leaderChanges: number;
   readonly badReads: number;
+  /** The number of slow PUTs and GETs that a hedge completed. */
+  readonly hedgesWon: { readonly put: number; readonly get: number };
 }
 
 export async function simulate(options: SimulationOptions): Promise<SimulationResult> {
@@ -263,8 +265,9 @@ class Simulation {
   constructor({ seed, ms = 60_000, disabledChecks }: SimulationOptions) {
     const config = {
       inlineMaxBytes: 4 * KB,
-      inlinePartitionMaxBytes: 2 * KB,
-      objectBytes: 16 * KB,
+      inlineBytesPerSecond: 24 * KB,
+      smallBatchBytes: 400,
+      objectBytes: 8 * KB,
       objectMaxBytes: 32 * KB,
       tailMaxBytes: 32 * KB,
       firstReadBytes: 4 * KB,
@@ -329,6 +332,7 @@ class Simulation {
       markRemoved: 0.1,
     });
     objects.faults.setRates({ put: 0.05, get: 0.02, remove: 0.1 });
+    objects.tail = { probability: 0.05, ms: 500 };
     this.#clocksAndReads.startBadReads(objects);
     this.#repeat(4000, () => this.#clocksAndReads.skewRandomClock());
     this.#produce();
@@ -346,6 +350,8 @@ class Simulation {
     await scheduler.runFor(120_000);
     for (let partition = 0; partition < PARTITIONS; partition++) await this.#check(partition);
     this.#checkObjects();
+    const hedgesWon = (operation: 'put' | 'get'): number =>
+      this.#processes.reduce((sum, { store }) => sum + store.objects.hedges[operation].won, 0);
     return {
       problems: [
         ...this.#processes.flatMap(({ fatal }) => fatal.map(({ message }) => message)),
@@ -355,6 +361,7 @@ class Simulation {
       rejected: this.#appends.filter(({ acknowledged }) => !acknowledged).length,
       leaderChanges: this.#changes,
       badReads: this.#clocksAndReads.badReads,
+      hedgesWon: { put: hedgesWon('put'), get: hedgesWon('get') },
     };
   }
 

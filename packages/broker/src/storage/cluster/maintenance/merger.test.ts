@@ -117,7 +117,7 @@ describe('merging', () => {
       intentMs: 10_000,
       redeleteMs: 5000,
       reservedObjects: 2,
-      inlineMaxBytes: 64 * KB,
+      inlineMaxBytes: 32 * KB,
     });
     const process = fixture.start();
     const log = await process.lead(0);
@@ -170,7 +170,7 @@ describe('moving inline bytes out of PostgreSQL', () => {
     const fixture = new ClusterFixture({ mergeMinRows: 4 });
     const process = fixture.start();
     const logs = [await process.lead(0), await process.lead(1)];
-    appendMany(logs[0]!, 1, { size: 600 * KB });
+    appendMany(logs[0]!, 1, { size: 1500 * KB });
     await fixture.runFor(300);
     await fixture.run(fixture.objects.remove([...fixture.objects.objects.keys()]));
     for (let commit = 0; commit < 40; commit++) {

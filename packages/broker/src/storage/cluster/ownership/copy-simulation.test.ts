@@ -30,8 +30,13 @@ describe('a simulated cluster whose database is copied, restored and failed over
   });
 
   it('keeps the backups of a stalled original complete after a copy wins the bucket', async () => {
-    const { problems, counts } = await simulateCopies({ seed: 128 });
-    assert.deepEqual([problems, counts['copy won against a stalled original']], [[], 1]);
+    // Any change to the log store changes what a seed does, so search for one in which the copy wins.
+    for (let seed = 9; seed <= 100; seed++) {
+      const { problems, counts } = await simulateCopies({ seed, events: ['copy'] });
+      assert.deepEqual(problems, [], `seed ${seed}`);
+      if (counts['copy won against a stalled original'] === 1) return;
+    }
+    assert.fail('no copy won the bucket');
   });
 
   for (const [guard, event, expected] of MUTATIONS) {

@@ -37,6 +37,8 @@ const OBJECT_ROW_OVERHEAD = 1000;
  * commits continue while a materialization is running.
  */
 const FULL_FACTOR = 3;
+/** From this multiple of `materializeBytes`, the rest of the margin is left to small writes. */
+const BEHIND_FACTOR = 2.5;
 /**
  * After a wasted upload, the next `UPLOADS_TO_SKIP` background materializations do not upload. An upload is
  * wasted if its entries were materialized inline while it was in progress. That happens if object storage is
@@ -85,6 +87,15 @@ export class JournalMaterializer {
   /** True if commits must wait for `materializeOwn`. */
   get isFull(): boolean {
     return this.#bytes >= FULL_FACTOR * this.#options.config.materializeBytes;
+  }
+
+  /**
+   * True if a background materialization is in progress and the journal is nearly full. Filling it would
+   * block all commits and write the entries to PostgreSQL a second time.
+   */
+  get isBehind(): boolean {
+    const { materializeBytes } = this.#options.config;
+    return this.#backgroundRun !== undefined && this.#bytes >= BEHIND_FACTOR * materializeBytes;
   }
 
   /**

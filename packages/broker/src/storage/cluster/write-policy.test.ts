@@ -1,0 +1,89 @@
+// Checks the throughput, latency and cost that the write policy gives to models of common producers.
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { type ProducerModel, runWriteLoad } from '../../../test-support/storage/cluster/write-load.ts';
+import { KB, range } from '../../../test-support/storage/log-fixture.ts';
+
+const MB = 1024 * KB;
+const MAX_DOLLARS_PER_TB = 2.5;
+/** The time from the start of an upload until its commit has finished, without the slow requests. */
+const UPLOAD_COMMIT_MS = 54;
+
+const librdkafka = (maxInFlight: number): ProducerModel => ({
+  partitions: [0],
+  batchBytes: 976 * KB,
+  maxInFlight,
+});
+const java = (partitions: number): ProducerModel => ({
+  partitions: range(0, partitions),
+  batchBytes: 16 * KB,
+  maxInFlight: 5,
+});
+/** 1,000 records of 1 KB per second, with `linger.ms=5`. */
+const PACED: ProducerModel = { partitions: [1], batchBytes: 5 * KB, maxInFlight: Infinity, intervalMs: 5 };
+
+function limitMbPerSecond({ partitions, batchBytes, maxInFlight }: ProducerModel, commitMs: number): number {
+  return (partitions.length * batchBytes * maxInFlight) / MB / (commitMs / 1000);
+}
+
+function assertAtLeast(actual: number, expected: number): void {
+  assert.ok(actual >= expected, `${actual} is less than ${expected}`);
+}
+
+function assertAtMost(actual: number, expected: number): void {
+  assert.ok(actual <= expected, `${actual} is more than ${expected}`);
+}
+
+describe('WritePolicy', () => {
+  it('gives a producer with 1 MB in flight the inline budget and more than uploads alone could', async () => {
+    const result = await runWriteLoad({ producers: [librdkafka(1)], ms: 6000 });
+    assertAtLeast(result.mbPerSecond, 1.25 * limitMbPerSecond(librdkafka(1), UPLOAD_COMMIT_MS));
+    assertAtMost(result.dollarsPerTb, MAX_DOLLARS_PER_TB);
+  });
+
+  it('commits 1 MB at 80 % of the inline limit if the inline budget allows it', async () => {
+    const config = { inlineBytesPerSecond: 128 * MB };
+    const result = await runWriteLoad({ producers: [librdkafka(1)], ms: 1000, config });
+    assertAtLeast(result.mbPerSecond, 0.8 * limitMbPerSecond(librdkafka(1), 11));
+  });
+
+  for (const [name, producer] of [
+    ['one partition', librdkafka(5)],
+    ['64 partitions', java(64)],
+  ] as const)
+    it(`uploads 5 MB in flight for ${name} at 80 % of the limit, and spares PostgreSQL`, async () => {
+      const result = await runWriteLoad({ producers: [producer], ms: 3000 });
+      assertAtLeast(result.mbPerSecond, 0.8 * limitMbPerSecond(producer, UPLOAD_COMMIT_MS));
+      assertAtMost(result.inlineMbPerSecond, 0.05 * result.mbPerSecond);
+      assertAtMost(result.dollarsPerTb, MAX_DOLLARS_PER_TB);
+    });
+
+  it('holds a producer of many small commits to the inline budget, without uploading them', async () => {
+    const config = { inlineBytesPerSecond: 4 * MB };
+    const result = await runWriteLoad({ producers: [java(2)], ms: 2000, config });
+    assertAtLeast(result.mbPerSecond, 4);
+    // The budget starts with half a second's worth of bytes.
+    assertAtMost(result.inlineMbPerSecond, (4 * 2.5) / 2);
+    assertAtMost(result.producers[0]!.p99Ms, UPLOAD_COMMIT_MS);
+  });
+
+  it('pipelines the uploads of 16 producers, and hedges the slow ones', async () => {
+    const producers = range(0, 16).map(() => ({ ...java(1), batchBytes: 128 * KB }));
+    const result = await runWriteLoad({ producers, ms: 3000 });
+    assertAtLeast(result.mbPerSecond, 0.8 * 16 * limitMbPerSecond(producers[0]!, UPLOAD_COMMIT_MS + 4));
+    assertAtMost(result.producers[0]!.p99Ms, 200);
+    assertAtMost(result.dollarsPerTb, MAX_DOLLARS_PER_TB);
+  });
+
+  for (const maxInFlight of [1, 5])
+    it(`keeps small writes under 25 ms beside a producer with ${maxInFlight} MB in flight`, async () => {
+      const result = await runWriteLoad({ producers: [PACED, librdkafka(maxInFlight)], ms: 3000 });
+      assertAtMost(result.producers[0]!.p99Ms, 25);
+    });
+
+  it('slows down large writes instead of filling the journal while object storage is slow', async () => {
+    const result = await runWriteLoad({ producers: [PACED, java(1)], ms: 4000, storeMs: 1500 });
+    assert.equal(result.rewrittenBytes, 0);
+    assertAtMost(result.producers[0]!.p99Ms, 25);
+  });
+});

@@ -1,0 +1,228 @@
+// Decides whether pending batches are committed inline (stored in PostgreSQL) or uploaded first. An inline
+// commit takes a few ms, but all brokers share PostgreSQL. An upload takes tens of ms and costs one PUT. Each
+// path therefore has a budget:
+//
+// - The inline budget is a token bucket of `inlineBytesPerSecond`. Small writes have a reserve in it.
+// - The upload budget allows one object per `objectBytes` written, or somewhat more if the object has many
+//   partitions. Large objects and inline writes build up a credit, which pays for smaller objects.
+//
+//   inline mode -- a full object is pending --> bulk mode -- no more batches arrive --> inline mode
+//
+// In inline mode, batches are committed inline as soon as the budget allows. A large write that would have to
+// wait for the budget is uploaded instead, if the credit pays for it. Nothing lingers in this mode, because a
+// producer at its in-flight limit sends nothing until it gets a response.
+//
+// In bulk mode, the producers have shown that they can fill an object. Only small writes are committed
+// inline. The other batches linger until the upload budget allows a PUT.
+//
+// Invariants:
+// - The sustained inline rate never exceeds `inlineBytesPerSecond`.
+// - The upload budget is exceeded only for batches that cannot be committed inline within `uploadWaitMs`.
+import type { Clock } from '@moldau/runtime';
+import type { ClusterLogConfig } from './config.ts';
+
+/** The capacity of the inline budget, in seconds of the configured rate. */
+const BURST_SECONDS = 0.5;
+/** The reserve for small writes, as a fraction of `inlineMaxBytes`. */
+const SMALL_RESERVE = 0.2;
+/** The credit does not pay for an object that is smaller than this fraction of its price. */
+const MIN_UPLOAD = 0.2;
+/**
+ * A merge reads an object back with one GET per partition, or per group of adjacent partitions. Each of these
+ * GETs adds this fraction of a PUT to the object's cost.
+ */
+const MERGE_READ_COST = 0.08;
+const MAX_MERGE_READS = 8;
+/** A producer sends its requests in a burst. An upload in bulk mode waits this long for the rest of it. */
+const BURST_LINGER_MS = 4;
+const JOURNAL_RECHECK_MS = 10;
+
+type WritePolicyConfig = Pick<
+  ClusterLogConfig,
+  | 'inlineMaxBytes'
+  | 'inlineBytesPerSecond'
+  | 'materializeBytes'
+  | 'objectBytes'
+  | 'objectMaxBytes'
+  | 'uploadIdleMs'
+  | 'uploadWaitMs'
+  | 'uploadStalledMs'
+>;
+
+/** The pending batches, except for the small writes that the reserve covers. */
+export interface Backlog {
+  readonly bytes: number;
+  readonly partitions: number;
+  /** The part of `bytes` that can be committed inline, because no upload of its partitions precedes it. */
+  readonly readyBytes: number;
+  /** True if the next batch of a partition is larger than `inlineMaxBytes`. */
+  readonly hasOversizedBatch: boolean;
+}
+
+export interface JournalState {
+  /** True if materialization is not keeping up with the inline commits. */
+  readonly isBehind: boolean;
+}
+
+/** What to do with the backlog. A number is the time in ms to wait before asking again. */
+export type WriteDecision = 'inline' | 'upload' | number;
+
+/** All times are on the monotonic clock. */
+export class WritePolicy {
+  readonly #clock: Clock;
+  readonly #config: WritePolicyConfig;
+  readonly #journal: JournalState;
+  /** The inline budget in bytes. It is negative while the reserve is in use. */
+  #tokens: number;
+  #lastRefillMs: number;
+  /** The upload credit in bytes, from 0 to the price of one object. */
+  #credit = 0;
+  #isBulk = false;
+  #uploadsInFlight = 0;
+  /** When the last upload finished, or when an upload started while no other was in flight. */
+  #lastProgressMs = -Infinity;
+  #backlogBytes = 0;
+  #lastGrowthMs = -Infinity;
+  /** Since when the backlog has been waiting for the inline budget. */
+  #throttledSinceMs: number | undefined;
+  /** Since when the upload budget has allowed an upload of the backlog. */
+  #affordableSinceMs: number | undefined;
+  #journalBehindSinceMs: number | undefined;
+
+  constructor(clock: Clock, config: WritePolicyConfig, journal: JournalState) {
+    this.#journal = journal;
+    this.#clock = clock;
+    this.#config = config;
+    this.#tokens = this.#capacity;
+    this.#lastRefillMs = clock.monotonic();
+  }
+
+  /** The number of bytes that the next commit may carry inline, in addition to the small writes. */
+  get inlineBytes(): number {
+    return Math.min(this.#refill(), this.#config.inlineMaxBytes);
+  }
+
+  /** The number of bytes of small writes that the next commit may carry inline. */
+  get smallInlineBytes(): number {
+    return SMALL_RESERVE * this.#config.inlineMaxBytes + Math.min(this.#refill(), 0);
+  }
+
+  /** The time in ms until object storage is considered stalled. Infinity if no upload is in flight. */
+  get stalledInMs(): number {
+    if (this.#uploadsInFlight === 0) return Infinity;
+    return Math.max(0, this.#lastProgressMs + this.#config.uploadStalledMs - this.#clock.monotonic());
+  }
+
+  decide({ bytes, partitions, readyBytes, hasOversizedBatch }: Backlog): WriteDecision {
+    const price = this.#price(partitions);
+    const now = this.#clock.monotonic();
+    if (bytes > this.#backlogBytes) this.#lastGrowthMs = now;
+    this.#backlogBytes = bytes;
+    if (readyBytes === 0) this.#throttledSinceMs = undefined;
+    this.#journalBehindSinceMs = this.#journal.isBehind ? (this.#journalBehindSinceMs ?? now) : undefined;
+    if (bytes === 0) return Infinity;
+    if (this.stalledInMs === 0 && readyBytes > 0) return this.#inlineWaitMs(readyBytes) || 'inline';
+    if (bytes >= price) this.#isBulk = true;
+    if (hasOversizedBatch) return 'upload';
+    if (this.#isBulk) {
+      const decision = this.#decideInBulkMode(bytes, price, now);
+      if (decision !== undefined) return decision;
+      this.#isBulk = false;
+    }
+    if (readyBytes === 0) return Infinity;
+    // Wait for the upload of the journal, unless it takes so long that object storage is probably down.
+    if (now < (this.#journalBehindSinceMs ?? -Infinity) + this.#config.uploadStalledMs)
+      return this.#canAfford(readyBytes, price) ? 'upload' : JOURNAL_RECHECK_MS;
+    const waitMs = this.#inlineWaitMs(readyBytes);
+    if (waitMs === 0) return 'inline';
+    this.#throttledSinceMs ??= now;
+    const isOverdue = now + waitMs > this.#throttledSinceMs + this.#config.uploadWaitMs;
+    return isOverdue || this.#canAfford(readyBytes, price) ? 'upload' : waitMs;
+  }
+
+  /** Records an inline commit of small writes, or of batches that are stuck in an upload. */
+  onInline(bytes: number): void {
+    const { objectBytes, materializeBytes } = this.#config;
+    this.#tokens -= bytes;
+    // Materialization uploads these bytes later, with one PUT per `materializeBytes`.
+    this.#addCredit(bytes * Math.max(0, 1 - objectBytes / materializeBytes));
+  }
+
+  /** Records the inline commit that `decide` asked for. */
+  onBacklogInline(bytes: number): void {
+    this.onInline(bytes);
+    this.#resetBacklog();
+  }
+
+  onUploadStarted(bytes: number, partitions: number): void {
+    if (this.#uploadsInFlight === 0) this.#lastProgressMs = this.#clock.monotonic();
+    this.#uploadsInFlight += 1;
+    this.#addCredit(bytes - this.#price(partitions));
+    this.#resetBacklog();
+  }
+
+  /** Records that `count` uploads have finished and that the commit of their batches has been resolved. */
+  onUploadsFinished(count: number): void {
+    if (count === 0) return;
+    this.#uploadsInFlight -= count;
+    this.#lastProgressMs = this.#clock.monotonic();
+  }
+
+  /** Returns undefined if the backlog is not going to fill an object, which ends bulk mode. */
+  #decideInBulkMode(bytes: number, price: number, now: number): WriteDecision | undefined {
+    const { objectMaxBytes, uploadIdleMs, uploadWaitMs } = this.#config;
+    const isRecent = this.#uploadsInFlight > 0 || now < this.#lastProgressMs + uploadWaitMs;
+    if (bytes >= price || (isRecent && this.#canAfford(bytes, price))) {
+      this.#affordableSinceMs ??= now;
+      const lingerMs = this.#affordableSinceMs + BURST_LINGER_MS - now;
+      return lingerMs > 0 && bytes < objectMaxBytes ? lingerMs : 'upload';
+    }
+    // The responses for an upload trigger the next produce requests, so wait for the upload and for those.
+    if (this.#uploadsInFlight > 0) return Infinity;
+    const idleAtMs = Math.max(this.#lastGrowthMs, this.#lastProgressMs) + uploadIdleMs;
+    const lingerMs = Math.min(idleAtMs, this.#lastProgressMs + uploadWaitMs) - now;
+    return lingerMs > 0 ? lingerMs : undefined;
+  }
+
+  /** Returns the number of bytes that pay for an object with batches of this many partitions. */
+  #price(partitions: number): number {
+    return this.#config.objectBytes * (1 + MERGE_READ_COST * Math.min(partitions, MAX_MERGE_READS));
+  }
+
+  #canAfford(bytes: number, price: number): boolean {
+    return bytes >= MIN_UPLOAD * price && bytes + this.#credit >= price;
+  }
+
+  #addCredit(bytes: number): void {
+    this.#credit = Math.min(Math.max(this.#credit + bytes, 0), this.#price(Infinity));
+  }
+
+  #resetBacklog(): void {
+    this.#backlogBytes = 0;
+    this.#throttledSinceMs = undefined;
+    this.#affordableSinceMs = undefined;
+  }
+
+  /**
+   * Returns the time in ms until the inline budget covers a whole commit. A produce request completes only
+   * with its last batch, so committing a part of it earlier would not help.
+   */
+  #inlineWaitMs(readyBytes: number): number {
+    const { inlineMaxBytes, inlineBytesPerSecond } = this.#config;
+    const missingBytes = Math.min(readyBytes, inlineMaxBytes) - this.#refill();
+    return Math.max(0, Math.ceil((missingBytes / inlineBytesPerSecond) * 1000));
+  }
+
+  get #capacity(): number {
+    const { inlineMaxBytes, inlineBytesPerSecond } = this.#config;
+    return Math.max(inlineBytesPerSecond * BURST_SECONDS, inlineMaxBytes);
+  }
+
+  #refill(): number {
+    const now = this.#clock.monotonic();
+    const earned = ((now - this.#lastRefillMs) / 1000) * this.#config.inlineBytesPerSecond;
+    this.#tokens = Math.min(this.#tokens + earned, this.#capacity);
+    this.#lastRefillMs = now;
+    return this.#tokens;
+  }
+}
