@@ -272,12 +272,7 @@ export const STORAGE_SECTIONS: Readonly<Record<string, () => string>> = {
         [
           'read cache and read-ahead for object storage',
           formatMegabytes(config.readCacheBytes),
-          'the least recently used records are evicted from the cache',
-        ],
-        [
-          'of that, [read-ahead](../internals/cluster.md#the-read-path)',
-          formatMegabytes(config.readCacheBytes * READ_LIMITS.memoryFraction),
-          'consumers divide it equally and read less far ahead',
+          'the least recently used records are evicted, and consumers divide the read-ahead equally',
         ],
         [
           'concurrent range requests for reads; concurrent row lookups in PostgreSQL',

@@ -57,9 +57,7 @@ export interface ClusterLogConfig extends TailLimits {
   readonly snapshotBytes: number;
   /** A producer snapshot is also saved after this interval, if the log has changed. */
   readonly snapshotIntervalMs: number;
-  /**
-   * The memory for reads of stored batches. Read-ahead may use three quarters, and the cache gets the rest.
-   */
+  /** The memory for reads of stored batches. The cache gets what read-ahead does not use. */
   readonly readCacheBytes: number;
   /** The size of the first read at a new position, which is also the smallest read-ahead window. */
   readonly firstReadBytes: number;
@@ -125,7 +123,7 @@ export const DEFAULT_CLUSTER_LOG_CONFIG: ClusterLogConfig = {
   maxRetryMs: 1_000,
   snapshotBytes: 4 * MB,
   snapshotIntervalMs: 10_000,
-  readCacheBytes: 128 * MB,
+  readCacheBytes: 96 * MB,
   firstReadBytes: 1 * MB,
   readAheadBytes: 2 * MB,
   readAttempts: 5,
@@ -144,8 +142,6 @@ export const DEFAULT_CLUSTER_LOG_CONFIG: ClusterLogConfig = {
 
 /** The fixed limits on reads of stored batches, per process. */
 export const READ_LIMITS = {
-  /** Read-ahead may use this fraction of `readCacheBytes`. */
-  memoryFraction: 3 / 4,
   /** Concurrent range requests to object storage. */
   downloads: 96,
   /**

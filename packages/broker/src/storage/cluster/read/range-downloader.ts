@@ -71,6 +71,8 @@ export class RangeDownloader {
   requests = 0;
   /** The total size of the requests in flight. */
   bytes = 0;
+  /** The total size of those requests in flight that combine several ranges. */
+  combinedBytes = 0;
 
   constructor(deps: RangeDownloaderDeps, pool: BufferPool) {
     this.#deps = deps;
@@ -94,6 +96,7 @@ export class RangeDownloader {
     const startMs = clock.monotonic();
     this.requests += 1;
     this.bytes += length;
+    if (ranges.length > 1) this.combinedBytes += length;
     try {
       const bytes = into.subarray(0, (await objects.get(objectKey(object), { start, length, into })).length);
       outage?.recordSuccess();
@@ -109,6 +112,7 @@ export class RangeDownloader {
       memory?.release();
       this.requests -= 1;
       this.bytes -= length;
+      if (ranges.length > 1) this.combinedBytes -= length;
     }
   }
 

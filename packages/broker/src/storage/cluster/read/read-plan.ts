@@ -14,13 +14,19 @@
 // advance together, and each object is read once.
 import { type ClusterLogConfig, READ_LIMITS } from '../config.ts';
 import type { RowRequest } from '../sequencer/sequencer.ts';
-import { type ByteRange, coalesce, type CoalescedRange } from './range-downloader.ts';
+import { type ByteRange, coalesce, type CoalescedRange, type RangeDownloader } from './range-downloader.ts';
 import type { PieceRange, ReadStream } from './read-stream.ts';
 import { fairLimit, type ReadWindow } from './read-window.ts';
 
 // These fractions apply to both the memory and the number of downloads.
 const READ_AHEAD_FRACTION = 3 / 4;
 const JOIN_FRACTION = 7 / 8;
+/**
+ * The part of the memory for requests that combine several ranges. Their buffers are needed only while they
+ * are in flight. A larger burst would overflow the buffer pool, and new buffers cause major garbage
+ * collections.
+ */
+const COMBINED_FRACTION = 1 / 3;
 
 /** A stream that has not been read for this long stops reading ahead. */
 const IDLE_MS = 2000;
@@ -104,6 +110,7 @@ export class ReadPlan {
   readonly #config: ReadConfig;
   readonly #maxBytes: number;
   readonly #downloads: number;
+  readonly #combinedBytes: number;
   readonly #nowMs: number;
   readonly #allocations = new Map<Reader, Allocation>();
   readonly #active: ScheduledStream[] = [];
@@ -112,12 +119,13 @@ export class ReadPlan {
   constructor(
     config: ReadConfig,
     readers: Iterable<Reader>,
-    inFlight: { readonly requests: number; readonly bytes: number },
+    inFlight: Pick<RangeDownloader, 'requests' | 'bytes' | 'combinedBytes'>,
     nowMs: number,
   ) {
     this.#config = config;
-    this.#maxBytes = config.readCacheBytes * READ_LIMITS.memoryFraction;
+    this.#maxBytes = config.readCacheBytes;
     this.#downloads = inFlight.requests;
+    this.#combinedBytes = inFlight.combinedBytes;
     this.#nowMs = nowMs;
     let usedBytes = inFlight.bytes;
     const windows: number[] = [];
@@ -206,7 +214,8 @@ export class ReadPlan {
       const isAllowed = this.#isBelow(1) || this.#downloads === 0;
       return isAllowed ? this.#planDownload(this.#choose(blocking)) : undefined;
     }
-    if (!this.#isBelow(JOIN_FRACTION)) return undefined;
+    if (!this.#isBelow(JOIN_FRACTION) || this.#combinedBytes >= this.#maxBytes * COMBINED_FRACTION)
+      return undefined;
     const hasRoom = this.#isBelow(READ_AHEAD_FRACTION);
     const usage = ([reader, { activeBytes }]: [Reader, Allocation]): number =>
       activeBytes / this.#maxBytes + reader.downloads / READ_LIMITS.downloads;

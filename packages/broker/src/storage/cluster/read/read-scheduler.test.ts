@@ -7,7 +7,7 @@ import { MB, ReadFixture } from '../../../../test-support/storage/cluster/read-f
 import { KB, range } from '../../../../test-support/storage/log-fixture.ts';
 import { READ_LIMITS } from '../config.ts';
 
-const SCALED = { readCacheBytes: 8 * MB, firstReadBytes: 64 * KB, readAheadBytes: 128 * KB };
+const SCALED = { readCacheBytes: 6 * MB, firstReadBytes: 64 * KB, readAheadBytes: 128 * KB };
 const FAST = { rate: 20, partitionMaxBytes: 64 * KB };
 
 /** Returns a fixture whose logs have unindexed rows, so that batches span the requested ranges. */
@@ -70,7 +70,7 @@ describe('several readers', () => {
     const rates = await fixture.scheduler.run(Promise.all(consumers));
     assert(Math.min(...rates) > 0.7 * Math.max(...rates), `${rates.join(', ')} MB/s`);
     assert(
-      fixture.peak.readAheadBytes <= 0.75 * SCALED.readCacheBytes,
+      fixture.peak.readAheadBytes <= SCALED.readCacheBytes,
       `${fixture.peak.readAheadBytes} bytes`,
     );
     assertAmplification(fixture, 1.05);
@@ -100,7 +100,7 @@ describe('one reader of many partitions', () => {
   const PARTITIONS = range(0, 400);
 
   it('reads each object about once if objects mix small rows of random partitions', async () => {
-    const fixture = new ReadFixture({ readCacheBytes: 4 * MB });
+    const fixture = new ReadFixture({ readCacheBytes: 3 * MB });
     const { random } = fixture.scheduler;
     for (const _ of range(0, 40)) {
       const logIds = PARTITIONS.filter(() => random.chance(0.25));

@@ -66,7 +66,7 @@ export class ReadScheduler {
 
   constructor(deps: ReadSchedulerDeps) {
     this.#deps = deps;
-    this.#pool = new BufferPool(deps.config.readCacheBytes / 8);
+    this.#pool = new BufferPool(deps.config.readCacheBytes / 2);
     this.#downloader = new RangeDownloader(deps, this.#pool);
   }
 
