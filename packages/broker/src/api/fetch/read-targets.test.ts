@@ -10,7 +10,10 @@ import type { SimulatedClient } from '../../../test-support/simulation/simulated
 const TOPIC = 'clicks';
 
 /** Writes one record to each partition and restarts the broker, which empties its caches. */
-async function connectAfterRestart(machines: SimulatedMachines, partitions: number): Promise<SimulatedClient> {
+async function connectAfterRestart(
+  machines: SimulatedMachines,
+  partitions: number,
+): Promise<SimulatedClient> {
   await machines.startAll();
   const client = await machines.connect();
   await createTopic(client, TOPIC, partitions);

@@ -1,5 +1,5 @@
-// Decides which rows to look up and which ranges to download next, given the state of all read streams. A
-// plan is a snapshot. `ReadScheduler` makes a new one for each decision and performs the I/O.
+// Decides which rows to look up and which ranges to download next, given the state of all read streams.
+// `ReadScheduler` makes a new plan for each turn of the event loop, and performs the I/O.
 //
 // A reader is a client connection. It has one stream for each partition that it reads from storage. Readers
 // divide the memory fairly, and each gets at most its window (read-window.ts).
@@ -94,9 +94,9 @@ interface Allocation {
   totalBytes: number;
   readonly windowBytes: number;
   limitBytes: number;
+  /** The streams that could read ahead, in the order of their turns. Computed on first use. */
+  candidates: ScheduledStream[] | undefined;
 }
-
-const heldBytes = ({ state }: ScheduledStream): number => state.bufferedBytes + state.pendingBytes;
 
 /** Returns true if the stream cannot deliver its next batch without a new request. */
 const isStarved = ({ state }: ScheduledStream): boolean =>
@@ -106,15 +106,15 @@ const isBlocking = (stream: ScheduledStream): boolean => stream.isAwaited && isS
 
 export class ReadPlan {
   /** The memory that all streams and downloads use. */
-  readonly usedBytes: number;
+  usedBytes: number;
   readonly #config: ReadConfig;
   readonly #maxBytes: number;
-  readonly #downloads: number;
-  readonly #combinedBytes: number;
+  #downloads: number;
+  #combinedBytes: number;
   readonly #nowMs: number;
   readonly #allocations = new Map<Reader, Allocation>();
   readonly #active: ScheduledStream[] = [];
-  readonly #blocking: ScheduledStream[];
+  #blocking: ScheduledStream[];
 
   constructor(
     config: ReadConfig,
@@ -137,12 +137,14 @@ export class ReadPlan {
         totalBytes: 0,
         windowBytes,
         limitBytes: 0,
+        candidates: undefined,
       };
       for (const stream of reader.streams) {
-        usedBytes += stream.state.bufferedBytes;
-        allocation.totalBytes += heldBytes(stream);
+        const { bufferedBytes, pendingBytes } = stream.state;
+        usedBytes += bufferedBytes;
+        allocation.totalBytes += bufferedBytes + pendingBytes;
         if (this.#isIdle(stream)) continue;
-        allocation.activeBytes += heldBytes(stream);
+        allocation.activeBytes += bufferedBytes + pendingBytes;
         allocation.active.push(stream);
         this.#active.push(stream);
       }
@@ -223,14 +225,38 @@ export class ReadPlan {
       // A reader that holds nothing must not starve, even though its fetches return data of other partitions.
       .filter(([, { activeBytes, limitBytes }]) => activeBytes < limitBytes && (hasRoom || activeBytes === 0))
       .sort((a, b) => usage(a) - usage(b));
-    for (const [, { active }] of readers) {
-      // Wait until the first rows of all new streams are known, because they may be in the same objects.
-      if (active.some(({ state, lookup }) => lookup === 'running' && state.isEmpty && !state.hasAdvanced))
-        continue;
-      const candidates = active.filter((stream) => this.#hasRowToLoad(stream) && this.#wantsMore(stream));
-      if (candidates.length > 0) return this.#planDownload(this.#choose(candidates));
+    for (const [, allocation] of readers) {
+      allocation.candidates ??= this.#findCandidates(allocation.active);
+      if (allocation.candidates.length > 0) return this.#planDownload(this.#choose(allocation.candidates));
     }
     return undefined;
+  }
+
+  /** Updates the plan after the requests of `nextDownload` have been sent. */
+  started({ requests }: PlannedDownload): void {
+    const served = new Set<ScheduledStream>();
+    for (const { length, ranges } of requests) {
+      this.usedBytes += length;
+      this.#downloads += 1;
+      if (ranges.length > 1) this.#combinedBytes += length;
+      for (const { stream, range } of ranges) {
+        this.#allocation(stream).activeBytes += range.length;
+        served.add(stream);
+      }
+    }
+    this.#blocking = this.#blocking.filter((stream) => !served.has(stream));
+    for (const [reader, streams] of Map.groupBy(served, (stream) => stream.reader)) {
+      const allocation = this.#allocations.get(reader)!;
+      const waiting = allocation.candidates?.filter((stream) => !served.has(stream));
+      allocation.candidates = waiting?.concat(this.#findCandidates(streams));
+    }
+  }
+
+  #findCandidates(streams: readonly ScheduledStream[]): ScheduledStream[] {
+    // Wait until the first rows of all new streams are known, because they may be in the same objects.
+    if (streams.some(({ state, lookup }) => lookup === 'running' && state.isEmpty && !state.hasAdvanced))
+      return [];
+    return streams.filter((stream) => this.#hasRowToLoad(stream) && this.#wantsMore(stream));
   }
 
   /** Chooses among streams that are in the order of their turns. */
@@ -300,7 +326,7 @@ export class ReadPlan {
     const { state } = stream;
     if (!state.isSequential && state.requestedBytes >= this.#config.firstReadBytes * 0.75)
       return !state.hasAdvanced && isStarved(stream);
-    return heldBytes(stream) < this.#streamLimit(stream) || isStarved(stream);
+    return state.bufferedBytes + state.pendingBytes < this.#streamLimit(stream) || isStarved(stream);
   }
 
   #streamLimit(stream: ScheduledStream): number {

@@ -69,10 +69,7 @@ describe('several readers', () => {
     const consumers = fixture.logs.map((log) => fixture.consume([log], { ...FAST, rate: Infinity }));
     const rates = await fixture.scheduler.run(Promise.all(consumers));
     assert(Math.min(...rates) > 0.7 * Math.max(...rates), `${rates.join(', ')} MB/s`);
-    assert(
-      fixture.peak.readAheadBytes <= SCALED.readCacheBytes,
-      `${fixture.peak.readAheadBytes} bytes`,
-    );
+    assert(fixture.peak.readAheadBytes <= SCALED.readCacheBytes, `${fixture.peak.readAheadBytes} bytes`);
     assertAmplification(fixture, 1.05);
   });
 

@@ -26,7 +26,12 @@ import { ReadWindow } from './read-window.ts';
 import { CorruptRowError, logBadRead } from './row-verification.ts';
 
 const MAX_BYTES_PER_TURN = 4 * 1024 * 1024;
-const MAX_PLANS_PER_TURN = 8;
+const MAX_OBJECTS_PER_TURN = 16;
+/**
+ * A plan visits every stream. Unless a read is waiting, plans are at least this far apart for each stream, so
+ * that planning takes a small part of the CPU time.
+ */
+const PLAN_INTERVAL_MS_PER_STREAM = 0.005;
 
 export interface ReadSchedulerDeps extends RangeDownloaderDeps {
   readonly clock: Clock;
@@ -60,6 +65,8 @@ export class ReadScheduler {
   readonly #streams = new Set<OpenStream>();
   #lookups = 0;
   #isScheduled = false;
+  #planTimer: Timer | undefined;
+  #plannedMs = -Infinity;
   #expiry: Timer | undefined;
   /** Called before memory is allocated, with the total that the streams will then use. */
   onMemoryNeeded: (bytes: number) => void = () => {};
@@ -158,7 +165,7 @@ export class ReadScheduler {
     state.releaseChunk();
     stream.isAwaited = true;
     stream.progress ??= Promise.withResolvers();
-    this.#schedule();
+    this.#schedule(state.pendingBytes === 0);
     await stream.progress.promise;
     return true;
   }
@@ -212,12 +219,21 @@ export class ReadScheduler {
     this.#schedule();
   }
 
-  /** Defers the planning, so that it sees all partitions of a fetch at once. */
-  #schedule(): void {
-    if (this.#isScheduled) return;
+  /** Plans in a later turn of the event loop, so that the plan sees all partitions of a fetch at once. */
+  #schedule(isUrgent = false): void {
+    if (this.#isScheduled || (this.#planTimer !== undefined && !isUrgent)) return;
+    const { clock } = this.#deps;
+    this.#planTimer?.cancel();
+    this.#planTimer = undefined;
+    const delayMs = this.#plannedMs + this.#streams.size * PLAN_INTERVAL_MS_PER_STREAM - clock.monotonic();
+    if (!isUrgent && delayMs >= 1) {
+      this.#planTimer = clock.setTimer(delayMs, () => this.#schedule(true));
+      return;
+    }
     this.#isScheduled = true;
-    this.#deps.clock.defer(() => {
+    clock.defer(() => {
       this.#isScheduled = false;
+      this.#plannedMs = clock.monotonic();
       this.#startRequests();
     });
   }
@@ -236,21 +252,25 @@ export class ReadScheduler {
     for (const stream of evictions) this.close(stream as OpenStream);
     if (evictions.length > 0) plan = this.#plan();
     this.onMemoryNeeded(plan.usedBytes);
-    while (this.#lookups < READ_LIMITS.lookups) {
-      const lookups = plan.nextLookups();
-      if (lookups.length === 0) break;
-      void this.#lookUp(lookups);
-    }
-    for (let plans = 1, bytes = 0; ; plans++, plan = this.#plan()) {
+    this.#startLookups(plan);
+    for (let count = 0, bytes = 0; ; count++) {
+      if (bytes >= MAX_BYTES_PER_TURN || count === MAX_OBJECTS_PER_TURN) return this.#schedule();
       const download = plan.nextDownload();
-      if (download === undefined) return;
+      // The streams that have started downloads may now need more rows.
+      if (download === undefined) return count > 0 ? this.#startLookups(plan) : undefined;
       const addedBytes = download.requests.reduce((sum, { length }) => sum + length, 0);
       this.onMemoryNeeded(plan.usedBytes + addedBytes);
       for (const request of download.requests) void this.#download(download.object, download.reader, request);
-      // Plan again in the next turn, because the streams may now need more rows.
-      this.#schedule();
+      plan.started(download);
       bytes += addedBytes;
-      if (bytes >= MAX_BYTES_PER_TURN || plans === MAX_PLANS_PER_TURN) return;
+    }
+  }
+
+  #startLookups(plan: ReadPlan): void {
+    while (this.#lookups < READ_LIMITS.lookups) {
+      const lookups = plan.nextLookups();
+      if (lookups.length === 0) return;
+      void this.#lookUp(lookups);
     }
   }
 
@@ -260,7 +280,7 @@ export class ReadScheduler {
     this.#lookups += 1;
     const [result] = await Promise.allSettled([this.#deps.sequencer.rowsOfMany(lookups)]);
     this.#lookups -= 1;
-    this.#schedule();
+    this.#schedule(lookups.some(({ isReadAhead }) => !isReadAhead));
     for (const [i, lookup] of lookups.entries()) {
       const stream = lookup.stream as OpenStream;
       if (!this.isOpen(stream) || stream.state !== states[i]) continue;

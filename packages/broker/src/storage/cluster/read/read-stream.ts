@@ -78,7 +78,7 @@ interface RowCursor {
   readonly boundaries: readonly number[];
 }
 
-const NO_BYTES: PieceBuffer = { bytes: new Uint8Array(0), memory: undefined };
+const NO_BYTES = new Uint8Array(0);
 
 export function allocatePieceBuffer(pool: BufferPool, length: number): PieceBuffer {
   const memory = pool.allocate(length);
@@ -385,10 +385,18 @@ export class ReadStream {
     // Compaction can remove the last offsets of a row.
     const toOffset = position + at - start === row.length ? row.nextOffset : next;
     const fromOffset = Math.min(baseOffsets[0] ?? Infinity, this.offset);
-    const range = { starts, baseOffsets, lastOffset: toOffset - 1, fromOffset, toOffset };
-    if (starts.length > 0) return { ...range, bytes, memory, byteLength: at };
-    memory?.release();
-    return { ...range, ...NO_BYTES, byteLength: 0 };
+    const isEmpty = starts.length === 0;
+    if (isEmpty) memory?.release();
+    return {
+      bytes: isEmpty ? NO_BYTES : bytes,
+      memory: isEmpty ? undefined : memory,
+      byteLength: isEmpty ? 0 : at,
+      starts,
+      baseOffsets,
+      lastOffset: toOffset - 1,
+      fromOffset,
+      toOffset,
+    };
   }
 
   /** Marks the next `bytes` bytes as verified, and releases the pieces that are exhausted. */
