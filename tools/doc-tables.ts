@@ -302,7 +302,7 @@ export const STORAGE_SECTIONS: Readonly<Record<string, () => string>> = {
         ],
         [
           'hedged requests to object storage',
-          '5 % of the PUTs or GETs; 4 of each at a time',
+          '5 % of the PUTs or GETs; 2 PUTs and 4 GETs at a time',
           'a slow request is not hedged',
         ],
         ['concurrent uploads', String(config.maxUploads), 'records wait for the next upload'],

@@ -30,13 +30,13 @@ export interface ClusterLogConfig extends TailLimits {
   readonly materializedObjectMinBytes: number;
   /** The upload budget allows one PUT per this many bytes written. See write-policy.ts. */
   readonly objectBytes: number;
-  /** Batches stop lingering for an upload if no new batch has arrived for this long. */
+  /** Batches stop lingering for an upload if no new batch has arrived for at least this long. */
   readonly uploadIdleMs: number;
   /** The maximum time that batches linger for an upload, or wait for the inline budget. */
   readonly uploadWaitMs: number;
   /**
-   * Object storage is considered stalled if no upload finishes for this long. Batches are then committed
-   * inline where possible.
+   * Object storage is considered stalled if no upload finishes for at least this long. Batches are then
+   * committed inline where possible.
    */
   readonly uploadStalledMs: number;
   /** The maximum size of an uploaded object. A single batch is never split. */

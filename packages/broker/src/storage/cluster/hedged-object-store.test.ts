@@ -76,6 +76,16 @@ describe('HedgedObjectStore', () => {
     assert.ok(store.hedges.put.skipped > 100);
   });
 
+  it('sends few hedges when all concurrent PUTs suddenly become slow', async () => {
+    const { scheduler, simulated, store } = await warmStore();
+    const putSeries = async (): Promise<void> => {
+      for (let i = 0; i < 3; i++) await store.put('b', BODY);
+    };
+    simulated.faults.slowDown(20);
+    await scheduler.run(Promise.all(Array.from({ length: 8 }, putSeries)));
+    assert.ok(simulated.requests.put <= 10 + 24 + 3, `${simulated.requests.put} requests`);
+  });
+
   it('stops hedging when the store is down, and resumes after a success', async () => {
     const { scheduler, simulated, store, slowly, durationMs } = await warmStore();
     simulated.faults.fail({ operation: 'put', code: 'LOST', times: Infinity });

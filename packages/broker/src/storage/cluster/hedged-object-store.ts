@@ -10,6 +10,8 @@
 // Invariants:
 // - Only successful requests add to the hedge budget. Hedges add at most `HEDGES_PER_SUCCESS` to the load of
 //   an overloaded store. After a request has failed, no hedge is sent until a request succeeds.
+// - A hedge that loses suggests that the whole store has become slower. No hedge is sent until the latency
+//   tracker has seen enough requests to notice that.
 // - An operation settles only after both of its requests have settled, so the caller can reuse its buffers.
 // - The failure of a hedge is ignored. The failure of the first request fails the operation.
 import {
@@ -27,7 +29,9 @@ const HEDGES_PER_SUCCESS = 0.05;
 /** The capacity of the hedge budget. */
 const MAX_HEDGE_BURST = 8;
 /** The limit for each operation. A hedged GET needs a second buffer, so this also limits memory. */
-const MAX_CONCURRENT_HEDGES = 4;
+const MAX_CONCURRENT_HEDGES = { put: 2, get: 4 };
+/** This many slow samples out of `MAX_SAMPLES` raise `SLOW_QUANTILE`. */
+const SUCCESSES_AFTER_LOST_HEDGE = 5;
 
 /** Latency is tracked separately for requests up to each of these sizes in bytes. */
 const SIZE_CLASSES = [2 ** 18, 2 ** 20, 2 ** 22, 2 ** 24, Infinity];
@@ -67,12 +71,15 @@ type Send<Result> = (signal: AbortSignal, isHedge: boolean) => Promise<Result>;
 class Hedger {
   readonly outcomes = { won: 0, lost: 0, skipped: 0 };
   readonly #clock: Clock;
+  readonly #maxHedgesInFlight: number;
   readonly #latency = new LatencyTracker();
   #budget = MAX_HEDGE_BURST;
   #hedgesInFlight = 0;
-  #isFailing = false;
+  /** The number of requests that must succeed before the next hedge. */
+  #successesNeeded = 0;
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, maxHedgesInFlight: number) {
+    this.#maxHedgesInFlight = maxHedgesInFlight;
     this.#clock = clock;
   }
 
@@ -112,21 +119,22 @@ class Hedger {
       const won = await hedge.won;
       this.#hedgesInFlight -= 1;
       this.outcomes[success === undefined && won !== undefined ? 'won' : 'lost'] += 1;
+      if (success !== undefined) this.#successesNeeded = SUCCESSES_AFTER_LOST_HEDGE;
       success ??= won;
     }
     if (success === undefined) {
       const error: unknown = (outcome as PromiseRejectedResult).reason;
-      if (error instanceof ObjectStoreError && error.code === 'UNAVAILABLE') this.#isFailing = true;
+      if (error instanceof ObjectStoreError && error.code === 'UNAVAILABLE') this.#successesNeeded ||= 1;
       throw error;
     }
-    this.#isFailing = false;
+    this.#successesNeeded = Math.max(0, this.#successesNeeded - 1);
     this.#budget = Math.min(this.#budget + HEDGES_PER_SUCCESS, MAX_HEDGE_BURST);
     this.#latency.record(bytes, clock.monotonic() - startMs);
     return success[0];
   }
 
   #takeBudget(): boolean {
-    if (this.#isFailing || this.#budget < 1 || this.#hedgesInFlight >= MAX_CONCURRENT_HEDGES) {
+    if (this.#successesNeeded > 0 || this.#budget < 1 || this.#hedgesInFlight >= this.#maxHedgesInFlight) {
       this.outcomes.skipped += 1;
       return false;
     }
@@ -145,8 +153,8 @@ export class HedgedObjectStore implements ObjectStore {
   constructor(store: ObjectStore, clock: Clock) {
     this.name = store.name;
     this.#store = store;
-    this.#put = new Hedger(clock);
-    this.#get = new Hedger(clock);
+    this.#put = new Hedger(clock, MAX_CONCURRENT_HEDGES.put);
+    this.#get = new Hedger(clock, MAX_CONCURRENT_HEDGES.get);
   }
 
   /** The number of slow requests since startup, by operation and by the outcome of the hedge. */

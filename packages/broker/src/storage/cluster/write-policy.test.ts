@@ -1,8 +1,11 @@
 // Checks the throughput, latency and cost that the write policy gives to models of common producers.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { SimulatedClock } from '@moldau/runtime/simulated';
 import { type ProducerModel, runWriteLoad } from '../../../test-support/storage/cluster/write-load.ts';
 import { KB, range } from '../../../test-support/storage/log-fixture.ts';
+import { DEFAULT_CLUSTER_LOG_CONFIG } from './config.ts';
+import { WritePolicy } from './write-policy.ts';
 
 const MB = 1024 * KB;
 const MAX_DOLLARS_PER_TB = 2.5;
@@ -80,6 +83,28 @@ describe('WritePolicy', () => {
       const result = await runWriteLoad({ producers: [PACED, librdkafka(maxInFlight)], ms: 3000 });
       assertAtMost(result.producers[0]!.p99Ms, 25);
     });
+
+  it('lingers longer and declares a stall later after a slow upload', () => {
+    for (const [uploadMs, lingerMs, stalledInMs] of [
+      [30, 20, 2000],
+      [1000, 200, 3000],
+      [60_000, 200, 6000],
+    ] as const) {
+      const clock = new SimulatedClock();
+      const policy = new WritePolicy(clock, DEFAULT_CLUSTER_LOG_CONFIG, { isBehind: false });
+      const decide = (bytes: number) =>
+        policy.decide({ bytes, readyBytes: bytes, partitions: 1, hasOversizedBatch: false });
+      assert.equal(decide(16 * MB), 'upload');
+      policy.onUploadStarted(16 * MB, 1);
+      clock.advance(uploadMs);
+      policy.onUploadsFinished(1);
+      assert.equal(decide(100 * KB), lingerMs);
+      clock.advance(lingerMs);
+      assert.equal(decide(100 * KB), 'inline');
+      policy.onUploadStarted(16 * MB, 1);
+      assert.equal(policy.stalledInMs, stalledInMs);
+    }
+  });
 
   it('slows down large writes instead of filling the journal while object storage is slow', async () => {
     const result = await runWriteLoad({ producers: [PACED, java(1)], ms: 4000, storeMs: 1500 });

@@ -36,6 +36,12 @@ const MAX_MERGE_READS = 8;
 /** A producer sends its requests in a burst. An upload in bulk mode waits this long for the rest of it. */
 const BURST_LINGER_MS = 4;
 const JOURNAL_RECHECK_MS = 10;
+/**
+ * An overloaded store is slow but not stalled, and committing its uploads inline as well would add to the
+ * load. The stall timeout is therefore at least this multiple of the last upload's duration, and at most this
+ * multiple of `uploadStalledMs`.
+ */
+const STALL_FACTOR = 3;
 
 type WritePolicyConfig = Pick<
   ClusterLogConfig,
@@ -78,7 +84,10 @@ export class WritePolicy {
   /** The upload credit in bytes, from 0 to the price of one object. */
   #credit = 0;
   #isBulk = false;
-  #uploadsInFlight = 0;
+  /** The start times of the uploads in flight, oldest first. */
+  readonly #uploadStarts: number[] = [];
+  /** The time from the start of the last finished upload until its commit. */
+  #lastUploadMs = 0;
   /** When the last upload finished, or when an upload started while no other was in flight. */
   #lastProgressMs = -Infinity;
   #backlogBytes = 0;
@@ -109,8 +118,10 @@ export class WritePolicy {
 
   /** The time in ms until object storage is considered stalled. Infinity if no upload is in flight. */
   get stalledInMs(): number {
-    if (this.#uploadsInFlight === 0) return Infinity;
-    return Math.max(0, this.#lastProgressMs + this.#config.uploadStalledMs - this.#clock.monotonic());
+    if (this.#uploadStarts.length === 0) return Infinity;
+    const { uploadStalledMs } = this.#config;
+    const timeoutMs = Math.max(uploadStalledMs, STALL_FACTOR * Math.min(this.#lastUploadMs, uploadStalledMs));
+    return Math.max(0, this.#lastProgressMs + timeoutMs - this.#clock.monotonic());
   }
 
   decide({ bytes, partitions, readyBytes, hasOversizedBatch }: Backlog): WriteDecision {
@@ -155,8 +166,9 @@ export class WritePolicy {
   }
 
   onUploadStarted(bytes: number, partitions: number): void {
-    if (this.#uploadsInFlight === 0) this.#lastProgressMs = this.#clock.monotonic();
-    this.#uploadsInFlight += 1;
+    const now = this.#clock.monotonic();
+    if (this.#uploadStarts.length === 0) this.#lastProgressMs = now;
+    this.#uploadStarts.push(now);
     this.#addCredit(bytes - this.#price(partitions));
     this.#resetBacklog();
   }
@@ -164,22 +176,24 @@ export class WritePolicy {
   /** Records that `count` uploads have finished and that the commit of their batches has been resolved. */
   onUploadsFinished(count: number): void {
     if (count === 0) return;
-    this.#uploadsInFlight -= count;
     this.#lastProgressMs = this.#clock.monotonic();
+    this.#lastUploadMs = this.#lastProgressMs - this.#uploadStarts.splice(0, count).at(-1)!;
   }
 
   /** Returns undefined if the backlog is not going to fill an object, which ends bulk mode. */
   #decideInBulkMode(bytes: number, price: number, now: number): WriteDecision | undefined {
     const { objectMaxBytes, uploadIdleMs, uploadWaitMs } = this.#config;
-    const isRecent = this.#uploadsInFlight > 0 || now < this.#lastProgressMs + uploadWaitMs;
+    const isRecent = this.#uploadStarts.length > 0 || now < this.#lastProgressMs + uploadWaitMs;
     if (bytes >= price || (isRecent && this.#canAfford(bytes, price))) {
       this.#affordableSinceMs ??= now;
       const lingerMs = this.#affordableSinceMs + BURST_LINGER_MS - now;
       return lingerMs > 0 && bytes < objectMaxBytes ? lingerMs : 'upload';
     }
     // The responses for an upload trigger the next produce requests, so wait for the upload and for those.
-    if (this.#uploadsInFlight > 0) return Infinity;
-    const idleAtMs = Math.max(this.#lastGrowthMs, this.#lastProgressMs) + uploadIdleMs;
+    if (this.#uploadStarts.length > 0) return Infinity;
+    // Producers that are used to slow uploads lose little by waiting longer.
+    const idleMs = Math.max(uploadIdleMs, this.#lastUploadMs / 2);
+    const idleAtMs = Math.max(this.#lastGrowthMs, this.#lastProgressMs) + idleMs;
     const lingerMs = Math.min(idleAtMs, this.#lastProgressMs + uploadWaitMs) - now;
     return lingerMs > 0 ? lingerMs : undefined;
   }
