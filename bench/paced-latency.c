@@ -2,12 +2,12 @@
  * Measures latency at a fixed rate with librdkafka. The producer and the consumer share a process and a
  * clock.
  *
- *     paced-latency HOST:PORT TOPIC RECORDS_PER_SECOND RECORD_BYTES WARMUP_SECONDS SECONDS [KEYS]
+ *     paced-latency HOST:PORT TOPIC RECORDS_PER_SECOND RECORD_BYTES WARMUP_SECONDS SECONDS [KEYS [IN_FLIGHT]]
  *
  * Latency is measured from each record's scheduled send time, which avoids coordinated omission. The producer
  * sleeps instead of spinning, because it shares a pinned core with the consumer. It writes to partition 0
  * with linger.ms=0 and acks=all. With KEYS, records cycle through that many keys; otherwise they have no key.
- * Prints one JSON object, with times in milliseconds.
+ * IN_FLIGHT limits the producer's requests in flight. Prints one JSON object, with times in milliseconds.
  */
 #include <errno.h>
 #include <pthread.h>
@@ -32,6 +32,7 @@ static volatile int64_t counted_from; /* records due before this moment are warm
 static volatile int primed, done;
 static volatile size_t consumed, failed;
 static uint64_t keys, sent;
+static const char *max_in_flight;
 
 static int64_t now_ns(void) {
         struct timespec t;
@@ -70,6 +71,8 @@ static rd_kafka_t *client(rd_kafka_type_t type, const char *brokers) {
         if (type == RD_KAFKA_PRODUCER) {
                 rd_kafka_conf_set(conf, "linger.ms", "0", NULL, 0);
                 rd_kafka_conf_set(conf, "acks", "all", NULL, 0);
+                if (max_in_flight)
+                        rd_kafka_conf_set(conf, "max.in.flight", max_in_flight, NULL, 0);
                 rd_kafka_conf_set_dr_msg_cb(conf, delivered);
         } else {
                 rd_kafka_conf_set(conf, "group.id", "paced-latency", NULL, 0);
@@ -162,12 +165,13 @@ static void send_paced(rd_kafka_t *rk, const char *topic, char *payload, size_t 
 }
 
 int main(int argc, char **argv) {
-        if (argc != 7 && argc != 8)
-                die("usage", "HOST:PORT TOPIC RECORDS_PER_SECOND RECORD_BYTES WARMUP_SECONDS SECONDS [KEYS]");
+        if (argc < 7 || argc > 9)
+                die("usage", "HOST:PORT TOPIC RECORDS_PER_SECOND RECORD_BYTES WARMUP_SECONDS SECONDS [KEYS [IN_FLIGHT]]");
         const char *topic = argv[2];
         int64_t per_second = atoll(argv[3]), warmup = atoll(argv[5]), seconds = atoll(argv[6]);
         size_t size = (size_t)atoll(argv[4]);
-        keys = argc == 8 ? (uint64_t)atoll(argv[7]) : 0;
+        max_in_flight = argc == 9 ? argv[8] : NULL;
+        keys = argc >= 8 ? (uint64_t)atoll(argv[7]) : 0;
         if (per_second < 1 || size < sizeof(int64_t) || seconds < 1)
                 die("usage", "rates, sizes and times must be positive; a record holds at least 8 bytes");
         size_t total = (size_t)(per_second * (warmup + seconds)), warmed = (size_t)(per_second * warmup);

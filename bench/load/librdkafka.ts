@@ -34,6 +34,7 @@ const BUILD_TIMEOUT_MS = 900_000;
 const LOAD_TIMEOUT_MS = 300_000;
 /** librdkafka's default. The generator's default is 1,000. */
 const LINGER_MS = 5;
+const PROGRESS_INTERVAL_MS = 50;
 
 interface Latency {
   readonly p50: number;
@@ -68,6 +69,20 @@ export function parsePerformance(output: string): number {
   return Number(consumed[1]);
 }
 
+/**
+ * Parses a producer's progress lines and returns its records per second after the first delivery. If all
+ * records were delivered between two lines, it returns the rate of the whole run.
+ */
+export function parseSteadyRate(output: string): number {
+  const lines = [...output.matchAll(/^% \d+ messages produced .* (\d+) delivered .* in (\d+)ms: .*/gm)];
+  const overall = parsePerformance(lines.at(-1)?.[0] ?? output);
+  const progress = lines.map(([, delivered, ms]) => ({ delivered: Number(delivered), ms: Number(ms) }));
+  const first = progress.find(({ delivered }) => delivered > 0)!;
+  const last = progress.at(-1)!;
+  if (first.delivered === last.delivered || first.ms >= last.ms) return overall;
+  return ((last.delivered - first.delivered) * 1000) / (last.ms - first.ms);
+}
+
 export interface TransactionRate {
   readonly perSecond: number;
   /** Commit latency, in ms. */
@@ -83,7 +98,11 @@ interface Programs {
 }
 
 function partitionArgs(address: string, topic: string, records: number): string[] {
-  return ['-b', address, '-t', topic, '-p', '0', '-c', String(records), '-q'];
+  return ['-b', address, '-t', topic, '-p', '0', '-c', String(records)];
+}
+
+function producerArgs(recordSize: number): string[] {
+  return ['-P', '-a', '-1', '-s', String(recordSize), '-X', `linger.ms=${LINGER_MS}`];
 }
 
 export class LibrdkafkaLoad {
@@ -107,11 +126,38 @@ export class LibrdkafkaLoad {
     records: number,
     configs: readonly string[] = [],
   ): Promise<number> {
-    const modeArgs = ['-P', '-a', '-1', '-s', String(recordSize), '-X', `linger.ms=${LINGER_MS}`];
     return this.#runPerformance(address, topic, records, [
-      ...modeArgs,
+      ...producerArgs(recordSize),
       ...configs.flatMap((config) => ['-X', config]),
     ]);
+  }
+
+  /**
+   * Like `produce`, with idempotence. The rate excludes the time until the first delivery, because librdkafka
+   * waits 500 ms before it requests a producer ID.
+   */
+  async produceIdempotently(
+    address: string,
+    topic: string,
+    recordSize: number,
+    records: number,
+  ): Promise<number> {
+    const args = [
+      ...producerArgs(recordSize),
+      '-X',
+      'enable.idempotence=true',
+      '-i',
+      String(PROGRESS_INTERVAL_MS),
+    ];
+    const command = [
+      'taskset',
+      '-c',
+      LOAD_CORE,
+      this.#programs.performance,
+      ...args,
+      ...partitionArgs(address, topic, records),
+    ];
+    return parseSteadyRate(await run(command, { timeoutMs: this.#timeoutMs }));
   }
 
   /** Reads `records` from the start of partition 0. Returns records per second. */
@@ -130,7 +176,7 @@ export class LibrdkafkaLoad {
     offset: number,
     records: number,
   ): Promise<void> {
-    const args = ['-C', '-o', String(offset), ...partitionArgs(address, topic, records)];
+    const args = ['-C', '-q', '-o', String(offset), ...partitionArgs(address, topic, records)];
     const command = ['taskset', '-c', LOAD_CORE, 'nice', '-n', '19', this.#programs.performance, ...args];
     try {
       while (!signal.aborted) await run(command, { timeoutMs: this.#timeoutMs, signal });
@@ -145,7 +191,7 @@ export class LibrdkafkaLoad {
     records: number,
     modeArgs: readonly string[],
   ): Promise<number> {
-    const targetArgs = partitionArgs(address, topic, records);
+    const targetArgs = [...partitionArgs(address, topic, records), '-q'];
     const command = ['taskset', '-c', LOAD_CORE, this.#programs.performance, ...modeArgs, ...targetArgs];
     return parsePerformance(await run(command, { timeoutMs: this.#timeoutMs }));
   }
@@ -160,10 +206,13 @@ export class LibrdkafkaLoad {
     pace: Pace & {
       /** Number of distinct keys to cycle through. 0 means no keys. */
       readonly keys?: number;
+      /** The producer's limit of requests in flight. Default: none. */
+      readonly maxInFlight?: number;
     },
   ): Promise<PacedLatency> {
-    const { perSecond, recordSize, warmupSeconds, seconds, keys = 0 } = pace;
+    const { perSecond, recordSize, warmupSeconds, seconds, keys = 0, maxInFlight } = pace;
     const numbers = [perSecond, recordSize, warmupSeconds, seconds, keys].map(String);
+    if (maxInFlight !== undefined) numbers.push(String(maxInFlight));
     const command = ['taskset', '-c', LOAD_CORE, this.#programs.latency, address, topic, ...numbers];
     return JSON.parse(await run(command, { timeoutMs: this.#timeoutMs })) as PacedLatency;
   }

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseConsumer, parseProducer } from './java.ts';
-import { parsePerformance } from './librdkafka.ts';
+import { parsePerformance, parseSteadyRate } from './librdkafka.ts';
 import { parseTicks } from '../machine.ts';
 import { parseStat } from '../process-tree.ts';
 
@@ -57,6 +57,14 @@ test("parses rdkafka_performance's summary and rejects undelivered records", () 
   assert.equal(parsePerformance(consumed), 1_138_255);
   assert.throws(() => parsePerformance('% ERROR: broker down\n'), /no summary/);
   assert.throws(() => parseProducer(PRODUCER, 1_500_001, true), /only 1500000 of 1500001/);
+});
+
+test("a producer's steady rate excludes the time until the first delivery", () => {
+  const line = (delivered: number, ms: number): string =>
+    `% 3000 messages produced (3072000 bytes), ${delivered} delivered (offset 0, 0 failed) in ${ms}ms: 7 msgs/s and 0.00 MB/s\n`;
+  assert.equal(parseSteadyRate(line(0, 500) + line(1_000, 600) + line(3_000, 800)), 10_000);
+  assert.equal(parseSteadyRate(line(0, 500) + line(3_000, 600)), 7);
+  assert.throws(() => parseSteadyRate(line(0, 500) + line(2_999, 600)), /not every record/);
 });
 
 test('a process name may contain spaces and parentheses', () => {

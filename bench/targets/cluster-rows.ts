@@ -88,7 +88,10 @@ const limit = (session: Session, probe: (storage: ClusterStorage) => Promise<Val
 
 async function tailLatency(session: Session): Promise<Values> {
   const topic = await session.createTopic('tail', 1);
-  return await session.latency(() => session.setup.librdkafka.latency(session.address, topic, session.pace));
+  // Kafka replicates one request per connection at a time. Without a limit, librdkafka sends a request for
+  // each record, and three Kafka brokers on one core cannot keep up.
+  const pace = { ...session.pace, maxInFlight: JAVA_REQUESTS };
+  return await session.latency(() => session.setup.librdkafka.latency(session.address, topic, pace));
 }
 
 const latency: Row = {
@@ -111,9 +114,8 @@ const idempotent: Row = {
   async measure(session) {
     const { librdkafka } = session.setup;
     const topic = await session.createTopic('idempotent', 1);
-    const configs = ['enable.idempotence=true'];
     await measureWrites(session, 20_000, async (records) => ({
-      recordsPerSecond: await librdkafka.produce(session.address, topic, RECORD_BYTES, records, configs),
+      recordsPerSecond: await librdkafka.produceIdempotently(session.address, topic, RECORD_BYTES, records),
     }));
     await limit(session, (storage) => clusterLimit(storage, LIBRDKAFKA_IN_FLIGHT));
   },
@@ -244,9 +246,6 @@ const wideColdRead: Row = {
     await untilMerged(session);
     const read = () => session.setup.java.consume(session.address, topic, records);
     await measureColdReads(session, records, read);
-    // The failover row is measured without these partitions.
-    await using kafka = connect({ brokers: [session.address] });
-    await kafka.admin.topics.delete(topic);
   },
 };
 
@@ -276,9 +275,10 @@ const failover: Row = {
     // The benchmark cannot restart a Kafka broker. Kafka's failover time is set by its session timeout.
     const rounds = server.restartBrokers === undefined ? 1 : setup.rounds;
     await session.eachRound(async () => {
-      if (session.round > 1) await server.restartBrokers?.();
       if (server.restartBrokers !== undefined) await delay(LEASE_PERIOD_MS);
-      return { takeOverMs: await killLeader(session) };
+      const takeOverMs = await killLeader(session);
+      await server.restartBrokers?.();
+      return { takeOverMs };
     }, rounds);
   },
 };
@@ -291,6 +291,7 @@ export const CLUSTER_ROWS: readonly Row[] = [
   hotRead,
   catchUp,
   coldRead,
-  wideColdRead,
   failover,
+  // This many partitions would slow down the other rows. Kafka runs this row on its two remaining brokers.
+  wideColdRead,
 ];

@@ -13,7 +13,7 @@ import type { LoadJvm } from '../load/load-jvm.ts';
 import { coresInUse, startCoreMeter } from '../machine.ts';
 import type { Values } from '../measurement.ts';
 import { withCpu } from '../scenarios/scenario.ts';
-import { isCluster, isKafka, LOAD_CORE, SERVER_CORE, type Server, type System } from '../systems/system.ts';
+import { isKafka, LOAD_CORE, SERVER_CORE, type Server, type System } from '../systems/system.ts';
 import { PACED_RATE, RECORD_BYTES } from './limits.ts';
 
 /** One workload of the report. */
@@ -134,7 +134,7 @@ export class Session {
   createTopic(topic: string, partitions: number): Promise<string> {
     return this.once(`topic ${topic}`, async () => {
       await using kafka = connect({ brokers: [this.address] });
-      const replicationFactor = isCluster(this.system.name) ? 3 : 1;
+      const replicationFactor = (await kafka.admin.cluster.describe()).brokers.length;
       await kafka.admin.topics.create({ topic, partitions, replicationFactor });
       // Wait for every leader. If Kafka rejects a producer's first batch while the leader starts, it may
       // accept the second one, and then rejects every retry of the first as out of order.

@@ -90,7 +90,7 @@ class TargetsRun {
         if (row.needsFreshServer !== true) await this.#warmUp(session, usesJava);
         await this.#measureRow(session, row);
       } catch (error) {
-        this.#fail(system, row, error as Error, session);
+        this.#fail(system, row.id, error as Error, session);
         // The remaining rows would fail in the same way.
         if (session === undefined) break;
         if (!(await this.#recover(session))) await stop();
@@ -109,7 +109,10 @@ class TargetsRun {
     return session.once('warm-up', async () => {
       log(`${session.system.name}: warming up`);
       const jvm = this.#isJvmWarm ? 'warm' : 'cold';
-      await warmUp(session, usesJava ? jvm : 'unused');
+      // Report a failed warm-up once. Repeating it before every row would use up the run's time.
+      await warmUp(session, usesJava ? jvm : 'unused').catch((error: Error) =>
+        this.#fail(session.system, 'warm-up', error, session),
+      );
       this.#isJvmWarm ||= usesJava;
     });
   }
@@ -134,11 +137,11 @@ class TargetsRun {
     this.#save(this.result);
   }
 
-  #fail(system: System, row: Row, error: Error, session: Session | undefined): void {
+  #fail(system: System, step: string, error: Error, session: Session | undefined): void {
     log(`FAILED: ${error.message}\nThe end of the server's output:\n${session?.server.tail() ?? ''}`);
     // Keep only the first line in the results, because the rest may contain local paths.
     const [reason = ''] = error.message.split('\n', 1);
-    const failure = { scenario: row.id, system: system.name, round: session?.round ?? 1, reason };
+    const failure = { scenario: step, system: system.name, round: session?.round ?? 1, reason };
     this.result = { ...this.result, failures: [...this.result.failures, failure] };
     this.#save(this.result);
   }

@@ -2,7 +2,7 @@
 import { pin } from '../process-tree.ts';
 import { isCluster, isKafka, LOAD_CORE, SERVER_CORE } from '../systems/system.ts';
 import { RECORD_BYTES } from './limits.ts';
-import { produceWithJava, type Session } from './session.ts';
+import { JAVA_REQUESTS, produceWithJava, type Session } from './session.ts';
 import { produceCompressed } from './single-node-rows.ts';
 
 const KAFKA_SECONDS = 30;
@@ -26,7 +26,7 @@ export async function warmUp(session: Session, jvm: 'cold' | 'warm' | 'unused'):
   const steps = [
     () => setup.librdkafka.produce(address, one, RECORD_BYTES, records),
     () => setup.librdkafka.consume(address, one, records),
-    () => setup.librdkafka.latency(address, one, FAST_PACE),
+    () => setup.librdkafka.latency(address, one, { ...FAST_PACE, maxInFlight: JAVA_REQUESTS }),
   ];
   const javaSteps = [
     () => produceWithJava(session, twelve, records),
