@@ -85,6 +85,7 @@ export type SystemName =
   | 'kafka-cluster';
 
 export const isKafka = (name: SystemName): boolean => name.startsWith('kafka');
+export const isLoopback = (name: SystemName): boolean => name.endsWith('-loopback');
 export const isCluster = (name: SystemName): boolean => /-(cluster|loopback)$/.test(name);
 
 /** The services of a Moldau cluster. */

@@ -4,7 +4,7 @@ import { connect } from '@moldau/client';
 import { median, type Values } from '../measurement.ts';
 import { findListenerPid } from '../process-tree.ts';
 import { type StoreCounts, storeCounts } from '../systems/latency-proxy.ts';
-import type { ClusterStorage } from '../systems/system.ts';
+import { type ClusterStorage, isLoopback } from '../systems/system.ts';
 import { clusterLimit, getLimit, pacedInserts, putLimit, RECORD_BYTES } from './limits.ts';
 import { JAVA_BATCH_RECORDS, JAVA_REQUESTS, produceWithJava, type Row, type Session } from './session.ts';
 
@@ -70,21 +70,28 @@ async function withCost(session: Session, load: () => Promise<number>): Promise<
   });
 }
 
-/** Measures a producer at full speed. Its cost covers all rounds and the merges that follow them. */
-function measureWrites(
+/**
+ * Measures a producer at full speed. Its cost covers all rounds and the merges that follow them. The cost on
+ * loopback is not worth that wait.
+ */
+async function measureWrites(
   session: Session,
   firstRecords: number,
   load: (records: number) => Promise<Values>,
 ): Promise<void> {
-  return withCost(session, async () => {
+  if (isLoopback(session.system.name)) return void (await session.atFullSpeed(firstRecords, load));
+  await withCost(session, async () => {
     const records = await session.atFullSpeed(firstRecords, load);
     await untilMerged(session);
     return records;
   });
 }
 
-const limit = (session: Session, probe: (storage: ClusterStorage) => Promise<Values>): Promise<void> =>
-  session.limit(() => probe(session.server.storage!));
+const limit = (
+  session: Session,
+  probe: (storage: ClusterStorage) => Promise<Values>,
+  rounds?: number,
+): Promise<void> => session.limit(() => probe(session.server.storage!), rounds);
 
 async function tailLatency(session: Session): Promise<Values> {
   const topic = await session.createTopic('tail', 1);
@@ -104,7 +111,7 @@ const latency: Row = {
       await session.eachRound(() => tailLatency(session));
       return session.setup.rounds * perSecond * (warmupSeconds + seconds);
     });
-    await limit(session, (storage) => pacedInserts(storage, PACED_INSERT_SECONDS));
+    await limit(session, (storage) => pacedInserts(storage, PACED_INSERT_SECONDS), 1);
   },
 };
 
@@ -143,7 +150,7 @@ const manyProducers: Row = {
       const load = { topic, records, recordSize: RECORD_BYTES, warmupRecords: 0 };
       return { recordsPerSecond: await session.setup.jvm.produceTogether(session.address, load, PRODUCERS) };
     });
-    await limit(session, putLimit);
+    await limit(session, putLimit, 1);
   },
 };
 

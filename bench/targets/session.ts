@@ -47,7 +47,7 @@ const SETTLE_TIMEOUT_MS = 3_000;
 const SETTLE_SAMPLE_MS = 200;
 const SETTLED_CORES = 0.3;
 const THROUGHPUT_SECONDS = 4;
-const LATENCY_SECONDS = 8;
+const LATENCY_SECONDS = 6;
 const MIN_RECORDS = 1_000;
 const GIGABYTE = 1e9;
 
@@ -113,9 +113,12 @@ export class Session {
     }
   }
 
-  /** Measures a limit in each round, if the targets apply to this system. */
-  async limit(probe: () => Promise<Values>): Promise<void> {
-    if (this.hasTargets) await this.eachRound(probe);
+  /**
+   * Measures a limit, if the targets apply to this system.
+   * @param rounds one is enough if no target depends on the limit
+   */
+  async limit(probe: () => Promise<Values>, rounds?: number): Promise<void> {
+    if (this.hasTargets) await this.eachRound(probe, rounds);
   }
 
   /** Writes all dirty pages to the device, and waits briefly for both cores to become idle. */

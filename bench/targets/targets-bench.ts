@@ -19,7 +19,7 @@ import { log, number, type RunResult, writeResult } from '../report.ts';
 import { findKafka } from '../systems/kafka.ts';
 import { moldauThroughNpm } from '../systems/moldau.ts';
 import { selectSystems } from '../systems/select.ts';
-import { isCluster, isKafka, LOAD_CORE, type System } from '../systems/system.ts';
+import { isCluster, isKafka, isLoopback, LOAD_CORE, type System } from '../systems/system.ts';
 import { CLUSTER_ROWS } from './cluster-rows.ts';
 import { RECORD_BYTES } from './limits.ts';
 import { type Row, Session, type Setup } from './session.ts';
@@ -45,6 +45,8 @@ const DEFAULTS = {
   rounds: 2,
   systems: ['moldau', 'kafka', 'moldau-cluster', 'moldau-loopback', 'kafka-cluster'],
 } as const;
+/** To save time, the loopback cluster runs other rows only if `--rows` names them. */
+const LOOPBACK_ROWS = ['cluster-librdkafka', 'cluster-java', 'cold-read', 'cold-read-1000'];
 const LOAD_TIMEOUT_MS = 90_000;
 /** Enough that a batch rarely contains the same event twice. */
 const EVENTS = 10_000;
@@ -186,8 +188,10 @@ export async function targetsBench(args: readonly string[], dataDir: string): Pr
   if (options.render !== undefined) return save(readResult(options.render));
 
   const selected = choose('--rows', options.rows, ids([...SINGLE_NODE_ROWS, ...CLUSTER_ROWS]));
-  const rowsOf = ({ name }: System): Row[] =>
-    (isCluster(name) ? CLUSTER_ROWS : SINGLE_NODE_ROWS).filter(({ id }) => selected.includes(id));
+  const rowsOf = ({ name }: System): Row[] => {
+    const wanted = isLoopback(name) && options.rows === undefined ? LOOPBACK_ROWS : selected;
+    return (isCluster(name) ? CLUSTER_ROWS : SINGLE_NODE_ROWS).filter(({ id }) => wanted.includes(id));
+  };
   mkdirSync(dataDir, { recursive: true });
   checkDataDir(dataDir);
   const home = await findKafka(root, dataDir);

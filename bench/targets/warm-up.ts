@@ -42,8 +42,9 @@ export async function warmUp(session: Session, jvm: 'cold' | 'warm' | 'unused'):
   pin(server.pids(), `${SERVER_CORE},${LOAD_CORE}`);
   try {
     const deadline = performance.now() + seconds * 1000;
-    do for (const step of jvm === 'unused' ? steps : [...steps, ...javaSteps]) await step();
-    while (performance.now() < deadline);
+    const all = jvm === 'unused' ? steps : [...steps, ...javaSteps];
+    for (let step = 0; step < all.length || performance.now() < deadline; step++)
+      await all[step % all.length]!();
   } finally {
     pin(server.pids(), SERVER_CORE);
   }
