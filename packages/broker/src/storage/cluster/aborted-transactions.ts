@@ -9,12 +9,26 @@
 //
 // Invariants:
 // - Every abort marker that is visible to consumers has an entry.
-// - Memory holds the entries since the last snapshot, plus at most RECENT_ENTRIES older ones.
+// - Memory holds the entries since the last snapshot, plus at most RECENT_ENTRIES older ones and one
+//   page of the same size.
 import { type AbortedTransaction, AbortedTransactionSearch } from '../aborted-transaction.ts';
 import type { FollowedPartition, Sequencer } from './sequencer/sequencer.ts';
 
 /** The number of saved entries to keep in memory, so that reads near the end of the log need no query. */
 const RECENT_ENTRIES = 256;
+/**
+ * A query covers up to this many further reads of the same size, because a fetch queries its partitions in
+ * turn.
+ */
+const MAX_READS_AHEAD = 15;
+
+/** The result of a query. It has all saved entries that a read within [fromOffset, upToOffset) needs. */
+interface Page {
+  readonly fromOffset: number;
+  readonly upToOffset: number;
+  /** Undefined until the query has completed. */
+  entries: readonly AbortedTransaction[] | undefined;
+}
 
 export class AbortedTransactions {
   readonly #sequencer: Pick<Sequencer, 'aborted'>;
@@ -23,12 +37,17 @@ export class AbortedTransactions {
   #recentFrom: number;
   /** The number of entries at the front of `#recent` that have been saved. */
   #savedCount = 0;
+  /** The last query. It is dropped when the entries before `#recentFrom` change. */
+  #page: Page | undefined;
+  /** Shrinks while the results of queries are too large to keep. */
+  #readsAhead = MAX_READS_AHEAD;
 
   /** The caller must `add` the transactions that were aborted after the partition's producer snapshot. */
-  constructor(sequencer: Pick<Sequencer, 'aborted'>, { logId, snapshot }: FollowedPartition) {
+  constructor(sequencer: Pick<Sequencer, 'aborted'>, { logId, snapshot, abortedEnd }: FollowedPartition) {
     this.#sequencer = sequencer;
     this.#logId = logId;
-    this.#recentFrom = snapshot?.offset ?? 0;
+    // Most partitions have no aborted transactions, so their read_committed fetches need no query.
+    this.#recentFrom = Math.min(snapshot?.offset ?? 0, abortedEnd);
   }
 
   /** The number of entries in memory. */
@@ -53,6 +72,7 @@ export class AbortedTransactions {
     const count = this.#savedCount - RECENT_ENTRIES;
     if (count <= 0) return;
     this.#recentFrom = this.#recent[count - 1]!.lastOffset + 1;
+    this.#page = undefined;
     this.#recent.splice(0, count);
     this.#savedCount -= count;
   }
@@ -62,6 +82,7 @@ export class AbortedTransactions {
    * markers that survived compaction.
    */
   onCompacted(from: number, to: number, markers: readonly number[]): void {
+    this.#page = undefined;
     const surviving = new Set(markers);
     const survives = ({ lastOffset }: AbortedTransaction): boolean =>
       lastOffset < from || lastOffset >= to || surviving.has(lastOffset);
@@ -77,18 +98,26 @@ export class AbortedTransactions {
   ): readonly AbortedTransaction[] | Promise<readonly AbortedTransaction[]> {
     const recent = new AbortedTransactionSearch(fromOffset, upToOffset);
     recent.visitAll(this.#recent);
-    return fromOffset >= this.#recentFrom
-      ? recent.found
-      : this.#findAll(fromOffset, upToOffset, recent.found);
+    if (fromOffset >= this.#recentFrom) return recent.found;
+    const withSaved = (entries: readonly AbortedTransaction[]): readonly AbortedTransaction[] => {
+      const search = new AbortedTransactionSearch(fromOffset, upToOffset);
+      search.visitAll(entries);
+      return search.complete ? search.found : [...search.found, ...recent.found];
+    };
+    const page = this.#page;
+    return page?.entries !== undefined && fromOffset >= page.fromOffset && upToOffset <= page.upToOffset
+      ? withSaved(page.entries)
+      : this.#query(fromOffset, upToOffset).then(withSaved);
   }
 
-  async #findAll(
-    fromOffset: number,
-    upToOffset: number,
-    recent: readonly AbortedTransaction[],
-  ): Promise<readonly AbortedTransaction[]> {
-    const search = new AbortedTransactionSearch(fromOffset, upToOffset);
-    search.visitAll(await this.#sequencer.aborted(this.#logId, fromOffset, this.#recentFrom, upToOffset));
-    return search.complete ? search.found : [...search.found, ...recent];
+  async #query(fromOffset: number, readEnd: number): Promise<readonly AbortedTransaction[]> {
+    const aheadEnd = Math.min(readEnd + this.#readsAhead * (readEnd - fromOffset), this.#recentFrom);
+    const page: Page = { fromOffset, upToOffset: Math.max(readEnd, aheadEnd), entries: undefined };
+    this.#page = page;
+    const entries = await this.#sequencer.aborted(this.#logId, fromOffset, this.#recentFrom, page.upToOffset);
+    const fits = entries.length <= RECENT_ENTRIES;
+    if (fits) page.entries = entries;
+    this.#readsAhead = fits ? Math.min(this.#readsAhead + 1, MAX_READS_AHEAD) : this.#readsAhead >> 1;
+    return entries;
   }
 }

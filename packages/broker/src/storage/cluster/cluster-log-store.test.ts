@@ -234,6 +234,14 @@ describe('ClusterPartitionLog', () => {
     assert.deepEqual([await found(0), (await fixture.run(log.findMaxTimestamp()))?.baseOffset], [7, 7]);
   });
 
+  it('needs no query for the aborted transactions of a log that has none', async () => {
+    const fixture = new ClusterFixture();
+    const first = fixture.start();
+    appendMany(await first.lead(0), 10);
+    await fixture.run(first.store.close());
+    assert.deepEqual((await fixture.start().lead(0, 1)).abortedTransactions(0, 5), []);
+  });
+
   it('returns aborted transactions, including those saved by the previous leader', async () => {
     const fixture = new ClusterFixture({ snapshotIntervalMs: 1000 });
     const log = await fixture.start().lead(0);

@@ -61,6 +61,8 @@ export interface SimulatedPartition {
   aborted: AbortedTransaction[];
 }
 
+const abortedEnd = ({ aborted }: SimulatedPartition): number => (aborted.at(-1)?.lastOffset ?? -1) + 1;
+
 export interface SimulatedObject {
   state: 'intent' | 'used' | 'doomed' | 'removed';
   sinceMs: number;
@@ -176,7 +178,15 @@ export class SimulatedSequencer implements SequencerTables {
       partition.claim += 1;
       partition.openedBy = writer;
       const { logId, claim, startOffset, nextOffset, bytes, snapshot } = partition;
-      return { logId, claim, startOffset, nextOffset, sizeInBytes: bytes, snapshot };
+      return {
+        logId,
+        claim,
+        startOffset,
+        nextOffset,
+        sizeInBytes: bytes,
+        snapshot,
+        abortedEnd: abortedEnd(partition),
+      };
     });
     return { fencingToken: this.#fencingTokens.get(writer) ?? 0, partitions };
   }
@@ -193,7 +203,7 @@ export class SimulatedSequencer implements SequencerTables {
       const found = this.#byName.get(`${partition} ${topicId}`);
       if (found === undefined || found.deleted) return undefined;
       const { logId, startOffset, nextOffset, bytes, snapshot } = found;
-      return { logId, startOffset, nextOffset, sizeInBytes: bytes, snapshot };
+      return { logId, startOffset, nextOffset, sizeInBytes: bytes, snapshot, abortedEnd: abortedEnd(found) };
     });
   }
 

@@ -84,6 +84,7 @@ interface OpenedRow {
   readonly snapshot_offset: number | null;
   readonly epochs: string | null;
   readonly content: Uint8Array | null;
+  readonly last_aborted: number | null;
 }
 
 /** Returns one result per requested partition, in request order. */
@@ -105,6 +106,7 @@ function toOpenedPartition(row: OpenedRow): OpenedPartition {
     startOffset: row.start_offset,
     nextOffset: row.next_offset,
     sizeInBytes: row.bytes,
+    abortedEnd: (row.last_aborted ?? -1) + 1,
     snapshot:
       row.snapshot_offset === null
         ? undefined

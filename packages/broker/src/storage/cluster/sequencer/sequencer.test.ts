@@ -211,6 +211,19 @@ await describeOnBothBackends('sequencer', (setUp) => {
     assert.deepEqual(await bases([{ ...request, logId: two.logId, offset: 4, isReadAhead: false }]), [[4]]);
   });
 
+  it('reports where the saved aborted transactions end', async () => {
+    const { logId, abortedEnd } = await openPartition(fixture, 1, 0);
+    assert.equal(abortedEnd, 0);
+    const aborted = [3, 5].map((lastOffset) => ({
+      producerId: 1,
+      firstOffset: 2,
+      lastOffset,
+      lastStableOffset: 6,
+    }));
+    await sequencer.saveSnapshots([{ logId, offset: 9, content: undefined, epochs: [], aborted }]);
+    assert.equal((await openPartition(fixture, 1, 1)).abortedEnd, 6);
+  });
+
   it('rejects only the partitions with a stale epoch, a stale claim or a wrong offset', async () => {
     const partitions = [];
     for (let i = 0; i < 5; i++) partitions.push(await openPartition(fixture, i, 0));

@@ -148,6 +148,8 @@ export interface OffsetRange {
 export interface FollowedPartition extends OffsetRange {
   readonly logId: number;
   readonly sizeInBytes: number;
+  /** The offset after the marker of the last saved aborted transaction, or 0 if there is none. */
+  readonly abortedEnd: number;
   readonly snapshot: Omit<Snapshot, 'logId'> | undefined;
 }
 

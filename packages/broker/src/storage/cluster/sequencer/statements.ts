@@ -67,7 +67,8 @@ export const OPEN: Statement = {
       from held where p.id = held.id
       returning p.id, p.topic_id, p.partition, p.claim, p.start_offset, p.next_offset, p.bytes
     )
-    select (select turn from writers where id = $1::uuid) as turn, claimed.*, s.next_offset as snapshot_offset, s.epochs, s.content
+    select (select turn from writers where id = $1::uuid) as turn, claimed.*, s.next_offset as snapshot_offset, s.epochs, s.content,
+           (select max(last_offset) from aborted_transactions where partition_id = claimed.id) as last_aborted
     from claimed left join snapshots s on s.partition_id = claimed.id`,
 };
 
@@ -76,7 +77,8 @@ export const DESCRIBE: Statement = {
   name: 'log_look',
   text: `
     select p.id, p.topic_id, p.partition, 0 as claim, p.start_offset, p.next_offset, p.bytes,
-           s.next_offset as snapshot_offset, s.epochs, s.content
+           s.next_offset as snapshot_offset, s.epochs, s.content,
+           (select max(last_offset) from aborted_transactions where partition_id = p.id) as last_aborted
     from unnest($1::text[], $2::int[]) as asked (topic_id, partition)
     join partitions p using (topic_id, partition)
     left join snapshots s on s.partition_id = p.id
