@@ -141,9 +141,11 @@ class ReadSimulation {
         else if (log !== undefined && !(log.prefetch!(position.offset, positions) && random.chance(0.8)))
           position.offset = await this.#read(log, position.offset);
       }
+      // The cache shrinks in the next turn of the event loop. Until then, tiny chunks can inflate its size.
+      await new Promise<void>((resolve) => this.#fixture.scheduler.clock.defer(resolve));
       for (const { store } of this.#processes) {
         const { usedBytes, limitBytes } = store.memoryUsage().read;
-        assert(usedBytes <= 1.5 * limitBytes, `reads use ${usedBytes} bytes`);
+        assert(usedBytes <= 1.25 * limitBytes, `reads use ${usedBytes} bytes`);
       }
       await sleep(this.#fixture.scheduler.clock, random.integer(random.chance(0.02) ? 4000 : 20));
     }

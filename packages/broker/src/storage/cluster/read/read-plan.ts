@@ -191,6 +191,10 @@ export class ReadPlan {
       // An object holds partitions in the order of their log IDs.
       .sort((a, b) => priority(a) - priority(b) || a.state.source.logId - b.state.source.logId)
       .slice(0, MAX_STREAMS_PER_LOOKUP);
+    // The inline rows of the lookups in flight are not counted yet, so they must fit into the reserved
+    // memory.
+    const reservedBytes = (this.#maxBytes * (1 - JOIN_FRACTION)) / READ_LIMITS.lookups;
+    const inlineBytes = Math.min(MAX_INLINE_BYTES_PER_LOOKUP, reservedBytes);
     return streams.map((stream) => {
       const { state } = stream;
       const streamBytes = state.isSequential ? this.#streamLimit(stream) : this.#config.firstReadBytes;
@@ -200,9 +204,7 @@ export class ReadPlan {
         offset: state.lookupOffset,
         maxRows: Math.floor(MAX_ROWS_PER_LOOKUP / streams.length),
         maxBytes: Math.ceil(streamBytes),
-        maxInlineBytes: Math.ceil(
-          Math.min(MAX_INLINE_BYTES_PER_LOOKUP / streams.length, this.#allocation(stream).limitBytes),
-        ),
+        maxInlineBytes: Math.ceil(inlineBytes / streams.length),
         isReadAhead: !state.isEmpty,
       };
     });
