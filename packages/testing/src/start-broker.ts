@@ -15,7 +15,7 @@ import type { LogLevel } from '@moldau/broker/log-level';
 import { createLogger, type Logger } from '@moldau/broker/logger';
 import { uuidToString } from '@moldau/protocol';
 import { readUrl } from '@moldau/runtime/node/files';
-import { NodeRandom } from '@moldau/runtime/node';
+import { NodeClock, NodeRandom } from '@moldau/runtime/node';
 import { SimulatedDisk } from '@moldau/runtime/simulated';
 import { createTopic, type NewTopic } from './create-topic.ts';
 import { Faults } from './faults.ts';
@@ -131,7 +131,14 @@ export class TestBroker {
     assert(this.#run === undefined, 'the broker is already running');
     const clock = this.#clock.forProcess();
     const running = await startBrokers({
-      runtime: { clock, random: new NodeRandom(), disk: this.#disk, network: this.#network, readUrl },
+      runtime: {
+        clock,
+        random: new NodeRandom(),
+        disk: this.#disk,
+        network: this.#network,
+        readUrl,
+        threadClock: new NodeClock(),
+      },
       dir: DIRECTORY,
       listen: { host: HOST, port: 0 },
       brokers: this.#count,

@@ -112,6 +112,8 @@ export interface StartOptions {
     readonly readUrl?: (url: string) => Promise<string>;
     /** Set to false to run all compression and hashing on the event loop, as simulations require. */
     readonly threads?: false;
+    /** The clock that stops idle worker threads. Set it if `clock` can be killed. Default: `clock`. */
+    readonly threadClock?: Clock;
     /** The process's limit on open files and sockets. Undefined means no limit. */
     readonly openFiles?: number | undefined;
   };
@@ -316,7 +318,12 @@ function createBatchWorkers(
 ): BatchWorkers | undefined {
   const maxThreads = maxWorkerThreads(config.workerThreads, availableParallelism(), memoryMaxBytes(config));
   if (runtime.threads === false || maxThreads === 0) return undefined;
-  return new WorkerPool({ maxThreads, clock, logger, startThread: startBatchWorker });
+  return new WorkerPool({
+    maxThreads,
+    clock: runtime.threadClock ?? clock,
+    logger,
+    startThread: startBatchWorker,
+  });
 }
 
 function createProcessContext(
