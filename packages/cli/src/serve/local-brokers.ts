@@ -114,6 +114,8 @@ function scheduleStartupGc(): void {
     if (performance.eventLoopUtilization(start).utilization > IDLE_UTILIZATION) return;
     setFlagsFromString('--expose-gc');
     const collect = runInNewContext('gc') as (options: object) => Promise<void>;
+    // V8 rejects cached code that was compiled with other flags.
+    setFlagsFromString('--no-expose-gc');
     // A 'last-resort' collection, unlike a regular one, also shrinks V8's young generation and discards
     // compiled code that ran only once.
     void collect({ type: 'major', execution: 'async', flavor: 'last-resort' });

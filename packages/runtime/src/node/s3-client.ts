@@ -9,8 +9,7 @@
 // - The buffers of a request body are not read after the request has settled.
 // - Errors contain no credentials.
 
-import http from 'node:http';
-import type { IncomingMessage, RequestOptions } from 'node:http';
+import type { Agent as HttpAgent, IncomingMessage, RequestOptions } from 'node:http';
 import https from 'node:https';
 import { text } from 'node:stream/consumers';
 import { defaultProvider } from '@aws-sdk/credential-provider-node';
@@ -25,6 +24,9 @@ import { DirectReads } from './direct-reads.ts';
 import { NodeNetwork } from './node-network.ts';
 import { NodeTlsNetwork } from './node-tls-network.ts';
 import { S3Error } from './s3-error.ts';
+
+// An ESM import of node:http would evaluate its lazy getters, which loads Node's fetch implementation.
+const http = process.getBuiltinModule('node:http');
 
 // Retries object storage requests, with a timeout for each attempt.
 //
@@ -250,7 +252,7 @@ export class S3Client {
   readonly #base: URL;
   readonly #options: S3Options;
   readonly #signer: S3Signer;
-  readonly #agent: http.Agent;
+  readonly #agent: HttpAgent;
   readonly #reads: DirectReads;
   /**
    * The server time minus the local time. S3 rejects signatures whose timestamp is off by several minutes.
