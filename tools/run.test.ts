@@ -78,7 +78,8 @@ test(
       'console.log(JSON.stringify({ pid: process.pid, args: process.argv.slice(2) }));',
     );
 
-    const { pid, stdout } = spawnSync('tools/serve', ['--data', 'a b'], { cwd: root, env, encoding: 'utf8' });
+    const serve = join(root, 'tools', 'serve');
+    const { pid, stdout } = spawnSync(serve, ['--data', 'a b'], { cwd: root, env, encoding: 'utf8' });
 
     assert.deepEqual(JSON.parse(stdout), { pid, args: ['serve', '--data', 'a b'] });
   },
