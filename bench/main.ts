@@ -13,6 +13,8 @@ import { type Failure, type Measurement, METRICS, type Sample, summarize } from 
 import { type Options, parseOptions, USAGE, UsageError } from './options.ts';
 import { OVERHEAD_USAGE, overheadBench } from './paired/overhead-bench.ts';
 import { PAIRED_USAGE, pairedBench } from './paired/paired-bench.ts';
+import { POSTGRES_USAGE, postgresBench } from './processes/postgres-bench.ts';
+import { PROCESSES_USAGE, processesBench } from './processes/processes-bench.ts';
 import { comparison, log, markdown, number, type RunResult, writeResult } from './report.ts';
 import { CONSOLE_USAGE, consoleBench } from './scale/console-bench.ts';
 import { SCRAPE_USAGE, scrapeBench } from './scale/scrape-bench.ts';
@@ -213,6 +215,8 @@ const SUBCOMMANDS: Readonly<
   console: { usage: CONSOLE_USAGE, run: consoleBench },
   overhead: { usage: OVERHEAD_USAGE, run: overheadBench },
   paired: { usage: PAIRED_USAGE, run: pairedBench },
+  postgres: { usage: POSTGRES_USAGE, run: postgresBench },
+  processes: { usage: PROCESSES_USAGE, run: processesBench },
   scrape: { usage: SCRAPE_USAGE, run: scrapeBench },
   soak: { usage: SOAK_USAGE, run: soakBench },
   targets: { usage: TARGETS_USAGE, run: targetsBench },

@@ -4,7 +4,7 @@
 //   primary == every commit waits for ==> standby
 //   kill primary, promote standby         at most once per instance: the old primary must not restart
 import { execFile, execFileSync } from 'node:child_process';
-import { existsSync, rmSync } from 'node:fs';
+import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { chmod, mkdir, mkdtemp, readFile, rm, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -98,6 +98,12 @@ export class Services {
 
   get promoted(): boolean {
     return this.#promoted;
+  }
+
+  /** Returns the PID of the primary's postmaster or of the S3 store. */
+  readPid(service: 'primary' | 'store'): number {
+    const file = service === 'store' ? 's3/pid' : 'postgres/primary/postmaster.pid';
+    return Number.parseInt(readFileSync(join(this.#directory, file), 'utf8'), 10);
   }
 
   /** Runs a command of `postgres.sh`. After `promote`, queries go to the promoted standby. */

@@ -1,0 +1,169 @@
+// `npm run bench -- postgres`: measures what many broker processes cost one PostgreSQL server.
+// docs/operations/scaling.md turns the results into a model.
+//
+// Every load is light and paced, so that dozens of processes fit on two cores. The server has no standby.
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { parseArgs } from 'node:util';
+import { openPostgres } from '@moldau/broker/postgres';
+import { connect } from '@moldau/client';
+import { ErrorCode, errorName } from '@moldau/protocol';
+import {
+  newProduceRequest,
+  newTopicProduceData,
+  produceRequest,
+  produceResponse,
+} from '@moldau/protocol/messages/produce';
+import { buildBatch } from '@moldau/protocol/records';
+import { NodeClock, NodeRandom } from '@moldau/runtime/node';
+import { root } from '../../test/harness/install-cache.ts';
+import { Services } from '../../test/harness/services.ts';
+import { WireClient } from '../../test/harness/wire-client.ts';
+import { UsageError } from '../options.ts';
+import { memory } from '../process-tree.ts';
+import { number } from '../report.ts';
+import { Host } from './host.ts';
+
+export const POSTGRES_USAGE = `npm run bench -- postgres [options]
+
+Measures the statements, WAL and CPU time of PostgreSQL for idle processes, commits and metadata changes.
+
+  --processes LIST   the sizes of the cluster; each process needs 110 MB (default: 2,8,24)
+  --seconds N        the length of each measurement (default: 3)
+  --out DIR          where the report is written (default: bench/results)
+`;
+
+const COMMITS_PER_SECOND = 20;
+const CHANGES_PER_SECOND = 10;
+const WARMUP_MS = 1000;
+/** The total rate of the load with large commits. It is low enough for all of it to go through PostgreSQL. */
+const BULK_BYTES_PER_SECOND = 8e6;
+/** The last version that identifies a topic by name. */
+const PRODUCE_VERSION = 12;
+const COUNTERS = {
+  name: '',
+  text: `
+    select (select sum(calls) from public.pg_stat_statements(false))::float8 as statements,
+      txid_snapshot_xmax(txid_current_snapshot())::float8 as writes,
+      (pg_current_wal_lsn() - '0/0')::float8 as "walBytes",
+      (select count(*) from pg_stat_activity where datname like 'host%')::float8 as connections`,
+};
+
+type Counters = Record<'statements' | 'writes' | 'walBytes' | 'connections', number>;
+
+/** Calls `action` at a fixed rate, or less often if it is slow. Returns the number of calls. */
+async function pace(perSecond: number, durationMs: number, action: (i: number) => Promise<unknown>) {
+  const startMs = performance.now();
+  let calls = 0;
+  for (; (calls * 1000) / perSecond < durationMs && performance.now() < startMs + durationMs; calls++) {
+    await Promise.all([action(calls), delay(startMs + ((calls + 1) * 1000) / perSecond - performance.now())]);
+  }
+  return calls;
+}
+
+/** Sends one record at a time to each process, so that each request is one commit. Returns their number. */
+async function commit(leaders: Map<number, number[]>, bytes: number, durationMs: number): Promise<number> {
+  const records = buildBatch({ records: [{ timestamp: Date.now(), value: new NodeRandom().bytes(bytes) }] });
+  const counts = [...leaders].map(async ([port, [index]], i) => {
+    const topicData = [newTopicProduceData({ name: 't', partitionData: [{ index: index!, records }] })];
+    const request = newProduceRequest({ acks: -1, timeoutMs: 60_000, topicData });
+    const client = await WireClient.open(port);
+    // Spread the processes' commits over the interval.
+    await delay((i / leaders.size) * (1000 / COMMITS_PER_SECOND));
+    return await pace(COMMITS_PER_SECOND, durationMs, async () => {
+      const { responses } = await client.request(produceRequest, produceResponse, request, PRODUCE_VERSION);
+      const { errorCode } = responses[0]!.partitionResponses[0]!;
+      if (errorCode !== ErrorCode.NONE) throw new Error(`Produce failed with ${errorName(errorCode)}`);
+    }).finally(() => client.close());
+  });
+  return (await Promise.all(counts)).reduce((sum, count) => sum + count, 0);
+}
+
+/** Returns one table row for each load. */
+async function measureLoads(host: Host, durationMs: number, readCounters: () => Promise<Counters>) {
+  const processes = host.brokerPids.length;
+  const leaders = await host.createTopic('t', processes);
+  await using kafka = connect({ brokers: [`127.0.0.1:${host.port}`] });
+  const change = (i: number) =>
+    kafka.admin.configs.alter({ type: 'topic', name: 't', set: { 'retention.ms': String(1e9 + i) } });
+  const bulkBytes = Math.round(BULK_BYTES_PER_SECOND / COMMITS_PER_SECOND / processes);
+  const loads: Record<string, () => Promise<number>> = {
+    idle: () => delay(durationMs, 0),
+    'metadata changes': () => pace(CHANGES_PER_SECOND, durationMs, change),
+    'commits of 1 KB': () => commit(leaders, 1000, durationMs),
+    [`commits of ${Math.round(bulkBytes / 1000)} KB`]: () => commit(leaders, bulkBytes, durationMs),
+  };
+  // The other processes learn of the topic, and then prepare their statements.
+  await delay(WARMUP_MS);
+  await commit(leaders, 1000, WARMUP_MS);
+  const rows: string[] = [];
+  for (const [name, load] of Object.entries(loads)) {
+    const before = await readCounters();
+    const { result, seconds, cores } = await host.measure(load);
+    const after = await readCounters();
+    const rate = (counter: keyof Counters): number => (after[counter] - before[counter]) / seconds;
+    const cells = [result / seconds, after.connections, rate('statements'), rate('writes')];
+    const costs = [rate('walBytes') / 1000, cores.postgres * 1000, cores.brokers * 1000];
+    const numbers = [...cells.map((cell) => number(cell, 0)), ...costs.map((cost) => number(cost, 1))];
+    rows.push(`| ${[processes, name, ...numbers].join(' | ')} |`);
+    process.stderr.write(`${rows.at(-1)}\n`);
+  }
+  return rows;
+}
+
+/** Returns the path of the report. */
+export async function postgresBench(args: readonly string[], dataDir: string): Promise<string> {
+  const { values } = parseArgs({
+    args: [...args],
+    options: {
+      processes: { type: 'string', default: '2,8,24' },
+      seconds: { type: 'string', default: '3' },
+      out: { type: 'string', default: join(root, 'bench', 'results') },
+    },
+  });
+  const sizes = values.processes.split(',').map(Number);
+  if (![...sizes, Number(values.seconds)].every((value) => Number.isInteger(value) && value > 0))
+    throw new UsageError('--processes and --seconds: expected positive integers');
+  const date = new Date().toISOString().slice(0, 10);
+  const loadTable = [
+    '| Processes | Load | Operations/s | Connections | Statements/s | Write transactions/s | WAL, KB/s | PostgreSQL CPU, ms/s | Broker CPU, ms/s |',
+    `|${'---|'.repeat(9)}`,
+  ];
+  const hostTable = [
+    '| Processes | Startup, s | Shutdown, s | Supervisor, MB | Each process, MB |',
+    `|${'---|'.repeat(5)}`,
+  ];
+  const services = await Services.start({ standby: false });
+  try {
+    await services.query(`alter system set max_connections = ${Math.max(...sizes) * 8 + 20}`);
+    await services.query(`alter system set shared_preload_libraries = 'pg_stat_statements'`);
+    await services.postgres('stop');
+    await services.postgres('start');
+    await services.query('create extension pg_stat_statements schema public');
+    const url = `postgres://postgres@127.0.0.1:${services.primaryPort}/postgres`;
+    const database = await openPostgres({ url, clock: new NodeClock() });
+    const readCounters = async (): Promise<Counters> => (await database.query<Counters>(COUNTERS))[0]!;
+    for (const processes of sizes) {
+      const startMs = performance.now();
+      const host = await Host.start(services, dataDir, processes, '0,1');
+      const startup = (performance.now() - startMs) / 1000;
+      const sizesMb = [memory([host.pid]).resident, memory(host.brokerPids).resident / processes].map(
+        (bytes) => number(bytes / 2 ** 20, 0),
+      );
+      loadTable.push(...(await measureLoads(host, Number(values.seconds) * 1000, readCounters)));
+      const times = [startup, await host.stop()].map((seconds) => number(seconds, 1));
+      hostTable.push(`| ${[processes, ...times, ...sizesMb].join(' | ')} |`);
+      process.stderr.write(`${hostTable.at(-1)}\n`);
+    }
+    await database.close();
+  } finally {
+    await services.stop();
+  }
+  mkdirSync(values.out, { recursive: true });
+  const file = join(values.out, `${date}-postgres.md`);
+  const title = `# Many processes on one PostgreSQL (${date})`;
+  const note = 'Everything shares two cores. The brokers run from a checkout, and PostgreSQL has no standby.';
+  writeFileSync(file, `${[title, '', note, '', ...loadTable, '', ...hostTable].join('\n')}\n`);
+  return file;
+}
