@@ -5,7 +5,7 @@
 // - It exits when the IPC channel closes, which also happens when the supervisor is killed.
 // - It reads no flag and no config file, so a restarted process has the same configs as the others.
 // - It imports the broker only after it has enabled the compile cache and installed its handlers.
-import { enableCompileCache } from 'node:module';
+import { enableCompileCache, flushCompileCache } from 'node:module';
 import { setTimeout as delay } from 'node:timers/promises';
 import { ignoreStopSignals, sendToParent } from './child-program.ts';
 import { describeStartupError } from './serve/broker-host.ts';
@@ -41,6 +41,8 @@ async function start({ index, spec, source, logLevel }: ProcessPlan, version: st
   const { config, errors } = parseBrokerConfig(source.file, source.assignments, process.env);
   if (errors.length > 0) throw new Error(errors.join(' '));
   const startBrokers = await prepareLocalBrokers(spec, config, { clock, logger });
+  // Node.js would otherwise write the cache only at exit, too late for the processes that start next.
+  flushCompileCache();
   brokers = await startBrokers();
   const brokerIds = brokers.running.brokers.map(({ id }) => id);
   send({ type: 'ready', addresses: brokers.addresses, brokerIds, status: describeStatus(brokers) });
