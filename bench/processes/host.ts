@@ -1,7 +1,6 @@
 // One `moldau serve --processes N` on private services, and the accounting of CPU time around it.
 //
 // Invariant: each host has its own database and bucket prefix, so no run inherits the work of another.
-import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { metadataRequest, metadataResponse, newMetadataRequest } from '@moldau/protocol/messages/metadata';
@@ -10,7 +9,7 @@ import { root } from '../../test/harness/install-cache.ts';
 import { serveCommand } from '../../test/harness/serve-command.ts';
 import { BUCKET, type Services } from '../../test/harness/services.ts';
 import { WireClient } from '../../test/harness/wire-client.ts';
-import { processTree, threadSeconds } from '../process-tree.ts';
+import { pin, processTree, threadSeconds } from '../process-tree.ts';
 import { createTopics } from '../scale/populate.ts';
 
 /** The CPU time of each party, in seconds, or a rate of it. */
@@ -79,11 +78,9 @@ export class Host {
 
   /** Moves the services and this process to `othersCore`. Several broker processes get one core each. */
   pin(othersCore: string): void {
-    // A backend can exit in the meantime, so failures are ignored.
-    const pin = (pid: number, core: string): unknown => spawnSync('taskset', ['-acp', core, String(pid)]);
-    for (const pid of [process.pid, this.#storePid, ...this.postgresPids]) pin(pid, othersCore);
+    pin([process.pid, this.#storePid, ...this.postgresPids], othersCore);
     const { brokerPids } = this;
-    if (brokerPids.length > 1) brokerPids.forEach((pid, core) => pin(pid, String(core)));
+    if (brokerPids.length > 1) brokerPids.forEach((pid, core) => pin([pid], String(core)));
   }
 
   /** Creates a topic. Returns its partitions by the port of their leader. */

@@ -5,6 +5,6 @@ export { Partition } from '../partition/partition.ts';
 export { CleanupStack } from '../process/cleanup-stack.ts';
 export { type DataDirectory, DataDirectoryError, openDataDirectory } from '../process/data-directory.ts';
 export { localStorageEngine } from '../process/local-storage.ts';
-export type { OpenStorage, Storage } from '../process/storage.ts';
+export type { Storage } from '../process/storage.ts';
 export { finishSwaps } from '../storage/local/compaction/swap-record.ts';
 export { recoverStore } from '../storage/local/recovery.ts';
