@@ -6,9 +6,9 @@
 // Invariants:
 // - No request is served before recovery is complete.
 // - A failed startup releases everything that it had acquired.
-import { availableParallelism } from 'node:os';
 import { MetricRegistry } from '@moldau/metrics';
 import type { Address, Clock, Disk, Network, Random } from '@moldau/runtime';
+import { availableCores } from '@moldau/runtime/node/files';
 import type { ProcessContext } from '../api/context.ts';
 import type { BrokerConfig } from '../config/broker-config.ts';
 import type { ListenerConfig } from '../config/listeners.ts';
@@ -316,8 +316,9 @@ function createBatchWorkers(
   { runtime, config, logger }: StartOptions,
   clock: Clock,
 ): BatchWorkers | undefined {
-  const maxThreads = maxWorkerThreads(config.workerThreads, availableParallelism(), memoryMaxBytes(config));
-  if (runtime.threads === false || maxThreads === 0) return undefined;
+  if (runtime.threads === false) return undefined;
+  const maxThreads = maxWorkerThreads(config.workerThreads, availableCores(), memoryMaxBytes(config));
+  if (maxThreads === 0) return undefined;
   return new WorkerPool({
     maxThreads,
     clock: runtime.threadClock ?? clock,

@@ -2,5 +2,6 @@
 // so that clients do not load this code.
 
 export { NodeDisk } from './node-disk.ts';
+export { availableCores } from './cpu-quota.ts';
 export { openFileLimit } from './open-file-limit.ts';
 export { readUrl } from './read-url.ts';

@@ -6,8 +6,7 @@
 //
 // Invariant: process 0 has the ports and the directory of a single process, so it keeps its broker ID when
 // the number of processes changes.
-import { readFileSync } from 'node:fs';
-import { availableParallelism, totalmem } from 'node:os';
+import { totalmem } from 'node:os';
 import { join } from 'node:path';
 import { getHeapStatistics } from 'node:v8';
 import {
@@ -18,8 +17,8 @@ import {
 } from '@moldau/broker/config';
 import type { LogLevel } from '@moldau/broker/log-level';
 import { type Address, formatAddress } from '@moldau/runtime';
+import { availableCores } from '@moldau/runtime/node/files';
 import type { BrokerSpec, ConfigSource } from '../broker-host.ts';
-import { readCpuQuota } from './cpu-quota.ts';
 
 const MB = 2 ** 20;
 /** `auto` runs fewer processes than cores if a process would otherwise get less memory than this. */
@@ -59,18 +58,10 @@ export interface ProcessPlan {
 /** Applies the CPU affinity, and the CPU quota and memory limit of the cgroup. */
 export function describeMachine(): Machine {
   return {
-    cores: Math.min(availableParallelism(), Math.floor(readCpuQuota(readOrEmpty))),
+    cores: availableCores(),
     memoryBytes: Math.min(totalmem(), process.constrainedMemory() || Infinity),
     heapBytes: getHeapStatistics().heap_size_limit,
   };
-}
-
-function readOrEmpty(path: string): string {
-  try {
-    return readFileSync(path, 'utf8');
-  } catch {
-    return '';
-  }
 }
 
 /** @throws Error if the configs do not allow several processes */

@@ -3,9 +3,24 @@
 //
 // Invariant: a quota of any ancestor counts. In a container, the mounted root is the container's own cgroup,
 // whatever path /proc/self/cgroup shows.
+import { readFileSync } from 'node:fs';
+import { availableParallelism } from 'node:os';
 import { posix } from 'node:path';
 
 const ROOT = '/sys/fs/cgroup';
+
+/** Returns the number of whole cores that the CPU affinity and the quota allow, and at least 1. */
+export function availableCores(): number {
+  return Math.max(1, Math.min(availableParallelism(), Math.floor(readCpuQuota(readOrEmpty))));
+}
+
+function readOrEmpty(path: string): string {
+  try {
+    return readFileSync(path, 'utf8');
+  } catch {
+    return '';
+  }
+}
 
 /**
  * Returns the quota in cores, or Infinity if there is none.
