@@ -285,7 +285,8 @@ export const STORAGE_SECTIONS: Readonly<Record<string, () => string>> = {
           'the data that was read ahead is dropped, and is downloaded again if needed',
         ],
         [
-          'records stored inline in PostgreSQL (`moldau.cluster.inline.max.bytes.per.second`)',
+          'records stored inline in PostgreSQL ' +
+            '(`moldau.cluster.inline.max.bytes`, `moldau.cluster.inline.max.bytes.per.second`)',
           `${formatMegabytes(config.inlineMaxBytes)} per commit, ${formatMegabytes(config.inlineBytesPerSecond)} per second`,
           'further records wait for up to 200 ms, or are written to object storage first',
         ],

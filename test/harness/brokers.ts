@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { freePorts } from '@moldau/runtime/test-support';
 import { DEFAULT_PLAN, type Fault, FlakyProxy, NO_FAULTS_PLAN } from './flaky-proxy.ts';
 import { BrokerProcess } from './broker-process.ts';
-import { BUCKET, type Services } from './services.ts';
+import { BUCKET, type Services, UPLOAD_LARGE_BATCHES } from './services.ts';
 
 // Proxies between one broker and its services, so that each broker's network path can fail independently:
 //
@@ -41,7 +41,15 @@ export class ServiceProxies {
     const hosts = this.#postgres.map(({ port }) => `127.0.0.1:${port}`).join(',');
     const cluster = `postgres://postgres@${hosts}/${DATABASE}`;
     const endpoint = `http://127.0.0.1:${this.#store.port}`;
-    return ['--cluster', cluster, '--bucket', `s3://${BUCKET}`, '--s3-endpoint', endpoint];
+    return [
+      '--cluster',
+      cluster,
+      '--bucket',
+      `s3://${BUCKET}`,
+      '--s3-endpoint',
+      endpoint,
+      ...UPLOAD_LARGE_BATCHES,
+    ];
   }
 
   /** Closes open connections. New connections succeed. */

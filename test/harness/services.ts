@@ -22,6 +22,8 @@ const run = promisify(execFile);
 /** Includes installation time. */
 const SCRIPT_TIMEOUT_MS = 300_000;
 const KEYS = { S3_ACCESS_KEY: 'access', S3_SECRET_KEY: 'secretsecret' } as const;
+/** Makes a cluster broker upload every batch above 128 KB, which it would otherwise store in PostgreSQL. */
+export const UPLOAD_LARGE_BATCHES = ['--set', 'moldau.cluster.inline.max.bytes=131072'];
 /** Differs from the bucket that the script creates, so that the first broker has to create it. */
 export const BUCKET = 'moldau';
 const DATABASE = 'postgres';

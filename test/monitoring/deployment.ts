@@ -10,7 +10,7 @@ import { root } from '../harness/install-cache.ts';
 import { requireCommand } from '../harness/missing-tool.ts';
 import { runCommand } from '../harness/run-command.ts';
 import { configFlags, serveCommand } from '../harness/serve-command.ts';
-import { BUCKET, Services } from '../harness/services.ts';
+import { BUCKET, Services, UPLOAD_LARGE_BATCHES } from '../harness/services.ts';
 
 /** `small-disk` is the local engine on a file system of its own, which a test can fill. */
 export type DeploymentName = 'cluster' | 'local' | 'small-disk';
@@ -84,7 +84,7 @@ function clusterFlags(services: Services | undefined): string[] {
   if (services === undefined) return [];
   const url = `postgres://postgres@127.0.0.1:${services.primaryPort}/postgres`;
   const endpoint = `http://127.0.0.1:${services.storePort}`;
-  return ['--cluster', url, '--bucket', `s3://${BUCKET}`, '--s3-endpoint', endpoint];
+  return ['--cluster', url, '--bucket', `s3://${BUCKET}`, '--s3-endpoint', endpoint, ...UPLOAD_LARGE_BATCHES];
 }
 
 /**

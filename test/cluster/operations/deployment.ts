@@ -16,7 +16,7 @@ import { openBucket } from '@moldau/runtime/node/s3';
 import { freePort, waitUntil } from '@moldau/runtime/test-support';
 import { BrokerProcess } from '../../harness/broker-process.ts';
 import { root } from '../../harness/install-cache.ts';
-import { BUCKET, Services } from '../../harness/services.ts';
+import { BUCKET, Services, UPLOAD_LARGE_BATCHES } from '../../harness/services.ts';
 
 const run = promisify(execFile);
 
@@ -108,7 +108,12 @@ export class Deployment {
 
   /** Creates a broker without starting it. Brokers of the same name share a data directory and a log. */
   async broker(name: string, options: BrokerOptions = {}): Promise<BrokerProcess> {
-    const flags = [...this.clusterFlags(options.url, options.endpoint), '--lease', '2s'];
+    const flags = [
+      ...this.clusterFlags(options.url, options.endpoint),
+      '--lease',
+      '2s',
+      ...UPLOAD_LARGE_BATCHES,
+    ];
     const broker = new BrokerProcess(
       join(this.directory, name),
       await freePort(),

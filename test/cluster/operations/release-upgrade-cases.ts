@@ -14,6 +14,7 @@ import { BrokerProcess } from '../../harness/broker-process.ts';
 import { root } from '../../harness/install-cache.ts';
 import { type Deployment, type OperationsCase, until } from './deployment.ts';
 import { installPreviousRelease } from './previous-release.ts';
+import { UPLOAD_LARGE_BATCHES } from '../../harness/services.ts';
 
 const PARTITIONS = 2;
 const input = topic('input', { value: string() });
@@ -48,7 +49,7 @@ class UpgradableBroker implements AsyncDisposable {
       'offsets.topic.num.partitions=4',
       'transaction.state.log.num.partitions=4',
     ].flatMap((config) => ['--set', config]);
-    const create = (cli: readonly string[]): BrokerProcess => {
+    const create = (cli: readonly string[], versionFlags: readonly string[] = []): BrokerProcess => {
       const words = [
         ...cli,
         'serve',
@@ -58,6 +59,7 @@ class UpgradableBroker implements AsyncDisposable {
         '{data}',
         ...configs,
         ...flags,
+        ...versionFlags,
       ];
       return new BrokerProcess(join(deployment.directory, name), port, [], {
         command: words.map((word) => `'${word}'`).join(' '),
@@ -66,7 +68,10 @@ class UpgradableBroker implements AsyncDisposable {
       });
     };
     const current = [process.execPath, join(root, 'packages', 'cli', 'bin', 'moldau.mjs')];
-    const broker = new UpgradableBroker(create(await installPreviousRelease()), create(current));
+    const broker = new UpgradableBroker(
+      create(await installPreviousRelease()),
+      create(current, UPLOAD_LARGE_BATCHES),
+    );
     await broker.restartAs('previous');
     return broker;
   }

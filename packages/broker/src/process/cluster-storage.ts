@@ -122,6 +122,7 @@ async function openClusterStorage(
       config: {
         retentionCheckIntervalMs: config.logRetentionCheckIntervalMs,
         gcIntervalMs: config.clusterGcIntervalMs,
+        inlineMaxBytes: config.clusterInlineMaxBytes,
         inlineBytesPerSecond: config.clusterInlineBytesPerSecond,
       },
       cleaner: () => effectiveConfig.current.cleaner,

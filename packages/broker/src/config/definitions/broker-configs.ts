@@ -140,6 +140,13 @@ export const GENERAL_CONFIGS = {
     valid: '[100,...,86400000]',
     doc: 'Cluster mode: the average time between two runs of storage garbage collection on one broker, in ms.',
   }),
+  clusterInlineMaxBytes: int('moldau.cluster.inline.max.bytes', 1_310_720, {
+    valid: '[65536,...,2097152]',
+    doc:
+      'Cluster mode: the maximum size of the records that one commit stores in PostgreSQL, in bytes. A ' +
+      'larger batch is always uploaded to object storage first. A lower value shortens the commits that ' +
+      'small writes have to wait for, and adds requests to object storage.',
+  }),
   clusterInlineBytesPerSecond: int('moldau.cluster.inline.max.bytes.per.second', 16_777_216, {
     valid: '[1048576,...]',
     doc:
