@@ -37,7 +37,7 @@ const WIDTH = 1_000;
 const ROW_HEIGHT = 38;
 const HEADER_HEIGHT = 120;
 const FOOTER_HEIGHT = 50;
-const LABEL_WIDTH = 420;
+const LABEL_WIDTH = 450;
 /** Bars end at 64× and 1/64×. A ratio can be infinite, for example if a load causes no requests. */
 const MAX_EXPONENT = 6;
 
