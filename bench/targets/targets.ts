@@ -11,7 +11,7 @@ interface Bound {
   readonly of?: { readonly row?: string; readonly metric?: Metric; readonly system?: SystemName };
 }
 
-export interface Target {
+interface Target {
   /** The ID of a row. */
   readonly row: string;
   readonly metric: Metric;
