@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
 import { describe, it } from 'node:test';
-import { createGunzip, gzipSync, zstdCompressSync } from 'node:zlib';
+import { constants, createGunzip, gzipSync, zstdCompressSync } from 'node:zlib';
 import { CompressionError } from './codec.ts';
 import { decompress, decompressChunksSync } from './compression.ts';
 import { NO_FLUSH, ZlibDecoder, type ZlibFormat } from './zlib-decoder.ts';
@@ -16,7 +17,7 @@ function gzipDecoder(overrides: Partial<ZlibFormat> = {}) {
     codec: 'gzip',
     createStream: () => streams[streams.push(createGunzip()) - 1]!,
     compress: gzipSync,
-    split: (bytes) => [bytes],
+    split: (bytes) => [{ bytes }],
     finalFlush: 4,
     ...overrides,
   });
@@ -56,6 +57,29 @@ describe('the synchronous zlib decoder', () => {
     for (const overrides of [{ createStream: withoutHandle }, { finalFlush: NO_FLUSH }])
       assert.equal(gzipDecoder(overrides).decoder.chunks(gzipSync('a'), MAX), undefined);
   });
+
+  it('rejects a zstd match from beyond the window, even after a frame with a larger window', () => {
+    const repeated = randomBytes(1000);
+    const content = Buffer.concat([repeated, Buffer.alloc(900_000), repeated]);
+    const valid = zstdCompressSync(content, { params: { [constants.ZSTD_c_contentSizeFlag]: 0 } });
+    // Byte 5 is the window descriptor. This value declares 128 KiB.
+    const invalid = Buffer.from(valid).fill(7 << 3, 5, 6);
+    assert.throws(() => decompress('zstd', invalid), CompressionError);
+    assert.ok(collect(decompressChunksSync('zstd', valid)).equals(content));
+    assert.throws(() => collect(decompressChunksSync('zstd', invalid)), CompressionError);
+  });
+
+  for (const [defect, hex] of [
+    ['a window of 1 GiB', '80 a0 60ea0000 035307 61'],
+    ['a block of 200 KB', 'a0 400d0300 036a18 61'],
+    ['less content than it declares', '20 02 080000 61 010000'],
+    ['an empty compressed block', '00 58 080000 61 050000'],
+  ] as const) {
+    it(`rejects a zstd frame with ${defect}, which only some consumers can decode`, () => {
+      const frame = Buffer.from(`28b52ffd${hex.replaceAll(' ', '')}`, 'hex');
+      assert.throws(() => collect(decompressChunksSync('zstd', frame)), CompressionError);
+    });
+  }
 
   it('agrees with the public API on concatenated, padded and truncated input', () => {
     const skippable = Buffer.from('502a4d1801000000ff', 'hex');

@@ -8,6 +8,8 @@
 // Invariants:
 // - One step reads at most INPUT_STEP_BYTES and writes at most OUTPUT_STEP_BYTES.
 // - A decoder has one user at a time. It is reused only after it has decoded a complete, valid input.
+// - Whether an input is accepted does not depend on earlier inputs. A consumer has a new decoder, and must be
+//   able to read every batch that the broker has accepted.
 
 import type { Gunzip } from 'node:zlib';
 import { CompressionError, corrupt, tooLarge } from './codec.ts';
@@ -42,8 +44,24 @@ interface PrivateFields {
 }
 
 interface Decoder {
-  readonly stream: ZlibStream & PrivateFields;
+  stream: ZlibStream & PrivateFields;
   readonly output: Uint8Array;
+}
+
+interface Part {
+  readonly bytes: Uint8Array;
+  /**
+   * The number of leading bytes that are decoded in a step of their own. If libzstd gets a whole frame at
+   * once, it does not check the window size and the block sizes, which a streaming consumer does check.
+   */
+  readonly headerLength?: number;
+  /** The declared size of the output. A libzstd stream does not check it if the last block is empty. */
+  readonly contentSize?: number | undefined;
+  /**
+   * If true, the part needs a new context. A zstd context keeps the largest window buffer that it has needed,
+   * and would accept matches from beyond the declared window.
+   */
+  readonly canExceedWindow?: boolean;
 }
 
 export interface ZlibFormat {
@@ -54,7 +72,7 @@ export interface ZlibFormat {
    * Splits the input into the parts that are decoded separately.
    * @throws CompressionError
    */
-  readonly split: (bytes: Uint8Array) => readonly Uint8Array[];
+  readonly split: (bytes: Uint8Array) => readonly Part[];
   /** The flush mode for the end of a part. Either this mode or `split` must detect truncation. */
   readonly finalFlush: number;
 }
@@ -103,16 +121,23 @@ export class ZlibDecoder {
   *#decode(bytes: Uint8Array, maxSize: number): Generator<Uint8Array, void, void> {
     const { codec, split, finalFlush } = this.#format;
     const parts = split(bytes);
-    const decoder = this.#idle ?? this.#createDecoder();
+    const decoder = this.#idle ?? { stream: this.#createStream(), output: new Uint8Array(OUTPUT_STEP_BYTES) };
     this.#idle = undefined;
-    const { stream, output } = decoder;
-    const { _handle: handle, _writeState: unused } = stream;
+    const { output } = decoder;
     let size = 0;
     let isReusable = false;
     try {
-      for (const part of parts) {
+      for (const { bytes: part, headerLength = 0, contentSize, canExceedWindow = false } of parts) {
+        if (canExceedWindow) {
+          decoder.stream.destroy();
+          decoder.stream = this.#createStream();
+        }
+        const { stream } = decoder;
+        const sizeBefore = size;
+        const { _handle: handle, _writeState: unused } = stream;
         for (let at = 0, isDone = false; !isDone;) {
-          const length = Math.min(INPUT_STEP_BYTES, part.length - at);
+          const isHeader = at < headerLength;
+          const length = isHeader ? headerLength - at : Math.min(INPUT_STEP_BYTES, part.length - at);
           const isLastInput = at + length === part.length;
           handle.writeSync(isLastInput ? finalFlush : NO_FLUSH, part, at, length, output, 0, output.length);
           if (stream.errored) throw corrupt(codec, stream.errored.message, stream.errored);
@@ -124,21 +149,23 @@ export class ZlibDecoder {
           if (isDone && at < part.length && codec !== 'gzip') throw corrupt(codec, 'a frame ends too early');
           size += output.length - unusedOutput;
           if (size > maxSize) throw tooLarge(codec, maxSize);
-          yield output.subarray(0, output.length - unusedOutput);
+          if (!isHeader) yield output.subarray(0, output.length - unusedOutput);
         }
+        if (contentSize !== undefined && size - sizeBefore !== contentSize)
+          throw corrupt(codec, `expected ${contentSize} bytes of content, found ${size - sizeBefore}`);
         stream.reset();
       }
       isReusable = size <= MAX_REUSE_OUTPUT_BYTES;
     } finally {
       if (isReusable && this.#idle === undefined) this.#idle = decoder;
-      else stream.destroy();
+      else decoder.stream.destroy();
     }
   }
 
-  #createDecoder(): Decoder {
+  #createStream(): Decoder['stream'] {
     const stream = this.#format.createStream() as Decoder['stream'];
     // `#decode` reads errors from `stream.errored`. Without a listener, the event would end the process.
     stream.on('error', () => {});
-    return { stream, output: new Uint8Array(OUTPUT_STEP_BYTES) };
+    return stream;
   }
 }

@@ -93,7 +93,7 @@ const gzipDecoder = new ZlibDecoder({
   codec: 'gzip',
   createStream: () => zlib().createGunzip(),
   compress: (bytes) => zlib().gzipSync(bytes),
-  split: (bytes) => [bytes],
+  split: (bytes) => [{ bytes }],
   finalFlush: Z_FINISH,
 });
 
@@ -205,19 +205,19 @@ export function decodeFrameByFrame(codec: Codec): Codec {
     ...codec,
     decompress(bytes, maxSize) {
       const count = limitTotal(maxSize);
-      return join(splitZstdFrames(bytes).map((frame) => count(codec.decompress(frame, maxSize))));
+      return join(splitZstdFrames(bytes).map((frame) => count(codec.decompress(frame.bytes, maxSize))));
     },
     async decompressAsync(bytes, maxSize) {
       const count = limitTotal(maxSize);
       const parts: Uint8Array[] = [];
       for (const frame of splitZstdFrames(bytes))
-        parts.push(count(await codec.decompressAsync(frame, maxSize)));
+        parts.push(count(await codec.decompressAsync(frame.bytes, maxSize)));
       return join(parts);
     },
     async *decompressChunks(bytes, maxSize) {
       const count = limitTotal(maxSize);
       for (const frame of splitZstdFrames(bytes))
-        for await (const chunk of codec.decompressChunks(frame, maxSize)) yield count(chunk);
+        for await (const chunk of codec.decompressChunks(frame.bytes, maxSize)) yield count(chunk);
     },
   };
 }

@@ -23,7 +23,11 @@ const anyFrame = fc
 void test('finds the frames that libzstd wrote, and omits skippable frames', () => {
   fc.assert(
     fc.property(fc.array(anyFrame, { minLength: 1, maxLength: 3 }), (frames) => {
-      assert.deepEqual(splitZstdFrames(Buffer.concat(frames.toSpliced(1, 0, SKIPPABLE_FRAME))), frames);
+      const found = splitZstdFrames(Buffer.concat(frames.toSpliced(1, 0, SKIPPABLE_FRAME)));
+      assert.deepEqual(
+        found.map(({ bytes }) => bytes),
+        frames,
+      );
     }),
   );
 });
