@@ -213,7 +213,6 @@ export class ClusterPartitionLog
   claim: number;
   /** Bytes that have been appended but not yet picked up by a commit or an upload. */
   untakenBytes = 0;
-  waiting = false;
   uploads = 0;
   /**
    * The number of rows written since small rows were last merged into larger ones. Starts at Infinity, so

@@ -26,6 +26,7 @@
 //   upload.
 // - A log is not notified about a commit before the outcome is known.
 // - A commit is retried only once it is known to have failed.
+// - Partitions take turns, so a busy partition cannot keep a large batch of another one out of every commit.
 import assert from 'node:assert';
 import type { Clock, Timer } from '@moldau/runtime';
 import { LogError } from '../partition-log.ts';
@@ -52,7 +53,8 @@ export interface GroupCommitDeps {
 export class GroupCommit {
   readonly #deps: GroupCommitDeps;
   readonly #policy: WritePolicy;
-  #pending: CommitMember[] = [];
+  /** The partitions with pending batches, in the order of their turns. */
+  readonly #pending = new Set<CommitMember>();
   #scheduled = false;
   #committing = false;
   #stopped = false;
@@ -68,14 +70,11 @@ export class GroupCommit {
 
   /** True if every appended batch has been committed or discarded. */
   get idle(): boolean {
-    return !this.#committing && this.#pending.length === 0 && this.#deps.uploads.count === 0;
+    return !this.#committing && this.#pending.size === 0 && this.#deps.uploads.count === 0;
   }
 
   add(member: CommitMember): void {
-    if (!member.waiting) {
-      member.waiting = true;
-      this.#pending.push(member);
-    }
+    this.#pending.add(member);
     this.schedule();
   }
 
@@ -107,10 +106,7 @@ export class GroupCommit {
   #dispatch(): void {
     const { config, uploads } = this.#deps;
     const policy = this.#policy;
-    this.#pending = this.#pending.filter((member) => {
-      member.waiting = !member.inactive && member.untakenBytes > 0;
-      return member.waiting;
-    });
+    for (const member of this.#pending) if (member.inactive) this.#pending.delete(member);
     const { small, large } = splitSmall(this.#pending, config.smallBatchBytes, policy.smallInlineBytes);
     const decision = policy.decide(measureBacklog(large, config.inlineMaxBytes));
     this.#scheduleRecheck(typeof decision === 'number' ? decision : Infinity);
@@ -118,6 +114,7 @@ export class GroupCommit {
       const sections = takeSections(large, config.objectMaxBytes);
       policy.onUploadStarted(totalLength(sections), sections.length);
       uploads.begin(sections);
+      this.#endTurns(sections);
       this.schedule();
     }
     if (this.#committing) return;
@@ -126,10 +123,19 @@ export class GroupCommit {
     // A small write that follows an upload of its partition is committed inline once that upload finishes.
     const smallSections = takeReady(small, Infinity);
     policy.onInline(totalLength(smallSections));
+    this.#endTurns([...inline, ...smallSections]);
     const finished = uploads.takeFinished();
     const sections = [...inline, ...smallSections, ...this.#takeStuck()];
     if (sections.length > 0 || finished.length > 0) void this.#run(sections, finished);
     else this.#wake();
+  }
+
+  /** Moves the partitions of the sections to the end of the queue, or removes them if nothing is pending. */
+  #endTurns(sections: readonly Section[]): void {
+    for (const { member } of sections) {
+      this.#pending.delete(member);
+      if (member.untakenBytes > 0) this.#pending.add(member);
+    }
   }
 
   async #run(inline: readonly Section[], finished: readonly Upload[]): Promise<void> {
@@ -256,7 +262,7 @@ export class GroupCommit {
 
 /** Separates up to `maxBytes` of small writes, smallest first, from the other partitions. */
 function splitSmall(
-  members: readonly CommitMember[],
+  members: Iterable<CommitMember>,
   smallBatchBytes: number,
   maxBytes: number,
 ): { readonly small: readonly CommitMember[]; readonly large: readonly CommitMember[] } {

@@ -30,8 +30,6 @@ export interface CommitMember {
    * `tail.taken`.
    */
   untakenBytes: number;
-  /** True while the partition is in the group commit's queue of partitions with pending batches. */
-  waiting: boolean;
   /**
    * The number of in-flight uploads that contain batches of this partition. Later batches must not overtake
    * those uploads.

@@ -84,6 +84,14 @@ describe('WritePolicy', () => {
       assertAtMost(result.producers[0]!.p99Ms, 25);
     });
 
+  it('commits a large batch inline although another partition has new batches for every commit', async () => {
+    const steady = { partitions: [0], batchBytes: 32 * KB, maxInFlight: Infinity, intervalMs: 1 };
+    const rare = { partitions: [1], batchBytes: 1200 * KB, maxInFlight: 1, intervalMs: 100 };
+    const config = { inlineBytesPerSecond: 128 * MB };
+    const result = await runWriteLoad({ producers: [steady, rare], ms: 500, config });
+    assertAtLeast(result.producers[1]!.mbPerSecond, 5);
+  });
+
   it('lingers longer and declares a stall later after a slow upload', () => {
     for (const [uploadMs, lingerMs, stalledInMs] of [
       [30, 20, 2000],
