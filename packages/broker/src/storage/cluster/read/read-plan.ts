@@ -224,8 +224,12 @@ export class ReadPlan {
     const usage = ([reader, { activeBytes }]: [Reader, Allocation]): number =>
       activeBytes / this.#maxBytes + reader.downloads / READ_LIMITS.downloads;
     const readers = [...this.#allocations]
-      // A reader that holds nothing must not starve, even though its fetches return data of other partitions.
-      .filter(([, { activeBytes, limitBytes }]) => activeBytes < limitBytes && (hasRoom || activeBytes === 0))
+      // A reader's fetches do not wait while other partitions return data. If none of its streams can deliver
+      // a batch, the reader may exceed its limit, because the next batch can be larger than that limit.
+      .filter(
+        ([, { active, activeBytes, limitBytes }]) =>
+          (hasRoom && activeBytes < limitBytes) || active.every(isStarved),
+      )
       .sort((a, b) => usage(a) - usage(b));
     for (const [, allocation] of readers) {
       allocation.candidates ??= this.#findCandidates(allocation.active);

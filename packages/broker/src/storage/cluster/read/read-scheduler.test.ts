@@ -53,6 +53,15 @@ describe('one reader of one partition', () => {
     assert.equal(fixture.stored.bytes, 0);
   });
 
+  it('gets a batch that is larger than its window, although its fetches never wait', async () => {
+    const fixture = new ReadFixture(SCALED);
+    await fixture.write([0], { batches: 2, batchBytes: 3 * SCALED.firstReadBytes });
+    // A fetch only calls `prefetch` as long as another partition has records in memory.
+    const isLoading = (): boolean => fixture.cache.prefetch(fixture.logs[0]!, 0, fixture);
+    for (let fetches = 0; fetches < 100 && isLoading(); fetches++) await fixture.scheduler.runFor(20);
+    assert.equal(isLoading(), false);
+  });
+
   it('downloads little more than a single read needs', async () => {
     const fixture = new ReadFixture();
     await fixture.write([0], { batches: 512, batchBytes: 16 * KB, isIndexed: true });
