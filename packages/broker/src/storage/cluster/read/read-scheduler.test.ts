@@ -93,6 +93,17 @@ describe('several readers', () => {
     assert(rate > 20, `${rate} MB/s`);
   });
 
+  it('keep their streams when another reader opens more than the limit', async () => {
+    const fixture = await withLogs(1, 1);
+    const { stored, logs } = fixture;
+    const stream = stored.open(logs[0]!, 0, {});
+    const greedyReader = {};
+    const others = range(0, READ_LIMITS.streams).map(() => stored.open(logs[0]!, 17, greedyReader));
+    await fixture.scheduler.runFor(1);
+    assert.equal(stored.isOpen(stream), true);
+    assert.equal(stored.isOpen(others[0]!), false);
+  });
+
   it('all finish if their first reads alone exceed the memory limit', async () => {
     const fixture = new ReadFixture({ ...SCALED, readCacheBytes: MB });
     for (const logId of range(0, 60)) await fixture.write([logId], { batches: 2, batchBytes: 20 * KB });

@@ -22,7 +22,7 @@ import {
   type ScheduledStream,
 } from './read-plan.ts';
 import { type ReadFailure, ReadStream, type StoredChunk, type StreamSource } from './read-stream.ts';
-import { ReadWindow } from './read-window.ts';
+import { fairLimit, ReadWindow } from './read-window.ts';
 import { CorruptRowError, logBadRead } from './row-verification.ts';
 
 const MAX_BYTES_PER_TURN = 4 * 1024 * 1024;
@@ -242,11 +242,19 @@ export class ReadScheduler {
     return new ReadPlan(this.#deps.config, this.#readers, this.#downloader, this.#deps.clock.monotonic());
   }
 
-  #startRequests(): void {
+  /** Closes streams only of the readers that have the most, so that one client cannot close everyone's. */
+  #closeExcessStreams(): void {
+    if (this.#streams.size <= READ_LIMITS.streams) return;
+    const counts = Array.from(this.#readers, ({ streams }) => streams.size);
+    const limit = fairLimit(counts, READ_LIMITS.streams);
     for (const stream of this.#streams) {
       if (this.#streams.size <= READ_LIMITS.streams) break;
-      if (!stream.isAwaited) this.close(stream);
+      if (!stream.isAwaited && stream.reader.streams.size > limit) this.close(stream);
     }
+  }
+
+  #startRequests(): void {
+    this.#closeExcessStreams();
     let plan = this.#plan();
     const evictions = plan.evictions();
     for (const stream of evictions) this.close(stream as OpenStream);
