@@ -5,9 +5,10 @@
 // - It exits when the IPC channel closes, which also happens when the supervisor is killed.
 // - It reads no flag and no config file, so a restarted process has the same configs as the others.
 // - It imports the broker only after it has enabled the compile cache and installed its handlers.
-import { enableCompileCache, flushCompileCache } from 'node:module';
+import { flushCompileCache } from 'node:module';
 import { setTimeout as delay } from 'node:timers/promises';
 import { ignoreStopSignals, sendToParent } from './child-program.ts';
+import { enablePrivateCompileCache } from './compile-cache.ts';
 import { describeStartupError } from './serve/broker-host.ts';
 import type { LocalBrokers } from './serve/local-brokers.ts';
 import type { ChildMessage, ProcessStatus, SupervisorMessage } from './serve/processes/child-process.ts';
@@ -84,7 +85,7 @@ function onMessage(message: SupervisorMessage): void {
   }
 }
 
-enableCompileCache();
+enablePrivateCompileCache();
 ignoreStopSignals();
 process.on('message', onMessage).once('disconnect', () => {
   setTimeout(() => process.exit(1), ORPHAN_TIMEOUT_MS);

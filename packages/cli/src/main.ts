@@ -14,8 +14,7 @@ if (Number.parseInt(process.versions.node, 10) < MIN_NODE_VERSION) {
   process.exit(2);
 }
 
-// Does nothing if the environment disables the compile cache.
-nodeModule.enableCompileCache();
+(await import('./compile-cache.ts')).enablePrivateCompileCache();
 
 // The installed CLI's modules are in the same directory as this file. This hook resolves them without Node's
 // resolver, whose file system calls would take about 10% of the startup time.
