@@ -8,12 +8,11 @@ import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
 import type { AddressInfo } from 'node:net';
 import { getRequestListener } from '@hono/node-server';
-import type { BrokerAccess } from '@moldau/broker/console-access';
 import { createConsole } from '@moldau/console';
-import { type Dialer, formatAddress } from '@moldau/runtime';
-import { NodeNetwork, NodeTlsNetwork } from '@moldau/runtime/node';
+import { formatAddress } from '@moldau/runtime';
 import { ignoreStopSignals, sendToParent } from './child-program.ts';
 import { VERSION } from './version.ts';
+import { createDialer } from './console/console-dialer.ts';
 import {
   ADDRESS_HEADER,
   type ChildMessage,
@@ -29,27 +28,6 @@ const send = sendToParent<ChildMessage>;
 
 let hostRestrictedUsers: ReadonlySet<string> = new Set();
 let exemptUsers: ReadonlySet<string> = new Set();
-
-/**
- * Reaches the parent's brokers at their bound addresses, because an advertised address may work only outside
- * a container. Their certificate is not verified: the parent owns those sockets.
- */
-function createDialer({ localBrokers, tls }: BrokerAccess): Dialer {
-  const { getCACertificates } = process.getBuiltinModule('node:tls');
-  const local = tls ? new NodeTlsNetwork({ rejectUnauthorized: false }) : new NodeNetwork();
-  const remote = tls
-    ? new NodeTlsNetwork({ ca: [...tls.trusted, ...getCACertificates()], allowPartialTrustChain: true })
-    : local;
-  return {
-    connect(address, ...rest) {
-      const target = formatAddress(address);
-      const own = localBrokers.find((broker) =>
-        [broker.bound, broker.advertised].map(formatAddress).includes(target),
-      );
-      return own === undefined ? remote.connect(address, ...rest) : local.connect(own.bound, ...rest);
-    },
-  };
-}
 
 function checkHostAcls(user = 'ANONYMOUS', clientAddress: string): string | undefined {
   const isLocal = /^(?:127\.|::1$)/.test(clientAddress);

@@ -7,8 +7,9 @@ import type { Address } from '@moldau/runtime';
 import { NodeDisk } from '@moldau/runtime/node/files';
 import type { BrokerContext } from '../api/context.ts';
 import type { SaslConfig } from '../config/sasl-config.ts';
+import type { TlsConfig } from '../config/tls-config.ts';
 import { findEndpoint, type MetadataImage } from '../metadata/image/image.ts';
-import { listCertificates } from '../security/tls/certificate-store.ts';
+import { listCertificates, loadCertificates } from '../security/tls/certificate-store.ts';
 import { readStoreFiles } from '../security/tls/listener-certificates.ts';
 import type { RunningBrokers } from './start-brokers.ts';
 
@@ -16,8 +17,17 @@ import type { RunningBrokers } from './start-brokers.ts';
 export interface BrokerAccess {
   /** The brokers of this process. */
   readonly localBrokers: readonly { readonly bound: Address; readonly advertised: Address }[];
-  /** The certificates, in PEM format, that other brokers are verified against. Undefined without TLS. */
-  readonly tls: { readonly trusted: readonly string[] } | undefined;
+  /** True if `localBrokers` run in child processes. The console then outlives their sockets. */
+  readonly isSupervised?: boolean;
+  /** Undefined without TLS. The certificates are in PEM format. */
+  readonly tls:
+    | {
+        /** The certificates that brokers are verified against. */
+        readonly trusted: readonly string[];
+        /** The certificate that `localBrokers` present. */
+        readonly own: string | undefined;
+      }
+    | undefined;
   /** Undefined if the listener does not use SASL. */
   readonly login: ReturnType<typeof describeLogin> | undefined;
   readonly superUsers: readonly string[];
@@ -36,6 +46,12 @@ function describeLogin({ mechanisms, oauth }: SaslConfig, context: BrokerContext
     oidc: issuer && clientId ? { issuer, clientId, clientSecret, parameters } : undefined,
     userClaim: oauth?.userClaim,
   };
+}
+
+async function describeTls(tls: TlsConfig): Promise<BrokerAccess['tls']> {
+  const files = await readStoreFiles(tls, new NodeDisk());
+  const { own } = await loadCertificates(tls, files);
+  return { trusted: await listCertificates(tls, files), own: own?.toString() };
 }
 
 export class ConsoleAccess {
@@ -62,7 +78,7 @@ export class ConsoleAccess {
         const [bound, broker] = [addresses[i]!, context.metadata.image.brokers.get(id)];
         return { bound, advertised: (broker && findEndpoint(broker, listener.name)) ?? bound };
       }),
-      tls: tls && { trusted: await listCertificates(tls, await readStoreFiles(tls, new NodeDisk())) },
+      tls: tls && (await describeTls(tls)),
       login: sasl && describeLogin(sasl, context, this.#fallbackSecret),
       superUsers: Array.from(context.config.superUsers, toUserName),
     };

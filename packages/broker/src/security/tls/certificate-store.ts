@@ -22,6 +22,8 @@ export interface StoreFiles {
 
 export interface Certificates {
   readonly context: SecureContext;
+  /** The certificate that the listener presents. */
+  readonly own: X509Certificate | undefined;
   /** When the listener's own certificate expires, in ms since the Unix epoch. */
   readonly validUntilMs: number;
 }
@@ -61,7 +63,8 @@ export async function loadCertificates(config: TlsConfig, files: StoreFiles): Pr
       // Renegotiation would let an unauthenticated client force repeated handshakes. Kafka rejects it too.
       secureOptions: constants.SSL_OP_NO_RENEGOTIATION | constants.SSL_OP_CIPHER_SERVER_PREFERENCE,
     });
-    return { context, validUntilMs: validUntil(context, keys.cert) };
+    const own = findOwnCertificate(context, keys.cert);
+    return { context, own, validUntilMs: own === undefined ? Infinity : Date.parse(own.validTo) };
   } catch (error) {
     throw toCertificateError(config.keys, error);
   }
@@ -89,10 +92,11 @@ function opensslCipherName(name: string): string {
   return (keyExchange === 'RSA' ? opensslCipher : `${keyExchange}_${opensslCipher}`).replaceAll('_', '-');
 }
 
-function validUntil(context: SecureContext, cert: SecureContextOptions['cert']): number {
+function findOwnCertificate(
+  context: SecureContext,
+  cert: SecureContextOptions['cert'],
+): X509Certificate | undefined {
   const native: { getCertificate?(): Buffer | null } = context.context;
-  const listenerCertificate = native.getCertificate?.() ?? (cert as string | undefined);
-  return listenerCertificate === undefined
-    ? Infinity
-    : Date.parse(new X509Certificate(listenerCertificate).validTo);
+  const encoded = native.getCertificate?.() ?? (cert as string | undefined);
+  return encoded === undefined ? undefined : new X509Certificate(encoded);
 }

@@ -20,6 +20,7 @@ function setUp(...processes: readonly FakeProcess[]): SupervisedBrokers {
     ({ state = 'ready' as const, missedProbes = 0, notReadyReason, isSlow }, index) => {
       const results: Record<string, unknown> = {
         authenticate: `user of process ${index}`,
+        describeConsoleAccess: { localBrokers: [`broker ${index}`] },
         reportHealth: { status: 'critical', problems: [POSTGRES] },
         collectMetrics: [{ name: 'm', type: 'gauge', help: 'M.', labels: [], labelValues: [], values: [7] }],
       };
@@ -48,6 +49,13 @@ test('is ready only while every process is ready and responds', () => {
     cases.map((second) => setUp({}, second).notReadyReason),
     [undefined, 'process 1: not responding', 'process 1: restarting', 'process 1: removed'],
   );
+});
+
+test('tells the console that its brokers can exit, and lists those that are running', async () => {
+  assert.deepEqual(await setUp({}, { state: 'down' }, {}).describeConsoleAccess(), {
+    isSupervised: true,
+    localBrokers: ['broker 0', 'broker 2'],
+  });
 });
 
 test('reports a shared problem once, and names the processes that are down or slow', async () => {

@@ -137,7 +137,7 @@ export class SupervisedBrokers implements BrokerHost {
   async describeConsoleAccess(): ReturnType<BrokerOperations['describeConsoleAccess']> {
     const access = await this.#forward('describeConsoleAccess')();
     const all = await this.#callAll(RESPONSE_TIMEOUT_MS, 'describeConsoleAccess');
-    return { ...access, localBrokers: all.flatMap((each) => each?.localBrokers ?? []) };
+    return { ...access, isSupervised: true, localBrokers: all.flatMap((each) => each?.localBrokers ?? []) };
   }
 
   async reportHealth(maxWaitMs?: number): Promise<HealthReport> {
