@@ -10,8 +10,8 @@ test('replays each batch once if the leader appends while the follower is openin
   appendMany(leaderLog, 1);
   await fixture.runFor();
   const leaderAdvanced = Promise.withResolvers<void>();
-  const rows = fixture.sequencer.rows.bind(fixture.sequencer);
-  t.mock.method(fixture.sequencer, 'rows', (...args: Parameters<typeof rows>) =>
+  const rows = fixture.sequencer.rowsOfMany.bind(fixture.sequencer);
+  t.mock.method(fixture.sequencer, 'rowsOfMany', (...args: Parameters<typeof rows>) =>
     leaderAdvanced.promise.then(() => rows(...args)),
   );
   const { followed } = fixture.start().store;

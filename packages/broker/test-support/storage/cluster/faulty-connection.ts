@@ -39,7 +39,6 @@ export function databaseFaults(): DatabaseFaults {
       materialize: COMMIT,
       saveSnapshots: COMMIT,
       moveStart: COMMIT,
-      rows: QUERY,
       rowsOfMany: QUERY,
       describe: QUERY,
       follow: QUERY,

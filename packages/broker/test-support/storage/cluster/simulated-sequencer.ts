@@ -38,7 +38,6 @@ import type {
   OwnedPartition,
   PartitionToFollow,
   PartitionToOpen,
-  RowLimits,
   RowRequest,
   Snapshot,
   SnapshotToSave,
@@ -314,29 +313,20 @@ export class SimulatedSequencer implements SequencerTables {
     return 'done';
   }
 
-  async rows(logId: number, offset: number, limits: RowLimits): Promise<readonly StoredRow[]> {
-    const found: StoredRow[] = [];
-    let bytes = 0;
-    for (const row of this.partitions[logId]?.rows ?? []) {
-      if (row.nextOffset <= offset) continue;
-      if (found.length === limits.maxRows || bytes >= limits.maxBytes) break;
-      found.push(row);
-      bytes += row.length;
-    }
-    return found;
-  }
-
-  rowsOfMany(requests: readonly RowRequest[]): Promise<readonly (readonly StoredRow[])[]> {
-    return Promise.all(
-      requests.map(async (request) => {
-        let inlineBytes = 0;
-        return (await this.rows(request.logId, request.offset, request)).filter(({ bytes }) => {
-          const isWanted = inlineBytes < request.maxInlineBytes;
-          inlineBytes += bytes?.length ?? 0;
-          return isWanted;
-        });
-      }),
-    );
+  async rowsOfMany(requests: readonly RowRequest[]): Promise<readonly (readonly StoredRow[])[]> {
+    return requests.map(({ logId, offset, maxRows, maxBytes, maxInlineBytes }) => {
+      const found: StoredRow[] = [];
+      let bytes = 0;
+      let inlineBytes = 0;
+      for (const row of this.partitions[logId]?.rows ?? []) {
+        if (row.nextOffset <= offset) continue;
+        if (found.length === maxRows || bytes >= maxBytes || inlineBytes >= maxInlineBytes) break;
+        found.push(row);
+        bytes += row.length;
+        inlineBytes += row.bytes?.length ?? 0;
+      }
+      return found;
+    });
   }
 
   async saveSnapshots(snapshots: readonly SnapshotToSave[]): Promise<void> {

@@ -300,10 +300,8 @@ export class FencedSequencer implements Sequencer {
   }
 
   async rows(logId: number, offset: number, limits: RowLimits): Promise<readonly StoredRow[]> {
-    const journalRows = await this.#followed.rows(logId, offset, limits);
-    if (journalRows !== undefined) return journalRows;
-    await this.materializer.materializeOwnAt(logId, offset);
-    return this.#tables.rows(logId, offset, limits);
+    const request = { logId, offset, ...limits, maxInlineBytes: limits.maxBytes, isReadAhead: false };
+    return (await this.rowsOfMany([request]))[0]!;
   }
 
   async rowsOfMany(requests: readonly RowRequest[]): Promise<readonly (readonly StoredRow[])[]> {

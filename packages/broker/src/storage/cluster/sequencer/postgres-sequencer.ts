@@ -41,7 +41,6 @@ import type {
   PartitionToFollow,
   PartitionToOpen,
   RowLevel,
-  RowLimits,
   RowRequest,
   SnapshotToSave,
   Span,
@@ -356,11 +355,6 @@ export class PostgresSequencer implements SequencerTables {
       bytes,
     ]);
     return { done: result!.done, lostObjects: result!.lost?.split(' ') ?? [] };
-  }
-
-  async rows(logId: number, offset: number, limits: RowLimits): Promise<readonly StoredRow[]> {
-    const request = { logId, offset, ...limits, maxInlineBytes: limits.maxBytes, isReadAhead: false };
-    return (await this.rowsOfMany([request]))[0]!;
   }
 
   async rowsOfMany(requests: readonly RowRequest[]): Promise<readonly (readonly StoredRow[])[]> {

@@ -32,7 +32,7 @@ import type {
  */
 export type JournalWriters = readonly string[] | 'any';
 
-export interface SequencerTables extends Omit<Sequencer, 'open' | 'claim' | 'commit' | 'follow'> {
+export interface SequencerTables extends Omit<Sequencer, 'open' | 'claim' | 'commit' | 'follow' | 'rows'> {
   /**
    * Assigns the partitions to this writer and fences their previous writers. Returns the writers whose
    * journal entries can contain the partitions.
