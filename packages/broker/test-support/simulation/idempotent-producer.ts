@@ -27,6 +27,13 @@ interface PendingBatch {
 /** The result of sending a batch: its offset, an error, or undefined if there was no response. */
 type SendResult = { readonly baseOffset: number } | { readonly error: number } | undefined;
 
+/**
+ * A leader that is fenced during a commit does not know whether the batch is stored. If it leads again, it
+ * can accept the next batch. `PartitionHistory.finish` checks that this leaves no gap.
+ */
+const mayBeStored = (result: SendResult): boolean =>
+  result !== undefined && 'error' in result && result.error === ErrorCode.NOT_LEADER_OR_FOLLOWER;
+
 export class IdempotentProducer {
   readonly #state: ClusterRun;
   readonly #name: string;
@@ -149,7 +156,7 @@ export class IdempotentProducer {
       const description = `sequence ${batches[i]!.sequence} of ${this.#name} for ${partition.name}`;
       if (outcome === undefined) continue;
       if ('baseOffset' in outcome) {
-        if (done !== i)
+        if (!results.slice(done, i).every(mayBeStored))
           recordViolation(this.#state, `${description} was acknowledged although an earlier batch was not`);
         for (const violation of partition.acknowledge(outcome.baseOffset, batches[i]!.values))
           recordViolation(this.#state, violation);
