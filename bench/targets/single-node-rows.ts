@@ -43,17 +43,20 @@ const idleMemory: Row = {
   },
 };
 
-const javaDefault: Row = {
-  id: 'java',
-  title: 'Java default producer, 12 partitions',
-  usesJava: true,
-  async measure(session) {
-    const topic = await session.createTopic('java', PARTITIONS);
-    await session.atFullSpeed(50_000, (records) => produceWithJava(session, topic, records));
-    const inFlight = { requests: JAVA_REQUESTS, recordsPerRequest: PARTITIONS * JAVA_BATCH_RECORDS };
-    await session.limit(() => deviceLimit(session.setup.dataDir, inFlight));
-  },
-};
+/** A request has one batch for each partition, so the number of partitions determines its size. */
+function javaRow(id: string, partitions: number): Row {
+  return {
+    id,
+    title: `Java default producer, ${partitions === 1 ? 'one partition' : `${partitions} partitions`}`,
+    usesJava: true,
+    async measure(session) {
+      const topic = await session.createTopic(id, partitions);
+      await session.atFullSpeed(50_000, (records) => produceWithJava(session, topic, records));
+      const inFlight = { requests: JAVA_REQUESTS, recordsPerRequest: partitions * JAVA_BATCH_RECORDS };
+      await session.limit(() => deviceLimit(session.setup.dataDir, inFlight));
+    },
+  };
+}
 
 /** Produces JSON events. The first tenth is excluded, because it includes the time to connect. */
 export async function produceCompressed(session: Session, topic: string, records: number): Promise<Values> {
@@ -177,7 +180,8 @@ function deviceRow(id: string, partitions: number): Row {
 
 export const SINGLE_NODE_ROWS: readonly Row[] = [
   idleMemory,
-  javaDefault,
+  javaRow('java', PARTITIONS),
+  javaRow('java-1', 1),
   javaZstd,
   latencyRow('latency-java', 'Java clients', 'jvm'),
   latencyRow('latency-librdkafka', 'librdkafka', 'librdkafka'),

@@ -46,6 +46,8 @@ const coldRead = (row: string): Target[] => [
 const TARGETS: readonly Target[] = [
   single('java', 'recordsPerSecond', kafka(1)),
   single('java', 'cpuSecondsPerGb', kafka(0.4)),
+  single('java-1', 'recordsPerSecond', kafka(1)),
+  single('java-1', 'cpuSecondsPerGb', kafka(0.4)),
   single('zstd', 'cpuSecondsPerGb', kafka(0.6)),
   single('zstd', 'acknowledgedP50', kafka(1)),
   single('zstd', 'acknowledgedP99', kafka(1)),

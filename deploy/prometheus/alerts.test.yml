@@ -27,7 +27,10 @@ tests:
     interval: 1m
     input_series:
       - { series: 'moldau_supervised_process_up{job="m",instance="a",process="0"}', values: 1 0x9 1x20 }
-      - { series: 'moldau_supervised_process_restarts_total{job="m",instance="a",process="1"}', values: 0+1x10 10x20 }
+      - {
+          series: 'moldau_supervised_process_restarts_total{job="m",instance="a",process="1"}',
+          values: 0+1x10 10x20,
+        }
     promql_expr_test:
       - { eval_time: 3m, expr: *firing, exp_samples: [] }
       - eval_time: 9m
