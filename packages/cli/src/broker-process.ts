@@ -20,7 +20,7 @@ const ORPHAN_TIMEOUT_MS = 5000;
 /** How long a stop waits for the startup to finish. Only a started process leaves the cluster gracefully. */
 const STARTUP_GRACE_MS = 3000;
 
-const send = sendToParent<ChildMessage>;
+const send: (message: ChildMessage, onSent?: () => void) => void = sendToParent;
 const fail = (error: Error): void =>
   send({ type: 'failed', message: describeStartupError(error) }, () => process.exit(1));
 

@@ -12,12 +12,12 @@ export function programPath(name: 'broker-process' | 'console-process'): string 
   return fileURLToPath(new URL(`${name}.${import.meta.url.endsWith('.ts') ? 'ts' : 'js'}`, import.meta.url));
 }
 
-export function sendToChild<Message extends Serializable>(child: ChildProcess, message: Message): void {
+export function sendToChild(child: ChildProcess, message: Serializable): void {
   if (child.connected) child.send(message, () => {});
 }
 
 /** @param onSent called once the message is written or has failed */
-export function sendToParent<Message>(message: Message, onSent = (): void => {}): void {
+export function sendToParent(message: unknown, onSent = (): void => {}): void {
   process.send?.(message, onSent);
 }
 

@@ -24,7 +24,7 @@ import {
 /** How long responses in progress may take at shutdown. */
 const EXIT_TIMEOUT_MS = 1000;
 
-const send = sendToParent<ChildMessage>;
+const send: (message: ChildMessage, onSent?: () => void) => void = sendToParent;
 
 let hostRestrictedUsers: ReadonlySet<string> = new Set();
 let exemptUsers: ReadonlySet<string> = new Set();

@@ -15,7 +15,6 @@
 // - A job waits for fewer than MAX_BACKLOG_JOBS jobs, whose total cost is below MAX_BACKLOG_COST.
 // - Every accepted job is resolved or rejected exactly once.
 import type { Clock, Timer } from '@moldau/runtime';
-import type { Logger } from '../observability/logger.ts';
 
 /** A thread needs a backlog to stay busy while the event loop does something else. */
 const MAX_BACKLOG_COST = 512 * 1024;
@@ -64,7 +63,7 @@ export type RunJob<Job, Result> = (job: Job, transfer: ArrayBuffer[]) => Promise
 export interface WorkerPoolOptions<Job, Result> {
   readonly maxThreads: number;
   readonly clock: Clock;
-  readonly logger: Pick<Logger, 'warn'>;
+  readonly logger: { warn(fields: Readonly<Record<string, unknown>>, message: string): void };
   readonly startThread: (events: ThreadEvents<Result>) => WorkerThread<Job>;
 }
 

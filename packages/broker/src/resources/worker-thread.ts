@@ -58,8 +58,8 @@ export function startWorkerThread<Job, Result>(
 }
 
 /** Runs in the worker thread. If `run` throws, the thread exits. */
-export function serveJobs<Job>(run: (job: Job) => unknown): void {
+export function serveJobs(run: (job: never) => unknown): void {
   const port = process.getBuiltinModule('node:worker_threads').workerData as MessagePort;
-  port.on('message', (job: Job) => port.postMessage(run(job)));
+  port.on('message', (job: unknown) => port.postMessage(run(job as never)));
   port.postMessage(READY);
 }

@@ -53,6 +53,8 @@ export type SupervisorMessage =
   | { readonly type: 'start'; readonly setup: ConsoleSetup; readonly token: string }
   | { readonly type: 'host-restricted'; readonly users: readonly string[] };
 
+const send: (child: ChildProcess, message: SupervisorMessage) => void = sendToChild;
+
 export type ChildMessage =
   | { readonly type: 'listening'; readonly port: number }
   | { readonly type: 'error'; readonly stack: string };
@@ -112,8 +114,7 @@ export class ConsoleSupervisor {
       const child = (this.#child ??= this.#start());
       const port = await child.port;
       const users = await this.#options.hostRestrictedUsers();
-      if (users !== child.hostRestrictedUsers)
-        sendToChild<SupervisorMessage>(child.process, { type: 'host-restricted', users });
+      if (users !== child.hostRestrictedUsers) send(child.process, { type: 'host-restricted', users });
       child.hostRestrictedUsers = users;
       const headers = {
         ...withoutHopByHop(request.headers),
@@ -183,8 +184,7 @@ export class ConsoleSupervisor {
       else logger.error({ event: 'console.request_failed', error: message.stack }, 'console request failed');
     });
     setup().then(
-      (loaded) =>
-        sendToChild<SupervisorMessage>(forked, { type: 'start', setup: loaded, token: child.token }),
+      (loaded) => send(forked, { type: 'start', setup: loaded, token: child.token }),
       (error: Error) => onExit(error.message),
     );
     this.#watchForHang(child);

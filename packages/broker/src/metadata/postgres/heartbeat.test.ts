@@ -27,7 +27,7 @@ async function startCluster(names = 'abc', seed = 1, older = '') {
     c,
     run,
     evicted: () => table.evictions.map(({ name, reason }) => `${name} ${reason}`),
-    assertEvictedBetween(minMs: number, maxMs: number): void {
+    assertEvictedBetween: (minMs: number, maxMs: number): void => {
       for (const { atMs } of table.evictions)
         assert.ok(atMs - startMs >= minMs && atMs - startMs <= maxMs, `evicted after ${atMs - startMs} ms`);
     },

@@ -189,7 +189,7 @@ export async function beginSession(queries: Queries, session: Session, leaseMs: 
   return (await queries.query(BEGIN, values)).length > 0;
 }
 
-export interface RenewalResult extends ChainPosition {
+interface RenewalResult extends ChainPosition {
   /** The session's renewal count, or null if the session no longer exists. */
   readonly renewals: number | null;
   /** True if another session's lease has expired. */
