@@ -34,9 +34,9 @@ function plan(
   );
 }
 
-test('auto runs one process per core, but at most one per GB of memory', () => {
-  const counts = [64, 3.5, 0.5].map((gigabytes) => plan('auto', [], { memoryBytes: gigabytes * GB }).length);
-  assert.deepEqual(counts, [4, 3, 1]);
+test('auto runs one process per core, but at most one per 1.5 GB of memory', () => {
+  const counts = [64, 7.4, 4, 2, 0.5].map((size) => plan('auto', [], { memoryBytes: size * GB }).length);
+  assert.deepEqual(counts, [4, 4, 2, 1, 1]);
 });
 
 test('gives process 0 the data directory, and each process the ports after those of the previous one', () => {

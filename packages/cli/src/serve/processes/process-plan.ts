@@ -21,8 +21,12 @@ import { availableCores } from '@moldau/runtime/node/files';
 import type { BrokerSpec, ConfigSource } from '../broker-host.ts';
 
 const MB = 2 ** 20;
-/** `auto` runs fewer processes than cores if a process would otherwise get less memory than this. */
-const MIN_AUTO_BYTES = 1024 * MB;
+/**
+ * `auto` runs fewer processes than cores if a process would otherwise get less memory than this. A busy
+ * cluster broker can use almost 1 GB, and the supervisor and the console need memory too. The value is below
+ * the recommended 2 GB because a machine reports less than its nominal memory.
+ */
+const MIN_AUTO_BYTES = 1536 * MB;
 const MIN_HEAP_BYTES = 128 * MB;
 /** The lowest valid value of `moldau.metrics.max.series`. */
 const MIN_METRIC_SERIES = 2000;
