@@ -87,6 +87,17 @@ describe('schema migrations', { skip: real.missing }, () => {
     await assert.rejects(migrate(database), { code: 'REFUSED' });
   });
 
+  it('name the likely cause if a long transaction blocks a step', async () => {
+    const database = await open('blocked');
+    await migrate(database, [step(1, 1)]);
+    const steps = [step(1, 1), step(2, 1, 'lock table t1 nowait')];
+    await database.transaction(async (backup) => {
+      await backup.query({ name: '', text: 'select from t1' });
+      await assert.rejects(migrate(database, steps), { code: 'CONFLICT', message: /version 2 .* pg_dump/ });
+    });
+    await migrate(database, steps);
+  });
+
   it('roll back if a step fails', async () => {
     const database = await open('failing');
     await migrate(database, [step(1, 1)]);

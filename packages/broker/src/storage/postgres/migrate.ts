@@ -11,6 +11,9 @@ import { MIGRATIONS, type Migration } from './schema.ts';
 /** The timeout of a migration. It is long because a migration might have to scan large tables. */
 const MIGRATION_TIMEOUT_MS = 3_600_000;
 
+/** The SQLSTATE of an expired `lock_timeout`. */
+const LOCK_NOT_AVAILABLE = '55P03';
+
 const LOCK = {
   name: '',
   text: `select set_config('statement_timeout', '0', true),
@@ -112,7 +115,18 @@ async function throwIfOlderRunning(queries: Queries, { version, needs }: Migrati
 }
 
 async function applyMigration(queries: Queries, { version, name, needs, sql }: Migration): Promise<void> {
-  await queries.query({ name: '', text: sql, limitMs: MIGRATION_TIMEOUT_MS });
+  try {
+    await queries.query({ name: '', text: sql, limitMs: MIGRATION_TIMEOUT_MS });
+  } catch (error) {
+    if (!(error instanceof DatabaseError) || error.sqlState !== LOCK_NOT_AVAILABLE) throw error;
+    throw new DatabaseError(
+      error.code,
+      `The migration to schema version ${version} could not lock its tables in PostgreSQL, because another ` +
+        'transaction uses them. Nothing was changed. Wait until pg_dump or any other long transaction has ' +
+        'finished, and start the broker again.',
+      { cause: error, sqlState: error.sqlState },
+    );
+  }
   await queries.query(RECORD_MIGRATION, [version, name, needs]);
 }
 
