@@ -268,8 +268,10 @@ async function main(): Promise<number> {
 try {
   process.exitCode = await main();
 } catch (error) {
-  if (error instanceof UsageError) process.stderr.write(`bench: ${error.message}\n\n${USAGE}\n`);
-  else if (EXPECTED_ERRORS.some((kind) => error instanceof kind)) {
+  if (error instanceof UsageError) {
+    const others = `npm run bench -- NAME [OPTION...]\n  NAME: ${Object.keys(SUBCOMMANDS).join(', ')}`;
+    process.stderr.write(`bench: ${error.message}\n\n${USAGE}\n\n${others}\n`);
+  } else if (EXPECTED_ERRORS.some((kind) => error instanceof kind)) {
     process.stderr.write(`bench: ${(error as Error).message}\n`);
   } else throw error;
   process.exitCode = 2;

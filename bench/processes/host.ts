@@ -12,7 +12,7 @@ import { WireClient } from '../../test/harness/wire-client.ts';
 import { pin, processTree, threadSeconds } from '../process-tree.ts';
 import { createTopics } from '../scale/populate.ts';
 
-/** The CPU time of each party, in seconds, or a rate of it. */
+/** The CPU time of each component, in seconds or in busy cores. */
 export interface CpuUse {
   readonly brokers: number;
   readonly supervisor: number;
@@ -102,7 +102,7 @@ export class Host {
     }
   }
 
-  /** Runs `work`. Returns its result, its duration, and the number of cores that each party kept busy. */
+  /** Runs `work`. Returns its result, its duration, and the number of cores that each component kept busy. */
   async measure<Result>(work: () => Promise<Result>) {
     const { brokerPids } = this;
     const readAll = (): CpuUse => ({

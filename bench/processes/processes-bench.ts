@@ -1,7 +1,7 @@
 // `npm run bench -- processes`: measures broker-bound loads on a cluster, with one core and with two.
 //
 // PostgreSQL, the object store and the generator run on the second core. The one-core broker therefore has a
-// core to itself, and the two-core brokers share their second core. The report shows what each party uses.
+// core to itself, and the two-core brokers share their second core. The report shows the CPU use of each.
 // All setups run side by side and get short bursts in turn, because the machine's speed drifts.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';

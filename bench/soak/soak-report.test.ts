@@ -20,6 +20,6 @@ test('reports steady growth beyond the tolerance', () => {
   assert.match(soakMarkdown('Soak', [result], 'soak.svg'), /\| 108 \| 120 \| 10% \| \*\*grew\*\* \|/);
 });
 
-test('gives no verdict on fewer than four samples', () => {
+test('reports no result for fewer than four samples', () => {
   assert.deepEqual(trends(withMemory([1, 2, 3])), []);
 });

@@ -19,7 +19,7 @@ export const RECORD_BYTES = 1_024;
 /** The records per second of the latency rows. */
 export const PACED_RATE = 1_000;
 
-/** What a producer sends before it waits for a response. */
+/** The data that a producer sends before it waits for a response. */
 export interface InFlight {
   readonly requests: number;
   readonly recordsPerRequest: number;

@@ -27,7 +27,7 @@ export interface Row {
   measure(session: Session): Promise<void>;
 }
 
-/** What all sessions of a run have in common. */
+/** The load generators and options that all sessions of a run share. */
 export interface Setup {
   readonly java: JavaLoad;
   readonly jvm: LoadJvm;

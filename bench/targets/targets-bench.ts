@@ -81,7 +81,7 @@ class TargetsRun {
     const usesJava = rows.some((row) => row.usesJava);
     let session: Session | undefined;
     const stop = async (): Promise<void> => {
-      // Kafka's clean shutdown takes long. A Moldau cluster needs its own to stop its services.
+      // Kafka's clean shutdown is slow. A Moldau cluster needs a clean shutdown to stop its services.
       await session?.server.stop(isKafka(system.name) ? 0 : undefined);
       session = undefined;
       rmSync(dir, { recursive: true, force: true });

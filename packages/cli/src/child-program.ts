@@ -1,4 +1,4 @@
-// What the child processes of `moldau serve` have in common: the console and, with --processes, the brokers.
+// Shared code for the child processes of `moldau serve`: the console and, with --processes, the brokers.
 // The parent forks a program and talks to it over the IPC channel.
 //
 // Invariants:

@@ -67,17 +67,21 @@ function addDeploymentOptions(command: Command): void {
       ).env('MOLDAU_BUCKET'),
     )
     .option('--s3-endpoint <url>', 'cluster mode: the endpoint of an S3-compatible object store')
-    .option(
-      '--lease <duration>',
-      'cluster mode: how long a broker may be unresponsive before its partitions fail over',
-      parseLease,
-      parseLease(DEFAULT_LEASE),
+    .addOption(
+      new Option(
+        '--lease <duration>',
+        'cluster mode: how long a broker may be unresponsive before its partitions fail over; a process ' +
+          'that dies fails over sooner',
+      )
+        .argParser(parseLease)
+        .default(parseLease(DEFAULT_LEASE), DEFAULT_LEASE),
     )
     .option('--read-only', 'cluster mode: serve a restored copy of the database without modifying the bucket')
     .addOption(
       new Option(
         '--processes <n>',
-        'cluster mode: number of broker processes to run on consecutive ports, or "auto" for one per core',
+        'cluster mode: number of broker processes to run on consecutive ports, or "auto" for one per core, ' +
+          'if memory allows',
       )
         .env('MOLDAU_PROCESSES')
         .argParser(parseProcesses)

@@ -111,7 +111,7 @@ export const READ_CASES: readonly OperationsCase[] = [
       for (const topic of ['small', 'alice', 'bobby']) await deployment.createTopic(broker, topic);
       for (const [topic, topicValues] of Object.entries(values))
         await deployment.produce(broker, topic, topicValues);
-      // Merged into one object that is small enough for the block cache.
+      // Merged into one object that is small enough for the read cache.
       const small = numberedValues(0, 20, 10_000);
       for (const half of [small.slice(0, 10), small.slice(10)])
         await deployment.produce(broker, 'small', half);

@@ -140,7 +140,7 @@ export function logLeaderChanges(
 }
 
 /**
- * Tells whether this process still belongs to its cluster. If it does not, another process has become the
+ * Reports whether this process still belongs to its cluster. If it does not, another process has become the
  * leader of its partitions and may have appended to them.
  */
 export interface MembershipConfirmation {

@@ -85,7 +85,7 @@ test('an asynchronous batch does not delay other connections', async () => {
   assert.deepEqual(lines, ['3: codec 4', '1: codec 4', '2: codec 4']);
 });
 
-/** A preparer whose batches finish when the test says so. */
+/** A preparer whose batches finish when the test resolves them. */
 function manualPreparer() {
   const started: { finish: () => void; fail: () => void }[] = [];
   const prepare = ({ records }: ProducedBatch) =>

@@ -3,9 +3,9 @@
 //
 //   uncompressed         scanned in place; the scan of a large batch yields to the event loop
 //   compressed           decompressed and scanned in chunks, so it is never fully in memory: on a worker
-//                        thread if one has room, else on the event loop, which a large batch yields to
-//   to be recompressed   decompressed in full: on a worker thread if one has room, else on the event loop if
-//                        small, and on the libuv thread pool if large
+//                        thread if one is available, else on the event loop (a large batch in time slices)
+//   to be recompressed   decompressed in full: on a worker thread if one is available, else on the event loop
+//                        if small, and on the libuv thread pool if large
 //
 // Invariants:
 // - A batch is decompressed once, except that the start of a large batch can be decompressed again.
@@ -53,11 +53,11 @@ const MAX_SYNC_SCAN_BYTES = 1_048_588;
 const BYTES_PER_YIELD = 256 * 1024;
 /** The fixed overhead of preparing one batch, expressed as an equivalent number of scanned bytes. */
 const BATCH_COST_BYTES = 1024;
-/** Sending a job to a worker thread takes the event loop about 40 µs, which a cheaper job does not repay. */
+/** Sending a job to a worker thread takes the event loop about 40 µs, so cheaper jobs are not sent. */
 const MIN_WORKER_COST = 32 * 1024;
 /** Recompression takes roughly this many times as long as validation. */
 const RECOMPRESSION_COST_FACTOR = 8;
-/** A larger batch is not copied to a worker thread, which would probably give it back. */
+/** A larger batch is not copied to a worker thread, because it would probably exceed its limits. */
 const MAX_WORKER_BATCH_BYTES = 8 * 1024 * 1024;
 
 /** The batch to append, or the reason for rejecting it. */
@@ -154,7 +154,7 @@ export class BatchPreparer {
     return finish(validator);
   }
 
-  /** Returns undefined if the job does not suit a worker thread, or if no thread has room. */
+  /** Returns undefined if the job does not suit a worker thread, or if no thread is available. */
   #runOnWorker(job: BatchJob, owner: object): Promise<BatchOutcome> | undefined {
     const { records, recompression } = job;
     const cost = records.length * (recompression === undefined ? 1 : RECOMPRESSION_COST_FACTOR);

@@ -85,7 +85,7 @@ describe('a worker thread', () => {
     await Promise.all([crash, prepare(batchOf('lz4'))].map((job) => assert.rejects(job, /thread exited/)));
   });
 
-  it('gives a job back if its output is too large, or if it takes too long', () => {
+  it('abandons a job if its output is too large, or if it takes too long', () => {
     assert.equal(
       runOnWorker(jobOf(batchOf('zstd', 17 * MB)), () => 0),
       undefined,

@@ -1,6 +1,6 @@
 // Runs CPU-heavy, pure jobs on other cores.
 //
-// The pool has no queue of its own. If no thread has room for a job, the caller runs the job itself. The
+// The pool has no queue of its own. If no thread can accept a job, the caller runs the job itself. The
 // event loop therefore does part of the work, and no job waits for a thread to start. The pool adds a thread
 // once it has declined enough work within a second, and stops a thread that has been idle.
 //
@@ -95,7 +95,7 @@ export class WorkerPool<Job, Result> {
   }
 
   /**
-   * Finds the least busy thread that has room. The caller must call the returned function immediately. If the
+   * Finds the least busy thread with capacity. The caller must call the returned function immediately. If the
    * result is undefined, the caller runs the job itself.
    */
   find(cost: number): RunJob<Job, Result> | undefined {

@@ -1,4 +1,4 @@
-// What `moldau serve` needs from its brokers. They run either in its own process (local-brokers.ts) or in
+// The interface between `moldau serve` and its brokers. They run in its own process (local-brokers.ts) or in
 // child processes (processes/supervised-brokers.ts).
 //
 // Invariant: a BrokerSpec, and the arguments and results of BrokerOperations, are plain data, because they

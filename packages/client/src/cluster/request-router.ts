@@ -235,7 +235,7 @@ export class RequestRouter {
 
   /**
    * Handles the requests that were queued for a broker that the metadata no longer lists at its address.
-   * Another refresh would add nothing but its backoff.
+   * The metadata is already current, so another refresh would only add a backoff.
    */
   onRetired(error: KafkaError, waiting: readonly PendingRequest[]): void {
     this.#recordFailure(error, waiting);

@@ -34,7 +34,7 @@ void describe('an unresponsive leader', () => {
 });
 
 void describe('a leader that has died', () => {
-  // The metadata either arrives while the batch waits for a connection, or is what the batch waits for.
+  // When the new metadata arrives, the batch is waiting either for a connection or for that metadata.
   for (const refreshedByOthers of [false, true]) {
     void it(`is replaced without a backoff once ${refreshedByOthers ? 'any' : "the batch's"} refresh names the next leader`, () =>
       forEachSeed(async (simulation) => {

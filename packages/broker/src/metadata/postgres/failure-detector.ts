@@ -6,8 +6,8 @@
 //
 // A PostgreSQL outage produces both kinds of evidence against live processes, which then reconnect at
 // different times. A process therefore trusts evidence only after its own contact with PostgreSQL has been
-// uninterrupted for a full lease period. Closed connections are also ignored while most processes have one,
-// because a proxy that those processes have in common is the more likely cause.
+// uninterrupted for a full lease period. It also ignores closed connections while most processes are
+// disconnected, because a failure of a shared proxy is then the more likely cause.
 //
 // Invariant: a session is reported as disconnected only after its whole reconnect period has passed since its
 // connection closed. Its process relies on that (`Heartbeat.isConfirmed`).

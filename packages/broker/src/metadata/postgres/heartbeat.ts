@@ -119,7 +119,7 @@ export class Heartbeat {
     this.#detector = new FailureDetector(clock, leaseMs, this.#reconnectMs + this.#intervalMs);
     this.#outage = new LeaseOutageLogger(options);
     deps.connection.onDisconnect = () => {
-      // A statement in flight fails by itself.
+      // If a statement is in flight, its failure triggers the retry.
       if (this.#timer !== undefined && this.#isConnected) this.#scheduleRetry(clock.monotonic());
     };
   }

@@ -32,7 +32,7 @@ function setUp(): { index: AbortedTransactions; database: { saved: AbortedTransa
   return { index: new AbortedTransactions({ aborted }, partition), database };
 }
 
-it('answers consecutive reads with few queries', async () => {
+it('serves consecutive reads with few queries', async () => {
   const { index, database } = setUp();
   for (let from = 0; from < END; from += 13) {
     const expected = database.saved.filter((each) => each.lastOffset >= from && each.firstOffset < from + 13);

@@ -148,7 +148,7 @@ export const READ_LIMITS = {
    * Concurrent row lookups. The rest of the PostgreSQL pool stays available for materialization and metadata.
    */
   lookups: 2,
-  /** Open read streams. Beyond this number, the readers with the most lose their least recently used. */
+  /** Open read streams. Above this limit, the readers with the most streams have one closed (LRU). */
   streams: 16_384,
   /** A stream that has not been used for this long is closed. */
   abandonedMs: 30_000,

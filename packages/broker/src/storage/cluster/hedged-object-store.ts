@@ -1,5 +1,5 @@
-// An ObjectStore that hedges slow requests: it sends the same request again and uses the first response. An
-// object store answers a few requests many times more slowly than the others, and a second request is rarely
+// An ObjectStore that hedges slow requests: it sends the same request again and uses the first response. A
+// few requests to an object store take many times longer than the others, and a second request is rarely
 // slow as well. Ranged GETs and unconditional PUTs are hedged.
 //
 //   request ----- slower than recent requests of its size -----> hedge --> first success cancels the other
@@ -10,8 +10,8 @@
 // Invariants:
 // - Only successful requests add to the hedge budget. Hedges add at most `HEDGES_PER_SUCCESS` to the load of
 //   an overloaded store. After a request has failed, no hedge is sent until a request succeeds.
-// - A hedge that loses suggests that the whole store has become slower. No hedge is sent until the latency
-//   tracker has seen enough requests to notice that.
+// - If the first request finishes before its hedge, the whole store has probably become slower. No hedge is
+//   sent until the latency tracker has enough new samples.
 // - An operation settles only after both of its requests have settled, so the caller can reuse its buffers.
 // - The failure of a hedge is ignored. The failure of the first request fails the operation.
 import {

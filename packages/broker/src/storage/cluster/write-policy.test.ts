@@ -38,7 +38,7 @@ function assertAtMost(actual: number, expected: number): void {
 }
 
 describe('WritePolicy', () => {
-  it('gives a producer with 1 MB in flight the inline budget and more than uploads alone could', async () => {
+  it('gives a producer with 1 MB in flight more throughput than uploads alone, within the cost limit', async () => {
     const result = await runWriteLoad({ producers: [librdkafka(1)], ms: 6000 });
     assertAtLeast(result.mbPerSecond, 1.25 * limitMbPerSecond(librdkafka(1), UPLOAD_COMMIT_MS));
     assertAtMost(result.dollarsPerTb, MAX_DOLLARS_PER_TB);

@@ -2,9 +2,10 @@
 // commit takes a few ms, but all brokers share PostgreSQL. An upload takes tens of ms and costs one PUT. Each
 // path therefore has a budget:
 //
-// - The inline budget is a token bucket of `inlineBytesPerSecond`. Small writes have a reserve in it.
+// - The inline budget is a token bucket of `inlineBytesPerSecond`. A part is reserved for small writes.
 // - The upload budget allows one object per `objectBytes` written, or somewhat more if the object has many
-//   partitions. Large objects and inline writes build up a credit, which pays for smaller objects.
+//   partitions. That number of bytes is the object's price. Large objects and inline writes earn credit,
+//   which pays for smaller objects.
 //
 //   inline mode -- a full object is pending --> bulk mode -- no more batches arrive --> inline mode
 //
@@ -92,9 +93,9 @@ export class WritePolicy {
   #lastProgressMs = -Infinity;
   #backlogBytes = 0;
   #lastGrowthMs = -Infinity;
-  /** Since when the backlog has been waiting for the inline budget. */
+  /** When the backlog started to wait for the inline budget. */
   #throttledSinceMs: number | undefined;
-  /** Since when the upload budget has allowed an upload of the backlog. */
+  /** When the upload budget first allowed an upload of the backlog. */
   #affordableSinceMs: number | undefined;
   #journalBehindSinceMs: number | undefined;
 
@@ -191,7 +192,7 @@ export class WritePolicy {
     }
     // The responses for an upload trigger the next produce requests, so wait for the upload and for those.
     if (this.#uploadStarts.length > 0) return Infinity;
-    // Producers that are used to slow uploads lose little by waiting longer.
+    // If uploads are slow, a longer linger adds relatively little latency.
     const idleMs = Math.max(uploadIdleMs, this.#lastUploadMs / 2);
     const idleAtMs = Math.max(this.#lastGrowthMs, this.#lastProgressMs) + idleMs;
     const lingerMs = Math.min(idleAtMs, this.#lastProgressMs + uploadWaitMs) - now;

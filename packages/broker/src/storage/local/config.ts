@@ -19,7 +19,7 @@ export interface LocalLogConfig {
    * The maximum size of the WAL files in use. At this size, commits wait for a checkpoint to free some files.
    */
   readonly walMaxBytes: number;
-  /** A checkpoint starts at the latest when the WAL files that have been filled total this many bytes. */
+  /** A checkpoint always starts once the filled WAL files total this many bytes. */
   readonly walCheckpointBytes: number;
   /**
    * A checkpoint starts earlier if the filled WAL files total this many bytes for each partition that it

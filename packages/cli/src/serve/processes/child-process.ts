@@ -17,7 +17,7 @@ import type { BrokerOperations, HostDeps } from '../broker-host.ts';
 import type { ProcessPlan } from './process-plan.ts';
 import type { ProcessEvents, SupervisedProcess } from './supervisor.ts';
 
-/** A longer line is not held back until its end arrives. */
+/** A longer line is logged without waiting for its end. */
 const MAX_LINE_LENGTH = 1024 * 1024;
 const MAX_OUTPUT_LENGTH = 8000;
 

@@ -51,7 +51,7 @@ test('is ready only while every process is ready and responds', () => {
   );
 });
 
-test('tells the console that its brokers can exit, and lists those that are running', async () => {
+test('notifies the console that its brokers can exit, and lists those that are running', async () => {
   assert.deepEqual(await setUp({}, { state: 'down' }, {}).describeConsoleAccess(), {
     isSupervised: true,
     localBrokers: ['broker 0', 'broker 2'],

@@ -1,7 +1,7 @@
 // Presents the processes of `--processes` as one BrokerHost, so that one HTTP listener serves them all.
 //
-//   metrics, health report, console addresses    asked of every process, and merged
-//   users, ACLs                                  asked of one process, because all share the metadata
+//   metrics, health report, console addresses    requested from every process, and merged
+//   users, ACLs                                  requested from one process, because all share the metadata
 //
 // Invariants:
 // - A process that is down or does not respond never fails a scrape or a health report. Both name it.
@@ -118,7 +118,7 @@ export class SupervisedBrokers implements BrokerHost {
     this.httpCertificateExpiryMs = validUntilMs;
   }
 
-  /** Repeats for a restarted process what the others have already been told. */
+  /** Makes a restarted process record history for the console, if the other processes do. */
   onProcessReady(index: number): void {
     if (!this.#recordsHistory) return;
     this.#processes.slots[index]!.process?.call(RESPONSE_TIMEOUT_MS, 'recordHistory').catch(() => {});

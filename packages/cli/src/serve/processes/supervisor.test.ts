@@ -96,7 +96,7 @@ test('doubles the restart delay up to 30 s, and resets it after a stable minute'
   );
 });
 
-test('gives up only when every process has failed to restart', () => {
+test('reports a fatal error only when every process has failed to restart', () => {
   const { events, after } = setUpRunning(2);
   for (const each of events) each.onExit('exit code 1');
   assert.deepEqual(after(250), ['launch 0', 'launch 1']);

@@ -31,7 +31,7 @@ const ABORT_TIMEOUT_MS = 5000;
 
 export interface SupervisedProcess {
   readonly pid: number | undefined;
-  /** Asks for a sign of life, which arrives as `onResponse`. */
+  /** Sends a liveness probe. The response is reported through `onResponse`. */
   probe(): void;
   /** Asks the process to shut down gracefully. */
   stop(): void;
@@ -49,7 +49,7 @@ export interface ProcessEvents {
 export interface SupervisorOptions<Process> {
   readonly count: number;
   readonly launch: (index: number, events: ProcessEvents) => Process;
-  /** Called if every process has failed to restart, where a single process would have exited. */
+  /** Called if every process has failed to restart. */
   readonly onAllFailed: (reason: string) => void;
   readonly clock: Clock;
   readonly random: JitterSource;

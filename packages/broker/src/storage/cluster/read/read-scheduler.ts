@@ -111,7 +111,7 @@ export class ReadScheduler {
     return stream;
   }
 
-  /** Notes that the reader is still interested in the open stream. */
+  /** Records that the reader still uses the open stream. */
   use(stream: OpenStream): void {
     stream.usedMs = this.#deps.clock.monotonic();
     this.#streams.delete(stream);
@@ -123,7 +123,7 @@ export class ReadScheduler {
     return this.#streams.has(stream);
   }
 
-  /** Returns true if `poll` or `wait` will probably have an outcome without I/O. */
+  /** Returns true if `poll` or `wait` will probably complete without I/O. */
   isReady({ state, error, lookup }: OpenStream): boolean {
     const hasEnded = lookup === 'ended' && state.isEmpty;
     return state.isReady || error !== undefined || hasEnded || state.failure !== undefined;
@@ -170,7 +170,7 @@ export class ReadScheduler {
     return true;
   }
 
-  /** Notes that the reader has read the stream's chunk to its end. */
+  /** Records that the reader has read the stream's chunk to its end. */
   release(stream: OpenStream): void {
     const { state } = stream;
     state.releaseChunk();
@@ -242,7 +242,7 @@ export class ReadScheduler {
     return new ReadPlan(this.#deps.config, this.#readers, this.#downloader, this.#deps.clock.monotonic());
   }
 
-  /** Closes streams only of the readers that have the most, so that one client cannot close everyone's. */
+  /** Closes excess streams of the readers that have the most, so that one client cannot evict others. */
   #closeExcessStreams(): void {
     if (this.#streams.size <= READ_LIMITS.streams) return;
     const counts = Array.from(this.#readers, ({ streams }) => streams.size);

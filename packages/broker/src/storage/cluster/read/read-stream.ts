@@ -93,7 +93,7 @@ export class ReadStream {
   lookupOffset: number;
   /** The most recent chunk, until the reader has read all of it. */
   chunk: StoredChunk | undefined;
-  /** True once the reader has come back for more. Until then, the read may be a single random read. */
+  /** True from the second read on. Until then, the stream may serve only a single random read. */
   isSequential = false;
   /** The bytes of the pieces that are in flight. */
   pendingBytes = 0;
@@ -176,7 +176,7 @@ export class ReadStream {
     return offset <= this.offset && offset >= (this.chunk?.fromOffset ?? this.offset);
   }
 
-  /** Notes that a read starts at `offset`, which the stream must cover. */
+  /** Records that a read starts at `offset`, which the stream must cover. */
   startRead(offset: number): void {
     this.isSequential ||= offset > this.#startOffset;
   }

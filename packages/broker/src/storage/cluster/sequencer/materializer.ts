@@ -37,7 +37,7 @@ const OBJECT_ROW_OVERHEAD = 1000;
  * commits continue while a materialization is running.
  */
 const FULL_FACTOR = 3;
-/** From this multiple of `materializeBytes`, the rest of the margin is left to small writes. */
+/** Above this multiple of `materializeBytes`, the remaining journal capacity is for small writes. */
 const BEHIND_FACTOR = 2.5;
 /**
  * After a wasted upload, the next `UPLOADS_TO_SKIP` background materializations do not upload. An upload is
