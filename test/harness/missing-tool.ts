@@ -31,11 +31,20 @@ export function findCommand(commands: readonly string[]): string | undefined {
   return commands.find((command) => spawnSync(finder, [command], { stdio: 'ignore' }).status === 0);
 }
 
+/**
+ * Returns the command, after installing the Debian package of the same name if necessary.
+ * @throws MissingToolError
+ */
+export async function debianCommand(name: string): Promise<string> {
+  if (findCommand([name]) === undefined) await installDebianPackages([name]);
+  return name;
+}
+
 /** @throws MissingToolError if apt-get is missing, or if this process is not root */
 export async function installDebianPackages(names: readonly string[]): Promise<void> {
   const apt = requireCommand(['apt-get'], `install ${names.join(', ')}`);
   if (process.getuid?.() !== 0) throw new MissingToolError(`run: sudo apt-get install ${names.join(' ')}`);
-  const options = { deadlineMs: 600_000 };
+  const options = { deadlineMs: 600_000, env: { DEBIAN_FRONTEND: 'noninteractive' } };
   // Another suite may be updating the package lists. If they are unusable, the installation fails.
   await runCommand(apt, ['update', '-qq'], options).catch(() => {});
   const install = ['install', '-y', '-qq', '--no-install-recommends', '-o', 'DPkg::Lock::Timeout=300'];

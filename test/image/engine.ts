@@ -5,7 +5,12 @@ import { execFileSync } from 'node:child_process';
 import { copyFileSync, existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { cacheDirectory, installOnce, root } from '../harness/install-cache.ts';
-import { findCommand, MissingToolError, requireCommand } from '../harness/missing-tool.ts';
+import {
+  findCommand,
+  installDebianPackages,
+  MissingToolError,
+  requireCommand,
+} from '../harness/missing-tool.ts';
 import { runCommand } from '../harness/run-command.ts';
 
 export const IMAGE = 'localhost/moldau';
@@ -32,21 +37,7 @@ export async function installTools(): Promise<void> {
   const micromamba = requireCommand(['micromamba'], 'install buildah');
   const options = { deadlineMs: BUILD_TIMEOUT_MS };
   const missing = Object.entries(DEBIAN_PACKAGES).flatMap(([name, file]) => (existsSync(file) ? [] : name));
-  if (missing.length > 0) {
-    // Another suite can be using apt.
-    const install = [
-      '-o',
-      'DPkg::Lock::Timeout=300',
-      'install',
-      '--yes',
-      '--no-install-recommends',
-      ...missing,
-    ];
-    await runCommand('apt-get', install, options).catch(async () => {
-      await runCommand('apt-get', ['update'], options);
-      await runCommand('apt-get', install, options);
-    });
-  }
+  if (missing.length > 0) await installDebianPackages(missing);
   await installOnce('containers', TOOLS, [CONDA_PACKAGES], () =>
     runCommand(micromamba, ['create', '-y', '-p', TOOLS, '-c', 'conda-forge', '-f', CONDA_PACKAGES], options),
   );

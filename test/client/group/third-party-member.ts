@@ -3,7 +3,7 @@
 import { join } from 'node:path';
 import { ProgramProcess } from '@moldau/runtime/test-support';
 import { JavaPrograms } from '../../crash/java-programs.ts';
-import { requireCommand } from '../../harness/missing-tool.ts';
+import { debianCommand } from '../../harness/missing-tool.ts';
 
 export interface MemberOptions {
   readonly brokers: readonly string[];
@@ -89,7 +89,7 @@ export async function javaMember(options: MemberOptions): Promise<ThirdPartyMemb
  * @throws MissingToolError
  */
 export async function librdkafkaMember(options: MemberOptions): Promise<ThirdPartyMember> {
-  const kcat = requireCommand(['kcat'], 'run a librdkafka group member');
+  const kcat = await debianCommand('kcat');
   const { brokers, group, topic, assignor, onRecord } = options;
   const config = {
     ...(assignor === 'default' ? {} : { 'partition.assignment.strategy': assignor }),

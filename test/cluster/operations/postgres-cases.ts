@@ -6,7 +6,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { freePort } from '@moldau/runtime/test-support';
-import { MissingToolError } from '../../harness/missing-tool.ts';
+import { installDebianPackages } from '../../harness/missing-tool.ts';
 import { type Deployment, numberedValues, type OperationsCase, until } from './deployment.ts';
 
 // A real PgBouncer in front of a case's PostgreSQL. Installed from Debian if it is missing.
@@ -23,7 +23,7 @@ async function startPgBouncer(
   deployment: Deployment,
   pools: Readonly<Record<string, string>>,
 ): Promise<PgBouncer> {
-  if (!existsSync(PROGRAM)) await install();
+  if (!existsSync(PROGRAM)) await installDebianPackages(['pgbouncer']);
   const port = await freePort();
   const target = `host=127.0.0.1 port=${deployment.postgres.primaryPort} user=postgres dbname=${deployment.database}`;
   const config = join(deployment.directory, 'pgbouncer.ini');
@@ -50,17 +50,6 @@ async function startPgBouncer(
     );
   });
   return { poolUrl, [Symbol.dispose]: stop };
-}
-
-async function install(): Promise<void> {
-  const options = { env: { ...process.env, DEBIAN_FRONTEND: 'noninteractive' }, timeout: 300_000 };
-  const install = ['-o', 'DPkg::Lock::Timeout=120', 'install', '-y', '-qq', '--no-install-recommends'];
-  try {
-    await promisify(execFile)('apt-get', ['update', '-qq'], options);
-    await promisify(execFile)('apt-get', [...install, 'pgbouncer'], options);
-  } catch (cause) {
-    throw new MissingToolError('PgBouncer is missing and apt-get cannot install it', { cause });
-  }
 }
 
 async function reconfigure(deployment: Deployment, name: string, value: string): Promise<void> {

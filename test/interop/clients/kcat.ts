@@ -2,7 +2,7 @@
 // produces, consumes, lists metadata and queries offsets. It has no admin commands, so those go through
 // KafkaJS.
 import { spawnSync } from 'node:child_process';
-import { findCommand, MissingToolError } from '../../harness/missing-tool.ts';
+import { debianCommand } from '../../harness/missing-tool.ts';
 import { runCommand } from '../../harness/run-command.ts';
 import {
   type ClientFactory,
@@ -25,7 +25,7 @@ const FORMAT = '%p\\t%o\\t%T\\t%h\\t%k\\t%s\\n';
 export const kcat: ClientFactory = {
   name: 'kcat',
   async prepare(bootstrap) {
-    const command = findCommand(['kcat', 'kafkacat']) ?? (await installPackage());
+    const command = await debianCommand('kcat');
     const { stdout } = spawnSync(command, ['-V'], { encoding: 'utf8' });
     const version = /Version (\S+).*librdkafka ([\d.]+)/.exec(stdout);
     return new KcatClient(
@@ -36,27 +36,6 @@ export const kcat: ClientFactory = {
     );
   },
 };
-
-/** Installs the Debian package, which requires root. The package name differs between releases. */
-async function installPackage(): Promise<string> {
-  if (process.getuid?.() !== 0 || findCommand(['apt-get']) === undefined) {
-    throw new MissingToolError('kcat was not found on the PATH, and installing it requires apt-get and root');
-  }
-  const env = { DEBIAN_FRONTEND: 'noninteractive' };
-  await runCommand('apt-get', ['update', '-qq'], { deadlineMs: 120_000, env });
-  for (const name of ['kcat', 'kafkacat']) {
-    try {
-      await runCommand('apt-get', ['install', '-y', '-qq', '--no-install-recommends', name], {
-        deadlineMs: 180_000,
-        env,
-      });
-      return findCommand(['kcat', 'kafkacat']) ?? name;
-    } catch {
-      // Try the other package name.
-    }
-  }
-  throw new MissingToolError('apt-get could not install kcat or kafkacat');
-}
 
 class KcatClient implements InteropClient {
   readonly name = 'kcat';
