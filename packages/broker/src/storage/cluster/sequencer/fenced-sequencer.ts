@@ -224,6 +224,9 @@ export class FencedSequencer implements Sequencer {
 
   async claim(requested: readonly OwnedPartition[]): Promise<ReadonlyMap<number, Claim>> {
     await this.#tables.advanceFencingToken(this.#writer);
+    // The first call also drops the known commits from memory, so that they are not uploaded later. The
+    // second call finds a commit whose response was lost.
+    await this.materializer.materializeOwn();
     await this.materializer.materializeUpTo({ writer: this.#writer, fencingToken: Number.MAX_SAFE_INTEGER });
     const { fencingToken, held } = await this.#tables.claim(this.#writer, requested);
     this.#fencingToken = fencingToken;

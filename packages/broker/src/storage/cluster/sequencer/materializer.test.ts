@@ -85,6 +85,16 @@ await describeOnBothBackends('materializer', (setUp) => {
     assert.equal(uploads.callCount(), 1);
   });
 
+  it('does not upload the entries that a claim has materialized', async () => {
+    const { sequencer, long, finish, locations, id, uploads } = await startUpload();
+    await finish();
+    await sequencer.commit(commitGroup({ to: long, from: 2 * LONG.length, texts: [LONG] }));
+    await sequencer.claim([{ logId: long.logId, leaderEpoch: 0 }]);
+    await sequencer.materializer.materializeInBackground();
+    assert.equal(uploads.callCount(), 1);
+    assert.deepEqual(await locations(), [id, LONG.length]);
+  });
+
   it('stops without waiting for the upload and leaves the entries in the journal', async () => {
     const { fixture, sequencer } = await startUpload();
     const materialized = sequencer.materializer.materializeInBackground();
