@@ -23,13 +23,15 @@ const packages: Record<string, readonly string[]> = {
   broker: ['metrics', 'primitives', 'protocol', 'runtime'],
   'storage-tools': ['broker', 'primitives', 'protocol', 'runtime'],
   client: ['primitives', 'protocol', 'runtime'],
-  testing: ['broker', 'primitives', 'protocol', 'runtime'],
+  testing: ['broker', 'client', 'http', 'primitives', 'protocol', 'registry', 'runtime'],
   testcontainers: [],
   kafkajs: ['client', 'primitives', 'protocol', 'runtime'],
   otel: ['client'],
   http: ['primitives', 'runtime'],
-  connect: ['client', 'http', 'metrics', 'primitives', 'runtime'],
-  console: ['client', 'connect', 'http', 'primitives', 'runtime'],
+  schemas: ['primitives', 'runtime'],
+  registry: ['client', 'http', 'metrics', 'primitives', 'protocol', 'runtime', 'schemas'],
+  connect: ['client', 'http', 'metrics', 'primitives', 'runtime', 'schemas'],
+  console: ['client', 'connect', 'http', 'primitives', 'runtime', 'schemas'],
   cli: [
     'console',
     'broker',
@@ -39,7 +41,9 @@ const packages: Record<string, readonly string[]> = {
     'metrics',
     'primitives',
     'protocol',
+    'registry',
     'runtime',
+    'schemas',
     'storage-tools',
     'testing',
   ],
@@ -50,6 +54,7 @@ const packagesInTests: Record<string, readonly string[]> = {
   broker: ['storage-tools'],
   connect: ['testing', 'broker'],
   console: ['testing', 'broker'],
+  registry: ['testing', 'broker'],
 };
 
 /** Each package's modules, top first. A module is a directory or a file under `src/`. */

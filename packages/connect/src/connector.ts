@@ -22,7 +22,7 @@
 
 import type { Headers, HeadersToSend, StoredRecord, TopicPartition } from '@moldau/client';
 import type { Clock, Random } from '@moldau/runtime';
-import type { DataSchema } from './data/schema.ts';
+import type { DataSchema } from '@moldau/schemas/data/schema';
 import type { RawConfig } from './config/parse-config.ts';
 import type { ConfigDef, ParsedConfig } from './config/config-def.ts';
 import type { SourceOffsets } from './source/source-offsets.ts';

@@ -39,11 +39,11 @@ export {
   type SourceRecord,
   type WriteContext,
 } from './connector.ts';
-export { conform } from './data/conform.ts';
-export { DataError } from './data/data-error.ts';
-export { ExactNumber } from './data/exact-number.ts';
-export { inferSchema } from './data/infer-schema.ts';
-export { parseJson } from './data/json.ts';
+export { conform } from '@moldau/schemas/data/conform';
+export { DataError } from '@moldau/schemas/data/data-error';
+export { ExactNumber } from '@moldau/schemas/data/exact-number';
+export { inferSchema } from '@moldau/schemas/data/infer-schema';
+export { parseJson } from '@moldau/schemas/data/json';
 export {
   decimalValue,
   getLogicalType,
@@ -51,8 +51,8 @@ export {
   temporalText,
   type LogicalType,
   type TimeUnit,
-} from './data/logical-type.ts';
-export { stringifyJson } from './data/payload.ts';
+} from '@moldau/schemas/data/logical-type';
+export { stringifyJson } from '@moldau/schemas/data/payload';
 export {
   DATE,
   DECIMAL,
@@ -62,8 +62,8 @@ export {
   TIMESTAMP,
   type DataSchema,
   type FieldSchema,
-} from './data/schema.ts';
-export { valueKey } from './data/value-key.ts';
+} from '@moldau/schemas/data/schema';
+export { valueKey } from '@moldau/schemas/data/value-key';
 export type { Allowlists } from './connector-access.ts';
 export { loadConnector } from './connector-registry.ts';
 export { serveConnectors, type ServedConnectors, type ServeOptions } from './serve-connectors.ts';

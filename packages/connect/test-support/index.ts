@@ -9,7 +9,7 @@ export {
   structSchemaArbitrary,
   type TypeSamples,
   valueArbitrary,
-} from './data-samples.ts';
+} from '@moldau/schemas/test-support/data-samples';
 export { startDisconnectingProxy } from './disconnecting-proxy.ts';
 export { openConverter } from './open-converter.ts';
 export { openSink, sinkRecord, writeAndFlush } from './open-sink.ts';

@@ -9,18 +9,18 @@ export { CONVERTERS } from '../src/converters/built-in-converters.ts';
 export type { Converter } from '../src/converters/converter.ts';
 export { envelopeSchemaText } from '../src/converters/json-converter.ts';
 export { REGISTRY_CONFIG_DEF } from '../src/converters/registry/registry-converters.ts';
-export { getDefault } from '../src/data/conform.ts';
+export { getDefault } from '@moldau/schemas/data/conform';
 export {
   canonicalDigits,
   exactDouble,
   isIntegerLiteral,
   isNumeric,
   shortestFloat32,
-} from '../src/data/exact-number.ts';
-export { JavaDateFormat } from '../src/data/java-date-format.ts';
-export { getTemporalType, isConnectTemporal } from '../src/data/logical-type.ts';
-export { toPayload } from '../src/data/payload.ts';
-export { type Data, isPlainObject } from '../src/data/schema.ts';
+} from '@moldau/schemas/data/exact-number';
+export { JavaDateFormat } from '@moldau/schemas/data/java-date-format';
+export { getTemporalType, isConnectTemporal } from '@moldau/schemas/data/logical-type';
+export { toPayload } from '@moldau/schemas/data/payload';
+export { type Data, isPlainObject } from '@moldau/schemas/data/schema';
 export { SINK_CONFIG_DEF } from '../src/sink/sink-config.ts';
 export { SOURCE_CONFIG_DEF } from '../src/source/source-config.ts';
 export {

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom, SimulatedClock } from '@moldau/runtime/simulated';
+import { DataError } from '@moldau/schemas/data/data-error';
 import type { SinkRecord } from '../connector.ts';
 import { trustedAccess } from '../connector-access.ts';
-import { DataError } from '../data/data-error.ts';
 import { planConnectors } from '../connector-plan.ts';
 import { sinkRecord } from '../../test-support/open-sink.ts';
 import { type ArchivePlan, createArchivePlan } from './archive-plan.ts';

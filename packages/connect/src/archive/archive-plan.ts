@@ -1,10 +1,10 @@
 // Turns the validated config of an archive sink (files, S3 or HDFS) into the options of its writers.
 
 import type { Clock, Random } from '@moldau/runtime';
+import { conform } from '@moldau/schemas/data/conform';
+import { DataError } from '@moldau/schemas/data/data-error';
+import { type DataSchema, memoizeBySchema } from '@moldau/schemas/data/schema';
 import type { SinkRecord } from '../connector.ts';
-import { conform } from '../data/conform.ts';
-import { DataError } from '../data/data-error.ts';
-import { type DataSchema, memoizeBySchema } from '../data/schema.ts';
 import type { ArchiveConfig } from './archive-config.ts';
 import type { ArchiveOptions, Rotation } from './archive-writer.ts';
 import { parseColumns, type Table } from './columns.ts';

@@ -14,6 +14,7 @@
 import { crc32 } from 'node:zlib';
 import type { TopicPartition } from '@moldau/client';
 import { type Clock, type Disk, DiskError, type DiskFile } from '@moldau/runtime';
+import { DataError, describeValue } from '@moldau/schemas/data/data-error';
 import {
   ConnectorFailure,
   type PartitionWriter,
@@ -22,7 +23,6 @@ import {
   RewindError,
   type SinkRecord,
 } from '../connector.ts';
-import { DataError, describeValue } from '../data/data-error.ts';
 import type { DrainMode, FileEncoder, FileFormat } from './file-format.ts';
 import { classify, type FileStore, IncompleteFile, rethrowClassified } from './file-store.ts';
 import {

@@ -7,11 +7,15 @@
 //
 // Invariants: a value that its column cannot hold exactly causes a DataError.
 
-import type { SinkRecord } from '../connector.ts';
-import { conform, fromBase64 } from '../data/conform.ts';
-import { atField, DataError, mismatch } from '../data/data-error.ts';
-import { decimalValue, getLogicalType, temporalText, getTemporalType } from '../data/logical-type.ts';
-import { READABLE, toPayload } from '../data/payload.ts';
+import { conform, fromBase64 } from '@moldau/schemas/data/conform';
+import { atField, DataError, mismatch } from '@moldau/schemas/data/data-error';
+import {
+  decimalValue,
+  getLogicalType,
+  temporalText,
+  getTemporalType,
+} from '@moldau/schemas/data/logical-type';
+import { READABLE, toPayload } from '@moldau/schemas/data/payload';
 import {
   type Data,
   type DataSchema,
@@ -23,7 +27,8 @@ import {
   setField,
   TIME,
   TIMESTAMP,
-} from '../data/schema.ts';
+} from '@moldau/schemas/data/schema';
+import type { SinkRecord } from '../connector.ts';
 
 /** The schema of a file, and how a record becomes a value of that schema. */
 export interface Table {

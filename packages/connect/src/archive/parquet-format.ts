@@ -3,9 +3,9 @@
 // The type annotations follow https://parquet.apache.org/docs/file-format/types/logicaltypes/.
 
 import { brotliCompressSync, constants, gzipSync, zstdCompressSync } from 'node:zlib';
+import { getField } from '@moldau/schemas/data/schema';
 import { ByteWriter, ParquetWriter, type SchemaElement } from 'hyparquet-writer';
 import type { SinkRecord } from '../connector.ts';
-import { getField } from '../data/schema.ts';
 import { asStruct, type Table } from './columns.ts';
 import type { DrainMode, FileEncoder, FileFormat } from './file-format.ts';
 import { type StorageType, storageType } from './storage-type.ts';

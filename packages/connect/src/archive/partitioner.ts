@@ -9,13 +9,13 @@
 // - Values with different text get different segments. A null or missing value has the text `null`.
 // - A value that cannot be a segment causes a DataError. It is never truncated.
 
+import { DataError, describeValue, mismatch } from '@moldau/schemas/data/data-error';
+import { isNumeric } from '@moldau/schemas/data/exact-number';
+import { floorDiv, MILLIS_PER_DAY, parseTimestamp } from '@moldau/schemas/data/iso-time';
+import { validateDateFormat, JavaDateFormat } from '@moldau/schemas/data/java-date-format';
+import { temporalCount, getTemporalType } from '@moldau/schemas/data/logical-type';
+import { READABLE, toPayload } from '@moldau/schemas/data/payload';
 import type { SinkRecord } from '../connector.ts';
-import { DataError, describeValue, mismatch } from '../data/data-error.ts';
-import { isNumeric } from '../data/exact-number.ts';
-import { floorDiv, MILLIS_PER_DAY, parseTimestamp } from '../data/iso-time.ts';
-import { validateDateFormat, JavaDateFormat } from '../data/java-date-format.ts';
-import { temporalCount, getTemporalType } from '../data/logical-type.ts';
-import { READABLE, toPayload } from '../data/payload.ts';
 import { isoTimestamp, selectField } from './columns.ts';
 import { wellFormed } from './storage-type.ts';
 

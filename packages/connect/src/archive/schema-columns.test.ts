@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { DataError } from '../data/data-error.ts';
-import type { DataSchema, FieldSchema } from '../data/schema.ts';
+import { DataError } from '@moldau/schemas/data/data-error';
+import type { DataSchema, FieldSchema } from '@moldau/schemas/data/schema';
 import { sinkRecord } from '../../test-support/open-sink.ts';
 import { csv } from './line-format.ts';
 import { type Compatibility, formatBySchema } from './archive-plan.ts';

@@ -15,19 +15,19 @@
 // Invariants: `convert` returns the exact value or throws a DataError. An encoder can write the converted
 // value without further checks, so a bad record is rejected when it is added and never fails a whole file.
 
-import { conform, mapFields, mapItems } from '../data/conform.ts';
-import { DataError, describeValue, mismatch } from '../data/data-error.ts';
-import { toBigInt, toUnscaled } from '../data/exact-number.ts';
-import { NANOS_PER_DAY } from '../data/iso-time.ts';
+import { conform, mapFields, mapItems } from '@moldau/schemas/data/conform';
+import { DataError, describeValue, mismatch } from '@moldau/schemas/data/data-error';
+import { toBigInt, toUnscaled } from '@moldau/schemas/data/exact-number';
+import { NANOS_PER_DAY } from '@moldau/schemas/data/iso-time';
 import {
   decimalValue,
   getLogicalType,
   temporalCount,
   type TemporalType,
   type TimeUnit,
-} from '../data/logical-type.ts';
-import { stringifyJson } from '../data/payload.ts';
-import { type DataSchema, isPlainObject } from '../data/schema.ts';
+} from '@moldau/schemas/data/logical-type';
+import { stringifyJson } from '@moldau/schemas/data/payload';
+import { type DataSchema, isPlainObject } from '@moldau/schemas/data/schema';
 
 type Shape =
   | { readonly kind: 'boolean' | 'long' | 'float' | 'double' | 'string' | 'uuid' | 'json' | 'bytes' | 'date' }

@@ -3,12 +3,12 @@
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import type { Clock } from '@moldau/runtime';
-import { integer, list, nonEmptyString, optional } from '../config/config-def.ts';
 import { limitConnections } from '@moldau/http';
+import type { Clock } from '@moldau/runtime';
+import { parseJsonBytes } from '@moldau/schemas/data/json';
+import { getField, isPlainObject } from '@moldau/schemas/data/schema';
+import { integer, list, nonEmptyString, optional } from '../config/config-def.ts';
 import { ConnectorFailure, defineSource } from '../connector.ts';
-import { parseJsonBytes } from '../data/json.ts';
-import { getField, isPlainObject } from '../data/schema.ts';
 import { errorMessage } from '../sink/retry.ts';
 import { classifyRecordError } from '../source/source-record.ts';
 

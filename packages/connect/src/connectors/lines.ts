@@ -4,8 +4,8 @@
 
 import { open } from 'node:fs/promises';
 import { Mutex } from '@moldau/primitives';
+import { DataError } from '@moldau/schemas/data/data-error';
 import { textLine } from '../archive/line-format.ts';
-import { DataError } from '../data/data-error.ts';
 import { ConnectorFailure, defineSink, RetriableError } from '../connector.ts';
 import { nonEmptyString, writablePath } from '../config/config-def.ts';
 

@@ -1,12 +1,12 @@
 // Round trips of every type through every converter that carries a schema.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { DataError } from '@moldau/schemas/data/data-error';
+import { parseJson } from '@moldau/schemas/data/json';
+import { decimalValue, getLogicalType, temporalText } from '@moldau/schemas/data/logical-type';
+import { type Data, type DataSchema, getField } from '@moldau/schemas/data/schema';
+import { BOUNDARY_VALUES, recordArbitrary, sampleRow } from '@moldau/schemas/test-support/data-samples';
 import fc from 'fast-check';
-import { DataError } from '../data/data-error.ts';
-import { parseJson } from '../data/json.ts';
-import { decimalValue, getLogicalType, temporalText } from '../data/logical-type.ts';
-import { type Data, type DataSchema, getField } from '../data/schema.ts';
-import { BOUNDARY_VALUES, recordArbitrary, sampleRow } from '../../test-support/data-samples.ts';
 import { openConverter } from '../../test-support/open-converter.ts';
 import { startTestRegistry } from '../../test-support/test-registry.ts';
 import type { Converter } from './converter.ts';

@@ -3,12 +3,12 @@
 //
 // Invariant: text that the encoding cannot represent, and numbers outside the type's range, are rejected.
 
+import { conform } from '@moldau/schemas/data/conform';
+import { DataError, describeValue, mismatch } from '@moldau/schemas/data/data-error';
+import { fromBigInt, shortestFloat32, toBigInt } from '@moldau/schemas/data/exact-number';
+import type { DataSchema } from '@moldau/schemas/data/schema';
+import { decodeUtf8, encodeUtf8, valueText } from '@moldau/schemas/data/value-text';
 import { oneOf } from '../config/config-def.ts';
-import { conform } from '../data/conform.ts';
-import { DataError, describeValue, mismatch } from '../data/data-error.ts';
-import { fromBigInt, shortestFloat32, toBigInt } from '../data/exact-number.ts';
-import type { DataSchema } from '../data/schema.ts';
-import { decodeUtf8, encodeUtf8, valueText } from '../data/value-text.ts';
 import {
   type ConverterDefinition,
   defineConverter,

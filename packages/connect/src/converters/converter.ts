@@ -9,10 +9,10 @@
 // - A DataError rejects one record, never its batch.
 
 import type { Clock } from '@moldau/runtime';
+import type { Data } from '@moldau/schemas/data/schema';
 import type { ConfigDef, ParsedConfig } from '../config/config-def.ts';
 import type { ConfigSection } from '../config/parse-config.ts';
 import { RetriableError } from '../connector.ts';
-import type { Data, DataSchema } from '../data/schema.ts';
 
 /**
  * Deserializes and serializes keys or values. Both methods return a promise only when they need to call a
@@ -59,35 +59,4 @@ export const NO_ENVELOPE_CONFIGS = { 'schemas.enable': 'only the JSON converter 
 /** The schema registry is unavailable. The record is not at fault, and the conversion is retried. */
 export class RegistryUnavailableError extends RetriableError {
   override readonly name = 'RegistryUnavailableError';
-}
-
-// SchemaCache interns the schemas that arrive with each record. Equal schemas become one object, so that
-// caches that are keyed by schema identity (memoizeBySchema) get hits.
-//
-// Invariant: the cache is bounded by the number of schemas and by the total length of their texts.
-
-const MAX_TOTAL_LENGTH = 4 * 1024 * 1024;
-
-export class SchemaCache {
-  readonly #capacity: number;
-  readonly #schemas = new Map<string, DataSchema>();
-  #totalLength = 0;
-
-  constructor(capacity: number) {
-    this.#capacity = capacity;
-  }
-
-  /** Returns the schema for `text`, and calls `create` if it is not cached. */
-  get(text: string, create: () => DataSchema): DataSchema {
-    const cached = this.#schemas.get(text);
-    if (cached !== undefined) return cached;
-    const schema = create();
-    if (this.#schemas.size >= this.#capacity || this.#totalLength + text.length > MAX_TOTAL_LENGTH) {
-      this.#schemas.clear();
-      this.#totalLength = 0;
-    }
-    this.#schemas.set(text, schema);
-    this.#totalLength += text.length;
-    return schema;
-  }
 }

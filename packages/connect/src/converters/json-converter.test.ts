@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ExactNumber } from '../data/exact-number.ts';
-import { type Data, DECIMAL, TIMESTAMP } from '../data/schema.ts';
+import { ExactNumber } from '@moldau/schemas/data/exact-number';
+import { type Data, DECIMAL, TIMESTAMP } from '@moldau/schemas/data/schema';
 import { openConverter } from '../../test-support/open-converter.ts';
 import type { Converter } from './converter.ts';
 

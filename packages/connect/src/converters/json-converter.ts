@@ -7,13 +7,13 @@
 // - A payload that does not match its schema is rejected. Kafka Connect would coerce it or drop fields.
 // - The schema in an envelope is untrusted record data, so it is validated before any other code sees it.
 
-import { boolean, integer, nonEmptyString, oneOf, optional } from '../config/config-def.ts';
-import { fromPayload, getDefault, hasDefault } from '../data/conform.ts';
-import { atField, DataError, mismatch } from '../data/data-error.ts';
-import { parseJson, parseJsonBytes } from '../data/json.ts';
-import { ValueBudget } from '../data/limits.ts';
-import { getLogicalType, JSON_TEXT } from '../data/logical-type.ts';
-import { stringifyJson, toPayload } from '../data/payload.ts';
+import { SchemaCache } from '@moldau/schemas/codec/schema-cache';
+import { fromPayload, getDefault, hasDefault } from '@moldau/schemas/data/conform';
+import { atField, DataError, mismatch } from '@moldau/schemas/data/data-error';
+import { parseJson, parseJsonBytes } from '@moldau/schemas/data/json';
+import { ValueBudget } from '@moldau/schemas/data/limits';
+import { getLogicalType, JSON_TEXT } from '@moldau/schemas/data/logical-type';
+import { stringifyJson, toPayload } from '@moldau/schemas/data/payload';
 import {
   type Data,
   type DataSchema,
@@ -21,8 +21,9 @@ import {
   isPlainObject,
   memoizeBySchema,
   SCHEMA_TYPES,
-} from '../data/schema.ts';
-import { defineConverter, NO_REGISTRY_CONFIGS, SchemaCache } from './converter.ts';
+} from '@moldau/schemas/data/schema';
+import { boolean, integer, nonEmptyString, oneOf, optional } from '../config/config-def.ts';
+import { defineConverter, NO_REGISTRY_CONFIGS } from './converter.ts';
 
 const ENVELOPE_TYPES = SCHEMA_TYPES.filter((type) => type !== 'json');
 

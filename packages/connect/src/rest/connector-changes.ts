@@ -5,8 +5,8 @@
 // - An invalid config is rejected, and nothing is stored.
 // - If a request has `********` in place of a secret, the stored secret is kept.
 
+import { toDisplayText } from '@moldau/schemas/data/json';
 import { type RawConfig, SECRET_MASK, toConfigString } from '../config/parse-config.ts';
-import { toDisplayText } from '../data/json.ts';
 import { changedDestination, maskConnectorConfig } from '../secrets.ts';
 import {
   configRecord,

@@ -3,8 +3,8 @@
 // the connector is stopped.
 
 import { KafkaError } from '@moldau/client';
+import { isObject, toDisplayText } from '@moldau/schemas/data/json';
 import type { SinkDefinition } from '../connector.ts';
-import { isObject, toDisplayText } from '../data/json.ts';
 import { findRegisteredConnector } from '../connector-registry.ts';
 import { toConfigString } from '../config/parse-config.ts';
 import { resolveConfigAliases } from '../sink/sink-config.ts';

@@ -1,13 +1,13 @@
 // Implements the `/connector-plugins` endpoints, which list plugins, describe their configs and validate a
 // config. Kafka Connect UIs build their forms from these responses.
 
+import { toDisplayText } from '@moldau/schemas/data/json';
 import { type ConfigDef, type ConfigKey, nonEmptyString } from '../config/config-def.ts';
 import { ConfigError, type RawConfig, toConfigString } from '../config/parse-config.ts';
 import { getConfigDef } from '../connector-plan.ts';
 import { CONNECTORS, findRegisteredConnector } from '../connector-registry.ts';
 import type { ConnectorDefinition } from '../connector.ts';
 import { CONVERTERS } from '../converters/built-in-converters.ts';
-import { toDisplayText } from '../data/json.ts';
 import { maskConnectorConfig } from '../secrets.ts';
 import { PREDICATES, TRANSFORMS } from '../transforms/transform-chain.ts';
 import type { ConnectWorker } from '../worker/worker.ts';

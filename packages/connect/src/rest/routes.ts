@@ -3,8 +3,8 @@
 // A route with `leaderOnly: true` is handled only by the leader of the worker group. Other workers forward
 // such requests to the leader.
 
+import { isObject, toDisplayText } from '@moldau/schemas/data/json';
 import type { RawConfig } from '../config/parse-config.ts';
-import { isObject, toDisplayText } from '../data/json.ts';
 import { loggerRecord, type TargetState } from '../worker/config-store.ts';
 import type { ConnectWorker } from '../worker/worker.ts';
 import { ConnectorChanges } from './connector-changes.ts';

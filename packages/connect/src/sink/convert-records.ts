@@ -5,10 +5,10 @@
 
 import type { ConsumerRecord, Headers, HeaderValue } from '@moldau/client';
 import type { RawRecord } from '@moldau/client/internal';
+import type { Data } from '@moldau/schemas/data/schema';
 import { ConnectorFailure, RetriableError, type SinkRecord } from '../connector.ts';
 import type { Conversion } from '../conversion.ts';
 import type { Converter } from '../converters/converter.ts';
-import type { Data } from '../data/schema.ts';
 import type { Transform } from '../transforms/transform.ts';
 import type { RejectedRecord } from './dead-letters.ts';
 import type { ConvertedBatch } from './partition-pipeline.ts';

@@ -6,7 +6,7 @@
 //
 // Invariant: a source partition always maps to the same key, regardless of the order of its fields.
 
-import { isObject } from '../data/json.ts';
+import { isObject } from '@moldau/schemas/data/json';
 import type { TopicEntry } from '../worker/compacted-topic.ts';
 
 /** A position within a source partition, for example `{ position: 1024 }`. */

@@ -6,14 +6,14 @@
 // - An invalid record causes a DataError.
 
 import { type HeadersToSend, type HeaderValue, KafkaError } from '@moldau/client';
+import { conform } from '@moldau/schemas/data/conform';
+import { DataError } from '@moldau/schemas/data/data-error';
+import { stringifyJson } from '@moldau/schemas/data/payload';
+import type { Data, DataSchema } from '@moldau/schemas/data/schema';
+import { encodeUtf8 } from '@moldau/schemas/data/value-text';
 import type { SourceRecord } from '../connector.ts';
 import type { Conversion } from '../conversion.ts';
 import type { Converter } from '../converters/converter.ts';
-import { conform } from '../data/conform.ts';
-import { DataError } from '../data/data-error.ts';
-import { stringifyJson } from '../data/payload.ts';
-import type { Data, DataSchema } from '../data/schema.ts';
-import { encodeUtf8 } from '../data/value-text.ts';
 
 export interface SerializedRecord {
   readonly topic: string;

@@ -4,14 +4,20 @@
 // Invariant: a number outside the range of the target type is rejected. Java would keep its low bits, clamp
 // it, or make it infinite.
 
+import { conformInteger, getDefault, hasDefault } from '@moldau/schemas/data/conform';
+import { atField, DataError, describeValue, mismatch } from '@moldau/schemas/data/data-error';
+import { decimalParts, isNumeric, type Numeric, shortestFloat32 } from '@moldau/schemas/data/exact-number';
+import { isConnectTemporal, temporalCount } from '@moldau/schemas/data/logical-type';
+import { toPayload } from '@moldau/schemas/data/payload';
+import {
+  type DataSchema,
+  getField,
+  memoizeBySchema,
+  type SchemaType,
+  setField,
+} from '@moldau/schemas/data/schema';
+import { valueText } from '@moldau/schemas/data/value-text';
 import { list } from '../config/config-def.ts';
-import { conformInteger, getDefault, hasDefault } from '../data/conform.ts';
-import { atField, DataError, describeValue, mismatch } from '../data/data-error.ts';
-import { decimalParts, isNumeric, type Numeric, shortestFloat32 } from '../data/exact-number.ts';
-import { isConnectTemporal, temporalCount } from '../data/logical-type.ts';
-import { toPayload } from '../data/payload.ts';
-import { type DataSchema, getField, memoizeBySchema, type SchemaType, setField } from '../data/schema.ts';
-import { valueText } from '../data/value-text.ts';
 import { copyFields, definePartTransform, fieldSchema, NULL_TO_DEFAULT, withFields } from './transform.ts';
 
 export type CastType = Exclude<SchemaType, 'bytes' | 'array' | 'map' | 'struct' | 'json'>;

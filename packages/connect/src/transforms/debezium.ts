@@ -9,6 +9,20 @@
 // schema.
 
 import type { HeaderValue } from '@moldau/client';
+import { conform, isFieldHolder } from '@moldau/schemas/data/conform';
+import { DataError, mismatch } from '@moldau/schemas/data/data-error';
+import { fromBigInt } from '@moldau/schemas/data/exact-number';
+import { inferSchema } from '@moldau/schemas/data/infer-schema';
+import { parseJson } from '@moldau/schemas/data/json';
+import {
+  type Data,
+  type DataSchema,
+  getField,
+  isPlainObject,
+  memoizeBySchema,
+  setField,
+} from '@moldau/schemas/data/schema';
+import { headerText } from '@moldau/schemas/data/value-text';
 import {
   boolean,
   list,
@@ -18,20 +32,6 @@ import {
   type ParsedConfig,
   string,
 } from '../config/config-def.ts';
-import { conform, isFieldHolder } from '../data/conform.ts';
-import { DataError, mismatch } from '../data/data-error.ts';
-import { fromBigInt } from '../data/exact-number.ts';
-import { inferSchema } from '../data/infer-schema.ts';
-import { parseJson } from '../data/json.ts';
-import {
-  type Data,
-  type DataSchema,
-  getField,
-  isPlainObject,
-  memoizeBySchema,
-  setField,
-} from '../data/schema.ts';
-import { headerText } from '../data/value-text.ts';
 import { extract } from './field-transforms.ts';
 import {
   copyFields,

@@ -1,11 +1,15 @@
 // The transforms that change the fields of a key or value.
 
-import { integer, list, nonEmptyString, oneOf, optional, string } from '../config/config-def.ts';
-import { conform, hasDefault, isFieldHolder } from '../data/conform.ts';
-import { atField, DataError, describeValue } from '../data/data-error.ts';
-import { ExactNumber, isIntegerLiteral, isNumeric, type Numeric } from '../data/exact-number.ts';
-import { checkDepth, ValueBudget } from '../data/limits.ts';
-import { getTemporalType, isDecimal, isConnectTemporal, temporalValue } from '../data/logical-type.ts';
+import { conform, hasDefault, isFieldHolder } from '@moldau/schemas/data/conform';
+import { atField, DataError, describeValue } from '@moldau/schemas/data/data-error';
+import { ExactNumber, isIntegerLiteral, isNumeric, type Numeric } from '@moldau/schemas/data/exact-number';
+import { checkDepth, ValueBudget } from '@moldau/schemas/data/limits';
+import {
+  getTemporalType,
+  isDecimal,
+  isConnectTemporal,
+  temporalValue,
+} from '@moldau/schemas/data/logical-type';
 import {
   type Data,
   type DataSchema,
@@ -15,7 +19,8 @@ import {
   memoizeBySchema,
   setField,
   TIMESTAMP,
-} from '../data/schema.ts';
+} from '@moldau/schemas/data/schema';
+import { integer, list, nonEmptyString, oneOf, optional, string } from '../config/config-def.ts';
 import { type CastType, castValue } from './cast.ts';
 import {
   copyFields,

@@ -1,8 +1,8 @@
 // The transforms that drop records: Filter and TombstoneHandler. Filter drops every record that matches its
 // predicate, or all records if it has no predicate.
 
+import { DataError } from '@moldau/schemas/data/data-error';
 import { oneOf } from '../config/config-def.ts';
-import { DataError } from '../data/data-error.ts';
 import { defineTransform } from './transform.ts';
 
 export const filter = defineTransform({

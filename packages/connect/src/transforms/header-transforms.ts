@@ -3,9 +3,9 @@
 // HeaderFrom copies or moves fields to headers, as text.
 
 import type { HeaderValue } from '@moldau/client';
+import { getField, memoizeBySchema } from '@moldau/schemas/data/schema';
+import { headerText } from '@moldau/schemas/data/value-text';
 import { list, nonEmptyString, oneOf, string } from '../config/config-def.ts';
-import { getField, memoizeBySchema } from '../data/schema.ts';
-import { headerText } from '../data/value-text.ts';
 import {
   copyFields,
   type DataRecord,

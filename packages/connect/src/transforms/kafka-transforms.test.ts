@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
+import type { Data } from '@moldau/schemas/data/schema';
 import { openConverter } from '../../test-support/open-converter.ts';
-import type { Data } from '../data/schema.ts';
 import { planTransforms, PREDICATES, TRANSFORMS } from './transform-chain.ts';
 
 interface Outcome {

@@ -3,7 +3,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { DataSchema } from '../data/schema.ts';
+import type { DataSchema } from '@moldau/schemas/data/schema';
 import { planTransforms } from './transform-chain.ts';
 
 const schema: DataSchema = {

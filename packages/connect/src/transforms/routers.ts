@@ -2,9 +2,9 @@
 //
 // RegexRouter rewrites the topic name with a regular expression.
 
+import { DataError } from '@moldau/schemas/data/data-error';
+import { JavaDateFormat, validateDateFormat } from '@moldau/schemas/data/java-date-format';
 import { nonEmptyString, string } from '../config/config-def.ts';
-import { DataError } from '../data/data-error.ts';
-import { JavaDateFormat, validateDateFormat } from '../data/java-date-format.ts';
 import { anchored, javaPattern, javaReplace } from './java-pattern.ts';
 import { defineTransform } from './transform.ts';
 

@@ -7,12 +7,12 @@
 // A value with a logical type is read in that type's unit, regardless of `unix.precision`. Kafka Connect
 // would read Debezium's microseconds as milliseconds.
 
-import { conformInteger } from '../data/conform.ts';
-import { atField, DataError, describeValue, mismatch } from '../data/data-error.ts';
-import { isIntegerLiteral, isNumeric, toBigInt } from '../data/exact-number.ts';
-import { floorDiv, MILLIS_PER_DAY } from '../data/iso-time.ts';
-import { validateDateFormat, JavaDateFormat } from '../data/java-date-format.ts';
-import { temporalCount, getTemporalType } from '../data/logical-type.ts';
+import { conformInteger } from '@moldau/schemas/data/conform';
+import { atField, DataError, describeValue, mismatch } from '@moldau/schemas/data/data-error';
+import { isIntegerLiteral, isNumeric, toBigInt } from '@moldau/schemas/data/exact-number';
+import { floorDiv, MILLIS_PER_DAY } from '@moldau/schemas/data/iso-time';
+import { validateDateFormat, JavaDateFormat } from '@moldau/schemas/data/java-date-format';
+import { temporalCount, getTemporalType } from '@moldau/schemas/data/logical-type';
 import {
   DATE,
   type DataSchema,
@@ -21,7 +21,7 @@ import {
   setField,
   TIME,
   TIMESTAMP,
-} from '../data/schema.ts';
+} from '@moldau/schemas/data/schema';
 import { string, oneOf } from '../config/config-def.ts';
 import { copyFields, definePartTransform, fieldSchema, NULL_TO_DEFAULT, withFields } from './transform.ts';
 

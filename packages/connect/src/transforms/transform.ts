@@ -12,8 +12,8 @@
 // - The same input schema always gives the same output schema object.
 
 import type { HeaderValue } from '@moldau/client';
-import { getDefault, isFieldHolder } from '../data/conform.ts';
-import { DataError, mismatch } from '../data/data-error.ts';
+import { getDefault, isFieldHolder } from '@moldau/schemas/data/conform';
+import { DataError, mismatch } from '@moldau/schemas/data/data-error';
 import {
   type Data,
   type DataSchema,
@@ -22,7 +22,7 @@ import {
   memoizeBySchema,
   setField,
   withoutFieldName,
-} from '../data/schema.ts';
+} from '@moldau/schemas/data/schema';
 import type { ConfigSection } from '../config/parse-config.ts';
 import { boolean, type ConfigDef, type ParsedConfig } from '../config/config-def.ts';
 

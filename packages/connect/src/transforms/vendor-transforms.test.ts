@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { DataError } from '../data/data-error.ts';
-import { ExactNumber } from '../data/exact-number.ts';
+import { DataError } from '@moldau/schemas/data/data-error';
+import { ExactNumber } from '@moldau/schemas/data/exact-number';
 import { planTransforms } from './transform-chain.ts';
 import type { DataRecord } from './transform.ts';
 

@@ -4,7 +4,7 @@
 //     status-connector-NAME, status-task-NAME-0    { state, trace, worker_id, generation }
 //     status-topic-TOPIC:connector-NAME            { topic: { name, connector, task, discoverTimestamp } }
 
-import { isObject } from '../data/json.ts';
+import { isObject } from '@moldau/schemas/data/json';
 import type { TopicEntry } from './compacted-topic.ts';
 
 export type State = 'RUNNING' | 'PAUSED' | 'STOPPED' | 'FAILED' | 'UNASSIGNED' | 'RESTARTING';

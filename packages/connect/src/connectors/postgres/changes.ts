@@ -4,9 +4,15 @@
 // Invariants: every field of the record becomes a column of the change, unless the configuration excludes it.
 // Every name in a change is a valid identifier that PostgreSQL does not truncate.
 
+import { getDefault, hasDefault } from '@moldau/schemas/data/conform';
+import {
+  type Data,
+  type DataSchema,
+  getField,
+  isPlainObject,
+  memoizeBySchema,
+} from '@moldau/schemas/data/schema';
 import { RecordError, type SinkRecord } from '../../connector.ts';
-import { getDefault, hasDefault } from '../../data/conform.ts';
-import { type Data, type DataSchema, getField, isPlainObject, memoizeBySchema } from '../../data/schema.ts';
 import { checkIdentifier } from './table-definition.ts';
 
 export interface Change {

@@ -7,7 +7,7 @@
 // Invariants: a value is encoded so that reading the column returns an equal value. If that is impossible,
 // encoding throws a DataError.
 
-import { atField, DataError, describeValue, mismatch } from '../../data/data-error.ts';
+import { atField, DataError, describeValue, mismatch } from '@moldau/schemas/data/data-error';
 import {
   canonicalDigits,
   decimalParts,
@@ -21,7 +21,7 @@ import {
   toDigits,
   toDouble,
   toUnscaled,
-} from '../../data/exact-number.ts';
+} from '@moldau/schemas/data/exact-number';
 import {
   floorDiv,
   formatDate,
@@ -31,19 +31,19 @@ import {
   parseDate,
   parseTime,
   parseTimestamp,
-} from '../../data/iso-time.ts';
-import { parseJson } from '../../data/json.ts';
-import { checkDepth } from '../../data/limits.ts';
+} from '@moldau/schemas/data/iso-time';
+import { parseJson } from '@moldau/schemas/data/json';
+import { checkDepth } from '@moldau/schemas/data/limits';
 import {
   decimalValue,
   getLogicalType,
   getTemporalType,
   temporalCount,
   temporalText,
-} from '../../data/logical-type.ts';
-import { stringifyJson } from '../../data/payload.ts';
-import type { Data, DataSchema, SchemaType } from '../../data/schema.ts';
-import { valueKey } from '../../data/value-key.ts';
+} from '@moldau/schemas/data/logical-type';
+import { stringifyJson } from '@moldau/schemas/data/payload';
+import type { Data, DataSchema, SchemaType } from '@moldau/schemas/data/schema';
+import { valueKey } from '@moldau/schemas/data/value-key';
 import type { Column, ColumnType } from './table-definition.ts';
 
 // Encodes dates, times, timestamps and durations for PostgreSQL's temporal columns.

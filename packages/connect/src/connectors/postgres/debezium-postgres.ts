@@ -3,6 +3,7 @@
 //
 // Unlike the `postgres` sink, it reads Debezium's change event envelope without a transform.
 
+import { getField, isPlainObject } from '@moldau/schemas/data/schema';
 import {
   boolean,
   integer,
@@ -13,7 +14,6 @@ import {
   type ParsedConfig,
 } from '../../config/config-def.ts';
 import { defineSink, RecordError, type SinkRecord } from '../../connector.ts';
-import { getField, isPlainObject } from '../../data/schema.ts';
 import { type Change, type ChangeRules, tableFor, toChange } from './changes.ts';
 import { UTC } from './column-values.ts';
 import { parseConnectionUrl } from './connection-url.ts';

@@ -16,6 +16,7 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import type { TopicPartition } from '@moldau/client';
+import { DataError } from '@moldau/schemas/data/data-error';
 import { type ConfigKey, nonEmptyString, optional, readablePath, secret } from '../../config/config-def.ts';
 import {
   type BufferingSinkWriter,
@@ -27,7 +28,6 @@ import {
   RewindError,
   type SinkRecord,
 } from '../../connector.ts';
-import { DataError } from '../../data/data-error.ts';
 import { bisectBatch } from '../../sink/bisect-batch.ts';
 import { errorMessage, probeDestination } from '../../sink/retry.ts';
 import type { Change } from './changes.ts';

@@ -2,6 +2,8 @@
 import assert from 'node:assert/strict';
 import { after, describe, test } from 'node:test';
 import { testDatabase } from '@moldau/broker/test-support/database';
+import { parseJson } from '@moldau/schemas/data/json';
+import type { DataSchema } from '@moldau/schemas/data/schema';
 import { Client } from 'pg';
 import {
   ConnectorFailure,
@@ -10,8 +12,6 @@ import {
   RetriableError,
   type SinkRecord,
 } from '../../connector.ts';
-import { parseJson } from '../../data/json.ts';
-import type { DataSchema } from '../../data/schema.ts';
 import { startDisconnectingProxy } from '../../../test-support/disconnecting-proxy.ts';
 import { writeAndFlush, openSink, type TestSink, sinkRecord } from '../../../test-support/open-sink.ts';
 

@@ -1,6 +1,9 @@
 // The `postgres` sink: writes each record as a row, exactly once. Its configs and their semantics are those
 // of the Confluent and Aiven JDBC sink connectors.
 
+import { fromBigInt, isNumeric, toBigInt } from '@moldau/schemas/data/exact-number';
+import { getTemporalType } from '@moldau/schemas/data/logical-type';
+import { type Data, TIMESTAMP } from '@moldau/schemas/data/schema';
 import {
   boolean,
   integer,
@@ -11,9 +14,6 @@ import {
   type ParsedConfig,
 } from '../../config/config-def.ts';
 import { defineSink } from '../../connector.ts';
-import { fromBigInt, isNumeric, toBigInt } from '../../data/exact-number.ts';
-import { getTemporalType } from '../../data/logical-type.ts';
-import { type Data, TIMESTAMP } from '../../data/schema.ts';
 import { RETRY_CONFIG_DEF, retryPolicy } from '../retry-config.ts';
 import { type ChangeRules, foldCase, toChange } from './changes.ts';
 import { UTC } from './column-values.ts';

@@ -7,9 +7,9 @@
 // - A row has every field of its change. The exception is a null field that has neither a schema nor an
 //   existing column.
 
+import { DataError } from '@moldau/schemas/data/data-error';
+import type { Data } from '@moldau/schemas/data/schema';
 import { RecordError } from '../../connector.ts';
-import { DataError } from '../../data/data-error.ts';
-import type { Data } from '../../data/schema.ts';
 import type { Change } from './changes.ts';
 import { comparableKey, encodeValue, type InstantType, newColumn, type TimeZone } from './column-values.ts';
 import { type Column, quoteIdentifier, quoteTable, type TableDefinition } from './table-definition.ts';

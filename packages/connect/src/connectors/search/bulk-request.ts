@@ -11,10 +11,10 @@
 // - An id that is derived from the offset is unique, even if several topics are routed to one index.
 // - If any item fails with a temporary error, the whole request is retried.
 
+import { isNumeric } from '@moldau/schemas/data/exact-number';
+import { READABLE, toPayload } from '@moldau/schemas/data/payload';
+import { getField, isPlainObject } from '@moldau/schemas/data/schema';
 import { ConnectorFailure, RecordError, RetriableError, type SinkRecord } from '../../connector.ts';
-import { isNumeric } from '../../data/exact-number.ts';
-import { READABLE, toPayload } from '../../data/payload.ts';
-import { getField, isPlainObject } from '../../data/schema.ts';
 
 export interface BulkOptions {
   /** The index name. It can contain the placeholders `{topic}`, `{day}` and `{month}`. */

@@ -10,7 +10,7 @@
 // - The sink maps a field only if default dynamic mapping would otherwise apply, so templates keep their
 //   effect.
 
-import { atField, DataError, describeValue } from '../../data/data-error.ts';
+import { atField, DataError, describeValue } from '@moldau/schemas/data/data-error';
 import {
   decimalParts,
   exactDouble,
@@ -18,17 +18,17 @@ import {
   isNumeric,
   type Numeric,
   toBigInt,
-} from '../../data/exact-number.ts';
-import { checkDepth } from '../../data/limits.ts';
-import { getLogicalType, temporalCount, getTemporalType } from '../../data/logical-type.ts';
-import { READABLE, toPayload } from '../../data/payload.ts';
+} from '@moldau/schemas/data/exact-number';
+import { checkDepth } from '@moldau/schemas/data/limits';
+import { getLogicalType, temporalCount, getTemporalType } from '@moldau/schemas/data/logical-type';
+import { READABLE, toPayload } from '@moldau/schemas/data/payload';
 import {
   type DataSchema,
   isPlainObject,
   memoizeBySchema,
   type SchemaType,
   setField,
-} from '../../data/schema.ts';
+} from '@moldau/schemas/data/schema';
 
 /** A field or an index, as the mapping API describes it. */
 export interface MappingNode {

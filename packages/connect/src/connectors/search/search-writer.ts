@@ -6,6 +6,7 @@
 // - write() resolves only after every record is stored, rejected, or skipped by configuration.
 // - The changes of one document are sent in the order of their records.
 
+import { DataError } from '@moldau/schemas/data/data-error';
 import {
   RecordError,
   type RejectRecord,
@@ -13,7 +14,6 @@ import {
   type SinkWriter,
   type WriteContext,
 } from '../../connector.ts';
-import { DataError } from '../../data/data-error.ts';
 import { bisectBatch } from '../../sink/bisect-batch.ts';
 import {
   type BulkAction,

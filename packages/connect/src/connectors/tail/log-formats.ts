@@ -9,11 +9,11 @@
 // and agent fields.
 
 import { isIP } from 'node:net';
+import { DataError } from '@moldau/schemas/data/data-error';
+import { JavaDateFormat } from '@moldau/schemas/data/java-date-format';
+import { parseJson } from '@moldau/schemas/data/json';
+import type { DataSchema } from '@moldau/schemas/data/schema';
 import type { SourceRecord } from '../../connector.ts';
-import { DataError } from '../../data/data-error.ts';
-import { JavaDateFormat } from '../../data/java-date-format.ts';
-import { parseJson } from '../../data/json.ts';
-import type { DataSchema } from '../../data/schema.ts';
 
 export const LOG_FORMATS = ['text', 'json', 'common', 'combined'] as const;
 export type LogFormat = (typeof LOG_FORMATS)[number];

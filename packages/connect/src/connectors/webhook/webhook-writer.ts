@@ -11,6 +11,9 @@
 // - When a batch is retried, records whose outcome is known are not sent again.
 
 import type { Clock } from '@moldau/runtime';
+import { DataError } from '@moldau/schemas/data/data-error';
+import { READABLE, stringifyJson, toPayload } from '@moldau/schemas/data/payload';
+import { getField, isPlainObject } from '@moldau/schemas/data/schema';
 import {
   ConnectorFailure,
   RecordError,
@@ -20,9 +23,6 @@ import {
   type SinkWriter,
   type WriteContext,
 } from '../../connector.ts';
-import { DataError } from '../../data/data-error.ts';
-import { READABLE, stringifyJson, toPayload } from '../../data/payload.ts';
-import { getField, isPlainObject } from '../../data/schema.ts';
 import { bisectBatch } from '../../sink/bisect-batch.ts';
 import { javaReplace } from '../../transforms/java-pattern.ts';
 import { exchange, type HttpEndpoint, type HttpResponse } from '../http-client.ts';

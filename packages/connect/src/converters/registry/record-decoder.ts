@@ -6,15 +6,15 @@
 //   can be hostile.
 
 import { runInNewContext } from 'node:vm';
+import { avroFormat, AvroWriter } from '@moldau/schemas/avro/avro-codec';
+import type { Codec } from '@moldau/schemas/codec/codec';
+import { DataError } from '@moldau/schemas/data/data-error';
+import { parseJson } from '@moldau/schemas/data/json';
+import { stringifyJson } from '@moldau/schemas/data/payload';
+import { decodeUtf8 } from '@moldau/schemas/data/value-text';
+import { protobufFormat } from '@moldau/schemas/protobuf/protobuf-codec';
+import { parseProto } from '@moldau/schemas/protobuf/protobuf-schema';
 import { basicAuthHeader } from '../../connectors/http-client.ts';
-import { DataError } from '../../data/data-error.ts';
-import { parseJson } from '../../data/json.ts';
-import { stringifyJson } from '../../data/payload.ts';
-import { decodeUtf8 } from '../../data/value-text.ts';
-import { avroFormat, AvroWriter } from './avro-codec.ts';
-import { protobufFormat } from './protobuf-codec.ts';
-import { parseProto } from './protobuf-schema.ts';
-import type { Codec } from './registry-converter.ts';
 import { type RegisteredSchema, SchemaRegistry } from './schema-registry.ts';
 
 export interface RecordDecoder {

@@ -1,8 +1,8 @@
 // Tests the converters against a small server that implements Confluent's documented Schema Registry API.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ExactNumber } from '../../data/exact-number.ts';
-import { type Data, type DataSchema, TIMESTAMP } from '../../data/schema.ts';
+import { ExactNumber } from '@moldau/schemas/data/exact-number';
+import { type Data, type DataSchema, TIMESTAMP } from '@moldau/schemas/data/schema';
 import { type Converter, RegistryUnavailableError } from '../converter.ts';
 import { openConverter } from '../../../test-support/open-converter.ts';
 import { startTestRegistry, type TestRegistry } from '../../../test-support/test-registry.ts';

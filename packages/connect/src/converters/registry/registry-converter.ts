@@ -6,33 +6,11 @@
 // - A record waits for the registry only if its schema is not cached.
 // - A failed request is not cached.
 
-import { DataError } from '../../data/data-error.ts';
-import { type Data, type DataSchema, memoizeBySchema } from '../../data/schema.ts';
+import type { Codec, SchemaFormat } from '@moldau/schemas/codec/codec';
+import { DataError } from '@moldau/schemas/data/data-error';
+import { type Data, type DataSchema, memoizeBySchema } from '@moldau/schemas/data/schema';
 import type { Converter } from '../converter.ts';
 import type { RegisteredSchema, RegistrySchemaType, SchemaRegistry } from './schema-registry.ts';
-
-/**
- * Decodes and encodes the data of one registered schema, without the magic byte and schema id. Both methods
- * throw DataError for invalid data.
- */
-export interface Codec {
-  read(bytes: Uint8Array): Data;
-  write(data: Data): Uint8Array;
-}
-
-export interface SchemaFormat {
-  /**
-   * Creates the codec for a registered schema. Throws if the schema is invalid. The error need not be a
-   * DataError.
-   */
-  createCodec(schema: Pick<RegisteredSchema, 'text' | 'references'>): Codec;
-  /**
-   * Returns the text of the schema to register for a source connector's data.
-   *
-   * @throws DataError if the format cannot describe the schema
-   */
-  schemaFor(schema: DataSchema): string;
-}
 
 export interface RegistryOptions {
   readonly type: RegistrySchemaType;

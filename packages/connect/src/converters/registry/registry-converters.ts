@@ -1,6 +1,7 @@
 // The converters that use a schema registry, with the configs and defaults of Confluent's converters. Each
 // format's code is loaded when its first schema is needed.
 
+import type { SchemaFormat } from '@moldau/schemas/codec/codec';
 import {
   boolean,
   integer,
@@ -24,7 +25,7 @@ import {
   defineConverter,
   NO_ENVELOPE_CONFIGS,
 } from '../converter.ts';
-import { RegistryConverter, type SchemaFormat } from './registry-converter.ts';
+import { RegistryConverter } from './registry-converter.ts';
 import { type RegistrySchemaType, SchemaRegistry } from './schema-registry.ts';
 
 function subjectStrategy(part: string) {
@@ -177,7 +178,7 @@ const avroConverter = defineConverter({
   },
   open: (config, context) =>
     open('AVRO', config, context, async () =>
-      (await import('./avro-codec.ts')).avroFormat({
+      (await import('@moldau/schemas/avro/avro-codec')).avroFormat({
         qualifiedUnionFields: config['enhanced.avro.schema.support'],
         metadata: config['connect.meta.data'],
         replaceNull: !config['ignore.default.for.nullables'],
@@ -202,7 +203,7 @@ const protobufConverter = defineConverter({
   },
   open: (config, context) =>
     open('PROTOBUF', config, context, async () =>
-      (await import('./protobuf-codec.ts')).protobufFormat({
+      (await import('@moldau/schemas/protobuf/protobuf-codec')).protobufFormat({
         flattenUnions: config['flatten.unions'] ?? !context.selectedByClassName,
         replaceNull: !config['ignore.default.for.nullables'],
       }),
@@ -227,7 +228,7 @@ const jsonSchemaConverter = defineConverter({
   },
   open: (config, context) =>
     open('JSON', config, context, async () =>
-      (await import('./json-schema-codec.ts')).jsonSchemaFormat({
+      (await import('@moldau/schemas/json-schema/json-schema-codec')).jsonSchemaFormat({
         plainDecimals: config['decimal.format'] === 'NUMERIC',
         validateOnRead: config['json.fail.invalid.schema'],
         replaceNull: !config['ignore.default.for.nullables'],

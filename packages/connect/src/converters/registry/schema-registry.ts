@@ -7,10 +7,10 @@
 //
 // Invariant: a record is never rejected because the registry is unavailable or misconfigured.
 
+import { DataError } from '@moldau/schemas/data/data-error';
+import { isPlainObject } from '@moldau/schemas/data/schema';
 import { ConnectorFailure } from '../../connector.ts';
 import { type HttpEndpoint, request } from '../../connectors/http-client.ts';
-import { DataError } from '../../data/data-error.ts';
-import { isPlainObject } from '../../data/schema.ts';
 import { errorMessage } from '../../sink/retry.ts';
 import { RegistryUnavailableError } from '../converter.ts';
 

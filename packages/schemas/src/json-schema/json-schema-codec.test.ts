@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { stringifyJson } from '../../data/payload.ts';
-import { type Data, DECIMAL, TIMESTAMP } from '../../data/schema.ts';
+import { stringifyJson } from '../data/payload.ts';
+import { type Data, DECIMAL, TIMESTAMP } from '../data/schema.ts';
 import { jsonSchemaFormat } from './json-schema-codec.ts';
-import type { Codec } from './registry-converter.ts';
+import type { Codec } from '../codec/codec.ts';
 
 const createCodec = (schema: object, validateOnRead = false): Codec =>
   jsonSchemaFormat({ validateOnRead }).createCodec({ text: JSON.stringify(schema), references: [] });

@@ -6,10 +6,10 @@
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import protobuf from 'protobufjs';
-import { atField, DataError } from '../../data/data-error.ts';
-import { getLogicalType, JSON_TEXT } from '../../data/logical-type.ts';
-import { type DataSchema, DATE, type SchemaType, TIME } from '../../data/schema.ts';
-import type { RegisteredSchema } from './schema-registry.ts';
+import { atField, DataError } from '../data/data-error.ts';
+import { getLogicalType, JSON_TEXT } from '../data/logical-type.ts';
+import { type DataSchema, DATE, type SchemaType, TIME } from '../data/schema.ts';
+import type { SchemaSource } from '../language.ts';
 
 /**
  * The substitute name under which a field or enum value named `__proto__` is parsed. protobufjs would
@@ -110,10 +110,7 @@ export function originalName(name: string): string {
  *
  * @throws Error from protobufjs if the schema is invalid
  */
-export function parseProto({
-  text,
-  references,
-}: Pick<RegisteredSchema, 'text' | 'references'>): readonly protobuf.Type[] {
+export function parseProto({ text, references }: SchemaSource): readonly protobuf.Type[] {
   const root = new protobuf.Root();
   const loaded = new Set<string>();
   const load = (path: string): void => {

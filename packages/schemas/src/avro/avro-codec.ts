@@ -7,8 +7,8 @@
 //   zero bytes.
 // - The encoder rejects a value that the schema cannot hold exactly.
 
-import { conformInteger, mapItems } from '../../data/conform.ts';
-import { atField, DataError, describeValue, mismatch } from '../../data/data-error.ts';
+import { conformInteger, mapItems } from '../data/conform.ts';
+import { atField, DataError, describeValue, mismatch } from '../data/data-error.ts';
 import {
   bigIntFromBytes,
   bigIntToBytes,
@@ -18,18 +18,18 @@ import {
   shortestFloat32,
   toBigInt,
   toUnscaled,
-} from '../../data/exact-number.ts';
-import { checkDepth, ValueBudget } from '../../data/limits.ts';
+} from '../data/exact-number.ts';
+import { checkDepth, ValueBudget } from '../data/limits.ts';
 import {
   getScale,
   isDecimal,
   isConnectTemporal,
   temporalCount,
   temporalValue,
-} from '../../data/logical-type.ts';
-import { READABLE, toPayload } from '../../data/payload.ts';
-import { type DataSchema, getField, isPlainObject, setField } from '../../data/schema.ts';
-import { decodeUtf8, encodeUtf8 } from '../../data/value-text.ts';
+} from '../data/logical-type.ts';
+import { READABLE, toPayload } from '../data/payload.ts';
+import { type DataSchema, getField, isPlainObject, setField } from '../data/schema.ts';
+import { decodeUtf8, encodeUtf8 } from '../data/value-text.ts';
 import {
   adaptScalar,
   sourceFieldSchema,
@@ -37,7 +37,7 @@ import {
   requireFields,
   toEntries,
   withDefault,
-} from './adapt-value.ts';
+} from '../codec/adapt-value.ts';
 import {
   type AvroMap,
   type AvroRecord,
@@ -51,8 +51,8 @@ import {
   onlyBranch,
   toDataSchema,
 } from './avro-type.ts';
-import { expandSchema, RecordNesting } from './record-nesting.ts';
-import type { SchemaFormat } from './registry-converter.ts';
+import { expandSchema, RecordNesting } from '../codec/record-nesting.ts';
+import type { SchemaFormat } from '../codec/codec.ts';
 
 // AvroReader and AvroWriter implement the primitives of Avro's binary encoding (Avro specification 1.12,
 // "Binary Encoding").

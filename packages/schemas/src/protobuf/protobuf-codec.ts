@@ -14,14 +14,14 @@
 // - Fields that the writer's schema does not define are skipped, as the Protobuf specification requires.
 
 import protobuf from 'protobufjs';
-import { conform, mapItems } from '../../data/conform.ts';
-import { atField, DataError, describeValue, mismatch } from '../../data/data-error.ts';
-import { shortestFloat32, toBigInt } from '../../data/exact-number.ts';
-import { checkDepth, MAX_DEPTH, ValueBudget } from '../../data/limits.ts';
-import { isConnectTemporal, temporalCount } from '../../data/logical-type.ts';
-import { READABLE, toPayload } from '../../data/payload.ts';
-import { type Data, type DataSchema, getField, setField } from '../../data/schema.ts';
-import { decodeUtf8, encodeUtf8 } from '../../data/value-text.ts';
+import { conform, mapItems } from '../data/conform.ts';
+import { atField, DataError, describeValue, mismatch } from '../data/data-error.ts';
+import { shortestFloat32, toBigInt } from '../data/exact-number.ts';
+import { checkDepth, MAX_DEPTH, ValueBudget } from '../data/limits.ts';
+import { isConnectTemporal, temporalCount } from '../data/logical-type.ts';
+import { READABLE, toPayload } from '../data/payload.ts';
+import { type Data, type DataSchema, getField, setField } from '../data/schema.ts';
+import { decodeUtf8, encodeUtf8 } from '../data/value-text.ts';
 import {
   adaptScalar,
   sourceFieldSchema,
@@ -29,7 +29,7 @@ import {
   requireFields,
   toEntries,
   withDefault,
-} from './adapt-value.ts';
+} from '../codec/adapt-value.ts';
 import { nestedMessages, originalName, parseProto, protoFor } from './protobuf-schema.ts';
 import {
   getLayout,
@@ -41,8 +41,8 @@ import {
   toDataSchema,
   toProtoMessage,
 } from './protobuf-type.ts';
-import { expandSchema, RecordNesting } from './record-nesting.ts';
-import type { SchemaFormat } from './registry-converter.ts';
+import { expandSchema, RecordNesting } from '../codec/record-nesting.ts';
+import type { SchemaFormat } from '../codec/codec.ts';
 
 const LENGTH_DELIMITED = 2;
 const START_GROUP = 3;

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import protobuf from 'protobufjs';
-import { DataError } from '../../data/data-error.ts';
-import { stringifyJson } from '../../data/payload.ts';
+import { DataError } from '../data/data-error.ts';
+import { stringifyJson } from '../data/payload.ts';
 import { protobufFormat, type ProtobufOptions } from './protobuf-codec.ts';
-import type { Codec } from './registry-converter.ts';
+import type { Codec } from '../codec/codec.ts';
 
 function createCodec(body: string, options: ProtobufOptions = {}, syntax = 'proto3'): Codec {
   return protobufFormat(options).createCodec({ text: `syntax = "${syntax}"; ${body}`, references: [] });

@@ -7,8 +7,8 @@
 //   unit.
 // - No field of the value is dropped.
 
-import { conform, getDefault, fromBase64, isFieldHolder, mapItems } from '../../data/conform.ts';
-import { atField, DataError, mismatch } from '../../data/data-error.ts';
+import { conform, getDefault, fromBase64, isFieldHolder, mapItems } from '../data/conform.ts';
+import { atField, DataError, mismatch } from '../data/data-error.ts';
 import {
   decimalValue,
   isConnectTemporal,
@@ -16,9 +16,9 @@ import {
   temporalCount,
   temporalText,
   getTemporalType,
-} from '../../data/logical-type.ts';
-import { READABLE, stringifyJson, toPayload } from '../../data/payload.ts';
-import { type DataSchema, getField, memoizeBySchema, setField } from '../../data/schema.ts';
+} from '../data/logical-type.ts';
+import { READABLE, stringifyJson, toPayload } from '../data/payload.ts';
+import { type DataSchema, getField, memoizeBySchema, setField } from '../data/schema.ts';
 
 const JSON_VALUE: DataSchema = { type: 'json' };
 

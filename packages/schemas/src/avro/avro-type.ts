@@ -9,11 +9,11 @@
 // The parser rejects a schema only if data cannot be decoded with it. Registries hold schemas with invalid
 // names, defaults and logical types, because older versions of Avro's Java library did not check them.
 
-import { conform, getDefault, hasDefault } from '../../data/conform.ts';
-import { DataError, mismatch } from '../../data/data-error.ts';
-import { bigIntFromBytes, checkScale, fromUnscaled, isNumeric } from '../../data/exact-number.ts';
-import { parseJson } from '../../data/json.ts';
-import { checkDepth } from '../../data/limits.ts';
+import { conform, getDefault, hasDefault } from '../data/conform.ts';
+import { DataError, mismatch } from '../data/data-error.ts';
+import { bigIntFromBytes, checkScale, fromUnscaled, isNumeric } from '../data/exact-number.ts';
+import { parseJson } from '../data/json.ts';
+import { checkDepth } from '../data/limits.ts';
 import {
   AVRO_PREFIX,
   getLogicalType,
@@ -21,8 +21,8 @@ import {
   isDecimal,
   JSON_TEXT,
   LOGICAL_TYPES,
-} from '../../data/logical-type.ts';
-import { toPayload } from '../../data/payload.ts';
+} from '../data/logical-type.ts';
+import { toPayload } from '../data/payload.ts';
 import {
   type DataSchema,
   DATE,
@@ -34,9 +34,9 @@ import {
   type SchemaType,
   TIME,
   TIMESTAMP,
-} from '../../data/schema.ts';
-import { readConnectAttributes, toConnectAttributes } from './connect-attributes.ts';
-import type { RecordNesting } from './record-nesting.ts';
+} from '../data/schema.ts';
+import { readConnectAttributes, toConnectAttributes } from '../codec/connect-attributes.ts';
+import type { RecordNesting } from '../codec/record-nesting.ts';
 
 const UNION_NAME = 'io.confluent.connect.avro.Union';
 const MAP_ENTRY = 'io.confluent.connect.avro.MapEntry';

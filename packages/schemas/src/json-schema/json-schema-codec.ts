@@ -11,14 +11,14 @@
 //   set, as in Confluent's converter.
 
 import { type Schema, type SchemaDraft, Validator } from '@cfworker/json-schema';
-import { fromPayload, hasDefault } from '../../data/conform.ts';
-import { DataError } from '../../data/data-error.ts';
-import { exactDouble, isNumeric } from '../../data/exact-number.ts';
-import { inferSchema } from '../../data/infer-schema.ts';
-import { parseJson, parseJsonBytes } from '../../data/json.ts';
-import { MAX_DEPTH, ValueBudget } from '../../data/limits.ts';
-import { getLogicalType, isDecimal, LOGICAL_TYPES } from '../../data/logical-type.ts';
-import { READABLE, stringifyJson } from '../../data/payload.ts';
+import { fromPayload, hasDefault } from '../data/conform.ts';
+import { DataError } from '../data/data-error.ts';
+import { exactDouble, isNumeric } from '../data/exact-number.ts';
+import { inferSchema } from '../data/infer-schema.ts';
+import { parseJson, parseJsonBytes } from '../data/json.ts';
+import { MAX_DEPTH, ValueBudget } from '../data/limits.ts';
+import { getLogicalType, isDecimal, LOGICAL_TYPES } from '../data/logical-type.ts';
+import { READABLE, stringifyJson } from '../data/payload.ts';
 import {
   type DataSchema,
   DECIMAL,
@@ -28,13 +28,13 @@ import {
   isPlainObject,
   memoizeBySchema,
   type SchemaType,
-} from '../../data/schema.ts';
-import { SchemaCache } from '../converter.ts';
-import { adaptValue } from './adapt-value.ts';
-import { readConnectAttributes, toConnectAttributes } from './connect-attributes.ts';
-import { expandSchema, type RecordNesting } from './record-nesting.ts';
-import type { SchemaFormat } from './registry-converter.ts';
-import type { RegisteredSchema } from './schema-registry.ts';
+} from '../data/schema.ts';
+import { SchemaCache } from '../codec/schema-cache.ts';
+import { adaptValue } from '../codec/adapt-value.ts';
+import { readConnectAttributes, toConnectAttributes } from '../codec/connect-attributes.ts';
+import { expandSchema, type RecordNesting } from '../codec/record-nesting.ts';
+import type { SchemaFormat } from '../codec/codec.ts';
+import type { SchemaSource } from '../language.ts';
 
 type Node = Readonly<Record<string, unknown>>;
 
@@ -330,10 +330,7 @@ export function jsonSchemaFormat(options: JsonSchemaOptions = {}): SchemaFormat 
  * Returns a function that throws a DataError if JSON text violates the schema. The validator is built on the
  * first call, because most sinks never validate.
  */
-function lazyValidator({
-  text,
-  references,
-}: Pick<RegisteredSchema, 'text' | 'references'>): (json: string) => void {
+function lazyValidator({ text, references }: SchemaSource): (json: string) => void {
   let validator: Validator | undefined;
   const firstError = (json: string): string | undefined => {
     if (validator === undefined) {

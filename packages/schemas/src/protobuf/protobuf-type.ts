@@ -8,7 +8,7 @@
 //     oneof                 optional fields, in the message or in a struct named `<oneof>_<index>`
 
 import protobuf from 'protobufjs';
-import { DataError } from '../../data/data-error.ts';
+import { DataError } from '../data/data-error.ts';
 import {
   bigIntFromBytes,
   bigIntToBytes,
@@ -17,20 +17,20 @@ import {
   fromUnscaled,
   isNumeric,
   toBigInt,
-} from '../../data/exact-number.ts';
-import { floorDiv, formatDate, NANOS_PER_DAY, NANOS_PER_SECOND, parseDate } from '../../data/iso-time.ts';
-import { checkDepth } from '../../data/limits.ts';
+} from '../data/exact-number.ts';
+import { floorDiv, formatDate, NANOS_PER_DAY, NANOS_PER_SECOND, parseDate } from '../data/iso-time.ts';
+import { checkDepth } from '../data/limits.ts';
 import {
   decimalValue,
   PROTOBUF_TIMESTAMP,
   temporalCount,
   temporalValue,
   VARIABLE_SCALE_DECIMAL,
-} from '../../data/logical-type.ts';
-import { toPayload } from '../../data/payload.ts';
-import { type DataSchema, DATE, decimalSchema, type FieldSchema, isPlainObject } from '../../data/schema.ts';
+} from '../data/logical-type.ts';
+import { toPayload } from '../data/payload.ts';
+import { type DataSchema, DATE, decimalSchema, type FieldSchema, isPlainObject } from '../data/schema.ts';
 import { originalName } from './protobuf-schema.ts';
-import type { RecordNesting } from './record-nesting.ts';
+import type { RecordNesting } from '../codec/record-nesting.ts';
 
 // In this module, a "known type" is a Protobuf message type that is converted to a single value:
 //

@@ -8,8 +8,8 @@
 // Everything inside an untyped record is untyped too.
 // Invariant: the schema builder and the decoder apply the same rule, so values always match the schema.
 
-import { DataError } from '../../data/data-error.ts';
-import type { DataSchema } from '../../data/schema.ts';
+import { DataError } from '../data/data-error.ts';
+import type { DataSchema } from '../data/schema.ts';
 
 const MAX_SCHEMA_FIELDS = 20_000;
 const MAX_TYPED_DEPTH = 32;

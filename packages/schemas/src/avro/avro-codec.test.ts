@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import avsc from 'avsc';
 import fc from 'fast-check';
-import { DataError } from '../../data/data-error.ts';
-import { ExactNumber } from '../../data/exact-number.ts';
-import { temporalText } from '../../data/logical-type.ts';
-import { stringifyJson } from '../../data/payload.ts';
+import { DataError } from '../data/data-error.ts';
+import { ExactNumber } from '../data/exact-number.ts';
+import { temporalText } from '../data/logical-type.ts';
+import { stringifyJson } from '../data/payload.ts';
 import { avroFormat, AvroWriter } from './avro-codec.ts';
-import type { Codec } from './registry-converter.ts';
+import type { Codec } from '../codec/codec.ts';
 
 const createCodec = (schema: unknown): Codec =>
   avroFormat().createCodec({ text: JSON.stringify(schema), references: [] });

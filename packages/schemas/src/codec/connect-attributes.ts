@@ -1,7 +1,7 @@
 // Reads and writes the `connect.*` attributes of a registered schema. Confluent's converters use them to
 // store a Connect schema's name, version and parameters. The attributes also carry Debezium's logical types.
 
-import { type DataSchema, isPlainObject } from '../../data/schema.ts';
+import { type DataSchema, isPlainObject } from '../data/schema.ts';
 
 type Metadata = Pick<DataSchema, 'name' | 'version' | 'parameters'>;
 

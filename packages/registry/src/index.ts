@@ -1,0 +1,2 @@
+// The public API of the schema registry.
+export { LogUnavailableError } from './log/schema-log.ts';
