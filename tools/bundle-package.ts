@@ -15,9 +15,11 @@ import { globSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { build as esbuild, type BuildOptions, transformSync, type Plugin } from 'esbuild';
 
-/** The module that starts the broker's worker threads, and the program that they run. */
-const WORKER_STARTER = 'packages/broker/src/partition/batch-preparer.ts';
-const WORKER_PROGRAM = 'packages/broker/src/partition/batch-worker.ts';
+/** Maps each module that starts a worker thread to the program that the thread runs. */
+const WORKER_PROGRAMS: Readonly<Record<string, string>> = {
+  'packages/broker/src/partition/batch-preparer.ts': 'packages/broker/src/partition/batch-worker.ts',
+  'packages/schemas/src/analyzer/worker-analyzer.ts': 'packages/schemas/src/analyzer/analyzer-worker.ts',
+};
 
 /**
  * Bundles `entries` (paths under src/, without extension) into `directory` as ES modules.
@@ -50,9 +52,14 @@ export async function bundlePackage(
   } satisfies BuildOptions;
   const entryPoints = entries.map((entry) => join(sources, `${entry}.ts`));
   const { metafile } = await esbuild({ ...options, entryPoints, outbase: sources, splitting: true });
-  // The worker is bundled separately. Shared chunks would add files to the startup of every broker.
-  if (WORKER_STARTER in metafile.inputs) await esbuild({ ...options, entryPoints: [WORKER_PROGRAM] });
-  return Object.keys(metafile.inputs);
+  const inputs = new Set(Object.keys(metafile.inputs));
+  // Each worker is bundled separately. Shared chunks would add files to the startup of every broker.
+  for (const [starter, program] of Object.entries(WORKER_PROGRAMS)) {
+    if (!inputs.has(starter)) continue;
+    const worker = await esbuild({ ...options, entryPoints: [program] });
+    for (const input of Object.keys(worker.metafile.inputs)) inputs.add(input);
+  }
+  return [...inputs];
 }
 
 /**

@@ -13,8 +13,6 @@
 //   `queued.max.request.bytes`. A batch that pauses with a decoder, or with a decompressed copy (at most
 //   MAX_DECOMPRESSED_SIZE), holds a permit of the Decompressor.
 // - One connection's backlog does not delay the batches of other connections.
-import { dirname, join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { compressAsync, decompressAsync, decompressChunks } from '@moldau/protocol/compression';
 import {
   batchCodecId,
@@ -22,11 +20,16 @@ import {
   RECORD_BATCH_OVERHEAD,
   setBatchMaxTimestamp,
 } from '@moldau/protocol/records';
+import {
+  siblingProgram,
+  startWorkerThread,
+  type ThreadEvents,
+  type WorkerThread,
+} from '@moldau/runtime/node/worker-thread';
 import type { TopicConfig } from '../config/topic-config.ts';
 import type { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';
 import { Decompressor } from '../resources/decompressor.ts';
-import type { ThreadEvents, WorkerPool, WorkerThread } from '../resources/worker-pool.ts';
-import { startWorkerThread } from '../resources/worker-thread.ts';
+import type { WorkerPool } from '../resources/worker-pool.ts';
 import type { BatchValidationError } from './append-result.ts';
 import {
   type BatchJob,
@@ -80,13 +83,10 @@ export type BatchWorkers = WorkerPool<BatchJob, BatchOutcome | undefined>;
 
 /** Starts a thread for `BatchWorkers`. */
 export function startBatchWorker(events: ThreadEvents<BatchOutcome | undefined>): WorkerThread<BatchJob> {
-  // In the CommonJS build, `import.meta.url` is a path.
-  const url = import.meta.url;
-  const directory = dirname(url.startsWith('file:') ? fileURLToPath(url) : url);
-  return startWorkerThread(
-    join(directory, url.endsWith('.ts') ? 'batch-worker.ts' : 'batch-worker.js'),
-    events,
-  );
+  // Jobs allocate little on the heap. V8's default would let each thread grow by tens of MB.
+  return startWorkerThread(siblingProgram(import.meta.url, 'batch-worker'), events, {
+    maxYoungGenerationSizeMb: 2,
+  });
 }
 
 export class BatchPreparer {

@@ -1,6 +1,6 @@
 // The program of a worker thread that prepares produced batches. The published packages contain it as a
 // separate file, batch-worker.js (see tools/bundle-package.ts).
-import { serveJobs } from '../resources/worker-thread.ts';
+import { serveJobs } from '@moldau/runtime/node/worker-thread';
 import { type BatchJob, runOnWorker } from './batch-job.ts';
 
 serveJobs((job: BatchJob) => {

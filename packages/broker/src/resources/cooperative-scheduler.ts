@@ -12,7 +12,7 @@
 // - Every waiting task resumes, in FIFO order per owner.
 // - The event loop completes a full iteration between two slices.
 import type { Clock } from '@moldau/runtime';
-import { FairQueue } from './fair-queue.ts';
+import { FairQueue } from '@moldau/primitives';
 
 /** The length of a time slice. */
 const SLICE_MS = 2;

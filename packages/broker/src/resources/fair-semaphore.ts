@@ -2,7 +2,7 @@
 // served round-robin by owner (usually a connection).
 //
 // Invariants: at most `permits` jobs run at a time; each acquire() is paired with exactly one release().
-import { FairQueue } from './fair-queue.ts';
+import { FairQueue } from '@moldau/primitives';
 
 export class FairSemaphore {
   #available: number;

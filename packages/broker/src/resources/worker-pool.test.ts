@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { SimulatedClock } from '@moldau/runtime/simulated';
-import { maxWorkerThreads, type ThreadEvents, WorkerPool } from './worker-pool.ts';
+import type { ThreadEvents } from '@moldau/runtime/node/worker-thread';
+import { maxWorkerThreads, WorkerPool } from './worker-pool.ts';
 
 const MB = 1024 * 1024;
 

@@ -15,6 +15,7 @@
 // - A job waits for fewer than MAX_BACKLOG_JOBS jobs, whose total cost is below MAX_BACKLOG_COST.
 // - Every accepted job is resolved or rejected exactly once.
 import type { Clock, Timer } from '@moldau/runtime';
+import type { ThreadEvents, WorkerThread } from '@moldau/runtime/node/worker-thread';
 
 /** A thread needs a backlog to stay busy while the event loop does something else. */
 const MAX_BACKLOG_COST = 512 * 1024;
@@ -39,22 +40,6 @@ const MEMORY_PER_DEFAULT_THREAD = 128 * 1024 * 1024;
 export function maxWorkerThreads(configured: number, cores: number, memoryBytes: number): number {
   if (configured >= 0) return configured;
   return Math.min(cores - 1, Math.floor(memoryBytes / MEMORY_PER_DEFAULT_THREAD), MAX_DEFAULT_THREADS);
-}
-
-export interface ThreadEvents<Result> {
-  onReady(): void;
-  /** Reports the result of the oldest unfinished job. */
-  onResult(result: Result): void;
-  /** The last event of a thread. */
-  onExit(cause: unknown): void;
-}
-
-export interface WorkerThread<Job> {
-  /** Sends a job. The buffers in `transfer` move to the thread. */
-  post(job: Job, transfer: ArrayBuffer[]): void;
-  /** Reports the results that are ready, without waiting for the event loop to deliver them. */
-  poll(): void;
-  stop(): Promise<void>;
 }
 
 /** Runs one job on the thread that `WorkerPool.find` has chosen. Rejects if the thread exits first. */

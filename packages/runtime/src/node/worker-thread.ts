@@ -1,5 +1,4 @@
-// Implements the threads of a WorkerPool with node:worker_threads. That module is loaded with the first
-// thread.
+// Runs jobs in a worker thread. node:worker_threads is loaded with the first thread.
 //
 //   main thread:    startWorkerThread  --- job, job ... --->           worker thread: serveJobs
 //                                      <-- READY, result, result ... --
@@ -7,18 +6,58 @@
 // Invariants:
 // - Results arrive in the order of the jobs.
 // - Only a thread that has unfinished jobs keeps the process alive.
-import type { MessagePort } from 'node:worker_threads';
-import type { ThreadEvents, WorkerThread } from './worker-pool.ts';
+import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import type { MessagePort, ResourceLimits } from 'node:worker_threads';
 
 const READY = 'ready';
-/** Jobs allocate little on the heap. V8's default would let each thread grow by tens of MB. */
-const YOUNG_GENERATION_MB = 2;
+
+export interface ThreadEvents<Result> {
+  onReady(): void;
+  /** Reports the result of the oldest unfinished job. */
+  onResult(result: Result): void;
+  /** The last event of a thread. */
+  onExit(cause: unknown): void;
+}
+
+export interface WorkerThread<Job> {
+  /** Sends a job. The buffers in `transfer` move to the thread. */
+  post(job: Job, transfer: ArrayBuffer[]): void;
+  /** Reports the results that are ready, without waiting for the event loop to deliver them. */
+  poll(): void;
+  stop(): Promise<void>;
+}
+
+export interface ThreadUsage {
+  /** The CPU time of the thread since its start, in milliseconds. */
+  readonly cpuMs: number;
+  readonly heapBytes: number;
+}
+
+export interface MeasuredThread<Job> extends WorkerThread<Job> {
+  /** Resolves to undefined if the thread has exited, or if Node.js is older than 22.19. */
+  usage(): Promise<ThreadUsage | undefined>;
+}
+
+/**
+ * Returns the path of a thread's program, in the source tree or in a bundle. The program must be listed in
+ * tools/bundle-package.ts.
+ *
+ * @param moduleUrl the `import.meta.url` of a module in the program's directory
+ * @param name the program's file name, without the extension
+ */
+export function siblingProgram(moduleUrl: string, name: string): string {
+  // In the CommonJS build, `import.meta.url` is a path.
+  const directory = dirname(moduleUrl.startsWith('file:') ? fileURLToPath(moduleUrl) : moduleUrl);
+  return join(directory, `${name}.${moduleUrl.endsWith('.ts') ? 'ts' : 'js'}`);
+}
 
 /** Starts a thread that runs `file`, which must call `serveJobs`. */
 export function startWorkerThread<Job, Result>(
   file: string,
   events: ThreadEvents<Result>,
-): WorkerThread<Job> {
+  resourceLimits: ResourceLimits,
+): MeasuredThread<Job> {
   const { MessageChannel, receiveMessageOnPort, Worker } = process.getBuiltinModule('node:worker_threads');
   // A Worker's own port cannot be read synchronously, so the thread gets a separate channel.
   const { port1: port, port2: workerPort } = new MessageChannel();
@@ -27,7 +66,7 @@ export function startWorkerThread<Job, Result>(
     transferList: [workerPort],
     // Options of the host program, such as `--import` or `--eval`, do not apply to the thread.
     execArgv: [],
-    resourceLimits: { maxYoungGenerationSizeMb: YOUNG_GENERATION_MB },
+    resourceLimits,
   });
   let unfinished = 0;
   let failure: unknown;
@@ -53,6 +92,14 @@ export function startWorkerThread<Job, Result>(
       if (unfinished++ === 0) worker.ref();
     },
     poll,
+    async usage() {
+      try {
+        const [cpu, heap] = await Promise.all([worker.cpuUsage(), worker.getHeapStatistics()]);
+        return { cpuMs: (cpu.user + cpu.system) / 1000, heapBytes: heap.used_heap_size };
+      } catch {
+        return undefined;
+      }
+    },
     stop: async () => void (await worker.terminate()),
   };
 }

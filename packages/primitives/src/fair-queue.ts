@@ -4,7 +4,7 @@
 //   A: 1 2 3 4       next: A1, B1, C1, A2, B2, A3, A4
 //   B: 1 2
 //   C: 1
-import { Fifo } from '@moldau/primitives';
+import { Fifo } from './fifo.ts';
 
 export class FairQueue<Item> {
   /** One queue per owner, in round-robin order. The first owner is served next. */
