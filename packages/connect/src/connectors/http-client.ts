@@ -1,10 +1,9 @@
 // Sends HTTP requests to a destination, and reports failures with the destination's name and config key.
 
 import { readFile } from 'node:fs/promises';
-import http, { type IncomingMessage } from 'node:http';
-import https from 'node:https';
-import { Readable } from 'node:stream';
+import type { ProxyEnv } from 'node:http';
 import { createSecureContext, type SecureContext } from 'node:tls';
+import { agentFetch } from '@moldau/runtime/node/agent-fetch';
 import { loadKeystore, loadTruststore } from '@moldau/runtime/node/key-stores';
 import {
   integer,
@@ -18,8 +17,7 @@ import {
 import { ConnectorFailure, RetriableError } from '../connector.ts';
 import { errorMessage } from '../sink/retry.ts';
 
-// Sends HTTP requests with a connector's own truststore, client certificate or proxy. The global fetch() has
-// no public option for these, so this transport uses `node:http` and `node:https`.
+// Sends HTTP requests with a connector's own truststore, client certificate or proxy.
 //
 // Invariants:
 // - A truststore replaces the system's CAs, as in Java.
@@ -116,22 +114,19 @@ export function createTransport(
   const proxy = configsWithPrefix(prefixes.proxy, PROXY_CONFIG_DEF, values) as ProxyConfig;
   if ((tls['truststore.location'] ?? tls['keystore.location'] ?? tls.protocol ?? proxy.host) === undefined)
     return undefined;
-  // The agents need no cleanup, because their idle sockets do not keep the process alive and are closed after
-  // `timeout`.
-  const options = { keepAlive: true, timeout: 5000, proxyEnv: proxyEnvironment(proxy) };
-  const plain = new http.Agent(options);
-  let secure: Promise<http.Agent> | undefined;
+  const proxyEnv = proxyEnvironment(proxy);
+  const plain = agentFetch({ proxyEnv });
+  let secure: Promise<Transport> | undefined;
   return async (url, init) => {
-    if (new URL(url).protocol === 'http:') return send(http, plain, url, init);
-    // The agent's `timeout` also limits the wait for a proxy's response to CONNECT.
-    secure ??= loadContext(prefixes.tls, tls).then(
-      (secureContext) => new https.Agent({ ...options, secureContext }),
+    if (new URL(url).protocol === 'http:') return plain(url, init);
+    secure ??= loadContext(prefixes.tls, tls).then((secureContext) =>
+      agentFetch({ proxyEnv, secureContext }),
     );
-    return send(https, await secure, url, init);
+    return (await secure)(url, init);
   };
 }
 
-function proxyEnvironment({ host, port, user, password }: ProxyConfig): http.ProxyEnv | undefined {
+function proxyEnvironment({ host, port, user, password }: ProxyConfig): ProxyEnv | undefined {
   if (host === undefined) return process.env.NODE_USE_ENV_PROXY === '1' ? process.env : undefined;
   const userInfo =
     user === undefined ? '' : `${encodeURIComponent(user)}:${encodeURIComponent(password ?? '')}@`;
@@ -172,28 +167,6 @@ async function loadContext(prefix: string, tls: TlsConfig): Promise<SecureContex
       },
     );
   }
-}
-
-async function send(
-  client: Pick<typeof http, 'request'>,
-  agent: http.Agent,
-  url: string,
-  init: RequestInit,
-): Promise<Response> {
-  const request = new Request(url, init);
-  const body = request.body === null ? undefined : Buffer.from(await request.arrayBuffer());
-  const { method } = request;
-  const headers = { ...Object.fromEntries(request.headers), ...(body && { 'content-length': body.length }) };
-  const response = await new Promise<IncomingMessage>((resolve, reject) => {
-    client
-      .request(url, { method, headers, agent, signal: init.signal ?? undefined }, resolve)
-      .on('error', reject)
-      .end(body);
-  });
-  const status = response.statusCode!;
-  const hasBody = method !== 'HEAD' && ![204, 205, 304].includes(status);
-  if (!hasBody) response.resume();
-  return new Response(hasBody ? (Readable.toWeb(response) as ReadableStream<Uint8Array>) : null, { status });
 }
 
 export interface HttpEndpoint {

@@ -1,0 +1,291 @@
+// Sends the requests of a RegistryClient: authentication, failover between URLs, deadlines and errors.
+//
+// Invariants:
+// - A request tries each URL at most once, without backoff. The caller decides whether to retry.
+// - A response is read only up to `maxResponseBytes`, and redirects are not followed.
+// - An error message never contains credentials.
+
+import type { ConnectionOptions } from 'node:tls';
+import type { Clock } from '@moldau/runtime';
+import { isPlainObject } from '../data/schema.ts';
+
+/** Sends one HTTP request. The global `fetch` is such a function. */
+export type RegistryTransport = (url: string, init: RequestInit) => Promise<Response>;
+
+export interface RegistryClientOptions {
+  /**
+   * The registry's URL, such as `http://localhost:8081`. It may contain a user and a password. With several
+   * URLs, in an array or separated by commas, the client moves to the next one when a request fails.
+   */
+  readonly url: string | readonly string[];
+  /** Basic or bearer authentication. A function is called for each request, so it can renew the token. */
+  readonly auth?:
+    | { readonly username: string; readonly password: string }
+    | { readonly token: string | (() => string | Promise<string>) }
+    | undefined;
+  /** Options for `https` URLs, such as `ca`, `cert` and `key`. Default: Node's defaults. */
+  readonly tls?: ConnectionOptions | undefined;
+  /** Additional headers for every request. */
+  readonly headers?: Readonly<Record<string, string>> | undefined;
+  /** The time to wait for the complete response of one URL, in ms. Default: 10,000. */
+  readonly requestTimeoutMs?: number | undefined;
+  /** The maximum size of a response body, in bytes. Default: 64 MiB. */
+  readonly maxResponseBytes?: number | undefined;
+  /** Replaces `fetch`, for example to use a proxy. It cannot be combined with `tls`. */
+  readonly transport?: RegistryTransport | undefined;
+  /** Aborts all requests. They reject with the signal's reason. */
+  readonly signal?: AbortSignal | undefined;
+  /** The source of timers, for tests. */
+  readonly clock?: Pick<Clock, 'setTimer'> | undefined;
+}
+
+/**
+ * - `UNAVAILABLE`: no response, status 408, 429 or 5xx, or a malformed body. A retry can succeed.
+ * - `ACCESS_DENIED`: status 401 or 403.
+ * - `NOT_FOUND`: the registry has no such subject, version, schema, config or mode.
+ * - `INCOMPATIBLE`: status 409. The schema violates the subject's compatibility level.
+ * - `REJECTED`: the schema or another argument is invalid or too large, or the mode forbids the request.
+ * - `UNEXPECTED_RESPONSE`: any other response. Usually the URL is not that of a schema registry.
+ */
+export type RegistryErrorCode =
+  | 'UNAVAILABLE'
+  | 'ACCESS_DENIED'
+  | 'NOT_FOUND'
+  | 'INCOMPATIBLE'
+  | 'REJECTED'
+  | 'UNEXPECTED_RESPONSE';
+
+/** A request to a schema registry failed. */
+export class RegistryError extends Error {
+  override readonly name = 'RegistryError';
+  readonly code: RegistryErrorCode;
+  /** The HTTP status, if there was a response. */
+  readonly status: number | undefined;
+  /** The `error_code` of the response, such as 40401 for an unknown subject. */
+  readonly errorCode: number | undefined;
+  /** The registry's own message, without the description of the request. */
+  readonly detail: string;
+
+  constructor(
+    code: RegistryErrorCode,
+    message: string,
+    options: ErrorOptions & { status?: number; errorCode?: number | undefined; detail?: string } = {},
+  ) {
+    super(message, options);
+    this.code = code;
+    this.status = options.status;
+    this.errorCode = options.errorCode;
+    this.detail = options.detail ?? message;
+  }
+}
+
+export interface RegistryRequest {
+  readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE';
+  readonly path: string;
+  /** Parameters that are undefined or false are omitted. */
+  readonly query?: Readonly<Record<string, string | number | boolean | undefined>>;
+  readonly body?: object;
+  /** Returns whether the body of a successful response has the expected shape. */
+  readonly isValid: (body: unknown) => boolean;
+}
+
+interface Endpoint {
+  readonly base: string;
+  /** The `authorization` header for the credentials in the URL. */
+  readonly authorization: string | undefined;
+}
+
+const CONTENT_TYPE = 'application/vnd.schemaregistry.v1+json';
+const MAX_DETAIL_LENGTH = 8192;
+
+const SYSTEM_TIMERS: Pick<Clock, 'setTimer'> = {
+  setTimer(delayMs, callback) {
+    const timer = setTimeout(callback, delayMs);
+    return { cancel: () => clearTimeout(timer) };
+  },
+};
+
+export class RegistryConnection {
+  readonly #options: RegistryClientOptions;
+  readonly #endpoints: readonly Endpoint[];
+  readonly #transport: RegistryTransport;
+  /** The index of the endpoint that is tried first. */
+  #current = 0;
+
+  /** @throws TypeError if an option is invalid */
+  constructor(options: RegistryClientOptions) {
+    const { url, tls, transport } = options;
+    this.#options = options;
+    this.#endpoints = (typeof url === 'string' ? url.split(/,\s*(?=https?:)/) : (url ?? [])).map(parseUrl);
+    if (this.#endpoints.length === 0) throw new TypeError('The schema registry URL is missing.');
+    if (tls !== undefined && transport !== undefined)
+      throw new TypeError('Set either "tls" or "transport" for the schema registry, not both.');
+    for (const name of ['requestTimeoutMs', 'maxResponseBytes'] as const) {
+      const value = options[name] ?? 1;
+      if (!(value >= 1 && value < 2 ** 31))
+        throw new TypeError(`"${name}" must be from 1 to ${2 ** 31 - 1}, but is ${value}.`);
+    }
+    this.#transport = transport ?? (tls === undefined ? (...args) => fetch(...args) : tlsTransport(tls));
+  }
+
+  /** Returns the parsed body of the response. Throws RegistryError. */
+  async send(request: RegistryRequest): Promise<unknown> {
+    const { length } = this.#endpoints;
+    const first = this.#current;
+    for (let attempt = 1; ; attempt++)
+      try {
+        return await this.#sendTo(this.#endpoints[(first + attempt - 1) % length]!, request);
+      } catch (error) {
+        if (!(error instanceof RegistryError) || error.code !== 'UNAVAILABLE') throw error;
+        this.#current = (first + attempt) % length;
+        if (attempt === length) throw error;
+      }
+  }
+
+  async #sendTo(endpoint: Endpoint, request: RegistryRequest): Promise<unknown> {
+    const { method, query = {}, isValid } = request;
+    const parameters = Object.entries(query)
+      .filter(([, value]) => value !== undefined && value !== false)
+      .map(([name, value]) => `${name}=${encodeURIComponent(value!)}`);
+    const path = parameters.length === 0 ? request.path : `${request.path}?${parameters.join('&')}`;
+    const { status, body } = await this.#exchangeInTime(endpoint, path, request);
+    if (status >= 200 && status < 300 && isValid(body)) return body;
+    const { message, error_code: rawCode } = isPlainObject(body) ? body : {};
+    const errorCode = Number.isInteger(Number(rawCode ?? Number.NaN)) ? Number(rawCode) : undefined;
+    const detail =
+      typeof message === 'string' ? message.slice(0, MAX_DETAIL_LENGTH) : 'unexpected response body';
+    throw new RegistryError(
+      classify(status, errorCode),
+      `The schema registry returned ${status} for ${method} ${path}: ${detail}`,
+      { status, errorCode, detail },
+    );
+  }
+
+  async #exchangeInTime(
+    endpoint: Endpoint,
+    path: string,
+    request: RegistryRequest,
+  ): Promise<{ status: number; body: unknown }> {
+    const { requestTimeoutMs = 10_000, clock = SYSTEM_TIMERS, signal } = this.#options;
+    signal?.throwIfAborted();
+    const controller = new AbortController();
+    // A token function or a custom transport may ignore the signal, so the deadline also has a promise.
+    const aborted = Promise.withResolvers<never>();
+    const abort = (): void => {
+      const reason = new Error(`no response within ${requestTimeoutMs} ms`);
+      aborted.reject(reason);
+      controller.abort(reason);
+    };
+    const timer = clock.setTimer(requestTimeoutMs, abort);
+    signal?.addEventListener('abort', abort);
+    try {
+      return await Promise.race([
+        aborted.promise,
+        this.#exchange(endpoint, path, request, controller.signal),
+      ]);
+    } catch (error) {
+      signal?.throwIfAborted();
+      if (error instanceof RegistryError) throw error;
+      throw new RegistryError(
+        'UNAVAILABLE',
+        `The schema registry at ${endpoint.base} cannot be reached: ${systemReason(error)}`,
+        { cause: error },
+      );
+    } finally {
+      timer.cancel();
+      signal?.removeEventListener('abort', abort);
+    }
+  }
+
+  async #exchange(
+    endpoint: Endpoint,
+    path: string,
+    { method, body }: RegistryRequest,
+    signal: AbortSignal,
+  ): Promise<{ status: number; body: unknown }> {
+    const { headers, maxResponseBytes = 64 * 1024 * 1024 } = this.#options;
+    const authorization = (await this.#authorization()) ?? endpoint.authorization;
+    const response = await this.#transport(endpoint.base + path, {
+      method,
+      signal,
+      redirect: 'manual',
+      headers: {
+        accept: `${CONTENT_TYPE}, application/json`,
+        ...(method === 'GET' ? {} : { 'content-type': CONTENT_TYPE }),
+        ...(authorization === undefined ? {} : { authorization }),
+        ...headers,
+      },
+      ...(body === undefined ? {} : { body: JSON.stringify(body) }),
+    });
+    const { status } = response;
+    const chunks: Uint8Array[] = [];
+    let size = 0;
+    for await (const chunk of (response.body ?? []) as AsyncIterable<Uint8Array>) {
+      if ((size += chunk.length) > maxResponseBytes)
+        throw new RegistryError(
+          'UNEXPECTED_RESPONSE',
+          `The schema registry's response to ${method} ${path} is larger than ${maxResponseBytes} bytes.`,
+          { status },
+        );
+      chunks.push(chunk);
+    }
+    try {
+      return { status, body: JSON.parse(Buffer.concat(chunks).toString()) };
+    } catch {
+      return { status, body: undefined };
+    }
+  }
+
+  async #authorization(): Promise<string | undefined> {
+    const { auth } = this.#options;
+    if (auth === undefined) return undefined;
+    if (!('token' in auth)) return basicAuthorization(auth.username, auth.password);
+    const token = typeof auth.token === 'string' ? auth.token : await auth.token();
+    // fetch() would quote an invalid header value in its error message.
+    if (!/^[ -~]+$/.test(token))
+      throw new RegistryError('ACCESS_DENIED', 'The bearer token is empty or has an invalid character.');
+    return `Bearer ${token}`;
+  }
+}
+
+function classify(status: number, errorCode = 0): RegistryErrorCode {
+  if (status < 300 || status === 408 || status === 429 || status >= 500) return 'UNAVAILABLE';
+  if (status === 401 || status === 403) return 'ACCESS_DENIED';
+  if (status === 409) return 'INCOMPATIBLE';
+  if (status === 413 || status === 422) return 'REJECTED';
+  // A registry reports an unknown subject, version or schema with a five-digit code such as 40401. A plain
+  // 404 means that the path is wrong.
+  return errorCode > 40_400 && errorCode < 40_500 ? 'NOT_FOUND' : 'UNEXPECTED_RESPONSE';
+}
+
+function parseUrl(text: string): Endpoint {
+  const url = URL.parse(text);
+  if (url === null || !/^https?:$/.test(url.protocol))
+    throw new TypeError('The schema registry URL is invalid. It must start with http:// or https://.');
+  const { origin, pathname, username, password } = url;
+  const decode = (part: string): string =>
+    part.replaceAll(/(?:%[\da-f]{2})+/gi, (run) => Buffer.from(run.replaceAll('%', ''), 'hex').toString());
+  return {
+    base: origin + pathname.replace(/\/$/, ''),
+    authorization: username === '' ? undefined : basicAuthorization(decode(username), decode(password)),
+  };
+}
+
+function basicAuthorization(username: string, password: string): string {
+  return `Basic ${Buffer.from(`${username}:${password}`).toString('base64')}`;
+}
+
+function tlsTransport(tls: ConnectionOptions): RegistryTransport {
+  let loading: Promise<RegistryTransport> | undefined;
+  return async (url, init) => {
+    loading ??= import('@moldau/runtime/node/agent-fetch').then(({ agentFetch }) => agentFetch(tls));
+    return (await loading)(url, init);
+  };
+}
+
+/** fetch() reports only "fetch failed", and puts the actual reason in the error's cause. */
+function systemReason(error: unknown): string {
+  const root = error instanceof Error && error.cause instanceof Error ? error.cause : error;
+  if (root instanceof AggregateError) return systemReason(root.errors[0]);
+  return root instanceof Error ? root.message : String(root);
+}
