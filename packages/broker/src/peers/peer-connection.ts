@@ -43,9 +43,9 @@ type SendRequest = <Request, Response>(
  * Runs the client side of mutual authentication. Rejects if either side cannot prove that it belongs to the
  * cluster.
  */
-async function authenticateToPeer(
+export async function authenticateToPeer(
   send: SendRequest,
-  { id, secret }: Membership,
+  { id, secret }: Pick<Membership, 'id' | 'secret'>,
   random: Random,
   binding: Uint8Array,
 ): Promise<void> {
@@ -319,7 +319,7 @@ const rejected = (code: PeerErrorCode, reason: string): Promise<never> =>
  * Splits the byte stream into response frames. Each frame consists of a length, a correlation ID and the rest
  * of the response.
  */
-class ResponseReader {
+export class ResponseReader {
   readonly #onResponse: (correlationId: number, response: Uint8Array) => void;
   #chunks: Buffer[] = [];
   #bytes = 0;

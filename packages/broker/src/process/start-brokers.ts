@@ -154,6 +154,8 @@ export interface RunningBrokers {
   readonly consoleListener:
     | { readonly config: ListenerConfig; readonly addresses: readonly Address[] }
     | undefined;
+  /** How this process connects to brokers with the brokers' identity (see internal-client.ts). */
+  readonly peerNetwork: Pick<NetworkContext, 'peerDialer' | 'inProcessConnections' | 'localAddresses'>;
   /** The metrics that clients have pushed (KIP-714). */
   readonly clientMetrics: ClientMetrics;
   /** The metrics of the process. */
@@ -282,6 +284,7 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
       addresses,
       brokers,
       consoleListener: findConsoleListener(config, listeners),
+      peerNetwork: network,
       clientMetrics: shared.telemetry.metrics,
       metrics,
       consumerLag: stateMetrics.lag,

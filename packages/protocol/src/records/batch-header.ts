@@ -49,6 +49,8 @@ export const BATCH_MAGIC = 2;
 
 export const NO_TIMESTAMP = -1;
 export const NO_PRODUCER_ID = -1;
+/** The producer id that all schema registry processes share. It is "schema" in ASCII, and never allocated. */
+export const SCHEMA_REGISTRY_PRODUCER_ID = 0x73_63_68_65_6d_61;
 export const NO_PRODUCER_EPOCH = -1;
 export const NO_SEQUENCE = -1;
 export const NO_LEADER_EPOCH = -1;

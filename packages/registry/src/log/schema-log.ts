@@ -25,6 +25,11 @@ export class LogUnavailableError extends Error {
   override readonly name = 'LogUnavailableError';
 }
 
+/** The records of an update exceed the topic's `max.message.bytes`. Nothing was appended. */
+export class UpdateTooLargeError extends Error {
+  override readonly name = 'UpdateTooLargeError';
+}
+
 export interface SchemaLog {
   /**
    * Resolves once every record that any process had acknowledged before the call has been applied.
@@ -36,7 +41,7 @@ export interface SchemaLog {
    * Calls `decide` on the current state, appends its records, and resolves once they are durable and applied.
    * Updates run one at a time. If another process writes first, `decide` is called again.
    *
-   * @throws LogUnavailableError, or the error of `decide`
+   * @throws LogUnavailableError, UpdateTooLargeError, or the error of `decide`
    */
   update<T>(decide: () => Update<T> | Promise<Update<T>>): Promise<T>;
   close(): Promise<void>;

@@ -43,6 +43,7 @@ import {
   batchLeaderEpoch,
   batchMaxTimestamp,
   batchProducerId,
+  SCHEMA_REGISTRY_PRODUCER_ID,
 } from '@moldau/protocol/records';
 import { type Disk, type DiskFile, readFileIfExists } from '@moldau/runtime';
 import { AdoptError } from './adopt-error.ts';
@@ -257,8 +258,14 @@ function updateScan(scan: PartitionScan, bytes: Uint8Array, at: number): void {
   scan.nextOffset = batchLastOffset(bytes, at) + 1;
   scan.batches += 1;
   scan.epochs.assign(batchLeaderEpoch(bytes, at), batchBaseOffset(bytes, at));
-  scan.maxProducerId = Math.max(scan.maxProducerId, batchProducerId(bytes, at));
+  noteProducerId(scan, batchProducerId(bytes, at));
   scan.transactions.addBatch(bytes, at);
+}
+
+/** The schema registry's producer id is a constant, so it says nothing about the allocated ids. */
+function noteProducerId(scan: PartitionScan, producerId: number): void {
+  if (producerId !== SCHEMA_REGISTRY_PRODUCER_ID)
+    scan.maxProducerId = Math.max(scan.maxProducerId, producerId);
 }
 
 async function closeAll(...files: readonly (DiskFile | undefined)[]): Promise<void> {
@@ -630,9 +637,7 @@ async function adoptSnapshots(
       );
       continue;
     }
-    for (const producerId of producers.keys()) {
-      importer.scan.maxProducerId = Math.max(importer.scan.maxProducerId, producerId);
-    }
+    for (const producerId of producers.keys()) noteProducerId(importer.scan, producerId);
     if (target.directory !== undefined)
       await writeSynced(target.disk, `${target.directory}/${name}`, content);
     newest ??= { offset, stored: true };

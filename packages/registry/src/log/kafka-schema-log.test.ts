@@ -1,0 +1,192 @@
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import { connect } from '@moldau/client';
+import { startBroker, type StartBrokerOptions } from '@moldau/testing';
+import { MAX_WAITING_UPDATES, openSchemaLog, type SchemaLogOptions } from './kafka-schema-log.ts';
+import { encodeBatch } from './log-batches.ts';
+import { LogPartition } from './log-partition.ts';
+import { LogUnavailableError, UpdateTooLargeError } from './schema-log.ts';
+
+const TOPIC = '_schemas';
+const COMPACTED = { partitions: 1, configs: { 'cleanup.policy': 'compact' } };
+
+async function setUp(t: TestContext, brokerOptions: StartBrokerOptions = {}) {
+  const broker = await startBroker(brokerOptions);
+  const cleanups: (() => Promise<void>)[] = [() => broker.close()];
+  t.after(async () => {
+    for (const cleanup of cleanups.toReversed()) await cleanup();
+  });
+  const newClient = () => {
+    const kafka = connect(broker.connection);
+    cleanups.push(() => kafka.close());
+    return kafka;
+  };
+  /** Opens a log whose state is the list of applied keys. `next` appends the list's length. */
+  const open = async (options: Partial<SchemaLogOptions> = {}) => {
+    const [keys, events]: [string[], string[]] = [[], []];
+    const log = await openSchemaLog(newClient(), {
+      apply: ({ key }) => keys.push(key),
+      onInvalidated: () => events.push('invalidated'),
+      logger: { warn: (fields) => events.push((fields as { event: string }).event) },
+      ...options,
+    });
+    cleanups.push(() => log.close());
+    const decide = (value: string, count = 1) => ({
+      records: Array.from({ length: count }, (_, i) => ({ key: String(keys.length + i), value })),
+      result: keys.length,
+    });
+    const next = (value = 'v', count = 1) => log.update(() => decide(value, count));
+    return { log, keys, events, decide, next };
+  };
+  return { broker, kafka: newClient(), open };
+}
+
+const range = (length: number): string[] => Array.from({ length }, (_, i) => String(i));
+
+test('creates a compacted topic with one partition', async (t) => {
+  const { kafka, open } = await setUp(t, { config: { 'num.partitions': 3 } });
+  await Promise.all([open(), open()]);
+  assert.equal((await kafka.admin.topics.describe(TOPIC)).partitions.length, 1);
+  const configs = await kafka.admin.configs.describe({ type: 'topic', name: TOPIC });
+  assert.equal(configs.get('cleanup.policy')?.value, 'compact');
+});
+
+test('rejects a topic that has retention or several partitions', async (t) => {
+  const both = { partitions: 1, configs: { 'cleanup.policy': 'compact,delete' } };
+  const { open } = await setUp(t, { topics: { both, wide: { ...COMPACTED, partitions: 2 } } });
+  await assert.rejects(open({ topic: 'both' }), /cleanup.policy=compact,delete/);
+  await assert.rejects(open({ topic: 'wide' }), /has 2 partitions/);
+});
+
+test('decides every update on the latest state when three logs write concurrently', async (t) => {
+  const { open } = await setUp(t);
+  const logs = await Promise.all([open(), open(), open()]);
+  // Batches of the same length are acknowledged as duplicates. Others are rejected as out of sequence.
+  const results = await Promise.all(
+    logs.flatMap(({ next }, writer) => range(10).map((i) => next(`${writer} ${i}`, writer === 2 ? 2 : 1))),
+  );
+  assert.equal(new Set(results).size, 30);
+  assert.ok(logs.some(({ log }) => log.conflicts > 0));
+  for (const { log, keys } of logs) {
+    await log.sync();
+    assert.deepEqual(keys, range(40));
+  }
+});
+
+test('decides again if a sync applies records during the decision', async (t) => {
+  const { open } = await setUp(t);
+  const [a, b] = await Promise.all([open(), open()]);
+  const result = await a.log.update(async () => {
+    const decision = a.decide('a');
+    if (decision.result === 0) await b.next('b').then(() => a.log.sync());
+    return decision;
+  });
+  assert.equal(result, 1);
+  assert.deepEqual(a.keys, range(2));
+});
+
+test('stores an update once when its response is lost or the leader moves', async (t) => {
+  const { broker, open } = await setUp(t, { brokers: 2 });
+  const { next, keys } = await open();
+  broker.faults.disconnect({ api: 'Produce', after: 'response', times: 1 });
+  assert.equal(await next(), 0);
+  await broker.moveLeader(TOPIC, 0);
+  assert.equal(await next(), 1);
+  await broker.restart('power-cut');
+  assert.equal(await next(), 2);
+  assert.deepEqual(keys, range(3));
+});
+
+test('starts a new epoch when the leader keeps rejecting an unused token', async (t) => {
+  const { broker, kafka, open } = await setUp(t);
+  const { next, keys } = await open();
+  await next();
+  broker.faults.reject({ api: 'Produce', error: 'OUT_OF_ORDER_SEQUENCE_NUMBER', times: 3 });
+  assert.equal(await next(), 1);
+  // A delayed request of the old epoch must not be appended.
+  const partition = new LogPartition(kafka.cluster, TOPIC, new AbortController().signal);
+  const late = encodeBatch([{ key: 'late', value: 'v' }], { epoch: 0, sequence: 1 }, Date.now());
+  await partition.produce(late, Infinity);
+  await next();
+  assert.deepEqual(keys, range(3));
+});
+
+test('shares one read among concurrent syncs, but not a read that has started', async (t) => {
+  const { open } = await setUp(t);
+  const { log } = await open();
+  const first = log.sync();
+  assert.equal(log.sync(), first);
+  await new Promise(setImmediate);
+  assert.notEqual(log.sync(), first);
+});
+
+test('skips aborted transactions and continues after the records of another program', async (t) => {
+  const { kafka, open } = await setUp(t, { topics: { [TOPIC]: COMPACTED } });
+  const producer = kafka.producer({ transactionalId: 'mirror' });
+  const aborted = producer.transaction(async (tx) => {
+    await tx.send(TOPIC, { key: 'aborted', value: 'v' });
+    throw new Error('abort');
+  });
+  await assert.rejects(aborted, /abort/);
+  await producer.transaction((tx) => tx.send(TOPIC, { key: '0', value: 'v' }));
+  await kafka
+    .consumer({ assign: [{ topic: TOPIC, partition: 0 }], from: 'earliest' })
+    .records()
+    .next();
+  const { next, keys } = await open();
+  await next();
+  assert.deepEqual(keys, range(2));
+});
+
+test('does not acknowledge an update if another program wrote during it', async (t) => {
+  const { kafka, open } = await setUp(t);
+  const { log, decide, events } = await open();
+  const update = log.update(async () => {
+    await kafka.producer().send(TOPIC, { key: 'foreign', value: 'v' });
+    return decide('v');
+  });
+  await assert.rejects(update, /Another program wrote/);
+  assert.deepEqual(events, ['registry.foreign_writer']);
+});
+
+test('treats a missing topic as empty in read-only mode, and creates nothing', async (t) => {
+  const { kafka, open } = await setUp(t);
+  const reader = await open({ readOnly: true });
+  await assert.rejects(reader.next(), /read-only/);
+  assert.deepEqual(await kafka.admin.topics.list(), []);
+  await (await open()).next();
+  await reader.log.sync();
+  assert.deepEqual(reader.keys, ['0']);
+});
+
+test('reports a topic that was recreated', async (t) => {
+  const { broker, kafka, open } = await setUp(t);
+  const { log, next, events } = await open();
+  await next();
+  await kafka.admin.topics.delete(TOPIC);
+  await broker.createTopic(TOPIC, COMPACTED);
+  await assert.rejects(log.sync(), LogUnavailableError);
+  await assert.rejects(next(), LogUnavailableError);
+  assert.deepEqual(events, ['registry.topic_replaced', 'invalidated']);
+});
+
+test('fails while the broker is down, and recovers afterwards', async (t) => {
+  const { broker, open } = await setUp(t);
+  const { log, next } = await open({ timeoutMs: 400 });
+  await broker.stop('kill');
+  await assert.rejects(next(), LogUnavailableError);
+  assert.equal(log.isAvailable, false);
+  await broker.start();
+  for (let attempts = 0; !log.isAvailable && attempts < 50; attempts++) await log.sync().catch(() => {});
+  assert.equal(await next(), 0);
+});
+
+test('rejects an update that is too large, and one that exceeds the queue', async (t) => {
+  const { open } = await setUp(t);
+  const { log, next } = await open();
+  await assert.rejects(next('x'.repeat(5_000_000)), UpdateTooLargeError);
+  const queued = Promise.allSettled(range(MAX_WAITING_UPDATES).map(() => next()));
+  await assert.rejects(next(), /already waiting/);
+  await log.close();
+  await queued;
+});

@@ -1,0 +1,51 @@
+// Creates the schemas topic, or verifies that the existing one cannot lose or reorder schemas.
+
+import { type Kafka, KafkaError } from '@moldau/client';
+import { LogUnavailableError } from './schema-log.ts';
+
+export const DEFAULT_SCHEMAS_TOPIC = '_schemas';
+const MAX_REPLICATION_FACTOR = 3;
+/** An update is one batch. A schema of 1 MiB grows when it is embedded in JSON. */
+const MAX_BATCH_BYTES = 4 * 1024 * 1024;
+
+/**
+ * @param timeout the time limit of each request, in milliseconds
+ * @throws LogUnavailableError if the topic is unsuitable, or KafkaError
+ */
+export async function ensureSchemasTopic(kafka: Kafka, topic: string, timeout: number): Promise<void> {
+  const { cluster, admin } = kafka;
+  // Look the topic up first, so that a user without the CREATE permission can use an existing topic.
+  const exists = (await cluster.topics([topic], { allowMissing: true, timeout })).has(topic);
+  const isCreated = !exists && (await createTopic(kafka, topic, timeout));
+  const { partitions } = (await cluster.topics([topic], { timeout })).get(topic)!;
+  if (isCreated) return;
+  if (partitions.length !== 1)
+    throw new LogUnavailableError(
+      `The topic ${topic} has ${partitions.length} partitions, but the registry needs exactly one to order ` +
+        'its records. Delete the topic if it holds no schemas, or configure another topic.',
+    );
+  const name = 'cleanup.policy';
+  const configs = await admin.configs.describe({ type: 'topic', name: topic }, { names: [name], timeout });
+  const policy = configs.get(name)?.value;
+  if (policy !== 'compact')
+    throw new LogUnavailableError(
+      `The topic ${topic} has ${name}=${policy}, so retention would delete schemas. Set ${name}=compact.`,
+    );
+}
+
+/** Resolves to false if another process has created the topic first. */
+async function createTopic({ cluster, admin }: Kafka, topic: string, timeout: number): Promise<boolean> {
+  const configs = {
+    'cleanup.policy': 'compact',
+    'max.message.bytes': MAX_BATCH_BYTES,
+    'unclean.leader.election.enable': false,
+  };
+  const replicationFactor = Math.min(MAX_REPLICATION_FACTOR, cluster.image.brokers.size);
+  try {
+    await admin.topics.create({ topic, partitions: 1, replicationFactor, configs }, { timeout });
+    return true;
+  } catch (error) {
+    if (error instanceof KafkaError && error.code === 'TOPIC_ALREADY_EXISTS') return false;
+    throw error;
+  }
+}
