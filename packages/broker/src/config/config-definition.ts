@@ -52,6 +52,11 @@ export interface ConfigDefinition {
    * it is set.
    */
   readonly internal: boolean;
+  /**
+   * True for a topic config that Apache Kafka does not have. DescribeConfigs lists it only if it is set, so
+   * that tools can still copy a topic's configs to Kafka.
+   */
+  readonly extension?: boolean;
   /** The description for users. May be empty for a config that has no effect. */
   readonly documentation: string;
   /** The broker configs that a topic or group config falls back to, in order of precedence. */
@@ -143,6 +148,7 @@ interface KeyOptions<Default, Valid> {
   /** The update mode of a broker config. Default: `read-only`. */
   readonly dynamic?: DynamicScope;
   readonly internal?: boolean;
+  readonly extension?: boolean;
   /** False if the broker accepts the config but ignores it. Default: true. */
   readonly supported?: boolean;
   /** Declares the broker configs that a topic or group config falls back to, in order of precedence. */

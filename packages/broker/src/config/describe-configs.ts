@@ -331,7 +331,9 @@ function visibleDefinitions(
   definitions: Iterable<ConfigDefinition>,
   configured: ConfigOverrides | undefined,
 ): ConfigDefinition[] {
-  return [...definitions].filter(({ name, internal }) => !internal || configured?.has(name) === true);
+  return [...definitions].filter(
+    ({ name, internal, extension = false }) => !(internal || extension) || configured?.has(name) === true,
+  );
 }
 
 function buildLayers(

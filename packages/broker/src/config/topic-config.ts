@@ -1,5 +1,6 @@
 // Builds and validates the resolved, typed config of one topic. Partitions, logs and produce validation read
 // this config.
+import type { SchemaRules } from '@moldau/protocol/records/schema-validator';
 import type { ConfigOverrides, MetadataImage } from '../metadata/image/image.ts';
 import type { LogConfig } from '../storage/partition-log.ts';
 import type { BrokerConfig } from './broker-config.ts';
@@ -10,6 +11,7 @@ import { TOPIC_CONFIG_DEFS } from './definitions/all-configs.ts';
 import { OTHER_TOPIC_CONFIGS, TOPIC_CONFIGS } from './definitions/topic-configs.ts';
 import { INTERNAL_TOPICS, SHARE_STATE_TOPIC } from './internal-topics.ts';
 import { brokerLayers, resolveConfig, type ResolvedConfig } from './resolve-config.ts';
+import { findSchemaRulesError, readSchemaRules, type RulesTarget } from './schema-rules.ts';
 
 // Internal topics hold the state of all groups and transactions, so some topic and broker configs must not
 // affect them. Their cleanup policy is fixed and retention never deletes their records, because a wrong
@@ -40,6 +42,8 @@ function internalTopicConfig(config: TopicConfig, compacts: boolean): TopicConfi
 export interface TopicConfig extends ConfigOf<typeof TOPIC_CONFIGS> {
   /** The configs of the storage layer. */
   readonly log: LogConfig;
+  /** Undefined if the topic validates no schemas. */
+  readonly schemaRules: SchemaRules | undefined;
 }
 
 /**
@@ -89,6 +93,7 @@ export function buildTopicConfig(
       deletes: config.cleanupPolicy.has('delete'),
       compacts: config.cleanupPolicy.has('compact'),
     },
+    schemaRules: readSchemaRules(lookup),
   };
 }
 
@@ -105,10 +110,12 @@ export function resolveTopicConfig(
  * Validates a topic's configs and returns the errors, with Kafka's messages. Combinations of configs are
  * checked only if each config is valid by itself. Kafka reports the first error as INVALID_CONFIG.
  * @param layers the broker configs, which provide the values that the topic does not override
+ * @param target the topic and the broker's schema registry. Offline tools omit it.
  */
 export function validateTopicConfigs(
   configs: ConfigOverrides,
   layers: readonly BrokerConfigLayer[],
+  target?: RulesTarget,
 ): string[] {
   const errors: string[] = [];
   for (const [name, text] of configs) {
@@ -133,6 +140,9 @@ export function validateTopicConfigs(
         `conflict topic config setting min.compaction.lag.ms (${minCompactionLagMs}) > max.compaction.lag.ms (${maxCompactionLagMs})`,
       );
     }
+    const lookup: ConfigLookup = (definition) => resolveTopicConfig(definition, configs, layers)?.value;
+    const rulesError = findSchemaRulesError(lookup, target);
+    if (rulesError !== undefined) errors.push(rulesError);
   }
   return errors;
 }

@@ -31,6 +31,7 @@ function setUp(
     preparer,
     config: () => current,
     append: ({ records, leaderEpoch }) => lines.push(`${leaderEpoch}: codec ${batchCodecId(records, 0)}`),
+    rejectForSchema: ({ done }, outcome) => done(outcome),
   });
   return {
     lines,

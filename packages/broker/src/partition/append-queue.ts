@@ -7,11 +7,12 @@
 // Invariants:
 // - Every batch is appended or rejected exactly once.
 // - Batches of one connection keep their order. Connections never wait for each other.
-import { ErrorCode } from '@moldau/protocol';
+// - If schema validation asks the producer to retry a batch, no queued batch overtakes it.
+import { ErrorCode, isRetriable } from '@moldau/protocol';
 import type { PooledBuffer } from '../storage/buffer-pool.ts';
 import type { TopicConfig } from '../config/topic-config.ts';
-import { appendError, type AppendResult } from './append-result.ts';
-import type { BatchPreparer, PreparedBatch, ProducedBatch } from './batch-preparer.ts';
+import { appendError, type AppendResult, type BatchValidationError } from './append-result.ts';
+import type { PreparedBatch, Preparer, ProducedBatch } from './batch-preparer.ts';
 import { findRecompression, validateSegmentSize, validateMessageSize } from './log-validator.ts';
 import type { Verified } from './transaction-verifications.ts';
 
@@ -28,11 +29,13 @@ export interface ProducedAppend extends ProducedBatch {
 }
 
 export interface AppendQueueOptions {
-  readonly preparer: Pick<BatchPreparer, 'prepare'>;
+  readonly preparer: Preparer;
   /** Returns the current topic config. */
   readonly config: () => TopicConfig;
   /** Appends the batch to the log or rejects it. */
   readonly append: (append: ProducedAppend) => void;
+  /** Completes a batch whose error has `isSchemaError`. */
+  readonly rejectForSchema: (append: ProducedAppend, outcome: AppendResult) => void;
 }
 
 /** An idempotent producer has at most this many batches in flight for one partition. */
@@ -69,11 +72,15 @@ export class AppendQueue {
     const { owner } = first;
     const queue: QueuedAppend[] = [{ append: first, prepared }];
     this.#waiting.set(owner, queue);
+    let repeated: BatchValidationError | undefined;
     // A batch's `done` callback can add batches to the queue.
     for (let next = queue[0]; next !== undefined; next = queue[0]) {
-      next.prepared ??= this.#prepare(next.append);
-      this.#prepareAhead(queue);
-      this.#finish(next.append, next.prepared instanceof Promise ? await next.prepared : next.prepared);
+      next.prepared ??= repeated ?? this.#prepare(next.append);
+      if (repeated === undefined) this.#prepareAhead(queue);
+      const result = next.prepared instanceof Promise ? await next.prepared : next.prepared;
+      if (!(result instanceof Uint8Array) && result.isSchemaError && isRetriable(result.error))
+        repeated ??= result;
+      this.#finish(next.append, repeated ?? result);
       queue.shift();
     }
     this.#waiting.delete(owner);
@@ -114,8 +121,10 @@ export class AppendQueue {
       if (validationError === undefined)
         this.#options.append({ ...append, records: prepared, memory: undefined });
     }
-    if (validationError !== undefined)
-      done(appendError(validationError.error, validationError.message, validationError.records));
+    if (validationError === undefined) return;
+    const outcome = appendError(validationError.error, validationError.message, validationError.records);
+    if (validationError.isSchemaError) this.#options.rejectForSchema(append, outcome);
+    else done(outcome);
   }
 }
 

@@ -10,6 +10,8 @@ export interface BatchValidationError {
   readonly message: string;
   /** The invalid records, at most MAX_RECORD_ERRORS. Undefined if the error concerns the whole batch. */
   readonly records?: readonly InvalidRecord[] | undefined;
+  /** True if the error depends on the schema registry. An earlier copy of the batch may have been stored. */
+  readonly isSchemaError?: true;
 }
 
 /** An invalid record. */

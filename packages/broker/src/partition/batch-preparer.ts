@@ -6,6 +6,7 @@
 //                        thread if one is available, else on the event loop (a large batch in time slices)
 //   to be recompressed   decompressed in full: on a worker thread if one is available, else on the event loop
 //                        if small, and on the libuv thread pool if large
+//   shown to a visitor   for schema validation; decompressed in full, in the same places
 //
 // Invariants:
 // - A batch is decompressed once, except that the start of a large batch can be decompressed again.
@@ -17,9 +18,12 @@ import { compressAsync, decompressAsync, decompressChunks } from '@moldau/protoc
 import {
   batchCodecId,
   batchMaxTimestamp,
+  batchRecordCount,
   RECORD_BATCH_OVERHEAD,
+  RecordCursor,
   setBatchMaxTimestamp,
 } from '@moldau/protocol/records';
+import type { RecordVisitor } from '@moldau/protocol/records/schema-validator';
 import {
   siblingProgram,
   startWorkerThread,
@@ -62,6 +66,8 @@ const MIN_WORKER_COST = 32 * 1024;
 const RECOMPRESSION_COST_FACTOR = 8;
 /** A larger batch is not copied to a worker thread, because it would probably exceed its limits. */
 const MAX_WORKER_BATCH_BYTES = 8 * 1024 * 1024;
+/** A batch with up to this many records is shown to a visitor synchronously. That takes about 1 ms. */
+const MAX_SYNC_VISITS = 10_000;
 
 /** The batch to append, or the reason for rejecting it. */
 export type PreparedBatch = Uint8Array | BatchValidationError;
@@ -76,6 +82,12 @@ export interface ProducedBatch {
   readonly nowMs: number;
   /** The connection that sent the batch. */
   readonly owner: object;
+  /** The `client.id` of the producer, for log lines. */
+  readonly clientId?: string | null;
+}
+
+export interface Preparer {
+  prepare(batch: ProducedBatch, config: TopicConfig): PreparedBatch | Promise<PreparedBatch>;
 }
 
 /** The result of a job is undefined if the job exceeds the limits of a worker thread. */
@@ -116,16 +128,22 @@ export class BatchPreparer {
   /**
    * Validates the batch and recompresses it if necessary. Returns synchronously if possible. Throws or
    * rejects only for system errors, never for an invalid batch.
+   *
+   * @param visit receives each record of a well-formed batch. With a visitor, the batch is not recompressed.
    */
   prepare(
     { records, nowMs, owner }: ProducedBatch,
     config: TopicConfig,
+    visit?: RecordVisitor,
   ): PreparedBatch | Promise<PreparedBatch> {
-    const job = { records, config, nowMs, recompression: findRecompression(records, config) };
+    const recompression = visit === undefined ? findRecompression(records, config) : undefined;
+    const job = { records, config, nowMs, recompression };
     this.#bytesSinceYield += records.length + BATCH_COST_BYTES;
     const mayYield = !isScannedInPlace(job) || this.#bytesSinceYield >= BYTES_PER_YIELD;
     const yielded = mayYield ? this.#maybeYield(owner) : undefined;
-    return yielded === undefined ? this.#prepare(job, owner) : yielded.then(() => this.#prepare(job, owner));
+    return yielded === undefined
+      ? this.#prepare(job, owner, visit)
+      : yielded.then(() => this.#prepare(job, owner, visit));
   }
 
   #maybeYield(owner: object): Promise<void> | undefined {
@@ -133,11 +151,12 @@ export class BatchPreparer {
     return this.#scheduler.yieldIfNeeded(owner);
   }
 
-  #prepare(job: BatchJob, owner: object): PreparedBatch | Promise<PreparedBatch> {
+  #prepare(job: BatchJob, owner: object, visit?: RecordVisitor): PreparedBatch | Promise<PreparedBatch> {
     try {
-      const outcome = isScannedInPlace(job)
-        ? this.#scanInPlace(job, owner)
-        : (this.#runOnWorker(job, owner) ?? this.#runHere(job, owner));
+      let outcome: BatchOutcome | Promise<BatchOutcome>;
+      if (visit !== undefined) outcome = this.#inspect(job, owner, visit);
+      else if (isScannedInPlace(job)) outcome = this.#scanInPlace(job, owner);
+      else outcome = this.#runOnWorker(job, owner) ?? this.#runHere(job, owner);
       if (!(outcome instanceof Promise)) return toPrepared(job, outcome);
       return outcome.then((settled) => toPrepared(job, settled), toValidationError);
     } catch (error) {
@@ -154,8 +173,65 @@ export class BatchPreparer {
     return finish(validator);
   }
 
+  #inspect(job: BatchJob, owner: object, visit: RecordVisitor): BatchOutcome | Promise<BatchOutcome> {
+    const compressed = { codec: batchCodecId(job.records, 0), bytes: recordBytes(job) };
+    if (compressed.codec === 0) return this.#scanAndVisit(job, compressed.bytes, owner, visit);
+    const inspectHere = (): Promise<BatchOutcome> =>
+      this.#decompression.withDecompressed(compressed, owner, (payload) =>
+        this.#scanAndVisit(job, payload, owner, visit),
+      );
+    if (job.records.length < MIN_WORKER_COST || batchRecordCount(job.records, 0) > MAX_SYNC_VISITS)
+      return inspectHere();
+    // A worker thread returns the decompressed records if it is asked to recompress them without a codec.
+    const posted = this.#post({ ...job, recompression: { codec: 'none', level: undefined } });
+    if (posted === undefined) return inspectHere();
+    return posted.then((outcome) => {
+      if (outcome === undefined) return inspectHere();
+      if (typeof outcome === 'number' || !('recompressed' in outcome)) return outcome;
+      const plain = outcome.recompressed;
+      const cursor = new RecordCursor(plain, 0, plain, RECORD_BATCH_OVERHEAD, plain.length);
+      while (cursor.next()) visit(cursor);
+      return batchMaxTimestamp(plain, 0);
+    });
+  }
+
+  /** @param payload the decompressed records */
+  #scanAndVisit(
+    job: BatchJob,
+    payload: Uint8Array,
+    owner: object,
+    visit: RecordVisitor,
+  ): BatchOutcome | Promise<BatchOutcome> {
+    const validator = newValidator(job);
+    const cursor = new RecordCursor(job.records, 0, payload, 0, payload.length);
+    if (payload.length > this.#maxSyncScanBytes || batchRecordCount(job.records, 0) > MAX_SYNC_VISITS)
+      return this.#scan(validator, payload, 0, owner).then(
+        () =>
+          validator.finish() ?? this.#visitInSlices(cursor, owner, visit).then(() => validator.maxTimestamp),
+      );
+    validator.push(payload, 0, payload.length);
+    const error = validator.finish();
+    if (error !== undefined) return error;
+    while (cursor.next()) visit(cursor);
+    return validator.maxTimestamp;
+  }
+
+  async #visitInSlices(cursor: RecordCursor, owner: object, visit: RecordVisitor): Promise<void> {
+    // A visit costs about as much as scanning this many bytes.
+    const visitCostBytes = 256;
+    while (cursor.next()) {
+      visit(cursor);
+      this.#bytesSinceYield += cursor.sizeInBytes + visitCostBytes;
+      if (this.#bytesSinceYield >= BYTES_PER_YIELD) await this.#maybeYield(owner);
+    }
+  }
+
   /** Returns undefined if the job does not suit a worker thread, or if no thread is available. */
   #runOnWorker(job: BatchJob, owner: object): Promise<BatchOutcome> | undefined {
+    return this.#post(job)?.then((outcome) => outcome ?? this.#runLarge(job, undefined, owner));
+  }
+
+  #post(job: BatchJob): Promise<BatchOutcome | undefined> | undefined {
     const { records, recompression } = job;
     const cost = records.length * (recompression === undefined ? 1 : RECOMPRESSION_COST_FACTOR);
     if (cost < MIN_WORKER_COST || records.length > MAX_WORKER_BATCH_BYTES) return undefined;
@@ -163,9 +239,7 @@ export class BatchPreparer {
     if (run === undefined) return undefined;
     // The batch is a view of its request, which must stay on this thread.
     const copy = new Uint8Array(records);
-    return run({ ...job, records: copy, config: toValidationConfig(job.config) }, [copy.buffer]).then(
-      (outcome) => outcome ?? this.#runLarge(job, undefined, owner),
-    );
+    return run({ ...job, records: copy, config: toValidationConfig(job.config) }, [copy.buffer]);
   }
 
   #runHere(job: BatchJob, owner: object): BatchOutcome | Promise<BatchOutcome> {

@@ -12,6 +12,7 @@ import {
 } from '@moldau/protocol/records';
 import { SeededRandom, SimulatedClock } from '@moldau/runtime/simulated';
 import { poll } from '@moldau/runtime/test-support';
+import type { RecordVisitor } from '@moldau/protocol/records/schema-validator';
 import { parseBrokerConfig } from '../config/broker-config.ts';
 import { getTopicConfig, type TopicConfig } from '../config/topic-config.ts';
 import { emptyImage } from '../metadata/image/apply-change.ts';
@@ -50,8 +51,8 @@ async function setUp(t: TestContext) {
   t.after(() => pool.close());
   assert.ok(await poll(() => pool.find(16 * MB) !== undefined, { timeoutMs: 60_000, intervalMs: 10 }));
   const preparer = new BatchPreparer(new CooperativeScheduler(clock), undefined, undefined, pool);
-  const prepare = (records: Uint8Array, config: Partial<TopicConfig> = {}) => {
-    const prepared = preparer.prepare({ records, nowMs: 7, owner: pool }, { ...DEFAULTS, ...config });
+  const prepare = (records: Uint8Array, config: Partial<TopicConfig> = {}, visit?: RecordVisitor) => {
+    const prepared = preparer.prepare({ records, nowMs: 7, owner: pool }, { ...DEFAULTS, ...config }, visit);
     assert.ok(prepared instanceof Promise);
     return prepared;
   };
@@ -77,6 +78,13 @@ describe('a worker thread', () => {
         prepare(batch, { maxDecompressedMessageBytes: 99 }),
       ])
         assert.equal(((await rejected) as BatchValidationError).error, ErrorCode.INVALID_RECORD);
+    }
+    for (const zeros of [5, 3 * MB]) {
+      const batch = batchOf('zstd', zeros);
+      setBatchMaxTimestamp(batch, 0, 'CreateTime', 99);
+      const sizes: unknown[] = [];
+      assert.equal(await prepare(batch, {}, ({ value }) => sizes.push(value?.length)), batch);
+      assert.deepEqual([sizes, batchMaxTimestamp(batch, 0)], [[40_000, zeros], 7]);
     }
     const tooLargeForWorker = batchOf('zstd', 17 * MB);
     assert.equal(await prepare(tooLargeForWorker), tooLargeForWorker);

@@ -59,7 +59,7 @@ function start(): Promise<void> {
     shared: { logs, brokerIds: new Set([LOCAL]) },
     config,
     clock,
-    preparer: new BatchPreparer(new CooperativeScheduler(clock)),
+    createPreparer: () => new BatchPreparer(new CooperativeScheduler(clock)),
     producerMemory: new ProducerMemory(clock, 1 << 20),
     logger: recordingLogger([]),
   });

@@ -24,7 +24,7 @@ import {
   type PartitionLog,
   type SharedLogStore,
 } from '../storage/partition-log.ts';
-import type { BatchPreparer } from './batch-preparer.ts';
+import type { Preparer } from './batch-preparer.ts';
 import { Partition } from './partition.ts';
 import type { ProducerMemory } from './producer-state-manager.ts';
 
@@ -162,7 +162,7 @@ export interface PartitionManagerOptions {
   readonly shared?: { readonly logs: SharedLogStore; readonly brokerIds: ReadonlySet<number> } | undefined;
   readonly config: BrokerConfig;
   readonly clock: Clock;
-  readonly preparer: BatchPreparer;
+  readonly createPreparer: (id: PartitionId, traffic: TopicTraffic) => Preparer;
   readonly producerMemory: ProducerMemory;
   readonly logger: Logger;
 }
@@ -387,7 +387,7 @@ export class PartitionManager {
     leaderEpoch: number | undefined,
     config: TopicConfig,
   ): Promise<void> {
-    const { logs, shared, clock, preparer, producerMemory } = this.#options;
+    const { logs, shared, clock, createPreparer, producerMemory } = this.#options;
     const id: PartitionId = { topic: topic.name, topicId: topic.id, partition: index };
     const before = topic.opened[index]?.partition;
     if (before !== undefined) {
@@ -397,6 +397,7 @@ export class PartitionManager {
       topic.opened[index] = undefined;
     }
     if (leaderEpoch === undefined) return;
+    const preparer = createPreparer(id, topic.traffic);
     const partition = new Partition(id, config, clock, preparer, producerMemory, topic.traffic);
     try {
       partition.observer.attach(await logs.open(id, config.log, partition.observer, leaderEpoch));

@@ -8,7 +8,7 @@
 // - Nothing that a client can observe changes before the batch is durable.
 // - Every append completes exactly once, in offset order.
 // - A duplicate batch of an idempotent producer gets the original's offset, once the original is durable.
-import { ErrorCode } from '@moldau/protocol';
+import { ErrorCode, isRetriable } from '@moldau/protocol';
 import {
   batchIsTransactional,
   batchLastOffsetDelta,
@@ -36,7 +36,7 @@ import {
 } from '../storage/partition-log.ts';
 import { AppendQueue, type ProducedAppend } from './append-queue.ts';
 import { appendError, type AppendResult, appendSuccess, fromLogError } from './append-result.ts';
-import { BatchPreparer } from './batch-preparer.ts';
+import { BatchPreparer, type Preparer } from './batch-preparer.ts';
 import { validateProducedBatch } from './log-validator.ts';
 import { PartitionObserver, type PartitionWaiter } from './partition-observer.ts';
 import {
@@ -58,6 +58,7 @@ export type { AppendResult } from './append-result.ts';
 export type ProducedRequest = Omit<ProducedAppend, 'nowMs' | 'verified'>;
 
 const MAX_OFFSET = Number.MAX_SAFE_INTEGER;
+const CLOSED = appendError(ErrorCode.NOT_LEADER_OR_FOLLOWER, 'The partition is closed on this broker.');
 
 export class Partition {
   readonly id: PartitionId;
@@ -81,7 +82,7 @@ export class Partition {
     id: PartitionId,
     config: TopicConfig,
     clock: Clock,
-    preparer = new BatchPreparer(new CooperativeScheduler(clock)),
+    preparer: Preparer = new BatchPreparer(new CooperativeScheduler(clock)),
     producerMemory?: ProducerMemory,
     traffic = new TopicTraffic(),
   ) {
@@ -103,6 +104,7 @@ export class Partition {
           append.done(appendError(ErrorCode.INVALID_TXN_STATE, TRANSACTION_ENDED_MESSAGE));
         else this.#appendVerified(append);
       },
+      rejectForSchema: (append, outcome) => this.#rejectForSchema(append, outcome),
     });
   }
 
@@ -179,6 +181,22 @@ export class Partition {
     const timestampType = this.#config.messageTimestampType;
     const client = idempotent ? this.#producerMemory?.getClientId(owner) : undefined;
     this.#appendChecked(records, memory, leaderEpoch, timestampType, this.#clock.now(), done, client);
+  }
+
+  /**
+   * Rejects a batch that failed schema validation, unless it is the retry of a stored batch. The schemas or
+   * the topic's configs can have changed since the original was accepted.
+   */
+  #rejectForSchema({ records, done }: ProducedAppend, outcome: AppendResult): void {
+    if (this.#closed) return done(CLOSED);
+    if (batchProducerId(records, 0) < 0) return done(outcome);
+    const batch = readSequencedBatch(records, 0);
+    if (this.producers.check(batch, this.verifications.get(batch.producerId)).kind === 'duplicate') {
+      this.#admitSequence(records, done);
+    } else if (isRetriable(outcome.error)) {
+      this.producers.onAppendRejected(batch);
+      done(outcome);
+    } else this.#reject(outcome, done);
   }
 
   /**
@@ -306,7 +324,7 @@ export class Partition {
     done: (outcome: AppendResult) => void,
   ): number | undefined {
     if (this.#closed) {
-      done(appendError(ErrorCode.NOT_LEADER_OR_FOLLOWER, 'The partition is closed on this broker.'));
+      done(CLOSED);
       return undefined;
     }
     if (leaderEpoch < this.#leaderEpoch) {

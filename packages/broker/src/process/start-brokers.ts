@@ -7,6 +7,7 @@
 // - No request is served before recovery is complete.
 // - A failed startup releases everything that it had acquired.
 import { MetricRegistry } from '@moldau/metrics';
+import type { SchemaValidator } from '@moldau/protocol/records/schema-validator';
 import type { Address, Clock, Disk, Network, Random } from '@moldau/runtime';
 import { availableCores } from '@moldau/runtime/node/files';
 import type { ProcessContext } from '../api/context.ts';
@@ -33,6 +34,7 @@ import { ProducerRates } from '../observability/producer-rates.ts';
 import { BatchPreparer, type BatchWorkers, startBatchWorker } from '../partition/batch-preparer.ts';
 import { PartitionManager } from '../partition/partition-manager.ts';
 import { ProducerMemory } from '../partition/producer-state-manager.ts';
+import { SchemaValidation } from '../partition/schema-validation.ts';
 import { InProcessConnections } from '../peers/peers.ts';
 import { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';
 import { Decompressor } from '../resources/decompressor.ts';
@@ -140,6 +142,15 @@ export interface StartOptions {
   readonly onFatal: (reason: Error) => void;
   /** The program's version, which the console shows. */
   readonly version?: string;
+  /** The built-in schema registry. Without it, no topic can enable schema validation. */
+  readonly schemaRegistry?:
+    | {
+        /** The topic that stores the schemas. */
+        readonly topic: string;
+        /** Called for the first batch that needs validation. The brokers close the validator. */
+        loadValidator(): Promise<SchemaValidator>;
+      }
+    | undefined;
   /** A test hook that sees every request before the request's handler does. */
   readonly interceptor?: RequestInterceptor;
 }
@@ -179,7 +190,8 @@ export interface RunningBrokers {
  *
  * @throws DataDirectoryError, MetadataError, LogError, DiskError, or an error from binding a port
  */
-export async function startBrokers(options: StartOptions): Promise<RunningBrokers> {
+export async function startBrokers(given: StartOptions): Promise<RunningBrokers> {
+  const options = { ...given, config: { ...given.config, schemasTopic: given.schemaRegistry?.topic } };
   const { config, logger } = options;
   const cleanup = new CleanupStack(logger);
   const fileBudget = allocateFileDescriptors(options.runtime.openFiles, options.brokers);
@@ -208,7 +220,13 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
     const memoryBudget = createMemoryBudget(config);
     const workers = createBatchWorkers(options, clock);
     cleanup.push(async () => workers?.close());
-    const shared = createProcessContext(options, storage, memoryBudget, metrics, workers);
+    const { shared, schemaValidation } = createProcessContext(
+      options,
+      storage,
+      memoryBudget,
+      metrics,
+      workers,
+    );
     const { partitions } = shared;
     cleanup.push(async () => partitions.close());
     storage.reportUnopened?.(() => partitions.unopened());
@@ -269,6 +287,8 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
     });
     shared.activity.source = activity;
     cleanup.push(async () => activity.close());
+    // The validator is a client of the brokers, so it closes while they still serve.
+    cleanup.push(() => schemaValidation.close());
     // At shutdown, leave the cluster first, so that clients are redirected to the new leaders.
     cleanup.push(() => storage.leave().then(() => partitions.whenIdle()));
     await storage.ready();
@@ -331,19 +351,25 @@ function createBatchWorkers(
 }
 
 function createProcessContext(
-  { runtime, config, logger }: StartOptions,
+  { runtime, config, logger, schemaRegistry }: StartOptions,
   storage: Storage,
   memoryBudget: MemoryBudget,
   metrics: BrokerMetrics,
   workers: BatchWorkers | undefined,
-): ProcessContext {
+): { shared: ProcessContext; schemaValidation: SchemaValidation } {
   const { clock, metadata, logs } = storage;
   const image = (): MetadataImage => metadata.image;
   const scheduler = new CooperativeScheduler(clock);
   const maxEventLoopBytes = runtime.threads === false ? Infinity : undefined;
   const decompression = new Decompressor(maxEventLoopBytes);
   const subscriptions = new ClientMetricsSubscriptions(image);
-  return {
+  const schemaValidation = new SchemaValidation({
+    preparer: new BatchPreparer(scheduler, maxEventLoopBytes, decompression, workers),
+    loadValidator: schemaRegistry && (() => schemaRegistry.loadValidator()),
+    clock,
+    logger,
+  });
+  const shared: ProcessContext = {
     ...storage,
     random: runtime.random,
     logger,
@@ -359,7 +385,7 @@ function createProcessContext(
       shared: storage.shared && { logs: storage.shared, brokerIds: new Set(storage.brokerIds) },
       config,
       clock,
-      preparer: new BatchPreparer(scheduler, maxEventLoopBytes, decompression, workers),
+      createPreparer: (id, traffic) => schemaValidation.forPartition(id, traffic),
       producerMemory: new ProducerMemory(clock, memoryBudget.producers),
       logger,
     }),
@@ -378,6 +404,7 @@ function createProcessContext(
       maxBytes: memoryBudget.metrics,
     }),
   };
+  return { shared, schemaValidation };
 }
 
 function registerCollectors(users: MemoryUsers): void {

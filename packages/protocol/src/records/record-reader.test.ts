@@ -257,3 +257,28 @@ test('the builder rejects an invalid offset or timestamp and remains usable', ()
     [9, 10],
   );
 });
+
+test('findHeader and startsWith agree with the decoded record, and do not move the cursor', () => {
+  const shortKey = fc.constantFrom('a', 'b', 'ab', '');
+  const headers = fc.array(fc.record({ key: shortKey, value: fc.option(bytes) }), { maxLength: 4 });
+  const records = fc.array(fc.tuple(newRecord, headers), { minLength: 1, maxLength: 3 });
+  fc.assert(
+    fc.property(records, shortKey, fc.nat(3), (pairs, key, length) => {
+      const cursor = openBatch(
+        buildBatch({ records: pairs.map(([record, list]) => ({ ...record, headers: list })) }),
+      );
+      while (cursor.next()) {
+        const expected = cursor.headers.findLast((item) => item.key === key)?.value;
+        assert.deepEqual(cursor.findHeader(utf8.encode(key)), expected);
+        const prefix = cursor.key?.subarray(0, length) ?? new Uint8Array(length);
+        for (const part of ['key', 'value'] as const) {
+          const start = cursor[part]?.subarray(0, prefix.length);
+          assert.equal(
+            cursor.startsWith(part, prefix),
+            start !== undefined && Buffer.compare(start, prefix) === 0,
+          );
+        }
+      }
+    }),
+  );
+});

@@ -199,6 +199,39 @@ export class RecordCursor {
   }
 
   /**
+   * Returns the value of the last header whose key is `key`, or undefined if there is none. Unlike `headers`,
+   * it decodes no header.
+   */
+  findHeader(key: Uint8Array): Uint8Array | null | undefined {
+    const end = this.#recordEnd;
+    let foundAt = -1;
+    let foundSize = -1;
+    this.#at = this.#headersAt;
+    for (let index = 0; index < this.headerCount; index++) {
+      const keySize = this.#varint(end);
+      let matches = keySize === key.length;
+      for (let at = 0; matches && at < keySize; at++) matches = this.#bytes[this.#at + at] === key[at];
+      this.#at += keySize;
+      const valueSize = this.#varint(end);
+      if (matches) {
+        foundAt = this.#at;
+        foundSize = valueSize;
+      }
+      if (valueSize > 0) this.#at += valueSize;
+    }
+    if (foundAt < 0) return undefined;
+    return foundSize < 0 ? null : this.#view(foundAt, foundSize);
+  }
+
+  /** Returns true if the key or value starts with `prefix`. It allocates no view. */
+  startsWith(part: 'key' | 'value', prefix: Uint8Array): boolean {
+    const start = part === 'key' ? this.#keyAt : this.#valueAt;
+    if ((part === 'key' ? this.#keySize : this.#valueSize) < prefix.length) return false;
+    for (let at = 0; at < prefix.length; at++) if (this.#bytes[start + at] !== prefix[at]) return false;
+    return true;
+  }
+
+  /**
    * Returns a view of the record bytes. The view is a plain Uint8Array even if the input is a Buffer.
    * Creating it this way is a third faster than calling `subarray`.
    */

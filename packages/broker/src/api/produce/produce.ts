@@ -206,7 +206,7 @@ function appendToPartition(
   response: ProduceResponse,
   completeOne: () => void,
 ): void {
-  const { memory, connection } = context;
+  const { memory, connection, clientId } = context;
   const records = data.records ?? new Uint8Array(0);
   const batch = readBatchIdentity(records);
   const partitionName = `${name}/${data.index}`;
@@ -279,7 +279,10 @@ function appendToPartition(
     partitionResponse.logStartOffset = outcome.error === ErrorCode.NONE ? partition.logStartOffset : -1;
     completeOne();
   };
-  partition.append({ records, memory, leaderEpoch: image.leaderEpoch, owner: connection, done }, gate);
+  partition.append(
+    { records, memory, leaderEpoch: image.leaderEpoch, owner: connection, clientId, done },
+    gate,
+  );
 }
 
 function failPartition(

@@ -16,7 +16,7 @@ import {
   SASL_CONFIGS,
   TLS_CONFIGS,
 } from './security-configs.ts';
-import { OTHER_TOPIC_CONFIGS, TOPIC_CONFIGS } from './topic-configs.ts';
+import { OTHER_TOPIC_CONFIGS, SCHEMA_VALIDATION_CONFIGS, TOPIC_CONFIGS } from './topic-configs.ts';
 
 /**
  * Indexes definitions by name and marks them all as `cluster-wide`, which here means only that they can be
@@ -26,7 +26,9 @@ import { OTHER_TOPIC_CONFIGS, TOPIC_CONFIGS } from './topic-configs.ts';
 const indexAsDynamic = (definitions: readonly ConfigDefinition[]) =>
   indexByName(definitions.map((definition) => ({ ...definition, dynamic: 'cluster-wide' })));
 
-export const TOPIC_CONFIG_DEFS = indexAsDynamic(listDefinitions(TOPIC_CONFIGS, OTHER_TOPIC_CONFIGS));
+export const TOPIC_CONFIG_DEFS = indexAsDynamic(
+  listDefinitions(TOPIC_CONFIGS, SCHEMA_VALIDATION_CONFIGS, OTHER_TOPIC_CONFIGS),
+);
 export const CLIENT_METRICS_CONFIG_DEFS = indexAsDynamic(listDefinitions(CLIENT_METRICS_CONFIGS));
 export const GROUP_CONFIG_DEFS = indexAsDynamic(
   listDefinitions(CONSUMER_GROUP_CONFIGS, SHARE_GROUP_CONFIGS, STREAMS_GROUP_CONFIGS, OTHER_GROUP_CONFIGS),

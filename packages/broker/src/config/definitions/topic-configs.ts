@@ -1,5 +1,5 @@
 // The topic configs, and the broker configs that they fall back to.
-import { boolean, double, int, list, long, MAX_LONG, oneOf } from '../config-definition.ts';
+import { boolean, double, int, list, long, MAX_LONG, oneOf, string } from '../config-definition.ts';
 
 const MINUTE_MS = 60_000;
 const HOUR_MS = 3_600_000;
@@ -189,6 +189,47 @@ export const TOPIC_CONFIGS = {
   }),
   acceptsDeadLetters: boolean('errors.deadletterqueue.group.enable', false, {
     doc: 'Whether share groups may use this topic as their dead-letter topic (KIP-1191).',
+  }),
+};
+
+const STRATEGIES = {
+  'io.confluent.kafka.serializers.subject.TopicNameStrategy': 'topic',
+  'io.confluent.kafka.serializers.subject.RecordNameStrategy': 'record',
+  'io.confluent.kafka.serializers.subject.TopicRecordNameStrategy': 'topic-record',
+} as const;
+const STRATEGY_CLASSES = Object.keys(STRATEGIES) as (keyof typeof STRATEGIES)[];
+
+const validationConfigs = (part: 'key' | 'value') => ({
+  enabled: boolean(`confluent.${part}.schema.validation`, false, {
+    extension: true,
+    doc: `Whether the schema id of each ${part} must be registered under the ${part}'s subject. Null ${part}s pass.`,
+  }),
+  strategy: oneOf(`confluent.${part}.subject.name.strategy`, STRATEGY_CLASSES[0]!, {
+    choices: STRATEGY_CLASSES,
+    extension: true,
+    doc: `How schema validation derives the subject of a ${part}.`,
+  }).map((name) => STRATEGIES[name]),
+  payload: oneOf(`moldau.${part}.payload.validation`, 'off', {
+    choices: ['off', 'log', 'reject'],
+    extension: true,
+    doc:
+      `Whether the broker decodes each ${part} with its schema, and what it does with an invalid one. It ` +
+      `requires confluent.${part}.schema.validation.`,
+  }),
+});
+
+/** The configs that `TopicConfig.schemaRules` is derived from. */
+export const SCHEMA_VALIDATION_CONFIGS = {
+  key: validationConfigs('key'),
+  value: validationConfigs('value'),
+  idAction: oneOf('moldau.schema.id.validation.action', 'reject', {
+    choices: ['log', 'reject'],
+    extension: true,
+    doc: 'Whether a record with an invalid schema id is rejected, or is only counted and logged.',
+  }),
+  context: string('confluent.schema.validation.context.name', 'default', {
+    extension: true,
+    doc: 'The registry context in which schema validation looks up ids and subjects.',
   }),
 };
 

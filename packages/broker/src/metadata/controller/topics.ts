@@ -180,7 +180,7 @@ class TopicCreation {
         );
   }
 
-  #validateConfigs({ configs }: TopicToCreate): Outcome | undefined {
+  #validateConfigs({ name: topic, configs }: TopicToCreate): Outcome | undefined {
     if (configs.length > MAX_CONFIGS_PER_RESOURCE) {
       return errorOutcome(
         ErrorCode.INVALID_CONFIG,
@@ -198,6 +198,7 @@ class TopicCreation {
     const [error] = validateTopicConfigs(
       new Map(configs.map(({ name, value }) => [name, value as string])),
       this.layers,
+      { topic, schemasTopic: this.#context.config.schemasTopic },
     );
     return error === undefined ? undefined : errorOutcome(ErrorCode.INVALID_CONFIG, error);
   }

@@ -51,6 +51,21 @@ const TOPIC_METRICS = defineMetrics('Topic traffic', {
   ),
 });
 
+const VALIDATION_METRICS = defineMetrics('Schema validation', {
+  moldau_schema_validation_records_total: counter(
+    ['topic'],
+    'Produced records that were validated, whether or not they passed.',
+  ),
+  moldau_schema_validation_failures_total: counter(
+    ['topic', 'part', 'reason', 'action'],
+    'Keys and values that failed schema validation. The action is reject or log.',
+  ),
+  moldau_schema_validation_unchecked_batches_total: counter(
+    ['topic', 'action'],
+    'Batches that could not be validated, because the registry was unavailable or validation was overloaded. The action is retry (the producer got a retriable error) or skip (the topic only logs).',
+  ),
+});
+
 const PARTITION_METRICS = defineMetrics('Partitions and controller', {
   kafka_server_replicamanager_leadercount: gauge(['broker'], 'Partitions that the broker leads.'),
   kafka_server_replicamanager_partitioncount: gauge(
@@ -213,6 +228,7 @@ export const SUPERVISOR_METRICS = defineMetrics('Supervised processes', {
 export const BROKER_METRICS = {
   ...HEALTH_METRICS,
   ...TOPIC_METRICS,
+  ...VALIDATION_METRICS,
   ...PARTITION_METRICS,
   ...REQUEST_METRICS,
   ...LIMIT_METRICS,

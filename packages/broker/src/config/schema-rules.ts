@@ -1,0 +1,58 @@
+// Derives a topic's schema validation rules from its configs, and rejects the combinations that the broker
+// cannot apply.
+import type { PartRules, SchemaRules } from '@moldau/protocol/records/schema-validator';
+import { type ConfigLookup, readTable } from './config-definition.ts';
+import { SCHEMA_VALIDATION_CONFIGS, TOPIC_CONFIGS } from './definitions/topic-configs.ts';
+import { INTERNAL_TOPICS } from './internal-topics.ts';
+
+const PARTS = ['key', 'value'] as const;
+const CONTEXT_NAME = /^[\w.-]{0,255}$/;
+
+/** Returns undefined if the topic validates neither keys nor values. */
+export function readSchemaRules(lookup: ConfigLookup): SchemaRules | undefined {
+  const { idAction, context, ...parts } = readTable(SCHEMA_VALIDATION_CONFIGS, lookup);
+  const [key, value] = PARTS.map((part): PartRules | undefined => {
+    const { enabled, strategy, payload } = parts[part];
+    return enabled ? { strategy, id: idAction, payload } : undefined;
+  });
+  if (key === undefined && value === undefined) return undefined;
+  return { key, value, context: context === 'default' ? '.' : context.replace(/^\.?/, '.') };
+}
+
+/** Returns true if a violation at this level or a later one can reject a batch. */
+export function canReject({ key, value }: SchemaRules, from: 'id' | 'payload'): boolean {
+  return [key, value].some((part) => part?.payload === 'reject' || (from === 'id' && part?.id === 'reject'));
+}
+
+/** The topic whose configs are validated, and the registry of the process that validates them. */
+export interface RulesTarget {
+  readonly topic: string;
+  /** See `BrokerConfig.schemasTopic`. */
+  readonly schemasTopic: string | undefined;
+}
+
+/** Returns the reason why the topic's validation configs cannot be applied, if there is one. */
+export function findSchemaRulesError(lookup: ConfigLookup, target?: RulesTarget): string | undefined {
+  for (const part of PARTS) {
+    const { enabled, payload } = SCHEMA_VALIDATION_CONFIGS[part];
+    if (payload.read(lookup) !== 'off' && !enabled.read(lookup))
+      return `${payload.name}=${payload.read(lookup)} requires ${enabled.name}=true.`;
+  }
+  const { context } = SCHEMA_VALIDATION_CONFIGS;
+  if (!CONTEXT_NAME.test(context.read(lookup)))
+    return `${context.name} must have at most 255 letters, digits, periods, underscores and hyphens.`;
+  const rules = readSchemaRules(lookup);
+  if (rules === undefined) return undefined;
+  const { name } = SCHEMA_VALIDATION_CONFIGS[rules.value === undefined ? 'key' : 'value'].enabled;
+  if (TOPIC_CONFIGS.acceptsDeadLetters.read(lookup) && canReject(rules, 'id'))
+    return (
+      `A topic with ${TOPIC_CONFIGS.acceptsDeadLetters.name}=true cannot reject records by their schema, ` +
+      `because dead letters would be lost. Use the action "log", or remove ${name}.`
+    );
+  if (target === undefined) return undefined;
+  if (target.schemasTopic === undefined)
+    return `${name}=true requires the built-in schema registry, which is disabled on this broker.`;
+  if (target.topic === target.schemasTopic || INTERNAL_TOPICS.has(target.topic))
+    return `${name} cannot be enabled for the internal topic ${target.topic}.`;
+  return undefined;
+}
