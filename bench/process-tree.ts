@@ -85,6 +85,22 @@ export function threadSeconds(pids: readonly number[]): number {
   return threads.reduce((sum, id) => sum + Number.parseInt(readProc(id, 'schedstat') ?? '0', 10), 0) / 1e9;
 }
 
+/** Returns the IDs of the JIT compiler threads of those processes that are JVMs. */
+export function compilerThreads(pids: readonly number[]): number[] {
+  return pids
+    .filter((pid) => readProc(pid, 'comm') === 'java\n')
+    .flatMap((pid) => readdirSync(`/proc/${pid}/task`).map(Number))
+    .filter((id) => /^C[12] Compiler/.test(readProc(id, 'comm') ?? ''));
+}
+
+/** Returns a function that reports the CPU time of the threads since this call, in seconds. */
+export function startThreadMeter(threads: readonly number[]): () => number {
+  const read = (id: number): number => Number.parseInt(readProc(id, 'schedstat') ?? '0', 10) / 1e9;
+  const start = threads.map(read);
+  // A JVM stops its extra compiler threads when they are idle. Such a thread counts as 0.
+  return () => threads.reduce((sum, id, i) => sum + Math.max(0, read(id) - start[i]!), 0);
+}
+
 export function memory(pids: readonly number[]): Memory {
   let resident = 0;
   let peak = 0;
@@ -125,4 +141,9 @@ function readLink(path: string): string {
 export function pin(pids: readonly number[], cores: string): void {
   // A process may have exited, so failures are ignored.
   for (const pid of pids) spawnSync('taskset', ['--all-tasks', '--cpu-list', '--pid', cores, String(pid)]);
+}
+
+/** Like `pin`, for single threads. */
+export function pinThreads(threads: readonly number[], cores: string): void {
+  for (const id of threads) spawnSync('taskset', ['--cpu-list', '--pid', cores, String(id)]);
 }

@@ -25,6 +25,11 @@ export class LoadJvm {
     this.#timeoutMs = timeoutMs;
   }
 
+  /** Returns the JVM's process ID, or nothing if no load has started it. */
+  pids(): number[] {
+    return this.#child === undefined ? [] : [this.#child.pid];
+  }
+
   /** Runs one of Kafka's tools and returns its output. */
   runTool(tool: string, args: readonly string[], copies = 1): Promise<string> {
     return this.#run(tool, ['tool', copies, `${TOOLS_PACKAGE}.${tool}`, ...args]);

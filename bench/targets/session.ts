@@ -12,9 +12,12 @@ import type { LibrdkafkaLoad, Pace, PacedLatency } from '../load/librdkafka.ts';
 import type { LoadJvm } from '../load/load-jvm.ts';
 import { coresInUse, startCoreMeter } from '../machine.ts';
 import type { Values } from '../measurement.ts';
+import { compilerThreads, pin, pinThreads, startThreadMeter } from '../process-tree.ts';
+import { log, number } from '../report.ts';
 import { withCpu } from '../scenarios/scenario.ts';
 import { isKafka, LOAD_CORE, SERVER_CORE, type Server, type System } from '../systems/system.ts';
 import { PACED_RATE, RECORD_BYTES } from './limits.ts';
+import { type Trial, untilSteady } from './steady-state.ts';
 
 /** One workload of the report. */
 export interface Row {
@@ -47,6 +50,8 @@ const SETTLE_TIMEOUT_MS = 3_000;
 const SETTLE_SAMPLE_MS = 200;
 const SETTLED_CORES = 0.3;
 const THROUGHPUT_SECONDS = 4;
+const WARM_UP_RUN_SECONDS = 2;
+const WARM_UP_LIMIT_SECONDS = 15;
 const LATENCY_SECONDS = 6;
 const MIN_RECORDS = 1_000;
 const GIGABYTE = 1e9;
@@ -168,21 +173,60 @@ export class Session {
   }
 
   /**
-   * Measures a load at full speed in each round. The rate of each run determines the size of the next one.
-   * The first run is not recorded.
+   * Warms up with a load at full speed, and then measures it in each round. The rate of each run determines
+   * the size of the next one.
    * @param firstRecords the size of the first run
    * @returns the number of records in all runs
    */
   async atFullSpeed(firstRecords: number, load: (records: number) => Promise<Values>): Promise<number> {
-    let total = this.scaled(firstRecords);
-    let last = await load(total);
-    await this.eachRound(async () => {
-      const records = this.scaled(last.recordsPerSecond! * THROUGHPUT_SECONDS);
+    const { server, setup } = this;
+    let total = 0;
+    let rate: number | undefined;
+    const sized = (seconds: number): number =>
+      this.scaled(rate === undefined ? firstRecords : rate * seconds);
+    const runLoad = async (records: number): Promise<Values & Trial> => {
+      const compilerSeconds = startThreadMeter(compilerThreads([...server.pids(), ...setup.jvm.pids()]));
+      const start = performance.now();
+      const values = await load(records);
+      const seconds = (performance.now() - start) / 1000;
       total += records;
-      last = await this.withCpu(records, () => load(records));
-      return last;
+      rate = values.recordsPerSecond!;
+      return {
+        ...values,
+        recordsPerSecond: rate,
+        compilerCore: (100 * compilerSeconds()) / seconds,
+        seconds,
+      };
+    };
+    await this.#withFreeCompilers(() =>
+      untilSteady(WARM_UP_LIMIT_SECONDS * Math.min(1, setup.scale), async () => {
+        const trial = await runLoad(sized(WARM_UP_RUN_SECONDS));
+        log(
+          `    warm-up: ${number(trial.recordsPerSecond, 0)} records/s, JIT ${number(trial.compilerCore, 0)}%`,
+        );
+        return trial;
+      }),
+    );
+    await this.eachRound(() => {
+      const records = sized(THROUGHPUT_SECONDS);
+      return this.withCpu(records, async () => {
+        const { seconds: _, ...values } = await runLoad(records);
+        return values;
+      });
     });
     return total;
+  }
+
+  /** Lets the JIT compilers use both cores during `work`, so that they finish sooner. */
+  async #withFreeCompilers(work: () => Promise<void>): Promise<void> {
+    const { server, setup } = this;
+    pinThreads(compilerThreads([...server.pids(), ...setup.jvm.pids()]), `${SERVER_CORE},${LOAD_CORE}`);
+    try {
+      await work();
+    } finally {
+      pin(server.pids(), SERVER_CORE);
+      pin(setup.jvm.pids(), LOAD_CORE);
+    }
   }
 
   /** Measures a paced load. */

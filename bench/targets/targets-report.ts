@@ -37,7 +37,8 @@ const CORES: readonly Metric[] = ['serverCore', 'loadCore'];
 const COLORS = { kafka: '#8fa6bf', met: '#2e8540', missed: '#c8372d' } as const;
 
 const METHOD =
-  'Each system is started and warmed up once. It then runs all rounds of one row before the next row. ' +
+  'Each system is started and warmed up once. It then runs all rounds of one row before the next row. A row ' +
+  'that produces at full speed first repeats its load until the rate is stable and the JIT compilers are idle. ' +
   'Values are medians, with the range of the rounds in parentheses. All server processes, including ' +
   'PostgreSQL, its standby, the object store and the proxies, are pinned to one core. The clients are pinned ' +
   'to another. Records are 1,024 bytes, and MB, GB and TB are powers of ten. ' +

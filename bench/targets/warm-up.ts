@@ -1,12 +1,13 @@
-// Warms up a server and the load JVM with every kind of load that the rows use.
+// Warms up a server and the load JVM with every kind of load that the rows use. Each row that runs at
+// full speed then continues with its own load (steady-state.ts).
 import { pin } from '../process-tree.ts';
 import { isCluster, isKafka, LOAD_CORE, SERVER_CORE } from '../systems/system.ts';
 import { RECORD_BYTES } from './limits.ts';
 import { JAVA_REQUESTS, produceWithJava, type Session } from './session.ts';
 import { produceCompressed } from './single-node-rows.ts';
 
-const KAFKA_SECONDS = 30;
-const KAFKA_CLUSTER_SECONDS = 45;
+const KAFKA_SECONDS = 20;
+const KAFKA_CLUSTER_SECONDS = 35;
 /** V8 compiles the hot paths within seconds. A new load JVM needs longer. */
 const MOLDAU_SECONDS = 4;
 const COLD_JVM_SECONDS = 20;
@@ -38,8 +39,9 @@ export async function warmUp(session: Session, jvm: 'cold' | 'warm' | 'unused'):
           () => setup.jvm.latency(address, one, FAST_PACE),
         ]),
   ];
-  // Kafka's JIT compiler threads finish sooner if they may use both cores.
-  pin(server.pids(), `${SERVER_CORE},${LOAD_CORE}`);
+  // The JIT compilers finish sooner if they may use both cores. The first Java step starts the load JVM.
+  if (jvm === 'cold') await javaSteps[0]!();
+  pin([...server.pids(), ...setup.jvm.pids()], `${SERVER_CORE},${LOAD_CORE}`);
   try {
     const deadline = performance.now() + seconds * 1000;
     const all = jvm === 'unused' ? steps : [...steps, ...javaSteps];
@@ -47,5 +49,6 @@ export async function warmUp(session: Session, jvm: 'cold' | 'warm' | 'unused'):
       await all[step % all.length]!();
   } finally {
     pin(server.pids(), SERVER_CORE);
+    pin(setup.jvm.pids(), LOAD_CORE);
   }
 }
