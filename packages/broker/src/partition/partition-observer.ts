@@ -9,6 +9,7 @@
 //   failure.
 // - No append is acknowledged before it is durable. All waiters are woken when the high watermark moves.
 import assert from 'node:assert';
+import { Fifo } from '@moldau/primitives';
 import {
   batchBaseOffset,
   batchIsControl,
@@ -28,6 +29,7 @@ import { type ProducerMemory, ProducerStateManager, readSequencedBatch } from '.
 // Invariants:
 // - Each entry completes exactly once. Appends complete in offset order.
 // - No entry succeeds before all of its records are durable.
+// - A completed entry is dropped at once, because its callback references the whole request.
 
 interface PendingAppend {
   readonly lastOffset: number;
@@ -36,13 +38,9 @@ interface PendingAppend {
   readonly done: (outcome: AppendResult) => void;
 }
 
-/** Completed entries are removed from the front of the array once there are more than this many. */
-const TRIM_THRESHOLD = 1024;
-
 class PendingAppends {
-  /** The appends, oldest first. Entries before `#start` have completed. */
-  #appends: PendingAppend[] = [];
-  #start = 0;
+  /** The appends, oldest first. */
+  readonly #appends = new Fifo<PendingAppend>();
   /**
    * Entries that wait for an earlier append to become durable, in any order. They come from duplicate batches
    * and from `Partition.drain`.
@@ -59,13 +57,10 @@ class PendingAppends {
 
   /** Completes the entries whose last offset is before `endOffset`, the log's new durable end offset. */
   onDurable(endOffset: number): void {
-    while (this.#start < this.#appends.length) {
-      const next = this.#appends[this.#start] as PendingAppend;
-      if (next.lastOffset >= endOffset) break;
-      this.#start += 1;
-      next.done(next.outcome);
+    while ((this.#appends.first()?.lastOffset ?? Infinity) < endOffset) {
+      const { done, outcome } = this.#appends.shift()!;
+      done(outcome);
     }
-    this.#trim();
     if (this.#dependents.length === 0) return;
     const completed = this.#dependents.filter((pending) => pending.lastOffset < endOffset);
     this.#dependents = this.#dependents.filter((pending) => pending.lastOffset >= endOffset);
@@ -77,23 +72,11 @@ class PendingAppends {
    * discarded records fail, and the others succeed.
    */
   onDiscarded(endOffset: number, error: LogError): void {
-    const entries = [...this.#appends.slice(this.#start), ...this.#dependents];
-    this.#appends = [];
-    this.#start = 0;
+    const entries = [...this.#appends.drain(), ...this.#dependents];
     this.#dependents = [];
     for (const pending of entries) {
       if (pending.lastOffset < endOffset) pending.done(pending.outcome);
       else pending.done(fromLogError(error));
-    }
-  }
-
-  #trim(): void {
-    if (this.#start === this.#appends.length) {
-      this.#appends.length = 0;
-      this.#start = 0;
-    } else if (this.#start > TRIM_THRESHOLD) {
-      this.#appends = this.#appends.slice(this.#start);
-      this.#start = 0;
     }
   }
 }

@@ -1,0 +1,27 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
+import { appendSuccess } from './append-result.ts';
+import { PartitionObserver } from './partition-observer.ts';
+
+setFlagsFromString('--expose-gc');
+const collect = runInNewContext('gc') as () => void;
+
+test('drops a completed append while later appends are still pending', async () => {
+  const observer = new PartitionObserver(undefined);
+  const completed: number[] = [];
+  const callbacks = [0, 1].map((lastOffset) => {
+    const done = (): void => void completed.push(lastOffset);
+    observer.pending.add({ lastOffset, outcome: appendSuccess(lastOffset, -1), done });
+    return new WeakRef(done);
+  });
+  observer.durable(1);
+  // A WeakRef keeps its target alive until the current task ends.
+  await setImmediate();
+  collect();
+  assert.equal(callbacks[0]!.deref(), undefined);
+  observer.durable(2);
+  assert.deepEqual(completed, [0, 1]);
+});
