@@ -193,10 +193,9 @@ async function connectTo(
     keepAlive: true,
     keepAliveInitialDelayMillis: KEEP_ALIVE_AFTER_MS,
     connectionTimeoutMillis: connectionConfig.connectMs,
-    query_timeout: connectionConfig.statementMs + CLIENT_TIMEOUT_MARGIN_MS,
     types: PARSERS,
   });
-  const connection = new PostgresConnection(name, client, connectionConfig.clock, ordered);
+  const connection = new PostgresConnection(name, client, connectionConfig, ordered);
   try {
     await client.connect();
     const [session] = await connection.query<{ standby: boolean }>(BEGIN_SESSION, [
@@ -222,14 +221,21 @@ class PostgresConnection implements Connection {
   readonly #database: string;
   readonly #client: Client;
   readonly #clock: Clock;
+  readonly #timeoutMs: number;
   readonly #pipelined: boolean;
   #refreshedAtMs: number;
   readonly #endCallbacks: (() => void)[] = [];
   #ended = false;
   #standbyWaitCanceled = false;
 
-  constructor(database: string, client: Client, clock: Clock, pipelined: boolean) {
+  constructor(
+    database: string,
+    client: Client,
+    { clock, statementMs }: ConnectionConfig,
+    pipelined: boolean,
+  ) {
     this.#clock = clock;
+    this.#timeoutMs = statementMs + CLIENT_TIMEOUT_MARGIN_MS;
     this.#pipelined = pipelined;
     this.#refreshedAtMs = clock.monotonic();
     this.#database = database;
@@ -289,20 +295,39 @@ class PostgresConnection implements Connection {
     for (const callback of this.#endCallbacks) callback();
   }
 
-  async #run({ name, text, limitMs }: Statement, values: readonly SqlValue[]): Promise<QueryResult> {
+  async #run(statement: Statement, values: readonly SqlValue[]): Promise<QueryResult> {
     if (this.#ended) {
       throw new DatabaseError('UNAVAILABLE', `The connection to PostgreSQL ${this.#database} is closed.`);
     }
     try {
-      const limit = limitMs === undefined ? {} : { query_timeout: limitMs };
-      const result = await this.#client.query({ name, text, values: values.map(encodeParameter), ...limit });
+      const result = await this.#send(statement, values.map(encodeParameter));
       if (!this.#standbyWaitCanceled) return result;
       throw new Error('the wait for the synchronous standby was canceled');
     } catch (error) {
       const sqlState = getSqlState(error);
       if (sqlState === undefined || sqlState === READ_ONLY) this.close();
-      throw statementError(this.#database, name, error);
+      throw statementError(this.#database, statement.name, error);
     }
+  }
+
+  /**
+   * Does not use pg's promises or its `query_timeout`. Both assign a function literal to a property, and V8
+   * allocates such a function in the old generation. It would keep the statement's parameters and rows alive
+   * until the next major garbage collection, and every minor collection would have to copy them.
+   */
+  #send({ name, text, limitMs = this.#timeoutMs }: Statement, values: unknown[]): Promise<QueryResult> {
+    return new Promise((resolve, reject) => {
+      const timer = this.#clock.setTimer(limitMs, () => {
+        reject(new Error(`timed out after ${limitMs} ms`));
+        // A graceful close would wait for the statements that are pipelined after this one.
+        this.#client.connection.stream.destroy();
+      });
+      this.#client.query({ name, text, values }, (error: Error | null, result: QueryResult) => {
+        timer.cancel();
+        if (error) reject(error);
+        else resolve(result);
+      });
+    });
   }
 }
 

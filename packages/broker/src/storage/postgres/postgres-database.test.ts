@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, describe, it } from 'node:test';
+import { getHeapStatistics, setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import { NodeClock } from '@moldau/runtime/node';
 import { TcpProxy } from '@moldau/runtime/test-support';
 import { testDatabase } from '../../../test-support/test-database.ts';
@@ -159,6 +161,21 @@ describe('PostgresDatabase', { skip: real.missing }, () => {
     proxy.resumeResponses();
     assert.deepEqual(await database.query(select), [{ one: 1 }]);
     assert.deepEqual(await queries.query(select), [{ one: 1 }]);
+  });
+
+  it('lets a minor garbage collection free the rows of finished statements', async () => {
+    setFlagsFromString('--expose-gc');
+    const collect = runInNewContext('gc') as (options: object) => void;
+    const heapBytes = (): number => {
+      collect({ type: 'minor' });
+      return getHeapStatistics().used_heap_size;
+    };
+    const [statements, rowBytes] = [100, 50_000];
+    const database = await open();
+    const startBytes = heapBytes();
+    for (let i = 0; i < statements; i++) await database.query(one(`select repeat('x', ${rowBytes})`));
+    const retainedBytes = heapBytes() - startBytes;
+    assert(retainedBytes < (statements * rowBytes) / 2, `${retainedBytes} bytes were retained`);
   });
 
   it('reports UNAVAILABLE if the server is unreachable, without revealing the password', async () => {
