@@ -1,0 +1,233 @@
+// The registry's operations: connects the state and the decisions to the log and the analyzer.
+//
+// Invariants:
+// - Every write is decided inside SchemaLog.update, on the latest state.
+// - A registration is first decided outside the update. That fills the analyzer's cache, so a slow or invalid
+//   schema does not delay other writes, and an existing schema needs no write access to the topic.
+// - A write that adds data is rejected at the memory limit. A delete is not.
+
+import type { Clock } from '@moldau/runtime';
+import type { SchemaAnalyzer, TypedSource } from '@moldau/schemas/analyzer/analyzer';
+import { LogUnavailableError, type SchemaLog, type Update } from '../log/schema-log.ts';
+import { type CachedAnalyzer, withCache } from './cached-analyzer.ts';
+import { deleteContext, deleteSubject, deleteVersion } from './deletion.ts';
+import type { Config, ConfigChange, Mode, StoredSchema, SubjectVersion } from './model.ts';
+import { resolveSource } from './references.ts';
+import { Registration, type SchemaRequest } from './registration.ts';
+import { RegistryError, subjectNotFound, versionNotFound } from './registry-error.ts';
+import { isLive, type RegistryState } from './registry-state.ts';
+import { deleteConfig, deleteMode, setMode, updateConfig } from './scope-changes.ts';
+import { contextOf, qualify, splitSubject } from './subject-name.ts';
+
+const MAX_STATE_BYTES = 512 * 1024 * 1024;
+/** Below Kafka's default `max.message.bytes`. */
+const MAX_RECORD_BYTES = 1_000_000;
+/** How long a lookup of a known id waits for the log before it uses the local state. */
+const MAX_KNOWN_ID_WAIT_MS = 250;
+
+export interface RegistryOptions {
+  readonly state: RegistryState;
+  readonly log: Pick<SchemaLog, 'sync' | 'update'>;
+  readonly analyzer: SchemaAnalyzer;
+  readonly clock: Pick<Clock, 'now' | 'setTimer'>;
+  /** The limit for the estimated memory of the state. Default: 512 MiB. */
+  readonly maxStateBytes?: number | undefined;
+}
+
+export type SchemaKey = { readonly id: number } | { readonly guid: string };
+
+export interface FoundSchema {
+  readonly id: number;
+  readonly schema: StoredSchema;
+  /** True if a version of the subject has the schema. A soft-deleted version counts. */
+  readonly isRegistered: boolean;
+  /** True if the subject has the schema only in soft-deleted versions. */
+  readonly isDeleted: boolean;
+  /** The subjects that have the schema. */
+  subjects(): Iterable<string>;
+  /** @throws RegistryError if a reference cannot be resolved */
+  source(): TypedSource;
+}
+
+export interface Written<T> {
+  readonly result: T;
+  /** False if the registry already was in the requested state. */
+  readonly changed: boolean;
+}
+
+/** Subjects and scopes must be in the form that `qualify` returns. */
+export class Registry {
+  readonly state: RegistryState;
+  readonly #options: RegistryOptions;
+  readonly #analyzer: CachedAnalyzer;
+  readonly #registration: Registration;
+  /** The number of sync() calls that are still running after MAX_KNOWN_ID_WAIT_MS. */
+  #overdueSyncs = 0;
+
+  constructor(options: RegistryOptions) {
+    this.state = options.state;
+    this.#options = options;
+    this.#analyzer = withCache(options.analyzer);
+    this.#registration = new Registration(this.state, this.#analyzer);
+  }
+
+  /**
+   * Resolves once the state has every write that any process acknowledged before the call.
+   *
+   * @throws LogUnavailableError
+   */
+  sync(): Promise<void> {
+    return this.#options.log.sync();
+  }
+
+  /** Like sync(), but also resolves if the log is slow or unavailable. */
+  async trySync(): Promise<void> {
+    if (this.#overdueSyncs > 0) return;
+    await new Promise<void>((resolve, reject) => {
+      let isOverdue = false;
+      const timer = this.#options.clock.setTimer(MAX_KNOWN_ID_WAIT_MS, () => {
+        isOverdue = true;
+        this.#overdueSyncs++;
+        resolve();
+      });
+      const finish = (error?: unknown): void => {
+        timer.cancel();
+        if (isOverdue) this.#overdueSyncs--;
+        if (error === undefined || error instanceof LogUnavailableError) resolve();
+        else reject(error);
+      };
+      this.sync().then(() => finish(), finish);
+    });
+  }
+
+  /** Returns the subject that an alias stands for, or `subject` itself. Aliases do not chain. */
+  resolveAlias(subject: string): string {
+    const alias = this.state.config(subject)?.alias;
+    return alias ? qualify(alias, contextOf(subject)) : subject;
+  }
+
+  /** Looks up a schema for validation, in the local state. On a miss, call sync() and ask again. */
+  find(key: SchemaKey, subject: string): FoundSchema | undefined {
+    const name = this.resolveAlias(qualify(subject));
+    const versions =
+      'id' in key
+        ? this.state.versionsWithId(contextOf(name), key.id)
+        : this.state.versionsWithGuid(key.guid.toLowerCase());
+    const entry = this.pickVersion(versions, name);
+    if (entry === undefined) return undefined;
+    const { id, schema } = entry;
+    const source = (): TypedSource => resolveSource(this.state, schema, schema.context);
+    const subjects = (): Set<string> => new Set(versions.map((other) => other.subject));
+    const isRegistered = entry.subject === name;
+    return { id, schema, isRegistered, isDeleted: isRegistered && entry.deleted, subjects, source };
+  }
+
+  /**
+   * Returns the versions that have an id in the context of `subject`. If `subject` is unqualified and does
+   * not have the id, a subject of the same name in another context takes precedence. A consumer can thus
+   * read a mirrored topic without naming the context of its schemas.
+   */
+  versionsWithId(id: number, subject: string): readonly SubjectVersion[] {
+    const name = this.resolveAlias(qualify(subject));
+    const hasId = (other: string): boolean => this.state.versions(other).some((entry) => entry.id === id);
+    const isPinned = subject === '' || splitSubject(subject).context !== undefined || hasId(name);
+    const context = isPinned ? undefined : this.state.contexts().find((other) => hasId(qualify(name, other)));
+    return this.state.versionsWithId(context ?? contextOf(name), id);
+  }
+
+  /** Selects one of the versions with the same id or GUID, and prefers a version of `subject`. */
+  pickVersion(versions: readonly SubjectVersion[], subject: string): SubjectVersion | undefined {
+    const own = subject === '' ? [] : versions.filter((entry) => entry.subject === subject);
+    return own.findLast(isLive) ?? own.at(-1) ?? versions.find(isLive) ?? versions[0];
+  }
+
+  /** @throws RegistryError if the subject or the version does not exist */
+  requireVersion(subject: string, version: number | 'latest', includeDeleted: boolean): SubjectVersion {
+    const isVisible = (entry: SubjectVersion): boolean => includeDeleted || isLive(entry);
+    const latest = this.state.versions(subject).findLast(isVisible);
+    if (latest === undefined) throw subjectNotFound(subject);
+    const entry = version === 'latest' ? latest : this.state.version(subject, version);
+    if (entry === undefined || !isVisible(entry)) throw versionNotFound(version);
+    return entry;
+  }
+
+  /** Returns the text in a format, or the stored text if the schema's language has no such format. */
+  async format(schema: StoredSchema, name: string, owner: string): Promise<string> {
+    const source = resolveSource(this.state, schema, schema.context);
+    return (await this.#analyzer.format(source, name, owner)) ?? schema.text;
+  }
+
+  lookUp(request: SchemaRequest, includeDeleted: boolean): Promise<SubjectVersion> {
+    return this.#registration.lookUp(request, includeDeleted);
+  }
+
+  /** Returns the violations against `version`, or against the versions that a registration would check. */
+  checkCompatibility(request: SchemaRequest, version?: SubjectVersion): Promise<string[]> {
+    return this.#registration.check(request, version);
+  }
+
+  /** Call sync() first, because an existing version is returned from the local state. */
+  async register(request: SchemaRequest): Promise<Written<SubjectVersion>> {
+    const decide = async (): Promise<Update<SubjectVersion>> =>
+      this.#checkSize(await this.#registration.register(request, this.#options.clock.now()));
+    const { records, result } = await decide();
+    return records.length === 0 ? { result, changed: false } : this.#write(decide);
+  }
+
+  deleteVersion(subject: string, version: number | 'latest', permanent: boolean): Promise<Written<number>> {
+    return this.#write(() => deleteVersion(this.state, subject, version, permanent));
+  }
+
+  deleteSubject(subject: string, permanent: boolean): Promise<Written<number[]>> {
+    return this.#write(() => deleteSubject(this.state, subject, permanent));
+  }
+
+  deleteContext(context: string): Promise<Written<void>> {
+    return this.#write(() => deleteContext(this.state, context));
+  }
+
+  updateConfig(scope: string, change: ConfigChange): Promise<Written<void>> {
+    return this.#write(() => this.#checkSize(updateConfig(this.state, scope, change)));
+  }
+
+  deleteConfig(scope: string): Promise<Written<Config>> {
+    return this.#write(() => deleteConfig(this.state, scope));
+  }
+
+  setMode(scope: string, mode: Mode, force: boolean): Promise<Written<void>> {
+    return this.#write(() => {
+      const update = setMode(this.state, scope, mode, force);
+      // Leaving a read-only mode must be possible at the limit, because deletes depend on it.
+      return this.state.mode(scope) === undefined ? this.#checkSize(update) : update;
+    });
+  }
+
+  deleteMode(scope: string): Promise<Written<Mode>> {
+    return this.#write(() => deleteMode(this.state, scope));
+  }
+
+  #write<T>(decide: () => Update<T> | Promise<Update<T>>): Promise<Written<T>> {
+    return this.#options.log.update(async () => {
+      const { records, result } = await decide();
+      return { records, result: { result, changed: records.length > 0 } };
+    });
+  }
+
+  #checkSize<T>(update: Update<T>): Update<T> {
+    const { maxStateBytes = MAX_STATE_BYTES } = this.#options;
+    for (const { key, value } of update.records) {
+      const bytes = Buffer.byteLength(key) + Buffer.byteLength(value ?? '');
+      if (bytes > MAX_RECORD_BYTES)
+        throw new RegistryError(
+          'SCHEMA_TOO_LARGE',
+          `The record would have ${bytes} bytes, and the limit is ${MAX_RECORD_BYTES}. Split a large schema with references.`,
+        );
+      if (this.state.bytes + bytes > maxStateBytes)
+        throw new RegistryError(
+          'OPERATION_NOT_PERMITTED',
+          `The registry has reached its memory limit of ${maxStateBytes} bytes. Delete unused subjects permanently.`,
+        );
+    }
+    return update;
+  }
+}
