@@ -1,25 +1,46 @@
-// The Avro implementation of SchemaLanguage. The compatibility rules are not implemented yet.
+// The Avro implementation of SchemaLanguage.
+//
+// Invariant: the canonical text refers to the types of referenced schemas by name, even if the source repeats
+// their definitions. Only the `resolved` format includes them.
 
-import { parseJson } from '../data/json.ts';
-import { InvalidSchemaError, type SchemaLanguage } from '../language.ts';
-import { AvroSchemaParser } from './avro-type.ts';
+import { DataError } from '../data/data-error.ts';
+import { InvalidSchemaError, type ParsedSchema, type SchemaLanguage } from '../language.ts';
+import { compareAvro } from './avro-compatibility.ts';
+import { AvroParser } from './avro-parser.ts';
+import { isNamed, type NamedSchema, type Schema, toAvroText } from './avro-schema.ts';
 
-export const avroLanguage: SchemaLanguage = {
-  parse({ text, references }) {
-    try {
-      const parser = new AvroSchemaParser(true);
-      for (const reference of references) parser.parse(reference.text);
-      const type = parser.parse(text);
-      const canonical = JSON.stringify(parseJson(text));
-      return {
-        canonical: () => canonical,
-        normalized: () => canonical,
-        format: () => undefined,
-        recordNames: () => (type.kind === 'record' ? [type.name] : []),
-      };
-    } catch (error) {
-      throw new InvalidSchemaError((error as Error).message, { cause: error });
-    }
+interface ParsedAvro extends ParsedSchema {
+  readonly root: Schema;
+}
+
+export const avroLanguage: SchemaLanguage<ParsedAvro> = {
+  parse({ text, references }, { isNew }) {
+    const parser = new AvroParser();
+    for (const reference of references)
+      rejectInvalid(
+        () => parser.parse(reference.text, false),
+        `The reference "${reference.name}" is invalid. `,
+      );
+    const referenced = parser.namedTypes();
+    const isExternal = (schema: NamedSchema): boolean => referenced.has(schema);
+    const root = rejectInvalid(() => parser.parse(text, isNew));
+    const canonical = rejectInvalid(() => toAvroText(root, { isExternal }));
+    return {
+      root,
+      canonical: () => canonical,
+      normalized: () => toAvroText(root, { isExternal, sorted: true }),
+      format: (name) => (name === 'resolved' ? rejectInvalid(() => toAvroText(root)) : undefined),
+      recordNames: () => (isNamed(root) ? [root.fullName] : []),
+    };
   },
-  compare: () => [],
+  compare: (previous, next, direction) => compareAvro(previous.root, next.root, direction),
 };
+
+function rejectInvalid<T>(action: () => T, prefix = ''): T {
+  try {
+    return action();
+  } catch (error) {
+    if (!(error instanceof DataError || error instanceof InvalidSchemaError)) throw error;
+    throw new InvalidSchemaError(`${prefix}${error.message}`, { cause: error });
+  }
+}
