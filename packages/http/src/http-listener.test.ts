@@ -170,3 +170,36 @@ test('closes the connection of a response that does not end at shutdown', async 
   await listener.close();
   await reading;
 });
+
+test('accepts any Host header for a service on an exposed address, unless a browser sends a change', async (t) => {
+  const statuses = async (host: string): Promise<unknown[]> => {
+    const listener = await listen(t, { address: { host, port: 0 } });
+    listener.mount('/', echo('app'), { service: true });
+    const headers = [{ host: 'registry:8081' }, { host: 'evil.example', origin: 'http://evil.example' }];
+    return Promise.all(
+      headers.map(async (each) => (await send(listener, '/', { method: 'DELETE', headers: each })).status),
+    );
+  };
+  assert.deepEqual(await statuses('0.0.0.0'), [200, 403]);
+  assert.deepEqual(await statuses('127.0.0.1'), [403, 403]);
+});
+
+test('rejects a body while the bodies of other requests use up the total limit', async (t) => {
+  const listener = await listen(t);
+  const [started, finish] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  const hold = async (): Promise<void> => (started.resolve(), finish.promise);
+  const maxBodyBytes = 256 * 1_048_576;
+  listener.mount('/large', async () => hold, { maxBodyBytes });
+  listener.mount('/', echo('app'));
+  const large = request(`${listener.url}/large`, {
+    method: 'POST',
+    headers: { 'content-length': maxBodyBytes },
+  });
+  large.on('error', () => {}).flushHeaders();
+  await started.promise;
+  assert.equal((await send(listener, '/', { method: 'POST' }, 'x')).status, 429);
+  assert.equal((await send(listener, '/')).status, 200);
+  finish.resolve();
+  large.destroy();
+  assert.equal((await send(listener, '/', { method: 'POST' }, 'x')).status, 200);
+});

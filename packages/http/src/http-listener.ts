@@ -21,10 +21,12 @@ import { AuthenticationLimiter } from './authentication-limiter.ts';
 import { type Credentials, parseAuthorization } from './authorization.ts';
 import { findForeignHost, isCrossSitePost } from './browser-guard.ts';
 import { limitConnections } from './connection-limit.ts';
+import { CredentialCache } from './credential-cache.ts';
 import { HttpError } from './http-error.ts';
 
-/** Each connection can buffer one request body. */
-const MAX_CONNECTIONS = 256;
+const DEFAULT_MAX_CONNECTIONS = 256;
+/** The total size of the request bodies that are being received or handled. */
+const MAX_TOTAL_BODY_BYTES = 256 * 1_048_576;
 /** How long a client may take for the TLS handshake and the request headers. */
 const HEADERS_TIMEOUT_MS = 10_000;
 /** How long a client may take to send a whole request. The response can take longer. */
@@ -65,6 +67,8 @@ export type NodeHandler = (
   request: IncomingMessage,
   response: ServerResponse,
   clientAddress: string,
+  /** Undefined if authentication is off or if the app does its own. */
+  user?: string,
 ) => Promise<void>;
 
 export interface MountOptions {
@@ -80,6 +84,13 @@ export interface MountOptions {
    * exposed, any Host header is accepted for them.
    */
   readonly monitoring?: boolean;
+  /**
+   * True for an API that programs request under service names. If the listener is exposed, any Host header
+   * is accepted in a request without an Origin header. Browsers send that header with every change.
+   */
+  readonly service?: boolean;
+  /** How long verified credentials are accepted without another verification, in milliseconds. Default: 0. */
+  readonly credentialCacheMs?: number;
   /** With Infinity, the listener buffers no body, and the app must set a limit. Default: 1 MiB. */
   readonly maxBodyBytes?: number;
 }
@@ -106,6 +117,8 @@ export interface ListenerOptions {
   readonly address: Address;
   /** True to bind a free port if the port of `address` is in use. */
   readonly fallBackToFreePort?: boolean;
+  /** Default: 256. */
+  readonly maxConnections?: number;
   /** Enables TLS. It is called for each connection, so a renewed certificate takes effect immediately. */
   readonly secureContext?: (() => SecureContext) | undefined;
   /** The accepted names in the Host header, in addition to IP addresses, `localhost` and `address`. */
@@ -125,6 +138,7 @@ interface Mount extends MountOptions {
   /** The path prefix without a trailing slash. It is empty for the root. */
   readonly prefix: string;
   readonly load: () => Promise<HttpApp | NodeHandler>;
+  readonly credentials: CredentialCache | undefined;
   app?: Promise<HttpApp | NodeHandler> | undefined;
 }
 
@@ -141,6 +155,7 @@ export class HttpListener {
   readonly #certificates = new WeakMap<Socket, Uint8Array>();
   readonly #limiter = new AuthenticationLimiter();
   #address: Address;
+  #bodyBytes = 0;
 
   private constructor(options: ListenerOptions) {
     this.#options = options;
@@ -160,7 +175,8 @@ export class HttpListener {
     );
     if (options.secureContext !== undefined) this.#terminateTls(options.secureContext);
     // A client without valid credentials must not be able to hold all connections and block the probes.
-    limitConnections(this.#server, MAX_CONNECTIONS, (request) => this.#authenticating.has(request));
+    const { maxConnections = DEFAULT_MAX_CONNECTIONS } = options;
+    limitConnections(this.#server, maxConnections, (request) => this.#authenticating.has(request));
     this.#server.on('connection', (socket) => {
       this.#sockets.add(socket);
       socket.once('close', () => this.#sockets.delete(socket));
@@ -218,7 +234,10 @@ export class HttpListener {
    * @throws Error if an app is already mounted at the prefix
    */
   mount(prefix: string, load: () => Promise<HttpApp | NodeHandler>, options: MountOptions = {}): void {
-    const mount = { ...options, prefix: prefix.replace(/\/$/, ''), load };
+    const { credentialCacheMs = 0 } = options;
+    const credentials =
+      credentialCacheMs > 0 ? new CredentialCache(this.#options.clock, credentialCacheMs) : undefined;
+    const mount = { ...options, prefix: prefix.replace(/\/$/, ''), load, credentials };
     if (this.#mounts.some((other) => other.prefix === mount.prefix))
       throw new Error(`An app is already mounted at ${prefix}.`);
     this.#mounts.push(mount);
@@ -271,14 +290,40 @@ export class HttpListener {
     const mount = this.#mounts.find(({ prefix }) => path === prefix || path.startsWith(`${prefix}/`));
     const clientAddress = request.socket.remoteAddress?.replace(/^::ffff:(?=\d+\.)/, '') ?? '';
     const user =
-      mount?.ownAuthentication === true ? undefined : await this.#authenticate(request, clientAddress);
+      mount?.ownAuthentication === true ? undefined : await this.#authenticate(request, clientAddress, mount);
     this.#checkBrowserRequest(request, mount);
     if (mount === undefined) throw this.#unmountedError();
     const denial = user === undefined ? undefined : await mount.authorize?.(user, clientAddress);
     if (denial !== undefined) throw new HttpError(403, denial);
-    await limitBody(request, mount.maxBodyBytes ?? DEFAULT_MAX_BODY_BYTES);
-    const app = await loadApp(mount);
-    if (typeof app === 'function') return await app(request, response, clientAddress);
+    const { maxBodyBytes = DEFAULT_MAX_BODY_BYTES } = mount;
+    const reservedBytes = this.#reserveBody(request, maxBodyBytes);
+    try {
+      await limitBody(request, maxBodyBytes);
+      const app = await loadApp(mount);
+      if (typeof app === 'function') await app(request, response, clientAddress, user);
+      else await this.#serveFetchApp(app, request, response, { clientAddress, user });
+    } finally {
+      this.#bodyBytes -= reservedBytes;
+    }
+  }
+
+  /** @throws HttpError 429 if the bodies of other requests leave no room */
+  #reserveBody({ headers }: IncomingMessage, maxBytes: number): number {
+    if (maxBytes === Infinity) return 0;
+    const declared = headers['transfer-encoding'] === undefined ? headers['content-length'] : maxBytes;
+    const bytes = Math.min(Number(declared ?? 0), maxBytes);
+    if (this.#bodyBytes + bytes > MAX_TOTAL_BODY_BYTES)
+      throw new HttpError(429, 'Too many request bodies are in progress. Retry in a moment.');
+    this.#bodyBytes += bytes;
+    return bytes;
+  }
+
+  async #serveFetchApp(
+    app: HttpApp,
+    request: IncomingMessage,
+    response: ServerResponse,
+    { clientAddress, user }: Pick<RequestBindings, 'clientAddress' | 'user'>,
+  ): Promise<void> {
     const { getRequestListener } = await import('@hono/node-server');
     const bindings: RequestBindings = {
       incoming: request,
@@ -316,30 +361,39 @@ export class HttpListener {
       : new HttpError(503, `The server is not ready: ${reason}.`);
   }
 
-  async #authenticate(request: IncomingMessage, clientAddress: string): Promise<string | undefined> {
+  async #authenticate(
+    request: IncomingMessage,
+    clientAddress: string,
+    mount: Mount | undefined,
+  ): Promise<string | undefined> {
     const { authenticator } = this.#options;
     if (authenticator === undefined) return undefined;
     const certificate = this.#certificates.get(request.socket);
-    const credentials = parseAuthorization(request.headers.authorization);
     const user =
       (certificate && authenticator.toUser?.(certificate)) ??
-      (credentials &&
-        (await this.#limitAuthentications(request, clientAddress, () =>
-          authenticator.authenticate(credentials, clientAddress),
-        )));
+      (await this.#verifyCredentials(authenticator, request, clientAddress, mount?.credentials));
     if (user === undefined) throw new HttpError(401, 'The credentials are missing or wrong.');
     return user;
   }
 
   /** @throws HttpError 429 if too many attempts are in progress */
-  async #limitAuthentications<Result>(
+  async #verifyCredentials(
+    authenticator: Authenticator,
     request: IncomingMessage,
     address: string,
-    attempt: () => Promise<Result>,
-  ): Promise<Result> {
+    cache: CredentialCache | undefined,
+  ): Promise<string | undefined> {
+    const header = request.headers.authorization;
+    const verify = async (): Promise<string | undefined> => {
+      const credentials = parseAuthorization(header);
+      return (
+        credentials &&
+        (await this.#limiter.run(address, () => authenticator.authenticate(credentials, address)))
+      );
+    };
     this.#authenticating.add(request);
     try {
-      return await this.#limiter.run(address, attempt);
+      return await (cache?.get(`${address} ${header}`, verify) ?? verify());
     } finally {
       this.#authenticating.delete(request);
     }
@@ -347,7 +401,8 @@ export class HttpListener {
 
   #checkBrowserRequest({ method, headers }: IncomingMessage, mount: Mount | undefined): void {
     const { address, allowedHosts, allowHostFlag } = this.#options;
-    const acceptsAnyHost = mount?.monitoring === true && this.exposed;
+    const isServiceRequest = mount?.service === true && headers.origin === undefined;
+    const acceptsAnyHost = (mount?.monitoring === true || isServiceRequest) && this.exposed;
     const name = acceptsAnyHost ? undefined : findForeignHost(headers, [address.host, ...allowedHosts]);
     if (name !== undefined)
       throw new HttpError(

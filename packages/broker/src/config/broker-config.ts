@@ -3,6 +3,7 @@
 //
 // `withDynamicConfigs` applies dynamic broker configs (KIP-226) on top of this static config. Topic overrides
 // are applied in topic-config.ts.
+import { validateTopicName } from '../metadata/image/topic-name.ts';
 import { type Environment, parseProperties } from '@moldau/primitives/config';
 import { normalizeAddress } from '@moldau/protocol/acls';
 import type { ConfigOverrides } from '../metadata/image/image.ts';
@@ -254,6 +255,9 @@ function validateCombinations(config: ConfigOf<typeof BROKER_CONFIGS>, values: C
     config.otlpHeaders.every(([name, value]) => /^[\w-]+$/.test(name) && /^[ -~]+$/.test(value)),
     `${otlpHeaders.name} must have the form name=value, in ASCII. Separate entries with commas.`,
   );
+  const schemasTopic = GENERAL_CONFIGS.schemaRegistry.topic;
+  const topicProblem = validateTopicName(config.schemaRegistry.topic);
+  values.require(schemasTopic, topicProblem === undefined, `${schemasTopic.name}: ${topicProblem}`);
   const { schemaRegistryUrl } = GENERAL_CONFIGS.console;
   values.require(
     schemaRegistryUrl,

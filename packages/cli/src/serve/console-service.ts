@@ -100,7 +100,7 @@ export function mountConsole(
       clock,
       logger,
     }));
-    return (...args) => started.forward(...args);
+    return (request, response, clientAddress) => started.forward(request, response, clientAddress);
   };
   // The console limits a body after authentication. The broker must not buffer one for an anonymous client.
   listener.mount('/', load, { ownAuthentication: true, maxBodyBytes: Infinity });

@@ -245,6 +245,14 @@ export const GENERAL_CONFIGS = {
       'The maximum number of series with a partition label in one scrape or OTLP export. A per-partition ' +
       'metric that does not fit is omitted as a whole. Totals per topic and per group are not affected.',
   }),
+  schemaRegistry: {
+    enabled: boolean('moldau.schema.registry.enable', true, {
+      doc: 'Whether the built-in schema registry is served. Schema validation requires it.',
+    }),
+    topic: string('moldau.schema.registry.topic', '_schemas', {
+      doc: 'The compacted topic in which the built-in schema registry stores its state.',
+    }),
+  },
   console: {
     niceness: int('moldau.console.niceness', 10, {
       valid: '[0,...,19]',
