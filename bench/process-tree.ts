@@ -116,15 +116,20 @@ function kib(status: string, name: string): number {
   return Number(new RegExp(`^${name}:\\s+(\\d+) kB`, 'm').exec(status)?.[1] ?? 0) * KIB;
 }
 
+/** Returns the TCP ports on which the process listens. */
+export function listeningPorts(pid: number): number[] {
+  const sockets = new Set(readdirSync(`/proc/${pid}/fd`).map((fd) => readLink(`/proc/${pid}/fd/${fd}`)));
+  const listens = /^ *\d+: [\dA-F]+:[\dA-F]+ [\dA-F]+:0000 0A .*/gm;
+  return ['tcp', 'tcp6']
+    .flatMap((file) => readProc('net', file)?.match(listens) ?? [])
+    .map((line) => line.trim().split(/ +/))
+    .filter((fields) => sockets.has(`socket:[${fields[9]}]`))
+    .map((fields) => Number.parseInt(fields[1]!.split(':')[1]!, 16));
+}
+
 /** Returns the PID of the process that listens on the port. */
 export function findListenerPid(port: number, pids: readonly number[]): number {
-  const hex = port.toString(16).toUpperCase().padStart(4, '0');
-  const listens = new RegExp(String.raw`^ *\d+: [\dA-F]+:${hex} [\dA-F]+:0000 0A .*`, 'gm');
-  const lines = ['tcp', 'tcp6'].flatMap((file) => readProc('net', file)?.match(listens) ?? []);
-  const sockets = new Set(lines.map((line) => `socket:[${line.trim().split(/ +/)[9]}]`));
-  const found = pids.find((pid) =>
-    readdirSync(`/proc/${pid}/fd`).some((fd) => sockets.has(readLink(`/proc/${pid}/fd/${fd}`))),
-  );
+  const found = pids.find((pid) => listeningPorts(pid).includes(port));
   if (found === undefined) throw new Error(`none of the server's processes listens on port ${port}`);
   return found;
 }

@@ -6,6 +6,7 @@
 //   payments      two transactions per second; one in ten is aborted
 //   members       two groups (classic and KIP-848) read all three topics and keep replacing their members
 //   visitors      short-lived clients, each with a new producer ID, a new group and a new topic
+//   replays       once per window, a consumer reads all retained events, which keeps the read caches full
 //
 // Invariant: `finish` fails unless both groups have read every acknowledged event and no aborted payment.
 import { randomBytes } from 'node:crypto';
@@ -55,6 +56,7 @@ interface LoadTotals {
   transactions: number;
   membersReplaced: number;
   visitors: number;
+  replayed: number;
 }
 
 export class MixedLoad {
@@ -66,7 +68,7 @@ export class MixedLoad {
   readonly #stop = new AbortController();
   readonly #failure = Promise.withResolvers<never>();
   readonly #loops: Promise<void>[] = [];
-  readonly #totals: LoadTotals = { events: 0, transactions: 0, membersReplaced: 0, visitors: 0 };
+  readonly #totals: LoadTotals = { events: 0, transactions: 0, membersReplaced: 0, visitors: 0, replayed: 0 };
   /** For each group, the next offset of each partition of "events" that no member has read yet. */
   readonly #positions = PROTOCOLS.map(() => Array.from({ length: EVENT_PARTITIONS }, () => 0));
   readonly #value = randomBytes(1024);
@@ -91,6 +93,7 @@ export class MixedLoad {
     this.#runTransactions();
     for (const index of PROTOCOLS.keys()) this.#churnMembers(index);
     this.#every(VISITOR_INTERVAL_MS, (visitor) => this.#visit(`visitor-${visitor}`));
+    this.#every(this.#windowMs, () => this.#replay());
   }
 
   /** Stops producing, and waits until both groups have read every event. */
@@ -208,6 +211,19 @@ export class MixedLoad {
       await members.shift()!.close();
       this.#totals.membersReplaced += 1;
     });
+  }
+
+  /** Reads every partition of "events" from its start to the end that it had when the replay began. */
+  async #replay(): Promise<void> {
+    const startMs = Date.now();
+    const unread = new Set(Array.from({ length: EVENT_PARTITIONS }).keys());
+    const assign = [...unread].map((partition) => ({ topic: 'events', partition }));
+    // After the load has stopped, no event is newer than `startMs`.
+    await using consumer = this.#kafka.consumer({ assign, from: 'earliest', signal: this.#stop.signal });
+    for await (const { partition, timestamp } of consumer) {
+      this.#totals.replayed += 1;
+      if (timestamp >= startMs && unread.delete(partition) && unread.size === 0) break;
+    }
   }
 
   /** Uses a topic once and deletes it. The visitor's group also commits an old offset of "events". */

@@ -11,15 +11,18 @@ import { openPostgres } from '@moldau/broker/postgres';
 import { NodeClock, NodeRandom } from '@moldau/runtime/node';
 import { openBucket } from '@moldau/runtime/node/s3';
 import { librdkafkaLoad, type LibrdkafkaLoad } from '../load/librdkafka.ts';
-import { UsageError } from '../options.ts';
-import { cpuSeconds, findListenerPid, memory } from '../process-tree.ts';
+import { choose, UsageError } from '../options.ts';
+import { cpuSeconds, findListenerPid, listeningPorts, memory } from '../process-tree.ts';
 import { moldau, moldauCluster } from '../systems/moldau.ts';
 import type { ClusterStorage, Server } from '../systems/system.ts';
 import { expiryConfigs, LATENCY_TOPIC, MixedLoad } from './mixed-load.ts';
 import { type EngineResult, soakChart, soakMarkdown, type SoakSample, trends } from './soak-report.ts';
 
-export const SOAK_USAGE = `npm run bench -- soak [--minutes 60] [--out DIR]
+export const SOAK_USAGE = `npm run bench -- soak [--minutes 60] [--engines local,cluster] [--out DIR]
   --minutes N   duration of the load, from 1 to 1440; it needs about 30 to reach a steady state`;
+
+const ENGINES = { local: startLocal, cluster: startCluster };
+type EngineName = keyof typeof ENGINES;
 
 const root = resolve(import.meta.dirname, '..', '..');
 const WINDOWS = 60;
@@ -39,14 +42,12 @@ interface Engine {
 
 /** Runs the soak test and returns the path of its report. */
 export async function soakBench(args: readonly string[], dataDir: string): Promise<string> {
-  const { minutes, out } = parse(args);
+  const { minutes, engineNames, out } = parse(args);
   const windowMs = Math.min(MAX_WINDOW_MS, Math.max(MIN_WINDOW_MS, (minutes * 60_000) / WINDOWS));
   const librdkafka = await librdkafkaLoad(join(root, 'bench'), join(root, '.cache', 'bench'));
   const configs = expiryConfigs(windowMs);
-  const engines = {
-    local: await startLocal(join(dataDir, 'local'), configs),
-    cluster: await startCluster(join(dataDir, 'cluster'), configs),
-  };
+  const engines = new Map<string, Engine>();
+  for (const name of engineNames) engines.set(name, await ENGINES[name](join(dataDir, name), configs));
   const date = new Date().toISOString().slice(0, 10);
   const base = join(out, `${date}-soak`);
   const results: EngineResult[] = [];
@@ -57,7 +58,7 @@ export async function soakBench(args: readonly string[], dataDir: string): Promi
     writeFileSync(`${base}.svg`, soakChart(results));
     writeFileSync(`${base}.md`, soakMarkdown(title, results, `${date}-soak.svg`));
   };
-  const runs = Object.entries(engines).map(async ([name, engine]) => {
+  const runs = [...engines].map(async ([name, engine]) => {
     const result: EngineResult = { engine: name, samples: [], outcome: 'not finished' };
     results.push(result);
     try {
@@ -80,12 +81,17 @@ export async function soakBench(args: readonly string[], dataDir: string): Promi
   return `${base}.md`;
 }
 
-function parse(args: readonly string[]): { minutes: number; out: string } {
+function parse(args: readonly string[]): {
+  minutes: number;
+  engineNames: readonly EngineName[];
+  out: string;
+} {
   const options = {
     minutes: { type: 'string', default: '60' },
+    engines: { type: 'string' },
     out: { type: 'string', default: join(root, 'bench', 'results') },
   } as const;
-  let values: { minutes: string; out: string };
+  let values: { minutes: string; engines?: string; out: string };
   try {
     ({ values } = parseArgs({ args: [...args], options }));
   } catch (cause) {
@@ -94,7 +100,8 @@ function parse(args: readonly string[]): { minutes: number; out: string } {
   const minutes = Number(values.minutes);
   if (!Number.isInteger(minutes) || minutes < 1 || minutes > MAX_MINUTES)
     throw new UsageError(`--minutes ${values.minutes}: expected an integer from 1 to ${MAX_MINUTES}`);
-  return { minutes, out: resolve(values.out) };
+  const engineNames = choose('--engines', values.engines, Object.keys(ENGINES) as EngineName[]);
+  return { minutes, engineNames, out: resolve(values.out) };
 }
 
 /** Runs the load on one engine, and returns a description of what it did. */
@@ -107,6 +114,7 @@ async function soak(
   const { server, brokers } = engine;
   const port = Number(server.address.split(':')[1]);
   const pids = Array.from({ length: brokers }, (_, index) => findListenerPid(port + index, server.pids()));
+  const httpPorts = pids.map((pid, index) => listeningPorts(pid).find((other) => other !== port + index)!);
   const pace = { ...LATENCY_PACE, seconds: windowMs / 1000 - LATENCY_PACE.warmupSeconds };
   await using load = new MixedLoad(server.address, windowMs);
   await load.start();
@@ -121,17 +129,29 @@ async function soak(
     onSample({
       minute: round((nowMs - startMs) / 60_000),
       residentMb: round(memory(pids).resident / MB),
+      cacheMb: round((await cacheBytes(httpPorts)) / MB),
       descriptors: pids.reduce((sum, pid) => sum + readdirSync(`/proc/${pid}/fd`).length, 0),
       p99Ms: latency.endToEnd.p99,
       brokerCores: round(((cpuSeconds(pids) - before.cpuSeconds) * 1000) / (nowMs - before.ms)),
       ...(await engine.storage()),
     });
   }
-  const { events, transactions, membersReplaced, visitors } = await load.finish();
+  const { events, transactions, membersReplaced, visitors, replayed } = await load.finish();
   return (
     `both groups read all ${events} events. The load also ran ${transactions} transactions, replaced ` +
-    `${membersReplaced} members, and created ${visitors} short-lived topics and groups.`
+    `${membersReplaced} members, created ${visitors} short-lived topics and groups, and replayed ` +
+    `${replayed} events.`
   );
+}
+
+/** Returns the total of `moldau_cache_used_bytes` over the brokers' HTTP listeners. */
+async function cacheBytes(httpPorts: readonly number[]): Promise<number> {
+  let total = 0;
+  for (const port of httpPorts) {
+    const text = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
+    for (const [, value] of text.matchAll(/^moldau_cache_used_bytes\S* (\S+)/gm)) total += Number(value);
+  }
+  return total;
 }
 
 const round = (value: number): number => Number(value.toFixed(3));

@@ -13,6 +13,7 @@ use([LineChart, GridComponent, LegendComponent, TitleComponent, SVGRenderer]);
 /** `tolerance` is the allowed growth, as a fraction. */
 const SERIES = {
   residentMb: { title: 'Resident memory of the brokers, MB', tolerance: 0.1 },
+  cacheMb: { title: 'Record caches of the brokers, MB', tolerance: 0.1 },
   descriptors: { title: 'Open file descriptors of the brokers', tolerance: 0.1 },
   postgresMb: { title: 'PostgreSQL database, MB', tolerance: 0.1 },
   storedMb: { title: 'Data directory or bucket, MB', tolerance: 0.1 },
