@@ -17,6 +17,7 @@ const CLUSTER_TIMEOUT_MS = 180_000;
 const POLL_MS = 50;
 const DURABILITY = 'fsync';
 const WAL_BYTES = { name: '', text: `select (pg_current_wal_lsn() - '0/0')::bigint as "walBytes"` };
+const VACUUM = { name: '', text: 'vacuum' };
 
 function flags(port: number, dir: string): string[] {
   return ['--listen', `127.0.0.1:${port}`, '--data', dir, '--durability', DURABILITY];
@@ -139,6 +140,7 @@ export function moldauCluster(root: string, options: ClusterOptions): System {
         ...server,
         storage,
         storageUsage: () => measureStorage(storage),
+        vacuum: async () => void (await queryDirectly(storage, VACUUM)),
         restartBrokers() {
           process.kill(server.pid, 'SIGUSR2');
           return untilReady(readyLines + 1);
@@ -148,12 +150,20 @@ export function moldauCluster(root: string, options: ClusterOptions): System {
   };
 }
 
-async function measureStorage({ endpoint, direct }: ClusterStorage): Promise<StorageUsage> {
-  const counts = await storeCounts(endpoint!);
-  const database = await openPostgres({ url: direct.postgres, clock: new NodeClock() });
+async function measureStorage(storage: ClusterStorage): Promise<StorageUsage> {
+  const counts = await storeCounts(storage.endpoint!);
+  const [wal] = await queryDirectly<Pick<StorageUsage, 'walBytes'>>(storage, WAL_BYTES);
+  return { ...wal!, puts: counts.PUT.requests, requestDollars: requestCost(counts) };
+}
+
+async function queryDirectly<Row extends object>(
+  { direct }: ClusterStorage,
+  statement: { readonly name: string; readonly text: string },
+): Promise<readonly Row[]> {
+  const clock = new NodeClock();
+  const database = await openPostgres({ url: direct.postgres, clock, statementMs: CLUSTER_TIMEOUT_MS });
   try {
-    const [wal] = await database.query<Pick<StorageUsage, 'walBytes'>>(WAL_BYTES, []);
-    return { ...wal!, puts: counts.PUT.requests, requestDollars: requestCost(counts) };
+    return await database.query<Row>(statement);
   } finally {
     await database.close();
   }

@@ -114,6 +114,8 @@ export interface Server {
   /** Only a Moldau cluster has this and the following members. */
   readonly storage?: ClusterStorage;
   storageUsage?(): Promise<StorageUsage>;
+  /** Vacuums all tables in PostgreSQL. */
+  vacuum?(): Promise<void>;
   /** Restarts all brokers, including killed ones. PostgreSQL and the object store keep running. */
   restartBrokers?(): Promise<void>;
 }

@@ -1,6 +1,7 @@
 // The rows that run on three brokers, in the order of their measurement.
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect } from '@moldau/client';
+import type { Pace } from '../load/librdkafka.ts';
 import { median, type Values } from '../measurement.ts';
 import { findListenerPid } from '../process-tree.ts';
 import { type StoreCounts, storeCounts } from '../systems/latency-proxy.ts';
@@ -32,6 +33,12 @@ const HOT_READS = 5;
 const MERGE_DELAY_MS = 10_000;
 const MERGE_POLL_MS = 1_000;
 const MAX_MERGE_POLLS = 20;
+/**
+ * A broker materializes its journal every 5 s, and runs a major garbage collection every 10 to 15 s. A round
+ * of a latency row must include both. Otherwise its p99 depends on when it starts.
+ */
+const LATENCY_SECONDS = 15;
+const LATENCY_WARMUP_SECONDS = 3;
 const PACED_INSERT_SECONDS = 2;
 const RECORDS_BEFORE_KILL = 100;
 /** A broker takes over from another one only after it has held its own lease for a full lease period. */
@@ -42,15 +49,19 @@ function requests({ server: { storage } }: Session): Promise<StoreCounts | undef
   return storage === undefined ? Promise.resolve(undefined) : storeCounts(storage.endpoint!);
 }
 
-/** Waits until the merges that follow a write load are done. */
-async function untilMerged(session: Session): Promise<void> {
+/**
+ * Waits until the merges that follow a write load are done, and vacuums PostgreSQL. Autovacuum would run up
+ * to a minute later, and add its CPU time and its WAL to another row.
+ */
+async function finishWrites(session: Session): Promise<void> {
   if (session.server.storage === undefined) return;
   await session.wait(MERGE_DELAY_MS);
   for (let polls = 0; polls < MAX_MERGE_POLLS; polls++) {
     const before = await requests(session);
     await session.wait(MERGE_POLL_MS);
-    if ((await requests(session))?.PUT.requests === before?.PUT.requests) return;
+    if ((await requests(session))?.PUT.requests === before?.PUT.requests) break;
   }
+  await session.server.vacuum?.();
 }
 
 /**
@@ -58,7 +69,7 @@ async function untilMerged(session: Session): Promise<void> {
  * @param load resolves to the number of records that it wrote
  */
 async function withCost(session: Session, load: () => Promise<number>): Promise<void> {
-  await session.once('merges of the warm-up', () => untilMerged(session));
+  await session.once('merges of the warm-up', () => finishWrites(session));
   const before = await session.server.storageUsage?.();
   const gigabytes = ((await load()) * RECORD_BYTES) / 1e9;
   const after = await session.server.storageUsage?.();
@@ -82,7 +93,7 @@ async function measureWrites(
   if (isLoopback(session.system.name)) return void (await session.atFullSpeed(firstRecords, load));
   await withCost(session, async () => {
     const records = await session.atFullSpeed(firstRecords, load);
-    await untilMerged(session);
+    await finishWrites(session);
     return records;
   });
 }
@@ -93,11 +104,17 @@ const limit = (
   rounds?: number,
 ): Promise<void> => session.limit(() => probe(session.server.storage!), rounds);
 
+const tailPace = ({ pace, setup }: Session): Pace => ({
+  ...pace,
+  warmupSeconds: Math.ceil(LATENCY_WARMUP_SECONDS * setup.scale),
+  seconds: Math.ceil(LATENCY_SECONDS * setup.scale),
+});
+
 async function tailLatency(session: Session): Promise<Values> {
   const topic = await session.createTopic('tail', 1);
   // Kafka replicates one request per connection at a time. Without a limit, librdkafka sends a request for
   // each record, and three Kafka brokers on one core cannot keep up.
-  const pace = { ...session.pace, maxInFlight: JAVA_REQUESTS };
+  const pace = { ...tailPace(session), maxInFlight: JAVA_REQUESTS };
   return await session.latency(() => session.setup.librdkafka.latency(session.address, topic, pace));
 }
 
@@ -105,7 +122,7 @@ const latency: Row = {
   id: 'cluster-latency',
   title: '1,000 records/s, librdkafka',
   async measure(session) {
-    const { perSecond, warmupSeconds, seconds } = session.pace;
+    const { perSecond, warmupSeconds, seconds } = tailPace(session);
     // This load is in a steady state, so its cost is counted only while it runs.
     await withCost(session, async () => {
       await session.eachRound(() => tailLatency(session));
@@ -181,7 +198,7 @@ function backlog(session: Session): Promise<Backlog> {
     const topic = await session.createTopic('backlog', 1);
     const records = session.scaled(BACKLOG_RECORDS);
     await session.setup.librdkafka.produce(session.address, topic, RECORD_BYTES, records);
-    await untilMerged(session);
+    await finishWrites(session);
     return { topic, records };
   });
 }
@@ -250,7 +267,7 @@ const wideColdRead: Row = {
     const topic = await session.createTopic('wide', 1_000);
     const records = session.scaled(WIDE_BACKLOG_RECORDS);
     await produceWithJava(session, topic, records);
-    await untilMerged(session);
+    await finishWrites(session);
     const read = () => session.setup.java.consume(session.address, topic, records);
     await measureColdReads(session, records, read);
   },

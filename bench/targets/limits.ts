@@ -90,7 +90,7 @@ function withCluster<T>(storage: ClusterStorage, probe: (paths: ClusterPaths) =>
     const database = await openPostgres({ url: storage.postgres, clock, connections: RAW_REQUESTS });
     const keys: string[] = [];
     try {
-      await database.query({ name: '', text: `drop table if exists probe; ${CREATE_TABLE}` });
+      await database.query({ name: '', text: CREATE_TABLE });
       const insert: Commit = (bytes) =>
         database.query({ name: 'probe', text: 'insert into probe values ($1)' }, [bytes]);
       const upload: Commit = (bytes) => {
@@ -100,6 +100,8 @@ function withCluster<T>(storage: ClusterStorage, probe: (paths: ClusterPaths) =>
       return await probe({ insert, upload, store, keys });
     } finally {
       await store.remove(keys);
+      // Otherwise autovacuum processes the table during a later row.
+      await database.query({ name: '', text: 'drop table if exists probe' });
       store.close();
       await database.close();
     }

@@ -45,6 +45,8 @@ export interface Setup {
   throughNpm(system: System): System | undefined;
 }
 
+/** The default delay of 3 s would count as idle time in the rows with a Java consumer. */
+const CONFIGS = ['group.initial.rebalance.delay.ms=0'];
 const SYNC_TIMEOUT_MS = 60_000;
 const SETTLE_TIMEOUT_MS = 3_000;
 const SETTLE_SAMPLE_MS = 200;
@@ -75,7 +77,7 @@ export class Session {
   }
 
   static async start(system: System, setup: Setup, dir: string): Promise<Session> {
-    return new Session(system, setup, dir, await system.start(dir));
+    return new Session(system, setup, dir, await system.start(dir, () => CONFIGS));
   }
 
   get address(): string {
