@@ -85,6 +85,12 @@ const SUITES: Readonly<Record<string, Suite>> = {
     needs: `${JAVA}, ${SERVICES}, Prometheus`,
     short: '--short',
   },
+  registry: {
+    program: 'registry/main.ts',
+    description: 'The schema registry, with third-party clients and while its processes are killed',
+    needs: `${JAVA}, ${SERVICES}`,
+    short: '--short',
+  },
   streams: {
     program: 'streams/main.ts',
     description: 'Kafka Streams is exactly-once while the broker is killed',

@@ -210,6 +210,15 @@ export const COMMANDS: CommandTable = {
       },
     },
   },
+  registry: {
+    summary: 'run a schema registry for any Kafka cluster',
+    commands: {
+      serve: {
+        summary: "serve Confluent's schema registry API, with the schemas in a topic",
+        add: async (parent) => (await import('./registry/serve.ts')).addRegistryServe(parent),
+      },
+    },
+  },
   transactions: {
     summary: 'list, describe and abort transactions',
     aliases: ['transaction'],

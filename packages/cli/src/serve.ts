@@ -27,6 +27,7 @@ import {
   type HttpService,
   startHttpService,
 } from './serve/http-service.ts';
+import { registryAddress, toRegistryConfigs } from './serve/registry-service.ts';
 import { VERSION } from './version.ts';
 
 const DEFAULT_LEASE = '6s';
@@ -283,7 +284,12 @@ async function serve(commandLine: ServeOptions): Promise<void> {
   }
   stopOnSignal(running, http, logger);
   onStartupFinished();
-  announce(running, { ...options, consoleUrl: http?.consoleUrl }, location, logger);
+  announce(
+    running,
+    { ...options, consoleUrl: http?.consoleUrl, registryUrl: http?.registryUrl },
+    location,
+    logger,
+  );
 }
 
 /**
@@ -301,7 +307,8 @@ async function prepareBrokers(
   const spec = { ...location, brokers, durability, cluster: toClusterOptions(options) };
   if (processes !== 1) {
     const { describeMachine, planProcesses } = await import('./serve/processes/process-plan.ts');
-    const request = { processes, spec, config, source, logLevel, http: httpAddress(options) };
+    const addresses = { http: httpAddress(options), registry: registryAddress(options) };
+    const request = { processes, spec, config, source, logLevel, ...addresses };
     const plans = planProcesses(request, describeMachine());
     if (plans.length > 1)
       return async () =>
@@ -351,7 +358,7 @@ function readConfig(
   }
   const source = {
     file: `${defaults.join('\n').replaceAll('\\', '\\\\')}\n${file}`,
-    assignments: [...(options.set ?? []), ...toDeploymentConfigs(options)],
+    assignments: [...(options.set ?? []), ...toDeploymentConfigs(options), ...toRegistryConfigs(options)],
   };
   const { config, errors, warnings } = parseBrokerConfig(source.file, source.assignments, process.env);
   for (const reason of warnings) logger.warn({ event: 'config.ignored', reason }, 'config ignored');
@@ -382,7 +389,7 @@ function resolveLocation(options: ServeOptions, config: BrokerConfig): BrokerLoc
 /** Logs the addresses and the data directory, and prints the READY line for scripts. */
 function announce(
   running: BrokerHost,
-  options: ServeOptions & { readonly consoleUrl: string | undefined },
+  options: ServeOptions & Pick<HttpService, 'consoleUrl' | 'registryUrl'>,
   location: BrokerLocation,
   logger: Logger,
 ): void {
@@ -392,6 +399,7 @@ function announce(
       event: 'broker.ready',
       bootstrapServers: addresses,
       console: options.consoleUrl,
+      schemaRegistry: options.registryUrl,
       data: location.data,
       durability: options.durability,
       readyMs: Math.round(performance.now()),
@@ -402,8 +410,14 @@ function announce(
   process.stdout.on('error', () => {});
   process.stdout.write(`READY ${addresses}\n`);
   // Without a terminal, stderr must contain only JSON lines.
-  if (options.consoleUrl !== undefined && process.stderr.isTTY)
-    process.stderr.write(`\n  Console:  ${options.consoleUrl}\n  Brokers:  ${addresses}\n\n`);
+  if ((options.consoleUrl ?? options.registryUrl) === undefined || !process.stderr.isTTY) return;
+  const entries = Object.entries({
+    Console: options.consoleUrl,
+    Schemas: options.registryUrl,
+    Brokers: addresses,
+  });
+  const lines = entries.map(([label, value]) => (value === undefined ? '' : `  ${label}:  ${value}\n`));
+  process.stderr.write(`\n${lines.join('')}\n`);
 }
 
 /**
@@ -429,8 +443,7 @@ function stopOnSignal(running: BrokerHost, http: HttpService | undefined, logger
       );
       process.exit(1);
     }, SHUTDOWN_TIMEOUT_MS).unref();
-    http?.drain();
-    const stopped = running.stop().then(() => http?.close());
+    const stopped = Promise.all([http?.drain(), running.stop()]).then(() => http?.close());
     stopped.then(
       () => {
         logger.info({ event: 'broker.stopped', signal }, 'stopped');

@@ -216,7 +216,12 @@ export class HttpListener {
 
   /** True if the listener is bound to an address other than loopback, so other machines can reach it. */
   get exposed(): boolean {
-    return !/^(?:::1$|(?:::ffff:)?127\.)/.test(this.#address.host);
+    return !isLoopback(this.#address.host);
+  }
+
+  /** True if requests need credentials or a client certificate. */
+  get authenticates(): boolean {
+    return this.#options.authenticator !== undefined;
   }
 
   /** The URL for clients on this machine, without a trailing slash. */
@@ -427,6 +432,11 @@ export class HttpListener {
     response.setHeader('content-type', 'application/json');
     response.end(JSON.stringify({ error_code: status, message }));
   }
+}
+
+/** Returns true if the IP address is a loopback address. */
+export function isLoopback(ip: string): boolean {
+  return /^(?:::1$|(?:::ffff:)?127\.)/.test(ip);
 }
 
 function loadApp(mount: Mount): Promise<HttpApp | NodeHandler> {

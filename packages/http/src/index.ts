@@ -8,6 +8,7 @@ export {
   type HttpApp,
   type HttpEnv,
   HttpListener,
+  isLoopback,
   type MountOptions,
   type NodeHandler,
 } from './http-listener.ts';

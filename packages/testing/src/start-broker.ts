@@ -23,6 +23,7 @@ import { createTestSecurity, type TestSecurity, type TestConnection } from './te
 import { moveLeader } from './move-leader.ts';
 import { TestClock, type ClockMode, type ControllableClock, type ProcessClock } from './test-clock.ts';
 import { TestNetwork } from './test-network.ts';
+import { TestRegistry } from './test-registry.ts';
 
 export interface StartBrokerOptions {
   /** The number of brokers. They share their storage, so any of them can lead a partition. Default: 1. */
@@ -90,6 +91,7 @@ export class TestBroker {
   readonly #logger: Logger;
   #disk = new SimulatedDisk();
   #run: Run | undefined;
+  #registry: TestRegistry | undefined;
   #addresses: readonly string[] = [];
   #fatalError: Error | undefined;
   #closed: Promise<void> | undefined;
@@ -118,6 +120,20 @@ export class TestBroker {
    */
   get connection(): TestConnection {
     return { brokers: this.brokers, ...this.#security?.connection };
+  }
+
+  /**
+   * The URL of the schema registry. It stays the same across restarts. The registry is loaded at its first
+   * request, which creates the topic `_schemas`. Injected faults do not apply to it.
+   *
+   * For a secured broker, the URL uses HTTPS with `connection.tls.ca`, and requests need Basic authentication
+   * as one of the broker's users.
+   *
+   * @throws Error if `moldau.schema.registry.enable` is false
+   */
+  get schemaRegistryUrl(): string {
+    assert(this.#registry !== undefined, 'the schema registry is turned off');
+    return this.#registry.url;
   }
 
   /** The brokers' clock. */
@@ -157,6 +173,13 @@ export class TestBroker {
     }
     this.#run = { clock, running };
     this.#addresses = running.addresses.map(({ host, port }) => `${host}:${port}`);
+    if (this.#config.schemaRegistry.enabled)
+      this.#registry ??= await TestRegistry.listen(
+        HOST,
+        this.#config,
+        () => this.#run?.running,
+        this.#logger,
+      );
   }
 
   /** Shuts the broker down and keeps its data. Until `start`, new connections are closed immediately. */
@@ -236,6 +259,7 @@ export class TestBroker {
 
   async #close(): Promise<void> {
     this.#network.resume();
+    await this.#registry?.close();
     if (this.#run !== undefined) await this.stop('kill');
     this.#clock.stop();
     await this.#network.close();

@@ -166,7 +166,10 @@ export interface RunningBrokers {
     | { readonly config: ListenerConfig; readonly addresses: readonly Address[] }
     | undefined;
   /** How this process connects to brokers with the brokers' identity (see internal-client.ts). */
-  readonly peerNetwork: Pick<NetworkContext, 'peerDialer' | 'inProcessConnections' | 'localAddresses'>;
+  readonly peerNetwork: Pick<
+    NetworkContext,
+    'peerDialer' | 'inProcessConnections' | 'localAddresses' | 'tls'
+  >;
   /** The metrics that clients have pushed (KIP-714). */
   readonly clientMetrics: ClientMetrics;
   /** The metrics of the process. */

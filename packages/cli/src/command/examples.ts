@@ -42,6 +42,10 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   'brokers describe': ['moldau brokers describe 1'],
   'brokers log-dirs': ['moldau brokers log-dirs -o json'],
   'brokers quorum': ['moldau brokers quorum'],
+  'registry serve': [
+    'moldau registry serve -b kafka.example:9092',
+    'moldau registry serve --profile prod --listen 0.0.0.0:8081 --login --super-user admin',
+  ],
   'connect serve': [
     'moldau connect serve --allow-path /srv/archive --brokers kafka.example:9092',
     'moldau connect serve --listen 0.0.0.0:8083 --advertised worker-1.example:8083 ' +

@@ -2,8 +2,6 @@
 //
 // Invariant: unless users log in, the console is served only on loopback or with --allow-anonymous.
 import { randomBytes } from 'node:crypto';
-import { readFileSync } from 'node:fs';
-import { createSecureContext, type SecureContext } from 'node:tls';
 import type { ConsoleOptions } from '@moldau/console';
 import { HttpListener } from '@moldau/http';
 import type { Address } from '@moldau/runtime';
@@ -18,6 +16,7 @@ import {
 } from '../command/client-command.ts';
 import { toConnectOptions } from '../command/client-options.ts';
 import { usageFailure } from '../command/command-failure.ts';
+import { type CertificateFlags, loadCertificate } from '../command/https-certificate.ts';
 import { collectHostNames, parseAddress } from '../command/option-values.ts';
 import { VERSION } from '../version.ts';
 import { connectUrlOption, httpUrlParser } from './connect-url-option.ts';
@@ -25,11 +24,9 @@ import { connectUrlOption, httpUrlParser } from './connect-url-option.ts';
 const DEFAULT_ADDRESS: Address = { host: '127.0.0.1', port: 9080 };
 const MIN_SECRET_LENGTH = 32;
 
-interface Options extends CommonOptions {
+interface Options extends CertificateFlags, CommonOptions {
   readonly http?: Address;
   readonly httpAllowHost?: readonly string[];
-  readonly httpTlsCert?: string;
-  readonly httpTlsKey?: string;
   readonly readOnly?: boolean;
   readonly connectUrl?: string;
   readonly login?: boolean;
@@ -139,15 +136,4 @@ function toLoginOptions(
     throw usageFailure(`MOLDAU_CONSOLE_SESSION_SECRET must have at least ${MIN_SECRET_LENGTH} characters.`);
   const oidc = issuer && clientId ? { issuer, clientId, clientSecret, parameters } : undefined;
   return mechanisms && { mechanisms, secret, oidc };
-}
-
-function loadCertificate({ httpTlsCert, httpTlsKey }: Options): SecureContext | undefined {
-  if (httpTlsCert === undefined && httpTlsKey === undefined) return undefined;
-  if (httpTlsCert === undefined || httpTlsKey === undefined)
-    throw usageFailure('--http-tls-cert and --http-tls-key must be used together.');
-  try {
-    return createSecureContext({ cert: readFileSync(httpTlsCert), key: readFileSync(httpTlsKey) });
-  } catch (error) {
-    throw usageFailure(`Cannot load the HTTPS certificate: ${(error as Error).message}`);
-  }
 }

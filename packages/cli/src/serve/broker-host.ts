@@ -7,9 +7,11 @@ import type { HealthReport } from '@moldau/broker';
 import type { ClusterStorageOptions } from '@moldau/broker/cluster-engine';
 import type { BrokerConfig } from '@moldau/broker/config';
 import type { BrokerAccess } from '@moldau/broker/console-access';
+import type { InternalClientOptions, MemberAccess } from '@moldau/broker/internal-client';
 import type { Logger } from '@moldau/broker/logger';
 import type { Credentials } from '@moldau/http';
 import type { MetricFamily } from '@moldau/metrics';
+import type { Acls, AclSource, RegistryAudit } from '@moldau/registry/server';
 import type { Address, Clock } from '@moldau/runtime';
 
 /** The inputs of `parseBrokerConfig`. */
@@ -35,6 +37,26 @@ export interface HostDeps {
   readonly logger: Logger;
 }
 
+/** What the schema registry needs from the brokers. */
+export interface RegistryAccess {
+  readonly connection: InternalClientOptions;
+  readonly acls: AclSource['acls'];
+  readonly audit: RegistryAudit;
+}
+
+export interface AclSnapshot {
+  /** Identifies this set of ACLs in the process that returned it. */
+  readonly version: string;
+  readonly acls: Acls;
+}
+
+type AuditCall = {
+  [Method in keyof RegistryAudit]: {
+    readonly method: Method;
+    readonly args: Parameters<RegistryAudit[Method]>;
+  };
+}[keyof RegistryAudit];
+
 export interface BrokerOperations {
   /** Creates a SCRAM user. Resolves to false, and changes nothing, if the user exists. */
   ensureUser(name: string, password: string): Promise<boolean>;
@@ -49,6 +71,11 @@ export interface BrokerOperations {
   describeConsoleAccess(): Promise<BrokerAccess>;
   /** Lists the users that have an ACL for a specific host. */
   hostRestrictedUsers(): Promise<readonly string[]>;
+  /** Requires the cluster engine. */
+  describeMemberAccess(): Promise<MemberAccess>;
+  /** Resolves to undefined if the ACLs still have this version. */
+  describeAcls(knownVersion: string | undefined): Promise<AclSnapshot | undefined>;
+  writeAudit(entry: AuditCall): Promise<void>;
 }
 
 export interface BrokerHost extends BrokerOperations {
@@ -60,6 +87,9 @@ export interface BrokerHost extends BrokerOperations {
   readonly notReadyReason: string | undefined;
   /** Includes the certificate of the HTTP listener in the health report. */
   watchHttpCertificate(validUntilMs: () => number): void;
+  openRegistryAccess(): Promise<RegistryAccess>;
+  /** Includes the metrics of another component of this process in `collectMetrics`. */
+  addMetrics(collect: () => readonly MetricFamily[]): void;
   /** Shuts down gracefully. */
   stop(): Promise<void>;
 }

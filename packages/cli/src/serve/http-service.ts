@@ -1,4 +1,5 @@
-// The HTTP listener of `moldau serve`: its flags, and the apps that are mounted on it.
+// The HTTP listener of `moldau serve`: its flags, and the apps that are mounted on it. The schema registry's
+// own listener has the same TLS and authentication.
 //
 // Invariants:
 // - The listener is bound before recovery starts, so that the probes get a response during a long recovery.
@@ -25,10 +26,18 @@ import {
   type ConsoleService,
   mountConsole,
 } from './console-service.ts';
+import {
+  addRegistryOptions,
+  maxRegistryConnections,
+  mountRegistry,
+  registryAddress,
+  type RegistryFlags,
+  type RegistryService,
+} from './registry-service.ts';
 
 const DEFAULT_ADDRESS: Address = { host: '127.0.0.1', port: 9080 };
 
-export interface HttpOptions extends HttpTlsOptions, ConsoleFlags {
+export interface HttpOptions extends HttpTlsOptions, ConsoleFlags, RegistryFlags {
   readonly http?: Address | 'off';
   readonly httpAllowHost?: readonly string[];
 }
@@ -38,8 +47,8 @@ export function addHttpOptions(command: Command): void {
     .addOption(
       new Option(
         '--http <host:port>',
-        'address for the console, health checks and metrics, or "off" (default: 127.0.0.1:9080, or a free port if that ' +
-          'port is in use)',
+        'address for the console, the schema registry, health checks and metrics, or "off" (default: ' +
+          '127.0.0.1:9080, or a free port if that port is in use)',
       )
         .env('MOLDAU_HTTP')
         .argParser(parseHttpAddress),
@@ -51,6 +60,7 @@ export function addHttpOptions(command: Command): void {
     );
   addHttpTlsOptions(command);
   addConsoleOptions(command);
+  addRegistryOptions(command);
 }
 
 /** Returns the address that the listener binds first, or undefined for `--http off`. */
@@ -61,15 +71,17 @@ export function httpAddress({ http = DEFAULT_ADDRESS }: HttpOptions): Address | 
 export interface HttpService {
   /** Undefined until `onStarted()`, and if the console is not served. */
   readonly consoleUrl: string | undefined;
+  /** Undefined until `onStarted()`, and if the schema registry is not served. */
+  readonly registryUrl: string | undefined;
   /** Mounts the apps. Call it once the brokers are running. */
   onStarted(running: BrokerHost): Promise<void>;
-  /** Makes /readyz fail and ends streaming responses. */
-  drain(): void;
+  /** Makes /readyz fail, ends streaming responses and closes the schema registry. */
+  drain(): Promise<void>;
   close(): Promise<void>;
 }
 
 /**
- * Binds the HTTP listener. Returns undefined for `--http off`.
+ * Binds the HTTP listener and the schema registry's listener. Returns undefined if there is neither.
  *
  * @throws Error if the address cannot be bound or the certificate cannot be loaded
  */
@@ -78,8 +90,9 @@ export async function startHttpService(
   config: BrokerConfig,
   { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
 ): Promise<HttpService | undefined> {
-  const address = httpAddress(options);
-  if (address === undefined) return undefined;
+  const [address, ownAddress] = [httpAddress(options), registryAddress(options)];
+  if (address === undefined && ownAddress === undefined) return undefined;
+  let registry: RegistryService | undefined;
   let brokers: BrokerHost | undefined;
   let webConsole: ConsoleService | undefined;
   const sasl = config.listeners.find((listener) => listener.sasl !== undefined)?.sasl;
@@ -93,49 +106,72 @@ export async function startHttpService(
         );
   const currentConfig = (): BrokerConfig => brokers?.config ?? config;
   const certificates = await openHttpCertificates(options, currentConfig, { clock, logger });
-  const listener = await HttpListener.listen({
-    address,
-    fallBackToFreePort: options.http === undefined,
+  const common = {
     allowedHosts: options.httpAllowHost ?? [],
     allowHostFlag: '--http-allow-host',
     secureContext: certificates && (() => certificates.context),
     authenticator,
     notReadyReason: () => (brokers === undefined ? 'recovering' : brokers.notReadyReason),
     clock,
-    onError: (err) => logger.error({ event: 'http.request_failed', err }, 'http request failed'),
-  }).catch((error: NodeJS.ErrnoException) => {
-    throw new Error(
-      `the HTTP listener failed: ${error.message}. Choose another address with --http, or use --http off.`,
-    );
-  });
-  logger.info({ event: 'http.listening', url: listener.url }, 'http listener started');
+    onError: (err: unknown) => logger.error({ event: 'http.request_failed', err }, 'http request failed'),
+  };
+  const listener =
+    address &&
+    (await HttpListener.listen({ ...common, address, fallBackToFreePort: options.http === undefined }).catch(
+      explainListenError('the HTTP listener', '--http'),
+    ));
+  if (listener !== undefined)
+    logger.info({ event: 'http.listening', url: listener.url }, 'http listener started');
+  const own =
+    ownAddress &&
+    (await HttpListener.listen({
+      ...common,
+      address: ownAddress,
+      maxConnections: maxRegistryConnections(),
+    }).catch(explainListenError("the schema registry's listener", '--schema-registry')));
   return {
     get consoleUrl() {
       return webConsole?.url;
     },
+    get registryUrl() {
+      return registry?.url;
+    },
     async onStarted(running) {
       if (certificates !== undefined) running.watchHttpCertificate(() => certificates.validUntilMs);
-      const monitoring = monitoringOptions(running);
-      listener.mount(
-        '/health',
-        async () => (await import('./health-app.ts')).createHealthApp(running),
-        monitoring,
-      );
-      const metrics = { collect: () => running.collectMetrics() };
-      listener.mount('/metrics', () => loadMetricsApp(metrics, clock), monitoring);
-      webConsole = mountConsole(listener, running, options, { clock, logger });
+      registry = mountRegistry({ shared: listener, own }, running, { clock, logger });
+      if (listener !== undefined) {
+        mountMonitoring(listener, running, clock);
+        webConsole = mountConsole(listener, running, options, { clock, logger });
+      }
       brokers = running;
-      if (webConsole.url !== undefined) await running.recordHistory();
+      if (webConsole?.url !== undefined) await running.recordHistory();
     },
-    drain() {
-      listener.drain();
+    async drain() {
+      listener?.drain();
+      own?.drain();
       webConsole?.close();
+      await registry?.close();
     },
     async close() {
       certificates?.close();
-      await listener.close();
+      await Promise.all([listener?.close(), own?.close()]);
     },
   };
+}
+
+function explainListenError(listener: string, flag: string): (error: Error) => never {
+  return (error) => {
+    throw new Error(
+      `${listener} failed: ${error.message}. Choose another address with ${flag}, or use ${flag} off.`,
+    );
+  };
+}
+
+function mountMonitoring(listener: HttpListener, running: BrokerHost, clock: Clock): void {
+  const options = monitoringOptions(running);
+  listener.mount('/health', async () => (await import('./health-app.ts')).createHealthApp(running), options);
+  const metrics = { collect: () => running.collectMetrics() };
+  listener.mount('/metrics', () => loadMetricsApp(metrics, clock), options);
 }
 
 function parseHttpAddress(text: string): Address | 'off' {

@@ -10,7 +10,7 @@ import type { ConsoleAccess } from '@moldau/broker/console-access';
 import { NodeNetwork, NodeRandom } from '@moldau/runtime/node';
 import { NodeDisk, openFileLimit, readUrl } from '@moldau/runtime/node/files';
 import { VERSION } from '../version.ts';
-import type { BrokerHost, BrokerSpec, HostDeps } from './broker-host.ts';
+import type { AclSnapshot, BrokerHost, BrokerSpec, HostDeps } from './broker-host.ts';
 import { startMetrics } from './metrics-service.ts';
 
 /**
@@ -80,6 +80,9 @@ async function createHost(running: RunningBrokers): Promise<LocalBrokers> {
     (consoleAccess ??= import('@moldau/broker/console-access').then(
       ({ ConsoleAccess }) => new ConsoleAccess(running),
     ));
+  const loadInternalClient = () => import('@moldau/broker/internal-client');
+  const { metadata, audit } = first.context;
+  let aclSnapshot: AclSnapshot | undefined;
   return {
     running,
     addresses: running.addresses,
@@ -99,6 +102,21 @@ async function createHost(running: RunningBrokers): Promise<LocalBrokers> {
     recordHistory: async () => running.recordHistory(),
     describeConsoleAccess: async () => (await loadConsoleAccess()).describe(),
     hostRestrictedUsers: async () => (await loadConsoleAccess()).hostRestrictedUsers(),
+    describeMemberAccess: async () => (await loadInternalClient()).describeMemberAccess(running),
+    async describeAcls(knownVersion) {
+      const { acls } = metadata.image;
+      if (aclSnapshot?.acls !== acls) aclSnapshot = { version: crypto.randomUUID(), acls };
+      return aclSnapshot.version === knownVersion ? undefined : { ...aclSnapshot, acls: new Map(acls) };
+    },
+    writeAudit: async (call) =>
+      call.method === 'record' ? audit.record(...call.args) : audit.denied(...call.args),
+    openRegistryAccess: async () => ({
+      connection: (await loadInternalClient()).internalClientOptions(running),
+      acls: () => metadata.image.acls,
+      audit,
+    }),
+    addMetrics: (collect) =>
+      void running.metrics.register((out) => collect().forEach((each) => out.addFamily(each))),
     stop: () => running.stop(),
   };
 }

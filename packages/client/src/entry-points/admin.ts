@@ -18,6 +18,7 @@ export {
   AclEvaluator,
   type AuthorizerPolicy,
   fetchAuthorizerPolicy,
+  toAclBinding,
 } from '../admin/security/acl-evaluator.ts';
 export type { Acl, AclFilter, AclOperation, AclResourceType } from '../admin/security/acls.ts';
 export type { DelegationToken } from '../admin/security/delegation-tokens.ts';

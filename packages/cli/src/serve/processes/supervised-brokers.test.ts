@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseBrokerConfig } from '@moldau/broker/config';
+import { createLogger } from '@moldau/broker/logger';
 import { readLabels } from '@moldau/metrics';
 import { SimulatedClock } from '@moldau/runtime/simulated';
 import { SupervisedBrokers } from './supervised-brokers.ts';
@@ -35,7 +36,9 @@ function setUp(...processes: readonly FakeProcess[]): SupervisedBrokers {
   );
   const { config } = parseBrokerConfig('', []);
   const ownMetrics = { collect: async () => [] };
-  return new SupervisedBrokers({ slots, stop: async () => {} }, config, ownMetrics, new SimulatedClock());
+  const clock = new SimulatedClock();
+  const deps = { clock, logger: createLogger('silent', false, clock) };
+  return new SupervisedBrokers({ slots, stop: async () => {} }, config, ownMetrics, deps);
 }
 
 test('is ready only while every process is ready and responds', () => {

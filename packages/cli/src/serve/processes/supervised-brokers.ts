@@ -14,10 +14,10 @@ import { HttpError } from '@moldau/http';
 import { type MetricFamily, MetricRegistry, type MetricSource, PROCESS_METRICS } from '@moldau/metrics';
 import { mergeFamilies } from '@moldau/metrics/merge';
 import { monitorProcess } from '@moldau/metrics/process';
-import type { Address, Clock } from '@moldau/runtime';
+import type { Address } from '@moldau/runtime';
 import { NodeRandom } from '@moldau/runtime/node';
 import { VERSION } from '../../version.ts';
-import type { BrokerHost, BrokerOperations, HostDeps } from '../broker-host.ts';
+import type { BrokerHost, BrokerOperations, HostDeps, RegistryAccess } from '../broker-host.ts';
 import { BrokerChild } from './child-process.ts';
 import type { ProcessPlan } from './process-plan.ts';
 import { type SlotStatus, Supervisor } from './supervisor.ts';
@@ -71,7 +71,7 @@ export async function startSupervisedBrokers(
     onError: (err) => logger.error({ event: 'metrics.collector_failed', err }, 'metrics collector failed'),
   });
   monitorProcess(ownMetrics, { clock, version: VERSION, engine: 'cluster' });
-  const host: SupervisedBrokers = new SupervisedBrokers(supervisor, config, ownMetrics, clock);
+  const host: SupervisedBrokers = new SupervisedBrokers(supervisor, config, ownMetrics, { clock, logger });
   logger.info({ event: 'supervisor.starting', processes: plans.length }, 'starting broker processes');
   await supervisor.start();
   return host;
@@ -87,14 +87,15 @@ export class SupervisedBrokers implements BrokerHost {
   readonly #processes: Processes;
   readonly #staticConfig: BrokerConfig;
   readonly #ownMetrics: MetricSource;
-  readonly #clock: Clock;
+  readonly #addedMetrics: (() => readonly MetricFamily[])[] = [];
+  readonly #deps: HostDeps;
   #recordsHistory = false;
 
-  constructor(processes: Processes, config: BrokerConfig, ownMetrics: MetricSource, clock: Clock) {
+  constructor(processes: Processes, config: BrokerConfig, ownMetrics: MetricSource, deps: HostDeps) {
     this.#processes = processes;
     this.#staticConfig = config;
     this.#ownMetrics = ownMetrics;
-    this.#clock = clock;
+    this.#deps = deps;
   }
 
   get addresses(): readonly Address[] {
@@ -133,6 +134,17 @@ export class SupervisedBrokers implements BrokerHost {
   readonly authenticate = this.#forward('authenticate');
   readonly canDescribeCluster = this.#forward('canDescribeCluster');
   readonly hostRestrictedUsers = this.#forward('hostRestrictedUsers');
+  readonly describeMemberAccess = this.#forward('describeMemberAccess');
+  readonly describeAcls = this.#forward('describeAcls');
+  readonly writeAudit = this.#forward('writeAudit');
+
+  async openRegistryAccess(): Promise<RegistryAccess> {
+    return (await import('./supervised-registry.ts')).openSupervisedAccess(this, this.#deps);
+  }
+
+  addMetrics(collect: () => readonly MetricFamily[]): void {
+    this.#addedMetrics.push(collect);
+  }
 
   async describeConsoleAccess(): ReturnType<BrokerOperations['describeConsoleAccess']> {
     const access = await this.#forward('describeConsoleAccess')();
@@ -156,7 +168,10 @@ export class SupervisedBrokers implements BrokerHost {
     const { slots } = this.#processes;
     const results = await this.#callAll(RESPONSE_TIMEOUT_MS, 'collectMetrics');
     const sources = new Map(results.map((families, index) => [String(index), families ?? []]));
-    sources.set('supervisor', await this.#ownMetrics.collect());
+    sources.set('supervisor', [
+      ...(await this.#ownMetrics.collect()),
+      ...this.#addedMetrics.flatMap((collect) => collect()),
+    ]);
     const toFamily = (name: keyof typeof SUPERVISOR_METRICS, values: readonly number[]): MetricFamily => ({
       ...SUPERVISOR_METRICS[name],
       name,
@@ -166,7 +181,7 @@ export class SupervisedBrokers implements BrokerHost {
     const up = results.map((families) => Number(families !== undefined));
     const restarts = slots.map((slot) => slot.restarts);
     return [
-      ...(await mergeFamilies('process', sources, this.#clock)),
+      ...(await mergeFamilies('process', sources, this.#deps.clock)),
       toFamily('moldau_supervised_process_up', up),
       toFamily('moldau_supervised_process_restarts_total', restarts),
     ];

@@ -102,7 +102,7 @@ function lookupCode(codes: Readonly<Record<string, number>>, name: string): numb
   return codes[name.toUpperCase().replaceAll('-', '_')] ?? 0;
 }
 
-function toAclBinding(acl: Required<Acl>): AclBinding {
+export function toAclBinding(acl: Required<Acl>): AclBinding {
   return {
     resourceType: lookupCode(ResourceType, acl.resourceType),
     resourceName: acl.resourceName,

@@ -1,0 +1,181 @@
+// Wires the schemas topic, the state, the analyzer and the REST API together. `moldau serve`, `moldau
+// registry serve` and @moldau/testing mount its handlers on their HTTP listeners, which authenticate.
+//
+//   not loaded --request--> loading --> loaded --topic deleted or truncated--> not loaded
+//                              +--failure: 503, and the next request retries
+//
+// Invariants:
+// - No request is served before the whole topic has been read.
+// - All handlers of a server share one state.
+
+import { connect, type ConnectOptions, type Kafka } from '@moldau/client';
+import { HttpError, type NodeHandler } from '@moldau/http';
+import type { MetricFamily } from '@moldau/metrics';
+import type { Clock } from '@moldau/runtime';
+import { createWorkerAnalyzer } from '@moldau/schemas/analyzer/worker-analyzer';
+import type { AuditEntry } from '../api/access.ts';
+import { createNodeHandler } from '../api/node-handler.ts';
+import { RegistryApi } from '../api/registry-api.ts';
+import { type KafkaSchemaLog, openSchemaLog } from '../log/kafka-schema-log.ts';
+import { LogUnavailableError } from '../log/schema-log.ts';
+import { Registry } from '../state/registry.ts';
+import { RegistryState } from '../state/registry-state.ts';
+import { RegistryMetrics } from './registry-metrics.ts';
+import { type AclSource, ANONYMOUS, createAclAuthorizer } from './subject-acls.ts';
+
+export { type Acls, type AclSource, cacheAcls } from './subject-acls.ts';
+
+type LogMethod = (fields: object, message: string) => void;
+
+interface Actor {
+  readonly principal: string;
+  readonly clientHost: string;
+}
+
+/** The part of the broker's audit log that the registry uses. */
+export interface RegistryAudit {
+  record(actor: Actor, action: string, resources: readonly string[]): void;
+  denied(actor: Actor, operation: string, resource: string): void;
+}
+
+export interface RegistryServerOptions {
+  readonly connection: ConnectOptions;
+  readonly topic: string;
+  /** Undefined permits everything. */
+  readonly authorization?: AclSource | undefined;
+  readonly audit?: RegistryAudit | undefined;
+  readonly clock: Clock;
+  readonly logger: { readonly info: LogMethod; readonly warn: LogMethod; readonly error: LogMethod };
+}
+
+interface Loaded {
+  readonly state: RegistryState;
+  readonly log: KafkaSchemaLog;
+  readonly api: RegistryApi;
+}
+
+export class RegistryServer {
+  readonly #options: RegistryServerOptions;
+  readonly #kafka: Kafka;
+  readonly #analyzer: ReturnType<typeof createWorkerAnalyzer>;
+  readonly #metrics = new RegistryMetrics();
+  #loading: Promise<Loaded> | undefined;
+  #loaded: Loaded | undefined;
+  #closing: Promise<void> | undefined;
+
+  constructor(options: RegistryServerOptions) {
+    this.#options = options;
+    this.#kafka = connect({ clientId: 'moldau-schema-registry', ...options.connection });
+    this.#analyzer = createWorkerAnalyzer({ clock: options.clock });
+  }
+
+  /**
+   * Returns true if the registry is loaded and its latest read of the topic succeeded. It also starts a
+   * load, because a process that fails its readiness probe gets no request that would.
+   */
+  checkAvailable(): boolean {
+    this.#load().catch(() => {});
+    return this.#loaded?.log.isAvailable ?? false;
+  }
+
+  /**
+   * Reads the topic, unless that has been done. Otherwise the first request does it.
+   *
+   * @throws HttpError 503
+   */
+  async load(): Promise<void> {
+    await this.#load();
+  }
+
+  /** @param prefix the path at which the handler is mounted, or an empty string for the root */
+  handler(prefix: string): NodeHandler {
+    let current: { readonly loaded: Loaded; readonly handle: NodeHandler } | undefined;
+    return async (request, response, clientAddress, user) => {
+      const loaded = this.#loaded ?? (await this.#load());
+      if (current?.loaded !== loaded) current = { loaded, handle: createNodeHandler(loaded.api, prefix) };
+      await current.handle(request, response, clientAddress, user);
+    };
+  }
+
+  collectMetrics(): MetricFamily[] {
+    const loaded = this.#loaded;
+    return this.#metrics.collect(
+      loaded && {
+        ...loaded.state.counts(),
+        isAvailable: loaded.log.isAvailable,
+        conflicts: loaded.log.conflicts,
+      },
+    );
+  }
+
+  /** Fails the requests in progress. Later requests get the status 503. */
+  close(): Promise<void> {
+    return (this.#closing ??= this.#close());
+  }
+
+  async #close(): Promise<void> {
+    const loading = this.#loading;
+    const closingLog = this.#loaded?.log.close();
+    this.#loaded = undefined;
+    await Promise.all([closingLog, this.#kafka.close(), this.#analyzer.close(), loading?.catch(() => {})]);
+  }
+
+  #load(): Promise<Loaded> {
+    if (this.#closing !== undefined) return Promise.reject(shuttingDownError());
+    this.#loading ??= this.#open().catch((err: unknown) => {
+      this.#loading = undefined;
+      if (this.#closing !== undefined) throw shuttingDownError();
+      if (!(err instanceof LogUnavailableError)) throw err;
+      this.#options.logger.error(
+        { event: 'registry.load_failed', err },
+        'schema registry could not be loaded',
+      );
+      throw new HttpError(503, err.message);
+    });
+    return this.#loading;
+  }
+
+  async #open(): Promise<Loaded> {
+    const { topic, authorization, audit, clock, logger } = this.#options;
+    const startMs = clock.monotonic();
+    const state = new RegistryState(logger);
+    const log = await openSchemaLog(this.#kafka, {
+      topic,
+      apply: state.apply,
+      onInvalidated: () => (this.#loading = this.#loaded = undefined),
+      logger,
+    });
+    if (this.#closing !== undefined) {
+      await log.close();
+      throw shuttingDownError();
+    }
+    const api = new RegistryApi({
+      registry: new Registry({ state, log, analyzer: this.#analyzer, clock }),
+      clock,
+      logger,
+      authorizer: authorization && createAclAuthorizer(authorization),
+      audit: audit && ((entry) => writeAudit(audit, entry)),
+      observe: this.#metrics.observe,
+    });
+    const { subjects, schemas } = state.counts();
+    const loadMs = Math.round(clock.monotonic() - startMs);
+    logger.info({ event: 'registry.loaded', topic, subjects, schemas, loadMs }, 'schema registry loaded');
+    return (this.#loaded = { state, log, api });
+  }
+}
+
+const shuttingDownError = (): HttpError => new HttpError(503, 'The schema registry is shutting down.');
+
+function writeAudit(
+  audit: RegistryAudit,
+  { caller, action, operation, subject, outcome, details = {} }: AuditEntry,
+): void {
+  const actor = { principal: caller.user ?? ANONYMOUS, clientHost: caller.clientAddress };
+  const resource = subject === undefined ? 'registry global' : `subject ${subject}`;
+  if (outcome === 'denied')
+    return audit.denied(actor, operation.toLowerCase().replaceAll('_', '-'), resource);
+  const name = action.replaceAll(/(?<=.)(?=[A-Z])/g, '-').toLowerCase();
+  const facts = Object.entries(details).filter(([, value]) => value !== undefined);
+  const text = facts.map(([key, value]) => ` ${key}=${JSON.stringify(value)}`).join('');
+  audit.record(actor, `registry.${name}`, [`${resource}${text}`]);
+}

@@ -1,0 +1,36 @@
+// Runs the integration tests of the schema registry. See README.md.
+//
+//   npm run suite -- registry [--only PART[,PART...]] [--short]
+import { parseArgs } from 'node:util';
+
+interface Part {
+  /** Rejects if the part fails. With `short`, it takes at most 30 seconds. */
+  run(options: { readonly short: boolean }): Promise<void>;
+}
+
+/** Each part is a module that exports `run`. */
+const PARTS: Readonly<Record<string, () => Promise<Part>>> = {
+  kills: () => import('./kills.ts'),
+};
+
+const { values } = parseArgs({
+  options: { only: { type: 'string' }, short: { type: 'boolean', default: false } },
+});
+const names = values.only?.split(',') ?? Object.keys(PARTS);
+const unknown = names.find((name) => !Object.hasOwn(PARTS, name));
+if (unknown !== undefined) {
+  console.error(`There is no part "${unknown}". The parts are ${Object.keys(PARTS).join(', ')}.`);
+  process.exit(2);
+}
+let hasFailed = false;
+for (const name of names) {
+  const startMs = performance.now();
+  try {
+    await (await PARTS[name]!()).run({ short: values.short });
+    console.log(`PASS ${name} (${((performance.now() - startMs) / 1000).toFixed(1)} s)`);
+  } catch (error) {
+    hasFailed = true;
+    console.error(`FAIL ${name}:`, error);
+  }
+}
+process.exit(hasFailed ? 1 : 0);
