@@ -10,7 +10,6 @@
 // - Values are always validated on write. On read, they are validated only if `json.fail.invalid.schema` is
 //   set, as in Confluent's converter.
 
-import { type Schema, type SchemaDraft, Validator } from '@cfworker/json-schema';
 import { fromPayload, hasDefault } from '../data/conform.ts';
 import { DataError } from '../data/data-error.ts';
 import { exactDouble, isNumeric } from '../data/exact-number.ts';
@@ -34,7 +33,8 @@ import { adaptValue } from '../codec/adapt-value.ts';
 import { readConnectAttributes, toConnectAttributes } from '../codec/connect-attributes.ts';
 import { expandSchema, type RecordNesting } from '../codec/record-nesting.ts';
 import type { SchemaFormat } from '../codec/codec.ts';
-import type { SchemaSource } from '../language.ts';
+import { InvalidSchemaError, type SchemaSource } from '../language.ts';
+import { createJsonValidator } from './json-schema-validator.ts';
 
 type Node = Readonly<Record<string, unknown>>;
 
@@ -45,6 +45,8 @@ const MAP_PAIRS = 'moldau.map';
  * fields.
  */
 const MAX_WIDENINGS = 1000;
+/** Bounds the work to derive a DataSchema, because each reference to a subschema converts it again. */
+const MAX_CONVERSION_STEPS = 2_000_000;
 
 /** The scalar types, as [DataSchema type, JSON Schema `type`, Confluent's `connect.type`]. */
 const SCALARS: readonly (readonly [SchemaType, string, string | undefined])[] = [
@@ -63,6 +65,7 @@ const SCALARS: readonly (readonly [SchemaType, string, string | undefined])[] = 
 class JsonSchemaReader {
   readonly #references: ReadonlyMap<string, unknown>;
   readonly #nesting: RecordNesting;
+  #steps = 0;
 
   constructor(references: ReadonlyMap<string, unknown>, nesting: RecordNesting) {
     this.#references = references;
@@ -76,6 +79,7 @@ class JsonSchemaReader {
    */
   toDataSchema(node: unknown, document: unknown, depth = 0): DataSchema {
     if (!isPlainObject(node) || depth >= MAX_DEPTH / 2) return ANY;
+    this.#countSteps(node);
     if (typeof node.$ref === 'string') {
       const [name = '', pointer = ''] = node.$ref.split('#');
       const target = name === '' ? document : this.#references.get(name);
@@ -93,6 +97,13 @@ class JsonSchemaReader {
     if (secondType !== undefined) return ANY;
     const schema = this.#typed(type, node, (inner) => this.toDataSchema(inner, document, depth + 1));
     return types.includes('null') ? { ...schema, optional: true } : schema;
+  }
+
+  #countSteps({ $ref, oneOf, anyOf, type, required }: Node): void {
+    for (const item of [$ref, oneOf, anyOf, type, required])
+      this.#steps += typeof item === 'string' || Array.isArray(item) ? item.length : 0;
+    if (++this.#steps > MAX_CONVERSION_STEPS)
+      throw new DataError(`Expanding the schema's references takes more than ${MAX_CONVERSION_STEPS} steps.`);
   }
 
   #typed(type: unknown, node: Node, recurse: (inner: unknown) => DataSchema): DataSchema {
@@ -283,8 +294,6 @@ export interface JsonSchemaOptions {
   readonly validateOnRead?: boolean;
 }
 
-const NON_FINITE: ReadonlySet<unknown> = new Set(['NaN', 'Infinity', '-Infinity']);
-
 export function jsonSchemaFormat(options: JsonSchemaOptions = {}): SchemaFormat {
   const { plainDecimals = false, replaceNull = false, validateOnRead = false } = options;
   const widened = new SchemaCache(1000);
@@ -307,7 +316,7 @@ export function jsonSchemaFormat(options: JsonSchemaOptions = {}): SchemaFormat 
       return {
         read(bytes) {
           const value = parseJsonBytes(bytes);
-          if (validateOnRead) validate(JSON.stringify(value));
+          if (validateOnRead) validate(JSON.stringify(value), value);
           const wider = widen(declared, value);
           if (wider.type === 'json') return { schema: undefined, value };
           const schema = wider === declared ? declared : widened.get(JSON.stringify(wider), () => wider);
@@ -326,57 +335,16 @@ export function jsonSchemaFormat(options: JsonSchemaOptions = {}): SchemaFormat 
   };
 }
 
-/**
- * Returns a function that throws a DataError if JSON text violates the schema. The validator is built on the
- * first call, because most sinks never validate.
- */
-function lazyValidator({ text, references }: SchemaSource): (json: string) => void {
-  let validator: Validator | undefined;
-  const firstError = (json: string): string | undefined => {
-    if (validator === undefined) {
-      const schema = JSON.parse(text) as Schema;
-      const newValidator = new Validator(schema, detectDraft(schema), true);
-      for (const reference of references)
-        newValidator.addSchema(JSON.parse(reference.text) as Schema, reference.name);
-      validator = newValidator;
-    }
-    // Remove the prototypes, because the validator uses the `in` operator, which would find inherited
-    // properties such as `constructor`.
-    const instance: unknown = JSON.parse(json, (_, item: unknown): unknown =>
-      isPlainObject(item) ? Object.setPrototypeOf(item, null) : item,
-    );
-    const error = validator.validate(instance).errors.at(-1);
-    if (error === undefined) return undefined;
-    // NaN and the infinities are encoded as strings, so the validator reports them as strings. Add a hint
-    // that names the real cause.
-    const found = error.keyword === 'type' ? valueAt(instance, error.instanceLocation) : undefined;
-    const hint = NON_FINITE.has(found) ? ` A JSON number cannot be ${found as string}.` : '';
-    return `${error.instanceLocation}: ${error.error}${hint}`;
-  };
-  return (json) => {
-    let message: string | undefined;
+/** The validator is built on the first call, because most sinks never validate. */
+function lazyValidator(source: SchemaSource): ReturnType<typeof createJsonValidator> {
+  let validator: ReturnType<typeof createJsonValidator> | undefined;
+  return (text, parsed) => {
     try {
-      message = firstError(json);
+      validator ??= createJsonValidator(source);
     } catch (error) {
-      throw new DataError(`The value cannot be validated: ${(error as Error).message.slice(0, 300)}`, {
-        cause: error,
-      });
+      if (!(error instanceof InvalidSchemaError)) throw error;
+      throw new DataError(`The value cannot be validated. ${error.message}`, { cause: error });
     }
-    if (message !== undefined)
-      throw new DataError(`The value violates its JSON Schema at ${message.slice(0, 300)}`);
+    validator(text, parsed);
   };
-}
-
-/** Resolves a JSON Pointer in its URI fragment form (RFC 6901). */
-function valueAt(root: unknown, pointer: string): unknown {
-  const names = pointer
-    .split('/')
-    .slice(1)
-    .map((step) => decodeURI(step).replaceAll('~1', '/').replaceAll('~0', '~'));
-  return names.reduce((parent, name) => (parent as Record<string, unknown> | undefined)?.[name], root);
-}
-
-function detectDraft({ $schema }: Schema): SchemaDraft {
-  if ($schema?.includes('draft-04') === true) return '4';
-  return (['2019-09', '2020-12'] as const).find((draft) => $schema?.includes(draft) === true) ?? '7';
 }
