@@ -253,14 +253,11 @@ function show(json: Json | undefined): string {
 }
 
 function union(branches: readonly Schema[], owner: string): Schema {
-  const seen = new Set<Schema | string>();
+  const seen = new Set<string>();
   for (const branch of branches) {
     if (branch.kind === 'union') fail(`${owner} has a union directly inside a union. Merge the two.`);
-    const key = isNamed(branch) ? branch : branch.kind;
-    if (seen.has(key))
-      fail(
-        `${owner} has a union with two branches of type ${isNamed(branch) ? branch.fullName : branch.kind}.`,
-      );
+    const key = isNamed(branch) ? branch.fullName : branch.kind;
+    if (seen.has(key)) fail(`${owner} has a union with two branches of type ${key}.`);
     seen.add(key);
   }
   return { kind: 'union', branches };

@@ -1,6 +1,6 @@
 // Parses and generates .proto files.
 //
-// Protobuf's well-known types, `google.type.*` and `confluent.*` are built into this module, because
+// Protobuf's well-known types, `google.type.*` and `confluent.*` are built in, because
 // Confluent's serializers do not register them as references.
 
 import { readFileSync } from 'node:fs';
@@ -10,6 +10,7 @@ import { atField, DataError } from '../data/data-error.ts';
 import { getLogicalType, JSON_TEXT } from '../data/logical-type.ts';
 import { type DataSchema, DATE, type SchemaType, TIME } from '../data/schema.ts';
 import type { SchemaSource } from '../language.ts';
+import { builtInProtoText } from './protobuf-built-ins.ts';
 
 /**
  * The substitute name under which a field or enum value named `__proto__` is parsed. protobufjs would
@@ -24,77 +25,19 @@ const ESCAPED_PROTO = '__moldau_proto__';
 const BUNDLED =
   /^google\/(?:protobuf\/(?:api|descriptor|source_context|type)|api\/(?:annotations|http))\.proto$/;
 
-const enumText = (name: string, values: string): string =>
-  `enum ${name} { ${values
-    .split(' ')
-    .map((value, number) => `${value} = ${number};`)
-    .join(' ')} }`;
-/** Returns the text of a message whose fields are numbered from 1. */
-const messageText = (name: string, fields: string, rest = ''): string =>
-  `message ${name} { ${fields
-    .split(', ')
-    .map((field, index) => `${field} = ${index + 1};`)
-    .join(' ')} ${rest} }`;
-
 /**
- * The definitions in the `google/type/` files (github.com/googleapis/googleapis), by file name. They include
- * only what affects the wire format.
+ * Matches options that protobufjs cannot parse and that do not affect the data, as a registry prints them: an
+ * extension as a key in an option's value, and the options of an extension range or a group. It also matches
+ * strings, so that their content is left alone.
  */
-const GOOGLE_TYPES: ReadonlyMap<string, string> = new Map(
-  Object.entries({
-    calendar_period: enumText(
-      'CalendarPeriod',
-      'CALENDAR_PERIOD_UNSPECIFIED DAY WEEK FORTNIGHT MONTH QUARTER HALF YEAR',
-    ),
-    color: `import "google/protobuf/wrappers.proto"; ${messageText('Color', 'float red, float green, float blue, google.protobuf.FloatValue alpha')}`,
-    date: messageText('Date', 'int32 year, int32 month, int32 day'),
-    datetime: [
-      'import "google/protobuf/duration.proto";',
-      messageText(
-        'DateTime',
-        'int32 year, int32 month, int32 day, int32 hours, int32 minutes, int32 seconds, int32 nanos',
-        'oneof time_offset { google.protobuf.Duration utc_offset = 8; TimeZone time_zone = 9; }',
-      ),
-      messageText('TimeZone', 'string id, string version'),
-    ].join(' '),
-    dayofweek: enumText(
-      'DayOfWeek',
-      'DAY_OF_WEEK_UNSPECIFIED MONDAY TUESDAY WEDNESDAY THURSDAY FRIDAY SATURDAY SUNDAY',
-    ),
-    decimal: messageText('Decimal', 'string value'),
-    expr: messageText('Expr', 'string expression, string title, string description, string location'),
-    fraction: messageText('Fraction', 'int64 numerator, int64 denominator'),
-    interval: `import "google/protobuf/timestamp.proto"; ${messageText('Interval', 'google.protobuf.Timestamp start_time, google.protobuf.Timestamp end_time')}`,
-    latlng: messageText('LatLng', 'double latitude, double longitude'),
-    localized_text: messageText('LocalizedText', 'string text, string language_code'),
-    money: messageText('Money', 'string currency_code, int64 units, int32 nanos'),
-    month: enumText(
-      'Month',
-      'MONTH_UNSPECIFIED JANUARY FEBRUARY MARCH APRIL MAY JUNE JULY AUGUST SEPTEMBER OCTOBER NOVEMBER DECEMBER',
-    ),
-    phone_number: `message PhoneNumber {
-    ${messageText('ShortCode', 'string region_code, string number')}
-    oneof kind { string e164_number = 1; ShortCode short_code = 2; }
-    string extension = 3;
-  }`,
-    postal_address: messageText(
-      'PostalAddress',
-      'int32 revision, string region_code, string language_code, string postal_code, string sorting_code, ' +
-        'string administrative_area, string locality, string sublocality, repeated string address_lines, ' +
-        'repeated string recipients, string organization',
-    ),
-    quaternion: messageText('Quaternion', 'double x, double y, double z, double w'),
-    timeofday: messageText('TimeOfDay', 'int32 hours, int32 minutes, int32 seconds, int32 nanos'),
-  }),
-);
+const UNSUPPORTED_OPTIONS =
+  /"[^"\\\n]*(?:\\.[^"\\\n]*)*"?|\[([\w.]+)\](?=:)|^( *(?:extensions|(?:\w+ )?group) [\w =]+)\[.*\](?=;$| \{$)/gm;
 
 function builtInText(path: string): string | undefined {
   if (BUNDLED.test(path))
     return readFileSync(createRequire(import.meta.url).resolve(`protobufjs/${path}`), 'utf8');
-  if (path === 'confluent/type/decimal.proto')
-    return `syntax = "proto3"; package confluent.type; ${messageText('Decimal', 'bytes value, uint32 precision, int32 scale')}`;
-  const body = GOOGLE_TYPES.get(/^google\/type\/(\w+)\.proto$/.exec(path)?.[1] ?? '');
-  return body === undefined ? undefined : `syntax = "proto3"; package google.type; ${body}`;
+  // This file only defines options, and it imports the large descriptor.proto.
+  return path === 'confluent/meta.proto' ? undefined : builtInProtoText(path);
 }
 
 /** Returns the unescaped name of a field or an enum value. */
@@ -143,7 +86,12 @@ export function nestedMessages(parent: protobuf.NamespaceBase): readonly protobu
 }
 
 function parse(source: string, root: protobuf.Root): protobuf.IParserResult {
-  return protobuf.parse(source.replaceAll(/\b__proto__\b/g, ESCAPED_PROTO), root, { keepCase: true });
+  const text = source
+    .replaceAll(/\b__proto__\b/g, ESCAPED_PROTO)
+    .replaceAll(UNSUPPORTED_OPTIONS, (match, key?: string, declaration?: string) =>
+      key === undefined ? (declaration ?? match) : 'extension',
+    );
+  return protobuf.parse(text, root, { keepCase: true });
 }
 
 // The rest of this file generates a proto3 file for a struct schema. Fields are numbered in order, so a
