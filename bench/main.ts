@@ -33,6 +33,7 @@ import { moldauInstalled, moldauThroughNpm } from './systems/moldau.ts';
 import { selectSystems } from './systems/select.ts';
 import type { System } from './systems/system.ts';
 import { TARGETS_USAGE, targetsBench } from './targets/targets-bench.ts';
+import { VALIDATION_USAGE, validationBench } from './validation/validation-bench.ts';
 
 const root = resolve(import.meta.dirname, '..');
 const SCENARIOS: readonly Scenario[] = [
@@ -220,6 +221,7 @@ const SUBCOMMANDS: Readonly<
   scrape: { usage: SCRAPE_USAGE, run: scrapeBench },
   soak: { usage: SOAK_USAGE, run: soakBench },
   targets: { usage: TARGETS_USAGE, run: targetsBench },
+  validation: { usage: VALIDATION_USAGE, run: validationBench },
 };
 
 async function runSubcommand(name: string, args: readonly string[]): Promise<number> {

@@ -19,6 +19,7 @@ import { build as esbuild, type BuildOptions, transformSync, type Plugin } from 
 const WORKER_PROGRAMS: Readonly<Record<string, string>> = {
   'packages/broker/src/partition/batch-preparer.ts': 'packages/broker/src/partition/batch-worker.ts',
   'packages/schemas/src/analyzer/worker-analyzer.ts': 'packages/schemas/src/analyzer/analyzer-worker.ts',
+  'packages/registry/src/validation/payload-checker.ts': 'packages/registry/src/validation/payload-worker.ts',
 };
 
 /**

@@ -55,14 +55,18 @@ async function toZstdStream(plain: Uint8Array): Promise<Uint8Array> {
   return batch;
 }
 
-/** Returns one request frame for each partition. */
+/**
+ * Returns one request frame for each partition.
+ *
+ * @param nextValue default: JSON of RECORD_BYTES bytes
+ */
 export async function buildRequests(
   name: string,
   codec: CodecName,
   partitions: number,
   recordsPerBatch: number,
+  nextValue = jsonValues(),
 ): Promise<Uint8Array[]> {
-  const nextValue = jsonValues();
   const frames: Uint8Array[] = [];
   for (let index = 0; index < partitions; index++) {
     const list = Array.from({ length: recordsPerBatch }, () => ({

@@ -388,6 +388,20 @@ tests:
             value: 1
       - { eval_time: 12m, expr: *firing, exp_samples: [] }
 
+  - name: batches cannot be validated for ten minutes
+    interval: 1m
+    input_series:
+      - series: 'moldau_schema_validation_unchecked_batches_total{job="m",instance="a",topic="t",action="retry"}'
+        values: 0+60x10 600x10
+    promql_expr_test:
+      - { eval_time: 5m, expr: *firing, exp_samples: [] }
+      - eval_time: 7m
+        expr: *firing
+        exp_samples:
+          - labels: '{alertname="MoldauSchemaValidationUnavailable",severity="warning",job="m",instance="a",topic="t",action="retry"}'
+            value: 1
+      - { eval_time: 14m, expr: *firing, exp_samples: [] }
+
   - name: one event loop is 95% busy, and another 80%
     interval: 1m
     input_series:

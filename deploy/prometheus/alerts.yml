@@ -235,6 +235,15 @@ groups:
           description: '{{ $labels.instance }} could not write dead letters, and does not retry them.'
           runbook_url: docs/operations/runbook.md#moldaudeadlettersfailing
 
+      - alert: MoldauSchemaValidationUnavailable
+        expr: rate(moldau_schema_validation_unchecked_batches_total[2m]) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Produced records cannot be validated.
+          description: '{{ $labels.instance }} cannot validate the schemas of batches for {{ $labels.topic }}.'
+          runbook_url: docs/operations/runbook.md#moldauschemavalidationunavailable
+
   - name: moldau-process
     rules:
       - alert: MoldauEventLoopSaturated

@@ -11,6 +11,7 @@ interface Part {
 /** Each part is a module that exports `run`. */
 const PARTS: Readonly<Record<string, () => Promise<Part>>> = {
   kills: () => import('./kills.ts'),
+  validation: () => import('./validation/validation.ts'),
 };
 
 const { values } = parseArgs({

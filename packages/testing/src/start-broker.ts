@@ -14,6 +14,7 @@ import { parseBrokerConfig, type BrokerConfig } from '@moldau/broker/config';
 import type { LogLevel } from '@moldau/broker/log-level';
 import { createLogger, type Logger } from '@moldau/broker/logger';
 import { uuidToString } from '@moldau/protocol';
+import type { SchemaValidator } from '@moldau/protocol/records/schema-validator';
 import { readUrl } from '@moldau/runtime/node/files';
 import { NodeClock, NodeRandom } from '@moldau/runtime/node';
 import { SimulatedDisk } from '@moldau/runtime/simulated';
@@ -92,6 +93,7 @@ export class TestBroker {
   #disk = new SimulatedDisk();
   #run: Run | undefined;
   #registry: TestRegistry | undefined;
+  #validator: Promise<SchemaValidator> | undefined;
   #addresses: readonly string[] = [];
   #fatalError: Error | undefined;
   #closed: Promise<void> | undefined;
@@ -165,6 +167,7 @@ export class TestBroker {
         this.#fatalError ??= reason;
       },
       interceptor: this.faults.interceptor,
+      loadSchemaValidator: (workerThreads) => (this.#validator = this.#loadValidator(workerThreads)),
     });
     const [first] = running.brokers;
     if (this.#security !== undefined && first !== undefined) {
@@ -193,6 +196,21 @@ export class TestBroker {
     if (mode === 'power-cut') this.#disk.powerCut();
     else this.#disk.processCrash();
     this.#disk = this.#disk.restart();
+    // A killed broker does not close its validator, which has threads and timers in real time.
+    const validator = this.#validator;
+    this.#validator = undefined;
+    if (mode !== 'stop') await (await validator)?.close();
+  }
+
+  async #loadValidator(workerThreads: number): Promise<SchemaValidator> {
+    const { internalClientOptions } = await import('@moldau/broker/internal-client');
+    const { createSchemaValidator } = await import('@moldau/registry/validation');
+    const connection = internalClientOptions(() => {
+      if (this.#run === undefined) throw new Error('the broker is not running');
+      return this.#run.running;
+    });
+    const { topic } = this.#config.schemaRegistry;
+    return createSchemaValidator({ connection, topic, workerThreads, logger: this.#logger });
   }
 
   /** Calls `stop` and then `start`. Clients must reconnect. */

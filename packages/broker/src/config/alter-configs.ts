@@ -351,7 +351,7 @@ function validate(
   if (illegal !== undefined) {
     return errorOutcome(ErrorCode.INVALID_TOPIC_EXCEPTION, illegal);
   }
-  const [error] = validateTopicConfigs(next, layers, { topic: name, schemasTopic: config.schemasTopic });
+  const [error] = validateTopicConfigs(next, layers, { topic: name, registry: config.schemaRegistry });
   if (error !== undefined) {
     return errorOutcome(ErrorCode.INVALID_CONFIG, error);
   }

@@ -29,8 +29,6 @@ export interface BrokerConfig extends ConfigOf<typeof BROKER_CONFIGS> {
   readonly originals: ReadonlyMap<string, string>;
   /** Resolves placeholders in dynamic configs. */
   readonly placeholders: ConfigPlaceholders;
-  /** The topic of the built-in schema registry, or undefined if it is disabled. `startBrokers` sets it. */
-  readonly schemasTopic?: string | undefined;
 
   readonly nodeId: number;
   /** True if the operator set `node.id` or `broker.id`. Cluster mode then does not assign a different id. */
@@ -140,14 +138,14 @@ export function withDynamicConfigs(
  * is skipped if it is unknown or read-only, or if its placeholders cannot be resolved.
  */
 export function applyDynamicConfigs(
-  { originals, placeholders, schemasTopic }: BrokerConfig,
+  { originals, placeholders }: BrokerConfig,
   overrides: readonly (ConfigOverrides | undefined)[],
 ): { readonly config: BrokerConfig; readonly errors: readonly ConfigError[] } {
   const dynamic = overrides
     .flatMap((configs) => (configs === undefined ? [] : [...placeholders.resolve(configs).configs]))
     .filter(([name]) => (findBrokerDefinition(name)?.dynamic ?? 'read-only') !== 'read-only');
   const { config, errors } = parseResolvedConfigs(new Map([...originals, ...dynamic]), placeholders);
-  return { config: { ...config, originals, schemasTopic }, errors };
+  return { config: { ...config, originals }, errors };
 }
 
 function toTypedConfig(values: ConfigValues): Omit<BrokerConfig, 'originals' | 'placeholders'> {

@@ -27,8 +27,7 @@ export function canReject({ key, value }: SchemaRules, from: 'id' | 'payload'): 
 /** The topic whose configs are validated, and the registry of the process that validates them. */
 export interface RulesTarget {
   readonly topic: string;
-  /** See `BrokerConfig.schemasTopic`. */
-  readonly schemasTopic: string | undefined;
+  readonly registry: { readonly enabled: boolean; readonly topic: string };
 }
 
 /** Returns the reason why the topic's validation configs cannot be applied, if there is one. */
@@ -50,9 +49,9 @@ export function findSchemaRulesError(lookup: ConfigLookup, target?: RulesTarget)
       `because dead letters would be lost. Use the action "log", or remove ${name}.`
     );
   if (target === undefined) return undefined;
-  if (target.schemasTopic === undefined)
-    return `${name}=true requires the built-in schema registry, which is disabled on this broker.`;
-  if (target.topic === target.schemasTopic || INTERNAL_TOPICS.has(target.topic))
+  if (!target.registry.enabled)
+    return `${name}=true requires the built-in schema registry, which moldau.schema.registry.enable=false disables.`;
+  if (target.topic === target.registry.topic || INTERNAL_TOPICS.has(target.topic))
     return `${name} cannot be enabled for the internal topic ${target.topic}.`;
   return undefined;
 }

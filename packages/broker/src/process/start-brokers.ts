@@ -142,15 +142,11 @@ export interface StartOptions {
   readonly onFatal: (reason: Error) => void;
   /** The program's version, which the console shows. */
   readonly version?: string;
-  /** The built-in schema registry. Without it, no topic can enable schema validation. */
-  readonly schemaRegistry?:
-    | {
-        /** The topic that stores the schemas. */
-        readonly topic: string;
-        /** Called for the first batch that needs validation. The brokers close the validator. */
-        loadValidator(): Promise<SchemaValidator>;
-      }
-    | undefined;
+  /**
+   * Called for the first batch that needs schema validation. `stop` closes the validator. Without this
+   * function, such batches are handled as if the schema registry were unavailable.
+   */
+  readonly loadSchemaValidator?: ((workerThreads: number) => Promise<SchemaValidator>) | undefined;
   /** A test hook that sees every request before the request's handler does. */
   readonly interceptor?: RequestInterceptor;
 }
@@ -193,8 +189,7 @@ export interface RunningBrokers {
  *
  * @throws DataDirectoryError, MetadataError, LogError, DiskError, or an error from binding a port
  */
-export async function startBrokers(given: StartOptions): Promise<RunningBrokers> {
-  const options = { ...given, config: { ...given.config, schemasTopic: given.schemaRegistry?.topic } };
+export async function startBrokers(options: StartOptions): Promise<RunningBrokers> {
   const { config, logger } = options;
   const cleanup = new CleanupStack(logger);
   const fileBudget = allocateFileDescriptors(options.runtime.openFiles, options.brokers);
@@ -337,13 +332,16 @@ async function openTls(...options: Parameters<typeof openListenersTls>): ReturnT
   return await tls.openListenersTls(...options);
 }
 
+const countWorkerThreads = (config: BrokerConfig): number =>
+  maxWorkerThreads(config.workerThreads, availableCores(), memoryMaxBytes(config));
+
 /** Returns undefined if the process uses no worker threads. */
 function createBatchWorkers(
   { runtime, config, logger }: StartOptions,
   clock: Clock,
 ): BatchWorkers | undefined {
   if (runtime.threads === false) return undefined;
-  const maxThreads = maxWorkerThreads(config.workerThreads, availableCores(), memoryMaxBytes(config));
+  const maxThreads = countWorkerThreads(config);
   if (maxThreads === 0) return undefined;
   return new WorkerPool({
     maxThreads,
@@ -354,7 +352,7 @@ function createBatchWorkers(
 }
 
 function createProcessContext(
-  { runtime, config, logger, schemaRegistry }: StartOptions,
+  { runtime, config, logger, loadSchemaValidator }: StartOptions,
   storage: Storage,
   memoryBudget: MemoryBudget,
   metrics: BrokerMetrics,
@@ -368,7 +366,10 @@ function createProcessContext(
   const subscriptions = new ClientMetricsSubscriptions(image);
   const schemaValidation = new SchemaValidation({
     preparer: new BatchPreparer(scheduler, maxEventLoopBytes, decompression, workers),
-    loadValidator: schemaRegistry && (() => schemaRegistry.loadValidator()),
+    loadValidator:
+      config.schemaRegistry.enabled && loadSchemaValidator !== undefined
+        ? () => loadSchemaValidator(countWorkerThreads(config))
+        : undefined,
     clock,
     logger,
   });

@@ -42,7 +42,7 @@ export interface ClusterOptions {
   readonly wrapDisk?: (disk: Disk) => Disk;
   /** Broker configs as `key=value`. They override TEST_CONFIG. */
   readonly config?: readonly string[];
-  readonly schemaRegistry?: Parameters<typeof startBrokers>[0]['schemaRegistry'];
+  readonly loadSchemaValidator?: Parameters<typeof startBrokers>[0]['loadSchemaValidator'];
 }
 
 /** Keeps tests short: small internal topics and no initial rebalance delay. */
@@ -125,7 +125,7 @@ export class SimulatedCluster implements SimulatedBrokers {
         durability: this.#options.durability ?? 'fsync',
         config,
         logger: this.#logger,
-        schemaRegistry: this.#options.schemaRegistry,
+        loadSchemaValidator: this.#options.loadSchemaValidator,
         onFatal: (reason) => {
           if (this.#clock === clock) this.fatal ??= reason;
         },

@@ -1,7 +1,7 @@
 // Runs brokers in this process. Both `moldau serve` and its child processes use this module.
 //
-// Invariant: the cluster engine, and the code for HTTP authentication and the console, are loaded only if
-// they are used.
+// Invariant: the cluster engine, and the code for HTTP authentication, schema validation and the console, are
+// loaded only if they are used.
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { ensureUser, type RunningBrokers, startBrokers } from '@moldau/broker';
@@ -40,6 +40,7 @@ export async function prepareLocalBrokers(
   const { cluster, data, ...options } = spec;
   const storage = cluster && (await import('@moldau/broker/cluster-engine')).clusterStorageEngine(cluster);
   return async () => {
+    let started: RunningBrokers | undefined = undefined;
     const running = await startBrokers({
       ...options,
       runtime: {
@@ -55,6 +56,21 @@ export async function prepareLocalBrokers(
       version: VERSION,
       config,
       logger,
+      async loadSchemaValidator(workerThreads) {
+        const { internalClientOptions } = await import('@moldau/broker/internal-client');
+        const { createSchemaValidator } = await import('@moldau/registry/validation');
+        // A batch can arrive before `startBrokers` resolves. The client then retries its connection.
+        const connection = internalClientOptions(() => {
+          if (started === undefined) throw new Error('the brokers are still starting');
+          return started;
+        });
+        return createSchemaValidator({
+          connection,
+          topic: config.schemaRegistry.topic,
+          workerThreads,
+          logger,
+        });
+      },
       onFatal: (reason) => {
         logger.fatal(
           { event: 'broker.fatal_error', err: reason },
@@ -63,6 +79,7 @@ export async function prepareLocalBrokers(
         process.exit(1);
       },
     });
+    started = running;
     await startMetrics(running, { engine: cluster === undefined ? 'local' : 'cluster', clock, logger });
     setFlagsFromString(`--heap-growing-percent=${HEAP_GROWING_PERCENT}`);
     scheduleStartupGc();

@@ -72,11 +72,11 @@ function withTopic(
   body: (client: SimulatedClient, validator: TextValidator, cluster: SimulatedCluster) => Promise<void>,
 ): Promise<void> {
   const validator = new TextValidator();
-  const loadValidator = async (): Promise<SchemaValidator> => {
+  const loadSchemaValidator = async (): Promise<SchemaValidator> => {
     validator.loads += 1;
     return validator;
   };
-  return simulate({ schemaRegistry: { topic: '_schemas', loadValidator } }, async (cluster) => {
+  return simulate({ loadSchemaValidator }, async (cluster) => {
     const client = await cluster.connect();
     const created = await createTopic(client, 'topic', 1, { [VALIDATE]: 'true', ...configs });
     assert.equal(created.errorCode, ErrorCode.NONE);
@@ -227,12 +227,12 @@ test('rejects validation configs that cannot be applied', () =>
   }));
 
 test('rejects validation without a registry, and describes only the configs that are set', () =>
-  simulate({}, async (cluster) => {
+  simulate({ config: ['moldau.schema.registry.enable=false'] }, async (cluster) => {
     const client = await cluster.connect();
     const topic = topicResource('topic');
     assert.match(
       (await createTopic(client, 'topic', 1, { [VALIDATE]: 'true' })).errorMessage ?? '',
-      /disabled/,
+      /enable=false/,
     );
     await createTopic(client, 'topic');
     assert.equal(await setConfig(client, topic, VALIDATE, 'true'), ErrorCode.INVALID_CONFIG);

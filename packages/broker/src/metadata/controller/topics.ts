@@ -198,7 +198,7 @@ class TopicCreation {
     const [error] = validateTopicConfigs(
       new Map(configs.map(({ name, value }) => [name, value as string])),
       this.layers,
-      { topic, schemasTopic: this.#context.config.schemasTopic },
+      { topic, registry: this.#context.config.schemaRegistry },
     );
     return error === undefined ? undefined : errorOutcome(ErrorCode.INVALID_CONFIG, error);
   }

@@ -1,0 +1,205 @@
+// `npm run bench -- validation`: measures what schema validation costs a broker on one core.
+//
+// Each row alternates short bursts between a topic that validates and one that does not, on the same broker
+// and with the same records. The generator replays encoded requests and the data is in memory, so the
+// broker's CPU is the bottleneck. That is the worst case for validation.
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { parseArgs } from 'node:util';
+import { connect } from '@moldau/client';
+import type { CodecName } from '@moldau/protocol/compression';
+import type { SchemaType } from '@moldau/schemas/language';
+import { serveCommand } from '../../test/harness/serve-command.ts';
+import { run } from '../child.ts';
+import { buildRequests, RECORD_BYTES, replay } from '../compressed/replay.ts';
+import { median } from '../measurement.ts';
+import { UsageError } from '../options.ts';
+import { pairedRatio } from '../paired/paired-ratio.ts';
+import { threadSeconds } from '../process-tree.ts';
+import { number } from '../report.ts';
+import { LOAD_CORE, type Server, startServer } from '../systems/system.ts';
+import { ITEMS_PER_ORDER, ORDER_SCHEMAS, orderValues } from './orders.ts';
+
+export const VALIDATION_USAGE = `npm run bench -- validation [options]
+
+Measures the produce throughput and CPU time with schema id validation and with payload validation.
+
+  --pairs N     pairs of bursts for each id row; a payload row has a quarter as many (default: 24)
+  --only TEXT   only the rows whose name contains the text
+  --data DIR    where the broker's data is stored (default: /dev/shm, which needs 2 GB)
+  --out DIR     where the report is written (default: bench/results)
+`;
+
+const root = resolve(import.meta.dirname, '..', '..');
+const CONNECTIONS = 4;
+const BURST_MS = 150;
+const WARMUP_MS = 1000;
+/** The share of the throughput that id validation must keep. */
+const TARGET = 0.85;
+/** Old segments are deleted at once, so that the data fits in memory. */
+const BROKER_CONFIGS = [
+  'log.segment.bytes=33554432',
+  'log.retention.bytes=1',
+  'log.retention.check.interval.ms=100',
+  'log.segment.delete.delay.ms=0',
+];
+
+interface Row {
+  readonly name: string;
+  readonly type: SchemaType;
+  readonly codec: CodecName;
+  readonly recordsPerBatch: number;
+  readonly decodes: boolean;
+}
+
+const idRow = (codec: CodecName, recordsPerBatch: number): Row => ({
+  name: `id, ${recordsPerBatch} per batch, ${codec === 'none' ? 'uncompressed' : codec}`,
+  type: 'AVRO',
+  codec,
+  recordsPerBatch,
+  decodes: false,
+});
+
+const ROWS: readonly Row[] = [
+  idRow('none', 1),
+  idRow('none', 16),
+  idRow('none', 200),
+  idRow('lz4', 16),
+  idRow('lz4', 200),
+  idRow('zstd', 200),
+  ...(['AVRO', 'PROTOBUF', 'JSON'] as const).map((type) => ({
+    ...idRow('none', 200),
+    name: `payload, ${type}, ${ITEMS_PER_ORDER[type]} items`,
+    type,
+    decodes: true,
+  })),
+];
+
+interface Burst {
+  readonly recordsPerSecond: number;
+  readonly cpuSecondsPerGb: number;
+}
+
+async function register(server: Server, subject: string, schemaType: SchemaType): Promise<number> {
+  const url = /"event":"http.listening","url":"([^"]+)"/.exec(server.tail())?.[1];
+  if (url === undefined) throw new Error('the broker did not log the URL of its HTTP listener');
+  const response = await fetch(`${url}/schema-registry/subjects/${subject}/versions`, {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: JSON.stringify({ schemaType, schema: ORDER_SCHEMAS[schemaType] }),
+  });
+  if (!response.ok) throw new Error(`the registration failed: ${await response.text()}`);
+  return ((await response.json()) as { id: number }).id;
+}
+
+async function measureRow(
+  server: Server,
+  row: Row,
+  topic: string,
+  id: number,
+  pairs: number,
+): Promise<string> {
+  const { type, codec, recordsPerBatch, decodes } = row;
+  const port = Number(server.address.split(':')[1]);
+  await using kafka = connect({ brokers: [server.address] });
+  const prepare = async (name: string, configs: Record<string, string>) => {
+    await kafka.admin.topics.create({ topic: name, partitions: CONNECTIONS, configs });
+    const frames = await buildRequests(name, codec, CONNECTIONS, recordsPerBatch, orderValues(type, id));
+    await replay(port, frames, 0);
+    await replay(port, frames, WARMUP_MS);
+    return async (): Promise<Burst> => {
+      const pids = server.pids();
+      const [cpuBefore, startMs] = [threadSeconds(pids), performance.now()];
+      const records = (await replay(port, frames, BURST_MS)).length * recordsPerBatch;
+      return {
+        recordsPerSecond: (records / (performance.now() - startMs)) * 1000,
+        cpuSecondsPerGb: (threadSeconds(pids) - cpuBefore) / ((records * RECORD_BYTES) / 1e9),
+      };
+    };
+  };
+  const without = await prepare(`${topic}-plain`, {});
+  const validated = await prepare(topic, {
+    'confluent.value.schema.validation': 'true',
+    'moldau.value.payload.validation': decodes ? 'reject' : 'off',
+  });
+  const results: { on: Burst; off: Burst }[] = [];
+  while (results.length < (decodes ? Math.ceil(pairs / 4) : pairs))
+    results.push(
+      results.length % 2 === 0
+        ? { on: await validated(), off: await without() }
+        : { off: await without(), on: await validated() },
+    );
+  await kafka.admin.topics.delete([topic, `${topic}-plain`]);
+  const kept = pairedRatio(results.map(({ on, off }) => on.recordsPerSecond / off.recordsPerSecond));
+  const percent = (ratio: number): string => (ratio * 100).toFixed(0);
+  const medians = (field: keyof Burst, digits: number): string[] =>
+    (['off', 'on'] as const).map((side) => number(median(results.map((pair) => pair[side][field])), digits));
+  const verdict = kept.median >= TARGET ? 'met' : 'missed';
+  const cells = [
+    row.name,
+    ...medians('recordsPerSecond', 0),
+    `${percent(kept.median)} % (${percent(kept.lower)} to ${percent(kept.upper)})`,
+    ...medians('cpuSecondsPerGb', 2),
+    decodes ? '' : verdict,
+  ];
+  return `| ${cells.join(' | ')} |`;
+}
+
+/** Returns the path of the report. */
+export async function validationBench(args: readonly string[]): Promise<string> {
+  const { values } = parseArgs({
+    args: [...args],
+    options: {
+      pairs: { type: 'string', default: '24' },
+      only: { type: 'string', default: '' },
+      data: { type: 'string', default: '/dev/shm' },
+      out: { type: 'string', default: join(root, 'bench', 'results') },
+    },
+  });
+  if (!/^[1-9]\d*$/.test(values.pairs))
+    throw new UsageError(`--pairs ${values.pairs}: expected a positive integer`);
+  const rows = ROWS.filter(({ name }) => name.includes(values.only));
+  if (rows.length === 0) throw new UsageError(`--only ${values.only}: no row has this text in its name`);
+  const dataDir = mkdtempSync(join(values.data, 'moldau-bench-'));
+  process.on('exit', () => rmSync(dataDir, { recursive: true, force: true }));
+  await run(['taskset', '-acp', LOAD_CORE, String(process.pid)], { timeoutMs: 10_000 });
+  const date = new Date().toISOString().slice(0, 10);
+  const lines = [
+    `# Schema validation on produce (${date})`,
+    '',
+    `One broker on one core, data in ${values.data}, ${CONNECTIONS} connections, acks=all, records of 1 KB. Payload rows`,
+    'have 200 uncompressed records per batch. Sizes are before compression. Values are medians of alternating',
+    `bursts of ${BURST_MS} ms: ${values.pairs} pairs for an id row, and a quarter as many for a payload row. "Kept" is the`,
+    `median ratio of the pairs, with its 95% confidence interval. The target for ids is ${TARGET * 100} %.`,
+    '',
+    '| Validation | Records/s without | Records/s with | Kept | CPU s/GB without | CPU s/GB with | Target |',
+    '|---|---:|---:|---:|---:|---:|---|',
+  ];
+  const flags = [
+    '--data',
+    dataDir,
+    '--http',
+    '127.0.0.1:0',
+    ...BROKER_CONFIGS.flatMap((config) => ['--set', config]),
+  ];
+  const server = await startServer('Moldau', {
+    command: (port) => [...serveCommand(root), '--listen', `127.0.0.1:${port}`, ...flags],
+    cwd: root,
+    timeoutMs: 30_000,
+  });
+  try {
+    const ids: number[] = [];
+    for (const [index, { type }] of rows.entries())
+      ids.push(await register(server, `row${index}-value`, type));
+    for (const [index, row] of rows.entries()) {
+      lines.push(await measureRow(server, row, `row${index}`, ids[index]!, Number(values.pairs)));
+      process.stderr.write(`${lines.at(-1)}\n`);
+    }
+  } finally {
+    await server.stop();
+  }
+  const file = join(values.out, `${date}-validation.md`);
+  mkdirSync(values.out, { recursive: true });
+  writeFileSync(file, `${lines.join('\n')}\n`);
+  return file;
+}
