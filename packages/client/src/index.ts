@@ -40,7 +40,7 @@ export { boolean } from './serde/primitives.ts';
 export { bytes } from './serde/primitives.ts';
 export { custom, type CustomSerde } from './serde/serde.ts';
 export { json, type JsonOptions } from './serde/json.ts';
-export { nullable } from './serde/serde.ts';
+export { nullable, SerdeNotReadyError } from './serde/serde.ts';
 export { bigint, double, float, int, long, short } from './serde/primitives.ts';
 export type { StandardSchema } from './serde/json.ts';
 export { string } from './serde/primitives.ts';

@@ -17,6 +17,7 @@
 // - The processed offset never passes the delivered offset.
 // - A closed partition stays closed. A reassigned partition gets a new object.
 
+import type { SerdeLoadContext } from '../cluster/load-serde.ts';
 import { clientError, KafkaError } from '../errors/kafka-error.ts';
 import type { ByteBudget } from './fetch/byte-budget.ts';
 import { PartitionBuffer, type ReadRecords, type RecordSerdes } from './fetch/partition-buffer.ts';
@@ -93,6 +94,7 @@ export interface AssignedPartitionOptions {
   readonly topic: string;
   readonly partition: number;
   readonly serdes: RecordSerdes;
+  readonly cluster: SerdeLoadContext;
   readonly budget: ByteBudget;
   readonly checkCrcs: boolean;
   readonly maxDecompressedSize: number;

@@ -4,7 +4,7 @@
 // - the group is stalled, joining or rebalancing;
 // - a handler or rebalance listener is stuck;
 // - commits or topic lookups fail;
-// - a partition cannot be fetched, or is blocked by a long transaction;
+// - a partition cannot be fetched, or is blocked by a failing serde load or a long transaction;
 // - otherwise, running.
 
 import type { KafkaError } from '../errors/kafka-error.ts';
@@ -90,6 +90,8 @@ export function consumerStatus(inputs: StatusInputs): ConsumerStatus {
     const { topic, partition: number, failures, lastError } = partition;
     if (lastError !== undefined && (failures >= STALL_THRESHOLD || lastError.code === 'TIMED_OUT'))
       return { state: 'stalled', reason: `${topic}-${number}: ${lastError.message}`, error: lastError };
+    const { serdeError } = partition.buffer;
+    if (serdeError !== undefined) return { state: 'stalled', reason: serdeError.message, error: serdeError };
     if (isBlockedByTransaction(partition, inputs.now)) {
       const reason =
         `${topic}-${number}: a transaction has been open for more than ${LONG_TRANSACTION_MS / 1000} s ` +

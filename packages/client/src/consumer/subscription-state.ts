@@ -193,6 +193,7 @@ export class SubscriptionState {
         topic,
         partition: partitionIndex,
         serdes: getSerdes(topic),
+        cluster,
         budget,
         checkCrcs,
         maxDecompressedSize,

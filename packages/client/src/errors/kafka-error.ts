@@ -20,6 +20,11 @@ export const CLIENT_CODES = {
   SERIALIZATION_FAILED: 'SERIALIZATION_FAILED',
   /** A key or value could not be deserialized. `topic`, `partition` and `offset` identify the record. */
   DESERIALIZATION_FAILED: 'DESERIALIZATION_FAILED',
+  /**
+   * A serde could not load what it needs, such as a schema from a registry. The record is not at fault, so it
+   * is never skipped or dead-lettered. `cause` is the serde's error.
+   */
+  SERDE_LOAD_FAILED: 'SERDE_LOAD_FAILED',
   /** The broker's response violates the protocol. */
   PROTOCOL_ERROR: 'PROTOCOL_ERROR',
   /** The broker does not support the API version that the call requires. */

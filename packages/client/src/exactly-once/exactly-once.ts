@@ -18,6 +18,7 @@
 // - No record is in two committed transactions.
 // - A dead letter is in the same transaction as its record's offset.
 
+import { isSerdeLoadError } from '../cluster/load-serde.ts';
 import { cancellableSleep } from '../cluster/wait.ts';
 import { runInHandlerScope } from '../consumer/handler-scope.ts';
 import type {
@@ -530,7 +531,8 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
       await producer.transaction(body, { signal: this.#transactionAbort.signal, retries: 0 });
     } catch (error) {
       const isFatal = error instanceof KafkaError && (error.fatal || error.code === 'CLOSED');
-      return { error, causedByHandler: !isFatal && error !== offsetsError && !this.#isTransient(error) };
+      const isExternal = isFatal || error === offsetsError || isSerdeLoadError(error);
+      return { error, causedByHandler: !isExternal && !this.#isTransient(error) };
     } finally {
       this.#transactionAbort = undefined;
     }

@@ -1,8 +1,8 @@
 // The producer. It wires its components together and manages the states open, closing and closed.
 //
 //   send ──serialize──> RecordAccumulator ──> PartitionQueue ──> Sender ──> ClusterTransport ──> Cluster
-//               │ no memory or no metadata    ^
-//               └──> WaitQueue ───────────────┘
+//               │ no memory, metadata or serde ^
+//               └──> WaitQueue ────────────────┘
 //
 // Invariants:
 // - When nothing has to wait, `send()` allocates one promise and no other object.
@@ -41,6 +41,7 @@ import {
 } from './record-accumulator.ts';
 import {
   type AnyRecord,
+  DeferredPart,
   resolvePartition,
   resolveTimestamp,
   serializeHeaders,
@@ -48,6 +49,7 @@ import {
   serializeValue,
   topicName,
 } from './record-serialization.ts';
+import { awaitSerde, releaseSerialized } from './deferred-records.ts';
 import { type RecordSink, recordStream, sendAll, withAbort, withConnectionError } from './send-many.ts';
 import { ClusterTransport } from './sender/cluster-transport.ts';
 import { Sender } from './sender/sender.ts';
@@ -220,6 +222,7 @@ export class BatchingProducer implements Producer, RecordSink {
     value: undefined,
     keyBytes: null,
     valueBytes: null,
+    deferred: undefined,
     headers: undefined,
     timestamp: 0,
     partition: -1,
@@ -227,6 +230,8 @@ export class BatchingProducer implements Producer, RecordSink {
   #lastTopic: ProducerTopic | undefined;
   #closing: Promise<void> | undefined;
   #stopped = false;
+  /** Aborted when the producer stops. */
+  readonly #stopping = new AbortController();
   readonly #onClusterClosed = (): void => this.#stop('the client was closed');
 
   constructor(cluster: Cluster, config: ProducerConfig, identity: ProducerIdentity) {
@@ -397,8 +402,11 @@ export class BatchingProducer implements Producer, RecordSink {
     const serialized = this.#record;
     serialized.key = record.key;
     serialized.value = record.value;
-    serialized.keyBytes = serializeKey(topic, record);
-    serialized.valueBytes = serializeValue(topic, record);
+    serialized.deferred = undefined;
+    const key = serializeKey(topic, record);
+    const value = serializeValue(topic, record);
+    serialized.keyBytes = key instanceof DeferredPart ? this.#defer('key', key) : key;
+    serialized.valueBytes = value instanceof DeferredPart ? this.#defer('value', value) : value;
     serialized.headers = serializeHeaders(topic, record.headers);
     serialized.timestamp = resolveTimestamp(topic, record.timestamp, this.#time.now());
     serialized.partition = resolvePartition(topic, record.partition);
@@ -413,8 +421,16 @@ export class BatchingProducer implements Producer, RecordSink {
     return producerTopic;
   }
 
+  /** Marks a part of `#record` as deferred, and returns a placeholder for its bytes. */
+  #defer(part: 'key' | 'value', deferred: DeferredPart): Uint8Array {
+    (this.#record.deferred ??= {})[part] = deferred;
+    this.#record[part] = deferred.value;
+    return new Uint8Array(0);
+  }
+
   #mayAppend(topic: ProducerTopic): boolean {
     return (
+      this.#record.deferred === undefined &&
       topic.partitions > 0 &&
       this.#record.partition < topic.partitions &&
       topic.waiting.length === 0 &&
@@ -474,7 +490,7 @@ export class BatchingProducer implements Producer, RecordSink {
     throw withConnectionError(error, this.#cluster.unreachable);
   };
 
-  /** Queues the prepared record until metadata or memory is available. */
+  /** Queues the prepared record until its metadata, its serdes and memory are available. */
   #wait(
     topic: ProducerTopic,
     onAppended: (batch: ProducerBatch) => void,
@@ -491,7 +507,13 @@ export class BatchingProducer implements Producer, RecordSink {
       finished: false,
     };
     if (signal !== undefined) rejectOnAbort(entry, signal);
-    if (topic.partitions === 0 || topic.waiting.length > 0 || entry.record.partition >= topic.partitions) {
+    const { partition, deferred } = entry.record;
+    if (
+      topic.partitions === 0 ||
+      topic.waiting.length > 0 ||
+      partition >= topic.partitions ||
+      deferred !== undefined
+    ) {
       topic.waiting.push(entry);
       if (topic.waiting.length === 1) void this.#load(topic);
       return;
@@ -501,24 +523,34 @@ export class BatchingProducer implements Producer, RecordSink {
   }
 
   /**
-   * Loads the topic's metadata and moves the records that were waiting for it to the wait queue. Rejects the
-   * records if loading fails.
+   * Loads the metadata and the serdes that the topic's waiting records need, and moves the records to the
+   * wait queue in order. Rejects the records for which loading fails. Runs until no record of the topic
+   * waits.
    */
   async #load(topic: ProducerTopic): Promise<void> {
-    try {
-      if (topic.partitions > 0) await this.#refresh(topic.name);
-      await this.#metadata.load(topic, this.#config.maxBlock, this.#config.autoCreateTopics);
-    } catch (error) {
-      for (const entry of topic.waiting.splice(0)) rejectRecord(entry, topicError(topic.name, error));
-      return;
+    for (;;) {
+      try {
+        const { partitions } = topic;
+        if (partitions > 0 && topic.waiting.some(({ record }) => record.partition >= partitions))
+          await this.#refresh(topic.name);
+        await this.#metadata.load(topic, this.#config.maxBlock, this.#config.autoCreateTopics);
+      } catch (error) {
+        for (const entry of topic.waiting.splice(0)) rejectRecord(entry, topicError(topic.name, error));
+        return;
+      }
+      for (const entry of releaseSerialized(topic)) {
+        if (entry.record.partition >= topic.partitions)
+          rejectRecord(entry, unknownPartitionError(topic.name, topic.partitions, entry.record.partition));
+        else this.#waitQueue.add(entry);
+      }
+      // Decide now, because a custom partitioner could send a record and start another load.
+      const blocked = topic.waiting[0];
+      this.#waitQueue.advance();
+      this.#sender.scheduleDrain();
+      if (blocked === undefined) return;
+      await awaitSerde(this.#cluster, blocked, this.#stopping.signal);
+      if (this.#stopped) return;
     }
-    for (const entry of topic.waiting.splice(0)) {
-      if (entry.record.partition >= topic.partitions)
-        rejectRecord(entry, unknownPartitionError(topic.name, topic.partitions, entry.record.partition));
-      else this.#waitQueue.add(entry);
-    }
-    this.#waitQueue.advance();
-    this.#sender.scheduleDrain();
   }
 
   /** Refreshes metadata because a record names a partition beyond the known count. */
@@ -561,6 +593,7 @@ export class BatchingProducer implements Producer, RecordSink {
     if (this.#stopped) return;
     const error = producerClosedError(`${reason}; the record was not stored`);
     this.#stopped = true;
+    this.#stopping.abort();
     this.#cluster.closed.removeEventListener('abort', this.#onClusterClosed);
     this.#waitQueue.clear(error);
     for (const entry of this.#metadata.waiting()) rejectRecord(entry, error);

@@ -17,18 +17,20 @@ import { maxRecordSize, ProducerBatch } from './batch/producer-batch.ts';
 import { PartitionQueue } from './partition-queue.ts';
 import { type Partitioner, partitionForKey, StickyPartitioner } from './partitioner.ts';
 import type { ProducerConfig } from './producer-options.ts';
+import type { DeferredPart } from './record-serialization.ts';
 import type { Sender } from './sender/sender.ts';
 
 // A FIFO queue of records that are waiting for buffer memory. It prevents starvation and preserves record
-// order. Records of an unknown topic first wait in that topic's own list.
+// order. A record whose topic is unknown or whose serde is not ready first waits in the topic's own
+// list, and so do the topic's later records.
 //
-//   unknown topic ──> the topic's list ──metadata──> wait queue ──memory──> batch
+//   the topic's list ──metadata, serde──> wait queue ──memory──> batch
 //
 // Invariants:
 // - While the queue is not empty, every new record joins its end.
 // - A record leaves the queue exactly once, when it is appended to a batch, times out or is aborted.
 
-/** A record that is waiting for metadata or memory. */
+/** A record that is waiting for metadata, a serde or memory. */
 export interface WaitingRecord {
   readonly topic: ProducerTopic;
   readonly record: SerializedRecord;
@@ -164,7 +166,7 @@ export class ProducerTopic {
   /** The partitions that have a leader, in ascending order. */
   available: readonly number[] = [];
   readonly sticky: StickyPartitioner;
-  /** Records that are waiting for the topic's metadata. */
+  /** Records that are waiting for the topic's metadata, for a serde, or behind such a record. */
   waiting: WaitingRecord[] = [];
   /** Whether a record was sent since the last idle check. */
   used = true;
@@ -251,6 +253,8 @@ export interface SerializedRecord {
   value: unknown;
   keyBytes: Uint8Array | null;
   valueBytes: Uint8Array | null;
+  /** The parts whose serdes are not ready. Their bytes are empty until then. */
+  deferred: { key?: DeferredPart; value?: DeferredPart } | undefined;
   headers: RecordHeader[] | undefined;
   timestamp: number;
   /** The partition, or -1 to let the partitioner choose. */

@@ -4,6 +4,7 @@ import type { RecordHeader } from '@moldau/protocol/records';
 
 import { clientError, type KafkaError } from '../errors/kafka-error.ts';
 import type { HeadersToSend, HeaderValue, RecordToSend } from '../record.ts';
+import { type Serde, SerdeNotReadyError } from '../serde/serde.ts';
 import type { AnyTopic } from '../topic.ts';
 
 /** A record for a topic that is given by name. Strings are encoded as UTF-8. */
@@ -16,26 +17,85 @@ export function topicName(topic: AnyTopic | string): string {
   return typeof topic === 'string' ? topic : topic.name;
 }
 
+/** A key or value whose serde is not ready. */
+export class DeferredPart {
+  readonly serde: Serde<unknown>;
+  /** A copy of the application's value, because the application may modify it once `send()` has returned. */
+  readonly value: unknown;
+  readonly notReady: SerdeNotReadyError;
+
+  constructor(serde: Serde<unknown>, value: unknown, notReady: SerdeNotReadyError) {
+    this.serde = serde;
+    this.value = value;
+    this.notReady = notReady;
+  }
+}
+
 /** @throws KafkaError SERIALIZATION_FAILED */
-export function serializeKey(topic: AnyTopic | string, record: AnyRecord): Uint8Array | null {
+export function serializeKey(topic: AnyTopic | string, record: AnyRecord): Uint8Array | null | DeferredPart {
   const key: unknown = record.key;
   if (typeof topic === 'string') return rawBytes(topic, 'key', key);
   try {
-    return topic.key.serialize(key);
+    return topic.key.serialize(key, topic.name, 'key');
   } catch (cause) {
+    if (cause instanceof SerdeNotReadyError) return new DeferredPart(topic.key, copyValue(key), cause);
     throw serializationError(topic.name, 'key', topic.key.name, cause);
   }
 }
 
 /** @throws KafkaError SERIALIZATION_FAILED */
-export function serializeValue(topic: AnyTopic | string, record: AnyRecord): Uint8Array | null {
+export function serializeValue(
+  topic: AnyTopic | string,
+  record: AnyRecord,
+): Uint8Array | null | DeferredPart {
   const value: unknown = record.value;
   if (typeof topic === 'string') return rawBytes(topic, 'value', value);
   try {
-    return topic.value.serialize(value);
+    return topic.value.serialize(value, topic.name, 'value');
   } catch (cause) {
+    if (cause instanceof SerdeNotReadyError) return new DeferredPart(topic.value, copyValue(value), cause);
     throw serializationError(topic.name, 'value', topic.value.name, cause);
   }
+}
+
+/**
+ * Calls the serde of a deferred key or value again.
+ *
+ * @throws KafkaError SERIALIZATION_FAILED
+ */
+export function serializeDeferred(
+  topic: string,
+  part: 'key' | 'value',
+  { serde, value }: DeferredPart,
+): Uint8Array | null | DeferredPart {
+  try {
+    return serde.serialize(value, topic, part);
+  } catch (cause) {
+    if (cause instanceof SerdeNotReadyError) return new DeferredPart(serde, value, cause);
+    throw serializationError(topic, part, serde.name, cause);
+  }
+}
+
+/**
+ * Copies plain objects, arrays, maps, dates and bytes. Instances of other classes are shared, because a copy
+ * would lose their private state. structuredClone() would drop their methods.
+ */
+function copyValue(value: unknown, copies = new Map<object, unknown>()): unknown {
+  if (typeof value !== 'object' || value === null) return value;
+  if (value instanceof Uint8Array) return Uint8Array.prototype.slice.call(value);
+  if (value instanceof Date) return new Date(value);
+  if (copies.has(value)) return copies.get(value);
+  // Within a cycle, the original takes the place of the copy.
+  copies.set(value, value);
+  const copyEntry = ([key, item]: [unknown, unknown]) => [key, copyValue(item, copies)] as const;
+  const prototype: unknown = Object.getPrototypeOf(value);
+  let copy: unknown = value;
+  if (Array.isArray(value)) copy = value.map((item) => copyValue(item, copies));
+  else if (prototype === Map.prototype) copy = new Map(Array.from(value as Map<unknown, unknown>, copyEntry));
+  else if (prototype === Object.prototype || prototype === null)
+    copy = Object.fromEntries(Object.entries(value).map(copyEntry));
+  copies.set(value, copy);
+  return copy;
 }
 
 /**

@@ -26,6 +26,7 @@ function createQueue(records: number) {
         key: null,
         value: null,
         keyBytes: null,
+        deferred: undefined,
         valueBytes: null,
         headers: undefined,
         timestamp: 0,

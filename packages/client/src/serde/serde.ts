@@ -1,18 +1,56 @@
 // The serde interface.
 //
-// Invariants: `serialize()` and `deserialize()` are synchronous. Serialized bytes are never modified
-// afterwards. A deserialized value is allowed to be a view of the input bytes.
+// Invariants:
+// - `serialize()` and `deserialize()` are synchronous. A serde that needs I/O throws SerdeNotReadyError, so
+//   other serdes pay nothing for that possibility.
+// - Serialized bytes are never modified afterwards.
+// - A deserialized value is allowed to be a view of the input bytes.
 
 /**
  * Converts values of type `T` to and from bytes. Throw to reject a value. The client adds the record's
  * location to the error.
+ *
+ * The client always passes `topic` and `part`. Most serdes ignore them.
  */
 export interface Serde<T> {
   /** The name used in error messages, such as `string` or `json`. */
   readonly name: string;
-  serialize(value: T): Uint8Array | null;
+  serialize(value: T, topic?: string, part?: 'key' | 'value'): Uint8Array | null;
   /** `bytes` is null for a null key or a tombstone. */
-  deserialize(bytes: Uint8Array | null): T;
+  deserialize(
+    bytes: Uint8Array | null,
+    topic?: string,
+    part?: 'key' | 'value',
+    headers?: { get(name: string): Uint8Array | null | undefined },
+  ): T;
+}
+
+/**
+ * A serde throws this error if it must first load something, such as a schema from a registry. The client
+ * awaits `load()` and then calls the serde again. Meanwhile, later records of the same topic (in a producer)
+ * or partition (in a consumer) wait, so their order is kept.
+ *
+ * If `load()` rejects with an error whose `retriable` property is true, the client calls it again after a
+ * backoff: a consumer indefinitely, and a producer for at most `maxBlock`. Any other rejection causes
+ * SERDE_LOAD_FAILED. To reject the record instead, resolve `load()` and throw from the next call of the
+ * serde.
+ */
+export class SerdeNotReadyError extends Error {
+  override readonly name = 'SerdeNotReadyError';
+  /** What the serde needs, for messages, such as `schema 7`. */
+  readonly resource: string;
+  readonly load: () => Promise<unknown>;
+
+  /** Also matches the errors of another copy of this class. Each published package bundles its own. */
+  static override [Symbol.hasInstance](value: unknown): boolean {
+    return (value as Partial<Error> | null | undefined)?.name === 'SerdeNotReadyError';
+  }
+
+  constructor(resource: string, load: () => Promise<unknown>) {
+    super(`the serde must load ${resource} first`);
+    this.resource = resource;
+    this.load = load;
+  }
 }
 
 /** The value type of a serde. */
@@ -22,8 +60,10 @@ export type InferSerde<S> = S extends Serde<infer T> ? T : never;
 export function nullable<T>(inner: Serde<T>): Serde<T | null> {
   return {
     name: `nullable ${inner.name}`,
-    serialize: (value) => (value === null || value === undefined ? null : inner.serialize(value)),
-    deserialize: (bytes) => (bytes === null ? null : inner.deserialize(bytes)),
+    serialize: (value, topic, part) =>
+      value === null || value === undefined ? null : inner.serialize(value, topic, part),
+    deserialize: (bytes, topic, part, headers) =>
+      bytes === null ? null : inner.deserialize(bytes, topic, part, headers),
   };
 }
 
@@ -41,7 +81,7 @@ export function requireBytes(bytes: Uint8Array | null): Uint8Array {
   return bytes;
 }
 
-/** The definition of a custom serde, for formats such as Avro or Protobuf. */
+/** The definition of a custom serde, for formats such as MessagePack or CBOR. */
 export interface CustomSerde<T> {
   /** The name used in error messages. */
   readonly name: string;

@@ -159,6 +159,16 @@ export class HeldRecords {
     return undefined;
   }
 
+  /** Undoes the last `poll()`, which must have returned a record. */
+  unpoll(): void {
+    this.#next--;
+  }
+
+  /** Returns the undelivered records whose locks are still valid. */
+  undeliveredRecords(now: number): HeldRecord[] {
+    return this.#undelivered.slice(this.#next).filter(({ lockedUntil }) => lockedUntil > now);
+  }
+
   remove({ partition, raw, broker }: HeldRecord): void {
     const key = recordKey(partition, raw.offset);
     if (this.#held.get(key)?.broker === broker) this.#held.delete(key);

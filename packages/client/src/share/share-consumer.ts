@@ -13,18 +13,21 @@
 // - Fetching stops while the consumer holds `maxRecords` records that are acquired but not acknowledged.
 // - Every acknowledgement is sent with the next fetch, or on its own after `acknowledgeLinger` ms. Its result
 //   is always reported.
+// - While a serde loads what a record needs, the consumer acquires no records and renews the locks of the
+//   undelivered ones. Otherwise a long outage would use up their delivery attempts.
 
 import { uuidToString } from '@moldau/protocol';
 import type { Timer } from '@moldau/runtime';
 import { type CloseOptions, waitAtMost } from '../cluster/close-options.ts';
 import type { Cluster } from '../cluster/cluster.ts';
+import { loadSerde } from '../cluster/load-serde.ts';
 import { asKafkaError } from '../consumer/group/group-requests.ts';
 import { DeserializationError } from '../consumer/record-source.ts';
 import { missingTopicError, Subscription } from '../consumer/subscription.ts';
 import { processChannel, type ProcessContext } from '../diagnostics/channels.ts';
 import type { KafkaError } from '../errors/kafka-error.ts';
 import type { TopicPartition } from '../record.ts';
-import type { Serde } from '../serde/serde.ts';
+import { type Serde, SerdeNotReadyError } from '../serde/serde.ts';
 import type { AnyTopic } from '../topic.ts';
 import { type HeldRecord, HeldRecords } from './held-records.ts';
 import { type NamedPartition, ShareFetcher } from './share-fetcher.ts';
@@ -108,7 +111,7 @@ class AssignmentResolver {
 /**
  * Deserializes an acquired record for the application.
  *
- * @throws DeserializationError
+ * @throws DeserializationError or SerdeNotReadyError
  */
 function deserializeHeld(
   held: HeldRecord,
@@ -119,8 +122,9 @@ function deserializeHeld(
   const { partition } = held.partition;
   const decode = (part: 'key' | 'value', serde: Serde<unknown>): unknown => {
     try {
-      return serde.deserialize(raw[part]);
+      return serde.deserialize(raw[part], topic, part, raw.headers);
     } catch (cause) {
+      if (cause instanceof SerdeNotReadyError) throw cause;
       throw new DeserializationError(part, serde.name, { topic, partition, ...raw }, cause);
     }
   };
@@ -195,6 +199,8 @@ export interface ShareConsumer<T extends AnyTopic | string = AnyTopic | string>
  * for leaving the group.
  */
 const ACKNOWLEDGE_TIMEOUT_FRACTION = 3 / 4;
+/** The shortest time between two lock renewals while a serde is loading. */
+const MIN_RENEWAL_INTERVAL_MS = 100;
 
 /**
  * Creates a share consumer. It joins the group on the first read.
@@ -220,6 +226,8 @@ class ShareGroupConsumer {
   readonly #fetcher: ShareFetcher;
   readonly #tracer: RecordTracer;
   #waiters: (() => void)[] = [];
+  /** The load that the next record waits for, with its last retried error. */
+  #serdeLoad: { readonly cancel: AbortController; error?: KafkaError } | undefined;
   #closing: Promise<void> | undefined;
   readonly #signal: AbortSignal | undefined;
 
@@ -256,7 +264,8 @@ class ShareGroupConsumer {
       this.#cluster.unreachable ??
       this.#membership.stallError ??
       this.#resolver.lastError ??
-      this.#fetcher.stallError;
+      this.#fetcher.stallError ??
+      this.#serdeLoad?.error;
     return error === undefined ? this.#state : { state: 'stalled', reason: error.message, error };
   }
 
@@ -293,6 +302,7 @@ class ShareGroupConsumer {
     if (this.#state.state !== 'failed') this.#state = { state: 'closed' };
     this.#wakeAll();
     this.#resolver.close();
+    this.#serdeLoad?.cancel.abort();
     this.#tracer.endAll();
     // Remove the listeners, because both signals can outlive this consumer.
     this.#signal?.removeEventListener('abort', this.#end);
@@ -351,7 +361,7 @@ class ShareGroupConsumer {
 
   #tryPoll(max: number): AcquiredRecord[] {
     const records: AcquiredRecord[] = [];
-    while (records.length < max) {
+    while (records.length < max && this.#serdeLoad === undefined) {
       const held = this.#held.poll(this.#cluster.clock.monotonic());
       if (held === undefined) break;
       try {
@@ -364,6 +374,11 @@ class ShareGroupConsumer {
         if (processChannel.hasSubscribers) endTrace = this.#tracer.begin(record);
         records.push(record);
       } catch (error) {
+        if (error instanceof SerdeNotReadyError) {
+          this.#held.unpoll();
+          void this.#awaitSerde(error, held.topic);
+          break;
+        }
         // Release this record and the ones polled with it, so that other members can process them.
         this.#fetcher.acknowledge(held, 'release');
         for (const record of records) record.release();
@@ -371,6 +386,37 @@ class ShareGroupConsumer {
       }
     }
     return records;
+  }
+
+  async #awaitSerde(notReady: SerdeNotReadyError, topic: string): Promise<void> {
+    const { clock } = this.#cluster;
+    const cancel = new AbortController();
+    this.#serdeLoad = { cancel };
+    const load = this.#serdeLoad;
+    this.#fetcher.setPaused(true);
+    let timer: Timer | undefined;
+    const scheduleRenewal = (): void => {
+      const now = clock.monotonic();
+      const [first] = this.#held.undeliveredRecords(now);
+      if (first === undefined) return;
+      timer = clock.setTimer(Math.max(MIN_RENEWAL_INTERVAL_MS, (first.lockedUntil - now) / 2), () => {
+        this.#fetcher.renew(this.#held.undeliveredRecords(clock.monotonic()));
+        scheduleRenewal();
+      });
+    };
+    scheduleRenewal();
+    cancel.signal.addEventListener('abort', () => timer?.cancel());
+    const failure = await loadSerde(this.#cluster, notReady, {
+      topic,
+      signal: cancel.signal,
+      onRetry: (error) => (load.error = error),
+    });
+    if (cancel.signal.aborted) return;
+    cancel.abort();
+    this.#serdeLoad = undefined;
+    if (failure !== undefined) return this.#fail(failure);
+    this.#fetcher.setPaused(false);
+    this.#wakeAll();
   }
 
   #start(): void {

@@ -122,6 +122,7 @@ export class ShareFetcher {
   #idleWaiters: (() => void)[] = [];
   #collectors = new Set<AcknowledgeResult[]>();
   #closed = false;
+  #paused = false;
   readonly #unsubscribe: () => void;
   readonly #connectionKey: ConnectionKeyLease;
 
@@ -197,6 +198,18 @@ export class ShareFetcher {
       this.#held.remove(held);
       this.#flushSoon();
     }
+  }
+
+  /** Stops or resumes acquiring records. Acknowledgements are still sent. */
+  setPaused(paused: boolean): void {
+    this.#paused = paused;
+    this.sendRequests();
+  }
+
+  /** Extends the locks of several records with one request for each broker. */
+  renew(records: readonly HeldRecord[]): void {
+    for (const { broker, partition, raw } of records) broker.add(partition, raw.offset, 'renew');
+    this.sendRequests();
   }
 
   /** Sends all pending acknowledgements and resolves with their results. */
@@ -277,7 +290,7 @@ export class ShareFetcher {
    */
   #capacity(now: number, brokers: number): number {
     const { maxRecords } = this.#config;
-    if (this.#held.undelivered * 2 > maxRecords) return 0;
+    if (this.#paused || this.#held.undelivered * 2 > maxRecords) return 0;
     if (this.#held.size >= maxRecords) this.#held.expire(now);
     const free = maxRecords - this.#held.size;
     return free <= 0 ? 0 : Math.max(1, Math.floor(free / brokers));

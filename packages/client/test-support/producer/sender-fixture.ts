@@ -124,6 +124,7 @@ export class SenderFixture {
       key: null,
       value: text,
       keyBytes: null,
+      deferred: undefined,
       valueBytes: Buffer.from(text),
       headers: undefined,
       timestamp: this.clock.now(),

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CODEC_NAMES } from '@moldau/protocol/compression';
 import { buildBatch, buildEndTransactionBatch } from '@moldau/protocol/records';
+import { SimulatedScheduler } from '@moldau/runtime/simulated';
 import fc from 'fast-check';
 import type { KafkaError } from '../../errors/kafka-error.ts';
 import { bytes } from '../../serde/primitives.ts';
@@ -19,6 +20,12 @@ const RAW: RecordSerdes = { key: nullable(bytes()), value: nullable(bytes()) };
 
 class BufferFixture {
   readonly budget = new ByteBudget(1_000_000);
+  readonly scheduler = SimulatedScheduler.fromSeed(1);
+  readonly cluster = {
+    clock: this.scheduler.clock,
+    random: this.scheduler.random,
+    retryBackoff: { initial: 100, max: 100 },
+  };
   readonly buffer: PartitionBuffer;
   ready: () => void = () => {};
 
@@ -27,6 +34,7 @@ class BufferFixture {
       topic: 't',
       partition: 3,
       serdes,
+      cluster: this.cluster,
       budget: this.budget,
       checkCrcs: true,
       maxDecompressedSize: 10_000_000,

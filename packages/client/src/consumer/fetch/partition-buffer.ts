@@ -16,6 +16,8 @@
 //   it.
 // - An error is thrown only after all earlier records were returned. Every read throws it again until the
 //   position changes.
+// - While a serde loads what a record needs, the position stays at that record and the buffer is not
+//   readable.
 
 import { decompress, decompressAsync } from '@moldau/protocol/compression';
 import {
@@ -33,8 +35,9 @@ import {
   RECORD_BATCH_OVERHEAD,
   RecordCursor,
 } from '@moldau/protocol/records';
+import { loadSerde, type SerdeLoadContext } from '../../cluster/load-serde.ts';
 import { KafkaError } from '../../errors/kafka-error.ts';
-import type { Serde } from '../../serde/serde.ts';
+import { type Serde, SerdeNotReadyError } from '../../serde/serde.ts';
 import { DeserializationError, type RawRecord } from '../record-source.ts';
 import type { ByteBudget, ResponseBuffer } from './byte-budget.ts';
 import { FetchedRecord, LazyHeaders, NO_HEADERS } from './fetched-record.ts';
@@ -281,11 +284,12 @@ export interface PartitionBufferOptions {
   readonly topic: string;
   readonly partition: number;
   readonly serdes: RecordSerdes;
+  readonly cluster: SerdeLoadContext;
   readonly budget: ByteBudget;
   readonly checkCrcs: boolean;
   /** Maximum decompressed size of one batch, in bytes. */
   readonly maxDecompressedSize: number;
-  /** Called when an asynchronous decompression makes more records readable. */
+  /** Called when an asynchronous decompression or a serde's load makes more records readable. */
   readonly onReadable: () => void;
 }
 
@@ -321,6 +325,10 @@ export class PartitionBuffer {
   #cursor: RecordCursor | undefined;
   #cursorNextOffset = 0;
   #cursorEpoch = -1;
+  /** Whether the cursor's current record has not been read yet, because its serde was not ready. */
+  #rereadsCurrent = false;
+  /** The load that the cursor's current record waits for, with its last retried error. */
+  #serdeLoad: { readonly cancel: AbortController; error?: KafkaError } | undefined;
   #putBack: ReadRecords | undefined;
   #failure: KafkaError | undefined;
   #failAtEnd: KafkaError | undefined;
@@ -348,6 +356,11 @@ export class PartitionBuffer {
     return this.#retainedBytes;
   }
 
+  /** The last error of a serde's load that is being retried. */
+  get serdeError(): KafkaError | undefined {
+    return this.#serdeLoad?.error;
+  }
+
   /** Discards everything and continues at `position`. */
   reset(position: number): void {
     for (const chunk of this.#chunks) chunk.responseBuffer.release();
@@ -356,6 +369,9 @@ export class PartitionBuffer {
     this.#readingIndex = 0;
     this.#at = 0;
     this.#cursor = undefined;
+    this.#rereadsCurrent = false;
+    this.#serdeLoad?.cancel.abort();
+    this.#serdeLoad = undefined;
     this.#putBack = undefined;
     this.#failure = undefined;
     this.#failAtEnd = undefined;
@@ -402,7 +418,8 @@ export class PartitionBuffer {
 
   /** Whether `read()` might return records or throw. */
   get readable(): boolean {
-    if (this.#putBack !== undefined || this.#failure !== undefined || this.#cursor !== undefined) return true;
+    if (this.#putBack !== undefined || this.#failure !== undefined) return true;
+    if (this.#cursor !== undefined) return this.#serdeLoad === undefined;
     const chunk = this.#chunks[this.#readingIndex];
     if (chunk === undefined) return this.#failAtEnd !== undefined;
     return !this.#opener.isPending(chunk, this.#at);
@@ -420,7 +437,7 @@ export class PartitionBuffer {
    * Reads up to `max` consecutive records. `records` is empty if the read only skipped transaction markers or
    * aborted batches. Returns undefined if nothing is available.
    *
-   * @throws KafkaError CORRUPT_MESSAGE, DESERIALIZATION_FAILED
+   * @throws KafkaError CORRUPT_MESSAGE, DESERIALIZATION_FAILED, SERDE_LOAD_FAILED
    */
   read(max: number): ReadRecords | undefined {
     if (this.#putBack !== undefined) return this.#readPutBack(max);
@@ -434,7 +451,7 @@ export class PartitionBuffer {
     const isFull = (): boolean => records.length >= max || bytesLeft <= 0;
     try {
       while (this.#cursor !== undefined || this.#open(!isFull())) {
-        if (isFull()) break;
+        if (isFull() || this.#serdeLoad !== undefined) break;
         leaderEpoch = this.#cursorEpoch;
         highWatermark = this.#chunks[this.#readingIndex]?.highWatermark ?? highWatermark;
         bytesLeft = this.#fill(this.#cursor!, records, max, bytesLeft);
@@ -494,24 +511,30 @@ export class PartitionBuffer {
     const { topic, partition, serdes } = this.#options;
     const epoch = this.#cursorEpoch;
     const position = this.#position;
-    while (cursor.next()) {
+    const rereads = this.#rereadsCurrent;
+    this.#rereadsCurrent = false;
+    for (let more = rereads || cursor.next(); more; more = cursor.next()) {
       const offset = cursor.offset;
       if (offset < position) continue;
+      const headers =
+        cursor.headerCount === 0 ? NO_HEADERS : new LazyHeaders(cursor.headerBytes, cursor.headerCount);
       let inKey = true;
       let key: unknown;
       let value: unknown;
       try {
-        key = serdes.key.deserialize(cursor.key);
+        key = serdes.key.deserialize(cursor.key, topic, 'key', headers);
         inKey = false;
-        value = serdes.value.deserialize(cursor.value);
+        value = serdes.value.deserialize(cursor.value, topic, 'value', headers);
       } catch (error) {
         this.#position = offset;
+        if (error instanceof SerdeNotReadyError) {
+          void this.#awaitSerde(error);
+          return bytesLeft;
+        }
         const serde = inKey ? serdes.key.name : serdes.value.name;
         const raw = this.#rawRecord(cursor, epoch);
         throw new DeserializationError(inKey ? 'key' : 'value', serde, raw, error);
       }
-      const headers =
-        cursor.headerCount === 0 ? NO_HEADERS : new LazyHeaders(cursor.headerBytes, cursor.headerCount);
       records.push(new FetchedRecord(topic, partition, offset, cursor.timestamp, key, value, headers, epoch));
       bytesLeft -= cursor.sizeInBytes;
       if (records.length === max || bytesLeft <= 0) {
@@ -522,6 +545,24 @@ export class PartitionBuffer {
     }
     this.#endBatch();
     return bytesLeft;
+  }
+
+  /** Suspends reading at the cursor's current record until the serde is ready or has failed permanently. */
+  async #awaitSerde(notReady: SerdeNotReadyError): Promise<void> {
+    const { cluster, topic, onReadable } = this.#options;
+    const cancel = new AbortController();
+    this.#rereadsCurrent = true;
+    this.#serdeLoad = { cancel };
+    const load = this.#serdeLoad;
+    const failure = await loadSerde(cluster, notReady, {
+      topic,
+      signal: cancel.signal,
+      onRetry: (error) => (load.error = error),
+    });
+    if (cancel.signal.aborted) return;
+    this.#serdeLoad = undefined;
+    this.#failure = failure;
+    onReadable();
   }
 
   #rawRecord(cursor: RecordCursor, leaderEpoch: number): RawRecord {

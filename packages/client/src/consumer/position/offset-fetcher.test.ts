@@ -208,12 +208,14 @@ void describe('positions', () => {
     }));
     const partitions = new Map<string, AssignedPartition>();
     const budget = new ByteBudget(1);
+    const fakeCluster: Partial<Cluster> = { clock: scheduler.clock, retryBackoff: { initial: 1, max: 1 } };
     const serde = { name: 'none', serialize: () => null, deserialize: () => null };
     for (let partition = 0; partition < count; partition++) {
       const state = new AssignedPartition({
         topic: 't',
         partition,
         serdes: { key: serde, value: serde },
+        cluster: fakeCluster as Cluster,
         budget,
         checkCrcs: true,
         maxDecompressedSize: 1,
@@ -221,7 +223,6 @@ void describe('positions', () => {
       });
       partitions.set(state.key, state);
     }
-    const fakeCluster: Partial<Cluster> = { clock: scheduler.clock, retryBackoff: { initial: 1, max: 1 } };
     return scheduler.run(
       new Promise<void>((resolve) => {
         const finder = new OffsetFetcher(

@@ -2,6 +2,7 @@
 // the run.
 
 import { sleep } from '@moldau/primitives';
+import { isSerdeLoadError } from '../../cluster/load-serde.ts';
 import { processingChannel, type ProcessingMessage } from '../../diagnostics/channels.ts';
 import { clientError, KafkaError } from '../../errors/kafka-error.ts';
 import type { ConsumerRecord } from '../../record.ts';
@@ -43,7 +44,7 @@ export class FailureHandler<R extends ConsumerRecord> {
     error: unknown,
     attempts: number,
   ): Promise<boolean> {
-    if (this.#onFailure === 'stop') {
+    if (this.#onFailure === 'stop' || isSerdeLoadError(error)) {
       this.publish('stopped', record, attempts, { error });
       return false;
     }

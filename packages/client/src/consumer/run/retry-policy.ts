@@ -3,6 +3,7 @@
 import { backoff, type BackoffPolicy } from '@moldau/primitives';
 import type { Random } from '@moldau/runtime';
 
+import { isSerdeLoadError } from '../../cluster/load-serde.ts';
 import { clientError } from '../../errors/kafka-error.ts';
 
 /** Controls how a failed handler call is retried. Durations are in milliseconds. */
@@ -49,6 +50,9 @@ export class RetryPolicy {
 
   /** Returns the delay in ms before the next attempt, or undefined if the call must not be retried. */
   nextDelay(error: unknown, attempt: number): number | undefined {
+    // The handler could not send a record, for example because a schema registry is down. That says nothing
+    // about the handler's record, so it must not use up the attempts.
+    if (isSerdeLoadError(error) && error.retriable) return this.backoffMs(attempt);
     if (attempt >= this.#attempts || !this.#retryIf(error, attempt)) return undefined;
     return this.backoffMs(attempt);
   }
