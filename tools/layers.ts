@@ -31,7 +31,7 @@ const packages: Record<string, readonly string[]> = {
   schemas: ['primitives', 'runtime'],
   registry: ['client', 'http', 'metrics', 'primitives', 'protocol', 'runtime', 'schemas'],
   connect: ['client', 'http', 'metrics', 'primitives', 'runtime', 'schemas'],
-  console: ['client', 'connect', 'http', 'primitives', 'runtime', 'schemas'],
+  console: ['client', 'http', 'primitives', 'runtime', 'schemas'],
   cli: [
     'console',
     'broker',
@@ -53,7 +53,7 @@ const packages: Record<string, readonly string[]> = {
 const packagesInTests: Record<string, readonly string[]> = {
   broker: ['storage-tools'],
   connect: ['testing', 'broker'],
-  console: ['testing', 'broker'],
+  console: ['testing', 'broker', 'connect'],
   registry: ['testing', 'broker'],
 };
 

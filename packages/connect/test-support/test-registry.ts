@@ -1,99 +1,67 @@
-// An in-memory schema registry for tests. It implements the part of Confluent's API that the converters use.
+// The schema registry of a test broker, behind a proxy that counts requests and injects faults. Its
+// compatibility level is NONE, because tests write unrelated schemas to one subject.
 
 import { once } from 'node:events';
-import { createServer, type IncomingMessage } from 'node:http';
+import { createServer, request as forward } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { json } from 'node:stream/consumers';
-
-interface Reference {
-  readonly name: string;
-  readonly subject: string;
-  readonly version: number;
-}
-
-interface StoredSchema {
-  readonly id: number;
-  readonly subject: string;
-  readonly version: number;
-  readonly schema: string;
-  readonly schemaType?: string;
-  readonly references?: readonly Reference[];
-}
+import { RegistryClient } from '@moldau/schemas/client/registry-client';
+import { startBroker } from '@moldau/testing';
 
 export interface TestRegistry extends AsyncDisposable {
+  /** The URL of the proxy. */
   readonly url: string;
-  readonly subjects: readonly string[];
-  /** The number of requests received. */
+  /** A client that bypasses the proxy. */
+  readonly client: RegistryClient;
+  /** The number of requests that the proxy has received. */
   readonly requests: number;
   /** If not 200, every request fails with this status. */
   status: number;
-  /** Registers a schema and returns its id. */
-  add(subject: string, type: string, schema: string, references?: readonly Reference[]): number;
+  /** Serves a schema that the registry might reject, as a more lenient registry would. Returns its id. */
+  inject(schemaType: string, schema: string): number;
 }
 
+const FIRST_INJECTED_ID = 1_000_000;
+
+/** @param options.credentials the `user:password` that the proxy requires */
 export async function startTestRegistry({
   credentials,
 }: { readonly credentials?: string } = {}): Promise<TestRegistry> {
-  const all: StoredSchema[] = [];
-  let requests = 0;
-  let status = 200;
-  const add: TestRegistry['add'] = (subject, type, schema, references = []) => {
-    const same = all.find((item) => item.schema === schema);
-    const id = same?.id ?? all.length + 1;
-    const version = all.filter((item) => item.subject === subject).length + 1;
-    const kind = type === 'AVRO' ? {} : { schemaType: type };
-    all.push({ id, subject, version, schema, ...kind, ...(references.length === 0 ? {} : { references }) });
-    return id;
-  };
-  const find = async (request: IncomingMessage): Promise<object | undefined> => {
-    const [path = ''] = request.url!.split('?');
-    const [kind, name = '', last, version] = path.split('/').slice(1).map(decodeURIComponent);
-    if (kind === 'schemas') return all.find(({ id }) => id === Number(last));
-    if (request.method === 'POST') {
-      const { schema, schemaType = 'AVRO' } = (await json(request)) as StoredSchema;
-      return { id: add(name, schemaType, schema) };
-    }
-    const versions = all.filter(({ subject }) => subject === name);
-    return version === 'latest' ? versions.at(-1) : versions.find((item) => item.version === Number(version));
-  };
+  const broker = await startBroker();
+  const client = new RegistryClient({ url: broker.schemaRegistryUrl });
+  await client.setConfig(undefined, { compatibilityLevel: 'NONE' });
+  const injected = new Map<string, object>();
   const server = createServer((request, response) => {
-    requests++;
-    const allowed =
-      credentials === undefined ||
-      request.headers.authorization === `Basic ${Buffer.from(credentials).toString('base64')}`;
+    registry.requests++;
+    const { url = '', method, headers } = request;
     const respond = (status: number, body: object): void =>
-      void response
-        .writeHead(status, { 'content-type': 'application/vnd.schemaregistry.v1+json' })
-        .end(JSON.stringify(body));
-    if (!allowed) return respond(401, { error_code: 401, message: 'Unauthorized' });
-    if (status !== 200) return respond(status, { error_code: 50_001, message: 'Error in the backend' });
-    void find(request).then((found) =>
-      found === undefined
-        ? respond(404, { error_code: 40_403, message: 'Schema not found' })
-        : respond(200, found),
+      void response.writeHead(status, { 'content-type': 'application/json' }).end(JSON.stringify(body));
+    if (credentials !== undefined && headers.authorization !== `Basic ${btoa(credentials)}`)
+      return respond(401, { error_code: 401, message: 'Unauthorized' });
+    if (registry.status !== 200)
+      return respond(registry.status, { error_code: 50_001, message: 'Error in the backend' });
+    if (injected.has(url)) return respond(200, injected.get(url)!);
+    const { host: _, authorization: __, ...forwarded } = headers;
+    const upstream = forward(broker.schemaRegistryUrl + url, { method, headers: forwarded }, (result) =>
+      result.pipe(response.writeHead(result.statusCode!, result.headers)),
     );
+    request.pipe(upstream.on('error', () => response.destroy()));
   });
-  server.listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  return {
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const registry = {
     url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
-    add,
-    get subjects() {
-      return [...new Set(all.map(({ subject }) => subject))];
-    },
-    get requests() {
-      return requests;
-    },
-    get status() {
-      return status;
-    },
-    set status(next) {
-      status = next;
+    client,
+    requests: 0,
+    status: 200,
+    inject(schemaType: string, schema: string): number {
+      const id = FIRST_INJECTED_ID + injected.size;
+      injected.set(`/schemas/ids/${id}`, { schemaType, schema });
+      return id;
     },
     async [Symbol.asyncDispose]() {
       server.closeAllConnections();
-      server.close();
-      await once(server, 'close');
+      await once(server.close(), 'close');
+      await broker[Symbol.asyncDispose]();
     },
   };
+  return registry;
 }

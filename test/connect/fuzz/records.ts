@@ -164,7 +164,7 @@ export class RecordGenerator {
 function attacks(input: Input, registry: TestRegistry): Uint8Array[] {
   const framed = (type: string, schema: string, body: Uint8Array | number[]): Uint8Array => {
     const header = Buffer.alloc(5);
-    header.writeInt32BE(registry.add(`attack-${input}`, type, schema), 1);
+    header.writeInt32BE(registry.inject(type, schema), 1);
     return Buffer.concat([header, Buffer.from(body)]);
   };
   const hugeCount = [0xfe, 0xff, 0xff, 0xff, 0x0f];

@@ -6,7 +6,8 @@ import { DataError } from '../data/data-error.ts';
 import { ExactNumber } from '../data/exact-number.ts';
 import { temporalText } from '../data/logical-type.ts';
 import { stringifyJson } from '../data/payload.ts';
-import { avroFormat, AvroWriter } from './avro-codec.ts';
+import { avroFormat } from './avro-codec.ts';
+import { AvroWriter } from './avro-binary.ts';
 import type { Codec } from '../codec/codec.ts';
 
 const createCodec = (schema: unknown): Codec =>

@@ -13,7 +13,6 @@ import {
   bigIntFromBytes,
   bigIntToBytes,
   type ExactNumber,
-  fromBigInt,
   fromUnscaled,
   shortestFloat32,
   toBigInt,
@@ -29,7 +28,6 @@ import {
 } from '../data/logical-type.ts';
 import { READABLE, toPayload } from '../data/payload.ts';
 import { type DataSchema, getField, isPlainObject, setField } from '../data/schema.ts';
-import { decodeUtf8, encodeUtf8 } from '../data/value-text.ts';
 import {
   adaptScalar,
   sourceFieldSchema,
@@ -38,6 +36,7 @@ import {
   toEntries,
   withDefault,
 } from '../codec/adapt-value.ts';
+import { AvroReader, AvroWriter } from './avro-binary.ts';
 import {
   type AvroMap,
   type AvroRecord,
@@ -53,151 +52,6 @@ import {
 } from './avro-type.ts';
 import { expandSchema, RecordNesting } from '../codec/record-nesting.ts';
 import type { SchemaFormat } from '../codec/codec.ts';
-
-// AvroReader and AvroWriter implement the primitives of Avro's binary encoding (Avro specification 1.12,
-// "Binary Encoding").
-//
-// Invariants:
-// - The reader checks every length against the remaining input before it allocates.
-// - All 64 bits of a long are kept.
-// - Malformed input causes a DataError.
-
-/**
- * The longest varint that can be accumulated in a `number` without loss, in bytes. Seven bytes hold 49 bits.
- */
-const SAFE_VARINT_BYTES = 7;
-const MAX_VARINT_BYTES = 10;
-
-class AvroReader {
-  readonly #bytes: Buffer;
-  #position = 0;
-
-  constructor(bytes: Uint8Array) {
-    this.#bytes = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
-  }
-
-  get remaining(): number {
-    return this.#bytes.length - this.#position;
-  }
-
-  boolean(): boolean {
-    const byte = this.#bytes[this.#advance(1)]!;
-    if (byte > 1) throw new DataError(`Invalid Avro data: ${byte} is not a boolean.`);
-    return byte === 1;
-  }
-
-  long(): number | ExactNumber {
-    let zigzag = 0;
-    for (let count = 0, factor = 1; count < SAFE_VARINT_BYTES; count++, factor *= 128) {
-      const byte = this.#bytes[this.#advance(1)]!;
-      zigzag += (byte & 0x7f) * factor;
-      if (byte < 0x80) return zigzag % 2 === 0 ? zigzag / 2 : -(zigzag + 1) / 2;
-    }
-    let big = BigInt(zigzag);
-    for (let count = SAFE_VARINT_BYTES; count < MAX_VARINT_BYTES; count++) {
-      const byte = this.#bytes[this.#advance(1)]!;
-      big |= BigInt(byte & 0x7f) << BigInt(7 * count);
-      if (byte < 0x80 && big >> 64n === 0n) return fromBigInt((big >> 1n) ^ -(big & 1n));
-    }
-    throw new DataError('Invalid Avro data: an integer has more than 64 bits.');
-  }
-
-  float(): number {
-    return this.#bytes.readFloatLE(this.#advance(4));
-  }
-
-  double(): number {
-    return this.#bytes.readDoubleLE(this.#advance(8));
-  }
-
-  /**
-   * Reads a `bytes` or `fixed` value, and returns it as a view of the input.
-   *
-   * @param size the size of a `fixed`. By default, the size is read from a length prefix.
-   */
-  bytes(size = Number(this.long())): Uint8Array {
-    return new Uint8Array(this.#bytes.buffer, this.#bytes.byteOffset + this.#advance(size), size);
-  }
-
-  /**
-   * Returns the number of items in the next block of an array or map. A count of 0 marks the end of the array
-   * or map.
-   */
-  blockCount(): number {
-    const count = Number(this.long());
-    // A negative count is followed by the block's size in bytes.
-    if (count < 0) this.long();
-    return Math.abs(count);
-  }
-
-  /** Consumes `length` bytes and returns the position of the first one. */
-  #advance(length: number): number {
-    if (length < 0 || length > this.remaining)
-      throw new DataError(`Invalid Avro data: a value needs ${length} bytes, but ${this.remaining} remain.`);
-    this.#position += length;
-    return this.#position - length;
-  }
-}
-
-export class AvroWriter {
-  #bytes = Buffer.allocUnsafe(256);
-  #length = 0;
-
-  boolean(value: boolean): void {
-    this.#byte(Number(value));
-  }
-
-  long(value: number | bigint): void {
-    const big = BigInt(value);
-    let zigzag = (big << 1n) ^ (big >> 63n);
-    for (; zigzag >= 0x80n; zigzag >>= 7n) this.#byte(Number(zigzag & 0x7fn) | 0x80);
-    this.#byte(Number(zigzag));
-  }
-
-  float(value: number): void {
-    const position = this.#reserve(4);
-    this.#bytes.writeFloatLE(value, position);
-  }
-
-  double(value: number): void {
-    const position = this.#reserve(8);
-    this.#bytes.writeDoubleLE(value, position);
-  }
-
-  bytes(value: Uint8Array): void {
-    this.long(value.length);
-    this.fixed(value);
-  }
-
-  fixed(value: Uint8Array): void {
-    const position = this.#reserve(value.length);
-    this.#bytes.set(value, position);
-  }
-
-  finish(): Uint8Array {
-    return this.#bytes.subarray(0, this.#length);
-  }
-
-  #byte(value: number): void {
-    const position = this.#reserve(1);
-    this.#bytes[position] = value;
-  }
-
-  /**
-   * Reserves `length` bytes and returns the position of the first one. This can replace `#bytes`, so callers
-   * must read that field only after the call.
-   */
-  #reserve(length: number): number {
-    const position = this.#length;
-    this.#length += length;
-    if (this.#length > this.#bytes.length) {
-      const larger = Buffer.allocUnsafe(2 * this.#length);
-      this.#bytes.copy(larger, 0, 0, position);
-      this.#bytes = larger;
-    }
-    return position;
-  }
-}
 
 const UUID = /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}$/i;
 
@@ -260,8 +114,7 @@ class Decoder {
 
   decode(type: AvroType): unknown {
     const value = this.#value(type, 0);
-    const { remaining } = this.#input;
-    if (remaining > 0) throw new DataError(`Invalid Avro data: ${remaining} bytes remain after the value.`);
+    this.#input.end();
     return value;
   }
 
@@ -351,7 +204,7 @@ class Decoder {
       case 'double':
         return input.double();
       case 'string':
-        return decodeUtf8(input.bytes());
+        return input.string();
       case 'enum': {
         const index = Number(input.long());
         const symbol = symbols![index];
@@ -474,7 +327,7 @@ class Encoder {
       case 'double':
         return output.double(value as number);
       case 'string':
-        return output.bytes(encodeUtf8(value as string));
+        return output.string(value as string);
       case 'enum': {
         const index = type.symbols!.indexOf(value as string);
         if (index < 0) throw mismatch(`a symbol of the enum ${type.name}`, value);

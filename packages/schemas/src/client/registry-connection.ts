@@ -59,6 +59,8 @@ export type RegistryErrorCode =
 export class RegistryError extends Error {
   override readonly name = 'RegistryError';
   readonly code: RegistryErrorCode;
+  /** Whether the same request might succeed later. */
+  readonly retriable: boolean;
   /** The HTTP status, if there was a response. */
   readonly status: number | undefined;
   /** The `error_code` of the response, such as 40401 for an unknown subject. */
@@ -73,6 +75,7 @@ export class RegistryError extends Error {
   ) {
     super(message, options);
     this.code = code;
+    this.retriable = code === 'UNAVAILABLE';
     this.status = options.status;
     this.errorCode = options.errorCode;
     this.detail = options.detail ?? message;

@@ -30,10 +30,7 @@ const CLOSE_BRACE = 0x7d;
 /** Every integer with at most this many digits fits in a `number` exactly. */
 const SAFE_DIGITS = 15;
 
-const LOSSLESS = {
-  parseNumber: parseJsonNumber,
-  onDuplicateKey: ({ newValue }: { readonly newValue: unknown }) => newValue,
-};
+const onDuplicateKey = ({ newValue }: { readonly newValue: unknown }): unknown => newValue;
 
 /**
  * Like JSON.parse, but a number becomes an ExactNumber if a `number` would not print as the same text, or if
@@ -42,9 +39,14 @@ const LOSSLESS = {
  * @throws DataError if the text is not JSON, or exceeds one of the limits in limits.ts
  */
 export function parseJson(text: string): unknown {
+  return parseJsonWith(text, parseJsonNumber);
+}
+
+/** Like parseJson(), with another conversion. It must agree with JSON.parse wherever parseJson() does. */
+export function parseJsonWith(text: string, parseNumber: (text: string) => unknown): unknown {
   const nativeIsExact = scan(text);
   try {
-    return nativeIsExact ? (JSON.parse(text) as unknown) : parse(text, null, LOSSLESS);
+    return nativeIsExact ? (JSON.parse(text) as unknown) : parse(text, null, { parseNumber, onDuplicateKey });
   } catch (error) {
     if (!(error instanceof SyntaxError)) throw error;
     throw new DataError(`Invalid JSON: ${error.message.slice(0, 200).toWellFormed()}`, { cause: error });

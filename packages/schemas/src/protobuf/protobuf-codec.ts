@@ -1,9 +1,6 @@
-// Decodes and encodes Protobuf messages with the writer's schema. protobuf-type.ts describes how Protobuf
-// types map to DataSchema. In a record, the message is preceded by the position of its type in the .proto
-// file. The position is a count followed by that many indexes, all as zigzag varints:
-//
-//     2, 1, 0    the first message inside the second message of the file
-//     0          shorthand for the first message of the file
+// Decodes and encodes Protobuf messages. protobuf-type.ts describes how Protobuf types map to DataSchema, and
+// a ProtoMapping replaces that mapping. In a record, the message is preceded by the message indexes of
+// wire-format.ts.
 //
 // protobufjs parses the schema and reads and writes the wire types. Its generated decoders are not used. They
 // allocate without a limit, and they mishandle fields that have the name of a built-in JavaScript property.
@@ -11,13 +8,16 @@
 // Invariants:
 // - Every decoded field, even an absent one, is charged to the ValueBudget (the limit on values decoded from
 //   one record).
-// - Fields that the writer's schema does not define are skipped, as the Protobuf specification requires.
+// - Fields that the schema does not define are skipped, as the Protobuf specification requires.
+// - The encoder orders fields by number, packs repeated scalars and omits zero values without presence, as
+//   Google's libraries do. Equal keys must have equal bytes to reach the same partition.
 
 import protobuf from 'protobufjs';
+import { readMessageIndexes } from '../client/wire-format.ts';
 import { conform, mapItems } from '../data/conform.ts';
 import { atField, DataError, describeValue, mismatch } from '../data/data-error.ts';
 import { shortestFloat32, toBigInt } from '../data/exact-number.ts';
-import { checkDepth, MAX_DEPTH, ValueBudget } from '../data/limits.ts';
+import { checkDepth, ValueBudget } from '../data/limits.ts';
 import { isConnectTemporal, temporalCount } from '../data/logical-type.ts';
 import { READABLE, toPayload } from '../data/payload.ts';
 import { type Data, type DataSchema, getField, setField } from '../data/schema.ts';
@@ -34,6 +34,7 @@ import { nestedMessages, originalName, parseProto, protoFor } from './protobuf-s
 import {
   getLayout,
   isNullable,
+  type KnownType,
   type ProtoField,
   type ProtoMessage,
   type ProtoScalar,
@@ -57,6 +58,36 @@ export interface ProtobufOptions {
   readonly flattenUnions?: boolean;
   /** Whether the encoder replaces null with the default from the value's own schema. Default: false. */
   readonly replaceNull?: boolean;
+}
+
+/** A scalar as the encoder writes it. A string is in UTF-8, and an enum is its number. */
+export type WireScalar = number | bigint | boolean | Uint8Array;
+
+/**
+ * A mapping between Protobuf and JavaScript values that needs no DataSchema. With it, recursive types are not
+ * special, an absent field with presence is omitted, oneofs are flattened, and every map is a plain object.
+ */
+export interface ProtoMapping {
+  /** Returns the conversion of a message type to a single value, if it has one. */
+  known(message: ProtoMessage): KnownType | undefined;
+  /** @param raw the value from protobufjs's reader, or undefined for the type's zero value */
+  decodeScalar(scalar: ProtoScalar, raw: unknown): unknown;
+  encodeScalar(scalar: ProtoScalar, value: unknown): WireScalar;
+  /** Converts a property name to a map key of this type. */
+  parseKey(scalar: ProtoScalar, name: string): unknown;
+}
+
+/** Decodes a message without message indexes. Throws DataError. */
+export function decodeMessage(message: ProtoMessage, bytes: Uint8Array, mapping: ProtoMapping): unknown {
+  const budget = new ValueBudget(bytes.length);
+  return new Decoder(budget, new RecordNesting(0), true, mapping).message(message, [bytes], 0);
+}
+
+/** Encodes a message without message indexes. Throws DataError. */
+export function encodeMessage(message: ProtoMessage, value: unknown, mapping: ProtoMapping): Uint8Array {
+  const writer = protobuf.Writer.create();
+  new Encoder(writer, true, false, mapping).message(message, value, undefined, 0);
+  return writer.finish();
 }
 
 interface Root {
@@ -86,16 +117,14 @@ export function protobufFormat({
       };
       return {
         read(bytes): Data {
-          const reader = protobuf.Reader.create(bytes);
-          const { message, schema, typedDepth } = getRoot(
-            withDataErrors(() => readMessageType(reader, messages)),
-          );
+          const { indexes, length } = readMessageIndexes(bytes);
+          const { message, schema, typedDepth } = getRoot(findMessageType(messages, indexes));
           const decoder = new Decoder(
             new ValueBudget(bytes.length),
             new RecordNesting(typedDepth),
             flattenUnions,
           );
-          return { schema, value: decoder.message(message, [bytes.subarray(reader.pos)], 0) };
+          return { schema, value: decoder.message(message, [bytes.subarray(length)], 0) };
         },
         write({ schema, value }) {
           const index = Math.max(
@@ -128,15 +157,18 @@ function withDataErrors<T>(read: () => T): T {
   }
 }
 
-function readMessageType(reader: protobuf.Reader, messages: readonly protobuf.Type[]): protobuf.Type {
-  const count = reader.sint32();
-  if (count < 0 || count > MAX_DEPTH)
-    throw new DataError(
-      `Invalid Protobuf data: the record declares ${count} message indexes, which is out of range.`,
-    );
+/**
+ * Returns the message type that message indexes select.
+ *
+ * @param messages the top-level messages of the schema
+ * @throws DataError if there is none
+ */
+export function findMessageType(
+  messages: readonly protobuf.Type[],
+  indexes: readonly number[],
+): protobuf.Type {
   let type: protobuf.Type | undefined;
-  for (let level = 0; level < Math.max(count, 1); level++) {
-    const index = count === 0 ? 0 : reader.sint32();
+  for (const index of indexes) {
     type = (type === undefined ? messages : nestedMessages(type))[index];
     if (type === undefined) throw new DataError(`The schema has no message with index ${index}.`);
   }
@@ -162,13 +194,15 @@ class Decoder {
   readonly #budget: ValueBudget;
   readonly #nesting: RecordNesting;
   readonly #flattenUnions: boolean;
+  readonly #mapping: ProtoMapping | undefined;
   /**
    * Whether the current position is inside a value of schema type `json`, which is decoded to plain JSON
    * values.
    */
   #untyped = false;
 
-  constructor(budget: ValueBudget, nesting: RecordNesting, flattenUnions: boolean) {
+  constructor(budget: ValueBudget, nesting: RecordNesting, flattenUnions: boolean, mapping?: ProtoMapping) {
+    this.#mapping = mapping;
     this.#budget = budget;
     this.#nesting = nesting;
     this.#flattenUnions = flattenUnions;
@@ -179,8 +213,10 @@ class Decoder {
    *
    * @param parts the encoded occurrences of the message. Protobuf merges repeated occurrences into one value.
    */
-  message({ type, known }: ProtoMessage, parts: readonly Uint8Array[], depth: number): unknown {
+  message(message: ProtoMessage, parts: readonly Uint8Array[], depth: number): unknown {
     checkDepth(depth + 1);
+    const { type } = message;
+    const known = this.#mapping === undefined ? message.known : this.#mapping.known(message);
     const { fields, byNumber } = getLayout(type);
     this.#budget.reserve(fields.length);
     const found = withDataErrors(() => this.#scan(byNumber, parts));
@@ -194,6 +230,7 @@ class Decoder {
       if (known.schema.type === 'bytes') this.#budget.reserveText(String(value).length);
       return wasUntyped ? toPayload(known.schema, value, READABLE) : value;
     }
+    if (this.#mapping !== undefined) return this.#struct(fields, found, depth + 1);
     const typed = !wasUntyped && this.#nesting.tryEnter(type);
     this.#untyped = !typed;
     const struct = this.#struct(fields, found, depth + 1);
@@ -207,6 +244,7 @@ class Decoder {
     for (const field of fields)
       try {
         this.#budget.reserveText(field.name.length);
+        if (this.#mapping !== undefined && !found.has(field.source.id) && isNullable(field)) continue;
         const union = this.#flattenUnions ? undefined : field.union;
         if (union !== undefined && !Object.hasOwn(struct, union))
           struct[union] = field.source.partOf!.fieldsArray.some(({ id }) => found.has(id)) ? {} : null;
@@ -274,7 +312,8 @@ class Decoder {
           this.#value(value, found.get(2), depth + 1),
         ] as const;
       });
-      if (key.type === 'string') return Object.fromEntries(entries as (readonly [string, unknown])[]);
+      if (key.type === 'string' || this.#mapping !== undefined)
+        return Object.fromEntries(entries as (readonly [string, unknown])[]);
       return this.#untyped ? entries : new Map(entries);
     }
     if (source.repeated) return mapItems(occurrences ?? [], (item) => this.#value(value, [item], depth + 1));
@@ -290,8 +329,10 @@ class Decoder {
    */
   #value(type: ProtoValue, occurrences: readonly unknown[] | undefined, depth: number): unknown {
     if (type.kind === 'message') return this.message(type, (occurrences ?? []) as Uint8Array[], depth);
-    const value = scalarValue(type, occurrences?.at(-1));
-    if (type.enumeration !== undefined) this.#budget.reserveText((value as string).length);
+    const raw = occurrences?.at(-1);
+    const value =
+      this.#mapping === undefined ? scalarValue(type, raw) : this.#mapping.decodeScalar(type, raw);
+    if (type.enumeration !== undefined) this.#budget.reserveText(String(value).length);
     if (type.type === 'bytes') this.#budget.reserve(4);
     return this.#untyped ? toPayload(type.schema, value, READABLE) : value;
   }
@@ -350,23 +391,24 @@ class Encoder {
   readonly #writer: protobuf.Writer;
   readonly #flattenUnions: boolean;
   readonly #replaceNull: boolean;
+  readonly #mapping: ProtoMapping | undefined;
 
-  constructor(writer: protobuf.Writer, flattenUnions: boolean, replaceNull: boolean) {
+  constructor(writer: protobuf.Writer, flattenUnions: boolean, replaceNull: boolean, mapping?: ProtoMapping) {
+    this.#mapping = mapping;
     this.#writer = writer;
     this.#flattenUnions = flattenUnions;
     this.#replaceNull = replaceNull;
   }
 
-  message(
-    { type, known }: ProtoMessage,
-    value: unknown,
-    source: DataSchema | undefined,
-    depth: number,
-  ): void {
+  message(message: ProtoMessage, value: unknown, source: DataSchema | undefined, depth: number): void {
     checkDepth(depth + 1);
+    const { type } = message;
+    const known = this.#mapping === undefined ? message.known : this.#mapping.known(message);
     const { fields, byNumber } = getLayout(type);
     if (known !== undefined) {
-      const values = known.encode(adaptWellKnown(value, source, known.schema));
+      const values = known.encode(
+        this.#mapping === undefined ? adaptWellKnown(value, source, known.schema) : value,
+      );
       for (const [index, field] of [...byNumber.values()].entries())
         this.#field(field, values[index], undefined, depth + 1);
       return;
@@ -379,7 +421,7 @@ class Encoder {
       type.name,
     );
     const usedOneofs = new Set<protobuf.OneOf>();
-    for (const field of fields)
+    for (const field of byNumber.values())
       try {
         const union = unionName(field);
         const { partOf } = field.source;
@@ -405,7 +447,12 @@ class Encoder {
 
   #field(field: ProtoField, value: unknown, source: DataSchema | undefined, depth: number): void {
     const { id, repeated, required, delimited } = field.source;
-    if (value === undefined || value === null) {
+    const type = field.value;
+    const holdsNull =
+      this.#mapping !== undefined &&
+      isNullable(field) &&
+      field.source.resolvedType?.fullName === '.google.protobuf.Value';
+    if (value === undefined || (value === null && !holdsNull)) {
       if (required) throw new DataError('The field is required, but it is null or missing.');
       if (value === null && !isNullable(field))
         throw new DataError(
@@ -414,16 +461,39 @@ class Encoder {
     } else if (field.key !== undefined)
       for (const [key, item] of toEntries(value)) {
         this.#writer.uint32(id * 8 + LENGTH_DELIMITED).fork();
-        this.#value(1, field.key, key, sourcePartSchema(source, 'keys'), depth + 1);
+        this.#value(
+          1,
+          field.key,
+          this.#mapping?.parseKey(field.key, String(key)) ?? key,
+          sourcePartSchema(source, 'keys'),
+          depth + 1,
+        );
         this.#value(2, field.value, item, sourcePartSchema(source, 'values'), depth + 1);
         this.#writer.ldelim();
       }
-    // Repeated fields are written unpacked. The specification requires readers to accept both encodings.
-    else if (repeated)
+    else if (
+      repeated &&
+      type.kind === 'scalar' &&
+      field.source.packed &&
+      getWireType(type) !== LENGTH_DELIMITED
+    ) {
+      const items = mapItems(value, (item) => this.#scalar(type, item, sourcePartSchema(source, 'items')));
+      if (items.length === 0) return;
+      this.#writer.uint32(id * 8 + LENGTH_DELIMITED).fork();
+      for (const item of items) writeScalar(this.#writer, type, item);
+      this.#writer.ldelim();
+    } else if (repeated)
       mapItems(value, (item) =>
         this.#value(id, field.value, item, sourcePartSchema(source, 'items'), depth + 1, delimited),
       );
-    else this.#value(id, field.value, value, source, depth, delimited);
+    else if (type.kind === 'scalar' && !required && !isNullable(field)) {
+      const scalar = this.#scalar(type, value, source);
+      if (!isZero(scalar)) writeScalar(this.#writer.uint32(id * 8 + getWireType(type)), type, scalar);
+    } else this.#value(id, type, value, source, depth, delimited);
+  }
+
+  #scalar(type: ProtoScalar, value: unknown, source: DataSchema | undefined): WireScalar {
+    return this.#mapping?.encodeScalar(type, value) ?? toWireScalar(type, value, source);
   }
 
   #value(
@@ -435,7 +505,7 @@ class Encoder {
     delimited = false,
   ): void {
     const writer = this.#writer.uint32(id * 8 + getWireType(type, delimited));
-    if (type.kind === 'scalar') return writeScalar(writer, type, value, source);
+    if (type.kind === 'scalar') return writeScalar(writer, type, this.#scalar(type, value, source));
     if (!delimited) writer.fork();
     this.message(type, value, source, depth);
     if (delimited) writer.uint32(id * 8 + END_GROUP);
@@ -451,29 +521,37 @@ function adaptWellKnown(value: unknown, source: DataSchema | undefined, target: 
   return adaptScalar(value, source, target);
 }
 
-function writeScalar(
-  writer: protobuf.Writer,
-  scalar: ProtoScalar,
-  input: unknown,
-  source: DataSchema | undefined,
-): void {
+function toWireScalar(scalar: ProtoScalar, input: unknown, source: DataSchema | undefined): WireScalar {
   const { type, schema, enumeration } = scalar;
   const value = adaptScalar(input, source, schema);
-  if (enumeration !== undefined) return void writer.int32(enumNumber(enumeration, value as string));
-  if (type === 'string' || type === 'bytes')
-    return void writer.bytes(typeof value === 'string' ? encodeUtf8(value) : (value as Uint8Array));
-  if (type === 'bool') return void writer.bool(value as boolean);
-  if (type === 'float' || type === 'double') return void writer[type](value as number);
+  if (enumeration !== undefined) return enumNumber(enumeration, value as string);
+  if (typeof value === 'string' && type === 'string') return encodeUtf8(value);
+  if (type === 'bytes' || type === 'bool' || type === 'float' || type === 'double')
+    return value as WireScalar;
   const integer = isConnectTemporal(schema) ? temporalCount(schema, value) : toBigInt(value);
-  const bits = type.endsWith('64') ? 64 : 32;
-  if (/^(?:uint|fixed)/.test(type) && BigInt.asUintN(bits, integer) !== integer)
+  if (/^(?:uint|fixed)/.test(type) && BigInt.asUintN(type.endsWith('64') ? 64 : 32, integer) !== integer)
     throw new DataError(`The integer ${describeValue(value)} is outside the range of ${type}.`);
-  // protobufjs takes a 64-bit integer as an object with the low and high 32 bits.
-  const halves = { low: Number(BigInt.asIntN(32, integer)), high: Number(BigInt.asIntN(32, integer >> 32n)) };
-  writer[type]((bits === 64 ? halves : Number(integer)) as number);
+  return integer;
 }
 
-function enumNumber({ values, name }: protobuf.Enum, symbol: string): number {
+function writeScalar(writer: protobuf.Writer, { type }: ProtoScalar, value: WireScalar): void {
+  if (value instanceof Uint8Array) return void writer.bytes(value);
+  if (typeof value === 'boolean') return void writer.bool(value);
+  const write = type as 'int64';
+  if (typeof value === 'number' || type.endsWith('32')) return void writer[write](Number(value));
+  // protobufjs takes a 64-bit integer as an object with the low and high 32 bits.
+  const halves = { low: Number(BigInt.asIntN(32, value)), high: Number(BigInt.asIntN(32, value >> 32n)) };
+  writer[write](halves as unknown as number);
+}
+
+function isZero(value: WireScalar): boolean {
+  return value instanceof Uint8Array
+    ? value.length === 0
+    : value === false || value === 0n || Object.is(value, 0);
+}
+
+/** @throws DataError if the enum has no such value */
+export function enumNumber({ values, name }: protobuf.Enum, symbol: string): number {
   const number = Object.entries(values).find(([item]) => originalName(item) === symbol)?.[1];
   if (number !== undefined) return number;
   if (/^-?\d{1,9}$/.test(symbol)) return Number(symbol);

@@ -42,7 +42,7 @@ import type { RecordNesting } from '../codec/record-nesting.ts';
 //
 // Invariant: out-of-range fields in a known type cause a DataError. They are never normalized.
 
-interface KnownType {
+export interface KnownType {
   readonly schema: DataSchema;
   /** Converts the message's field values, given in field number order, to a single value. */
   decode(fields: readonly unknown[]): unknown;

@@ -1,6 +1,7 @@
-// Tests the converters against a small server that implements Confluent's documented Schema Registry API.
+// Tests the converters against the schema registry of a test broker.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { writeFrame } from '@moldau/schemas/client/wire-format';
 import { ExactNumber } from '@moldau/schemas/data/exact-number';
 import { type Data, type DataSchema, TIMESTAMP } from '@moldau/schemas/data/schema';
 import { type Converter, RegistryUnavailableError } from '../converter.ts';
@@ -52,7 +53,7 @@ for (const name of ['avro', 'protobuf', 'json-schema'] as const)
     await using registry = await startTestRegistry();
     const sent = await converter(name, registry).write({ schema: CLICK, value: VALUE }, 'clicks');
     assert.equal(sent![0], 0);
-    assert.deepEqual(registry.subjects, ['clicks-value']);
+    assert.deepEqual(await registry.client.listSubjects(), ['clicks-value']);
     const reading = converter(name, registry);
     const { value } = await reading.read(sent!, 'clicks');
     // A Protobuf Timestamp can hold nanoseconds, so it is read as text.
@@ -70,7 +71,9 @@ void test("writes schemaless records with the subject's latest schema if use.lat
     { name: 'page', type: 'string' },
     { name: 'n', type: ['null', 'int', 'string'], default: null },
   ];
-  registry.add('clicks-value', 'AVRO', JSON.stringify({ type: 'record', name: 'Click', fields }));
+  await registry.client.register('clicks-value', {
+    schema: JSON.stringify({ type: 'record', name: 'Click', fields }),
+  });
   const plain = converter('avro', registry);
   assert.throws(
     () => plain.write(data, 'clicks'),
@@ -87,16 +90,19 @@ void test("writes schemaless records with the subject's latest schema if use.lat
 
 void test('resolves Protobuf message indexes in a schema with references', async () => {
   await using registry = await startTestRegistry();
-  registry.add(
-    'common.proto',
-    'PROTOBUF',
-    'syntax = "proto3"; package shop; message Money { int64 cents = 1; }',
-  );
+  await registry.client.register('common.proto', {
+    schemaType: 'PROTOBUF',
+    schema: 'syntax = "proto3"; package shop; message Money { int64 cents = 1; }',
+  });
   const text = `syntax = "proto3"; package shop; import "common.proto";
     message Other { string x = 1; }
     message Outer { message Paid { Money sum = 1; oneof how { string card = 2; bool cash = 3; } Kind kind = 4; } enum Kind { NONE = 0; GIFT = 1; } }`;
   const references = [{ name: 'common.proto', subject: 'common.proto', version: 1 }];
-  const id = registry.add('paid-value', 'PROTOBUF', text, references);
+  const { id } = await registry.client.register('paid-value', {
+    schemaType: 'PROTOBUF',
+    schema: text,
+    references,
+  });
   // The indexes [1, 0] select the first message inside the second. The body is { sum: { cents: 5 }, cash:
   // true, kind: GIFT }.
   const bytes = Buffer.from([0, 0, 0, 0, id, 4, 2, 0, 0x0a, 2, 0x08, 5, 0x18, 1, 0x20, 1]);
@@ -114,7 +120,7 @@ void test('retries if the registry is unavailable, and rejects a record with an 
     read(9),
     (error: Error) => !(error instanceof RegistryUnavailableError) && /404.*not found/i.test(error.message),
   );
-  registry.add('clicks-value', 'AVRO', '"string"');
+  await registry.client.register('clicks-value', { schema: '"string"' });
   registry.status = 503;
   await assert.rejects(read(1), RegistryUnavailableError);
   registry.status = 200;
@@ -124,7 +130,7 @@ void test('retries if the registry is unavailable, and rejects a record with an 
 
 void test('authenticates, and names the config to fix if the credentials are rejected', async () => {
   await using registry = await startTestRegistry({ credentials: 'me:secret' });
-  registry.add('clicks-value', 'AVRO', '"string"');
+  await registry.client.register('clicks-value', { schema: '"string"' });
   const read = async (credentials: string): Promise<unknown> =>
     converter('avro', registry, {
       'basic.auth.credentials.source': 'USER_INFO',
@@ -137,7 +143,7 @@ void test('authenticates, and names the config to fix if the credentials are rej
 void test('retries on the next URL, and fails the task if a URL is not a registry', async () => {
   await using down = await startTestRegistry();
   await using up = await startTestRegistry();
-  up.add('clicks-value', 'AVRO', '"string"');
+  await up.client.register('clicks-value', { schema: '"string"' });
   const record = Buffer.from([0, 0, 0, 0, 1, 0]);
   down.status = 404;
   await assert.rejects(async () => converter('avro', down).read(record, 'clicks'), {
@@ -145,18 +151,18 @@ void test('retries on the next URL, and fails the task if a URL is not a registr
   });
   down.status = 408;
   const both = openConverter('avro', { 'schema.registry.url': `${down.url},${up.url}` });
-  await assert.rejects(async () => both.read(record, 'clicks'), RegistryUnavailableError);
   assert.equal((await both.read(record, 'clicks')).value, '');
+  assert.equal(down.requests, 2);
 });
 
 void test('fetches an invalid schema once, and rejects each of its records', async () => {
   await using registry = await startTestRegistry();
-  registry.add('clicks-value', 'PROTOBUF', 'message {');
+  const record = writeFrame(registry.inject('PROTOBUF', 'message {'), Uint8Array.of(0));
   const protobuf = converter('protobuf', registry);
   for (let attempt = 0; attempt < 2; attempt++)
-    await assert.rejects(async () => protobuf.read(Buffer.from([0, 0, 0, 0, 1, 0]), 'clicks'), {
+    await assert.rejects(async () => protobuf.read(record, 'clicks'), {
       name: 'DataError',
-      message: /Cannot use schema 1/,
+      message: /Cannot use schema 1000000/,
     });
   assert.equal(registry.requests, 1);
 });
@@ -169,8 +175,8 @@ void test('applies value.subject.name.strategy and use.schema.id', async () => {
     data,
     'clicks',
   );
-  assert.deepEqual(registry.subjects, ['shop.Click']);
+  assert.deepEqual(await registry.client.listSubjects(), ['shop.Click']);
   const byId = converter('avro', registry, { 'auto.register.schemas': false, 'use.schema.id': 1 });
   assert.deepEqual(await byId.write(data, 'other'), bytes);
-  assert.deepEqual(registry.subjects, ['shop.Click']);
+  assert.deepEqual(await registry.client.listSubjects(), ['shop.Click']);
 });

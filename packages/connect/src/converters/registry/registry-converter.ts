@@ -1,19 +1,37 @@
-// A converter for Confluent's wire format, in which each record names its schema by id:
+// A converter for Confluent's wire format, in which each record names its schema by id.
 //
-//     magic byte 0 | schema id, int32 | the data in the schema's format
+//     registry failure                               error                      effect
+//     no response, 408, 429, 5xx, malformed body     RegistryUnavailableError   the conversion is retried
+//     unknown id or subject, incompatible schema     DataError                  the record is rejected
+//     401, 403, any other status (a wrong URL)       ConnectorFailure           the task fails
 //
 // Invariants:
 // - A record waits for the registry only if its schema is not cached.
 // - A failed request is not cached.
+// - A record is never rejected because the registry is unavailable or misconfigured.
 
+import {
+  type RegistryClient,
+  RegistryError,
+  type ResolvedSchema,
+} from '@moldau/schemas/client/registry-client';
+import {
+  prefixLength,
+  readFrame,
+  type SchemaId,
+  subjectName,
+  type SubjectNameStrategy,
+  writeFrame,
+} from '@moldau/schemas/client/wire-format';
 import type { Codec, SchemaFormat } from '@moldau/schemas/codec/codec';
 import { DataError } from '@moldau/schemas/data/data-error';
 import { type Data, type DataSchema, memoizeBySchema } from '@moldau/schemas/data/schema';
-import type { Converter } from '../converter.ts';
-import type { RegisteredSchema, RegistrySchemaType, SchemaRegistry } from './schema-registry.ts';
+import type { SchemaType } from '@moldau/schemas/language';
+import { ConnectorFailure } from '../../connector.ts';
+import { type Converter, RegistryUnavailableError } from '../converter.ts';
 
 export interface RegistryOptions {
-  readonly type: RegistrySchemaType;
+  readonly type: SchemaType;
   readonly part: 'key' | 'value';
   /** Whether new schemas are registered (`auto.register.schemas`). */
   readonly register: boolean;
@@ -22,7 +40,7 @@ export interface RegistryOptions {
   readonly latest: boolean;
   /** The id of the schema to write with, if one is configured (`use.schema.id`). */
   readonly schemaId: number | undefined;
-  readonly strategy: 'topic' | 'record' | 'topic-record';
+  readonly strategy: SubjectNameStrategy;
   /** The maximum number of cached schemas. Reading and writing each have a cache of this size. */
   readonly cacheSize: number;
 }
@@ -32,19 +50,17 @@ interface WriterSchema {
   readonly codec: Codec;
 }
 
-const HEADER_BYTES = 5;
-
 const schemaText = memoizeBySchema((schema) => JSON.stringify(schema));
 
 export class RegistryConverter implements Converter {
-  readonly #registry: SchemaRegistry;
+  readonly #registry: RegistryClient;
   readonly #loadFormat: () => Promise<SchemaFormat>;
   readonly #options: RegistryOptions;
   readonly #readers: AsyncCache<Codec>;
   readonly #writers: AsyncCache<WriterSchema>;
   #format: Promise<SchemaFormat> | undefined;
 
-  constructor(registry: SchemaRegistry, loadFormat: () => Promise<SchemaFormat>, options: RegistryOptions) {
+  constructor(registry: RegistryClient, loadFormat: () => Promise<SchemaFormat>, options: RegistryOptions) {
     this.#registry = registry;
     this.#loadFormat = () => (this.#format ??= loadFormat());
     this.#options = options;
@@ -53,16 +69,14 @@ export class RegistryConverter implements Converter {
   }
 
   read(bytes: Uint8Array): Data | Promise<Data> {
-    if (bytes.length < HEADER_BYTES || bytes[0] !== 0)
+    if (prefixLength(bytes) === 0)
       throw new DataError(
         `The record does not start with the magic byte 0 and a schema id. Check that "${this.#options.part}.converter" matches the producer's serializer.`,
       );
-    const id = new DataView(bytes.buffer, bytes.byteOffset).getUint32(1);
-    // Schema ids are positive int32s. For an id above that range, a registry returns the same error as for a
-    // wrong URL, and that error would fail the task. Check the id here, so that only the record is rejected.
-    if (id >= 2 ** 31) throw new DataError(`The record has the invalid schema id ${id}.`);
-    const codec = this.#readers.get(id, async () => this.#createCodec(await this.#registry.schema(id)));
-    const body = bytes.subarray(HEADER_BYTES);
+    const { schemaId: id, body } = readFrame(bytes);
+    const codec = this.#readers.get(id, async () =>
+      this.#createCodec(id, await this.#ask(this.#registry.resolveId(id))),
+    );
     return codec instanceof Promise ? codec.then((loaded) => loaded.read(body)) : codec.read(body);
   }
 
@@ -79,17 +93,23 @@ export class RegistryConverter implements Converter {
    * `auto.register.schemas` takes priority over `use.schema.id` and `use.latest.version`.
    */
   #writerFor(schema: DataSchema | undefined, topic: string): WriterSchema | Promise<WriterSchema> {
-    const { register, latest, schemaId, part } = this.#options;
-    const toWriterSchema = async (found: Promise<RegisteredSchema>): Promise<WriterSchema> => ({
-      id: (await found).id,
-      codec: await this.#createCodec(await found),
+    const { register, latest, schemaId, part, type, normalize } = this.#options;
+    const registry = this.#registry;
+    const toWriterSchema = async (id: number, found: ResolvedSchema): Promise<WriterSchema> => ({
+      id,
+      codec: await this.#createCodec(id, found),
     });
     if (schema === undefined || !register) {
       if (schemaId !== undefined)
-        return this.#writers.get(schemaId, () => toWriterSchema(this.#registry.schema(schemaId)));
+        return this.#writers.get(schemaId, async () =>
+          toWriterSchema(schemaId, await this.#ask(registry.resolveId(schemaId))),
+        );
       if (latest) {
         const subject = this.#subjectName(topic, schema);
-        return this.#writers.get(subject, () => toWriterSchema(this.#registry.latest(subject)));
+        return this.#writers.get(subject, async () => {
+          const version = await this.#ask(registry.getVersion(subject));
+          return toWriterSchema(version.id, await this.#ask(registry.resolve(version)));
+        });
       }
     }
     const subject = this.#subjectName(topic, schema);
@@ -98,10 +118,10 @@ export class RegistryConverter implements Converter {
         `The record has no schema. Register one under subject "${subject}" and set ${part}.converter.use.latest.version=true.`,
       );
     return this.#writers.get(`${subject} ${schemaText(schema)}`, async () => {
-      const { type } = this.#options;
       const text = (await this.#loadFormat()).schemaFor(schema);
-      const id = await this.#registry.resolveId(subject, type, text, this.#options);
-      return { id, codec: await this.#createCodec({ id, type, text, references: [] }) };
+      const request = [subject, { schema: text, schemaType: type }, { normalize }] as const;
+      const { id } = await this.#ask(register ? registry.register(...request) : registry.lookup(...request));
+      return toWriterSchema(id, { type, text, references: [] });
     });
   }
 
@@ -109,7 +129,7 @@ export class RegistryConverter implements Converter {
    * Creates the codec for a schema. If the schema is unusable, returns a codec that rejects every record. The
    * caller caches that codec too, so the schema is fetched only once.
    */
-  async #createCodec(schema: RegisteredSchema): Promise<Codec> {
+  async #createCodec(id: SchemaId, schema: ResolvedSchema): Promise<Codec> {
     const format = await this.#loadFormat();
     try {
       if (schema.type !== this.#options.type)
@@ -117,27 +137,39 @@ export class RegistryConverter implements Converter {
       return format.createCodec(schema);
     } catch (error) {
       const reject = (): never => {
-        throw new DataError(`Cannot use schema ${schema.id}. ${(error as Error).message}`, { cause: error });
+        throw new DataError(`Cannot use schema ${id}. ${(error as Error).message}`, { cause: error });
       };
       return { read: reject, write: reject };
     }
   }
 
   #subjectName(topic: string, schema: DataSchema | undefined): string {
-    const { strategy, part } = this.#options;
-    if (strategy === 'topic') return `${topic}-${part}`;
-    if (schema?.name === undefined)
-      throw new DataError(`The subject name strategy "${strategy}" requires a schema with a name.`);
-    return strategy === 'record' ? schema.name : `${topic}-${schema.name}`;
+    return subjectName(this.#options.strategy, topic, this.#options.part, schema?.name);
+  }
+
+  /** Awaits a request to the registry, and converts its error as the file header describes. */
+  async #ask<Result>(request: Promise<Result>): Promise<Result> {
+    try {
+      return await request;
+    } catch (cause) {
+      if (!(cause instanceof RegistryError)) throw cause;
+      // The transport cannot load its keystore.
+      if (cause.cause instanceof ConnectorFailure) throw cause.cause;
+      const { code, message, status } = cause;
+      const hint = `Check "${this.#options.part}.converter.schema.registry.url".`;
+      if (code === 'UNAVAILABLE')
+        throw new RegistryUnavailableError(status === undefined ? `${message}. ${hint}` : message, { cause });
+      if (code === 'UNEXPECTED_RESPONSE') throw new ConnectorFailure(`${message}. ${hint}`);
+      if (code !== 'ACCESS_DENIED') throw new DataError(message);
+      throw new ConnectorFailure(
+        `${message}. Check "basic.auth.user.info" or "bearer.auth.token", and the principal's permissions.`,
+      );
+    }
   }
 }
 
 function encodeWithHeader({ id, codec }: WriterSchema, data: Data): Uint8Array {
-  const body = codec.write(data);
-  const bytes = new Uint8Array(HEADER_BYTES + body.length);
-  new DataView(bytes.buffer).setUint32(1, id);
-  bytes.set(body, HEADER_BYTES);
-  return bytes;
+  return writeFrame(id, codec.write(data));
 }
 
 /** Caches loaded values and loads in progress. It is cleared when it is full. */

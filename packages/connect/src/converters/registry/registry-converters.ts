@@ -1,7 +1,10 @@
 // The converters that use a schema registry, with the configs and defaults of Confluent's converters. Each
 // format's code is loaded when its first schema is needed.
 
+import { RegistryClient } from '@moldau/schemas/client/registry-client';
+import { STRATEGY_CLASSES } from '@moldau/schemas/client/wire-format';
 import type { SchemaFormat } from '@moldau/schemas/codec/codec';
+import type { SchemaType } from '@moldau/schemas/language';
 import {
   boolean,
   integer,
@@ -13,7 +16,6 @@ import {
   urls,
 } from '../../config/config-def.ts';
 import {
-  basicAuthHeader,
   createTransport,
   transportConfigDef,
   validateTransportConfig,
@@ -26,21 +28,13 @@ import {
   NO_ENVELOPE_CONFIGS,
 } from '../converter.ts';
 import { RegistryConverter } from './registry-converter.ts';
-import { type RegistrySchemaType, SchemaRegistry } from './schema-registry.ts';
 
 function subjectStrategy(part: string) {
-  const prefix = 'io.confluent.kafka.serializers.subject';
   return optional(
     oneOf(
       `whether subjects are named after the topic (the default), the schema, or both. Applies to ${part}`,
       ['topic', 'record', 'topic-record'],
-      {
-        aliases: {
-          [`${prefix}.TopicNameStrategy`]: 'topic',
-          [`${prefix}.RecordNameStrategy`]: 'record',
-          [`${prefix}.TopicRecordNameStrategy`]: 'topic-record',
-        },
-      },
+      { aliases: STRATEGY_CLASSES },
     ),
   );
 }
@@ -128,7 +122,7 @@ const IGNORE_DEFAULT = {
 };
 
 function open(
-  type: RegistrySchemaType,
+  type: SchemaType,
   config: ParsedConfig<typeof REGISTRY_CONFIG_DEF>,
   { part }: ConverterContext,
   loadFormat: () => Promise<SchemaFormat>,
@@ -138,16 +132,19 @@ function open(
     'bearer.auth.token': token,
     'use.schema.id': schemaId,
   } = config;
-  const [user, ...password] = credentials?.split(':') ?? [];
-  const endpoint = {
-    displayName: 'The schema registry',
-    configKey: `${part}.converter.schema.registry.url`,
-    timeoutMs: config['request.timeout.ms'],
+  const [username, ...password] = credentials?.split(':') ?? [];
+  const registry = new RegistryClient({
+    url: config['schema.registry.url'],
+    auth:
+      token !== undefined
+        ? { token }
+        : username === undefined
+          ? undefined
+          : { username, password: password.join(':') },
+    requestTimeoutMs: Math.min(config['request.timeout.ms'], 2 ** 31 - 1),
     transport: createTransport(TRANSPORT, config),
-    headers:
-      token === undefined ? basicAuthHeader(user, password.join(':')) : { authorization: `Bearer ${token}` },
-  };
-  return new RegistryConverter(new SchemaRegistry(endpoint, config['schema.registry.url']), loadFormat, {
+  });
+  return new RegistryConverter(registry, loadFormat, {
     type,
     part,
     register: config['auto.register.schemas'],

@@ -7,7 +7,9 @@
 import { isUtf8 } from 'node:buffer';
 import { inflateRawSync } from 'node:zlib';
 import { findOrigin, type RecordBytes } from '@moldau/client/record-lines';
-import type { RecordDecoder } from '@moldau/connect/record-decoder';
+import type { RecordDecoder } from '@moldau/schemas/client/record-decoder';
+import { RegistryClient } from '@moldau/schemas/client/registry-client';
+import { peekSchemaId } from '@moldau/schemas/client/wire-format';
 import { ApiError } from '../api-error.ts';
 import type { DecodeQuery, Payload, RecordPreview } from './record-contract.ts';
 
@@ -15,6 +17,7 @@ import type { DecodeQuery, Payload, RecordPreview } from './record-contract.ts';
 export const MAX_PARSED_BYTES = 2 * 1024 * 1024;
 const MAX_SCHEMA_BYTES = 128 * 1024;
 const MAX_CACHED_SCHEMAS = 200;
+const REGISTRY_TIMEOUT_MS = 5000;
 /** Binary data that merely starts with 0 looks like a different schema ID in every record. */
 const MAX_FAILED_LOOKUPS = 5;
 const MAX_SCHEMAS_PER_REQUEST = 200;
@@ -24,25 +27,23 @@ const PREVIEW_LENGTH = 300;
 // oxlint-disable-next-line no-control-regex
 const CONTROL_CHARACTER = /[\0-\x08\x0e-\x1a\x1c-\x1f]/;
 
-const loadCodecs = () => import('@moldau/connect/record-decoder');
+const loadCodecs = () => import('@moldau/schemas/client/record-decoder');
 
 /** The decoders of a schema registry, by schema ID. All requests share them. */
 export class RegistrySchemas {
-  readonly #url: string;
+  readonly #client: RegistryClient;
   readonly #decoders = new Map<number, Promise<RecordDecoder>>();
 
   /** @throws TypeError if the URL is invalid */
   constructor(url: string) {
-    if (!/^https?:$/.test(URL.parse(url)?.protocol ?? ''))
-      throw new TypeError('The schema registry URL is invalid. It must start with http:// or https://.');
-    this.#url = url;
+    this.#client = new RegistryClient({ url, requestTimeoutMs: REGISTRY_TIMEOUT_MS });
   }
 
   get(schemaId: number): Promise<RecordDecoder> {
     const cached = this.#decoders.get(schemaId);
     if (cached !== undefined) return cached;
     if (this.#decoders.size >= MAX_CACHED_SCHEMAS) this.#decoders.delete(this.#decoders.keys().next().value!);
-    const loading = loadCodecs().then(({ openRegistry }) => openRegistry(this.#url)(schemaId));
+    const loading = loadCodecs().then(({ loadDecoder }) => loadDecoder(this.#client, schemaId));
     this.#decoders.set(schemaId, loading);
     loading.catch(() => this.#decoders.delete(schemaId));
     return loading;
@@ -222,9 +223,8 @@ export class PayloadDecoder {
   #schemaId(record: RecordBytes, part: Part): number | undefined {
     const bytes = record[part];
     if (this.#registry === undefined || (part === 'value' && this.#pasted !== undefined)) return undefined;
-    if (bytes === null || bytes.length < 5 || bytes[0] !== 0) return undefined;
-    const schemaId = new DataView(bytes.buffer, bytes.byteOffset).getInt32(1);
-    return schemaId > 0 ? schemaId : undefined;
+    const schemaId = bytes?.[0] === 0 ? peekSchemaId(bytes) : undefined;
+    return typeof schemaId === 'number' && schemaId > 0 ? schemaId : undefined;
   }
 }
 

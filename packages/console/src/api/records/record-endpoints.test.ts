@@ -160,11 +160,9 @@ test('bounds the cost of huge and deeply nested values, and counts the skipped r
 
 test('decodes and filters Avro through the registry, and Protobuf with a pasted schema', async () => {
   await using registry = await startTestRegistry();
-  const id = registry.add(
-    'orders-value',
-    'AVRO',
-    '{"type":"record","name":"O","fields":[{"name":"id","type":"long"}]}',
-  );
+  const { id } = await registry.client.register('orders-value', {
+    schema: '{"type":"record","name":"O","fields":[{"name":"id","type":"long"}]}',
+  });
   await using api = await startTestConsole({ topics: { orders: {} } }, { schemaRegistryUrl: registry.url });
   const values = [
     [0, 0, 0, 0, id, 0xfe, ...Array<number>(8).fill(0xff), 1],
@@ -185,7 +183,7 @@ test('decodes and filters Avro through the registry, and Protobuf with a pasted 
     schemaId: id,
   });
   assert.deepEqual([records[1]!.value!.text, records[2]!.value!.format], ['089601', 'hex']);
-  assert.match(records[2]!.value!.error!, /Schema not found/);
+  assert.match(records[2]!.value!.error!, /Schema .*not found/);
   assert.equal(registry.requests, 6);
   assert.deepEqual(keysOf(await search(api, 'from=earliest&filter=json.id=9223372036854775807')), [0]);
 

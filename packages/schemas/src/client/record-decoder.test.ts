@@ -2,8 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import avsc from 'avsc';
 import protobuf from 'protobufjs';
-import { startTestRegistry } from '../../../test-support/test-registry.ts';
-import { createDecoder, openRegistry } from './record-decoder.ts';
+import { createDecoder } from './record-decoder.ts';
 
 const AVRO =
   '{"type":"record","name":"Order","fields":[{"name":"count","type":"int"},{"name":"note","type":"string"}]}';
@@ -21,13 +20,6 @@ test('decodes bare and framed data with a pasted schema', () => {
   for (const bytes of [protoBytes, framed(1, [2, 2], protoBytes)])
     assert.equal(createDecoder('protobuf', PROTO, 'shop.Order').decode(bytes), '{"id":9223372036854775807}');
   assert.throws(() => createDecoder('protobuf', PROTO, 'Missing'), /no top-level message Missing/);
-});
-
-test('loads schemas with the credentials in the URL', async () => {
-  await using registry = await startTestRegistry({ credentials: 'ann:p@ss' });
-  const id = registry.add('orders-value', 'PROTOBUF', PROTO);
-  const decoder = await openRegistry(registry.url.replace('//', '//ann:p%40ss@'))(id);
-  assert.equal(decoder.decode(framed(id, [2, 2], protoBytes)), '{"id":9223372036854775807}');
 });
 
 test('rejects schemas and data that would expand without limit', () => {

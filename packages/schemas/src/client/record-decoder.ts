@@ -6,16 +6,17 @@
 //   can be hostile.
 
 import { runInNewContext } from 'node:vm';
-import { avroFormat, AvroWriter } from '@moldau/schemas/avro/avro-codec';
-import type { Codec } from '@moldau/schemas/codec/codec';
-import { DataError } from '@moldau/schemas/data/data-error';
-import { parseJson } from '@moldau/schemas/data/json';
-import { stringifyJson } from '@moldau/schemas/data/payload';
-import { decodeUtf8 } from '@moldau/schemas/data/value-text';
-import { protobufFormat } from '@moldau/schemas/protobuf/protobuf-codec';
-import { parseProto } from '@moldau/schemas/protobuf/protobuf-schema';
-import { basicAuthHeader } from '../../connectors/http-client.ts';
-import { type RegisteredSchema, SchemaRegistry } from './schema-registry.ts';
+import { avroFormat } from '../avro/avro-codec.ts';
+import type { Codec } from '../codec/codec.ts';
+import { DataError } from '../data/data-error.ts';
+import { parseJson } from '../data/json.ts';
+import { stringifyJson } from '../data/payload.ts';
+import { decodeUtf8 } from '../data/value-text.ts';
+import { protobufFormat } from '../protobuf/protobuf-codec.ts';
+import { parseProto } from '../protobuf/protobuf-schema.ts';
+import type { SchemaSource } from '../language.ts';
+import type { RegistryClient } from './registry-client.ts';
+import { prefixLength, readMessageIndexes, type SchemaId, writeMessageIndexes } from './wire-format.ts';
 
 export interface RecordDecoder {
   readonly format: 'avro' | 'protobuf' | 'json';
@@ -25,40 +26,19 @@ export interface RecordDecoder {
   encode(json: string, original: Uint8Array): Uint8Array;
 }
 
-/** The magic byte and the schema ID of Confluent's wire format. */
-const HEADER_BYTES = 5;
 const PARSE_TIMEOUT_MS = 2000;
-const REGISTRY_TIMEOUT_MS = 5000;
 /** The maximum number of message types of one .proto file that a decoder expands and caches. */
 const MAX_MESSAGE_TYPES = 64;
 
 /**
- * Returns a function that loads the decoder for a schema ID. The decoder expects Confluent's wire format.
+ * Loads the decoder for a schema id or GUID. The decoder expects Confluent's wire format.
  *
- * @param url the registry's URL, optionally with a user and password
+ * @throws RegistryError, or Error if the schema is invalid or too complex
  */
-export function openRegistry(url: string): (schemaId: number) => Promise<RecordDecoder> {
-  const { origin, pathname, username, password } = new URL(url);
-  const headers = basicAuthHeader(decodeURIComponent(username) || undefined, decodeURIComponent(password));
-  const registry = new SchemaRegistry(
-    {
-      displayName: 'The schema registry',
-      configKey: 'schema registry URL',
-      timeoutMs: REGISTRY_TIMEOUT_MS,
-      headers,
-    },
-    [origin + pathname.replace(/\/$/, '')],
-  );
-  return async (schemaId) => {
-    const schema = await registry.schema(schemaId);
-    return withHeader(
-      schema.type === 'JSON'
-        ? JSON_DECODER
-        : schema.type === 'AVRO'
-          ? avroDecoder(schema)
-          : protobufDecoder(schema),
-    );
-  };
+export async function loadDecoder(registry: RegistryClient, schemaId: SchemaId): Promise<RecordDecoder> {
+  const schema = await registry.resolveId(schemaId);
+  if (schema.type === 'JSON') return withHeader(JSON_DECODER);
+  return withHeader(schema.type === 'AVRO' ? avroDecoder(schema) : protobufDecoder(schema));
 }
 
 /**
@@ -73,7 +53,7 @@ export function createDecoder(
   messageType?: string,
 ): RecordDecoder {
   const schema = { text, references: [] };
-  const mayHaveHeader = (bytes: Uint8Array): boolean => bytes.length >= HEADER_BYTES && bytes[0] === 0;
+  const mayHaveHeader = (bytes: Uint8Array): boolean => bytes[0] === 0 && prefixLength(bytes) > 0;
   if (format === 'avro') {
     const bare = avroDecoder(schema);
     return choosing(format, (bytes) => {
@@ -93,11 +73,7 @@ export function createDecoder(
       messageType === undefined || messageType === name || `.${messageType}` === fullName,
   );
   if (index < 0) throw new DataError(`The schema has no top-level message ${messageType ?? 'at all'}.`);
-  // Message indexes are zigzag varints, like Avro's longs.
-  const writer = new AvroWriter();
-  if (index > 0) writer.long(1);
-  writer.long(index);
-  const indexes = writer.finish();
+  const indexes = writeMessageIndexes([index]);
   const indexed = protobufDecoder(schema);
   const bare: RecordDecoder = {
     format,
@@ -108,8 +84,6 @@ export function createDecoder(
   // A bare message never starts with 0, because field numbers start at 1.
   return choosing(format, (bytes) => (mayHaveHeader(bytes) ? withHeader(indexed) : bare));
 }
-
-type SchemaText = Pick<RegisteredSchema, 'text' | 'references'>;
 
 const JSON_DECODER: RecordDecoder = {
   format: 'json',
@@ -131,25 +105,28 @@ const choosing = (
 
 const withHeader = (body: RecordDecoder): RecordDecoder => ({
   format: body.format,
-  decode: (bytes) => body.decode(bytes.subarray(HEADER_BYTES)),
+  decode: (bytes) => body.decode(bytes.subarray(prefixLength(bytes))),
   encode: (json, original) =>
-    Buffer.concat([original.subarray(0, HEADER_BYTES), body.encode(json, original.subarray(HEADER_BYTES))]),
+    Buffer.concat([
+      original.subarray(0, prefixLength(original)),
+      body.encode(json, original.subarray(prefixLength(original))),
+    ]),
 });
 
-function avroDecoder(schema: SchemaText): RecordDecoder {
+function avroDecoder(schema: SchemaSource): RecordDecoder {
   return fromCodec(
     'avro',
     withTimeout(() => avroFormat().createCodec(schema)),
   );
 }
 
-function protobufDecoder(schema: SchemaText): RecordDecoder {
+function protobufDecoder(schema: SchemaSource): RecordDecoder {
   const codec = withTimeout(() => protobufFormat().createCodec(schema));
   const seenTypes = new Set<string>();
   return fromCodec('protobuf', {
     write: (data) => codec.write(data),
     read(bytes) {
-      const indexes = bytes.subarray(0, 1 + ((bytes[0] ?? 0) >> 1)).join();
+      const indexes = readMessageIndexes(bytes).indexes.join();
       if (!seenTypes.has(indexes) && seenTypes.size >= MAX_MESSAGE_TYPES)
         throw new DataError(`The records use more than ${MAX_MESSAGE_TYPES} message types of one schema.`);
       const data = codec.read(bytes);

@@ -1,0 +1,346 @@
+// A serde that writes and reads Confluent's wire format. Its methods are synchronous. If a schema is not
+// cached, they throw SerdeNotReadyError, and the client waits for the registry.
+//
+//     cause                                               result
+//     the registry is unavailable                         the load fails, and the client retries it
+//     access denied, wrong URL, or the application's      the load fails permanently (SERDE_LOAD_FAILED)
+//       schema is invalid, incompatible or unregistered
+//     the record's schema id is unknown or unusable       the record is rejected
+//
+// Invariants:
+// - A record is rejected only after the registry has answered for its schema id.
+// - Concurrent loads of one schema share a request, and a failed load is not cached.
+
+import { type Serde, SerdeNotReadyError } from '@moldau/client/serde';
+import {
+  type RegistryClient,
+  RegistryError,
+  type ResolvedSchema,
+  type SchemaDefinition,
+  type SchemaReference,
+} from '@moldau/schemas/client/registry-client';
+import {
+  readFrame,
+  type RecordPart,
+  SCHEMA_ID_HEADERS,
+  type SchemaId,
+  subjectName,
+  writePrefix,
+} from '@moldau/schemas/client/wire-format';
+import { DataError } from '@moldau/schemas/data/data-error';
+import type { SchemaSource, SchemaType } from '@moldau/schemas/language';
+import type { NativeCodec, NativeFormat } from '@moldau/schemas/native/native-codec';
+import type { JsonSchemaOptions, LocalReference, ProtobufOptions, SerdeOptions } from './serde-options.ts';
+
+/** A serde for the key or value of a typed topic. `encode()` and `decode()` use it without the client. */
+export interface RegistrySerde<T> extends Serde<T> {
+  /**
+   * Encodes a value in Confluent's wire format. It tries each of the registry's URLs once.
+   *
+   * @param part Default: `value`.
+   * @throws RegistryError if a request fails, or an error that names the invalid field
+   */
+  encode(value: T, topic: string, part?: 'key' | 'value'): Promise<Buffer>;
+  /**
+   * Decodes a key or value in Confluent's wire format. It tries each of the registry's URLs once.
+   *
+   * @param header the value of the record's `__key_schema_id` or `__value_schema_id` header, if it has one
+   * @throws RegistryError if a request fails, or an error that describes the invalid data
+   */
+  decode(bytes: Uint8Array, header?: Uint8Array | null): Promise<T>;
+  /**
+   * Registers or looks up the schema for a topic now, and returns its id. Call it at startup to detect an
+   * incompatible schema before the first record.
+   *
+   * @param part Default: `value`.
+   * @throws RegistryError
+   */
+  prepare(topic: string, part?: 'key' | 'value'): Promise<number>;
+}
+
+export interface SerdeContext {
+  readonly client: RegistryClient;
+  readonly type: SchemaType;
+  readonly name: string;
+  readonly loadFormat: () => Promise<NativeFormat>;
+  /** Returns monotonic time in ms. */
+  readonly now: () => number;
+  readonly maxCachedSchemas: number;
+}
+
+interface Writer {
+  readonly id: number;
+  readonly prefix: Uint8Array;
+  readonly codec: NativeCodec;
+  /** The time at which the latest version is fetched again. */
+  refreshAt: number;
+}
+
+type Decoder = (body: Uint8Array) => unknown;
+type Options = SerdeOptions & Omit<ProtobufOptions & JsonSchemaOptions, 'schema'>;
+
+/** How long the registry's answer that a schema id is unknown stays valid, in ms. */
+const UNKNOWN_ID_TTL_MS = 5000;
+
+export class CachingSerde<T> implements RegistrySerde<T> {
+  readonly name: string;
+  readonly #context: SerdeContext;
+  readonly #options: Options;
+  /** The writers by topic. */
+  readonly #writers: Readonly<Record<RecordPart, LoadingCache<string, Writer>>>;
+  readonly #decoders: LoadingCache<SchemaId, Decoder>;
+  /** The codec of `options.schema`. */
+  #own: NativeCodec | undefined;
+
+  constructor(context: SerdeContext, options: Options) {
+    this.name = context.name;
+    this.#context = context;
+    this.#options = options;
+    const { maxCachedSchemas } = context;
+    const writers = (part: RecordPart) =>
+      new LoadingCache(maxCachedSchemas, (topic: string) => this.#loadWriter(topic, part));
+    this.#writers = { key: writers('key'), value: writers('value') };
+    this.#decoders = new LoadingCache(maxCachedSchemas, (id) => this.#loadDecoder(id));
+  }
+
+  serialize(value: T, topic?: string, part: RecordPart = 'value'): Buffer {
+    if (topic === undefined)
+      throw new TypeError('A registry serde needs the topic. Call encode(value, topic).');
+    const writers = this.#writers[part];
+    const writer = writers.get(topic);
+    if (writer === undefined)
+      throw new SerdeNotReadyError(`the ${this.name} schema of the ${part}`, () => writers.load(topic));
+    return this.#write(writer, value, topic, part);
+  }
+
+  deserialize(...[bytes, , part = 'value', headers]: Parameters<Serde<T>['deserialize']>): T {
+    if (bytes === null)
+      throw new TypeError(
+        'unexpected null; declare the topic with `tombstones: true`, or wrap the key serde in nullable()',
+      );
+    const { schemaId, body } = readFrame(bytes, headers?.get(SCHEMA_ID_HEADERS[part]));
+    const decode = this.#decoders.get(schemaId);
+    if (decode === undefined)
+      throw new SerdeNotReadyError(`schema ${schemaId}`, () => this.#decoders.load(schemaId));
+    return decode(body) as T;
+  }
+
+  async encode(value: T, topic: string, part: RecordPart = 'value'): Promise<Buffer> {
+    const writers = this.#writers[part];
+    return this.#write(writers.get(topic) ?? (await writers.load(topic)), value, topic, part);
+  }
+
+  async decode(bytes: Uint8Array, header?: Uint8Array | null): Promise<T> {
+    const { schemaId, body } = readFrame(bytes, header);
+    for (;;)
+      try {
+        return (this.#decoders.get(schemaId) ?? (await this.#decoders.load(schemaId)))(body) as T;
+      } catch (error) {
+        // The answer that the id is unknown has expired.
+        if (!(error instanceof SerdeNotReadyError)) throw error;
+      }
+  }
+
+  async prepare(topic: string, part: RecordPart = 'value'): Promise<number> {
+    const writers = this.#writers[part];
+    return (writers.get(topic) ?? (await writers.load(topic))).id;
+  }
+
+  #write(writer: Writer, value: T, topic: string, part: RecordPart): Buffer {
+    if (this.#options.useLatest === true && this.#context.now() >= writer.refreshAt) {
+      writer.refreshAt = this.#nextRefresh();
+      this.#writers[part].reload(topic).catch(() => {});
+    }
+    return Buffer.concat([writer.prefix, writer.codec.encode(value)]);
+  }
+
+  #nextRefresh(): number {
+    return this.#context.now() + (this.#options.latestRefreshMs ?? 60_000);
+  }
+
+  async #loadWriter(topic: string, part: RecordPart): Promise<Writer> {
+    const { client } = this.#context;
+    const { schema, references, schemaId, useLatest } = this.#options;
+    const own = await this.#loadOwn();
+    const toWriter = (id: number, codec: NativeCodec): Writer => ({
+      id,
+      prefix: writePrefix(id),
+      codec,
+      refreshAt: this.#nextRefresh(),
+    });
+    const message = own?.recordName ?? this.#options.message;
+    if (schemaId !== undefined)
+      return toWriter(schemaId, await this.#parse(await client.resolveId(schemaId), message));
+    if (own === undefined && useLatest !== true)
+      throw new TypeError('The serde has no schema to write with. Set "schema", "useLatest" or "schemaId".');
+    const subject = this.#subject(topic, part, own?.recordName);
+    if (useLatest === true) {
+      const latest = await client.getVersion(subject);
+      return toWriter(latest.id, await this.#parse(await client.resolve(latest), message));
+    }
+    return toWriter(await this.#findId(subject, await this.#definition(schema!, references)), own!);
+  }
+
+  #subject(topic: string, part: RecordPart, recordName: string | undefined): string {
+    const { subject: strategy = 'topic' } = this.#options;
+    if (typeof strategy === 'string') return subjectName(strategy, topic, part, recordName);
+    const subject = strategy(topic, part, recordName);
+    // A record has only the id, and a consumer would look it up in the wrong context.
+    if (subject.startsWith(':.'))
+      throw new TypeError(
+        `The subject "${subject}" names a context. End the registry's URL with /contexts/NAME instead.`,
+      );
+    return subject;
+  }
+
+  async #findId(subject: string, definition: SchemaDefinition): Promise<number> {
+    const { client } = this.#context;
+    const { autoRegister = true, normalize } = this.#options;
+    const found = autoRegister
+      ? await client.register(subject, definition, { normalize })
+      : await client.lookup(subject, definition, { normalize });
+    return found.id;
+  }
+
+  /** Registers or looks up the local references of a schema, and returns what a request needs. */
+  async #definition(
+    schema: string | object,
+    references: Options['references'] = [],
+  ): Promise<SchemaDefinition> {
+    const { client, type } = this.#context;
+    const { autoRegister = true, normalize } = this.#options;
+    const registered: SchemaReference[] = [];
+    for (const reference of references) {
+      if (!isLocal(reference)) {
+        registered.push(reference);
+        continue;
+      }
+      const { name, subject = name } = reference;
+      const definition = await this.#definition(reference.schema, reference.references);
+      if (autoRegister) await client.register(subject, definition, { normalize });
+      const { version } = await client.lookup(subject, definition, { normalize });
+      registered.push({ name, subject, version });
+    }
+    return { schema: toText(schema), schemaType: type, references: registered };
+  }
+
+  async #loadOwn(): Promise<NativeCodec | undefined> {
+    const { schema, references = [] } = this.#options;
+    if (schema === undefined || this.#own !== undefined) return this.#own;
+    const source = { text: toText(schema), references: await this.#referencedTexts(references) };
+    const Format = await this.#context.loadFormat();
+    try {
+      return (this.#own ??= new Format(source, this.#options));
+    } catch (cause) {
+      throw new TypeError(`The serde's schema is invalid: ${(cause as Error).message}`, { cause });
+    }
+  }
+
+  async #referencedTexts(
+    references: NonNullable<Options['references']>,
+  ): Promise<SchemaSource['references']> {
+    const texts = new Map<string, string>();
+    for (const reference of references) {
+      const resolved = isLocal(reference)
+        ? [
+            ...(await this.#referencedTexts(reference.references ?? [])),
+            { name: reference.name, text: toText(reference.schema) },
+          ]
+        : (await this.#context.client.resolve({ schema: '', references: [reference] })).references;
+      for (const { name, text } of resolved) if (!texts.has(name)) texts.set(name, text);
+    }
+    return Array.from(texts, ([name, text]) => ({ name, text }));
+  }
+
+  async #parse(schema: ResolvedSchema, message?: string): Promise<NativeCodec> {
+    const { type, loadFormat } = this.#context;
+    if (schema.type !== type)
+      throw new DataError(`The schema's type is ${schema.type}, but the serde is for ${type}.`);
+    return new (await loadFormat())(schema, { ...this.#options, message });
+  }
+
+  async #loadDecoder(id: SchemaId): Promise<Decoder> {
+    const { client, loadFormat } = this.#context;
+    // A failure of these two steps is not the record's fault, so it must fail the load.
+    await loadFormat();
+    const own = await this.#loadOwn();
+    let schema: ResolvedSchema;
+    try {
+      schema = await client.resolveId(id);
+    } catch (cause) {
+      if (!(cause instanceof RegistryError && ['NOT_FOUND', 'REJECTED'].includes(cause.code))) throw cause;
+      return this.#rejectingDecoder(id, cause);
+    }
+    try {
+      const writer = await this.#parse(schema);
+      const { message } = this.#options;
+      return writer.decoder(own ?? (message === undefined ? undefined : await this.#parse(schema, message)));
+    } catch (cause) {
+      return this.#rejectingDecoder(id, cause as Error);
+    }
+  }
+
+  #rejectingDecoder(id: SchemaId, cause: Error): Decoder {
+    const { now } = this.#context;
+    // The time starts at the first use. Otherwise a slow consumer could load the answer again and again.
+    let expiresAt: number | undefined;
+    return () => {
+      expiresAt ??= cause instanceof RegistryError ? now() + UNKNOWN_ID_TTL_MS : Infinity;
+      if (now() >= expiresAt) throw this.#expire(id);
+      throw new DataError(`Cannot use schema ${id}. ${cause.message}`, { cause });
+    };
+  }
+
+  #expire(id: SchemaId): SerdeNotReadyError {
+    this.#decoders.delete(id);
+    return new SerdeNotReadyError(`schema ${id}`, () => this.#decoders.load(id));
+  }
+}
+
+function isLocal(reference: SchemaReference | LocalReference): reference is LocalReference {
+  return 'schema' in reference;
+}
+
+function toText(schema: string | object): string {
+  return typeof schema === 'string' ? schema : JSON.stringify(schema);
+}
+
+/** A cache whose entries are loaded asynchronously. When it is full, it evicts the oldest entry. */
+class LoadingCache<Key, Value> {
+  readonly #capacity: number;
+  readonly #load: (key: Key) => Promise<Value>;
+  readonly #values = new Map<Key, Value>();
+  readonly #loading = new Map<Key, Promise<Value>>();
+
+  constructor(capacity: number, load: (key: Key) => Promise<Value>) {
+    this.#capacity = capacity;
+    this.#load = load;
+  }
+
+  get(key: Key): Value | undefined {
+    return this.#values.get(key);
+  }
+
+  delete(key: Key): void {
+    this.#values.delete(key);
+  }
+
+  async load(key: Key): Promise<Value> {
+    return this.#values.get(key) ?? this.reload(key);
+  }
+
+  /** Loads the entry even if it is cached. A failure leaves the cached value in place. */
+  reload(key: Key): Promise<Value> {
+    const loading =
+      this.#loading.get(key) ??
+      this.#load(key)
+        .then((value) => {
+          this.#values.set(key, value);
+          if (this.#values.size > this.#capacity) this.#values.delete(this.#values.keys().next().value!);
+          return value;
+        })
+        .finally(() => this.#loading.delete(key));
+    this.#loading.set(key, loading);
+    return loading;
+  }
+}

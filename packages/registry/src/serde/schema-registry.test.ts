@@ -1,0 +1,165 @@
+// Tests the REST client and the options of the serdes against the registry's real API.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
+import { writePrefix } from '@moldau/schemas/client/wire-format';
+import { avroRecord, MemoryRegistry } from '../../test-support/memory-registry.ts';
+import { SchemaRegistry } from './schema-registry.ts';
+
+function open(path = '', server = new MemoryRegistry()) {
+  const requests: string[] = [];
+  const registry = new SchemaRegistry({
+    url: `http://registry${path}`,
+    clock: server.clock,
+    async transport(url, { method, body }) {
+      requests.push(`${method} ${url.slice('http://registry'.length)}`);
+      const { status, text } = await server.request(
+        requests.at(-1)!,
+        Buffer.from((body as string | undefined) ?? ''),
+      );
+      return new Response(status === 204 ? null : text, { status });
+    },
+  });
+  return { registry, requests, server };
+}
+
+const V1 = avroRecord('id');
+const V2 = avroRecord('id', 'count?');
+
+test('registers, looks up, checks, lists and deletes schemas', async () => {
+  const { registry } = open();
+  const subject = 'a/b c?';
+  const { id, guid } = await registry.register(subject, V1);
+  await registry.register(subject, V2, { normalize: true });
+  assert.deepEqual(await registry.listSubjects(), [subject]);
+  assert.deepEqual(await registry.listVersions(subject), [1, 2]);
+  assert.equal((await registry.lookup(subject, V1)).version, 1);
+  assert.partialDeepStrictEqual(await registry.getVersion(subject), {
+    version: 2,
+    schemaType: 'AVRO',
+    references: [],
+  });
+  assert.equal((await registry.getSchema(guid!)).schema, V1.schema);
+  assert.deepEqual(await registry.listUsages(id), [{ subject, version: 1 }]);
+  assert.deepEqual(
+    (await registry.listSchemas({ latestOnly: true })).map(({ version }) => version),
+    [2],
+  );
+  const { isCompatible, messages } = await registry.checkCompatibility(subject, avroRecord('other'));
+  assert.ok(!isCompatible && messages.join().includes('other'));
+  assert.ok((await registry.checkCompatibility(subject, V2, { version: 1 })).isCompatible);
+  await assert.rejects(registry.register(subject, avroRecord('other')), { code: 'INCOMPATIBLE' });
+  await assert.rejects(registry.register(subject, { schema: '{' }), { code: 'REJECTED', errorCode: 42_201 });
+  assert.equal(await registry.deleteVersion(subject, 'latest'), 2);
+  assert.deepEqual(await registry.deleteSubject(subject), [1]);
+  assert.deepEqual(await registry.listSubjects({ deleted: true }), [subject]);
+  await registry.deleteSubject(subject, { permanent: true });
+  await assert.rejects(registry.listVersions(subject), { code: 'NOT_FOUND', errorCode: 40_401 });
+});
+
+test('reads, changes and deletes configs and modes', async () => {
+  const { registry } = open();
+  await registry.setConfig(undefined, { compatibilityLevel: 'FULL' });
+  await registry.setConfig('s', { compatibilityLevel: 'NONE' });
+  assert.equal((await registry.getConfig('s')).compatibilityLevel, 'NONE');
+  await registry.deleteConfig('s');
+  assert.equal((await registry.getConfig('s', { defaultToGlobal: true })).compatibilityLevel, 'FULL');
+  await registry.setMode('s', 'IMPORT');
+  assert.deepEqual([await registry.getMode('s'), await registry.getMode()], ['IMPORT', 'READWRITE']);
+  assert.equal((await registry.register('s', { ...V1, id: 70, version: 3 })).id, 70);
+  await registry.deleteMode('s');
+  await assert.rejects(registry.getMode('s'), { code: 'NOT_FOUND' });
+});
+
+test('registers local references, and a reader without a schema resolves them, also in a context', async () => {
+  for (const path of ['', '/contexts/.staging']) {
+    const { registry } = open(path);
+    const money = { name: 'money.proto', schema: 'syntax = "proto3"; message Money { int64 cents = 1; }' };
+    const line = {
+      name: 'line.proto',
+      subject: 'lines',
+      references: [money],
+      schema: 'syntax = "proto3"; import "money.proto"; message Line { Money sum = 1; }',
+    };
+    const schema = 'syntax = "proto3"; import "line.proto"; message Order { Line line = 1; }';
+    const value = { line: { sum: { cents: 5n } } };
+    const bytes = await registry.protobuf({ schema, references: [line] }).encode(value, 'orders');
+    assert.deepEqual(await registry.protobuf().decode(bytes), value);
+    assert.deepEqual(await registry.referencedBy('lines', 1), [bytes.readInt32BE(1)]);
+    const references = [{ name: 'line.proto', subject: 'lines', version: 1 }];
+    assert.deepEqual(
+      await registry.protobuf({ schema, references, autoRegister: false }).encode(value, 'orders'),
+      bytes,
+    );
+  }
+});
+
+test('names the subject by the part and the strategy, and registers once', async () => {
+  const { registry, requests } = open();
+  const serde = registry.avro(V1);
+  await Promise.all([serde.encode({ id: 1 }, 't'), serde.encode({ id: 2 }, 't'), serde.prepare('t', 'key')]);
+  assert.equal(requests.length, 2);
+  for (const subject of ['record', 'topic-record', (topic: string) => `${topic}!`] as const)
+    await registry.avro({ ...V1, subject }).prepare('t');
+  await registry.jsonSchema({ schema: { title: 'Click' }, subject: 'record' }).prepare('t');
+  assert.deepEqual((await registry.listSubjects()).toSorted(), [
+    'Click',
+    'Order',
+    't!',
+    't-Order',
+    't-key',
+    't-value',
+  ]);
+  await assert.rejects(registry.avro({ ...V1, subject: () => ':.other:s' }).prepare('t'), /names a context/);
+});
+
+test('writes with a registered schema, a fixed id or the latest version, and registers nothing', async () => {
+  const { registry, server } = open();
+  await assert.rejects(registry.avro({ ...V1, autoRegister: false }).prepare('t'), { code: 'NOT_FOUND' });
+  await assert.rejects(registry.avro().prepare('t'), /no schema to write with/);
+  await registry.register('t-value', V1);
+  const latest = registry.avro({ useLatest: true });
+  const written = async (serde = latest): Promise<number[]> => [...(await serde.encode({ id: 1 }, 't'))];
+  assert.deepEqual(await written(), [0, 0, 0, 0, 1, 2]);
+  await registry.register('t-value', V2);
+  assert.deepEqual(await written(registry.avro({ ...V2, schemaId: 1 })), [0, 0, 0, 0, 1, 2]);
+  server.clock.advance(60_000);
+  assert.deepEqual(await written(), [0, 0, 0, 0, 1, 2]);
+  while ((await latest.prepare('t')) === 1) await setImmediate();
+  assert.deepEqual(await written(), [0, 0, 0, 0, 2, 2, 0]);
+});
+
+test("reads a GUID from the header, and converts the record to the reader's schema", async () => {
+  const { registry } = open();
+  const { guid } = await registry.register('t-value', V1);
+  const [serde, header] = [registry.avro(V2), writePrefix(guid!)];
+  assert.deepEqual(await serde.decode(Uint8Array.of(2), header), { id: 1, count: 0 });
+  const headers = new Map([['__key_schema_id', header]]);
+  assert.deepEqual(serde.deserialize(Uint8Array.of(4), 't', 'key', headers), { id: 2, count: 0 });
+  await assert.rejects(registry.protobuf().decode(Uint8Array.of(0), header), /type is AVRO/);
+});
+
+test('rejects an unknown id, and asks for it again after five seconds', async () => {
+  const { registry, requests, server } = open();
+  const serde = registry.avro();
+  const decode = (bytes: Uint8Array): Promise<unknown> => serde.decode(bytes);
+  const record = Uint8Array.of(0, 0, 0, 0, 1, 2);
+  for (let attempt = 0; attempt < 2; attempt++) await assert.rejects(decode(record), { name: 'DataError' });
+  assert.equal(requests.length, 1);
+  await registry.register('t-value', V1);
+  server.clock.advance(5000);
+  assert.deepEqual(await decode(record), { id: 1 });
+});
+
+test('rejects unknown and contradictory options', () => {
+  const { registry } = open();
+  for (const options of [
+    { type: 'record' },
+    { ...V1, autoRegister: true, useLatest: true },
+    { schemaId: -1 },
+    { subject: 'orders' },
+    { message: 'A' },
+    'text',
+  ])
+    assert.throws(() => registry.avro(options as never), TypeError);
+});

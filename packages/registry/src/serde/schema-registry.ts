@@ -1,0 +1,77 @@
+// The public entry point: the REST client, with a method that creates a serde for each schema format.
+//
+// Invariant: the code of a format is loaded when a serde needs its first schema.
+
+import type { Clock } from '@moldau/runtime';
+import { RegistryClient, type RegistryClientOptions } from '@moldau/schemas/client/registry-client';
+import { CachingSerde, type RegistrySerde, type SerdeContext } from './registry-serde.ts';
+import {
+  type AvroOptions,
+  checkSerdeOptions,
+  type JsonSchemaOptions,
+  type ProtobufOptions,
+} from './serde-options.ts';
+
+export interface SchemaRegistryOptions extends RegistryClientOptions {
+  /**
+   * The maximum number of schemas that a serde caches for reading, and of topics for writing. Default: 1,000.
+   */
+  readonly maxCachedSchemas?: number | undefined;
+  /** The source of time, for tests. */
+  readonly clock?: Pick<Clock, 'setTimer' | 'monotonic'> | undefined;
+}
+
+/**
+ * A client for any schema registry that has Confluent's REST API, and the source of serdes for typed topics.
+ * It connects on first use, and needs no closing.
+ *
+ *     const registry = new SchemaRegistry({ url: 'http://localhost:8081' });
+ *     const orders = topic('orders', { key: string(), value: registry.avro<Order>({ schema }) });
+ */
+export class SchemaRegistry extends RegistryClient {
+  readonly #shared: Pick<SerdeContext, 'client' | 'now' | 'maxCachedSchemas'>;
+
+  /** @throws TypeError if an option is invalid */
+  constructor(options: SchemaRegistryOptions) {
+    super(options);
+    const { maxCachedSchemas = 1000, clock } = options;
+    if (!(maxCachedSchemas >= 1))
+      throw new TypeError(`"maxCachedSchemas" must be at least 1, but is ${maxCachedSchemas}.`);
+    this.#shared = { client: this, maxCachedSchemas, now: () => clock?.monotonic() ?? performance.now() };
+  }
+
+  /**
+   * Creates an Avro serde. With `schema`, a consumer converts records of other versions to that schema, by
+   * Avro's schema resolution. `moldau schemas types` generates `T`.
+   *
+   * @throws TypeError if an option is invalid
+   */
+  avro<T = unknown>(options: AvroOptions = {}): RegistrySerde<T> {
+    checkSerdeOptions(options, ['longs']);
+    const loadFormat = async () => (await import('@moldau/schemas/native/avro-native')).AvroNativeCodec;
+    return new CachingSerde({ ...this.#shared, type: 'AVRO', name: 'Avro', loadFormat }, options);
+  }
+
+  /**
+   * Creates a Protobuf serde. It needs the text of the .proto file, but no generated code.
+   *
+   * @throws TypeError if an option is invalid
+   */
+  protobuf<T = unknown>(options: ProtobufOptions = {}): RegistrySerde<T> {
+    checkSerdeOptions(options, ['longs', 'message']);
+    const loadFormat = async () =>
+      (await import('@moldau/schemas/native/protobuf-native')).ProtobufNativeCodec;
+    return new CachingSerde({ ...this.#shared, type: 'PROTOBUF', name: 'Protobuf', loadFormat }, options);
+  }
+
+  /**
+   * Creates a JSON Schema serde. A producer validates every value.
+   *
+   * @throws TypeError if an option is invalid
+   */
+  jsonSchema<T = unknown>(options: JsonSchemaOptions = {}): RegistrySerde<T> {
+    checkSerdeOptions(options, ['longs', 'validateOnRead']);
+    const loadFormat = async () => (await import('@moldau/schemas/native/json-native')).JsonNativeCodec;
+    return new CachingSerde({ ...this.#shared, type: 'JSON', name: 'JSON', loadFormat }, options);
+  }
+}

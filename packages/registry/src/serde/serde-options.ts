@@ -1,0 +1,136 @@
+// The options of the registry serdes. Each comment names the config of Confluent's serializers, if any.
+
+import type { SchemaReference } from '@moldau/schemas/client/registry-client';
+
+/** A schema that another schema refers to, given as text. A producer registers or looks it up first. */
+export interface LocalReference {
+  /** The name that the schema uses: an Avro type's full name, a Protobuf import path or a `$ref`. */
+  readonly name: string;
+  readonly schema: string | object;
+  /** Default: `name`. */
+  readonly subject?: string;
+  readonly references?: readonly (SchemaReference | LocalReference)[];
+}
+
+export interface SerdeOptions {
+  /**
+   * The application's schema, as text or as a JSON value. A producer writes with it, and a consumer reads
+   * every record as this type. Without it, a consumer reads each record with the record's own schema, and a
+   * producer needs `useLatest` or `schemaId`.
+   */
+  readonly schema?: string | object;
+  /** The schemas that `schema` refers to: registered versions, or their texts. */
+  readonly references?: readonly (SchemaReference | LocalReference)[];
+  /**
+   * Whether a producer registers `schema` (`auto.register.schemas`). If false, the subject must already have
+   * it. Default: true, unless `useLatest` or `schemaId` is set.
+   */
+  readonly autoRegister?: boolean;
+  /** Whether a producer writes with the subject's latest version (`use.latest.version`). Default: false. */
+  readonly useLatest?: boolean;
+  /**
+   * With `useLatest`, the age in ms at which the latest version is fetched again (`latest.cache.ttl.sec`).
+   * The producer does not wait for that request, and keeps its version if the request fails. Default: 60,000.
+   */
+  readonly latestRefreshMs?: number;
+  /** The id of the schema that a producer writes with (`use.schema.id`). */
+  readonly schemaId?: number;
+  /** Whether the registry normalizes `schema` first (`normalize.schemas`). Default: false. */
+  readonly normalize?: boolean;
+  /**
+   * How the subject is named (`key.subject.name.strategy`, `value.subject.name.strategy`). `topic` gives
+   * `orders-value` or `orders-key`, `record` gives `shop.Order`, and `topic-record` gives
+   * `orders-shop.Order`. Default: `topic`.
+   */
+  readonly subject?:
+    | 'topic'
+    | 'record'
+    | 'topic-record'
+    | ((topic: string, part: 'key' | 'value', recordName: string | undefined) => string);
+}
+
+export interface AvroOptions extends SerdeOptions {
+  /**
+   * The type of decoded 64-bit integers. With `number`, a record is rejected if it has an integer beyond
+   * 2^53 - 1. Encoding always accepts both types. Default: `bigint`.
+   */
+  readonly longs?: 'bigint' | 'number';
+}
+
+export interface ProtobufOptions extends AvroOptions {
+  /** The text of the .proto file. */
+  readonly schema?: string;
+  /** The name of the message, such as `shop.Order` or `Order`. Default: the first message of the file. */
+  readonly message?: string;
+}
+
+export interface JsonSchemaOptions extends SerdeOptions {
+  /**
+   * What happens to a decoded integer that a `number` would alter. With `bigint` it becomes a bigint, and
+   * with `number` the record is rejected. Default: `bigint`.
+   */
+  readonly longs?: 'bigint' | 'number';
+  /**
+   * Whether a consumer validates each value against `schema`, or without one against the record's own schema
+   * (`json.fail.invalid.schema`). A producer always validates. Default: false.
+   */
+  readonly validateOnRead?: boolean;
+}
+
+const COMMON_OPTIONS = [
+  'schema',
+  'references',
+  'autoRegister',
+  'useLatest',
+  'latestRefreshMs',
+  'schemaId',
+  'normalize',
+  'subject',
+];
+
+/**
+ * @param formatOptions the names of the options that the format adds
+ * @throws TypeError if an option is unknown or invalid, or contradicts another
+ */
+export function checkSerdeOptions(options: AvroOptions, formatOptions: readonly string[]): void {
+  const {
+    schema,
+    references,
+    autoRegister,
+    useLatest,
+    latestRefreshMs = 0,
+    schemaId,
+    subject = 'topic',
+  } = options;
+  const known = [...COMMON_OPTIONS, ...formatOptions];
+  if (typeof options !== 'object' || Array.isArray(options))
+    throw new TypeError('A serde takes an object of options, such as { schema }.');
+  const unknown = Object.keys(options).find((name) => !known.includes(name));
+  const check = (isValid: boolean, message: string): void => {
+    if (!isValid) throw new TypeError(message);
+  };
+  check(unknown === undefined, `The serde has no option "${unknown}". Its options are ${known.join(', ')}.`);
+  check(
+    [autoRegister === true, useLatest === true, schemaId !== undefined].filter(Boolean).length <= 1,
+    'Set only one of "autoRegister", "useLatest" and "schemaId".',
+  );
+  check(
+    schema !== undefined || (references === undefined && autoRegister !== true),
+    '"references" and "autoRegister" require "schema".',
+  );
+  check(
+    schemaId === undefined || (Number.isInteger(schemaId) && schemaId >= 0 && schemaId < 2 ** 31),
+    `"schemaId" must be an integer from 0 to ${2 ** 31 - 1}, but is ${schemaId}.`,
+  );
+  check(latestRefreshMs >= 0, `"latestRefreshMs" must be at least 0, but is ${latestRefreshMs}.`);
+  check(['bigint', 'number'].includes(options.longs ?? 'bigint'), '"longs" must be "bigint" or "number".');
+  if (typeof subject === 'function' || subject === 'topic') return;
+  check(
+    subject === 'record' || subject === 'topic-record',
+    `"subject" must be "topic", "record", "topic-record" or a function. For a fixed name, pass () => '${subject}'.`,
+  );
+  check(
+    schema !== undefined || useLatest !== true,
+    `The subject name strategy "${subject}" requires "schema".`,
+  );
+}

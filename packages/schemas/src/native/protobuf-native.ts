@@ -1,0 +1,224 @@
+// The native codec for Protobuf. It is the mapping of values for the decoder and encoder of
+// protobuf-codec.ts.
+//
+// Invariant: with a reader's schema, the data is decoded with the reader's message type, as generated code
+// would decode it. The writer's schema only confirms the name of the message.
+
+import { isDate, isUint8Array } from 'node:util/types';
+import type protobuf from 'protobufjs';
+import { readMessageIndexes, writeMessageIndexes } from '../client/wire-format.ts';
+import { isFieldHolder } from '../data/conform.ts';
+import { DataError, mismatch } from '../data/data-error.ts';
+import {
+  bigIntFromBytes,
+  ExactNumber,
+  fromUnscaled,
+  isNumeric,
+  shortestFloat32,
+} from '../data/exact-number.ts';
+import { encodeUtf8 } from '../data/value-text.ts';
+import type { SchemaSource } from '../language.ts';
+import {
+  decodeMessage,
+  encodeMessage,
+  enumNumber,
+  findMessageType,
+  type ProtoMapping,
+  type WireScalar,
+} from '../protobuf/protobuf-codec.ts';
+import { nestedMessages, originalName, parseProto } from '../protobuf/protobuf-schema.ts';
+import {
+  type KnownType,
+  type ProtoMessage,
+  type ProtoScalar,
+  toProtoMessage,
+} from '../protobuf/protobuf-type.ts';
+import {
+  INT32,
+  INT64,
+  type IntegerRange,
+  type NativeCodec,
+  type NativeOptions,
+  requireBoolean,
+  requireFloat,
+  requireInteger,
+  requireString,
+  toLong,
+} from './native-codec.ts';
+
+const UINT32: IntegerRange = [0n, 2n ** 32n - 1n, 'an unsigned 32-bit integer'];
+const UINT64: IntegerRange = [0n, 2n ** 64n - 1n, 'an unsigned 64-bit integer'];
+const RANGES = {
+  int32: INT32,
+  sint32: INT32,
+  sfixed32: INT32,
+  uint32: UINT32,
+  fixed32: UINT32,
+  int64: INT64,
+  sint64: INT64,
+  sfixed64: INT64,
+  uint64: UINT64,
+  fixed64: UINT64,
+} as const;
+
+export class ProtobufNativeCodec implements NativeCodec {
+  readonly recordName: string;
+  readonly #messages: readonly protobuf.Type[];
+  readonly #message: ProtoMessage;
+  readonly #indexes: Uint8Array;
+  readonly #mapping: ProtoMapping;
+
+  constructor(source: SchemaSource, options: NativeOptions) {
+    const { message: name } = options;
+    this.#messages = parseProto(source);
+    const indexes =
+      name === undefined
+        ? [0]
+        : (findIndexes(this.#messages, (fullName) => fullName === `.${name}`) ??
+          findIndexes(this.#messages, (fullName) => fullName.endsWith(`.${name}`)));
+    if (indexes === undefined) throw new DataError(`The schema has no message ${name}.`);
+    this.#message = toProtoMessage(findMessageType(this.#messages, indexes));
+    this.#indexes = writeMessageIndexes(indexes);
+    this.recordName = this.#message.type.fullName.slice(1);
+    this.#mapping = {
+      known: knownType,
+      decodeScalar: (scalar, raw) => decodeScalar(scalar, raw, options),
+      encodeScalar,
+      parseKey,
+    };
+  }
+
+  encode(value: unknown): Uint8Array {
+    return Buffer.concat([this.#indexes, encodeMessage(this.#message, value, this.#mapping)]);
+  }
+
+  decoder(reader?: this): (bytes: Uint8Array) => unknown {
+    const messages = new Map<protobuf.Type, ProtoMessage>();
+    const select = (type: protobuf.Type): ProtoMessage => {
+      if (reader === undefined) return toProtoMessage(type);
+      if (type.fullName === reader.#message.type.fullName) return reader.#message;
+      throw new DataError(`The record has the message ${type.fullName.slice(1)}, not ${reader.recordName}.`);
+    };
+    return (bytes) => {
+      const { indexes, length } = readMessageIndexes(bytes);
+      const type = findMessageType(this.#messages, indexes);
+      if (!messages.has(type)) messages.set(type, select(type));
+      return decodeMessage(messages.get(type)!, bytes.subarray(length), this.#mapping);
+    };
+  }
+}
+
+/** Returns the message indexes of the first matching message. Outer messages come before nested ones. */
+function findIndexes(
+  messages: readonly protobuf.Type[],
+  isMatch: (fullName: string) => boolean,
+): number[] | undefined {
+  const direct = messages.findIndex(({ fullName }) => isMatch(fullName));
+  if (direct >= 0) return [direct];
+  for (const [index, message] of messages.entries()) {
+    const nested = findIndexes(nestedMessages(message), isMatch);
+    if (nested !== undefined) return [index, ...nested];
+  }
+  return undefined;
+}
+
+const knownTypes = new WeakMap<KnownType, KnownType | undefined>();
+
+function knownType({ type, known }: ProtoMessage): KnownType | undefined {
+  if (known === undefined) return undefined;
+  if (!knownTypes.has(known)) knownTypes.set(known, adaptKnownType(type.fullName, known));
+  return knownTypes.get(known);
+}
+
+function adaptKnownType(fullName: string, known: KnownType): KnownType | undefined {
+  const { schema } = known;
+  switch (fullName) {
+    // A google.type.Date can be partial, such as a birthday without a year, so it stays a message.
+    case '.google.type.Date':
+    case '.google.type.TimeOfDay':
+      return undefined;
+    case '.google.protobuf.Timestamp':
+      return {
+        schema,
+        decode: (fields) => known.decode(fields),
+        encode: (value) =>
+          known.encode(
+            isDate(value) ? new Date(value) : requireString(value, 'a Date or an ISO 8601 timestamp'),
+          ),
+      };
+    case '.confluent.type.Decimal':
+      return {
+        schema,
+        decode: ([bytes, , scale]) =>
+          fromUnscaled(
+            (bytes as Uint8Array).length === 0 ? 0n : bigIntFromBytes(bytes as Uint8Array),
+            scale as number,
+          ).digits,
+        encode: (value) =>
+          known.encode(
+            isNumeric(value) ? value : new ExactNumber(requireString(value, 'a decimal in a string')),
+          ),
+      };
+    case '.google.protobuf.Value':
+      return {
+        schema,
+        decode: ([, ...kinds]) => kinds.find((kind) => kind !== null) ?? null,
+        encode(value) {
+          const kinds = known.encode(isFieldHolder(value) ? { ...value } : value);
+          if (kinds.every((kind) => kind === undefined)) throw mismatch('a JSON value', value);
+          return kinds;
+        },
+      };
+    default:
+      return known;
+  }
+}
+
+function decodeScalar({ type, enumeration }: ProtoScalar, raw: unknown, options: NativeOptions): unknown {
+  if (enumeration !== undefined) {
+    const name = enumeration.valuesById[(raw ?? 0) as number];
+    return name === undefined ? (raw ?? 0) : originalName(name);
+  }
+  switch (type) {
+    case 'string':
+      return raw ?? '';
+    case 'bool':
+      return raw ?? false;
+    case 'bytes':
+      return Buffer.from((raw ?? []) as Uint8Array);
+    case 'float':
+      return shortestFloat32((raw ?? 0) as number);
+    default: {
+      if (!type.endsWith('64')) return raw ?? 0;
+      if (typeof raw !== 'object') return toLong((raw ?? 0) as number, options);
+      const { low, high } = raw as protobuf.Long;
+      const bits = (BigInt(high) << 32n) | BigInt(low >>> 0);
+      return toLong(RANGES[type as 'int64'] === UINT64 ? BigInt.asUintN(64, bits) : bits, options);
+    }
+  }
+}
+
+function encodeScalar({ type, enumeration }: ProtoScalar, value: unknown): WireScalar {
+  if (enumeration !== undefined && typeof value === 'string') return enumNumber(enumeration, value);
+  switch (type) {
+    case 'string':
+      return encodeUtf8(requireString(value));
+    case 'bool':
+      return requireBoolean(value);
+    case 'bytes':
+      if (!isUint8Array(value)) throw mismatch('a Uint8Array', value);
+      return new Uint8Array(value.buffer, value.byteOffset, value.length);
+    case 'float':
+    case 'double':
+      return requireFloat(value, type);
+    default:
+      return requireInteger(value, RANGES[type]);
+  }
+}
+
+/** Returns `name` itself if it is not a key of the type. encodeScalar() then rejects it. */
+function parseKey({ type }: ProtoScalar, name: string): unknown {
+  if (type === 'string') return name;
+  if (type === 'bool') return name === 'true' || (name === 'false' ? false : name);
+  return /^(?:0|-?[1-9]\d{0,19})$/.test(name) ? BigInt(name) : name;
+}
