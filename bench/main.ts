@@ -17,6 +17,7 @@ import { POSTGRES_USAGE, postgresBench } from './processes/postgres-bench.ts';
 import { PROCESSES_USAGE, processesBench } from './processes/processes-bench.ts';
 import { comparison, log, markdown, number, type RunResult, writeResult } from './report.ts';
 import { CONSOLE_USAGE, consoleBench } from './scale/console-bench.ts';
+import { REGISTRY_USAGE, registryBench } from './scale/registry-bench.ts';
 import { SCRAPE_USAGE, scrapeBench } from './scale/scrape-bench.ts';
 import { compactedScenario } from './scenarios/compacted.ts';
 import { durableScenario } from './scenarios/durable.ts';
@@ -218,6 +219,7 @@ const SUBCOMMANDS: Readonly<
   paired: { usage: PAIRED_USAGE, run: pairedBench },
   postgres: { usage: POSTGRES_USAGE, run: postgresBench },
   processes: { usage: PROCESSES_USAGE, run: processesBench },
+  registry: { usage: REGISTRY_USAGE, run: registryBench },
   scrape: { usage: SCRAPE_USAGE, run: scrapeBench },
   soak: { usage: SOAK_USAGE, run: soakBench },
   targets: { usage: TARGETS_USAGE, run: targetsBench },

@@ -5,7 +5,8 @@
 #   docker compose -f deploy/compose/cluster.yml up --wait
 #
 # Clients on this machine connect to localhost:9092, and other containers to broker-1:19092. Grafana is at
-# http://localhost:3000, and Prometheus at http://localhost:9090.
+# http://localhost:3000, and Prometheus at http://localhost:9090. Every broker serves the schema registry, at
+# http://localhost:8081 to 8083, and for other containers at http://broker-N:8081.
 #
 # Each container runs one process, because the three share a machine. With one container per machine, set
 # MOLDAU_PROCESSES (see docs/operations/processes.md).
@@ -28,6 +29,7 @@ x-broker-environment: &broker-environment
   KAFKA_DEFAULT_REPLICATION_FACTOR: 3
   # Serves the console at http://localhost:9080 without a login.
   MOLDAU_CONSOLE_ALLOW: anonymous
+  MOLDAU_SCHEMA_REGISTRY: 0.0.0.0:8081
 
 x-broker: &broker
   image: ${MOLDAU_IMAGE:-moldau}
@@ -54,6 +56,7 @@ services:
     ports:
       - 127.0.0.1:9092:9092
       - 127.0.0.1:9080:9080
+      - 127.0.0.1:8081:8081
     volumes:
       - broker-1:/var/lib/kafka/data
 
@@ -66,6 +69,7 @@ services:
     ports:
       - 127.0.0.1:9093:9092
       - 127.0.0.1:9081:9080
+      - 127.0.0.1:8082:8081
     volumes:
       - broker-2:/var/lib/kafka/data
 
@@ -78,6 +82,7 @@ services:
     ports:
       - 127.0.0.1:9094:9092
       - 127.0.0.1:9082:9080
+      - 127.0.0.1:8083:8081
     volumes:
       - broker-3:/var/lib/kafka/data
 

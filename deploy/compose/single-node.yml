@@ -2,7 +2,8 @@
 #
 #   docker compose -f deploy/compose/single-node.yml up --build --wait
 #
-# Clients on this machine connect to localhost:9092, and other containers to kafka:19092.
+# Clients on this machine connect to localhost:9092, and other containers to kafka:19092. The schema registry
+# is at http://localhost:8081 and http://kafka:8081.
 name: moldau
 
 services:
@@ -20,10 +21,12 @@ services:
       KAFKA_INTER_BROKER_LISTENER_NAME: INTERNAL
       # Serves the console at http://localhost:9080 without a login.
       MOLDAU_CONSOLE_ALLOW: anonymous
+      MOLDAU_SCHEMA_REGISTRY: 0.0.0.0:8081
     # The listeners have no authentication, so they are published on the loopback address only.
     ports:
       - 127.0.0.1:9092:9092
       - 127.0.0.1:9080:9080
+      - 127.0.0.1:8081:8081
     volumes:
       - data:/var/lib/kafka/data
     read_only: true

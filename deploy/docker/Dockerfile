@@ -65,6 +65,7 @@ ENV PATH=/opt/moldau/bin:/opt/kafka/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin
 USER 1000:1000
 WORKDIR /var/lib/kafka
 VOLUME /var/lib/kafka/data
+# Port 9080 also serves the schema registry, under /schema-registry.
 EXPOSE 9092 9080
 HEALTHCHECK --interval=10s --timeout=10s --start-period=60s CMD ["moldau", "health", "--ready"]
 ENTRYPOINT ["/opt/moldau/libexec/entrypoint.sh"]

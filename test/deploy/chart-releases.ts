@@ -126,9 +126,9 @@ class Release {
   }
 }
 
-async function choosePorts(): Promise<{ internal: number; external: number; http: number }> {
-  const first = await freePorts(3);
-  return { internal: first, external: first + 1, http: first + 2 };
+async function choosePorts(): Promise<Record<'internal' | 'external' | 'http' | 'schemaRegistry', number>> {
+  const first = await freePorts(4);
+  return { internal: first, external: first + 1, http: first + 2, schemaRegistry: first + 3 };
 }
 
 const bootstrapServers = (notes: string): string => /bootstrap\.servers=(\S+)/.exec(notes)![1]!;
@@ -136,7 +136,10 @@ const bootstrapServers = (notes: string): string => /bootstrap\.servers=(\S+)/.e
 export async function checkLocalEngine(fixture: Fixture): Promise<void> {
   const release = await Release.create(fixture, 'local');
   const ports = await choosePorts();
-  const bootstrap = bootstrapServers(await release.deploy({ ports }));
+  const notes = await release.deploy({ ports });
+  const bootstrap = bootstrapServers(notes);
+  const subjects = `${/schema\.registry\.url=(\S+)/.exec(notes)![1]}/subjects`;
+  assert.equal(await release.client(['curl', '-fsS', '--noproxy', '*', subjects]), '[]');
   const kcat = ['kcat', '-b', bootstrap];
   await release.client([...kcat, '-P', '-t', 'orders'], 'one\ntwo\n');
 

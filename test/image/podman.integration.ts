@@ -97,6 +97,7 @@ void test('Testcontainers starts a broker that works before and after a restart'
   await broker.restart();
   assert.equal(await produceAndConsume(broker.getBootstrapServers(), 'orders', 'second'), 'first\nsecond');
   assert.equal((await fetch(`${broker.getHttpUrl()}/readyz`)).status, 200);
+  assert.equal(await (await fetch(`${broker.getSchemaRegistryUrl()}/subjects`)).text(), '[]');
   const { output } = await broker.exec([
     'moldau',
     'brokers',

@@ -2,6 +2,7 @@
 //
 //   npm run suite -- registry [--only PART[,PART...]] [--short]
 import { parseArgs } from 'node:util';
+import { isSkippable } from '../harness/missing-tool.ts';
 
 interface Part {
   /** Rejects if the part fails. With `short`, it takes at most 30 seconds. */
@@ -12,6 +13,9 @@ interface Part {
 const PARTS: Readonly<Record<string, () => Promise<Part>>> = {
   kills: () => import('./kills.ts'),
   validation: () => import('./validation/validation.ts'),
+  secured: () => import('./secured.ts'),
+  kafka: () => import('./kafka.ts'),
+  migration: () => import('./migration.ts'),
 };
 
 const { values } = parseArgs({
@@ -30,8 +34,8 @@ for (const name of names) {
     await (await PARTS[name]!()).run({ short: values.short });
     console.log(`PASS ${name} (${((performance.now() - startMs) / 1000).toFixed(1)} s)`);
   } catch (error) {
-    hasFailed = true;
-    console.error(`FAIL ${name}:`, error);
+    hasFailed ||= !isSkippable(error);
+    console.error(`${isSkippable(error) ? 'SKIP' : 'FAIL'} ${name}:`, error);
   }
 }
 process.exit(hasFailed ? 1 : 0);

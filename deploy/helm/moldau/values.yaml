@@ -68,6 +68,11 @@ ports:
   internal: 9092
   external: 9094
   http: 9080
+  schemaRegistry: 8081
+
+schemaRegistry:
+  # Serves the schema registry on ports.schemaRegistry, with the TLS and the users of the brokers.
+  enabled: true
 
 tls:
   # A Secret with tls.crt and tls.key. If it is set, all listeners use TLS, including HTTP.

@@ -97,6 +97,11 @@ export class StartedMoldauContainer extends AbstractStartedContainer {
   getHttpUrl(): string {
     return `http://${formatAddress(this.getHost(), this.getMappedPort(HTTP_PORT))}`;
   }
+
+  /** Returns the URL of the schema registry, for a client on the host. */
+  getSchemaRegistryUrl(): string {
+    return `${this.getHttpUrl()}/schema-registry`;
+  }
 }
 
 function formatAddress(host: string, port: number): string {

@@ -108,7 +108,7 @@ INTERNAL://$(POD_NAME).{{ include "moldau.name" . }}-brokers.{{ include "moldau.
 {{/* Checks that compare two values, which JSON Schema cannot do. */}}
 {{- define "moldau.validate" -}}
 {{- if ne (values .Values.ports | toStrings | uniq | len) (len .Values.ports) -}}
-{{- fail "ports.internal, ports.external and ports.http must differ." -}}
+{{- fail "The values in ports must differ." -}}
 {{- end -}}
 {{- $name := include "moldau.name" . -}}
 {{- if not (regexMatch "^[a-z][-a-z0-9]*$" $name) -}}

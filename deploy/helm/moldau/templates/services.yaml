@@ -11,6 +11,9 @@ spec:
   ports:
     - { name: tcp-kafka, port: {{ .Values.ports.internal }}, targetPort: internal }
     - { name: http, port: {{ .Values.ports.http }}, targetPort: http }
+    {{- if .Values.schemaRegistry.enabled }}
+    - { name: schema-registry, port: {{ .Values.ports.schemaRegistry }}, targetPort: schema-registry }
+    {{- end }}
 ---
 # Gives each broker the DNS name that it advertises.
 apiVersion: v1

@@ -94,7 +94,13 @@ spec:
             - --set=listeners={{ include "moldau.listeners" . }}
             - --set=advertised.listeners={{ include "moldau.advertisedListeners" . }}
             {{- $host := .Values.bindAddress }}
-            - --http={{ contains ":" $host | ternary (printf "[%s]" $host) $host }}:{{ .Values.ports.http }}
+            {{- $host = contains ":" $host | ternary (printf "[%s]" $host) $host }}
+            - --http={{ $host }}:{{ .Values.ports.http }}
+            {{- if .Values.schemaRegistry.enabled }}
+            - --schema-registry={{ $host }}:{{ .Values.ports.schemaRegistry }}
+            {{- else }}
+            - --schema-registry=off
+            {{- end }}
             - --log-level={{ .Values.logLevel }}
             {{- if $isCluster }}
             - --bucket={{ .Values.cluster.bucket }}
@@ -144,6 +150,9 @@ spec:
             - { name: external, containerPort: {{ .Values.ports.external }} }
             {{- end }}
             - { name: http, containerPort: {{ .Values.ports.http }} }
+            {{- if .Values.schemaRegistry.enabled }}
+            - { name: schema-registry, containerPort: {{ .Values.ports.schemaRegistry }} }
+            {{- end }}
           {{- $scheme := empty .Values.tls.secret | ternary "HTTP" "HTTPS" }}
           # /healthz responds during recovery, so no probe restarts a broker whose recovery takes long.
           startupProbe:

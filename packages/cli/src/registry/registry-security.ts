@@ -98,19 +98,24 @@ function readCredentialsFile(path: string): CheckPassword {
   };
 }
 
-/** Verifies a password by logging in to the cluster with the command's own SASL mechanism. */
+/** Verifies a password by logging in to the cluster with the command's own SASL mechanism or SCRAM. */
 function createSaslCheck(connection: ConnectOptions): CheckPassword {
   const { sasl } = connection;
   if (sasl === undefined || !('password' in sasl))
     throw usageFailure('--login needs a connection that uses the SASL mechanism PLAIN or SCRAM.');
+  // A user can have a credential for only one of the SCRAM mechanisms.
+  const mechanisms = new Set([sasl.mechanism, 'SCRAM-SHA-512', 'SCRAM-SHA-256'] as const);
   return async (username, password) => {
     // PLAIN separates its fields with NUL.
     if (`${username}${password}`.includes('\0')) return false;
-    await using kafka = connect({ ...connection, sasl: { mechanism: sasl.mechanism, username, password } });
-    const { error } = await kafka.health();
-    if (error === undefined) return true;
-    if (error.code === 'SASL_AUTHENTICATION_FAILED') return false;
-    throw new HttpError(503, `The cluster could not verify the credentials: ${error.code}.`);
+    for (const mechanism of mechanisms) {
+      await using kafka = connect({ ...connection, sasl: { mechanism, username, password } });
+      const { error } = await kafka.health();
+      if (error === undefined) return true;
+      if (error.code !== 'SASL_AUTHENTICATION_FAILED' && error.code !== 'UNSUPPORTED_SASL_MECHANISM')
+        throw new HttpError(503, `The cluster could not verify the credentials: ${error.code}.`);
+    }
+    return false;
   };
 }
 

@@ -25,6 +25,9 @@ import { type AclSource, ANONYMOUS, createAclAuthorizer } from './subject-acls.t
 
 export { type Acls, type AclSource, cacheAcls } from './subject-acls.ts';
 
+/** Limits how long a broker that does not respond can delay the search for the topic's new leader. */
+const REQUEST_TIMEOUT_MS = 5000;
+
 type LogMethod = (fields: object, message: string) => void;
 
 interface Actor {
@@ -65,7 +68,11 @@ export class RegistryServer {
 
   constructor(options: RegistryServerOptions) {
     this.#options = options;
-    this.#kafka = connect({ clientId: 'moldau-schema-registry', ...options.connection });
+    this.#kafka = connect({
+      clientId: 'moldau-schema-registry',
+      ...options.connection,
+      requestTimeout: REQUEST_TIMEOUT_MS,
+    });
     this.#analyzer = createWorkerAnalyzer({ clock: options.clock });
   }
 
