@@ -88,7 +88,7 @@ const SUITES: Readonly<Record<string, Suite>> = {
   registry: {
     program: 'registry/main.ts',
     description: 'The schema registry, with third-party clients and while its processes are killed',
-    needs: `${JAVA}, ${SERVICES}`,
+    needs: `${JAVA}, Go, Python 3, ${SERVICES}`,
     short: '--short',
   },
   streams: {

@@ -11,6 +11,8 @@ interface Part {
 
 /** Each part is a module that exports `run`. */
 const PARTS: Readonly<Record<string, () => Promise<Part>>> = {
+  avro: () => import('./avro/verdicts.ts'),
+  protobuf: () => import('./protobuf/reference.ts'),
   kills: () => import('./kills.ts'),
   validation: () => import('./validation/validation.ts'),
   secured: () => import('./secured.ts'),

@@ -19,7 +19,10 @@ export class InvalidSchemaError extends Error {
   override readonly name = 'InvalidSchemaError';
 }
 
-/** Only JSON Schema distinguishes the two. LENIENT allows optional properties to be added and removed. */
+/**
+ * LENIENT allows optional properties to be added and removed in JSON Schema, and changes that can lose values
+ * in Protobuf. Avro ignores the policy.
+ */
 export type CompatibilityPolicy = 'STRICT' | 'LENIENT';
 
 /** BACKWARD: the new schema reads the old schema's data. FORWARD: the old schema reads the new one's. */

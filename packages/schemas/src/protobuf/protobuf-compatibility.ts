@@ -261,7 +261,7 @@ function describe({ name, number }: Field): string {
 }
 
 function isDelimited(field: Field): boolean {
-  return 'delimitedEncoding' in field && field.delimitedEncoding === true;
+  return 'delimitedEncoding' in field && field.delimitedEncoding;
 }
 
 /** Returns a key that is equal for two fields if their values are framed in the same way. */

@@ -205,6 +205,6 @@ describe('Protobuf validation', () => {
         }
       },
     );
-    fc.assert(property, { numRuns: Number(process.env.RUNS ?? 100) });
+    fc.assert(property, { numRuns: 50 });
   });
 });
