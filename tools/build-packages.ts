@@ -42,6 +42,7 @@ const DESCRIPTIONS = {
   testing: 'A real in-memory broker for tests, with a controllable clock and fault injection',
   testcontainers: 'A Testcontainers module that runs a Kafka-compatible Moldau broker',
   otel: 'OpenTelemetry for @moldau/client',
+  registry: 'Avro, Protobuf and JSON Schema serdes for @moldau/client, and a schema registry client',
   connect:
     'Connectors between Kafka topics and files, search engines and HDFS, compatible with Kafka ' +
     'Connect configs',
@@ -145,7 +146,10 @@ async function buildLibrary(
 ): Promise<object> {
   const dist = join(directory, 'dist');
   const modules = join(dist, 'modules');
-  const { direct, optional } = findThirdPartyDependencies(root, name);
+  // The dependencies in the registry's package.json are those of its server, which only the CLI and
+  // @moldau/testing include.
+  const { direct, optional } =
+    name === 'registry' ? { direct: {}, optional: {} } : findThirdPartyDependencies(root, name);
   const external = Object.keys({ ...direct, ...optional });
   const inputs = await bundlePackage(root, name, ['index'], modules, external);
   writeFileSync(join(modules, 'package.json'), json({ type: 'module' }));

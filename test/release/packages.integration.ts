@@ -17,6 +17,7 @@ import { isBuiltin, stripTypeScriptTypes } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, test, type TestContext } from 'node:test';
+import { freePort } from '@moldau/runtime/test-support';
 import { build } from 'esbuild';
 import { PUBLISHED } from '../../tools/build-packages.ts';
 import { startSecuredMoldau } from '../client/connection/secured-moldau.ts';
@@ -26,7 +27,7 @@ import { tarballFile, TIMEOUT_MS, toolsDirectory } from './release-files.ts';
 import { produceTwoZstdFrames } from './zstd-frames-batch.ts';
 
 /** The packages that run on Node.js 22. The others need Node.js 24. */
-const ON_NODE_22: ReadonlySet<string> = new Set(['client', 'kafkajs', 'otel']);
+const ON_NODE_22: ReadonlySet<string> = new Set(['client', 'kafkajs', 'otel', 'registry']);
 const BUNDLER = ['rollup@4.71.1', '@rollup/plugin-node-resolve@16.1.0'];
 const AS_OLD_NODE = `Object.defineProperty(process, 'versions', { value: { ...process.versions, node: '20.1.0' } });`;
 const directory = mkdtempSync(join(tmpdir(), 'moldau-packages-'));
@@ -121,7 +122,7 @@ void describe('the packages', { concurrency: 4 }, () => {
   });
 
   void test('TypeScript programs compile', async () => {
-    const files = ['installed-program.ts', 'bundled-program.ts'];
+    const files = ['installed-program.ts', 'bundled-program.ts', 'schemas-program.ts'];
     for (const file of files) copyFileSync(join(import.meta.dirname, file), join(project, file));
     const config = {
       compilerOptions: {
@@ -160,7 +161,8 @@ void describe('the packages', { concurrency: 4 }, () => {
         [],
         name,
       );
-      if (name !== 'otel' && name !== 'testcontainers') assert.ok('snappy' in optionalDependencies!, name);
+      if (!['otel', 'registry', 'testcontainers'].includes(name))
+        assert.ok('snappy' in optionalDependencies!, name);
     }
   });
 
@@ -193,6 +195,40 @@ void describe('the packages', { concurrency: 4 }, () => {
     await assertBundleRuns('rollup.mjs', (program, bundle) =>
       runCommand(rollup, [program, ...options, '--file', bundle], { cwd: project, deadlineMs: TIMEOUT_MS }),
     );
+  });
+
+  void test("the serdes work with the CLI's registry on Node.js 22, and in a bundle", async (t) => {
+    const registry = `127.0.0.1:${await freePort()}`;
+    const listen = `127.0.0.1:${await freePort()}`;
+    await background(t, join(project, 'node_modules', '.bin', 'moldau'), [
+      'serve',
+      '--data',
+      join(directory, 'registry-data'),
+      '--listen',
+      listen,
+      '--http',
+      'off',
+      '--schema-registry',
+      registry,
+      '--set',
+      'group.initial.rebalance.delay.ms=0',
+    ]);
+    const program = join(project, 'schemas.js');
+    const source = readFileSync(join(import.meta.dirname, 'schemas-program.ts'), 'utf8');
+    writeFileSync(program, stripTypeScriptTypes(source));
+    const bundle = join(mkdtempSync(join(directory, 'alone-')), 'schemas.cjs');
+    await build({
+      entryPoints: [program],
+      outfile: bundle,
+      bundle: true,
+      platform: 'node',
+      logLevel: 'error',
+    });
+    for (const file of [program, bundle])
+      assert.equal(
+        await runCommand(tool('node'), [file, `http://${registry}`, listen], { deadlineMs: TIMEOUT_MS }),
+        'Avro\nProtobuf\nJSON\n',
+      );
   });
 
   void test('the CLI serves, administers, produces, consumes and traces', async (t) => {

@@ -27,7 +27,8 @@ export async function startTestRegistry({
   credentials,
 }: { readonly credentials?: string } = {}): Promise<TestRegistry> {
   const broker = await startBroker();
-  const client = new RegistryClient({ url: broker.schemaRegistryUrl });
+  // The first request loads the registry, which is slow on a busy machine.
+  const client = new RegistryClient({ url: broker.schemaRegistryUrl, requestTimeoutMs: 120_000 });
   await client.setConfig(undefined, { compatibilityLevel: 'NONE' });
   const injected = new Map<string, object>();
   const server = createServer((request, response) => {

@@ -33,7 +33,8 @@ for (const page of globSync(['README.md', 'docs/**/*.md', 'packages/*/README.md'
     for (const { line, file, program, expectedOutput } of programs.filter((example) => example.run)) {
       it(`the example at line ${line} prints the documented output`, async () => {
         await using broker = await startBroker();
-        writeFileSync(file, program.replaceAll('localhost:9092', broker.brokers[0] ?? ''));
+        const withBroker = program.replaceAll('localhost:9092', broker.brokers[0] ?? '');
+        writeFileSync(file, withBroker.replaceAll('http://localhost:8081', broker.schemaRegistryUrl));
         const { stdout, stderr } = await run(process.execPath, [file], {
           timeout: RUN_TIMEOUT_MS,
           cwd: root,

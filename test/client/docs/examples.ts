@@ -1,6 +1,7 @@
 // Extracts the TypeScript examples from a Markdown page.
 //
-//   ```ts        a complete program, which is run with `localhost:9092` replaced by the test broker
+//   ```ts        a complete program, which is run with `localhost:9092` replaced by the test broker,
+//                and `http://localhost:8081` by its schema registry
 //   ```ts skip   a program that is only type-checked
 //   ```text      the expected output of the preceding program
 

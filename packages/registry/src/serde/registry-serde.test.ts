@@ -213,6 +213,18 @@ describe('a registry serde', { concurrency: true }, () => {
     assert.deepEqual(await read('out', 4), [0, 1, 2, 3]);
   });
 
+  it('connects to a secured registry with a private CA and a password', async () => {
+    await using broker = await startBroker({ secure: true });
+    const { tls, sasl } = broker.connection;
+    const prepare = (options: object): Promise<number> =>
+      new SchemaRegistry({ url: broker.schemaRegistryUrl, requestTimeoutMs: 120_000, ...options })
+        .avro(V1)
+        .prepare('in');
+    await assert.rejects(prepare({ auth: sasl }), { code: 'UNAVAILABLE', message: /certificate/ });
+    await assert.rejects(prepare({ tls }), { code: 'ACCESS_DENIED' });
+    assert.equal(await prepare({ tls, auth: sasl }), 1);
+  });
+
   it("keeps a share consumer's locks during an outage that is longer than they last", async (t) => {
     const { kafka, outage, typed, writeInput } = await setUp(t);
     await kafka.admin.configs.alter({

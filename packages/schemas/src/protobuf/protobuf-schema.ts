@@ -3,27 +3,19 @@
 // Protobuf's well-known types, `google.type.*` and `confluent.*` are built in, because
 // Confluent's serializers do not register them as references.
 
-import { readFileSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import protobuf from 'protobufjs';
 import { atField, DataError } from '../data/data-error.ts';
 import { getLogicalType, JSON_TEXT } from '../data/logical-type.ts';
 import { type DataSchema, DATE, type SchemaType, TIME } from '../data/schema.ts';
 import type { SchemaSource } from '../language.ts';
 import { builtInProtoText } from './protobuf-built-ins.ts';
+import { PROTOBUFJS_FILES } from './protobufjs-files.ts';
 
 /**
  * The substitute name under which a field or enum value named `__proto__` is parsed. protobufjs would
  * silently drop it under its real name.
  */
 const ESCAPED_PROTO = '__moldau_proto__';
-
-/**
- * Matches the files that protobufjs ships as .proto text. The other well-known types are in
- * `protobuf.common`.
- */
-const BUNDLED =
-  /^google\/(?:protobuf\/(?:api|descriptor|source_context|type)|api\/(?:annotations|http))\.proto$/;
 
 /**
  * Matches options that protobufjs cannot parse and that do not affect the data, as a registry prints them: an
@@ -34,10 +26,9 @@ const UNSUPPORTED_OPTIONS =
   /"[^"\\\n]*(?:\\.[^"\\\n]*)*"?|\[([\w.]+)\](?=:)|^( *(?:extensions|(?:\w+ )?group) [\w =]+)\[.*\](?=;$| \{$)/gm;
 
 function builtInText(path: string): string | undefined {
-  if (BUNDLED.test(path))
-    return readFileSync(createRequire(import.meta.url).resolve(`protobufjs/${path}`), 'utf8');
   // This file only defines options, and it imports the large descriptor.proto.
-  return path === 'confluent/meta.proto' ? undefined : builtInProtoText(path);
+  if (path === 'confluent/meta.proto') return undefined;
+  return PROTOBUFJS_FILES.find(([name]) => name === path)?.[1] ?? builtInProtoText(path);
 }
 
 /** Returns the unescaped name of a field or an enum value. */
