@@ -18,6 +18,8 @@ const PARTS: Readonly<Record<string, () => Promise<Part>>> = {
   secured: () => import('./secured.ts'),
   kafka: () => import('./kafka.ts'),
   migration: () => import('./migration.ts'),
+  hostile: () => import('./hostile.ts'),
+  'json-soundness': () => import('./json-soundness.ts'),
 };
 
 const { values } = parseArgs({

@@ -112,12 +112,19 @@ void describe('the packages', { concurrency: 4 }, () => {
       await admin.createTopics({ topics: [{ topic: 'orders' }] });
       console.log(await admin.listTopics());
       await admin.disconnect();
+      // A registration needs the analyzer's worker thread.
+      const response = await fetch(broker.schemaRegistryUrl + '/subjects/orders-value/versions', {
+        method: 'POST',
+        headers: { 'content-type': 'application/json' },
+        body: JSON.stringify({ schemaType: 'JSON', schema: '{"pattern":"^a+$"}' }),
+      });
+      console.log((await response.json()).id);
       await broker.close();
     });`;
     writeFileSync(join(project, 'program.cjs'), program);
     assert.equal(
       await runCommand(process.execPath, ['--no-require-module', 'program.cjs'], { cwd: project }),
-      "[ 'orders' ]\n",
+      "[ 'orders' ]\n1\n",
     );
   });
 

@@ -192,10 +192,8 @@ class SchemaCompiler {
     const constraints = keywords.constraints();
     if (!isOnlyReference) {
       // Absent keywords are left out, to keep the node small.
-      Object.assign(
-        node,
-        Object.fromEntries(Object.entries(constraints).filter(([, item]) => item !== undefined)),
-      );
+      for (const field of Object.keys(constraints) as (keyof SchemaNode)[])
+        if (constraints[field] !== undefined) Object.assign(node, { [field]: constraints[field] });
       if (patternDefect !== undefined) node.defect = patternDefect;
     }
     for (const keyword of ['$ref', '$dynamicRef', '$recursiveRef']) {

@@ -78,3 +78,9 @@ void test('names NaN and the infinities when it rejects them', () => {
       message: new RegExp(`A JSON number cannot be ${number}\\.$`),
     });
 });
+
+void test('rejects a schema whose references take too long to expand', () => {
+  const wide = { anyOf: [...Array.from({ length: 1000 }, () => ({ type: 'null' })), { $ref: '#/wide' }] };
+  const properties = Object.fromEntries(Array.from({ length: 100 }, (_, name) => [name, { $ref: '#/wide' }]));
+  assert.throws(() => createCodec({ properties, wide }), /takes more than \d+ steps/);
+});

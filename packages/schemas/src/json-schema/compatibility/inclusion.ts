@@ -64,6 +64,14 @@ class Inclusion implements RuleContext {
   #checkCase(writer: WriterCase, reader: SchemaNode): readonly Problem[] {
     this.budget.spend(10);
     if (this.#hasEquivalent(writer.nodes, reader)) return NO_PROBLEMS;
+    const problems = this.#applyRules(writer, reader);
+    this.budget.spend(problems.length);
+    const location = reader.annotations?.location;
+    if (location === undefined) return problems;
+    return problems.map((item) => ({ origin: `${location} ${item.code} ${item.path}`, ...item }));
+  }
+
+  #applyRules(writer: WriterCase, reader: SchemaNode): readonly Problem[] {
     if (reader.defect !== undefined) return problem({ code: 'UNUSABLE_SCHEMA', defect: reader.defect });
     if (writer.values !== undefined) {
       const values = writer.values.filter((value) => !this.cases.isReadable(value, writer.nodes, reader));
@@ -169,12 +177,12 @@ function describeCase({ kind, nodes }: WriterCase): string {
   return `this ${describeKinds(kind)}`;
 }
 
-/** Removes duplicates, and combines the types and the values that are rejected at the same path. */
+/** Combines the types and the values that are rejected at one path, and keeps one path for each cause. */
 function merge(problems: readonly Problem[]): readonly Problem[] {
   const merged = new Map<string, Problem>();
   for (const item of problems) {
     const isCombined = item.code === 'TYPE_NARROWED' || item.code === 'ENUM_ARRAY_NARROWED';
-    const key = isCombined ? `${item.code} ${item.path}` : valueKey(item);
+    const key = isCombined ? `${item.code} ${item.path}` : valueKey({ ...item, origin: null });
     const known = merged.get(key);
     if (known === undefined) {
       if (merged.size < MAX_PROBLEMS) merged.set(key, item);
@@ -183,5 +191,9 @@ function merge(problems: readonly Problem[]): readonly Problem[] {
     else if (known.code === 'ENUM_ARRAY_NARROWED' && item.code === known.code)
       merged.set(key, { ...known, values: [...new Set([...known.values, ...item.values])] });
   }
-  return merged.size === 0 ? NO_PROBLEMS : [...merged.values()];
+  if (merged.size === 0) return NO_PROBLEMS;
+  const byCause = Map.groupBy(merged.values(), (item) =>
+    item.origin === undefined ? item : valueKey({ ...item, path: null }),
+  );
+  return [...byCause.values()].map((same) => same.reduce((a, b) => (b.path.length < a.path.length ? b : a)));
 }

@@ -36,8 +36,12 @@ export type ProblemDetail =
         | 'ONE_OF_ALTERNATIVES_OVERLAP';
     };
 
-/** `path` is relative to the compared value, such as `.items[].price`. `.*` stands for undeclared names. */
-export type Problem = ProblemDetail & { readonly path: string };
+export type Problem = ProblemDetail & {
+  /** Relative to the compared value, such as `.items[].price`. `.*` stands for undeclared names. */
+  readonly path: string;
+  /** Identifies the cause. A shared or recursive subschema has the same problem at several paths. */
+  readonly origin?: string;
+};
 
 /** The result of every check that succeeds. */
 export const NO_PROBLEMS: readonly Problem[] = Object.freeze([]);
