@@ -14,7 +14,7 @@ import { run } from '../child.ts';
 import { buildRequests, RECORD_BYTES, replay } from '../compressed/replay.ts';
 import { median } from '../measurement.ts';
 import { UsageError } from '../options.ts';
-import { pairedRatio } from '../paired/paired-ratio.ts';
+import { type PairedRatio, pairedRatio } from '../paired/paired-ratio.ts';
 import { threadSeconds } from '../process-tree.ts';
 import { number } from '../report.ts';
 import { LOAD_CORE, type Server, startServer } from '../systems/system.ts';
@@ -24,7 +24,7 @@ export const VALIDATION_USAGE = `npm run bench -- validation [options]
 
 Measures the produce throughput and CPU time with schema id validation and with payload validation.
 
-  --pairs N     pairs of bursts for each id row; a payload row has a quarter as many (default: 24)
+  --pairs N     pairs of bursts for each id row; a payload row has a quarter as many (default: 40)
   --only TEXT   only the rows whose name contains the text
   --data DIR    where the broker's data is stored (default: /dev/shm, which needs 2 GB)
   --out DIR     where the report is written (default: bench/results)
@@ -32,8 +32,10 @@ Measures the produce throughput and CPU time with schema id validation and with 
 
 const root = resolve(import.meta.dirname, '..', '..');
 const CONNECTIONS = 4;
-const BURST_MS = 150;
+const BURST_MS = 100;
 const WARMUP_MS = 1000;
+/** The compiler optimizes the code that runs once per request only after many requests. */
+const WARMUP_REQUESTS = 50_000;
 /** The share of the throughput that id validation must keep. */
 const TARGET = 0.85;
 /** Old segments are deleted at once, so that the data fits in memory. */
@@ -106,7 +108,9 @@ async function measureRow(
     await kafka.admin.topics.create({ topic: name, partitions: CONNECTIONS, configs });
     const frames = await buildRequests(name, codec, CONNECTIONS, recordsPerBatch, orderValues(type, id));
     await replay(port, frames, 0);
-    await replay(port, frames, WARMUP_MS);
+    let requests = 0;
+    do requests += (await replay(port, frames, WARMUP_MS)).length;
+    while (recordsPerBatch === 1 && requests < WARMUP_REQUESTS);
     return async (): Promise<Burst> => {
       const pids = server.pids();
       const [cpuBefore, startMs] = [threadSeconds(pids), performance.now()];
@@ -131,15 +135,18 @@ async function measureRow(
     );
   await kafka.admin.topics.delete([topic, `${topic}-plain`]);
   const kept = pairedRatio(results.map(({ on, off }) => on.recordsPerSecond / off.recordsPerSecond));
-  const percent = (ratio: number): string => (ratio * 100).toFixed(0);
+  const keptPerCpu = pairedRatio(results.map(({ on, off }) => off.cpuSecondsPerGb / on.cpuSecondsPerGb));
+  const percent = ({ median: middle, lower, upper }: PairedRatio): string =>
+    `${Math.round(middle * 100)} % (${Math.round(lower * 100)} to ${Math.round(upper * 100)})`;
   const medians = (field: keyof Burst, digits: number): string[] =>
     (['off', 'on'] as const).map((side) => number(median(results.map((pair) => pair[side][field])), digits));
   const verdict = kept.median >= TARGET ? 'met' : 'missed';
   const cells = [
     row.name,
     ...medians('recordsPerSecond', 0),
-    `${percent(kept.median)} % (${percent(kept.lower)} to ${percent(kept.upper)})`,
+    percent(kept),
     ...medians('cpuSecondsPerGb', 2),
+    percent(keptPerCpu),
     decodes ? '' : verdict,
   ];
   return `| ${cells.join(' | ')} |`;
@@ -150,7 +157,7 @@ export async function validationBench(args: readonly string[]): Promise<string> 
   const { values } = parseArgs({
     args: [...args],
     options: {
-      pairs: { type: 'string', default: '24' },
+      pairs: { type: 'string', default: '40' },
       only: { type: 'string', default: '' },
       data: { type: 'string', default: '/dev/shm' },
       out: { type: 'string', default: join(root, 'bench', 'results') },
@@ -171,9 +178,10 @@ export async function validationBench(args: readonly string[]): Promise<string> 
     'have 200 uncompressed records per batch. Sizes are before compression. Values are medians of alternating',
     `bursts of ${BURST_MS} ms: ${values.pairs} pairs for an id row, and a quarter as many for a payload row. "Kept" is the`,
     `median ratio of the pairs, with its 95% confidence interval. The target for ids is ${TARGET * 100} %.`,
+    'On a busy machine, the throughput per CPU second is the more reliable ratio.',
     '',
-    '| Validation | Records/s without | Records/s with | Kept | CPU s/GB without | CPU s/GB with | Target |',
-    '|---|---:|---:|---:|---:|---:|---|',
+    '| Validation | Records/s without | Records/s with | Kept | CPU s/GB without | CPU s/GB with | Kept per CPU second | Target |',
+    '|---|---:|---:|---:|---:|---:|---:|---|',
   ];
   const flags = [
     '--data',

@@ -300,3 +300,23 @@ function withPayload(codec: CodecName, payload: Uint8Array): Uint8Array {
   new DataView(batch.buffer).setInt32(8, batch.length - 12);
   return withFixedCrc(batch);
 }
+
+describe('a visitor', () => {
+  it('sees every record, synchronously unless the decompressed batch is large', async () => {
+    const preparer = new BatchPreparer(scheduler);
+    for (const codec of CODEC_NAMES)
+      for (const size of [100_000, 600_000]) {
+        const values = [1, 2].map((byte) => Buffer.alloc(size, byte));
+        const records = buildBatch({ codec, records: values.map((value) => ({ timestamp: 1, value })) });
+        const seen: Buffer[] = [];
+        const prepared = preparer.prepare(
+          { records, nowMs: NOW, owner: scheduler },
+          topicCodec('gzip'),
+          (record) => seen.push(Buffer.from(record.value!)),
+        );
+        assert.equal(prepared instanceof Promise, size > 500_000, codec);
+        assert.equal(await prepared, records);
+        assert.deepEqual(seen, values);
+      }
+  });
+});

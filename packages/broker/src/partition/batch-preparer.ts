@@ -6,7 +6,7 @@
 //                        thread if one is available, else on the event loop (a large batch in time slices)
 //   to be recompressed   decompressed in full: on a worker thread if one is available, else on the event loop
 //                        if small, and on the libuv thread pool if large
-//   shown to a visitor   for schema validation; decompressed in full, in the same places
+//   shown to a visitor   for schema validation; decompressed in full, in the same three places
 //
 // Invariants:
 // - A batch is decompressed once, except that the start of a large batch can be decompressed again.
@@ -14,7 +14,12 @@
 //   `queued.max.request.bytes`. A batch that pauses with a decoder, or with a decompressed copy (at most
 //   MAX_DECOMPRESSED_SIZE), holds a permit of the Decompressor.
 // - One connection's backlog does not delay the batches of other connections.
-import { compressAsync, decompressAsync, decompressChunks } from '@moldau/protocol/compression';
+import {
+  compressAsync,
+  decompressAsync,
+  decompressChunks,
+  decompressChunksSync,
+} from '@moldau/protocol/compression';
 import {
   batchCodecId,
   batchMaxTimestamp,
@@ -108,6 +113,7 @@ export class BatchPreparer {
   readonly #maxSyncScanBytes: number;
   readonly #isOverdue = (): boolean => this.#scheduler.isOverdue;
   #bytesSinceYield = 0;
+  #scratch: Uint8Array | undefined;
 
   /**
    * @param maxSyncBytes the size up to which a batch is processed synchronously. Pass Infinity and no
@@ -176,23 +182,46 @@ export class BatchPreparer {
   #inspect(job: BatchJob, owner: object, visit: RecordVisitor): BatchOutcome | Promise<BatchOutcome> {
     const compressed = { codec: batchCodecId(job.records, 0), bytes: recordBytes(job) };
     if (compressed.codec === 0) return this.#scanAndVisit(job, compressed.bytes, owner, visit);
-    const inspectHere = (): Promise<BatchOutcome> =>
+    const inspectLarge = (): Promise<BatchOutcome> =>
       this.#decompression.withDecompressed(compressed, owner, (payload) =>
         this.#scanAndVisit(job, payload, owner, visit),
       );
-    if (job.records.length < MIN_WORKER_COST || batchRecordCount(job.records, 0) > MAX_SYNC_VISITS)
-      return inspectHere();
+    if (batchRecordCount(job.records, 0) > MAX_SYNC_VISITS) return inspectLarge();
     // A worker thread returns the decompressed records if it is asked to recompress them without a codec.
-    const posted = this.#post({ ...job, recompression: { codec: 'none', level: undefined } });
-    if (posted === undefined) return inspectHere();
+    const posted =
+      job.records.length < MIN_WORKER_COST
+        ? undefined
+        : this.#post({ ...job, recompression: { codec: 'none', level: undefined } });
+    if (posted === undefined) {
+      const payload = this.#decompressToScratch(compressed.codec, compressed.bytes);
+      return payload === undefined ? inspectLarge() : this.#scanAndVisit(job, payload, owner, visit);
+    }
     return posted.then((outcome) => {
-      if (outcome === undefined) return inspectHere();
+      if (outcome === undefined) return inspectLarge();
       if (typeof outcome === 'number' || !('recompressed' in outcome)) return outcome;
       const plain = outcome.recompressed;
       const cursor = new RecordCursor(plain, 0, plain, RECORD_BATCH_OVERHEAD, plain.length);
       while (cursor.next()) visit(cursor);
       return batchMaxTimestamp(plain, 0);
     });
+  }
+
+  /**
+   * Returns the decompressed bytes, which are valid until the next call. They are small enough to be scanned
+   * synchronously. Returns undefined if they are larger, or take too long.
+   */
+  #decompressToScratch(codec: number, bytes: Uint8Array): Uint8Array | undefined {
+    const limit = Math.min(this.#maxSyncScanBytes, MAX_SYNC_SCAN_BYTES);
+    const chunks = bytes.length > limit ? undefined : decompressChunksSync(codec, bytes);
+    if (chunks === undefined) return undefined;
+    const scratch = (this.#scratch ??= new Uint8Array(limit));
+    let size = 0;
+    for (const chunk of chunks) {
+      if (size + chunk.length > limit || this.#isOverdue()) return undefined;
+      scratch.set(chunk, size);
+      size += chunk.length;
+    }
+    return scratch.subarray(0, size);
   }
 
   /** @param payload the decompressed records */
