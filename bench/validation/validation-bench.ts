@@ -108,9 +108,8 @@ async function measureRow(
     await kafka.admin.topics.create({ topic: name, partitions: CONNECTIONS, configs });
     const frames = await buildRequests(name, codec, CONNECTIONS, recordsPerBatch, orderValues(type, id));
     await replay(port, frames, 0);
-    let requests = 0;
-    do requests += (await replay(port, frames, WARMUP_MS)).length;
-    while (recordsPerBatch === 1 && requests < WARMUP_REQUESTS);
+    let remaining = recordsPerBatch === 1 ? WARMUP_REQUESTS : 1;
+    while (remaining > 0) remaining -= (await replay(port, frames, WARMUP_MS)).length;
     return async (): Promise<Burst> => {
       const pids = server.pids();
       const [cpuBefore, startMs] = [threadSeconds(pids), performance.now()];

@@ -45,10 +45,10 @@ class TextValidator implements SchemaValidator {
   readonly waiting = Promise.withResolvers<void>();
   isDown = false;
 
-  async validate({ scan }: Parameters<SchemaValidator['validate']>[0]): Promise<SchemaVerdict> {
+  async validate(batch: Parameters<SchemaValidator['validate']>[0]): Promise<SchemaVerdict> {
     if (this.isDown) return DOWN;
     const texts: string[] = [];
-    await scan(({ value }) => texts.push(Buffer.from(value!).toString()));
+    await batch.scan(({ value }) => texts.push(Buffer.from(value!).toString()));
     if (texts.includes('wait')) {
       this.waiting.resolve();
       return await this.release.promise;
