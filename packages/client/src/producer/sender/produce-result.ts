@@ -92,7 +92,7 @@ const HINTS: ReadonlyMap<number, string> = new Map([
   [ErrorCode.INVALID_REQUIRED_ACKS, 'Set acks to 0, 1 or all.'],
   [
     ErrorCode.INVALID_RECORD,
-    'The broker rejected the record. On a compacted topic, every record needs a key.',
+    'A record needs a key if its topic is compacted, and a registered schema if its topic validates.',
   ],
   [
     ErrorCode.UNSUPPORTED_COMPRESSION_TYPE,
