@@ -226,5 +226,7 @@ function texts(item: Problem, place: string): readonly [backward: Text, forward:
           'Keep "oneOf" and its alternatives as they are in the old schema.',
         ],
       ];
+    default:
+      throw new Error(`unknown problem ${JSON.stringify(item satisfies never)}`);
   }
 }

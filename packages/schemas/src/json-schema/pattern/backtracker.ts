@@ -100,8 +100,9 @@ class Compiler {
       case 'Assertion':
         return this.#assertion(node);
       case 'ExpressionCharacterClass':
-        throw new Error('only the v flag allows set operations');
+        break;
     }
+    throw new Error('only the v flag allows set operations');
   }
 
   /** Repeats one character without recursion, so that a long text does not exhaust the stack. */
