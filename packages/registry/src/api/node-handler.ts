@@ -2,7 +2,6 @@
 // registry does not load the Fetch API.
 
 import type { IncomingMessage } from 'node:http';
-import { buffer } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { setImmediate } from 'node:timers/promises';
 import type { NodeHandler } from '@moldau/http';
@@ -12,7 +11,7 @@ const NO_BODY = new Uint8Array();
 
 /** @param prefix the path at which the handler is mounted, without a trailing slash */
 export function createNodeHandler(api: RegistryApi, prefix: string): NodeHandler {
-  return async (request, response, clientAddress, user?: string) => {
+  return async (request, response, clientAddress, user) => {
     const { method = 'GET', url = '/', headers } = request;
     const { status, contentType, body } = await api.handle({
       method,
@@ -31,8 +30,8 @@ export function createNodeHandler(api: RegistryApi, prefix: string): NodeHandler
 }
 
 /** The listener has limited the body's size, and has already read a chunked body into `rawBody`. */
-function readBody(request: IncomingMessage & { rawBody?: Buffer }): Buffer | Promise<Buffer> {
-  return request.rawBody ?? buffer(request);
+async function readBody(request: IncomingMessage & { rawBody?: Buffer }): Promise<Buffer> {
+  return request.rawBody ?? Buffer.concat((await request.toArray()) as Buffer[]);
 }
 
 /** Yields to the event loop after each chunk, because a fast client causes no backpressure. */

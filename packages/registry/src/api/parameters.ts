@@ -32,10 +32,11 @@ const TEXTS = [
   'subjectPrefix',
   'value',
 ] as const;
-const KNOWN = new Set<string>([...FLAGS, ...TEXTS]);
+/** @kafkajs/confluent-schema-registry sends the `name` of a reference when it fetches the version. */
+const KNOWN = new Set<string>([...FLAGS, ...TEXTS, 'name']);
 /** Parameters of Confluent's API that we do not implement. They are rejected even for a lenient client. */
 const UNSUPPORTED = new Set(['findTags', 'recursive']);
-const FORMATS = ['resolved', 'serialized', 'ignore_extensions'];
+const FORMATS = ['resolved', 'serialized'];
 
 export class Query {
   readonly #values: URLSearchParams;

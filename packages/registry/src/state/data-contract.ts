@@ -26,6 +26,24 @@ export function mergeContract(config: Config, specific: Contract, version: numbe
   };
 }
 
+/**
+ * Returns a test for whether a stored contract is the requested one, before or after merging.
+ *
+ * A request without metadata or a rule set matches any. Otherwise, a producer that registers its schema at
+ * startup would create a version whenever the contract has changed.
+ */
+export function contractMatcher(config: Config, request: Contract): (stored: Contract) => boolean {
+  const keyOf = (part: object | undefined): string =>
+    JSON.stringify(part ?? {}, (name, value: unknown) => (name === VERSION_PROPERTY ? '' : value));
+  const tests = (['metadata', 'ruleSet'] as const)
+    .filter((part) => request[part] !== undefined)
+    .map((part) => {
+      const keys = [keyOf(request[part]), keyOf(mergeContract(config, request, 0)[part])];
+      return (stored: Contract) => keys.includes(keyOf(stored[part]));
+    });
+  return (stored) => tests.every((test) => test(stored));
+}
+
 /** Compares two metadata objects or two rule sets. An empty one equals a missing one. */
 export const isSameValue = (a: object | undefined, b: object | undefined): boolean =>
   a === b || JSON.stringify(a ?? {}) === JSON.stringify(b ?? {});

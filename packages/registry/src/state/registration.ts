@@ -9,7 +9,13 @@ import type { SchemaType } from '@moldau/schemas/language';
 import type { Update } from '../log/schema-log.ts';
 import type { CachedAnalyzer } from './cached-analyzer.ts';
 import { findViolations, versionsToCompare } from './compatibility.ts';
-import { type Contract, demandedVersion, isSameValue, mergeContract } from './data-contract.ts';
+import {
+  type Contract,
+  contractMatcher,
+  demandedVersion,
+  isSameValue,
+  mergeContract,
+} from './data-contract.ts';
 import {
   fingerprintOf,
   isEmpty,
@@ -171,27 +177,18 @@ export class Registration {
     };
   }
 
-  /**
-   * A request without metadata or a rule set matches a version that has them. Otherwise, a producer that
-   * registers its schema at startup would create a version whenever the data contract has changed.
-   */
   #findVersion(
     request: SchemaRequest,
     probe: Probe,
     versions: readonly SubjectVersion[],
   ): Promise<SubjectVersion | undefined> {
     const demanded = request.version ?? demandedVersion(request.metadata);
-    const config = this.#state.effectiveConfig(request.subject);
-    const matches = (part: keyof Contract, { schema, version }: SubjectVersion): boolean =>
-      request[part] === undefined ||
-      isSameValue(request[part], schema[part]) ||
-      isSameValue(mergeContract(config, request, version)[part], schema[part]);
+    const hasContract = contractMatcher(this.#state.effectiveConfig(request.subject), request);
+    const hasVersion = ({ version, schema }: SubjectVersion): boolean =>
+      demanded === undefined || demanded === version || demanded === demandedVersion(schema.metadata);
     // A request without a text is about the latest version only.
     const candidates = (request.text === undefined ? versions.slice(-1) : versions).filter(
-      (entry) =>
-        (demanded ?? entry.version) === entry.version &&
-        matches('metadata', entry) &&
-        matches('ruleSet', entry),
+      (entry) => hasVersion(entry) && hasContract(entry.schema),
     );
     return this.#matcher.find(probe, candidates);
   }

@@ -72,7 +72,9 @@ export class SchemaMatcher {
   /** Returns a version of any subject in the context that has the content of `schema`. */
   async findInContext(probe: Probe, schema: StoredSchema): Promise<SubjectVersion | undefined> {
     const inContext = (entry: SubjectVersion): boolean => entry.schema.context === schema.context;
-    const identical = this.#state.versionsWithGuid(schema.fingerprint).find(inContext);
+    const identical = this.#state
+      .versionsWithGuid(schema.fingerprint)
+      .find((entry) => inContext(entry) && entry.schema.fingerprint === schema.fingerprint);
     if (identical !== undefined) return identical;
     const similar = (await this.#state.foreign.findSimilar([probe.text, schema.text])).filter(
       (entry) =>
