@@ -1,7 +1,7 @@
 // Installs test dependencies (jars, Python environments) into <root>/.cache/interop. The cache is ignored by
 // git and safe to delete.
 import { createHash } from 'node:crypto';
-import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { waitUntil } from '@moldau/runtime/test-support';
@@ -97,4 +97,36 @@ export async function installPythonEnvironment(name: string, requirements: strin
     await runCommand(interpreter, install, { deadlineMs: 300_000 });
   });
   return interpreter;
+}
+
+/**
+ * Installs the packages of the lock file in `directory`, unless they are already installed.
+ * @throws MissingToolError if npm is not installed
+ */
+export async function installNpmPackages(name: string, directory: string): Promise<void> {
+  const modules = join(directory, 'node_modules');
+  const npm = requireCommand(['npm'], 'install the JavaScript clients');
+  await installOnce(name, modules, [join(directory, 'package-lock.json')], async () => {
+    await runCommand(npm, ['ci', '--prefer-offline', '--no-audit', '--no-fund', '--loglevel=error'], {
+      cwd: directory,
+      deadlineMs: 300_000,
+    });
+    if (!existsSync(modules)) throw new Error(`npm ci did not create ${modules}`);
+  });
+}
+
+/**
+ * Builds the Go module in `sources` if necessary, and returns the path of the program.
+ * @throws MissingToolError if Go is not installed
+ */
+export async function buildGoProgram(name: string, sources: string): Promise<string> {
+  const go = requireCommand(['go'], `build the ${name} agent`);
+  const program = join(cacheDirectory, name);
+  const inputs = readdirSync(sources)
+    .sort()
+    .map((file) => join(sources, file));
+  await installOnce(name, program, inputs, () =>
+    runCommand(go, ['build', '-o', program, '.'], { cwd: sources, deadlineMs: 300_000 }),
+  );
+  return program;
 }

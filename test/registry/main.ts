@@ -13,6 +13,7 @@ interface Part {
 const PARTS: Readonly<Record<string, () => Promise<Part>>> = {
   avro: () => import('./avro/verdicts.ts'),
   protobuf: () => import('./protobuf/reference.ts'),
+  clients: () => import('./clients/third-party-clients.ts'),
   kills: () => import('./kills.ts'),
   validation: () => import('./validation/validation.ts'),
   secured: () => import('./secured.ts'),

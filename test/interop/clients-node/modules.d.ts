@@ -37,7 +37,12 @@ declare module 'kafkajs' {
       topic: string;
       acks?: number;
       compression?: number;
-      messages: { key: string; value: string; headers?: Record<string, string>; timestamp?: string }[];
+      messages: {
+        key: string;
+        value: string | Buffer;
+        headers?: Record<string, string>;
+        timestamp?: string;
+      }[];
     }): Promise<{ errorCode: number }[]>;
   }
   export interface Consumer {
@@ -47,7 +52,7 @@ declare module 'kafkajs' {
     run(options: {
       autoCommit: boolean;
       eachBatch(payload: {
-        batch: { partition: number; messages: KafkaMessage[] };
+        batch: { topic: string; partition: number; messages: KafkaMessage[] };
         resolveOffset: (offset: string) => void;
         isRunning: () => boolean;
         isStale: () => boolean;

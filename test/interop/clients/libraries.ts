@@ -1,15 +1,7 @@
 // The client libraries that are driven through an agent process: KafkaJS, @platformatic/kafka,
 // confluent-kafka for Python, and franz-go.
-import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import {
-  cacheDirectory,
-  installOnce,
-  installPythonEnvironment,
-  interopDirectory,
-} from '../../harness/install-cache.ts';
-import { requireCommand } from '../../harness/missing-tool.ts';
-import { runCommand } from '../../harness/run-command.ts';
+import { buildGoProgram, installPythonEnvironment, interopDirectory } from '../../harness/install-cache.ts';
 import { startAgentClient } from '../agent/agent-client.ts';
 import { securityArguments } from '../agent/security.ts';
 import { type ClientFactory, FEATURES, type SecureClientFactory } from '../client.ts';
@@ -78,19 +70,10 @@ export const confluentKafkaPython: SecureClientFactory = {
 
 // franz-go, the Go client. Its agent is built into the cache directory.
 
-const sources = join(interopDirectory, 'franz-go');
-const program = join(cacheDirectory, 'franz-go');
-
 export const franzGo: SecureClientFactory = {
   name: 'franz-go',
   async prepare(bootstrap, security) {
-    const go = requireCommand(['go'], 'build the franz-go agent');
-    const inputs = readdirSync(sources)
-      .sort()
-      .map((name) => join(sources, name));
-    await installOnce('franz-go', program, inputs, () => {
-      return runCommand(go, ['build', '-o', program, '.'], { cwd: sources, deadlineMs: 300_000 });
-    });
+    const program = await buildGoProgram('franz-go', join(interopDirectory, 'franz-go'));
     return startAgentClient({
       name: 'franz-go',
       command: [program, bootstrap, ...securityArguments(security)],
