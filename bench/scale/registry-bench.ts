@@ -6,7 +6,15 @@
 import { once } from 'node:events';
 import { connect as connectSocket } from 'node:net';
 import { connect } from '@moldau/client';
+import {
+  newProduceRequest,
+  newTopicProduceData,
+  produceRequest,
+  produceResponse,
+} from '@moldau/protocol/messages/produce';
+import { buildBatch } from '@moldau/protocol/records';
 import { ProgramProcess, READY_LINE } from '@moldau/runtime/test-support';
+import { WireClient } from '../../test/harness/wire-client.ts';
 import { median } from '../measurement.ts';
 import { memory, threadSeconds } from '../process-tree.ts';
 import { SERVER_CORE, type Server } from '../systems/system.ts';
@@ -17,6 +25,8 @@ export const REGISTRY_USAGE = `npm run bench -- registry [--rounds 3] [--out DIR
 
 const SCHEMAS = 100_000;
 const VERSIONS_PER_SUBJECT = 10;
+const PIPELINED_REQUESTS = 1000;
+const PRODUCE_VERSION = 12;
 const CONNECTIONS = 64;
 const PHASE_MS = 2000;
 const PREFIX = '/schema-registry';
@@ -108,14 +118,22 @@ async function populate(address: string): Promise<void> {
     partitions: 1,
     configs: { 'cleanup.policy': 'compact' },
   });
-  const records = Array.from({ length: SCHEMAS }, (_, i) => {
-    const [id, subject, version] = [i + 1, subjectOf(i + 1), (i % VERSIONS_PER_SUBJECT) + 1];
-    return {
-      key: JSON.stringify({ keytype: 'SCHEMA', subject, version, magic: 1 }),
-      value: JSON.stringify({ subject, version, id, schema: schemaOf(id), deleted: false }),
-    };
-  });
-  await kafka.producer({ batchSize: 1, idempotent: false, maxInFlight: 100 }).sendMany('_schemas', records);
+  const client = await WireClient.open(Number(address.split(':')[1]));
+  for (let first = 1; first <= SCHEMAS; first += PIPELINED_REQUESTS)
+    await Promise.all(Array.from({ length: PIPELINED_REQUESTS }, (_, i) => store(client, first + i)));
+  client.close();
+}
+
+async function store(client: WireClient, id: number): Promise<void> {
+  const [subject, version] = [subjectOf(id), ((id - 1) % VERSIONS_PER_SUBJECT) + 1];
+  const key = Buffer.from(JSON.stringify({ keytype: 'SCHEMA', subject, version, magic: 1 }));
+  const value = Buffer.from(JSON.stringify({ subject, version, id, schema: schemaOf(id), deleted: false }));
+  const records = buildBatch({ records: [{ timestamp: Date.now(), key, value }] });
+  const topicData = [newTopicProduceData({ name: '_schemas', partitionData: [{ index: 0, records }] })];
+  const request = newProduceRequest({ acks: -1, timeoutMs: 60_000, topicData });
+  const { responses } = await client.request(produceRequest, produceResponse, request, PRODUCE_VERSION);
+  const { errorCode } = responses[0]!.partitionResponses[0]!;
+  if (errorCode !== 0) throw new Error(`Produce failed with the error code ${errorCode}`);
 }
 
 /** Sends requests for PHASE_MS, and returns the number of responses. Each must have the status 200. */
@@ -130,11 +148,11 @@ async function sendFor(url: string, request: (id: number) => string): Promise<nu
       received += text;
       const length = Number(/content-length: (\d+)\r/i.exec(received)?.[1]);
       if (received.length !== received.indexOf('\r\n\r\n') + 4 + length) return;
-      if (!received.startsWith('HTTP/1.1 200')) return void socket.destroy(new Error(received));
+      if (!received.startsWith('HTTP/1.1 200')) socket.destroy(new Error(received));
+      else if (performance.now() < endMs) send();
+      else socket.end();
       received = '';
       count += 1;
-      if (performance.now() < endMs) send();
-      else socket.end();
     });
     send();
     await once(socket, 'close');

@@ -2,7 +2,7 @@
 // with `moldau adopt`. Every schema must keep its id, and a new schema must get an unused one. The short run
 // skips this part.
 //
-// Kafka compacts the topic and expires the registry's producer state in between.
+// Before the last registration, Kafka has expired the registry's producer state, and may compact the topic.
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { mkdtempDisposable } from 'node:fs/promises';
