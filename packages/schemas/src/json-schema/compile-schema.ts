@@ -43,7 +43,7 @@ export interface CompiledSchema {
   /** The parsed JSON of the schema, without its references. */
   readonly document: unknown;
   /** The JSON objects that are schemas, as opposed to constants or maps of names. */
-  readonly schemaObjects: { has(value: JsonObject): boolean };
+  readonly schemaObjects: ReadonlyMap<JsonObject, SchemaNode>;
   readonly hasDynamicReferences: boolean;
 }
 

@@ -22,11 +22,12 @@ import {
   decodeMessage,
   encodeMessage,
   enumNumber,
+  findMessageIndexes,
   findMessageType,
   type ProtoMapping,
   type WireScalar,
 } from '../protobuf/protobuf-codec.ts';
-import { nestedMessages, originalName, parseProto } from '../protobuf/protobuf-schema.ts';
+import { originalName, parseProto } from '../protobuf/protobuf-schema.ts';
 import {
   type KnownType,
   type ProtoMessage,
@@ -71,12 +72,7 @@ export class ProtobufNativeCodec implements NativeCodec {
   constructor(source: SchemaSource, options: NativeOptions) {
     const { message: name } = options;
     this.#messages = parseProto(source);
-    const indexes =
-      name === undefined
-        ? [0]
-        : (findIndexes(this.#messages, (fullName) => fullName === `.${name}`) ??
-          findIndexes(this.#messages, (fullName) => fullName.endsWith(`.${name}`)));
-    if (indexes === undefined) throw new DataError(`The schema has no message ${name}.`);
+    const indexes = name === undefined ? [0] : findMessageIndexes(this.#messages, name);
     this.#message = toProtoMessage(findMessageType(this.#messages, indexes));
     this.#indexes = writeMessageIndexes(indexes);
     this.recordName = this.#message.type.fullName.slice(1);
@@ -106,20 +102,6 @@ export class ProtobufNativeCodec implements NativeCodec {
       return decodeMessage(messages.get(type)!, bytes.subarray(length), this.#mapping);
     };
   }
-}
-
-/** Returns the message indexes of the first matching message. Outer messages come before nested ones. */
-function findIndexes(
-  messages: readonly protobuf.Type[],
-  isMatch: (fullName: string) => boolean,
-): number[] | undefined {
-  const direct = messages.findIndex(({ fullName }) => isMatch(fullName));
-  if (direct >= 0) return [direct];
-  for (const [index, message] of messages.entries()) {
-    const nested = findIndexes(nestedMessages(message), isMatch);
-    if (nested !== undefined) return [index, ...nested];
-  }
-  return undefined;
 }
 
 const knownTypes = new WeakMap<KnownType, KnownType | undefined>();

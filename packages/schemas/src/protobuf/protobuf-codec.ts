@@ -13,7 +13,7 @@
 //   Google's libraries do. Equal keys must have equal bytes to reach the same partition.
 
 import protobuf from 'protobufjs';
-import { readMessageIndexes } from '../client/wire-format.ts';
+import { readMessageIndexes, writeMessageIndexes } from '../client/wire-format.ts';
 import { conform, mapItems } from '../data/conform.ts';
 import { atField, DataError, describeValue, mismatch } from '../data/data-error.ts';
 import { shortestFloat32, toBigInt } from '../data/exact-number.ts';
@@ -58,6 +58,8 @@ export interface ProtobufOptions {
   readonly flattenUnions?: boolean;
   /** Whether the encoder replaces null with the default from the value's own schema. Default: false. */
   readonly replaceNull?: boolean;
+  /** The message that the encoder writes. Default: the one that the value's schema names, or the first. */
+  readonly message?: string | undefined;
 }
 
 /** A scalar as the encoder writes it. A string is in UTF-8, and an enum is its number. */
@@ -99,11 +101,13 @@ interface Root {
 export function protobufFormat({
   flattenUnions = true,
   replaceNull = false,
+  message: messageName,
 }: ProtobufOptions = {}): SchemaFormat {
   return {
     schemaFor: protoFor,
     createCodec(registered) {
       const messages = parseProto(registered);
+      const selected = messageName === undefined ? undefined : findMessageIndexes(messages, messageName);
       const roots = new Map<protobuf.Type, Root>();
       const getRoot = (type: protobuf.Type): Root => {
         if (!roots.has(type)) {
@@ -131,13 +135,12 @@ export function protobufFormat({
             0,
             messages.findIndex(({ fullName }) => fullName.slice(1) === schema?.name),
           );
-          const type = messages[index];
-          if (type === undefined) throw new DataError('The schema defines no message.');
+          if (messages.length === 0) throw new DataError('The schema defines no message.');
+          const indexes = selected ?? [index];
+          const type = findMessageType(messages, indexes);
           const writer = protobuf.Writer.create();
-          if (index > 0) writer.sint32(1);
-          writer.sint32(index);
           new Encoder(writer, flattenUnions, replaceNull).message(getRoot(type).message, value, schema, 0);
-          return writer.finish();
+          return Buffer.concat([writeMessageIndexes(indexes), writer.finish()]);
         },
       };
     },
@@ -173,6 +176,34 @@ export function findMessageType(
     if (type === undefined) throw new DataError(`The schema has no message with index ${index}.`);
   }
   return type!;
+}
+
+/**
+ * Returns the message indexes of a message type.
+ *
+ * @param name with or without its package
+ * @throws DataError if there is none
+ */
+export function findMessageIndexes(messages: readonly protobuf.Type[], name: string): number[] {
+  const indexes =
+    findIndexes(messages, (fullName) => fullName === `.${name}`) ??
+    findIndexes(messages, (fullName) => fullName.endsWith(`.${name}`));
+  if (indexes === undefined) throw new DataError(`The schema has no message ${name}.`);
+  return indexes;
+}
+
+/** Returns the message indexes of the first matching message. Outer messages come before nested ones. */
+function findIndexes(
+  messages: readonly protobuf.Type[],
+  isMatch: (fullName: string) => boolean,
+): number[] | undefined {
+  const direct = messages.findIndex(({ fullName }) => isMatch(fullName));
+  if (direct >= 0) return [direct];
+  for (const [index, message] of messages.entries()) {
+    const nested = findIndexes(nestedMessages(message), isMatch);
+    if (nested !== undefined) return [index, ...nested];
+  }
+  return undefined;
 }
 
 function getWireType(value: ProtoValue, delimited = false): number {

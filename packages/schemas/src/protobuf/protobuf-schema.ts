@@ -42,9 +42,13 @@ export function originalName(name: string): string {
  * An import that is neither a registry reference nor built in is skipped, because such files usually define
  * only options. If the schema needs a type from a skipped file, the error names that type.
  *
+ * @param options.keepsComments whether `//` comments are attached to definitions. Default: false.
  * @throws Error from protobufjs if the schema is invalid
  */
-export function parseProto({ text, references }: SchemaSource): readonly protobuf.Type[] {
+export function parseProto(
+  { text, references }: SchemaSource,
+  { keepsComments = false } = {},
+): readonly protobuf.Type[] {
   const root = new protobuf.Root();
   const loaded = new Set<string>();
   const load = (path: string): void => {
@@ -56,7 +60,7 @@ export function parseProto({ text, references }: SchemaSource): readonly protobu
     else if (source !== undefined) parseInto(source);
   };
   const parseInto = (source: string): void => {
-    const { imports = [], weakImports = [] } = parse(source, root);
+    const { imports = [], weakImports = [] } = parse(source, root, keepsComments);
     for (const path of [...imports, ...weakImports]) load(path);
   };
   parseInto(text);
@@ -76,13 +80,13 @@ export function nestedMessages(parent: protobuf.NamespaceBase): readonly protobu
   return parent.nestedArray.filter((item): item is protobuf.Type => item instanceof protobuf.Type);
 }
 
-function parse(source: string, root: protobuf.Root): protobuf.IParserResult {
+function parse(source: string, root: protobuf.Root, keepsComments = false): protobuf.IParserResult {
   const text = source
     .replaceAll(/\b__proto__\b/g, ESCAPED_PROTO)
     .replaceAll(UNSUPPORTED_OPTIONS, (match, key?: string, declaration?: string) =>
       key === undefined ? (declaration ?? match) : 'extension',
     );
-  return protobuf.parse(text, root, { keepCase: true });
+  return protobuf.parse(text, root, { keepCase: true, alternateCommentMode: keepsComments });
 }
 
 // The rest of this file generates a proto3 file for a struct schema. Fields are numbered in order, so a
