@@ -14,6 +14,7 @@ const PARTS: Readonly<Record<string, () => Promise<Part>>> = {
   avro: () => import('./avro/verdicts.ts'),
   protobuf: () => import('./protobuf/reference.ts'),
   clients: () => import('./clients/third-party-clients.ts'),
+  'command-line': () => import('./command-line.ts'),
   kills: () => import('./kills.ts'),
   validation: () => import('./validation/validation.ts'),
   secured: () => import('./secured.ts'),

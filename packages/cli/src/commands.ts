@@ -100,6 +100,52 @@ export const COMMANDS: CommandTable = {
       },
     },
   },
+  schemas: {
+    summary: 'register, check, compare and delete schemas, and generate TypeScript types',
+    aliases: ['schema'],
+    commands: {
+      list: {
+        summary: 'list subjects',
+        aliases: ['ls'],
+        add: async (parent) => (await import('./schemas/list.ts')).addSchemasList(parent),
+      },
+      versions: {
+        summary: 'list the versions of a subject',
+        add: async (parent) => (await import('./schemas/list.ts')).addSchemasVersions(parent),
+      },
+      get: {
+        summary: 'print a schema',
+        aliases: ['describe', 'show'],
+        add: async (parent) => (await import('./schemas/get.ts')).addSchemasGet(parent),
+      },
+      register: {
+        summary: 'register a schema file as a new version',
+        aliases: ['create', 'add'],
+        add: async (parent) => (await import('./schemas/register.ts')).addSchemasRegister(parent),
+      },
+      check: {
+        summary: 'check that a schema file is compatible, without registering it',
+        add: async (parent) => (await import('./schemas/register.ts')).addSchemasCheck(parent),
+      },
+      diff: {
+        summary: 'compare two versions, or a file with a version',
+        add: async (parent) => (await import('./schemas/diff.ts')).addSchemasDiff(parent),
+      },
+      delete: {
+        summary: 'delete subjects or versions',
+        aliases: ['rm'],
+        add: async (parent) => (await import('./schemas/delete.ts')).addSchemasDelete(parent),
+      },
+      compatibility: {
+        summary: 'show or change the compatibility level and policy',
+        add: async (parent) => (await import('./schemas/compatibility.ts')).addSchemasCompatibility(parent),
+      },
+      types: {
+        summary: 'generate TypeScript types',
+        add: async (parent) => (await import('./schemas/types.ts')).addSchemasTypes(parent),
+      },
+    },
+  },
   configs: {
     summary: 'show and change the configs of topics, brokers, groups and client metrics',
     aliases: ['config'],

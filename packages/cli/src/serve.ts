@@ -275,6 +275,7 @@ async function serve(commandLine: ServeOptions): Promise<void> {
     if (options.adminPasswordFile !== undefined) await running.ensureUser('admin', options.adminPasswordFile);
     await containerMode?.onStarted(running);
     await http?.onStarted(running);
+    if (secureMode && http?.registryUrl !== undefined) secureMode.onRegistryStarted(http.registryUrl);
   } catch (error) {
     logger.debug({ event: 'broker.startup_failed', err: error }, 'broker startup failed');
     process.stderr.write(

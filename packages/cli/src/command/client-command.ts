@@ -9,6 +9,7 @@
 import { Command, Option } from 'commander';
 import type { Admin, ConnectOptions, Kafka } from '@moldau/client';
 import type { OpenCluster } from '@moldau/client/cluster';
+import type { RegistryClient } from '@moldau/schemas/client/registry-client';
 import { escapeControlChars } from '../output/table.ts';
 import { OUTPUT_FORMATS, Output, type OutputFormat } from '../output/output.ts';
 import { detectTerminal, type Terminal } from '../output/terminal.ts';
@@ -46,6 +47,8 @@ export interface CommandContext {
   admin(): Promise<Admin>;
   /** Returns the low-level cluster connection, for requests that the client has no method for. */
   cluster(): Promise<OpenCluster>;
+  /** Returns the schema registry client, loading it on first use. It does not connect to brokers. */
+  registry(): Promise<RegistryClient>;
   /** The abort signal and timeout to pass to every admin call. */
   readonly call: { readonly signal: AbortSignal; readonly timeout: number };
   /** Prints an informational message to stderr. */
@@ -181,6 +184,7 @@ class RunningCommand implements CommandContext {
   #kafka: Promise<Kafka> | undefined;
   #cluster: Promise<OpenCluster> | undefined;
   #admin: Promise<Admin> | undefined;
+  #registry: Promise<RegistryClient> | undefined;
   #stopWatching: (() => void) | undefined;
 
   constructor(options: CommonOptions) {
@@ -224,6 +228,15 @@ class RunningCommand implements CommandContext {
       return createAdmin(cluster);
     });
     return this.#admin;
+  }
+
+  registry(): Promise<RegistryClient> {
+    this.#registry ??= import('./registry-options.ts').then(async ({ resolveRegistryConfig }) => {
+      const config = resolveRegistryConfig(this.#options, createProcessSource(readProfiles));
+      const { RegistryClient } = await import('@moldau/schemas/client/registry-client');
+      return new RegistryClient({ ...config, signal: this.signal });
+    });
+    return this.#registry;
   }
 
   async #open<Resource>(open: (options: ConnectOptions) => Promise<Resource>): Promise<Resource> {

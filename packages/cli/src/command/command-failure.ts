@@ -4,6 +4,7 @@
 // - Stack traces are printed only with --debug.
 // - Errors go to stderr, never to stdout.
 
+import type { RegistryError } from '@moldau/schemas/client/registry-client';
 import { EXIT, type ExitCode } from './exit-code.ts';
 
 // REPLACEMENTS rewrites the client library's hints so that they name CLI flags instead of library options.
@@ -162,6 +163,8 @@ export function explainError(error: unknown): ErrorExplanation {
   if (error instanceof CommandFailure) {
     return { message: error.message, hint: error.hint, exitCode: error.exitCode };
   }
+  if (error instanceof Error && error.name === 'RegistryError')
+    return explainRegistryError(error as RegistryError);
   if (isKafkaError(error)) return explainKafkaError(error);
   if (error instanceof Error) {
     const code = (error as NodeJS.ErrnoException).code;
@@ -170,6 +173,48 @@ export function explainError(error: unknown): ErrorExplanation {
   }
   return { message: String(error), hint: undefined, exitCode: EXIT.failed };
 }
+
+function explainRegistryError({ code, message, detail, status, errorCode }: RegistryError): ErrorExplanation {
+  const explain = (exitCode: ExitCode, text: string, hint?: string): ErrorExplanation => ({
+    message: text,
+    code,
+    hint,
+    exitCode,
+  });
+  switch (code) {
+    case 'NOT_FOUND':
+      return explain(EXIT.notFound, detail, NOT_FOUND_HINTS[errorCode ?? 0]);
+    case 'INCOMPATIBLE':
+    case 'REJECTED':
+      return explain(EXIT.failed, detail);
+    case 'ACCESS_DENIED':
+      return status === 403
+        ? explain(EXIT.failed, detail)
+        : explain(
+            EXIT.unreachable,
+            message,
+            'Check --registry-user and the password. To reuse the Kafka credentials, pass --registry-auth kafka.',
+          );
+    default:
+      return explain(
+        EXIT.unreachable,
+        message,
+        code === 'UNAVAILABLE' && (status ?? 0) >= 400
+          ? 'Retry later.'
+          : /certificate/i.test(message)
+            ? "Pass the registry's CA with --registry-tls-ca."
+            : 'Pass the URL of the schema registry with --registry. "moldau serve" prints its own at startup.',
+      );
+  }
+}
+
+/** Hints by the `error_code` of a schema registry. */
+const NOT_FOUND_HINTS: Readonly<Record<number, string>> = {
+  40401: '"moldau schemas list" lists the subjects.',
+  40402: '"moldau schemas versions" lists the versions of a subject.',
+  40404: 'To delete it permanently, pass --permanent.',
+  40406: 'To delete it permanently, pass --permanent.',
+};
 
 function explainKafkaError(error: KafkaErrorShape): ErrorExplanation {
   const connectionTimeout = NO_CONNECTION.exec(error.message);

@@ -24,7 +24,7 @@ import { collectList, parseDuration, tryParseAddress } from './option-values.ts'
 
 const DEFAULT_BROKERS = ['localhost:9092'] as const;
 
-const DEFAULT_TIMEOUT = 30_000;
+export const DEFAULT_TIMEOUT = 30_000;
 const HELP_GROUP = 'Connection options:';
 
 /** The connection options as commander parses them. */
@@ -177,7 +177,11 @@ interface BrokerSelection {
   readonly profile: Profile;
 }
 
-function chooseBrokers(options: ConnectionOptions, sources: ConfigSource): BrokerSelection {
+/**
+ * Returns the brokers, and the profile that applies to them.
+ * @throws CommandFailure
+ */
+export function chooseBrokers(options: ConnectionOptions, sources: ConfigSource): BrokerSelection {
   const { MOLDAU_BROKERS: envBrokers, MOLDAU_PROFILE: envProfile } = sources.environment;
   if (options.profile !== undefined) {
     const profile = getProfile(options.profile, sources);
@@ -290,7 +294,7 @@ function resolveSecret(options: ConnectionOptions, profile: Profile, sources: Co
   return () => value;
 }
 
-function readCredentialFile(sources: ConfigSource, file: string, kind: string): string {
+export function readCredentialFile(sources: ConfigSource, file: string, kind: string): string {
   try {
     return sources.readFile(file);
   } catch (error) {

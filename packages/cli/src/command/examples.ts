@@ -36,6 +36,41 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   ],
   'groups delete': ['moldau groups delete billing'],
   'groups export': ['moldau groups export billing > offsets.csv'],
+  'schemas list': [
+    'moldau schemas list',
+    "moldau schemas list 'orders-*' -r https://registry.example -o json",
+  ],
+  'schemas versions': ['moldau schemas versions orders-value'],
+  'schemas get': [
+    'moldau schemas get orders-value',
+    'moldau schemas get orders-value@2 > order.avsc',
+    'moldau schemas get id:7 -o json',
+  ],
+  'schemas register': [
+    'moldau schemas register orders-value order.avsc',
+    'moldau schemas register orders-value order.proto --reference shop/money.proto=money@2',
+  ],
+  'schemas check': [
+    'moldau schemas check orders-value order.avsc',
+    'moldau schemas check orders-value@1 order.avsc',
+  ],
+  'schemas diff': [
+    'moldau schemas diff orders-value',
+    'moldau schemas diff orders-value@1 orders-value@3',
+    'moldau schemas diff orders-value order.avsc --exit-code',
+  ],
+  'schemas delete': [
+    'moldau schemas delete orders-value@3',
+    'moldau schemas delete orders-value --permanent',
+  ],
+  'schemas compatibility': [
+    'moldau schemas compatibility orders-value',
+    'moldau schemas compatibility orders-value --set full --policy lenient',
+  ],
+  'schemas types': [
+    'moldau schemas types orders-value > src/order.ts',
+    'moldau schemas types order.proto --reference shop/money.proto=./money.proto',
+  ],
   'configs get': ['moldau configs get topic orders --all', 'moldau configs get broker 1 log.dirs'],
   'configs unset': ['moldau configs unset topic orders retention.ms'],
   'brokers list': ['moldau brokers list'],

@@ -11,11 +11,11 @@ export const EXIT = {
   notFound: 3,
   /** Some items succeeded and some failed. stderr lists the failures. */
   partial: 4,
-  /** No broker was reachable, or authentication failed. */
+  /** No broker or schema registry was reachable, or authentication failed. */
   unreachable: 5,
   /**
-   * A requested check failed: `topics apply --exit-code` found changes to make, or `groups lag --max` found
-   * too much lag.
+   * A requested check failed: `topics apply --exit-code` found changes to make, `groups lag --max` found too
+   * much lag, `schemas check` found an incompatibility, or `schemas diff --exit-code` found a difference.
    */
   different: 6,
   /** Interrupted by Ctrl-C (128 + SIGINT, by shell convention). */

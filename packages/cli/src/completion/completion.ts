@@ -42,7 +42,7 @@ export function addCompletion(parent: Command, table: CommandTable): void {
   parent
     .command('completion')
     .description(
-      'Print a script that completes commands, options, topics and groups. Usage: source <(moldau ' +
+      'Print a script that completes commands, options, topics, groups and subjects. Usage: source <(moldau ' +
         'completion bash)',
     )
     .argument('[words...]', 'bash, zsh or fish')

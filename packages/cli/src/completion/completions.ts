@@ -1,5 +1,5 @@
 // Computes completion candidates for a partial command line: commands, options, option values, and the names
-// of topics, groups and profiles.
+// of topics, groups, subjects and profiles.
 //
 // Invariants:
 // - Completion is fast. It waits at most `NAMES_TIMEOUT_MS` for the broker.
@@ -122,6 +122,7 @@ async function findCandidates(
   if (name === 'name' && operands[0] === 'group') return fetchNames('group', options);
   if (name.startsWith('topic')) return fetchNames('topic', options);
   if (name.startsWith('group')) return fetchNames('group', options);
+  if (/^(?:subject|schema)/.test(name)) return fetchSubjects(options);
   if (name === 'name' && command.parent?.name() === 'profile') return profileNames();
   if (name === 'words') return ['bash', 'zsh', 'fish'].map((word) => ({ word, summary: '' }));
   return argument.argChoices?.map((word) => ({ word, summary: '' })) ?? [];
@@ -141,6 +142,7 @@ function findOptionValues(
   if (name === 'profile') return profileNames();
   if (name === 'group') return fetchNames('group', options);
   if (name === 'topic') return fetchNames('topic', options);
+  if (name === 'schema' || name === 'keySchema') return fetchSubjects(options);
   const keywords = command.name() === 'reassign' ? undefined : POSITION_KEYWORDS[name];
   return (keywords ?? []).map((word) => ({ word, summary: '' }));
 }
@@ -150,6 +152,22 @@ function profileNames(): readonly Completion[] {
     word,
     summary: brokers.join(','),
   }));
+}
+
+async function fetchSubjects(options: ConnectionOptions): Promise<readonly Completion[]> {
+  try {
+    const { resolveRegistryConfig } = await import('../command/registry-options.ts');
+    const { RegistryClient } = await import('@moldau/schemas/client/registry-client');
+    const config = resolveRegistryConfig(
+      { ...options, timeout: NAMES_TIMEOUT_MS },
+      createProcessSource(readProfiles),
+    );
+    const subjects = await new RegistryClient(config).listSubjects();
+    // Unlike a topic name, a subject can contain characters that a shell would interpret.
+    return subjects.filter((word) => /^[\w./:-]+$/.test(word)).map((word) => ({ word, summary: '' }));
+  } catch {
+    return [];
+  }
 }
 
 async function fetchNames(

@@ -9,27 +9,32 @@ import {
   allOf,
   type Filter,
   FilterError,
+  parseExactJson,
   parseFilter,
   type RecordBytes,
   toJsonRecord,
   tryDecodeUtf8,
 } from '@moldau/client/record-lines';
 import { MAX_RECORD_HEADERS } from '@moldau/protocol/records';
+import type { RecordPart } from '@moldau/schemas/client/wire-format';
 import { type Command, Option } from 'commander';
+import type { ScalarTag } from 'yaml';
 import { clientCommand, commandAction, type CommandContext } from '../command/client-command.ts';
 import { CommandFailure, notFound, usageFailure } from '../command/command-failure.ts';
 import { GRACE_PERIOD_MS } from '../command/connection-watch.ts';
 import { EXIT, type ExitCode } from '../command/exit-code.ts';
 import { hiddenAlias } from '../command/option-alias.ts';
 import { collect, integerInRange, parseNumberList } from '../command/option-values.ts';
+import { addRegistryOptions } from '../command/registry-options.ts';
 import { formatTimestamp } from '../output/format.ts';
 import type { Output } from '../output/output.ts';
 import { escapeControlChars } from '../output/table.ts';
-import { parseTemplate } from '../record-lines/template.ts';
+import { type DecodedRecord, parseTemplate } from '../record-lines/template.ts';
 import { globToRegExp, isPattern, resolveTopics } from '../topics/topic-arguments.ts';
 import { createEndSignal, EndWatch } from './end-watch.ts';
 import { createOffsetsReader, findLastRecordOffsets, SHORT_WAIT_MS } from './last-records.ts';
 import { watchStdoutPipe } from './pipe-watch.ts';
+import type { SchemaDecoder } from './schema-decoding.ts';
 import { parseStartPosition, resolveStartOffset } from './start-position.ts';
 
 // A RecordPrinter prints a record with a template, as a JSON line, as a YAML document, or in the default
@@ -38,7 +43,16 @@ import { parseStartPosition, resolveStartOffset } from './start-position.ts';
 //   piped      value
 //   terminal   orders-0 @12  2026-11-24T10:00:00.000Z  o-1  value
 
-type RecordPrinter = (record: RecordBytes) => Promise<void> | undefined;
+type RecordPrinter = (record: DecodedRecord) => Promise<void> | undefined;
+
+/** Makes the YAML library print the digits of a number that `parseExactJson` kept as raw JSON text. */
+const EXACT_NUMBER_TAG: ScalarTag = {
+  tag: 'tag:yaml.org,2002:float',
+  default: true,
+  identify: (value) => (JSON as unknown as { isRawJSON(value: unknown): boolean }).isRawJSON(value),
+  resolve: Number,
+  stringify: ({ value }) => JSON.stringify(value),
+};
 
 const LINE_END = Buffer.from('\n');
 const EMPTY = Buffer.alloc(0);
@@ -51,9 +65,14 @@ const MAX_FORMATTED_BYTES = 32 * 1024 * 1024;
 
 /**
  * Returns the printer for the selected template or output format.
+ * @param decoded the parts of each record that are JSON text
  * @throws CommandFailure if the template is invalid
  */
-async function createRecordPrinter(output: Output, template: string | undefined): Promise<RecordPrinter> {
+async function createRecordPrinter(
+  output: Output,
+  template: string | undefined,
+  decoded: readonly RecordPart[],
+): Promise<RecordPrinter> {
   if (
     template === undefined &&
     output.format !== 'json' &&
@@ -65,7 +84,7 @@ async function createRecordPrinter(output: Output, template: string | undefined)
       return output.write(LINE_END);
     };
   }
-  const print = await createFormattingPrinter(output, template);
+  const print = await createFormattingPrinter(output, template, decoded);
   return (record) => {
     const bytes = (record.key?.length ?? 0) + (record.value?.length ?? 0);
     if (bytes <= MAX_FORMATTED_BYTES) return print(record);
@@ -77,16 +96,26 @@ async function createRecordPrinter(output: Output, template: string | undefined)
   };
 }
 
-async function createFormattingPrinter(output: Output, template: string | undefined): Promise<RecordPrinter> {
+async function createFormattingPrinter(
+  output: Output,
+  template: string | undefined,
+  decoded: readonly RecordPart[],
+): Promise<RecordPrinter> {
   const { terminal } = output;
   if (template !== undefined) {
     const render = parseTemplate(template, terminal.interactive ? { sanitize: escapeControlChars } : {});
     return (record) => output.write(render(record));
   }
-  if (output.format === 'json') return (record) => output.write(`${JSON.stringify(toJsonRecord(record))}\n`);
+  const toJson = (record: RecordBytes): object => {
+    const json: Record<RecordPart, unknown> = toJsonRecord(record);
+    for (const part of decoded) if (typeof json[part] === 'string') json[part] = parseExactJson(json[part]);
+    return json;
+  };
+  if (output.format === 'json') return (record) => output.write(`${JSON.stringify(toJson(record))}\n`);
   if (output.format === 'yaml') {
     const { stringify } = await import('yaml');
-    return (record) => output.write(`---\n${stringify(toJsonRecord(record), { lineWidth: 0 })}`);
+    return (record) =>
+      output.write(`---\n${stringify(toJson(record), { lineWidth: 0, customTags: [EXACT_NUMBER_TAG] })}`);
   }
   return (record) => {
     const position = terminal.style(
@@ -155,11 +184,14 @@ interface ConsumeOptions {
   readonly exit?: boolean;
   readonly format?: string;
   readonly filter?: readonly string[];
+  readonly decode?: boolean;
+  readonly decodeKey?: boolean;
+  readonly skipBadRecords?: boolean;
   readonly isolation: 'read_committed' | 'read_uncommitted';
 }
 
 export function addConsume(parent: Command): void {
-  clientCommand(parent, 'consume <topics...>')
+  addRegistryOptions(clientCommand(parent, 'consume <topics...>'))
     .description(
       'Read records from topics, given by name or pattern (orders-*). Runs until Ctrl-C, unless ' +
         '--exit or --count is used.',
@@ -175,6 +207,9 @@ export function addConsume(parent: Command): void {
     .option('-e, --exit', 'exit at the current end of the topics')
     .option('-n, --count <n>', 'exit after this many records', integerInRange(1))
     .option('-g, --group <group>', 'consume as a member of this group and commit offsets')
+    .option('-d, --decode', 'decode Avro, Protobuf and JSON Schema values to JSON, with the schema registry')
+    .option('--decode-key', 'the same for keys')
+    .option('--skip-bad-records', 'report and skip records that cannot be decoded')
     .option('-f, --format <template>', 'output template, such as "%t-%p @%o %k: %s\\n"; see below')
     .option(
       '--filter <condition>',
@@ -206,6 +241,8 @@ export function addConsume(parent: Command): void {
               'tracks offsets.',
           );
         }
+        if (options.skipBadRecords === true && options.decode !== true && options.decodeKey !== true)
+          throw usageFailure('--skip-bad-records requires --decode or --decode-key.');
         return consume(context, options, topics);
       }),
     );
@@ -223,7 +260,13 @@ async function consume(
   topics: readonly string[],
 ): Promise<ExitCode> {
   const matchesFilter = allOf((options.filter ?? []).map(parseFilterOption));
-  const print = await createRecordPrinter(context.output, options.format);
+  const decoded = (['key', 'value'] as const).filter((part) =>
+    part === 'key' ? options.decodeKey : options.decode,
+  );
+  const decoder = await createDecoder(context, options, decoded);
+  const print = await createRecordPrinter(context.output, options.format, decoded);
+  let suggestsDecoding =
+    decoder === undefined && context.terminal.interactive && context.output.format === 'table';
   const kafka = await context.kafka();
   const admin = createAdmin(kafka.cluster);
   const { consumer, endOffsets } = await openConsumer(context, options, admin, topics);
@@ -235,8 +278,10 @@ async function consume(
   using stalls = watchStalls(consumer, stallTimeoutMs, (text) => context.note(text));
   const signal = AbortSignal.any([context.signal, stop.signal, stalls.signal]);
   let printed = 0;
+  let isInBatch = false;
   try {
     for await (const batch of consumer.batches({ signal })) {
+      isInBatch = true;
       const end =
         options.exit !== true ? Infinity : (endOffsets.get(`${batch.topic} ${batch.partition}`) ?? 0);
       let lastProcessed: ConsumerRecord | undefined;
@@ -246,8 +291,16 @@ async function consume(
         const rawRecord = toRecordBytes(
           record as ConsumerRecord<string, Uint8Array | null, Uint8Array | null>,
         );
-        if (!matchesFilter(rawRecord)) continue;
-        const backpressure = print(rawRecord);
+        const shown =
+          decoder === undefined
+            ? rawRecord
+            : await decoder.decode(rawRecord, (name) => record.headers.get(name));
+        if (shown === undefined || !matchesFilter(shown)) continue;
+        if (suggestsDecoding && seemsToHaveSchemaId(shown.value)) {
+          suggestsDecoding = false;
+          context.note('The values seem to start with a schema id. Pass --decode to print them as JSON.');
+        }
+        const backpressure = print(shown);
         if (backpressure !== undefined) await backpressure;
         if (++printed === options.count) break;
       }
@@ -263,12 +316,37 @@ async function consume(
       // When consuming continuously or printing to a terminal, show each record as soon as it arrives.
       if (options.exit !== true || context.terminal.interactive) await context.output.flush();
       stalls.recordProgress();
+      isInBatch = false;
     }
   } catch (error) {
-    if (!signal.aborted) throw error;
+    // The end signal can fire while the last batch is being decoded. It must not hide that batch's error.
+    if (!signal.aborted || (isInBatch && !context.signal.aborted)) throw error;
   }
   if (!stop.signal.aborted && printed !== options.count) stalls.signal.throwIfAborted();
   return finish(context, consumer);
+}
+
+/** Returns undefined if nothing is decoded. The codecs are loaded only if they are needed. */
+async function createDecoder(
+  context: CommandContext,
+  options: ConsumeOptions,
+  parts: readonly RecordPart[],
+): Promise<SchemaDecoder | undefined> {
+  if (parts.length === 0) return undefined;
+  const registry = await context.registry();
+  const { SchemaDecoder } = await import('./schema-decoding.ts');
+  return new SchemaDecoder(context, registry, parts, options.skipBadRecords === true);
+}
+
+/** Looks for the magic byte 0 and an id from 1 to 2^24 - 1. A small 64-bit integer has four zeros instead. */
+function seemsToHaveSchemaId(value: Uint8Array | null): boolean {
+  return (
+    value !== null &&
+    value.length > 5 &&
+    value[0] === 0 &&
+    value[1] === 0 &&
+    value.subarray(2, 5).some(Boolean)
+  );
 }
 
 async function finish(context: CommandContext, consumer: Consumer): Promise<ExitCode> {

@@ -13,17 +13,19 @@ import { EXIT, type ExitCode } from '../command/exit-code.ts';
 import { formatByteSize, formatCount } from '../output/format.ts';
 import { MAX_LINE_BYTES } from '../record-lines/text-line.ts';
 import { integerInRange, collect } from '../command/option-values.ts';
+import { addRegistryOptions } from '../command/registry-options.ts';
 import { RecordSender, type SendOptions } from './record-sender.ts';
-import { PRODUCE_FORMATS, type ProduceFormat } from './record-source.ts';
+import { PRODUCE_FORMATS, type ProduceFormat, type RecordEncoder } from './record-source.ts';
+import type { SchemaOptions } from './schema-encoding.ts';
 
-interface ProduceOptions extends CommonOptions, SendOptions {
+interface ProduceOptions extends CommonOptions, SendOptions, SchemaOptions {
   readonly compression: NonNullable<ProducerOptions['compression']> & string;
   readonly acks: 'all' | '1' | '0';
   readonly quiet?: boolean;
 }
 
 export function addProduce(parent: Command): void {
-  clientCommand(parent, 'produce [topic] [files...]')
+  addRegistryOptions(clientCommand(parent, 'produce [topic] [files...]'))
     .description(
       'Produce records to a topic from files or standard input. By default, each line is the value of one record. ' +
         'With -F json, the topic may be omitted if every line names one; a first argument that ends in .json or .jsonl is then read as a file.',
@@ -38,6 +40,13 @@ export function addProduce(parent: Command): void {
     )
     .option('-K, --key-separator <text>', 'split each line into key and value at this separator, such as :')
     .option('-k, --key <key>', 'default key for records that have none')
+    .option(
+      '-s, --schema <schema>',
+      'encode JSON values with this schema: SUBJECT, SUBJECT@VERSION, id:ID, or a file to register as TOPIC-value',
+    )
+    .option('--key-schema <schema>', 'the same for keys; a file is registered as TOPIC-key')
+    .option('--message <name>', 'the Protobuf message of values (default: the first in the schema)')
+    .option('--key-message <name>', 'the Protobuf message of keys')
     .option('-H, --header <name=value>', 'add a header to every record; may be repeated', collect)
     .option('-p, --partition <n>', 'produce all records to this partition', integerInRange(0))
     .option('--ignore-partition', 'ignore the partitions in JSON lines and partition by key')
@@ -55,7 +64,7 @@ export function addProduce(parent: Command): void {
         .choices(['all', '1', '0'])
         .default('all'),
     )
-    .option('--skip-bad-lines', 'skip lines that cannot be parsed')
+    .option('--skip-bad-lines', 'skip lines that cannot be parsed or do not match the schema')
     .option('-v, --verbose', 'print the partition and offset of each record')
     .option('-q, --quiet', 'do not print the summary')
     .addHelpText(
@@ -63,6 +72,7 @@ export function addProduce(parent: Command): void {
       '\nExamples:\n' +
         '  echo hello | moldau produce greetings\n' +
         '  moldau produce users -K : users.txt\n' +
+        '  moldau produce orders --schema orders-value orders.jsonl\n' +
         '  moldau consume orders --exit -o json | moldau produce copy -F json',
     )
     .action(
@@ -97,6 +107,7 @@ async function produce(
   topic: string | undefined,
   files: readonly string[],
 ): Promise<ExitCode> {
+  const encoder = await loadEncoder(context, options, topic);
   const kafka = await context.kafka();
   const producer = kafka.producer({
     acks: options.acks === 'all' ? 'all' : (Number(options.acks) as 0 | 1),
@@ -111,12 +122,31 @@ async function produce(
   if (files.length === 0 && process.stdin.isTTY)
     context.note('Enter one record per line. Press Ctrl-D to finish.');
   const started = performance.now();
-  const { stored, bytes, failure } = await new RecordSender(context, options, producer, files).run(topic);
+  const { stored, bytes, failure } = await new RecordSender(
+    context,
+    { ...options, encoder },
+    producer,
+    files,
+  ).run(topic);
   if (options.quiet !== true || failure !== undefined)
     await summarize(context, options, stored, bytes, performance.now() - started);
   if (failure === undefined) return context.signal.aborted ? EXIT.interrupted : EXIT.ok;
   context.reportError(failure.error, failure.where);
   return stored > 0 ? EXIT.partial : explainError(failure.error).exitCode;
+}
+
+/** Returns undefined if there is no schema. The codecs are loaded only if there is one. */
+async function loadEncoder(
+  context: CommandContext,
+  options: ProduceOptions,
+  topic: string | undefined,
+): Promise<RecordEncoder | undefined> {
+  if (options.message !== undefined && options.schema === undefined)
+    throw usageFailure('--message requires --schema.');
+  if (options.keyMessage !== undefined && options.keySchema === undefined)
+    throw usageFailure('--key-message requires --key-schema.');
+  if ((options.schema ?? options.keySchema) === undefined) return undefined;
+  return (await import('./schema-encoding.ts')).loadRecordEncoder(context, options, topic);
 }
 
 async function summarize(

@@ -10,7 +10,7 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Producer, StoredRecord } from '@moldau/client';
-import { encodeUtf8, type HeaderBytes, type RecordInput } from '@moldau/client/record-lines';
+import { encodeUtf8, type HeaderBytes, LineError, type RecordInput } from '@moldau/client/record-lines';
 import { waitOrAbort } from '../command/abort.ts';
 import type { CommandContext } from '../command/client-command.ts';
 import { CommandFailure, usageFailure } from '../command/command-failure.ts';
@@ -18,10 +18,11 @@ import { EXIT } from '../command/exit-code.ts';
 import { formatByteSize } from '../output/format.ts';
 import { Progress, type ProgressDetail } from '../output/progress.ts';
 import { RateLimiter, SendWindow } from './flow-control.ts';
-import { type ProduceFormat, RecordSource, totalFileBytes } from './record-source.ts';
+import { type ProduceFormat, type RecordEncoder, RecordSource, totalFileBytes } from './record-source.ts';
 
 export interface SendOptions {
   readonly format: ProduceFormat;
+  readonly encoder?: RecordEncoder | undefined;
   readonly keySeparator?: string;
   readonly key?: string;
   readonly header?: readonly string[];
@@ -86,6 +87,7 @@ export class RecordSender {
     this.#toOutgoing = createRecordMapper(options);
     this.#source = new RecordSource(files, {
       format: options.format,
+      encoder: options.encoder,
       keySeparator: options.keySeparator,
       tombstones: options.tombstones === true,
       redrive: options.redrive,
@@ -194,7 +196,7 @@ interface OutgoingRecord {
 
 /** Returns a function that applies --key, --partition and --ignore-partition to a record. */
 function createRecordMapper(options: SendOptions): (record: RecordInput) => OutgoingRecord {
-  const defaultKey = options.key === undefined ? null : encodeUtf8(options.key);
+  const defaultKey = options.key === undefined ? null : encodeDefaultKey(options.key, options.encoder);
   return (record) => {
     const { value, headers, timestamp } = record;
     const key = record.key ?? defaultKey;
@@ -208,6 +210,14 @@ function createRecordMapper(options: SendOptions): (record: RecordInput) => Outg
       ...(timestamp === undefined ? {} : { timestamp }),
     };
   };
+}
+
+function encodeDefaultKey(text: string, encoder: RecordEncoder | undefined): Uint8Array | null {
+  try {
+    return encoder?.encodeText('key', encodeUtf8(text)) ?? encodeUtf8(text);
+  } catch (error) {
+    throw error instanceof LineError ? usageFailure(`--key is invalid: ${error.message}.`) : error;
+  }
 }
 
 function parseHeaders(args: readonly string[]): readonly HeaderBytes[] {

@@ -25,7 +25,16 @@ import { createTextLineParser, splitLines } from '../record-lines/text-line.ts';
 export const PRODUCE_FORMATS = ['lines', 'json', 'files'] as const;
 export type ProduceFormat = (typeof PRODUCE_FORMATS)[number];
 
+/** Encodes keys and values with their schemas. Its functions throw LineError. */
+export interface RecordEncoder {
+  readonly encodesValues: boolean;
+  /** Encodes the text of a key or value. Returns `bytes` itself if the part has no schema. */
+  encodeText(part: 'key' | 'value', bytes: Uint8Array | null): Uint8Array | null;
+  parseJsonLine(line: string): RecordInput;
+}
+
 export interface SourceOptions {
+  readonly encoder?: RecordEncoder | undefined;
   readonly format: ProduceFormat;
   readonly keySeparator: string | undefined;
   readonly tombstones: boolean;
@@ -84,21 +93,24 @@ export class RecordSource {
   constructor(files: readonly string[], options: SourceOptions) {
     this.#options = options;
     this.#files = files.length === 0 ? ['-'] : files;
+    const { encoder } = options;
     if (options.format === 'json') {
       this.#parse = (line) => {
-        const record = parseJsonLine(decodeStrictUtf8(line));
+        const text = decodeStrictUtf8(line);
+        const record = encoder === undefined ? parseJsonLine(text) : encoder.parseJsonLine(text);
         return withHeaders(options.redrive === true ? toRedriven(record) : record, options.headers);
       };
     } else if (options.redrive === true) {
       throw usageFailure('--redrive requires --format json, because only that format has headers.');
     } else if (options.format === 'lines') {
-      this.#parse = createTextLineParser(options);
+      this.#parse = withEncoder(createTextLineParser(options), encoder);
     } else {
       if (files.length === 0)
         throw usageFailure(
           '--format files requires at least one file. Each file becomes the value of one record.',
         );
-      this.#parse = createTextLineParser({ ...options, keySeparator: undefined, tombstones: false });
+      const parse = createTextLineParser({ ...options, keySeparator: undefined, tombstones: false });
+      this.#parse = withEncoder(parse, encoder);
     }
   }
 
@@ -129,8 +141,10 @@ export class RecordSource {
    * @throws CommandFailure if the line is invalid and `onBadLine` is not set
    */
   parseRecord(line: Buffer, lineNumber: number): RecordInput | undefined {
-    const { format, onBadLine } = this.#options;
-    if (format === 'json' && isBlank(line)) return undefined;
+    const { format, onBadLine, encoder, tombstones } = this.#options;
+    const hasJsonLines =
+      format === 'json' || (format === 'lines' && encoder?.encodesValues === true && !tombstones);
+    if (hasJsonLines && isBlank(line)) return undefined;
     try {
       return this.#parse(line);
     } catch (error) {
@@ -186,6 +200,21 @@ function decodeStrictUtf8(line: Buffer): string {
   const text = tryDecodeUtf8(line);
   if (text === undefined) throw new LineError('invalid UTF-8');
   return text;
+}
+
+function withEncoder(
+  parse: (line: Buffer) => RecordInput,
+  encoder: RecordEncoder | undefined,
+): (line: Buffer) => RecordInput {
+  if (encoder === undefined) return parse;
+  return (line) => {
+    const record = parse(line);
+    return {
+      ...record,
+      key: encoder.encodeText('key', record.key),
+      value: encoder.encodeText('value', record.value),
+    };
+  };
 }
 
 function withHeaders(record: RecordInput, headers: readonly HeaderBytes[]): RecordInput {

@@ -4,9 +4,16 @@ import { resolve } from 'node:path';
 import type { Command } from 'commander';
 import { commandAction, localCommand } from '../command/client-command.ts';
 import { usageFailure } from '../command/command-failure.ts';
-import { addConnectionOptions, type ConnectionOptions } from '../command/connection-options.ts';
+import { addConnectionOptions } from '../command/connection-options.ts';
+import {
+  addRegistryOptions,
+  checkRegistryUrl,
+  type RegistryOptions,
+  toProfileRegistry,
+} from '../command/registry-options.ts';
 import {
   type Profile,
+  type ProfileRegistry,
   type ProfileSasl,
   profilesPath,
   type ProfileTls,
@@ -15,7 +22,7 @@ import {
 } from './profile-store.ts';
 
 export function addProfileAdd(parent: Command): void {
-  addConnectionOptions(localCommand(parent, 'add <name>'))
+  addRegistryOptions(addConnectionOptions(localCommand(parent, 'add <name>')))
     .description(
       'Add or replace a profile. The first profile becomes the default.\n' +
         'To keep the password out of the profile, use --sasl-password-env or --sasl-password-file.',
@@ -26,7 +33,7 @@ export function addProfileAdd(parent: Command): void {
       '\nExample:\n  moldau profile add prod --brokers a:9093,b:9093 --tls --sasl scram-sha-512 --sasl-user me --sasl-password-env PROD_PASSWORD',
     )
     .action(
-      commandAction<ConnectionOptions & { use?: boolean }>(async (context, options, name: string) => {
+      commandAction<RegistryOptions & { use?: boolean }>(async (context, options, name: string) => {
         if (!/^[\w.-]{1,100}$/.test(name))
           throw usageFailure('A profile name must consist of 1 to 100 letters, digits, ".", "_" and "-".');
         const file = readProfiles();
@@ -51,7 +58,7 @@ export function addProfileAdd(parent: Command): void {
  * Builds a profile from the connection options.
  * @throws CommandFailure if --brokers is missing
  */
-function toProfile(options: ConnectionOptions): Profile {
+function toProfile(options: RegistryOptions): Profile {
   if (options.brokers === undefined)
     throw usageFailure('A profile needs --brokers.', 'For example --brokers localhost:9092.');
   const tls = withoutUndefined<ProfileTls>({
@@ -78,6 +85,27 @@ function toProfile(options: ConnectionOptions): Profile {
     timeout: options.timeout,
     tls: wantsTls ? tls : undefined,
     sasl,
+    registry: toRegistry(options),
+  });
+}
+
+function toRegistry(options: RegistryOptions): ProfileRegistry | undefined {
+  const given = toProfileRegistry(options);
+  if (Object.keys(given).length === 0) return undefined;
+  if (given.url === undefined)
+    throw usageFailure('The schema registry options of a profile need --registry.');
+  if (/\/\/[^/]*@/.test(checkRegistryUrl(given.url)))
+    throw usageFailure(
+      'A profile does not store the credentials in a registry URL.',
+      'Use --registry-user with --registry-password-env or --registry-password-file.',
+    );
+  return withoutUndefined<ProfileRegistry>({
+    ...given,
+    url: given.url,
+    passwordFile: absolute(given.passwordFile),
+    ca: absolute(given.ca),
+    cert: absolute(given.cert),
+    key: absolute(given.key),
   });
 }
 

@@ -21,6 +21,9 @@ import { writePrivateFile } from '../command/private-file.ts';
 export const SASL_MECHANISMS = ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512', 'OAUTHBEARER'] as const;
 export type SaslMechanism = (typeof SASL_MECHANISMS)[number];
 
+export const REGISTRY_AUTH_METHODS = ['basic', 'bearer', 'kafka'] as const;
+export type RegistryAuth = (typeof REGISTRY_AUTH_METHODS)[number];
+
 export interface Profile {
   readonly brokers: readonly string[];
   readonly clientId?: string;
@@ -28,6 +31,21 @@ export interface Profile {
   readonly timeout?: number;
   readonly tls?: ProfileTls;
   readonly sasl?: ProfileSasl;
+  readonly registry?: ProfileRegistry;
+}
+
+/** The schema registry of a profile. `passwordFile`, `ca`, `cert` and `key` are absolute file paths. */
+export interface ProfileRegistry {
+  /** It contains no credentials. */
+  readonly url: string;
+  /** With `kafka`, the registry gets the profile's SASL credentials and certificates. */
+  readonly auth?: RegistryAuth | undefined;
+  readonly user?: string | undefined;
+  readonly passwordEnv?: string | undefined;
+  readonly passwordFile?: string | undefined;
+  readonly ca?: string | undefined;
+  readonly cert?: string | undefined;
+  readonly key?: string | undefined;
 }
 
 /** The TLS options of a profile. `ca`, `cert` and `key` are absolute file paths. */
@@ -121,6 +139,8 @@ function validateProfileFile(value: unknown): ProfileFile {
     ) {
       throw new Error(`profile ${name} has no brokers`);
     }
+    if (profile.registry !== undefined && typeof profile.registry?.url !== 'string')
+      throw new Error(`the registry of profile ${name} has no url`);
     found[name] = profile;
   }
   return use === undefined ? { profiles: found } : { use, profiles: found };

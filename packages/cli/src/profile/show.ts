@@ -16,7 +16,7 @@ export function addProfileShow(parent: Command): void {
         const profile = profiles[name];
         if (profile === undefined)
           throw notFound(`There is no profile ${name}.`, '"moldau profile list" lists the profiles.');
-        const { brokers, clientId, timeout, tls, sasl } = withoutSecrets(profile);
+        const { brokers, clientId, timeout, tls, sasl, registry } = withoutSecrets(profile);
         await output.show({
           data: { name, inUse: name === use, ...withoutSecrets(profile) },
           tables: [
@@ -31,6 +31,7 @@ export function addProfileShow(parent: Command): void {
                 ['sasl', sasl?.mechanism],
                 ['user', sasl?.user],
                 ['password from', describePasswordSource(sasl)],
+                ['registry', registry && describeFields(registry)],
               ],
             },
           ],
@@ -41,8 +42,13 @@ export function addProfileShow(parent: Command): void {
 
 function describeTls(tls: ProfileTls | undefined): string {
   if (tls === undefined) return 'no';
-  const fields = Object.entries(tls).map(([key, value]) => `${key} ${String(value)}`);
-  return fields.length === 0 ? 'yes' : fields.join(', ');
+  return describeFields(tls) || 'yes';
+}
+
+function describeFields(fields: object): string {
+  return Object.entries(fields)
+    .map(([key, value]) => `${key} ${String(value)}`)
+    .join(', ');
 }
 
 function describePasswordSource(sasl: ReturnType<typeof withoutSecrets>['sasl']): string | undefined {

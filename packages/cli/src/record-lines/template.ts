@@ -14,10 +14,16 @@ import { fieldAt, type RecordBytes, tryDecodeUtf8, tryParseJsonValue } from '@mo
 import { usageFailure } from '../command/command-failure.ts';
 import { formatTimestamp } from '../output/format.ts';
 
-/** Renders one placeholder for a record. */
-type Part = (record: RecordBytes) => string | Uint8Array;
+/** A record whose key or value may have been replaced with its JSON text. */
+export interface DecodedRecord extends RecordBytes {
+  /** The record as it is stored. Sizes, hex and base64 describe these bytes. */
+  readonly stored?: RecordBytes;
+}
 
-export type Template = (record: RecordBytes) => Uint8Array;
+/** Renders one placeholder for a record. */
+type Part = (record: DecodedRecord) => string | Uint8Array;
+
+export type Template = (record: DecodedRecord) => Uint8Array;
 
 export interface TemplateOptions {
   /** The text to print for null. Default: the empty string. */
@@ -64,9 +70,9 @@ function parseLetterPlaceholder(letter: string, options: TemplateOptions): Part 
     case 's':
       return (record) => renderBytes(record.value, options);
     case 'K':
-      return (record) => String(record.key?.length ?? -1);
+      return (record) => String((record.stored ?? record).key?.length ?? -1);
     case 'S':
-      return (record) => String(record.value?.length ?? -1);
+      return (record) => String((record.stored ?? record).value?.length ?? -1);
     case 'h':
       return (record) => formatHeaders(record, options);
     default:
@@ -96,7 +102,7 @@ function parseNamedPlaceholder(name: string, options: TemplateOptions): Part {
   }
   if ((kind === 'key' || kind === 'value') && (rest === 'hex' || rest === 'base64' || rest === '')) {
     return (record) => {
-      const bytes = record[kind];
+      const bytes = (rest === '' ? record : (record.stored ?? record))[kind];
       if (bytes === null || rest === '') return renderBytes(bytes, options);
       return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString(rest);
     };

@@ -124,6 +124,8 @@ export interface SecureMode {
    *   startup
    */
   onStarted(running: BrokerHost): Promise<void>;
+  /** Adds the URL of the schema registry to the admin's profile. Call it after onStarted(). */
+  onRegistryStarted(url: string): void;
 }
 
 /** Returns an error message if the configs conflict with --secure. */
@@ -169,6 +171,14 @@ export function createSecureMode(options: {
       writeClientConfigs(directory, brokerAddress);
       if (isNewCa) process.stderr.write(formatConnectInstructions(directory, brokerAddress));
       scheduleRenewal(directory, hosts, clock, logger);
+    },
+    onRegistryStarted(address) {
+      const url = new URL(address.replace(/\/\/(?:0\.0\.0\.0|\[::\]):/, '//localhost:'));
+      const path = directory.file('profiles.json');
+      const admin = readProfiles(path).profiles[ADMIN];
+      // The admin's password must not be sent without TLS.
+      if (admin !== undefined && url.protocol === 'https:')
+        writeProfile(path, { ...admin, registry: { url: url.href, auth: 'kafka' } });
     },
   };
 }

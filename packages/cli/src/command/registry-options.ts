@@ -1,0 +1,198 @@
+// The schema registry options, and how they combine with the environment and the profiles. The registry is
+// chosen in this order:
+//
+//   --registry > --profile > MOLDAU_SCHEMA_REGISTRY_URL > the profile in use > the local `moldau serve`
+//
+// Invariants:
+// - The local registry is chosen only if the brokers are the local ones. A schema id means another schema in
+//   another registry.
+// - The Kafka credentials are sent only with `auth: 'kafka'`, and only to a registry that the user named.
+// - A profile's registry credentials are sent only to that profile's registry, unless both --registry and
+//   --profile are given.
+
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import type { RegistryClientOptions } from '@moldau/schemas/client/registry-client';
+import { type ProfileRegistry, REGISTRY_AUTH_METHODS, type RegistryAuth } from '../profile/profile-store.ts';
+import { usageFailure } from './command-failure.ts';
+import {
+  chooseBrokers,
+  type ConfigSource,
+  type ConnectionOptions,
+  DEFAULT_TIMEOUT,
+  readCredentialFile,
+  resolveConnectionConfig,
+} from './connection-options.ts';
+import { hiddenAlias } from './option-alias.ts';
+
+const LOCAL_URL = 'http://127.0.0.1:9080/schema-registry';
+const LOCAL_BROKER = /^(?:localhost|127\.0\.0\.1|\[::1\]):9092$/;
+const URL_VARIABLE = 'MOLDAU_SCHEMA_REGISTRY_URL';
+const PASSWORD_VARIABLE = 'MOLDAU_SCHEMA_REGISTRY_PASSWORD';
+const HOW_TO_NAME = `Pass --registry URL, set ${URL_VARIABLE}, or add --registry to the profile.`;
+
+export const REGISTRY_HELP_GROUP = 'Schema registry options:';
+
+/** The registry options as commander parses them. */
+export interface RegistryOptions extends ConnectionOptions {
+  readonly registry?: string;
+  readonly registryAuth?: RegistryAuth;
+  readonly registryUser?: string;
+  readonly registryPasswordEnv?: string;
+  readonly registryPasswordFile?: string;
+  readonly registryTlsCa?: string;
+  readonly registryTlsCert?: string;
+  readonly registryTlsKey?: string;
+}
+
+export function addRegistryOptions(command: Command): Command {
+  const options = [
+    new Option(
+      '-r, --registry <url>',
+      `schema registry URL (env: ${URL_VARIABLE}; default: that of a local "moldau serve")`,
+    ),
+    ...['--schema-registry', '--schema-registry-url'].map((name) => hiddenAlias(name, 'registry', String)),
+    new Option(
+      '--registry-auth <method>',
+      'basic (implied by --registry-user), bearer, or kafka to reuse the SASL and TLS options',
+    ).argParser(parseAuth),
+    new Option('--registry-user <name>', 'user name or API key'),
+    new Option(
+      '--registry-password-env <name>',
+      `read the password or token from this environment variable (default: ${PASSWORD_VARIABLE})`,
+    ),
+    new Option('--registry-password-file <file>', 'read the password or token from this file'),
+    new Option('--registry-tls-ca <file>', 'verify the registry against these CAs (PEM)'),
+    new Option('--registry-tls-cert <file>', 'client certificate (PEM)'),
+    new Option('--registry-tls-key <file>', 'private key of the client certificate (PEM)'),
+  ];
+  for (const option of options) command.addOption(option.helpGroup(REGISTRY_HELP_GROUP));
+  return command;
+}
+
+function parseAuth(text: string): RegistryAuth {
+  const method = REGISTRY_AUTH_METHODS.find((each) => each === text.toLowerCase());
+  if (method !== undefined) return method;
+  throw new InvalidArgumentError(`Supported methods: ${REGISTRY_AUTH_METHODS.join(', ')}.`);
+}
+
+/** Returns the options that were given on the command line, in the form of a profile. */
+export function toProfileRegistry(options: RegistryOptions): Partial<ProfileRegistry> {
+  const fields = {
+    url: options.registry,
+    auth: options.registryAuth,
+    user: options.registryUser,
+    passwordEnv: options.registryPasswordEnv,
+    passwordFile: options.registryPasswordFile,
+    ca: options.registryTlsCa,
+    cert: options.registryTlsCert,
+    key: options.registryTlsKey,
+  };
+  return Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined));
+}
+
+/**
+ * Combines the options, the environment and the profile into the options of a registry client.
+ * @throws CommandFailure if they are invalid or incomplete, or if a file cannot be read
+ */
+export function resolveRegistryConfig(
+  options: RegistryOptions,
+  sources: ConfigSource,
+): RegistryClientOptions {
+  const { brokers, source, profile } = chooseBrokers(options, sources);
+  const named = chooseRegistry(options, profile.registry, sources.environment[URL_VARIABLE] || undefined);
+  if (named === undefined && !brokers.every((broker) => LOCAL_BROKER.test(broker)))
+    throw usageFailure(
+      `No schema registry is configured for the brokers ${brokers.join(',')} (from ${source}).`,
+      HOW_TO_NAME,
+    );
+  const given = toProfileRegistry(options);
+  const hasOwnPassword = (given.passwordEnv ?? given.passwordFile) !== undefined;
+  const registry: ProfileRegistry = {
+    ...named,
+    ...(hasOwnPassword && { passwordEnv: undefined, passwordFile: undefined }),
+    ...(given.user !== undefined && { auth: undefined }),
+    ...given,
+    url: checkRegistryUrl(named?.url ?? LOCAL_URL),
+  };
+  const common = {
+    url: registry.url,
+    requestTimeoutMs: options.timeout ?? profile.timeout ?? DEFAULT_TIMEOUT,
+  };
+  const tls = resolveTls(registry, sources);
+  if (registry.auth !== 'kafka') return { ...common, tls, auth: resolveAuth(registry, sources) };
+  if (named === undefined) throw usageFailure('--registry-auth kafka needs a registry URL.', HOW_TO_NAME);
+  const kafka = resolveConnectionConfig(options, sources);
+  // The server name and --tls-insecure describe the brokers' certificates, so they do not apply.
+  const { servername: _name, rejectUnauthorized: _verifies, ...kafkaTls } = kafka.tls ?? {};
+  const { sasl } = kafka;
+  if (sasl === undefined && kafkaTls.cert === undefined)
+    throw usageFailure(
+      '--registry-auth kafka needs SASL credentials or a client certificate, but there are none.',
+      'Pass --profile with a profile that has them.',
+    );
+  return {
+    ...common,
+    tls: { ...kafkaTls, ...tls },
+    auth:
+      sasl?.mechanism === 'OAUTHBEARER'
+        ? { token: sasl.secret }
+        : sasl && { username: sasl.username, password: sasl.secret() },
+  };
+}
+
+function chooseRegistry(
+  options: RegistryOptions,
+  ofProfile: ProfileRegistry | undefined,
+  ofEnvironment: string | undefined,
+): ProfileRegistry | undefined {
+  const ofNamedProfile = options.profile === undefined ? undefined : ofProfile;
+  if (options.registry !== undefined) return { ...ofNamedProfile, url: options.registry };
+  return ofNamedProfile ?? (ofEnvironment === undefined ? ofProfile : { url: ofEnvironment });
+}
+
+/** @throws CommandFailure, whose message omits the URL because it can contain a password */
+export function checkRegistryUrl(url: string): string {
+  if (url.split(/,\s*(?=https?:)/).every((each) => /^https?:\/\//.test(each) && URL.canParse(each)))
+    return url;
+  throw usageFailure(
+    'The schema registry URL is invalid.',
+    `It must start with http:// or https://, as in ${LOCAL_URL}.`,
+  );
+}
+
+function resolveAuth(registry: ProfileRegistry, sources: ConfigSource): RegistryClientOptions['auth'] {
+  const { auth, user, passwordEnv, passwordFile } = registry;
+  if (auth === undefined && (user ?? passwordEnv ?? passwordFile) === undefined) return undefined;
+  if (auth !== 'bearer' && user === undefined)
+    throw usageFailure(
+      'Basic authentication to the schema registry needs --registry-user.',
+      'To send a token instead, pass --registry-auth bearer.',
+    );
+  const secret = (): string => {
+    if (passwordFile !== undefined)
+      return readCredentialFile(sources, passwordFile, 'password').replace(/\r?\n$/, '');
+    const name = passwordEnv ?? PASSWORD_VARIABLE;
+    const value = sources.environment[name];
+    if (value !== undefined) return value;
+    throw usageFailure(
+      `There is no password for the schema registry: the environment variable ${name} is not set.`,
+      'Set it, or use --registry-password-env or --registry-password-file.',
+    );
+  };
+  const password = secret();
+  // A token file is read for each request, so that it can be rotated while the command runs.
+  return auth === 'bearer' ? { token: secret } : { username: user!, password };
+}
+
+function resolveTls({ ca, cert, key }: ProfileRegistry, sources: ConfigSource): RegistryClientOptions['tls'] {
+  if ((cert === undefined) !== (key === undefined))
+    throw usageFailure(
+      'A client certificate requires its private key. Pass both --registry-tls-cert and --registry-tls-key.',
+    );
+  if (ca === undefined && cert === undefined) return undefined;
+  return {
+    ...(ca !== undefined && { ca: readCredentialFile(sources, ca, 'CA') }),
+    ...(cert !== undefined && { cert: readCredentialFile(sources, cert, 'certificate') }),
+    ...(key !== undefined && { key: readCredentialFile(sources, key, 'key') }),
+  };
+}
