@@ -4,12 +4,13 @@
 //   /assets/...            scripts, styles and fonts
 //   any other GET          the page, which selects a view from its URL
 //
-// Invariant: the console stores nothing. Every response is derived from the Kafka cluster.
+// Invariant: the console stores nothing. Every response is derived from the cluster and its services.
 import type { ConnectOptions } from '@moldau/client';
 import type { Clock } from '@moldau/runtime';
 import { NodeClock } from '@moldau/runtime/node';
 import { Hono } from 'hono';
 import { API_PREFIX, createApi } from './api/api.ts';
+import type { RegistryOptions } from './api/schemas/registry-access.ts';
 import { Authenticator, type LoginOptions } from './api/session/authenticator.ts';
 import { createWebApp } from './web-app.ts';
 
@@ -26,8 +27,8 @@ export interface ConsoleOptions {
   readonly clock?: Clock;
   /** Rejects every request that would change something. Default: false. */
   readonly readOnly?: boolean;
-  /** The schema registry for records in Confluent's wire format. The URL may have a user and password. */
-  readonly schemaRegistryUrl?: string | undefined;
+  /** The schema registry for the Schemas section, and for records in Confluent's wire format. */
+  readonly schemaRegistry?: RegistryOptions | undefined;
   /** The Moldau version, for the OpenAPI document and the page. */
   readonly version: string;
   /** Called with each unexpected error. The HTTP client gets status 500 without the details. */

@@ -64,6 +64,7 @@ export async function startTestConsole(
   const running = createConsole({
     connection,
     login: sasl && { mechanisms: [sasl.mechanism], secret: 'test', failureDelayMs: 0 },
+    schemaRegistry: { url: broker.schemaRegistryUrl, isBuiltIn: true, tls: connection.tls },
     version: 'test',
     onError: (error) => errors.push(error),
     ...consoleOptions,

@@ -51,7 +51,7 @@ export function addConsole(parent: Command): void {
     .addOption(connectUrlOption())
     .option('--read-only', 'reject every change')
     .addOption(
-      new Option('--schema-registry-url <url>', 'decode records with this schema registry')
+      new Option('--schema-registry-url <url>', 'manage schemas and decode records with this schema registry')
         .env('MOLDAU_SCHEMA_REGISTRY_URL')
         .argParser(httpUrlParser('--schema-registry-url')),
     )
@@ -103,7 +103,7 @@ async function serveConsole(context: CommandContext, options: Options): Promise<
   const running = createConsole({
     connection,
     login,
-    schemaRegistryUrl: options.schemaRegistryUrl,
+    schemaRegistry: options.schemaRegistryUrl === undefined ? undefined : { url: options.schemaRegistryUrl },
     readOnly: options.readOnly === true,
     version: VERSION,
     connectUrl: options.connectUrl,

@@ -111,6 +111,8 @@ test("a secured broker needs a login, and does not lend the console's address to
   assert.match(await call(`${api}/topics`), /^401/);
   const login = await open(`${api}/login`, {}, { user: 'admin', password: sasl.password });
   assert.match(login.resume().headers['set-cookie']![0]!, /HttpOnly; Secure/);
+  const [admin, schema] = [{ auth: `admin:${sasl.password}` }, { type: 'AVRO', schema: '"int"' }];
+  assert.equal(await call(`${api}/subjects/a/versions`, admin, schema), '200 {"id":1}');
 
   if (OWN_ADDRESS === undefined) return t.skip('this machine has only a loopback address');
   await using kafka = connect({ brokers: [bootstrap], tls: { ca: read('ca.pem') }, sasl });
@@ -118,6 +120,7 @@ test("a secured broker needs a login, and does not lend the console's address to
   const remote = `${api.replace('127.0.0.1', OWN_ADDRESS)}/topics`;
   const alice = { auth: 'alice:secret', headers: { 'x-moldau-client-address': '127.0.0.1' } };
   assert.match(await call(remote, alice), /^200/);
+  assert.match(await call(`${api}/subjects/a`, alice), /^403 .*SUBJECT_AUTHORIZATION_FAILED/);
   await kafka.admin.acls.create({
     principal: 'User:alice',
     host: '127.0.0.1',

@@ -4,15 +4,13 @@
 // - The broker's process never loads the console or the client. It loads the supervisor at the first request.
 // - Unless users log in, the console is served only on loopback or with `--console-allow anonymous`.
 import { totalmem } from 'node:os';
-import { chooseConsoleListener } from '@moldau/broker/config';
-import type { Logger } from '@moldau/broker/logger';
+import { type BrokerConfig, chooseConsoleListener } from '@moldau/broker/config';
 import type { HttpListener, NodeHandler } from '@moldau/http';
-import type { Clock } from '@moldau/runtime';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { collectList } from '../command/option-values.ts';
 import { connectUrlOption } from '../console/connect-url-option.ts';
-import type { ConsoleSupervisor } from '../console/console-supervisor.ts';
-import type { BrokerHost } from './broker-host.ts';
+import type { ConsoleSetup, ConsoleSupervisor } from '../console/console-supervisor.ts';
+import type { BrokerHost, HostDeps } from './broker-host.ts';
 
 const MAX_HEAP_MEGABYTES = 1024;
 const MIN_HEAP_MEGABYTES = 96;
@@ -58,12 +56,17 @@ export interface ConsoleService {
 
 const NO_CONSOLE: ConsoleService = { url: undefined, close: () => {} };
 
+interface ConsoleDeps extends HostDeps {
+  /** Resolves to a URL at which the console's process reaches the built-in schema registry. */
+  readonly openRegistry: () => Promise<string>;
+}
+
 /** @throws Error if single sign-on is configured but cannot work */
 export function mountConsole(
   listener: HttpListener,
   running: BrokerHost,
   flags: ConsoleFlags,
-  { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
+  { clock, logger, openRegistry }: ConsoleDeps,
 ): ConsoleService {
   if (flags.console === 'off') return NO_CONSOLE;
   const config = running.config.console;
@@ -89,7 +92,7 @@ export function mountConsole(
         access: await running.describeConsoleAccess(),
         options: {
           readOnly: flags.console === 'read-only',
-          schemaRegistryUrl: config.schemaRegistryUrl,
+          schemaRegistry: await chooseRegistry(running.config, openRegistry),
           connectUrl: flags.connectUrl,
         },
       }),
@@ -105,6 +108,15 @@ export function mountConsole(
   // The console limits a body after authentication. The broker must not buffer one for an anonymous client.
   listener.mount('/', load, { ownAuthentication: true, maxBodyBytes: Infinity });
   return { url: listener.url, close: () => supervisor?.close() };
+}
+
+async function chooseRegistry(
+  config: BrokerConfig,
+  openRegistry: ConsoleDeps['openRegistry'],
+): Promise<ConsoleSetup['options']['schemaRegistry']> {
+  const url = config.console.schemaRegistryUrl;
+  if (url !== undefined) return { url };
+  return config.schemaRegistry.enabled ? { url: await openRegistry(), isBuiltIn: true } : undefined;
 }
 
 function heapMegabytes(): number {

@@ -1,5 +1,6 @@
 // The HTTP listener of `moldau serve`: its flags, and the apps that are mounted on it. The schema registry's
-// own listener has the same TLS and authentication.
+// own listener has the same TLS and authentication. The console reaches the registry through a third listener
+// on loopback, which is opened when the console first starts.
 //
 // Invariants:
 // - The listener is bound before recovery starts, so that the probes get a response during a long recovery.
@@ -98,9 +99,10 @@ export async function startHttpService(
   const sasl = config.listeners.find((listener) => listener.sasl !== undefined)?.sasl;
   const clientAuth = findClientAuthTls(config);
   const securityModule = clientAuth && (await import('@moldau/broker/http-security'));
+  const saslAuthenticator = sasl && createAuthenticator(sasl.oauth !== undefined, () => brokers);
   const authenticator =
     clientAuth === undefined
-      ? sasl && createAuthenticator(sasl.oauth !== undefined, () => brokers)
+      ? saslAuthenticator
       : createCertificateAuthenticator(
           securityModule!.createCertificateMapper(clientAuth.principalMappingRules),
         );
@@ -129,6 +131,27 @@ export async function startHttpService(
       address: ownAddress,
       maxConnections: maxRegistryConnections(),
     }).catch(explainListenError("the schema registry's listener", '--schema-registry')));
+  let loopback: Promise<HttpListener> | undefined;
+  // The console has only its users' passwords and tokens. The other listeners may require a client
+  // certificate, or have a certificate that the console cannot verify.
+  const openRegistry = async (): Promise<string> => {
+    loopback ??= HttpListener.listen({
+      ...common,
+      address: { host: '127.0.0.1', port: 0 },
+      secureContext: undefined,
+      authenticator: saslAuthenticator,
+    }).then(
+      (opened) => {
+        registry!.mountAt(opened);
+        return opened;
+      },
+      (error: unknown) => {
+        loopback = undefined;
+        throw error;
+      },
+    );
+    return (await loopback).url;
+  };
   return {
     get consoleUrl() {
       return webConsole?.url;
@@ -141,7 +164,7 @@ export async function startHttpService(
       registry = mountRegistry({ shared: listener, own }, running, { clock, logger });
       if (listener !== undefined) {
         mountMonitoring(listener, running, clock);
-        webConsole = mountConsole(listener, running, options, { clock, logger });
+        webConsole = mountConsole(listener, running, options, { clock, logger, openRegistry });
       }
       brokers = running;
       if (webConsole?.url !== undefined) await running.recordHistory();
@@ -154,7 +177,7 @@ export async function startHttpService(
     },
     async close() {
       certificates?.close();
-      await Promise.all([listener?.close(), own?.close()]);
+      await Promise.all([listener?.close(), own?.close(), (await loopback?.catch(() => {}))?.close()]);
     },
   };
 }

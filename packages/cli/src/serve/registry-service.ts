@@ -63,6 +63,8 @@ export function maxRegistryConnections(): number {
 export interface RegistryService {
   /** Undefined if the registry is not served. */
   readonly url: string | undefined;
+  /** Also serves the registry at the root of this listener. */
+  mountAt(listener: HttpListener): void;
   close(): Promise<void>;
 }
 
@@ -105,6 +107,7 @@ export function mountRegistry(
   const sharedUrl = shared !== undefined && rejection === undefined ? mount(shared, PREFIX) : undefined;
   return {
     url: own === undefined ? sharedUrl : mount(own, ''),
+    mountAt: (listener) => void mount(listener, ''),
     close: async () => (await server?.catch(() => undefined))?.close(),
   };
 }

@@ -1,5 +1,6 @@
-// The errors of the HTTP API, and the HTTP status of each Kafka error.
+// The errors of the HTTP API, and the HTTP status of each Kafka and schema registry error.
 import { KafkaError } from '@moldau/client';
+import { RegistryError } from '@moldau/schemas/client/registry-client';
 import { HTTPException } from 'hono/http-exception';
 import type { ContentfulStatusCode } from 'hono/utils/http-status';
 
@@ -34,10 +35,24 @@ const STATUS_BY_CODE: readonly (readonly [RegExp, ContentfulStatusCode])[] = [
 export function toApiError(error: unknown): ApiError | undefined {
   if (error instanceof ApiError) return error;
   if (error instanceof HTTPException) return new ApiError(error.status, 'INVALID_REQUEST', error.message);
+  if (error instanceof RegistryError) return fromRegistryError(error);
+  // The registry's client rejects with the reason of the request's signal.
+  if (error instanceof DOMException && error.name === 'AbortError')
+    return new ApiError(503, 'ABORTED', 'The request was aborted.');
   if (!(error instanceof KafkaError)) return undefined;
   const { code, message, retriable } = error;
   const status = STATUS_BY_CODE.find(([pattern]) => pattern.test(code))?.[1] ?? (retriable ? 503 : 400);
   return new ApiError(status, code, message.replace(`${code}: `, ''), { cause: error });
+}
+
+function fromRegistryError(cause: RegistryError): ApiError {
+  const { code, status, detail, message } = cause;
+  if (status === 403) return new ApiError(403, 'SUBJECT_AUTHORIZATION_FAILED', detail, { cause });
+  if (code === 'NOT_FOUND') return new ApiError(404, 'SCHEMA_NOT_FOUND', detail, { cause });
+  if (code === 'INCOMPATIBLE') return new ApiError(409, 'INCOMPATIBLE_SCHEMA', detail, { cause });
+  if (code === 'REJECTED') return new ApiError(400, 'SCHEMA_REQUEST_REJECTED', detail, { cause });
+  // The page takes 401 for the end of its session, and 502 to 504 for an outage of Kafka.
+  return new ApiError(424, 'SCHEMA_REGISTRY_FAILED', message, { cause });
 }
 
 /** Resolves to undefined if the user may not see an optional part of a response, or the cluster lacks it. */

@@ -16,6 +16,8 @@ import { flowEndpoints } from './flow/flow-endpoints.ts';
 import { groupEndpoints } from './groups/group-endpoints.ts';
 import { overviewEndpoints } from './overview/overview-endpoints.ts';
 import { recordEndpoints } from './records/record-endpoints.ts';
+import type { RegistryOptions } from './schemas/registry-access.ts';
+import { schemaEndpoints } from './schemas/schema-endpoints.ts';
 import { securityEndpoints } from './security/security-endpoints.ts';
 import { type AccessOptions, actAsUser, limitBody, rejectCrossSite } from './session/access.ts';
 import type { Authenticator } from './session/authenticator.ts';
@@ -35,7 +37,7 @@ export interface ApiOptions {
   readonly clock: Clock;
   readonly connectUrl?: string | undefined;
   readonly readOnly?: boolean;
-  readonly schemaRegistryUrl?: string | undefined;
+  readonly schemaRegistry?: RegistryOptions | undefined;
   readonly version: string;
   readonly onError: (error: unknown) => void;
 }
@@ -48,7 +50,7 @@ export function createApi({
   readOnly = false,
   version,
   onError,
-  schemaRegistryUrl,
+  schemaRegistry,
 }: ApiOptions): Endpoints {
   const worker = connectUrl === undefined ? undefined : new ConnectWorker(connectUrl, clock);
   const api = createEndpoints();
@@ -68,7 +70,8 @@ export function createApi({
   api.route('/', overviewEndpoints());
   api.route('/', flowEndpoints(worker));
   api.route('/', topicEndpoints());
-  api.route('/', recordEndpoints({ schemaRegistryUrl, onError }));
+  api.route('/', recordEndpoints({ schemaRegistry, onError }));
+  api.route('/', schemaEndpoints(schemaRegistry));
   api.route('/', groupEndpoints());
   api.route('/', clusterEndpoints());
   api.route('/', transactionEndpoints());

@@ -1,5 +1,4 @@
 // Checks the protection of every endpoint in the OpenAPI document. A new endpoint needs a row in ENDPOINTS.
-// ENDPOINTS.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Kafka } from '@moldau/client';
@@ -23,6 +22,9 @@ const PARAMETERS: Readonly<Record<string, string>> = {
   name: `${SECRET}-name`,
   partition: '0',
   offset: '0',
+  subject: `${SECRET}-topic-value`,
+  version: '1',
+  id: '1',
 };
 const PARTITION = { topic: PARAMETERS['topic']!, partition: 0 };
 const TRANSACTIONAL_ID = `${SECRET}-transaction`;
@@ -33,6 +35,8 @@ const ACL = {
   resourceType: 'topic',
   resourceName: PARTITION.topic,
 } as const;
+
+const SCHEMA = { type: 'AVRO', schema: `{"type":"fixed","name":"${SECRET}","size":1}` };
 
 const PUBLIC = ['GET /login', 'POST /login', 'POST /logout'];
 const ENDPOINTS: Readonly<Record<string, Row>> = {
@@ -65,6 +69,22 @@ const ENDPOINTS: Readonly<Record<string, Row>> = {
   'POST /topics/{topic}/records/redrive': {
     body: { to: PARTITION.topic, records: [{ partition: 0, offset: 0 }] },
   },
+
+  'GET /topics/{topic}/schemas': {},
+  'GET /subjects': { filtered: true },
+  'GET /subjects/{subject}': {},
+  'DELETE /subjects/{subject}': {},
+  'GET /subjects/{subject}/versions': {},
+  'POST /subjects/{subject}/versions': { body: SCHEMA },
+  'POST /subjects/{subject}/check': { body: SCHEMA },
+  'GET /subjects/{subject}/versions/{version}': {},
+  'DELETE /subjects/{subject}/versions/{version}': {},
+  'POST /subjects/{subject}/versions/{version}/encode': { body: { json: '{}' } },
+  'PUT /subjects/{subject}/compatibility': { body: { level: 'NONE' } },
+  'DELETE /subjects/{subject}/compatibility': {},
+  'GET /compatibility': { filtered: true },
+  'PUT /compatibility': { body: { level: 'NONE' } },
+  'GET /schemas/{id}': {},
 
   'GET /groups': { filtered: true },
   'GET /groups/{group}': {},
@@ -139,6 +159,7 @@ async function describeState({ admin }: Kafka): Promise<unknown> {
     admin.acls.list({}),
     admin.users.list(),
     admin.quotas.describe({}),
+    admin.offsets.list({ topic: '_schemas', partition: 0, at: 'latest' }),
   ]);
 }
 
@@ -152,9 +173,11 @@ test('every endpoint needs authentication and ACLs, and rejects other sites', as
   await kafka.admin.groups.alterOffsets(PARAMETERS['group']!, [{ ...PARTITION, offset: 1 }]);
   await kafka.admin.acls.create(ACL);
   await api.createUser(PARAMETERS['name']!);
+  assert.match(await send(api, 'POST /subjects/{subject}/versions'), /^200/);
   const mallory = await api.createUser('mallory');
   // Fill the super user's caches, so that a cache that is shared between users would show.
-  for (const path of ['/topics', '/groups', '/flow', '/overview']) await api.request('GET', path);
+  for (const path of ['/topics', '/groups', '/flow', '/overview', '/subjects'])
+    await api.request('GET', path);
   const before = await describeState(kafka);
 
   const endpoints = await listEndpoints(api);
@@ -189,6 +212,7 @@ test('every endpoint needs authentication and ACLs, and rejects other sites', as
 test('read-only mode rejects every change', async () => {
   await using api = await startTestConsole({}, { readOnly: true });
   for (const endpoint of await listEndpoints(api))
-    if (!/^GET |\/records\/(?:search|follow)$/.test(endpoint) && !PUBLIC.includes(endpoint))
+    if (!/^GET |\/records\/(?:search|follow)$|\/check$/.test(endpoint) && !PUBLIC.includes(endpoint))
       assert.match(await send(api, endpoint), /^403 .*READ_ONLY/, endpoint);
+  assert.match(await send(api, 'POST /subjects/{subject}/check'), /^200/);
 });

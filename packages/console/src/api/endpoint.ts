@@ -1,6 +1,7 @@
 // What every endpoint shares: its context, and the builders for its OpenAPI description.
 import { OpenAPIHono, z } from '@hono/zod-openapi';
 import type { Kafka } from '@moldau/client';
+import type { Credentials } from '@moldau/http';
 import type { Clock } from '@moldau/runtime';
 import type { Activity } from '../activity/activity.ts';
 import { ApiError } from './api-error.ts';
@@ -15,6 +16,8 @@ export interface ApiEnv {
     kafka: Kafka;
     /** The name with which the user has authenticated. Undefined if the console needs no login. */
     user: string | undefined;
+    /** The user's password or token, for the built-in schema registry. Never send it anywhere else. */
+    credentials: Credentials | undefined;
     /**
      * Options for each call to `kafka`. The signal is aborted when the HTTP client disconnects, the console
      * shuts down or the session ends. A streaming response must then end. `kafka` stays open until it has.

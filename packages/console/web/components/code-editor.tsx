@@ -10,7 +10,7 @@ import {
   HighlightStyle,
   syntaxHighlighting,
 } from '@codemirror/language';
-import { Compartment, EditorState } from '@codemirror/state';
+import { Compartment, EditorState, type Extension } from '@codemirror/state';
 import { EditorView, highlightSpecialChars, keymap, lineNumbers } from '@codemirror/view';
 import { tags } from '@lezer/highlight';
 import { useEffect, useEffectEvent, useRef } from 'react';
@@ -20,7 +20,8 @@ const COLORS = HighlightStyle.define([
   { tag: tags.propertyName, color: 'var(--series-1)' },
   { tag: tags.string, color: 'var(--mantine-color-green-text)' },
   { tag: tags.number, color: 'var(--mantine-color-yellow-text)' },
-  { tag: [tags.bool, tags.null], color: 'var(--series-4)' },
+  { tag: [tags.bool, tags.null, tags.keyword], color: 'var(--series-4)' },
+  { tag: tags.comment, color: 'var(--mantine-color-dimmed)' },
 ]);
 
 const THEME = EditorView.theme({
@@ -53,9 +54,11 @@ interface CodeEditorProps {
   /** Without it, the text is read-only. */
   readonly onChange?: (value: string) => void;
   readonly isJson?: boolean;
+  /** Another language or a diff. The editor is reconfigured whenever it is a different object. */
+  readonly extension?: Extension;
 }
 
-export default function CodeEditor({ label, value, onChange, isJson = false }: CodeEditorProps) {
+export default function CodeEditor({ label, value, onChange, isJson = false, extension }: CodeEditorProps) {
   const parent = useRef<HTMLDivElement>(null);
   const view = useRef<EditorView>(null);
   /** The edits that the parent has not passed back yet. Applying one of them would undo later typing. */
@@ -102,7 +105,7 @@ export default function CodeEditor({ label, value, onChange, isJson = false }: C
       editor.dispatch({ changes: { from: 0, to: editor.state.doc.length, insert: value } });
   }, [value, label, isReadOnly]);
   useEffect(() => {
-    view.current!.dispatch({ effects: language.reconfigure(isJson ? json() : []) });
-  }, [isJson, label, isReadOnly]);
+    view.current!.dispatch({ effects: language.reconfigure([isJson ? json() : [], extension ?? []]) });
+  }, [isJson, extension, label, isReadOnly]);
   return <div ref={parent} />;
 }

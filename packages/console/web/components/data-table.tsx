@@ -129,6 +129,8 @@ interface ListTableProps<Row> extends Pick<DataTableProps<Row>, 'label' | 'colum
   readonly empty: ReactNode;
   /** Default: the first sortable column, ascending. */
   readonly defaultSorting?: Sorting;
+  /** The polling interval in ms. Default: 5,000. */
+  readonly interval?: number;
 }
 
 /** A table whose search text, sorting and page are in the URL. A view can have only one. */
@@ -138,6 +140,7 @@ export function ListTable<Row>({
   filters,
   empty,
   defaultSorting,
+  interval,
   ...table
 }: ListTableProps<Row>) {
   const firstSort = table.columns.find(({ sort }) => sort !== undefined)?.sort ?? '';
@@ -148,7 +151,7 @@ export function ListTable<Row>({
     order: 'asc',
     ...defaultSorting,
   });
-  const query = useApi<ListPage<Row>>(url, { ...parameters, ...state, pageSize: PAGE_SIZE });
+  const query = useApi<ListPage<Row>>(url, { ...parameters, ...state, pageSize: PAGE_SIZE }, { interval });
   const page = Number(state.page);
   const first = (page - 1) * PAGE_SIZE;
   return (

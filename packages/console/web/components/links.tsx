@@ -1,4 +1,4 @@
-// Links to the pages of topics, groups and connectors.
+// Links to the pages of topics, groups, subjects and connectors.
 import { Anchor } from '@mantine/core';
 import { Link } from 'wouter';
 import { path } from '../data/api.ts';
@@ -13,4 +13,5 @@ const linkTo =
 
 export const TopicLink = linkTo('topics');
 export const GroupLink = linkTo('groups');
+export const SubjectLink = linkTo('schemas');
 export const ConnectorLink = linkTo('connectors');

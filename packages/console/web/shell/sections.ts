@@ -1,5 +1,6 @@
 // The sections of the console. Each is a directory in views/, and its code loads on the first visit.
 import {
+  Braces,
   Cable,
   Layers,
   LayoutDashboard,
@@ -50,6 +51,13 @@ export const SECTIONS: readonly Section[] = [
     icon: Users,
     shortcut: 'g',
     load: () => import('../views/groups/groups.tsx'),
+  },
+  {
+    segment: 'schemas',
+    title: defineMessages({ en: 'Schemas', ko: '스키마' }),
+    icon: Braces,
+    shortcut: 'r',
+    load: () => import('../views/schemas/schemas.tsx'),
   },
   {
     segment: 'connectors',

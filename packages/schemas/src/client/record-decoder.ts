@@ -12,11 +12,18 @@ import { DataError } from '../data/data-error.ts';
 import { parseJson } from '../data/json.ts';
 import { stringifyJson } from '../data/payload.ts';
 import { decodeUtf8 } from '../data/value-text.ts';
+import { createJsonValidator } from '../json-schema/json-schema-validator.ts';
 import { protobufFormat } from '../protobuf/protobuf-codec.ts';
 import { parseProto } from '../protobuf/protobuf-schema.ts';
 import type { SchemaSource } from '../language.ts';
-import type { RegistryClient } from './registry-client.ts';
-import { prefixLength, readMessageIndexes, type SchemaId, writeMessageIndexes } from './wire-format.ts';
+import type { RegistryClient, ResolvedSchema } from './registry-client.ts';
+import {
+  prefixLength,
+  readMessageIndexes,
+  type SchemaId,
+  writeFrame,
+  writeMessageIndexes,
+} from './wire-format.ts';
 
 export interface RecordDecoder {
   readonly format: 'avro' | 'protobuf' | 'json';
@@ -31,14 +38,43 @@ const PARSE_TIMEOUT_MS = 2000;
 const MAX_MESSAGE_TYPES = 64;
 
 /**
- * Loads the decoder for a schema id or GUID. The decoder expects Confluent's wire format.
+ * Loads the decoder for a schema id or GUID.
  *
  * @throws RegistryError, or Error if the schema is invalid or too complex
  */
 export async function loadDecoder(registry: RegistryClient, schemaId: SchemaId): Promise<RecordDecoder> {
-  const schema = await registry.resolveId(schemaId);
+  return decoderOf(await registry.resolveId(schemaId));
+}
+
+/**
+ * Creates the decoder for a registered schema. The decoder expects Confluent's wire format.
+ *
+ * @throws Error if the schema is invalid or too complex
+ */
+export function decoderOf(schema: ResolvedSchema): RecordDecoder {
   if (schema.type === 'JSON') return withHeader(JSON_DECODER);
   return withHeader(schema.type === 'AVRO' ? avroDecoder(schema) : protobufDecoder(schema));
+}
+
+/**
+ * Encodes JSON text in Confluent's wire format. Protobuf uses the first message of the schema.
+ *
+ * @throws Error if the schema is invalid or too complex, or if the text does not match it
+ */
+export function encodeWithSchema(schema: ResolvedSchema, schemaId: SchemaId, json: string): Uint8Array {
+  if (schema.type === 'JSON') {
+    withTimeout(() => createJsonValidator(schema))(json);
+    return writeFrame(schemaId, Buffer.from(json));
+  }
+  const format = schema.type === 'AVRO' ? avroFormat() : protobufFormat();
+  return writeFrame(
+    schemaId,
+    writeJson(
+      withTimeout(() => format.createCodec(schema)),
+      json,
+      undefined,
+    ),
+  );
 }
 
 /**
@@ -143,14 +179,15 @@ function fromCodec(format: RecordDecoder['format'], codec: Codec): RecordDecoder
       const { value, schema } = codec.read(bytes);
       return stringifyJson(value, schema);
     },
-    encode(json, original) {
-      // The name selects the message type of a .proto file.
-      const name = codec.read(original).schema?.name;
-      const value = parseJson(json);
-      const schema = { type: 'json', ...(name === undefined ? {} : { name }) } as const;
-      return codec.write({ value, schema: typeof value === 'object' ? schema : undefined });
-    },
+    encode: (json, original) => writeJson(codec, json, codec.read(original).schema?.name),
   };
+}
+
+/** @param name selects the message type of a .proto file */
+function writeJson(codec: Codec, json: string, name: string | undefined): Uint8Array {
+  const value = parseJson(json);
+  const schema = { type: 'json', ...(name === undefined ? {} : { name }) } as const;
+  return codec.write({ value, schema: typeof value === 'object' ? schema : undefined });
 }
 
 /** Interrupts `parse` at the timeout. protobufjs has no limit of its own on the time to resolve names. */

@@ -260,8 +260,8 @@ export const GENERAL_CONFIGS = {
     }),
     schemaRegistryUrl: password('moldau.console.schema.registry.url', null, {
       doc:
-        'The schema registry with which the console decodes Avro, Protobuf and JSON Schema records. The URL ' +
-        'may contain `user:password@`.',
+        'The schema registry that the console uses instead of the built-in one. The URL may contain ' +
+        '`user:password@`.',
     }),
     oidc: {
       clientId: string('moldau.console.oidc.client.id', null, {

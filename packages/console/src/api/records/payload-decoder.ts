@@ -1,14 +1,14 @@
 // Decodes keys and values for display: with a schema if there is one, otherwise as text or hex.
 //
 // Invariants:
-// - The URL of the schema registry comes from the operator, never from a request.
 // - Bytes that cannot be decoded are shown as text or hex with the reason. They never fail a request.
 // - The codecs are loaded when the first schema is needed.
 import { isUtf8 } from 'node:buffer';
+import { hash } from 'node:crypto';
 import { inflateRawSync } from 'node:zlib';
 import { findOrigin, type RecordBytes } from '@moldau/client/record-lines';
 import type { RecordDecoder } from '@moldau/schemas/client/record-decoder';
-import { RegistryClient } from '@moldau/schemas/client/registry-client';
+import type { RegistryClient } from '@moldau/schemas/client/registry-client';
 import { peekSchemaId } from '@moldau/schemas/client/wire-format';
 import { ApiError } from '../api-error.ts';
 import type { DecodeQuery, Payload, RecordPreview } from './record-contract.ts';
@@ -17,7 +17,6 @@ import type { DecodeQuery, Payload, RecordPreview } from './record-contract.ts';
 export const MAX_PARSED_BYTES = 2 * 1024 * 1024;
 const MAX_SCHEMA_BYTES = 128 * 1024;
 const MAX_CACHED_SCHEMAS = 200;
-const REGISTRY_TIMEOUT_MS = 5000;
 /** Binary data that merely starts with 0 looks like a different schema ID in every record. */
 const MAX_FAILED_LOOKUPS = 5;
 const MAX_SCHEMAS_PER_REQUEST = 200;
@@ -29,26 +28,25 @@ const CONTROL_CHARACTER = /[\0-\x08\x0e-\x1a\x1c-\x1f]/;
 
 const loadCodecs = () => import('@moldau/schemas/client/record-decoder');
 
-/** The decoders of a schema registry, by schema ID. All requests share them. */
-export class RegistrySchemas {
-  readonly #client: RegistryClient;
-  readonly #decoders = new Map<number, Promise<RecordDecoder>>();
+/** The compiled decoders, by a hash of the schema. All requests share them. */
+export class DecoderCache {
+  readonly #decoders = new Map<string, RecordDecoder>();
 
-  /** @throws TypeError if the URL is invalid */
-  constructor(url: string) {
-    this.#client = new RegistryClient({ url, requestTimeoutMs: REGISTRY_TIMEOUT_MS });
-  }
-
-  get(schemaId: number): Promise<RecordDecoder> {
-    const cached = this.#decoders.get(schemaId);
+  /** Always fetches the schema, so that the registry checks the access of the client's user. */
+  async load(registry: RegistryClient, schemaId: number): Promise<RecordDecoder> {
+    const schema = await registry.resolveId(schemaId);
+    const { decoderOf } = await loadCodecs();
+    const key = hash('sha256', JSON.stringify(schema));
+    const cached = this.#decoders.get(key);
     if (cached !== undefined) return cached;
+    const decoder = decoderOf(schema);
     if (this.#decoders.size >= MAX_CACHED_SCHEMAS) this.#decoders.delete(this.#decoders.keys().next().value!);
-    const loading = loadCodecs().then(({ loadDecoder }) => loadDecoder(this.#client, schemaId));
-    this.#decoders.set(schemaId, loading);
-    loading.catch(() => this.#decoders.delete(schemaId));
-    return loading;
+    this.#decoders.set(key, decoder);
+    return decoder;
   }
 }
+
+type LoadDecoder = (schemaId: number) => Promise<RecordDecoder>;
 
 type Part = 'key' | 'value';
 
@@ -63,14 +61,14 @@ interface Decoded {
 /** The decoder of one request. */
 export class PayloadDecoder {
   readonly #format: DecodeQuery['format'];
-  readonly #registry: RegistrySchemas | undefined;
+  readonly #registry: LoadDecoder | undefined;
   readonly #pasted: RecordDecoder | undefined;
   /** The decoder for each schema ID so far, or the reason why there is none. */
   readonly #schemas = new Map<number, RecordDecoder | string>();
   #failedLookups = 0;
 
   /** @throws ApiError 400 if the request's schema is missing or invalid */
-  static async create(query: DecodeQuery, registry: RegistrySchemas | undefined): Promise<PayloadDecoder> {
+  static async create(query: DecodeQuery, registry: LoadDecoder | undefined): Promise<PayloadDecoder> {
     const { format, schema, messageType } = query;
     const needsSchema = format === 'avro' || format === 'protobuf';
     if (needsSchema !== (schema !== undefined))
@@ -90,7 +88,7 @@ export class PayloadDecoder {
 
   private constructor(
     format: DecodeQuery['format'],
-    registry: RegistrySchemas | undefined,
+    registry: LoadDecoder | undefined,
     pasted: RecordDecoder | undefined,
   ) {
     this.#format = format;
@@ -106,7 +104,7 @@ export class PayloadDecoder {
       (id) => id !== undefined && !this.#schemas.has(id),
     );
     if (schemaId === undefined) return undefined;
-    return this.#registry!.get(schemaId)
+    return this.#registry!(schemaId)
       .catch((error: unknown) => {
         this.#failedLookups += 1;
         return describe(error);

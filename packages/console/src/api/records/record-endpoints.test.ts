@@ -163,7 +163,10 @@ test('decodes and filters Avro through the registry, and Protobuf with a pasted 
   const { id } = await registry.client.register('orders-value', {
     schema: '{"type":"record","name":"O","fields":[{"name":"id","type":"long"}]}',
   });
-  await using api = await startTestConsole({ topics: { orders: {} } }, { schemaRegistryUrl: registry.url });
+  await using api = await startTestConsole(
+    { topics: { orders: {} } },
+    { schemaRegistry: { url: registry.url } },
+  );
   const values = [
     [0, 0, 0, 0, id, 0xfe, ...Array<number>(8).fill(0xff), 1],
     [8, 150, 1],

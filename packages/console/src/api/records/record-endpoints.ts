@@ -7,7 +7,8 @@ import { murmur2 } from '@moldau/client';
 import { encodeUtf8 } from '@moldau/client/record-lines';
 import { ApiError } from '../api-error.ts';
 import { type ApiEnv, createEndpoints, type Endpoints, jsonBody, returnsJson } from '../endpoint.ts';
-import { PayloadDecoder, RegistrySchemas } from './payload-decoder.ts';
+import { createRegistryClient, type RegistryOptions } from '../schemas/registry-access.ts';
+import { DecoderCache, PayloadDecoder } from './payload-decoder.ts';
 import { type ReadKind, ReadLimiter } from './read-limiter.ts';
 import {
   DecodeQuery,
@@ -65,14 +66,20 @@ const returnsStream = (description: string, types: readonly string[], schema: z.
 });
 
 interface RecordOptions {
-  readonly schemaRegistryUrl?: string | undefined;
+  readonly schemaRegistry?: RegistryOptions | undefined;
   readonly onError: (error: unknown) => void;
 }
 
-export function recordEndpoints({ schemaRegistryUrl, onError }: RecordOptions): Endpoints {
+export function recordEndpoints({ schemaRegistry, onError }: RecordOptions): Endpoints {
   const endpoints = createEndpoints();
   const limiter = new ReadLimiter();
-  const registry = schemaRegistryUrl === undefined ? undefined : new RegistrySchemas(schemaRegistryUrl);
+  const decoders = new DecoderCache();
+  /** A user who may read a topic may decode its records, so an external registry needs no further ACL. */
+  const createDecoder = (context: ApiEnv['Variables'], query: DecodeQuery) => {
+    const { signal, timeout } = context.call;
+    const registry = schemaRegistry && createRegistryClient(schemaRegistry, context, signal, timeout);
+    return PayloadDecoder.create(query, registry && ((schemaId) => decoders.load(registry, schemaId)));
+  };
 
   /** Prepares a streaming read. `start` returns the chunks, and the body then owns the reader. */
   const stream = async (
@@ -86,7 +93,7 @@ export function recordEndpoints({ schemaRegistryUrl, onError }: RecordOptions): 
   ): Promise<ReadableStream<Uint8Array>> => {
     const reader = await TopicReader.open(context, { topic, isolation: query.isolation, kind, limiter });
     try {
-      const decoder = await PayloadDecoder.create(query, registry);
+      const decoder = await createDecoder(context, query);
       return toBody(reader, await start(reader, new RecordMatcher(query, decoder), decoder));
     } catch (error) {
       reader.close();
@@ -106,7 +113,7 @@ export function recordEndpoints({ schemaRegistryUrl, onError }: RecordOptions): 
       kind: 'scan',
       limiter,
     });
-    const decoder = await PayloadDecoder.create(query, registry);
+    const decoder = await createDecoder(context, query);
     const record = await reader.readOne((await reader.ranges([partition]))[0]!, offset);
     if (record === undefined)
       throw new ApiError(

@@ -13,8 +13,8 @@ import { type Authenticator, clientAddress } from './authenticator.ts';
 /** The timeout of each call to the cluster. It is short, so that the page reports an outage promptly. */
 const CALL_TIMEOUT_MS = 10_000;
 
-/** These reads also accept POST, because their positions can be too long for a URL or a header. */
-const READ_BY_POST = /^\/api\/v1\/topics\/[^/]+\/records\/(?:search|follow)$/;
+/** These reads use POST, because their positions or schemas can be too long for a URL or a header. */
+const READ_BY_POST = /^\/api\/v1\/(?:topics\/[^/]+\/records\/(?:search|follow)|subjects\/[^/]+\/check)$/;
 
 const isGet = (c: Context): boolean => c.req.method === 'GET' || c.req.method === 'HEAD';
 const isChange = (c: Context): boolean => !isGet(c) && !READ_BY_POST.test(c.req.path);
@@ -108,6 +108,7 @@ export function actAsUser({
         throw new ApiError(403, 'READ_ONLY', 'The console is read-only. Use the CLI or a Kafka client.');
       c.set('kafka', lease.kafka);
       c.set('user', lease.user);
+      c.set('credentials', lease.credentials);
       c.set('call', { signal: request.signal, timeout: CALL_TIMEOUT_MS });
       c.set('clock', clock);
       c.set('activity', Activity.of(lease.kafka, clock));

@@ -45,6 +45,7 @@ interface SessionCookie {
 export interface UserLease extends ClientLease {
   /** Undefined if the console needs no login. */
   readonly user?: string;
+  readonly credentials?: Credentials;
 }
 
 export const clientAddress = (c: Context): string =>
@@ -137,7 +138,7 @@ export class Authenticator {
 
   async #acquire(credentials: Credentials, maxAgeMs?: number): Promise<UserLease> {
     const user = this.#userName(credentials);
-    return { ...(await this.#pool.acquire(credentials, user, maxAgeMs)), user };
+    return { ...(await this.#pool.acquire(credentials, user, maxAgeMs)), user, credentials };
   }
 
   /** The name can be trusted once the cluster has accepted the credentials. */

@@ -294,7 +294,19 @@ function PayloadViewer({
         <Title order={3}>{name}</Title>
         <Text size="xs" c="dimmed" flex={1}>
           {formatBytes(payload.sizeBytes)}
-          {payload.schemaId !== undefined && ` · ${t.schema(payload.schemaId)}`}
+          {payload.schemaId !== undefined && (
+            <>
+              {' · '}
+              <Anchor
+                component={Link}
+                href={withQuery('/schemas', { id: payload.schemaId })}
+                fz="inherit"
+                underline="always"
+              >
+                {t.schema(payload.schemaId)}
+              </Anchor>
+            </>
+          )}
         </Text>
         <SegmentedControl
           size="xs"

@@ -22,10 +22,11 @@ import type {
   RecordPreview,
   StoredRecords,
 } from '../../../src/api/records/record-contract.ts';
+import type { TopicSchemas } from '../../../src/api/schemas/schema-contract.ts';
 import { moldauCommand, operands, shellQuote } from '../../../src/command-line.ts';
 import { ActionDialog } from '../../components/action.tsx';
 import { LoadingState } from '../../components/states.tsx';
-import { path, request, type RequestError } from '../../data/api.ts';
+import { path, request, type RequestError, useApi } from '../../data/api.ts';
 import { defineMessages } from '../../i18n/locale.ts';
 
 const CodeEditor = lazy(() => import('../../components/code-editor.tsx'));
@@ -47,6 +48,9 @@ const t = defineMessages({
     text: 'Text',
     schema: 'Schema',
     schemaHelp: "The JSON is encoded with the original's schema.",
+    subjectHelp: (subject: string, version: number) =>
+      `The JSON is encoded with version ${version} of ${subject}.`,
+    noSubject: (subject: string) => `The subject ${subject} does not exist, or you cannot read it.`,
     headerName: (number: number) => `Name of header ${number}`,
     headerValue: (number: number) => `Value of header ${number}`,
     removeHeader: (number: number) => `Remove header ${number}`,
@@ -82,6 +86,8 @@ const t = defineMessages({
     text: '텍스트',
     schema: '스키마',
     schemaHelp: 'JSON은 원본과 같은 스키마로 인코딩됩니다.',
+    subjectHelp: (subject, version) => `JSON은 ${subject}의 버전 ${version} 스키마로 인코딩됩니다.`,
+    noSubject: (subject) => `${subject} 서브젝트가 없거나 읽을 권한이 없습니다.`,
     headerName: (number) => `${number}번 헤더의 이름`,
     headerValue: (number) => `${number}번 헤더의 값`,
     removeHeader: (number) => `${number}번 헤더 제거`,
@@ -188,6 +194,26 @@ interface ProduceProps extends DialogProps {
   readonly onDone: () => void;
 }
 
+/**
+ * Finds the endpoint that encodes with the latest version of the topic's value subject. The request makes a
+ * broker load its registry, so enable it only when the user has asked for a schema.
+ */
+function useValueSubject(topic: string, enabled: boolean): { encodeUrl?: string; help?: string } {
+  const { data, error } = useApi<TopicSchemas>(
+    path`/topics/${topic}/schemas`,
+    {},
+    { interval: false, enabled },
+  );
+  if (data === undefined) return { help: error?.message };
+  const name = data.valueSubject;
+  const version = data.subjects.find((each) => each.name === name)?.version ?? null;
+  if (version === null) return { help: t.noSubject(name) };
+  return {
+    encodeUrl: path`/subjects/${name}/versions/${version}/encode`,
+    help: t.subjectHelp(name, version),
+  };
+}
+
 export function ProduceDialog({ topic: initialTopic, original, decoded, close, onDone }: ProduceProps) {
   const [topic, setTopic] = useState(initialTopic);
   const [partition, setPartition] = useState<string | number>('');
@@ -198,24 +224,32 @@ export function ProduceDialog({ topic: initialTopic, original, decoded, close, o
       : toField(original === undefined ? '' : original.value),
   );
   const hasSchema = value.encoding === 'schema';
+  const subject = useValueSubject(topic, hasSchema && decoded === undefined);
+  const { encodeUrl, help } = decoded ? { ...decoded, help: t.schemaHelp } : subject;
   const [json] = useDebouncedValue(value.text, ENCODE_DELAY_MS);
   const encoded = useQuery<Bytes, RequestError>({
-    queryKey: [decoded?.encodeUrl, hasSchema && json],
-    queryFn: ({ signal }) => request<Bytes>('POST', decoded!.encodeUrl, { json }, signal),
-    enabled: hasSchema,
+    queryKey: [encodeUrl, hasSchema && json],
+    queryFn: ({ signal }) => request<Bytes>('POST', encodeUrl!, { json }, signal),
+    enabled: hasSchema && encodeUrl !== undefined && json !== '',
     gcTime: 0,
   });
   // JSON and its encoded bytes have no text in common, so a switch replaces the text.
   const changeEncoding = (next: Field): void => {
-    if (next.encoding === 'schema') setValue({ encoding: 'schema', text: decoded!.json });
-    else setValue(hasSchema && next.encoding === 'base64' ? toField(encoded.data ?? original!.value) : next);
+    if (next.encoding === 'schema')
+      setValue({ encoding: 'schema', text: decoded?.json ?? (value.encoding === 'text' ? value.text : '') });
+    else
+      setValue(
+        hasSchema && next.encoding === 'base64'
+          ? toField(encoded.data ?? original?.value ?? { base64: '' })
+          : next,
+      );
   };
   const [headers, setHeaders] = useState(() =>
     (original?.headers ?? []).map(([name, bytes]) => ({ name, field: toField(bytes) })),
   );
   const record = {
     key: fromField(key),
-    value: hasSchema ? (encoded.data ?? original!.value) : fromField(value),
+    value: hasSchema ? (encoded.data ?? original?.value ?? null) : fromField(value),
     headers: headers.length === 0 ? undefined : headers.map(({ name, field }) => [name, fromField(field)]),
     partition: partition === '' ? undefined : Number(partition),
   };
@@ -264,12 +298,7 @@ export function ProduceDialog({ topic: initialTopic, original, decoded, close, o
       <Stack gap={4}>
         <Group justify="space-between" align="flex-end">
           <Input.Label labelElement="div">{t.value}</Input.Label>
-          <EncodingSelect
-            name={t.value}
-            field={value}
-            onChange={changeEncoding}
-            hasSchema={decoded !== undefined}
-          />
+          <EncodingSelect name={t.value} field={value} onChange={changeEncoding} hasSchema />
         </Group>
         {value.encoding === 'null' ? (
           <Text size="sm" c="dimmed">
@@ -287,7 +316,7 @@ export function ProduceDialog({ topic: initialTopic, original, decoded, close, o
         )}
         {hasSchema && (
           <Text size="xs" c={encoded.isError ? 'red' : 'dimmed'} role="status" className="name">
-            {encoded.error?.message ?? t.schemaHelp}
+            {encoded.error?.message ?? help}
           </Text>
         )}
       </Stack>

@@ -1,4 +1,4 @@
-// One topic, with tabs for its messages, partitions, consumers and configs.
+// One topic, with tabs for its messages, partitions, consumers, schemas and configs.
 import { Badge, Button, Group, Progress, Text } from '@mantine/core';
 import { Eraser, Plus, Trash2, Users, Workflow } from 'lucide-react';
 import { lazy, Suspense } from 'react';
@@ -16,6 +16,7 @@ import { TopicConfigs } from './topic-configs.tsx';
 import { AddPartitions, DeleteRecords, DeleteTopic } from './topic-dialogs.tsx';
 
 const Messages = lazy(() => import('../messages/messages.tsx'));
+const TopicSchemas = lazy(() => import('../schemas/topic-schemas.tsx'));
 
 const t = defineMessages({
   en: {
@@ -24,6 +25,7 @@ const t = defineMessages({
     messages: 'Messages',
     partitions: 'Partitions',
     consumers: 'Consumers',
+    schemas: 'Schemas',
     configs: 'Configs',
     flow: 'Watch',
     addPartitions: 'Add partitions',
@@ -48,6 +50,7 @@ const t = defineMessages({
     messages: '메시지',
     partitions: '파티션',
     consumers: '컨슈머',
+    schemas: '스키마',
     configs: '설정',
     flow: '흐름 보기',
     addPartitions: '파티션 추가',
@@ -221,6 +224,15 @@ export function TopicPage({ name, tab, listTitle }: TopicPageProps) {
               },
               { id: 'partitions', label: t.partitions, content: partitions(loaded) },
               { id: 'consumers', label: t.consumers, content: consumers },
+              {
+                id: 'schemas',
+                label: t.schemas,
+                content: (
+                  <Suspense fallback={<LoadingState />}>
+                    <TopicSchemas topic={name} />
+                  </Suspense>
+                ),
+              },
               { id: 'configs', label: t.configs, content: <TopicConfigs topic={name} /> },
             ]}
           />
