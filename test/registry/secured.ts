@@ -25,6 +25,8 @@ export async function run(): Promise<void> {
   cleanup.defer(() => proxies.close());
   const port = await freePorts(3);
   const flags = [...proxies.flags, '--secure', '--processes', '2', '--http', `127.0.0.1:${port + 2}`];
+  // At its usual low priority, the console would starve while other suites load the machine.
+  flags.push('--set', 'moldau.console.niceness=0');
   const logFile = join(data, 'log');
   const broker = new BrokerProcess(data, port, flags, { env: services.credentials, logFile });
   cleanup.defer(() => broker.kill());
@@ -69,6 +71,8 @@ export async function run(): Promise<void> {
       assert.match(log(), /"audit":"denied","user":"alice".*"subject payments-value"/);
     }, WAIT);
   }
+  const inConsole = await restCall(`${httpUrl}/api/v1/subjects`, { ca, auth: ALICE });
+  assert.match(inConsole.text, /"name":"orders-value".*"total":1/);
   assert.equal(await withLogin.stop(), CLEAN_EXIT);
 
   // A restarted broker process has a new secret, which the supervisor must pick up.
