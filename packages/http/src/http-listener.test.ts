@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type IncomingHttpHeaders, type IncomingMessage, request, type RequestOptions } from 'node:http';
+import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
 import { NodeClock } from '@moldau/runtime/node';
 import { Hono } from 'hono';
 import { streamSSE } from 'hono/streaming';
@@ -13,6 +15,7 @@ import {
   type HttpEnv,
   HttpListener,
   type ListenerOptions,
+  MAX_PIPELINED_REQUESTS,
 } from './http-listener.ts';
 
 async function listen(t: TestContext, options: Partial<ListenerOptions> = {}): Promise<HttpListener> {
@@ -202,4 +205,24 @@ test('rejects a body while the bodies of other requests use up the total limit',
   finish.resolve();
   large.destroy();
   assert.equal((await send(listener, '/', { method: 'POST' }, 'x')).status, 200);
+});
+
+test('handles pipelined requests one at a time, and closes a connection that has too many', async (t) => {
+  const listener = await listen(t);
+  let [running, mostRunning] = [0, 0];
+  listener.mount('/', async () => async (_, response) => {
+    mostRunning = Math.max(mostRunning, ++running);
+    await setImmediate();
+    running -= 1;
+    response.end('done');
+  });
+  const countResponses = async (waiting: number): Promise<number> => {
+    const socket = connect(listener.address);
+    const head = 'GET / HTTP/1.1\r\nhost: localhost\r\n';
+    socket.write(`${`${head}\r\n`.repeat(waiting)}${head}connection: close\r\n\r\n`);
+    return (await text(socket).catch(() => '')).split('done').length - 1;
+  };
+  assert.equal(await countResponses(MAX_PIPELINED_REQUESTS), MAX_PIPELINED_REQUESTS + 1);
+  assert.equal(mostRunning, 1);
+  assert.equal(await countResponses(MAX_PIPELINED_REQUESTS + 1), 0);
 });

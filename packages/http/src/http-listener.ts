@@ -8,6 +8,7 @@
 // - Hono and an app are loaded only when a request has passed all checks.
 // - The probes need no authentication and reveal only a state, such as "recovering".
 // - Connections, the time to send a request and the size of its body are limited.
+// - A connection has one request in progress. A pipelined request waits until the previous response is sent.
 // - The listener's own errors have the form {"error_code":404,"message":"..."}, as in Kafka's REST APIs.
 import { once, setMaxListeners } from 'node:events';
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
@@ -25,6 +26,8 @@ import { CredentialCache } from './credential-cache.ts';
 import { HttpError } from './http-error.ts';
 
 const DEFAULT_MAX_CONNECTIONS = 256;
+/** A connection is closed if more requests than this wait behind the one in progress. */
+export const MAX_PIPELINED_REQUESTS = 16;
 /** The total size of the request bodies that are being received or handled. */
 const MAX_TOTAL_BODY_BYTES = 256 * 1_048_576;
 /** How long a client may take for the TLS handshake and the request headers. */
@@ -153,6 +156,8 @@ export class HttpListener {
   readonly #authenticating = new Set<IncomingMessage>();
   /** The verified client certificate of each TLS connection. */
   readonly #certificates = new WeakMap<Socket, Uint8Array>();
+  /** The number of pipelined requests that are waiting on each connection. */
+  readonly #pipelined = new WeakMap<Socket, number>();
   readonly #limiter = new AuthenticationLimiter();
   #address: Address;
   #bodyBytes = 0;
@@ -287,7 +292,21 @@ export class HttpListener {
     });
   }
 
+  /**
+   * Resolves when the previous responses of the connection have been sent, and never if it closes first.
+   * Node.js emits all pipelined requests at once, so a client that reads nothing could otherwise make an app
+   * build and buffer thousands of responses.
+   */
+  async #waitForTurn({ socket }: IncomingMessage, response: ServerResponse): Promise<void> {
+    const waiting = (this.#pipelined.get(socket) ?? 0) + 1;
+    this.#pipelined.set(socket, waiting);
+    if (waiting > MAX_PIPELINED_REQUESTS) socket.destroy();
+    await once(response, 'socket');
+    this.#pipelined.set(socket, this.#pipelined.get(socket)! - 1);
+  }
+
   async #handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    if (response.socket === null) await this.#waitForTurn(request, response);
     // Parse the path as the app will, so that `..` cannot select one mount's rules for another path.
     const target = request.url ?? '/';
     const path = URL.parse(target.startsWith('/') ? `http://listener${target}` : target)?.pathname ?? '';
