@@ -82,3 +82,9 @@ test("a client that is denied on many resources does not hide another client's d
   audit.denied({ ...BOB, principal: 'eve' }, 'write', 'topic pay');
   assert.equal(lines.at(-1)?.['user'], 'eve');
 });
+
+test('tracks a denial by its truncated name, so that long names do not stay in memory', () => {
+  const { audit, lines } = createAuditLog({ nowMs: 0 });
+  for (const end of ['a', 'b']) audit.denied(BOB, 'read', `subject ${'x'.repeat(1000)}${end}`);
+  assert.equal(lines.length, 1);
+});

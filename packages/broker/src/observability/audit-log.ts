@@ -99,7 +99,9 @@ export class AuditLog {
     resource: string,
   ): void {
     const nowMs = this.#clock.monotonic();
-    const key = [actor.principal, actor.clientHost, action, fields.operation, resource].join('\0');
+    // The key stays in memory, and a client chooses the length of the name.
+    const what = truncate(resource);
+    const key = [actor.principal, actor.clientHost, action, fields.operation, what].join('\0');
     const previous = this.#tracked.get(key);
     if (previous !== undefined && nowMs - previous.sinceMs < PERIOD_MS) {
       previous.times += 1;
@@ -113,7 +115,7 @@ export class AuditLog {
     this.#pool.set(key, [actor.principal, actor.clientHost]);
     this.#write(actor, action, {
       ...fields,
-      what: truncate(resource),
+      what,
       ...(previous === undefined || previous.times === 0 ? {} : { times: previous.times + 1 }),
       ...(this.#untracked === 0 ? {} : { others: this.#untracked }),
     });
