@@ -2,6 +2,7 @@
 export { backoff, type BackoffPolicy, fixedJitter, type JitterSource } from './backoff.ts';
 export { sleep } from './sleep.ts';
 export { forEachConcurrent, KeyedMutex, Mutex } from './concurrency.ts';
+export { CooperativeScheduler } from './cooperative-scheduler.ts';
 export { FairQueue } from './fair-queue.ts';
 export { Fifo } from './fifo.ts';
 export { MinHeap, PriorityQueue } from './priority-queue.ts';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { CooperativeScheduler } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
 import fc from 'fast-check';
-import { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';
 import { handleInChunks, type ChunkSpec } from './chunking.ts';
 
 interface Topic {

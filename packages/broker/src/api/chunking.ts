@@ -11,7 +11,7 @@
 // Invariants:
 // - A request that fits in one chunk and has no duplicates reaches its handler unchanged.
 // - Response elements are ordered by their first occurrence in the request.
-import type { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';
+import type { CooperativeScheduler } from '@moldau/primitives';
 import type { AnyApi, BrokerContext } from './context.ts';
 
 /**

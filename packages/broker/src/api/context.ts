@@ -1,4 +1,5 @@
 // The state that an API handler receives, by scope: the process, one broker, one connection and one request.
+import type { CooperativeScheduler } from '@moldau/primitives';
 import type { Codec } from '@moldau/protocol';
 import type {
   ActivityAuditEntry,
@@ -23,7 +24,6 @@ import type { RequestMetrics } from '../observability/metrics/request-metrics.ts
 import type { ProducerRates } from '../observability/producer-rates.ts';
 import type { PartitionManager } from '../partition/partition-manager.ts';
 import type { Peers } from '../peers/peers.ts';
-import type { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';
 import type { Decompressor } from '../resources/decompressor.ts';
 import type { AccessControl } from '../security/acls/access-control.ts';
 import type { ClientQuotas } from '../security/quotas/client-quotas.ts';

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { CooperativeScheduler } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
 import { batchCodecId, buildBatch } from '@moldau/protocol/records';
 import { SimulatedClock } from '@moldau/runtime/simulated';
-import { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';
 import { emptyImage } from '../metadata/image/apply-change.ts';
 import { parseBrokerConfig } from '../config/broker-config.ts';
 import { getTopicConfig, type TopicConfig } from '../config/topic-config.ts';

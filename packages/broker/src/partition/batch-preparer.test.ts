@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { CooperativeScheduler } from '@moldau/primitives';
 import {
   array,
   assert as holds,
@@ -33,7 +34,6 @@ import {
 import { SimulatedClock } from '@moldau/runtime/simulated';
 import { CountingSemaphore } from '../../test-support/counting-semaphore.ts';
 import { Decompressor } from '../resources/decompressor.ts';
-import { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';
 import { emptyImage } from '../metadata/image/apply-change.ts';
 import { parseBrokerConfig } from '../config/broker-config.ts';
 import { getTopicConfig, type TopicConfig } from '../config/topic-config.ts';

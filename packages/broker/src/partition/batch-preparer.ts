@@ -14,6 +14,7 @@
 //   `queued.max.request.bytes`. A batch that pauses with a decoder, or with a decompressed copy (at most
 //   MAX_DECOMPRESSED_SIZE), holds a permit of the Decompressor.
 // - One connection's backlog does not delay the batches of other connections.
+import type { CooperativeScheduler } from '@moldau/primitives';
 import {
   compressAsync,
   decompressAsync,
@@ -36,7 +37,6 @@ import {
   type WorkerThread,
 } from '@moldau/runtime/node/worker-thread';
 import type { TopicConfig } from '../config/topic-config.ts';
-import type { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';
 import { Decompressor } from '../resources/decompressor.ts';
 import type { WorkerPool } from '../resources/worker-pool.ts';
 import type { BatchValidationError } from './append-result.ts';

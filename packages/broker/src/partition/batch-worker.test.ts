@@ -1,6 +1,7 @@
 // Runs the preparer with a real worker thread.
 import assert from 'node:assert/strict';
 import { describe, it, type TestContext } from 'node:test';
+import { CooperativeScheduler } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
 import { CODEC_NAMES, type CodecName } from '@moldau/protocol/compression';
 import {
@@ -17,7 +18,6 @@ import { parseBrokerConfig } from '../config/broker-config.ts';
 import { getTopicConfig, type TopicConfig } from '../config/topic-config.ts';
 import { emptyImage } from '../metadata/image/apply-change.ts';
 import { silentLogger } from '../observability/logger.ts';
-import { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';
 import { WorkerPool } from '../resources/worker-pool.ts';
 import type { BatchValidationError } from './append-result.ts';
 import { type BatchJob, runOnWorker } from './batch-job.ts';

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
+import { CooperativeScheduler } from '@moldau/primitives';
 import { buildBatch } from '@moldau/protocol/records';
 import { SimulatedClock } from '@moldau/runtime/simulated';
 import { Decompressor } from '../resources/decompressor.ts';
-import { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';
 import { CountingSemaphore } from '../../test-support/counting-semaphore.ts';
 import { findOffset } from './find-offset.ts';
 import type { Partition } from './partition.ts';

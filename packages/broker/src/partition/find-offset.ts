@@ -3,6 +3,7 @@
 // The log finds the batch through its indexes, and this module scans that batch for the record. A few KB of
 // compressed data can hold millions of records, so a large batch is decompressed off the event loop and
 // scanned in time slices.
+import type { CooperativeScheduler } from '@moldau/primitives';
 import { CompressionError } from '@moldau/protocol/compression';
 import { ErrorCode } from '@moldau/protocol';
 import {
@@ -19,7 +20,6 @@ import {
   RecordError,
 } from '@moldau/protocol/records';
 import type { Decompressor } from '../resources/decompressor.ts';
-import type { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';
 import type { FoundBatch } from '../storage/partition-log.ts';
 import type { Partition } from './partition.ts';
 

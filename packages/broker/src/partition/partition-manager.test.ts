@@ -1,6 +1,7 @@
 // Tests which partitions a cluster process opens as leadership moves. A fake log store records the calls.
 import assert from 'node:assert/strict';
 import { beforeEach, test } from 'node:test';
+import { CooperativeScheduler } from '@moldau/primitives';
 import { SimulatedClock } from '@moldau/runtime/simulated';
 import { applyChanges, emptyImage } from '../metadata/image/apply-change.ts';
 import type { MetadataChange } from '../metadata/image/change.ts';
@@ -11,7 +12,6 @@ import { recordingLogger } from '../../test-support/recording-logger.ts';
 import { BatchPreparer } from './batch-preparer.ts';
 import { PartitionManager } from './partition-manager.ts';
 import { ProducerMemory } from './producer-state-manager.ts';
-import { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';
 
 const LOCAL = 1;
 const REMOTE = 2;

@@ -8,6 +8,7 @@
 // - Nothing that a client can observe changes before the batch is durable.
 // - Every append completes exactly once, in offset order.
 // - A duplicate batch of an idempotent producer gets the original's offset, once the original is durable.
+import { CooperativeScheduler } from '@moldau/primitives';
 import { ErrorCode, isRetriable } from '@moldau/protocol';
 import {
   batchIsTransactional,
@@ -24,7 +25,6 @@ import {
 import { type Clock, expiryNow } from '@moldau/runtime';
 import type { TopicConfig } from '../config/topic-config.ts';
 import { TopicTraffic } from '../observability/metrics/topic-traffic.ts';
-import { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';
 import type { PooledBuffer } from '../storage/buffer-pool.ts';
 import {
   type AppendedBatch,

@@ -7,6 +7,7 @@
 // - No request is served before recovery is complete.
 // - A failed startup releases everything that it had acquired.
 import { MetricRegistry } from '@moldau/metrics';
+import { CooperativeScheduler } from '@moldau/primitives';
 import type { SchemaValidator } from '@moldau/protocol/records/schema-validator';
 import type { Address, Clock, Disk, Network, Random } from '@moldau/runtime';
 import { availableCores } from '@moldau/runtime/node/files';
@@ -36,7 +37,6 @@ import { PartitionManager } from '../partition/partition-manager.ts';
 import { ProducerMemory } from '../partition/producer-state-manager.ts';
 import { SchemaValidation } from '../partition/schema-validation.ts';
 import { InProcessConnections } from '../peers/peers.ts';
-import { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';
 import { Decompressor } from '../resources/decompressor.ts';
 import {
   createMemoryBudget,

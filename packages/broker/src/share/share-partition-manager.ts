@@ -3,13 +3,13 @@
 // A share partition is loaded from the share coordinator on first use. It is closed when its group's last
 // session on this broker ends. The next use loads the persisted state again, because an administrator might
 // have reset the group's offsets in the meantime.
+import type { CooperativeScheduler } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
 import type { Clock } from '@moldau/runtime';
 import type { ShareGroupConfig } from '../config/definitions/group-configs.ts';
 import { shareKey, type SharePartitionId } from '../coordinator/share/share-records.ts';
 import { EARLIEST_TIMESTAMP, findOffset, LATEST_TIMESTAMP } from '../partition/find-offset.ts';
 import type { Partition } from '../partition/partition.ts';
-import type { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';
 import type { Decompressor } from '../resources/decompressor.ts';
 import { SharePartition, type SharePartitionOptions, toMemberError } from './share-partition.ts';
 import type { ShareStateStore } from './share-state-store.ts';

@@ -1,6 +1,7 @@
 // Produce: appends one record batch to each partition and responds once all the batches are durable. acks=1
 // behaves like acks=all: nothing is acknowledged until it would survive a power failure. acks=0 gets no
 // response.
+import type { CooperativeScheduler } from '@moldau/primitives';
 import { ErrorCode, isZeroUuid, uuidToString } from '@moldau/protocol';
 import {
   type BatchIndexAndErrorMessage,
@@ -21,7 +22,6 @@ import { batchRecordCount, RECORD_BATCH_OVERHEAD } from '@moldau/protocol/record
 import { AclOperation } from '@moldau/protocol/acls';
 import type { InvalidRecord } from '../../partition/append-result.ts';
 import type { AppendResult } from '../../partition/partition.ts';
-import type { CooperativeScheduler } from '../../resources/cooperative-scheduler.ts';
 import { defineApi } from '../define-api.ts';
 import {
   type Guard,

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
+import { CooperativeScheduler } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
-import { CooperativeScheduler } from '../../resources/cooperative-scheduler.ts';
 import { ShareSession } from '../../share/share-session-cache.ts';
 import type { RequestContext, BrokerContext } from '../context.ts';
 import { acknowledge, listRequestedPartitions } from './share-session-request.ts';

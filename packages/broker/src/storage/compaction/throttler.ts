@@ -2,9 +2,8 @@
 //
 // Invariants: work yields to the event loop after at most `SLICE_MS`, plus the time for one batch or
 // `RECORDS_PER_CHECK` records.
-import { sleep } from '@moldau/primitives';
+import { CooperativeScheduler, sleep } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
-import { CooperativeScheduler } from '../../resources/cooperative-scheduler.ts';
 
 /**
  * The length of a time slice: how long background work runs before it yields. Longer slices would increase

@@ -1,10 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Clock } from '@moldau/runtime';
 import { CooperativeScheduler } from './cooperative-scheduler.ts';
 
 /** A clock that advances as work is done, with an event loop that the test steps manually. */
-class ManualClock implements Pick<Clock, 'monotonic' | 'defer'> {
+class ManualClock {
   #nowMs = 0;
   #deferred: (() => void)[] = [];
 
@@ -35,7 +34,7 @@ class ManualClock implements Pick<Clock, 'monotonic' | 'defer'> {
 
 function setUp(): { clock: ManualClock; scheduler: CooperativeScheduler; log: string[] } {
   const clock = new ManualClock();
-  return { clock, scheduler: new CooperativeScheduler(clock as unknown as Clock, 2), log: [] };
+  return { clock, scheduler: new CooperativeScheduler(clock, 2), log: [] };
 }
 
 /** Runs a task whose steps take 1 ms each. */

@@ -11,8 +11,13 @@
 // Invariants:
 // - Every waiting task resumes, in FIFO order per owner.
 // - The event loop completes a full iteration between two slices.
-import type { Clock } from '@moldau/runtime';
-import { FairQueue } from '@moldau/primitives';
+import { FairQueue } from './fair-queue.ts';
+
+/** The part of the runtime's Clock that the scheduler uses. */
+interface Clock {
+  monotonic(): number;
+  defer(callback: () => void): void;
+}
 
 /** The length of a time slice. */
 const SLICE_MS = 2;
@@ -62,10 +67,10 @@ export class CooperativeScheduler {
    * Returns undefined if the slice has time left, else a promise that resolves when the task may resume. Call
    * this method between steps that each take well under a millisecond.
    *
-   * @param owner the object that the task works for, usually a connection. Waiting tasks resume round-robin
+   * @param owner the client that the task works for, usually a connection. Waiting tasks resume round-robin
    *   by owner.
    */
-  yieldIfNeeded(owner: object): Promise<void> | undefined {
+  yieldIfNeeded(owner: object | string): Promise<void> | undefined {
     this.startSlice();
     if (this.#clock.monotonic() - (this.#sliceStartMs as number) < this.#sliceMs) return undefined;
     return new Promise((resolve) => this.#waiting.add(owner, resolve));
