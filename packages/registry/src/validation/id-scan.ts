@@ -4,13 +4,14 @@
 // Invariants:
 // - A scan does no I/O and parses no schema. It reports what it would need to be conclusive: a more recent
 //   state (`hasMisses`), or the record names of some schemas (`unnamed`).
+// - A schema id header contains no part of the data, because deserializers would not read that part.
 // - A record with the same id as the record before it costs one comparison and no allocation.
 
 import type { RecordCursor } from '@moldau/protocol/records';
 import type { BatchToValidate, PartRules, RecordPart } from '@moldau/protocol/records/schema-validator';
 import {
   peekSchemaId,
-  readFrame,
+  prefixLength,
   readMessageIndexes,
   SCHEMA_ID_HEADERS,
   type SchemaId,
@@ -43,9 +44,13 @@ interface PartScan {
   readonly part: RecordPart;
   readonly rules: PartRules;
   readonly findings: Map<SchemaId, Finding>;
+  /** The results of lookups. The cost of a lookup grows with the number of subjects that have the schema. */
+  readonly known: Map<SchemaId, KnownSchema | undefined>;
   /** The schemas of the records that passed. */
   readonly accepted: Map<SchemaId, KnownSchema>;
   last: Finding | undefined;
+  /** True if `last` is the finding for a header. */
+  isLastInHeader: boolean;
 }
 
 export class IdScan {
@@ -73,7 +78,15 @@ export class IdScan {
     for (const part of ['key', 'value'] as const) {
       const rules = batch.rules[part];
       if (rules !== undefined)
-        this.parts.push({ part, rules, findings: new Map(), accepted: new Map(), last: undefined });
+        this.parts.push({
+          part,
+          rules,
+          findings: new Map(),
+          known: new Map(),
+          accepted: new Map(),
+          last: undefined,
+          isLastInHeader: false,
+        });
     }
   }
 
@@ -84,7 +97,9 @@ export class IdScan {
       const header = record.headerCount === 0 ? null : (record.findHeader(HEADER_KEYS[part]) ?? null);
       const isRepeated =
         last !== undefined &&
-        (header === null ? record.startsWith(part, last.prefix) : startsWith(header, last.prefix));
+        (header === null
+          ? record.startsWith(part, last.prefix)
+          : scan.isLastInHeader && isEqual(header, last.prefix));
       const problem = isRepeated ? last.problem : this.#check(scan, record[part]!, header);
       if (problem !== undefined) this.violations.add(part, record.offset, problem);
     }
@@ -94,12 +109,12 @@ export class IdScan {
     const { part, rules, findings } = scan;
     const schemaId = peekSchemaId(header ?? bytes);
     if (schemaId === undefined) return (header === null ? NO_PREFIX : BAD_HEADER)[part];
-    const known = KnownSchema.find(this.state, schemaId, this.#batch.rules.context);
-    let indexes: readonly number[] | undefined;
-    if (known?.type === 'PROTOBUF' && rules.strategy !== 'topic') {
-      indexes = tryReadIndexes(readFrame(bytes, header).body);
-      if (indexes === undefined) return BAD_INDEXES[part];
-    }
+    const known = this.#find(scan, schemaId);
+    const rest = (header ?? bytes).subarray(prefixLength(header ?? bytes));
+    const hasIndexes = known?.type === 'PROTOBUF' && (rules.strategy !== 'topic' || header !== null);
+    const { indexes, length = 0 } = (hasIndexes ? tryReadIndexes(rest) : undefined) ?? {};
+    if (hasIndexes && indexes === undefined) return BAD_INDEXES[part];
+    if (header !== null && known !== undefined && rest.length > length) return LONG_HEADER[part];
     const key = indexes === undefined ? schemaId : `${schemaId} ${indexes.join()}`;
     let finding = findings.get(key);
     if (finding === undefined) {
@@ -111,7 +126,15 @@ export class IdScan {
       if (findings.size < MAX_REMEMBERED) findings.set(key, finding);
     }
     scan.last = finding;
+    scan.isLastInHeader = header !== null;
     return finding.problem;
+  }
+
+  #find({ known }: PartScan, schemaId: SchemaId): KnownSchema | undefined {
+    if (known.has(schemaId)) return known.get(schemaId);
+    const found = KnownSchema.find(this.state, schemaId, this.#batch.rules.context);
+    if (known.size < MAX_REMEMBERED) known.set(schemaId, found);
+    return found;
   }
 
   #findProblem(
@@ -144,6 +167,9 @@ export class IdScan {
     }
     const subject = subjectName(strategy, topic, part, recordName);
     const status = known.statusIn(subject);
+    // The schema can belong to any other topic, so the message must not contain its record name.
+    if (status === 'absent' && strategy === 'record')
+      return miss('wrong_subject', 'which is not registered under the subject that has its record name');
     if (status === 'absent')
       return miss('wrong_subject', `which is not registered under the subject "${qualifier}${subject}"`);
     if (status === 'deleted')
@@ -153,14 +179,14 @@ export class IdScan {
   }
 }
 
-function startsWith(bytes: Uint8Array, prefix: Uint8Array): boolean {
-  for (let at = 0; at < prefix.length; at++) if (bytes[at] !== prefix[at]) return false;
-  return true;
+function isEqual(a: Uint8Array, b: Uint8Array): boolean {
+  for (let at = 0; at < b.length; at++) if (a[at] !== b[at]) return false;
+  return a.length === b.length;
 }
 
-function tryReadIndexes(body: Uint8Array): readonly number[] | undefined {
+function tryReadIndexes(body: Uint8Array): ReturnType<typeof readMessageIndexes> | undefined {
   try {
-    return readMessageIndexes(body).indexes;
+    return readMessageIndexes(body);
   } catch (error) {
     if (error instanceof DataError) return undefined;
     throw error;
@@ -177,5 +203,8 @@ const NO_PREFIX = missingId(
 );
 const BAD_HEADER = missingId(
   (part) => `The header ${SCHEMA_ID_HEADERS[part]} contains no schema id or GUID.`,
+);
+const LONG_HEADER = missingId(
+  (part) => `The header ${SCHEMA_ID_HEADERS[part]} has extra bytes after the schema id.`,
 );
 const BAD_INDEXES = missingId((part) => `The ${part} has malformed Protobuf message indexes.`);

@@ -76,7 +76,7 @@ export class PayloadChecker {
    * @throws Error if the threads are overloaded or fail
    */
   async check(
-    { topic, bytes, owner }: BatchToValidate,
+    { topic, bytes, owner, rules }: BatchToValidate,
     scanned: IdScan['parts'],
     violations: Violations,
     signal: { readonly aborted: boolean },
@@ -92,7 +92,9 @@ export class PayloadChecker {
       const { part } = parts[step % parts.length]!;
       const message = `Validating ${subject === 'batch' ? 'the batch' : `the ${part}`} needs more than ${limit}.`;
       const problem = { level: 'payload', reason: 'limit_exceeded', schemaId: undefined, message } as const;
-      violations.add(part, Math.floor(step / parts.length), problem);
+      // The rest of the batch stays unchecked, so a part that only logs must not let the other part pass.
+      const rejecting = [{ part }, ...parts].find((other) => rules[other.part]!.payload === 'reject');
+      violations.add(rejecting?.part ?? part, Math.floor(step / parts.length), problem);
       this.#startQuarantine(topic);
     };
     let job: PayloadJob = { batch, parts, from: 0, schema: undefined, progress };

@@ -181,6 +181,28 @@ describe('id validation', () => {
     assert.deepEqual(await f.check([framed(1), ...invalid]), ['1 value unknown_id', '2 value missing_id']);
   });
 
+  test('rejects a schema id header that contains data, or lacks the Protobuf message indexes', async (f) => {
+    f.register('orders-value', 2, PROTOBUF);
+    const split = (header: Uint8Array, value: readonly number[]): Input => ({
+      value: Uint8Array.from(value),
+      headers: [{ key: '__value_schema_id', value: header }],
+    });
+    // The second header ends with the start of an unknown field, which would cover the invalid value.
+    const protobuf = [split(framed(2, [0]), []), split(framed(2, [0, 122, 2]), [255, 255])];
+    const avro = [split(framed(1, []), ORDER), split(framed(1, [2]), [97])];
+    const withoutIndexes = [framed(2, [0]), split(framed(2, []), [0])];
+    assert.deepEqual(await f.check([...protobuf, ...avro, ...withoutIndexes], { payload: 'reject' }), [
+      '1 value missing_id',
+      '3 value missing_id',
+      '5 value missing_id',
+    ]);
+  });
+
+  test("does not reveal the record name of another topic's schema with the strategy record", async (f) => {
+    const { violations } = await f.validate([framed(1)], { strategy: 'record' }, {}, 'mine');
+    assert.doesNotMatch(violations[0]!.records[0]!.message, /Order/);
+  });
+
   for (const [strategy, prefix] of [
     ['record', ''],
     ['topic-record', 'orders-'],
@@ -324,6 +346,14 @@ describe('payload validation', () => {
       records.flatMap((_, index) => [`${index} key invalid_payload`, `${index} value invalid_payload`]),
     );
     assert.ok(f.jobThreads.length > 3);
+  });
+
+  test('rejects the unchecked values if a key that is only logged exceeds a limit', async (f) => {
+    f.register('orders-key', 2, { schema: '"string"' });
+    f.beforeJob = () => Promise.reject(new JobLimitError('1000 ms of CPU time'));
+    const key = { strategy: 'topic', id: 'reject', payload: 'log' } as const;
+    const records = [{ key: framed(2), value: framed(1, [9]) }];
+    assert.deepEqual(await f.check(records, decode, { key }), ['0 value limit_exceeded']);
   });
 
   test('stops at the CPU limit of a batch', async (f) => {
