@@ -7,6 +7,9 @@ export interface Caller {
   readonly clientAddress: string;
 }
 
+/** Identifies a client for fair queues and for limits. */
+export const ownerOf = ({ user, clientAddress }: Caller): string => user ?? clientAddress;
+
 /** The Kafka ACL operation that a route requires. */
 export type Operation = 'READ' | 'WRITE' | 'DELETE' | 'DESCRIBE' | 'DESCRIBE_CONFIGS' | 'ALTER_CONFIGS';
 

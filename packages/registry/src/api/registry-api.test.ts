@@ -283,12 +283,13 @@ describe('authorization', () => {
       authorizer: () => (_, subject) => subject?.startsWith('b') === true,
       audit: (entry) => void entries.push(entry),
     });
+    await registry.registry.updateConfig('b2', { alias: 'a' });
     await run(registry, [
       ['GET /subjects', none, ['b']],
       ['GET /schemas/ids/1/subjects', none, ['b']],
       ['GET /schemas/ids/1', none, V1],
       ['GET /schemas/ids/2', none, 40301],
-      ['PUT /config/b2', { alias: 'a' }, {}],
+      ['PUT /config/b2', { compatibility: 'NONE' }, {}],
       ['GET /subjects/b2/versions/1', none, 40301],
       [
         'POST /subjects/b3/versions',

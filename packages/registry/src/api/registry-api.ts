@@ -5,6 +5,7 @@
 // Invariants:
 // - `handle` never rejects. Every error has the form {"error_code":40401,"message":"..."}.
 // - A handler runs only if the caller has the route's operation, or if the route filters its results.
+// - Requests that become ready together share the event loop in time slices, round-robin by client.
 
 import type { Clock } from '@moldau/runtime';
 import { AnalyzerBusyError } from '@moldau/schemas/analyzer/analyzer';
@@ -13,7 +14,14 @@ import { LogUnavailableError, UpdateTooLargeError } from '../log/schema-log.ts';
 import { RegistryError } from '../state/registry-error.ts';
 import type { Registry } from '../state/registry.ts';
 import { isContextScope, qualify, toContext } from '../state/subject-name.ts';
-import type { AuditSink, Authorizer, Caller, Operation, RequestObserver } from './access.ts';
+import {
+  type AuditSink,
+  type Authorizer,
+  type Caller,
+  type Operation,
+  ownerOf,
+  type RequestObserver,
+} from './access.ts';
 import { Query } from './parameters.ts';
 import type { Reply, Route } from './route.ts';
 import { schemaRoutes } from './schema-routes.ts';
@@ -70,7 +78,7 @@ export interface ApiRequest {
 export interface ApiResponse {
   readonly status: number;
   readonly contentType: string;
-  /** A list is an iterable of chunks, which are serialized on demand. */
+  /** A long list is an iterable of chunks, which are serialized on demand. */
   readonly body: string | Iterable<string>;
 }
 
@@ -90,7 +98,7 @@ export class RegistryApi {
   }
 
   async handle(request: ApiRequest): Promise<ApiResponse> {
-    const { clock, observe } = this.#options;
+    const { registry, clock, observe } = this.#options;
     const start = clock.monotonic();
     let action = 'Unknown';
     let contentType = V1_JSON;
@@ -100,10 +108,10 @@ export class RegistryApi {
       const match = matchRoute(request.method, request.target.slice(0, queryStart));
       ({ action } = match.route);
       contentType = negotiate(String(request.headers.accept ?? ''));
-      response = toResponse(
-        await this.#run(match, request, request.target.slice(queryStart + 1)),
-        contentType,
-      );
+      const reply = await this.#run(match, request, request.target.slice(queryStart + 1));
+      const turn = registry.scheduler.yieldIfNeeded(ownerOf(request.caller));
+      if (turn !== undefined) await turn;
+      response = toResponse(reply, contentType);
     } catch (error) {
       const { status, code, message } = this.#toRegistryError(error, action);
       response = { status, contentType, body: JSON.stringify({ error_code: code, message }) };
@@ -132,10 +140,23 @@ export class RegistryApi {
       deny(operation, subject, subject === undefined ? 'the registry' : `subject '${subject}'`);
     };
 
+    const owner = ownerOf(caller);
     if (route.skipsSync !== true) await registry.sync();
+    // The handler must start without another await, so that the next request's check counts its time.
+    const turn = registry.scheduler.yieldIfNeeded(owner);
+    if (turn !== undefined) await turn;
     const named = qualify(params.subject ?? '', context);
     const subject = route.resource === 'subject' ? registry.resolveAlias(named) : named;
     if (route.resource !== 'results') require(route.operation, subject);
+    const auditChange = (details: Readonly<Record<string, unknown>>): void =>
+      audit?.({
+        caller,
+        action,
+        operation: route.operation,
+        subject: toResource(subject),
+        outcome: 'changed',
+        details,
+      });
     const reply = await route.handle({
       registry,
       params,
@@ -143,22 +164,13 @@ export class RegistryApi {
       body,
       subject,
       context,
-      owner: caller.user ?? caller.clientAddress,
+      owner,
+      auditChange,
       allows: (scope) => isAllowed(route.operation, scope),
       require,
       deny: () => deny(route.operation, undefined, `every subject of schema ${params.id ?? params.guid}`),
     });
-    if (reply.change) {
-      const { operation } = route;
-      audit?.({
-        caller,
-        action,
-        operation,
-        subject: toResource(subject),
-        outcome: 'changed',
-        details: reply.change,
-      });
-    }
+    if (reply.change) auditChange(reply.change);
     return reply;
   }
 
@@ -243,7 +255,15 @@ function toResponse(reply: Reply, contentType: string): ApiResponse {
   return { status: 200, contentType, body: 'text' in reply ? reply.text : JSON.stringify(reply.json) };
 }
 
-function* serializeList(items: Iterable<unknown>): Generator<string> {
+function serializeList(items: Iterable<unknown>): ApiResponse['body'] {
+  const chunks = toChunks(items);
+  const first = chunks.next().value as string;
+  // Only the last chunk can be short.
+  if (first.length < CHUNK_CHARACTERS) return first;
+  return [[first], chunks].values().flatMap((part) => part);
+}
+
+function* toChunks(items: Iterable<unknown>): Generator<string> {
   let chunk = '[';
   let separator = '';
   for (const item of items) {

@@ -41,6 +41,8 @@ export interface Call {
   readonly require: (operation: Operation, scope: string) => void;
   /** Throws and audits a denial of the schema in the path. */
   readonly deny: () => never;
+  /** Audits a change at once. A handler uses it instead of `Reply.change` if it can fail after the write. */
+  readonly auditChange: (details: Readonly<Record<string, unknown>>) => void;
 }
 
 export type Reply = (

@@ -30,14 +30,16 @@ const scopedRoutes: readonly Omit<Route, 'resource'>[] = [
     method: 'PUT',
     path: '/config',
     operation: 'ALTER_CONFIGS',
-    async handle({ registry, subject, body }) {
+    async handle({ registry, subject, body, require }) {
       const change = parseConfigBody(body);
+      // Validation follows an alias with the broker's identity, and its errors describe the target's schemas.
+      if (typeof change.alias === 'string') require('READ', qualify(change.alias, contextOf(subject)));
       const { changed } = await registry.updateConfig(subject, change);
       const { compatibilityLevel: compatibility, ...rest } = change;
       const properties = Object.entries(change).flatMap(([name, value]) => (value === undefined ? [] : name));
       return {
         json: { compatibility, ...rest },
-        change: changed && { scope: subject, compatibility, properties },
+        change: changed && { scope: subject, compatibility, alias: change.alias, properties },
       };
     },
   },

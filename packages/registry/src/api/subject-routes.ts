@@ -82,11 +82,13 @@ export const subjectRoutes: readonly Route[] = [
       // Invalid response parameters must be rejected before the write.
       call.query.format();
       call.query.qualifiesReferences();
-      const { result: entry, changed } = await call.registry.register(readRequest(call));
-      return {
-        ...(await replyWith(call, entry)),
-        change: changed && { id: entry.id, version: entry.version },
-      };
+      const request = readRequest(call);
+      // All subjects of a context share its ids. One import of the highest id would use them up for good.
+      if (request.id !== undefined && call.registry.state.effectiveMode(call.subject) === 'IMPORT')
+        call.require('ALTER_CONFIGS', qualify('', contextOf(call.subject)));
+      const { result: entry, changed } = await call.registry.register(request);
+      if (changed) call.auditChange({ id: entry.id, version: entry.version });
+      return replyWith(call, entry);
     },
   },
   {

@@ -6,6 +6,7 @@
 // - The least recently used entries are evicted at MAX_CACHE_BYTES.
 
 import { createHash } from 'node:crypto';
+import type { CooperativeScheduler } from '@moldau/primitives';
 import type { SchemaAnalyzer, TypedSource } from '@moldau/schemas/analyzer/analyzer';
 
 const MAX_CACHE_BYTES = 32 * 1024 * 1024;
@@ -60,6 +61,20 @@ export function withCache(analyzer: SchemaAnalyzer, maxBytes = MAX_CACHE_BYTES):
         [comparison.next, ...comparison.previous],
         () => analyzer.compare(comparison, owner),
       ),
+  };
+}
+
+/**
+ * Yields to the event loop before a call if the time slice is used up. A cache hit hashes megabytes and does
+ * not yield, and one request can have a hit for each version of a subject.
+ */
+export function withTimeSlices(analyzer: CachedAnalyzer, scheduler: CooperativeScheduler): CachedAnalyzer {
+  const inTurn = <T>(owner: string | undefined, call: () => Promise<T>): Promise<T> =>
+    scheduler.yieldIfNeeded(owner ?? '')?.then(call) ?? call();
+  return {
+    analyze: (schema, options, owner) => inTurn(owner, () => analyzer.analyze(schema, options, owner)),
+    format: (schema, name, owner) => inTurn(owner, () => analyzer.format(schema, name, owner)),
+    compare: (comparison, owner) => inTurn(owner, () => analyzer.compare(comparison, owner)),
   };
 }
 

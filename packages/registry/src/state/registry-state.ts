@@ -16,6 +16,8 @@ import { contextOf, DEFAULT_CONTEXT, isContextScope, qualify, scopeChain } from 
 
 /** The estimated memory of an entry and its indexes, in addition to the record's text. */
 const ENTRY_OVERHEAD_BYTES = 600;
+/** The estimated memory of each value in parsed metadata, rule sets and references, however short it is. */
+const VALUE_BYTES = 80;
 /** Further skipped records are only counted, so that a topic with other data cannot flood the log. */
 const MAX_LOGGED_SKIPS = 100;
 
@@ -149,6 +151,11 @@ export class RegistryState {
     return this.#bySubject.get(subject);
   }
 
+  /** The estimated memory of the subject's versions. */
+  subjectBytes(subject: string): number {
+    return this.#bySubject.get(subject).reduce((sum, { bytes }) => sum + bytes, 0);
+  }
+
   liveVersions(subject: string): SubjectVersion[] {
     return this.versions(subject).filter(isLive);
   }
@@ -274,7 +281,9 @@ export class RegistryState {
 
   #setScoped<T>(map: Map<string, T>, scope: string, value: T | undefined): void {
     const bytesOf = (item: T | undefined): number =>
-      item === undefined ? 0 : ENTRY_OVERHEAD_BYTES + scope.length + JSON.stringify(item).length;
+      item === undefined
+        ? 0
+        : ENTRY_OVERHEAD_BYTES + scope.length + JSON.stringify(item).length + nestedBytes(item);
     this.#bytes += bytesOf(value) - bytesOf(map.get(scope));
     if (value === undefined) map.delete(scope);
     else map.set(scope, value);
@@ -282,7 +291,10 @@ export class RegistryState {
 
   #addVersion({ subject, version, id, schema, deleted, ts }: SubjectVersion, recordBytes: number): void {
     this.#removeVersion(subject, version);
-    const entry = { subject, version, id, schema, deleted, ts, bytes: ENTRY_OVERHEAD_BYTES + recordBytes };
+    const parsedBytes =
+      nestedBytes(schema.metadata) + nestedBytes(schema.ruleSet) + nestedBytes(schema.references);
+    const bytes = ENTRY_OVERHEAD_BYTES + recordBytes + parsedBytes;
+    const entry = { subject, version, id, schema, deleted, ts, bytes };
     const versions = this.#bySubject.get(subject);
     if (versions.length === 0) this.#sortedSubjects = undefined;
     this.#bySubject.add(subject, entry, versions.findLastIndex((other) => other.version < version) + 1);
@@ -338,5 +350,11 @@ export class RegistryState {
 }
 
 export const isLive = (entry: SubjectVersion): boolean => !entry.deleted;
+
+/** Estimates the memory of the values inside an object or array. Their shapes limit the depth. */
+function nestedBytes(value: unknown): number {
+  if (typeof value !== 'object' || value === null) return 0;
+  return Object.values(value).reduce<number>((sum, item) => sum + VALUE_BYTES + nestedBytes(item), 0);
+}
 
 const versionKey = (subject: string, version: number): string => `${version} ${subject}`;

@@ -57,6 +57,20 @@ describe('Registry', () => {
     await registry.register('b', avroRecord('y'));
   });
 
+  it('limits the memory of one subject, and counts each value of its metadata', async () => {
+    const registry = new MemoryRegistry({ maxStateBytes: 32 * 1024 * 1024 });
+    const tags = Object.fromEntries(Array.from({ length: 4000 }, (_, index) => [index, ['a']]));
+    const register = (subject: string, n: number) =>
+      registry.errorCode(`POST /subjects/${subject}/versions`, {
+        schema: '"int"',
+        metadata: { tags, properties: { n } },
+      });
+    for (let n = 0; n < 7; n++) assert.equal(await register('a', n), undefined);
+    assert.equal(await register('a', 7), 42205);
+    assert.equal(await register('a', 0), undefined);
+    assert.equal(await register('b', 7), undefined);
+  });
+
   it('rejects a schema that does not fit into a record', async () => {
     const schema = JSON.stringify({ type: 'fixed', name: 'F', size: 1, doc: 'x'.repeat(1_000_000) });
     assert.equal(await new MemoryRegistry().errorCode('POST /subjects/a/versions', { schema }), 42209);

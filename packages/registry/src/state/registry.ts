@@ -5,11 +5,14 @@
 // - A registration is first decided outside the update. That fills the analyzer's cache, so a slow or invalid
 //   schema does not delay other writes, and an existing schema needs no write access to the topic.
 // - A write that adds data is rejected at the memory limit. A delete is not.
+// - One subject can use only a part of that limit, so that the user of one topic cannot fill the registry.
 
+import { getHeapStatistics } from 'node:v8';
+import { CooperativeScheduler } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
 import type { SchemaAnalyzer, TypedSource } from '@moldau/schemas/analyzer/analyzer';
 import { LogUnavailableError, type SchemaLog, type Update } from '../log/schema-log.ts';
-import { type CachedAnalyzer, withCache } from './cached-analyzer.ts';
+import { type CachedAnalyzer, withCache, withTimeSlices } from './cached-analyzer.ts';
 import { deleteContext, deleteSubject, deleteVersion } from './deletion.ts';
 import type { Config, ConfigChange, Mode, StoredSchema, SubjectVersion } from './model.ts';
 import { resolveSource } from './references.ts';
@@ -19,7 +22,13 @@ import { isLive, type RegistryState } from './registry-state.ts';
 import { deleteConfig, deleteMode, setMode, updateConfig } from './scope-changes.ts';
 import { contextOf, qualify, splitSubject } from './subject-name.ts';
 
-const MAX_STATE_BYTES = 512 * 1024 * 1024;
+/** Validation keeps a second copy of the state in the same heap. */
+const MAX_STATE_BYTES = Math.min(512 * 1024 * 1024, Math.floor(getHeapStatistics().heap_size_limit / 8));
+const MAX_SUBJECT_FRACTION = 1 / 8;
+/** The limit of a subject is at least this, however small the heap is. */
+const MIN_SUBJECT_LIMIT_BYTES = 4 * 1024 * 1024;
+/** Long enough for hundreds of lookups, because each event loop iteration resumes only one request. */
+const SLICE_MS = 10;
 /** Below Kafka's default `max.message.bytes`. */
 const MAX_RECORD_BYTES = 1_000_000;
 /** How long a lookup of a known id waits for the log before it uses the local state. */
@@ -29,8 +38,8 @@ export interface RegistryOptions {
   readonly state: RegistryState;
   readonly log: Pick<SchemaLog, 'sync' | 'update'>;
   readonly analyzer: SchemaAnalyzer;
-  readonly clock: Pick<Clock, 'now' | 'setTimer'>;
-  /** The limit for the estimated memory of the state. Default: 512 MiB. */
+  readonly clock: Pick<Clock, 'now' | 'monotonic' | 'setTimer' | 'defer'>;
+  /** The limit for the estimated memory of the state. Default: 512 MiB, or less with a small heap. */
   readonly maxStateBytes?: number | undefined;
 }
 
@@ -58,6 +67,8 @@ export interface Written<T> {
 /** Subjects and scopes must be in the form that `qualify` returns. */
 export class Registry {
   readonly state: RegistryState;
+  /** Divides the registry's work on the event loop into time slices. */
+  readonly scheduler: CooperativeScheduler;
   readonly #options: RegistryOptions;
   readonly #analyzer: CachedAnalyzer;
   readonly #registration: Registration;
@@ -67,7 +78,8 @@ export class Registry {
   constructor(options: RegistryOptions) {
     this.state = options.state;
     this.#options = options;
-    this.#analyzer = withCache(options.analyzer);
+    this.scheduler = new CooperativeScheduler(options.clock, SLICE_MS);
+    this.#analyzer = withTimeSlices(withCache(options.analyzer), this.scheduler);
     this.#registration = new Registration(this.state, this.#analyzer);
   }
 
@@ -168,8 +180,11 @@ export class Registry {
 
   /** Call sync() first, because an existing version is returned from the local state. */
   async register(request: SchemaRequest): Promise<Written<SubjectVersion>> {
-    const decide = async (): Promise<Update<SubjectVersion>> =>
-      this.#checkSize(await this.#registration.register(request, this.#options.clock.now()));
+    const decide = async (): Promise<Update<SubjectVersion>> => {
+      const update = await this.#registration.register(request, this.#options.clock.now());
+      if (update.records.length > 0) this.#checkSubjectSize(request.subject);
+      return this.#checkSize(update);
+    };
     const { records, result } = await decide();
     return records.length === 0 ? { result, changed: false } : this.#write(decide);
   }
@@ -211,6 +226,17 @@ export class Registry {
       const { records, result } = await decide();
       return { records, result: { result, changed: records.length > 0 } };
     });
+  }
+
+  /** The limit also bounds the time to compare a request with all versions of the subject. */
+  #checkSubjectSize(subject: string): void {
+    const { maxStateBytes = MAX_STATE_BYTES } = this.#options;
+    const limit = Math.max(MIN_SUBJECT_LIMIT_BYTES, Math.floor(maxStateBytes * MAX_SUBJECT_FRACTION));
+    if (this.state.subjectBytes(subject) >= limit)
+      throw new RegistryError(
+        'OPERATION_NOT_PERMITTED',
+        `Subject '${subject}' has reached its memory limit of ${limit} bytes. Delete versions permanently.`,
+      );
   }
 
   #checkSize<T>(update: Update<T>): Update<T> {

@@ -26,9 +26,16 @@ export function splitSubject(subject: string): { context: string | undefined; na
 
 export const contextOf = (subject: string): string => splitSubject(subject).context ?? DEFAULT_CONTEXT;
 
-/** Returns the standard form of a subject. A subject that names no context is placed in `context`. */
+/**
+ * Returns the standard form of a subject. A subject that names no context is placed in `context`.
+ *
+ * The result is its own standard form. A subject is qualified again when its record is read, and it must
+ * still be the subject that was authorized.
+ */
 export function qualify(subject: string, context: string = DEFAULT_CONTEXT): string {
-  const { context: actual = context, name } = splitSubject(subject);
+  let start = 0;
+  while (subject.startsWith(':.::.', start)) start += ':.:'.length;
+  const { context: actual = context, name } = splitSubject(subject.slice(start));
   return actual === DEFAULT_CONTEXT ? name : `:${actual}:${name}`;
 }
 

@@ -1,0 +1,94 @@
+// Tests the REST API with callers that try to exceed their permissions or to block the event loop.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
+import { AnalyzerBusyError } from '@moldau/schemas/analyzer/analyzer';
+import { avroRecord, MemoryRegistry } from '../../test-support/memory-registry.ts';
+import type { AuditEntry, Authorizer } from './access.ts';
+
+const EVE = { user: 'eve' };
+
+/** Eve may use every subject except `secret`, and not the registry itself. */
+const authorizer: Authorizer =
+  ({ user }) =>
+  (_, subject) =>
+    user !== 'eve' || (subject !== undefined && subject !== 'secret');
+
+test('applies the permissions and the versions of a subject to all of its spellings', async () => {
+  const registry = new MemoryRegistry({ authorizer });
+  await registry.register('secret', avroRecord('a'));
+  const count = registry.records.length;
+  for (const name of [':.:secret', ':.::.:secret', '%3A.%3A%3A.%3Asecret', ':.::.::.:secret'])
+    for (const prefix of ['', '/contexts/.eu']) {
+      const code = (line: string, body: object) => registry.errorCode(line, body, EVE);
+      assert.equal(await code(`POST ${prefix}/subjects/${name}/versions`, avroRecord('b')), 40301);
+      assert.equal(await code(`PUT ${prefix}/config/${name}`, { compatibility: 'NONE' }), 40301);
+      assert.equal(await code(`PUT ${prefix}/mode/${name}`, { mode: 'READONLY' }), 40301);
+    }
+  assert.equal(await registry.errorCode('POST /subjects/:.::.:secret/versions', avroRecord('b')), 409);
+  assert.equal(registry.records.length, count);
+});
+
+test('requires permission to read the target of a new alias', async () => {
+  const registry = new MemoryRegistry({ authorizer });
+  assert.equal(await registry.errorCode('PUT /config/mine', { alias: 'secret' }, EVE), 40301);
+  assert.equal(await registry.errorCode('PUT /config/mine', { alias: 'public' }, EVE), undefined);
+});
+
+test('requires permission on the registry to import a schema with an id', async () => {
+  const registry = new MemoryRegistry({ authorizer });
+  await registry.ok('PUT /mode', { mode: 'IMPORT' });
+  const highest = { ...avroRecord('a'), id: 2 ** 31 - 1 };
+  assert.equal(await registry.errorCode('POST /subjects/mine/versions', highest, EVE), 40301);
+  assert.equal(await registry.register('mine', { ...highest, id: 7 }), 7);
+});
+
+test('audits a registration whose response fails', async (t) => {
+  const entries: AuditEntry[] = [];
+  const memory = new MemoryRegistry({ audit: (entry) => void entries.push(entry) });
+  t.mock.method(memory.registry, 'format', () => Promise.reject(new AnalyzerBusyError('busy')));
+  const { status } = await memory.request('POST /subjects/a/versions?format=resolved', avroRecord('a'));
+  assert.equal(status, 429);
+  assert.partialDeepStrictEqual(entries, [{ outcome: 'changed', details: { id: 1, version: 1 } }]);
+});
+
+/** Returns a registry whose clock passes a whole time slice in each call of the state's method. */
+async function withSlowMethod(name: 'subjects' | 'version') {
+  const memory = new MemoryRegistry();
+  await memory.register('shared', { schema: '{"type":"fixed","name":"Id","size":1}' });
+  await memory.ok('PUT /config', { compatibility: 'BACKWARD_TRANSITIVE' });
+  const references = [{ name: 'Id', subject: 'shared', version: 1 }];
+  for (let n = 0; n < 10; n++)
+    await memory.register('a', { schema: '"Id"', references, metadata: { properties: { n } } });
+  memory.clock.advance(0);
+  const slow = { memory, references, calls: 0 };
+  const method = memory.state[name].bind(memory.state) as (...args: unknown[]) => never;
+  memory.state[name] = (...args: unknown[]) => {
+    slow.calls += 1;
+    return method(...args);
+  };
+  memory.clock.monotonic = () => slow.calls * 1000;
+  return slow;
+}
+
+test('starts one slow request per event loop iteration, and alternates between clients', async () => {
+  const slow = await withSlowMethod('subjects');
+  const finished: string[] = [];
+  for (const user of ['eve', 'eve', 'eve', 'eve', 'alice'])
+    void slow.memory.request('GET /subjects', undefined, { user }).then(() => finished.push(user));
+  await setImmediate();
+  assert.equal(slow.calls, 1);
+  while (slow.memory.clock.runOne()) await setImmediate();
+  assert.equal(finished.length, 5);
+  assert.equal(finished.at(-1), 'eve');
+});
+
+test('yields between the cached comparisons of one request', async () => {
+  const slow = await withSlowMethod('version');
+  const { memory, references } = slow;
+  const checked = memory.ok('POST /compatibility/subjects/a/versions', { schema: '"Id"', references });
+  await setImmediate();
+  assert.equal(slow.calls, 1);
+  while (memory.clock.runOne()) await setImmediate();
+  assert.deepEqual(await checked, { is_compatible: true });
+});
