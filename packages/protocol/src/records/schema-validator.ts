@@ -44,8 +44,8 @@ export interface BatchToValidate {
   scan(visit: RecordVisitor): boolean | Promise<boolean>;
 }
 
-export type IdReason = 'missing_id' | 'unknown_id' | 'wrong_subject' | 'deleted_version';
-export type PayloadReason = 'invalid_payload' | 'unusable_schema' | 'limit_exceeded';
+type IdReason = 'missing_id' | 'unknown_id' | 'wrong_subject' | 'deleted_version';
+type PayloadReason = 'invalid_payload' | 'unusable_schema' | 'limit_exceeded';
 
 /** The records of one batch whose key or value failed for the same reason. */
 export interface SchemaViolation {

@@ -21,7 +21,7 @@ export interface SchemaAnalysis {
   readonly recordNames: readonly string[];
 }
 
-export interface Comparison {
+interface Comparison {
   readonly next: TypedSource;
   readonly previous: readonly TypedSource[];
   readonly directions: readonly Direction[];

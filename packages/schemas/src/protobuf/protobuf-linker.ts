@@ -35,7 +35,7 @@ export function fail(message: string): never {
   throw new InvalidSchemaError(message);
 }
 
-export function qualify(scope: string, name: string): string {
+function qualify(scope: string, name: string): string {
   return scope === '' ? name : `${scope}.${name}`;
 }
 
