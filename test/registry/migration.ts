@@ -14,7 +14,7 @@ import { JavaPrograms } from '../crash/java-programs.ts';
 import { BrokerProcess } from '../harness/broker-process.ts';
 import { root } from '../harness/install-cache.ts';
 import { KafkaProcess } from '../harness/kafka-process.ts';
-import { requireCommand } from '../harness/missing-tool.ts';
+import { debianCommand } from '../harness/missing-tool.ts';
 import { runCommand } from '../harness/run-command.ts';
 import { DEFAULT_TIMEOUT_MS } from '../harness/wait.ts';
 import { Guide } from '../migration/guide.ts';
@@ -98,7 +98,7 @@ export async function run({ short }: { readonly short: boolean }): Promise<void>
 
 /** Runs the import, with the soft-deleted versions, and then the comparison. */
 async function runGuideScripts(oldUrl: string, newUrl: string): Promise<void> {
-  requireCommand(['jq'], 'run the scripts of the migration guide');
+  await debianCommand('jq');
   const page = readFileSync(join(root, 'docs/guides/schemas/migrating-from-confluent.md'), 'utf8');
   const scripts = Array.from(page.matchAll(/^```bash\n(.*?)^```/gms), ([, script]) => script!);
   assert.equal(scripts.length, 2);

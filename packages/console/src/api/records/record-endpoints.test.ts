@@ -8,7 +8,9 @@ import { startTestConsole, type TestConsole } from '../../../test-support/test-c
 import { createConsole } from '../../console.ts';
 import type { ExactRecord, RecordDetail, RecordPreview, SearchEvents } from './record-contract.ts';
 
-const ORDERS = { topics: { orders: { partitions: 3 } } };
+// The records have timestamps in 1970, so retention would delete them during a slow test.
+const configs = { 'retention.ms': '-1' };
+const ORDERS = { topics: { orders: { partitions: 3, configs } } };
 const RECORDS = '/api/v1/topics/orders/records';
 
 /** Returns the last progress event of a search, with the records of all events. */
@@ -251,7 +253,7 @@ test('limits concurrent reads, and frees the place of a cancelled one', async ()
 });
 
 test('exports JSON lines, and CSV that a spreadsheet does not evaluate', async () => {
-  await using api = await startTestConsole({ topics: { orders: {} } });
+  await using api = await startTestConsole({ topics: { orders: { configs } } });
   const records = [
     { timestamp: 0, key: ' @cmd', value: '=1+"1"\n', headers: [['a', 'b']] },
     { timestamp: 1, key: null, value: { base64: '/w==' } },
