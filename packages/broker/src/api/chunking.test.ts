@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CooperativeScheduler } from '@moldau/primitives';
-import type { Clock } from '@moldau/runtime';
 import fc from 'fast-check';
 import { handleInChunks, type ChunkSpec } from './chunking.ts';
 
@@ -22,7 +21,7 @@ const BY_PARTITION: ChunkSpec = {
 function alwaysYieldingScheduler(): CooperativeScheduler {
   let nowMs = 0;
   const clock = { monotonic: () => (nowMs += 10), defer: (callback: () => void) => setImmediate(callback) };
-  return new CooperativeScheduler(clock as unknown as Clock);
+  return new CooperativeScheduler(clock);
 }
 
 /** Runs an echo handler. Returns the chunks that it received and the merged results. */

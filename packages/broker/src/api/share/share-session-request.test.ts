@@ -19,7 +19,7 @@ test('many partitions are deduplicated and acknowledged in time slices', async (
     },
   };
   const broker = {
-    scheduler: new CooperativeScheduler(clock as never),
+    scheduler: new CooperativeScheduler(clock),
     metadata: { image: { topicNamesById: new Map() } },
   } as unknown as BrokerContext;
   const context = { connection: {} } as RequestContext;
