@@ -65,6 +65,12 @@ export function createWebApp(onError: (error: unknown) => void): Hono {
       throw error;
     }));
   const app = new Hono();
+  // A registry client whose URL lacks the path would get the page with the status 200, and retry forever.
+  app.use(async (c, next) => {
+    if (c.req.header('accept')?.includes('vnd.schemaregistry') !== true) return next();
+    const message = 'This is the web console. A broker serves its schema registry under /schema-registry.';
+    return c.json({ error_code: 404, message }, 404);
+  });
   app.get('/assets/:name', async (c) => {
     const name = c.req.param('name');
     const compressed = (await load()).assets.get(name);
