@@ -210,7 +210,7 @@ function explainRegistryError({ code, message, detail, status, errorCode }: Regi
 
 /** Hints by the `error_code` of a schema registry. */
 const NOT_FOUND_HINTS: Readonly<Record<number, string>> = {
-  40401: '"moldau schemas list" lists the subjects.',
+  40401: '"moldau schemas list" lists the subjects. Those of a topic are named TOPIC-value and TOPIC-key.',
   40402: '"moldau schemas versions" lists the versions of a subject.',
   40404: 'To delete it permanently, pass --permanent.',
   40406: 'To delete it permanently, pass --permanent.',

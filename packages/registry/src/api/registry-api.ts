@@ -132,7 +132,11 @@ export class RegistryApi {
       permissions?.(operation, toResource(scope)) ?? true;
     const deny = (operation: Operation, subject: string | undefined, resource: string): never => {
       audit?.({ caller, action, operation, subject, outcome: 'denied' });
-      throw new RegistryError('FORBIDDEN', `User is denied operation ${operation} on ${resource}.`);
+      throw new RegistryError(
+        'FORBIDDEN',
+        `User is denied operation ${operation} on ${resource}. A subject has the ACLs of its topic, and ` +
+          'the registry has those of the cluster.',
+      );
     };
     const require = (operation: Operation, scope: string): void => {
       if (isAllowed(operation, scope)) return;

@@ -175,7 +175,7 @@ export class CachingSerde<T> implements RegistrySerde<T> {
       throw new TypeError('The serde has no schema to write with. Set "schema", "useLatest" or "schemaId".');
     const subject = this.#subject(topic, part, own?.recordName);
     if (useLatest === true) {
-      const latest = await client.getVersion(subject);
+      const latest = await client.getVersion(subject).catch(explainUnregistered);
       return toWriter(latest.id, await this.#parse(await client.resolve(latest), message));
     }
     return toWriter(await this.#findId(subject, await this.#definition(schema!, references)), own!);
@@ -198,7 +198,7 @@ export class CachingSerde<T> implements RegistrySerde<T> {
     const { autoRegister = true, normalize } = this.#options;
     const found = autoRegister
       ? await client.register(subject, definition, { normalize })
-      : await client.lookup(subject, definition, { normalize });
+      : await client.lookup(subject, definition, { normalize }).catch(explainUnregistered);
     return found.id;
   }
 
@@ -218,7 +218,7 @@ export class CachingSerde<T> implements RegistrySerde<T> {
       const { name, subject = name } = reference;
       const definition = await this.#definition(reference.schema, reference.references);
       if (autoRegister) await client.register(subject, definition, { normalize });
-      const { version } = await client.lookup(subject, definition, { normalize });
+      const { version } = await client.lookup(subject, definition, { normalize }).catch(explainUnregistered);
       registered.push({ name, subject, version });
     }
     return { schema: toText(schema), schemaType: type, references: registered };
@@ -295,6 +295,16 @@ export class CachingSerde<T> implements RegistrySerde<T> {
     this.#decoders.delete(id);
     return new SerdeNotReadyError(`schema ${id}`, () => this.#decoders.load(id));
   }
+}
+
+function explainUnregistered(error: unknown): never {
+  if (!(error instanceof RegistryError && error.code === 'NOT_FOUND')) throw error;
+  const { message, status = 404, errorCode, detail } = error;
+  throw new RegistryError(
+    'NOT_FOUND',
+    `${message} Register the schema first, because the serde's options turn automatic registration off.`,
+    { status, errorCode, detail },
+  );
 }
 
 function isLocal(reference: SchemaReference | LocalReference): reference is LocalReference {

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
+import { z } from 'zod';
 import { writePrefix } from '@moldau/schemas/client/wire-format';
 import { avroRecord, MemoryRegistry } from '../../test-support/memory-registry.ts';
 import { SchemaRegistry } from './schema-registry.ts';
@@ -162,4 +163,39 @@ test('rejects unknown and contradictory options', () => {
     'text',
   ])
     assert.throws(() => registry.avro(options as never), TypeError);
+});
+
+test('rejects a Zod object or a Buffer as a schema, instead of registering its JSON', () => {
+  const { registry } = open();
+  const Click = z.object({ page: z.string() });
+  for (const [options, message] of [
+    [{ schema: Click }, /toJSONSchema/],
+    [{ schema: { type: 'object', '~standard': {} } }, /toJSONSchema/],
+    [{ schema: {}, references: [{ name: 'click', schema: Click }] }, /toJSONSchema/],
+    [{ schema: Buffer.from('{}') }, /utf8/],
+  ] as const)
+    assert.throws(() => registry.jsonSchema(options), message);
+  registry.jsonSchema({ schema: z.toJSONSchema(Click) });
+});
+
+test('tells a producer that registers nothing to register its schema first', async () => {
+  const { registry } = open();
+  for (const options of [{ ...V1, autoRegister: false }, { useLatest: true }])
+    await assert.rejects(registry.avro(options).prepare('t'), {
+      code: 'NOT_FOUND',
+      errorCode: 40401,
+      message: /Register the schema first/,
+    });
+});
+
+test('rejects unknown connection options, incomplete credentials and a path as the CA', () => {
+  const url = 'https://registry';
+  for (const [options, message] of [
+    [url, /such as \{ url \}/],
+    [{ url, sasl: {} }, /no option "sasl"/],
+    [{ url, auth: { username: 'ann', password: undefined } }, /"password"/],
+    [{ url, auth: { token: undefined } }, /"token"/],
+    [{ url, tls: { ca: 'ca.pem' } }, /read the file/],
+  ] as const)
+    assert.throws(() => new SchemaRegistry(options as never), message);
 });

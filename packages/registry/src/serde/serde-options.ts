@@ -1,6 +1,7 @@
 // The options of the registry serdes. Each comment names the config of Confluent's serializers, if any.
 
 import type { SchemaReference } from '@moldau/schemas/client/registry-client';
+import { isPlainObject } from '@moldau/schemas/data/schema';
 
 /** A schema that another schema refers to, given as text. A producer registers or looks it up first. */
 export interface LocalReference {
@@ -110,6 +111,7 @@ export function checkSerdeOptions(options: AvroOptions, formatOptions: readonly 
     if (!isValid) throw new TypeError(message);
   };
   check(unknown === undefined, `The serde has no option "${unknown}". Its options are ${known.join(', ')}.`);
+  checkSchemas(options);
   check(
     [autoRegister === true, useLatest === true, schemaId !== undefined].filter(Boolean).length <= 1,
     'Set only one of "autoRegister", "useLatest" and "schemaId".',
@@ -133,4 +135,19 @@ export function checkSerdeOptions(options: AvroOptions, formatOptions: readonly 
     schema !== undefined || useLatest !== true,
     `The subject name strategy "${subject}" requires "schema".`,
   );
+}
+
+/** Rejects objects that JSON.stringify would turn into another schema, which can even be valid. */
+function checkSchemas({ schema, references = [] }: Pick<SerdeOptions, 'schema' | 'references'>): void {
+  if (schema instanceof Uint8Array)
+    throw new TypeError('"schema" must be text or a JSON value, but is a Buffer. Read the file as "utf8".');
+  // Validation libraries mark their objects with `~standard`. So does z.toJSONSchema(), but its result is a
+  // plain object in which that property is not enumerable.
+  const value = Object(schema) as object;
+  if (isPlainObject(value) ? Object.keys(value).includes('~standard') : '~standard' in value)
+    throw new TypeError(
+      '"schema" is an object of a validation library. Convert it to JSON Schema first, for example ' +
+        'with z.toJSONSchema().',
+    );
+  for (const reference of references) if ('schema' in reference) checkSchemas(reference);
 }

@@ -23,6 +23,12 @@ const rejects = (action: () => unknown, message: RegExp): void =>
   assert.throws(action, (error) => error instanceof InvalidSchemaError && message.test(error.message));
 
 describe('Avro text', () => {
+  it('suggests schemaType for the text of another language', () => {
+    rejects(() => parse('// Orders\nsyntax = "proto3";'), /"schemaType" to PROTOBUF/);
+    rejects(() => parse({ type: 'object' }), /"schemaType" to JSON/);
+    rejects(() => parse(withField({ type: 'object' })), /its schema\.$/);
+  });
+
   it("orders attributes as Java's Schema.toString() does", () => {
     const source = `{ /* comment */ "aliases": ["shop.Old"], "z": {"b": 1, "1": 2}, "fields": [
       {"x": "//", "default": 9223372036854775807, "doc": "\\u001f", "name": "at", "order": "IGNORE",

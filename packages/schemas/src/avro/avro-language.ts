@@ -23,7 +23,11 @@ export const avroLanguage: SchemaLanguage<ParsedAvro> = {
       );
     const referenced = parser.namedTypes();
     const isExternal = (schema: NamedSchema): boolean => referenced.has(schema);
-    const root = rejectInvalid(() => parser.parse(text, isNew));
+    const root = rejectInvalid(
+      () => parser.parse(text, isNew),
+      '',
+      () => otherLanguageHint(text),
+    );
     const canonical = rejectInvalid(() => toAvroText(root, { isExternal }));
     return {
       root,
@@ -36,11 +40,20 @@ export const avroLanguage: SchemaLanguage<ParsedAvro> = {
   compare: (previous, next, direction) => compareAvro(previous.root, next.root, direction),
 };
 
-function rejectInvalid<T>(action: () => T, prefix = ''): T {
+/** A request without `schemaType` is for Avro, so a client that omits it gets an Avro error. */
+function otherLanguageHint(text: string): string {
+  if (/^[ \t]*(?:syntax|edition|package|message)\b/m.test(text))
+    return ' (The text was parsed as Avro. For Protobuf, set "schemaType" to PROTOBUF.)';
+  return /"\$schema"|"type"\s*:\s*"object"/.test(text) && !text.includes('"fields"')
+    ? ' (The text was parsed as Avro. For JSON Schema, set "schemaType" to JSON.)'
+    : '';
+}
+
+function rejectInvalid<T>(action: () => T, prefix = '', suffix = (): string => ''): T {
   try {
     return action();
   } catch (error) {
     if (!(error instanceof DataError || error instanceof InvalidSchemaError)) throw error;
-    throw new InvalidSchemaError(`${prefix}${error.message}`, { cause: error });
+    throw new InvalidSchemaError(`${prefix}${error.message}${suffix()}`, { cause: error });
   }
 }

@@ -119,3 +119,29 @@ test('rejects a subject that would address another resource, and invalid options
   for (const options of [{ url: 'localhost:8081' }, { url: [] }, { url: 'http://a', requestTimeoutMs: 0 }])
     assert.throws(() => new RegistryClient(options), TypeError);
 });
+
+test('names the URL if the response is not that of a registry', async () => {
+  for (const [status, body, namesUrl] of [
+    [200, '<html>', true],
+    [404, '{"error_code":404}', true],
+    [404, '{"error_code":40401}', false],
+    [500, '', false],
+  ] as const)
+    await assert.rejects(
+      clientFor(() => new Response(body, { status })).client.listSubjects(),
+      ({ message }: RegistryError) => message.includes('check that http://a is') === namesUrl,
+    );
+});
+
+test('says how to correct a TLS mismatch', async () => {
+  for (const [url, message, code, expected] of [
+    ['https://a', 'SSL routines:wrong version number', 'EPROTO', /Use an http:\/\/ URL/],
+    ['http://a', 'other side closed', 'UND_ERR_SOCKET', /use an https:\/\/ URL/],
+    ['https://a', 'other side closed', 'UND_ERR_SOCKET', /closed$/],
+    ['https://a', 'self-signed certificate in certificate chain', '', /trust the registry's CA/],
+  ] as const) {
+    const cause = Object.assign(new Error(message), { code });
+    const { client } = clientFor(() => Promise.reject(new TypeError('fetch failed', { cause })), { url });
+    await assert.rejects(client.listSubjects(), expected);
+  }
+});

@@ -120,7 +120,8 @@ export class RegistryConnection {
     const { url, tls, transport } = options;
     this.#options = options;
     this.#endpoints = (typeof url === 'string' ? url.split(/,\s*(?=https?:)/) : (url ?? [])).map(parseUrl);
-    if (this.#endpoints.length === 0) throw new TypeError('The schema registry URL is missing.');
+    if (this.#endpoints.length === 0)
+      throw new TypeError('The schema registry URL is missing. Pass { url: "http://HOST:PORT" }.');
     if (tls !== undefined && transport !== undefined)
       throw new TypeError('Set either "tls" or "transport" for the schema registry, not both.');
     for (const name of ['requestTimeoutMs', 'maxResponseBytes'] as const) {
@@ -157,9 +158,12 @@ export class RegistryConnection {
     const errorCode = Number.isInteger(Number(rawCode ?? Number.NaN)) ? Number(rawCode) : undefined;
     const detail =
       typeof message === 'string' ? message.slice(0, MAX_DETAIL_LENGTH) : 'unexpected response body';
+    const code = classify(status, errorCode);
+    const isWrongUrl = status < 400 || (status === 404 && code !== 'NOT_FOUND');
+    const hint = isWrongUrl ? ` (check that ${endpoint.base} is the URL of a schema registry)` : '';
     throw new RegistryError(
-      classify(status, errorCode),
-      `The schema registry returned ${status} for ${method} ${path}: ${detail}`,
+      code,
+      `The schema registry returned ${status} for ${method} ${path}: ${detail}${hint}`,
       { status, errorCode, detail },
     );
   }
@@ -191,7 +195,7 @@ export class RegistryConnection {
       if (error instanceof RegistryError) throw error;
       throw new RegistryError(
         'UNAVAILABLE',
-        `The schema registry at ${endpoint.base} cannot be reached: ${systemReason(error)}`,
+        `The schema registry at ${endpoint.base} cannot be reached: ${systemReason(error, endpoint)}`,
         { cause: error },
       );
     } finally {
@@ -287,8 +291,15 @@ function tlsTransport(tls: ConnectionOptions): RegistryTransport {
 }
 
 /** fetch() reports only "fetch failed", and puts the actual reason in the error's cause. */
-function systemReason(error: unknown): string {
+function systemReason(error: unknown, endpoint: Endpoint): string {
   const root = error instanceof Error && error.cause instanceof Error ? error.cause : error;
-  if (root instanceof AggregateError) return systemReason(root.errors[0]);
-  return root instanceof Error ? root.message : String(root);
+  if (root instanceof AggregateError) return systemReason(root.errors[0], endpoint);
+  if (!(root instanceof Error)) return String(root);
+  const { message, code } = root as NodeJS.ErrnoException;
+  if (message.includes('wrong version number')) return 'it does not use TLS. Use an http:// URL.';
+  if (/self-signed|unable to (?:verify|get)/.test(message))
+    return `${message}. Configure the client to trust the registry's CA.`;
+  if ((code === 'UND_ERR_SOCKET' || code === 'ECONNRESET') && endpoint.base.startsWith('http:'))
+    return `${message}. Check the port, and use an https:// URL if the registry uses TLS.`;
+  return message;
 }

@@ -92,7 +92,7 @@ const HINTS: ReadonlyMap<number, string> = new Map([
   [ErrorCode.INVALID_REQUIRED_ACKS, 'Set acks to 0, 1 or all.'],
   [
     ErrorCode.INVALID_RECORD,
-    'A record needs a key if its topic is compacted, and a registered schema if its topic validates.',
+    'A compacted topic needs a key. A topic with schema validation needs a schema of its subject.',
   ],
   [
     ErrorCode.UNSUPPORTED_COMPRESSION_TYPE,

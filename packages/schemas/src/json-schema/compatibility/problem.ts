@@ -152,7 +152,7 @@ function texts(item: Problem, place: string): readonly [backward: Text, forward:
       return [
         [
           `The property ${place} was added. The old schema allows any value under that name.`,
-          'Allow any value for the property. To be able to add properties, start with "additionalProperties": false.',
+          'Remove the property. Only an object that already has "additionalProperties": false can get new ones.',
         ],
         [
           `The property ${place} was removed, so the new schema allows any value under that name.`,
