@@ -133,7 +133,9 @@ function createDecoder(source: TypedSource): Decoder {
     const validate = createJsonValidator(source);
     return (body) => validate(decodeUtf8(body));
   }
-  const codec = (source.type === 'AVRO' ? avroFormat() : protobufFormat()).createCodec(source);
+  const codec = (
+    source.type === 'AVRO' ? avroFormat() : protobufFormat({ guessesMessage: true })
+  ).createCodec(source);
   return (body) => codec.read(body);
 }
 

@@ -39,9 +39,9 @@ const PROTO = source(
   'PROTOBUF',
   `syntax = "proto3"; package shop; import "google/protobuf/timestamp.proto"; import "google/protobuf/struct.proto";
    message Order {
+     message Item { sint64 count = 1; }
      uint64 id = 1; bytes raw = 2; map<int64, string> names = 3; google.protobuf.Timestamp at = 4;
      google.protobuf.Struct extra = 5; oneof payment { string card = 6; State state = 7; }
-     message Item { sint64 count = 1; }
    }
    enum State { NEW = 0; }`,
 );

@@ -19,11 +19,15 @@ import {
 import { encodeUtf8 } from '../data/value-text.ts';
 import type { SchemaSource } from '../language.ts';
 import {
+  findMessageByName,
+  findMessageTypes,
+  requireUnambiguous,
+  toMessageIndexes,
+} from '../protobuf/message-indexes.ts';
+import {
   decodeMessage,
   encodeMessage,
   enumNumber,
-  findMessageIndexes,
-  findMessageType,
   type ProtoMapping,
   type WireScalar,
 } from '../protobuf/protobuf-codec.ts';
@@ -66,15 +70,18 @@ export class ProtobufNativeCodec implements NativeCodec {
   readonly recordName: string;
   readonly #messages: readonly protobuf.Type[];
   readonly #message: ProtoMessage;
-  readonly #indexes: Uint8Array;
   readonly #mapping: ProtoMapping;
+  /** Set by the first `encode`, because some messages can be read but not written. */
+  #indexes: Uint8Array | undefined;
 
   constructor(source: SchemaSource, options: NativeOptions) {
     const { message: name } = options;
     this.#messages = parseProto(source);
-    const indexes = name === undefined ? [0] : findMessageIndexes(this.#messages, name);
-    this.#message = toProtoMessage(findMessageType(this.#messages, indexes));
-    this.#indexes = writeMessageIndexes(indexes);
+    this.#message = toProtoMessage(
+      name === undefined
+        ? findMessageTypes(this.#messages, [0])[0]!
+        : findMessageByName(this.#messages, name),
+    );
     this.recordName = this.#message.type.fullName.slice(1);
     this.#mapping = {
       known: knownType,
@@ -85,6 +92,7 @@ export class ProtobufNativeCodec implements NativeCodec {
   }
 
   encode(value: unknown): Uint8Array {
+    this.#indexes ??= writeMessageIndexes(toMessageIndexes(this.#messages, this.#message.type));
     return Buffer.concat([this.#indexes, encodeMessage(this.#message, value, this.#mapping)]);
   }
 
@@ -97,7 +105,11 @@ export class ProtobufNativeCodec implements NativeCodec {
     };
     return (bytes) => {
       const { indexes, length } = readMessageIndexes(bytes);
-      const type = findMessageType(this.#messages, indexes);
+      const types = findMessageTypes(this.#messages, indexes);
+      const type =
+        reader === undefined || types.length === 1
+          ? requireUnambiguous(types)
+          : (types.find(({ fullName }) => fullName === reader.#message.type.fullName) ?? types[0]!);
       if (!messages.has(type)) messages.set(type, select(type));
       return decodeMessage(messages.get(type)!, bytes.subarray(length), this.#mapping);
     };

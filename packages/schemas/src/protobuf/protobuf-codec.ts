@@ -30,7 +30,13 @@ import {
   toEntries,
   withDefault,
 } from '../codec/adapt-value.ts';
-import { nestedMessages, originalName, parseProto, protoFor } from './protobuf-schema.ts';
+import {
+  findMessageByName,
+  findMessageTypes,
+  requireUnambiguous,
+  toMessageIndexes,
+} from './message-indexes.ts';
+import { originalName, parseProto, protoFor } from './protobuf-schema.ts';
 import {
   getLayout,
   isNullable,
@@ -60,6 +66,11 @@ export interface ProtobufOptions {
   readonly replaceNull?: boolean;
   /** The message that the encoder writes. Default: the one that the value's schema names, or the first. */
   readonly message?: string | undefined;
+  /**
+   * Whether the decoder tries both messages if the message indexes are ambiguous. The value can then have the
+   * wrong type, so use it only to check that data is well-formed. Default: false.
+   */
+  readonly guessesMessage?: boolean;
 }
 
 /** A scalar as the encoder writes it. A string is in UTF-8, and an enum is its number. */
@@ -102,12 +113,16 @@ export function protobufFormat({
   flattenUnions = true,
   replaceNull = false,
   message: messageName,
+  guessesMessage = false,
 }: ProtobufOptions = {}): SchemaFormat {
   return {
     schemaFor: protoFor,
     createCodec(registered) {
       const messages = parseProto(registered);
-      const selected = messageName === undefined ? undefined : findMessageIndexes(messages, messageName);
+      const selected =
+        messageName === undefined
+          ? undefined
+          : toMessageIndexes(messages, findMessageByName(messages, messageName));
       const roots = new Map<protobuf.Type, Root>();
       const getRoot = (type: protobuf.Type): Root => {
         if (!roots.has(type)) {
@@ -119,16 +134,25 @@ export function protobufFormat({
         }
         return roots.get(type)!;
       };
+      const decode = (type: protobuf.Type, bytes: Uint8Array, start: number): Data => {
+        const { message, schema, typedDepth } = getRoot(type);
+        const decoder = new Decoder(
+          new ValueBudget(bytes.length),
+          new RecordNesting(typedDepth),
+          flattenUnions,
+        );
+        return { schema, value: decoder.message(message, [bytes.subarray(start)], 0) };
+      };
       return {
         read(bytes): Data {
           const { indexes, length } = readMessageIndexes(bytes);
-          const { message, schema, typedDepth } = getRoot(findMessageType(messages, indexes));
-          const decoder = new Decoder(
-            new ValueBudget(bytes.length),
-            new RecordNesting(typedDepth),
-            flattenUnions,
-          );
-          return { schema, value: decoder.message(message, [bytes.subarray(length)], 0) };
+          const types = findMessageTypes(messages, indexes);
+          if (!guessesMessage || types.length === 1) return decode(requireUnambiguous(types), bytes, length);
+          try {
+            return decode(types[0]!, bytes, length);
+          } catch {
+            return decode(types[1]!, bytes, length);
+          }
         },
         write({ schema, value }) {
           const index = Math.max(
@@ -137,7 +161,7 @@ export function protobufFormat({
           );
           if (messages.length === 0) throw new DataError('The schema defines no message.');
           const indexes = selected ?? [index];
-          const type = findMessageType(messages, indexes);
+          const type = requireUnambiguous(findMessageTypes(messages, indexes));
           const writer = protobuf.Writer.create();
           new Encoder(writer, flattenUnions, replaceNull).message(getRoot(type).message, value, schema, 0);
           return Buffer.concat([writeMessageIndexes(indexes), writer.finish()]);
@@ -158,52 +182,6 @@ function withDataErrors<T>(read: () => T): T {
     if (error instanceof DataError) throw error;
     throw new DataError(`Invalid Protobuf data: ${(error as Error).message}.`, { cause: error });
   }
-}
-
-/**
- * Returns the message type that message indexes select.
- *
- * @param messages the top-level messages of the schema
- * @throws DataError if there is none
- */
-export function findMessageType(
-  messages: readonly protobuf.Type[],
-  indexes: readonly number[],
-): protobuf.Type {
-  let type: protobuf.Type | undefined;
-  for (const index of indexes) {
-    type = (type === undefined ? messages : nestedMessages(type))[index];
-    if (type === undefined) throw new DataError(`The schema has no message with index ${index}.`);
-  }
-  return type!;
-}
-
-/**
- * Returns the message indexes of a message type.
- *
- * @param name with or without its package
- * @throws DataError if there is none
- */
-export function findMessageIndexes(messages: readonly protobuf.Type[], name: string): number[] {
-  const indexes =
-    findIndexes(messages, (fullName) => fullName === `.${name}`) ??
-    findIndexes(messages, (fullName) => fullName.endsWith(`.${name}`));
-  if (indexes === undefined) throw new DataError(`The schema has no message ${name}.`);
-  return indexes;
-}
-
-/** Returns the message indexes of the first matching message. Outer messages come before nested ones. */
-function findIndexes(
-  messages: readonly protobuf.Type[],
-  isMatch: (fullName: string) => boolean,
-): number[] | undefined {
-  const direct = messages.findIndex(({ fullName }) => isMatch(fullName));
-  if (direct >= 0) return [direct];
-  for (const [index, message] of messages.entries()) {
-    const nested = findIndexes(nestedMessages(message), isMatch);
-    if (nested !== undefined) return [index, ...nested];
-  }
-  return undefined;
 }
 
 function getWireType(value: ProtoValue, delimited = false): number {

@@ -25,6 +25,11 @@ const ESCAPED_PROTO = '__moldau_proto__';
 const UNSUPPORTED_OPTIONS =
   /"[^"\\\n]*(?:\\.[^"\\\n]*)*"?|\[([\w.]+)\](?=:)|^( *(?:extensions|(?:\w+ )?group) [\w =]+)\[.*\](?=;$| \{$)/gm;
 
+/** The start of the name of an empty message that stands for the entry type of a map field. */
+const ENTRY_PLACEHOLDER = '__moldau_entry_';
+
+const slotsByMessage = new WeakMap<protobuf.Type, readonly (protobuf.Type | undefined)[]>();
+
 function builtInText(path: string): string | undefined {
   // This file only defines options, and it imports the large descriptor.proto.
   if (path === 'confluent/meta.proto') return undefined;
@@ -69,10 +74,33 @@ export function parseProto(
   root.deferred.length = 0;
   root.resolveAll();
   // Parse the main file again on its own, because `root` also holds the messages of imported files in the
-  // same package.
-  const mainFile = parse(text, new protobuf.Root());
+  // same package. The placeholders keep the position of each map field among the nested messages.
+  const outline = text.replaceAll(
+    /\bmap\s*</g,
+    (match, at: number) => `message ${ENTRY_PLACEHOLDER}${at} {} ${match}`,
+  );
+  const mainFile = parse(outline, new protobuf.Root());
   const namespace = mainFile.package === undefined ? mainFile.root : mainFile.root.define(mainFile.package);
-  return nestedMessages(namespace).map(({ fullName }) => root.lookupType(fullName));
+  return nestedMessages(namespace).map((message) => recordSlots(root.lookupType(message.fullName), message));
+}
+
+/** Records the `nestedSlots` of a message and its descendants, and returns the message. */
+function recordSlots(message: protobuf.Type, outline: protobuf.Type): protobuf.Type {
+  const slots = nestedMessages(outline).map((child) =>
+    child.name.startsWith(ENTRY_PLACEHOLDER) || child.getOption('map_entry') === true
+      ? undefined
+      : recordSlots(message.get(child.name) as protobuf.Type, child),
+  );
+  slotsByMessage.set(message, slots);
+  return message;
+}
+
+/**
+ * Returns the nested messages of a message of the main file, at the positions that they have in a descriptor.
+ * The entry type of a map field is undefined.
+ */
+export function nestedSlots(parent: protobuf.Type): readonly (protobuf.Type | undefined)[] {
+  return slotsByMessage.get(parent) ?? [];
 }
 
 /** Returns the messages that are declared directly in a package or a message. */
