@@ -19,7 +19,7 @@ test('loads the registry at its first request, and keeps its schemas and URL acr
   assert.deepEqual(await (await fetch(`${url}/subjects`)).json(), ['a']);
 });
 
-test('reloads the registry after its topic was deleted', async () => {
+test('reloads the registry after its topic was deleted, and does not reuse the lost ids', async () => {
   await using broker = await startBroker();
   await using kafka = connect(broker.connection);
   const url = `${broker.schemaRegistryUrl}/subjects`;
@@ -28,6 +28,22 @@ test('reloads the registry after its topic was deleted', async () => {
   // This request fails if it is the one that detects the deletion.
   await fetch(url);
   assert.deepEqual(await (await fetch(url)).json(), []);
+  const body = JSON.stringify({ schema: '"int"' });
+  const response = await fetch(`${url}/b/versions`, { method: 'POST', headers: HEADERS, body });
+  assert.partialDeepStrictEqual(await response.json(), { id: 2 });
+});
+
+test('rejects a config change that would let retention delete schemas', async () => {
+  await using broker = await startBroker();
+  await using kafka = connect(broker.connection);
+  await fetch(`${broker.schemaRegistryUrl}/subjects`);
+  const topic = { type: 'topic', name: '_schemas' } as const;
+  for (const policy of ['delete', 'compact,delete'])
+    await assert.rejects(
+      kafka.admin.configs.alter({ ...topic, set: { 'cleanup.policy': policy } }),
+      /would delete schemas/,
+    );
+  await kafka.admin.configs.alter({ ...topic, set: { 'segment.ms': 60_000 } });
 });
 
 test('applies the users and ACLs of a secured broker', async () => {

@@ -23,7 +23,7 @@ import { validateDynamicBrokerConfig } from './dynamic-broker-config.ts';
 import { DEAD_LETTER_GRANTOR, validateGroupConfig } from './group-config.ts';
 import { errorOutcome, type Outcome, SUCCESS } from './outcome.ts';
 import { brokerLayers } from './resolve-config.ts';
-import { validateTopicConfigs } from './topic-config.ts';
+import { buildTopicConfig, validateTopicConfigs } from './topic-config.ts';
 
 // Limits on the total size of group configs and client metrics subscriptions. A client can create them under
 // arbitrary names, and they cost more than their stored size suggests. A group config of 50 bytes takes 300
@@ -354,6 +354,15 @@ function validate(
   const [error] = validateTopicConfigs(next, layers, { topic: name, registry: config.schemaRegistry });
   if (error !== undefined) {
     return errorOutcome(ErrorCode.INVALID_CONFIG, error);
+  }
+  if (config.schemaRegistry.enabled && name === config.schemaRegistry.topic) {
+    const deletes = (configs: ConfigOverrides | undefined): boolean =>
+      buildTopicConfig(configs, layers).log.deletes;
+    if (deletes(next) && !deletes(image.topicConfigs.get(name)))
+      return errorOutcome(
+        ErrorCode.INVALID_CONFIG,
+        `The topic ${name} stores the schema registry, and retention would delete schemas. Keep cleanup.policy=compact.`,
+      );
   }
   return image.topics.has(name)
     ? undefined

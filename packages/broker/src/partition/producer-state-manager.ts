@@ -9,6 +9,7 @@
 // - Retries of a producer's latest `NUM_BATCHES_TO_RETAIN` batches are recognized, even after a restart.
 // - Sequences wrap from 2^31 - 1 to 0.
 // - A producer with an open transaction is never removed, because its marker must find it.
+// - The schema registry's producer is never removed, because its sequence fences a paused registry process.
 // - Non-durable appends can be undone completely, in reverse order.
 import { ErrorCode } from '@moldau/protocol';
 import {
@@ -18,6 +19,7 @@ import {
   batchLastOffsetDelta,
   batchProducerEpoch,
   batchProducerId,
+  SCHEMA_REGISTRY_PRODUCER_ID,
 } from '@moldau/protocol/records';
 import type { Clock } from '@moldau/runtime';
 import type { AbortedTransaction } from '../storage/aborted-transaction.ts';
@@ -56,6 +58,11 @@ export const NO_CLIENT = 0;
 
 function producerBytes(entry: ProducerStateEntry | undefined): number {
   return entry === undefined ? 0 : ENTRY_BYTES + entry.batches.length * BATCH_BYTES;
+}
+
+/** Whether the entry must be neither expired nor evicted. */
+function isPinned(producerId: number, entry: ProducerStateEntry): boolean {
+  return entry.transactionFirstOffset >= 0 || producerId === SCHEMA_REGISTRY_PRODUCER_ID;
 }
 
 /** The number of entries examined in one scan. */
@@ -166,7 +173,7 @@ export class ProducerMemory {
     const weightThreshold = sorted[Math.floor(sorted.length * (3 / 4))] ?? 0;
     const pending = new Map<ProducerStateManager, ReadonlySet<number>>();
     for (const [state, producerId, entry] of slice) {
-      if (weight(entry) < weightThreshold || entry.transactionFirstOffset >= 0) continue;
+      if (weight(entry) < weightThreshold || isPinned(producerId, entry)) continue;
       let pendingIds = pending.get(state);
       if (pendingIds === undefined) pending.set(state, (pendingIds = state.pendingProducerIds()));
       if (!pendingIds.has(producerId)) state.remove(producerId);
@@ -589,8 +596,7 @@ export class ProducerStateManager {
     const pendingIds = this.pendingProducerIds();
     let count = 0;
     for (const [producerId, entry] of this.#entries) {
-      if (entry.lastSeenMs >= oldestMs || entry.transactionFirstOffset >= 0 || pendingIds.has(producerId))
-        continue;
+      if (entry.lastSeenMs >= oldestMs || isPinned(producerId, entry) || pendingIds.has(producerId)) continue;
       this.remove(producerId);
       count += 1;
     }

@@ -93,7 +93,7 @@ async function serveRegistry(context: CommandContext, options: Options): Promise
     allowHostFlag: '--http-allow-host',
     secureContext: secureContext && (() => secureContext),
     authenticator,
-    notReadyReason: () => (server.checkAvailable() ? undefined : 'the schemas topic is not loaded'),
+    notReadyReason: () => (server.checkLoaded() ? undefined : 'the schemas topic is not loaded'),
     clock,
     onError: (err) => logger.error({ event: 'http.request_failed', err }, 'http request failed'),
   }).catch((error: Error) => {

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { connect } from '@moldau/client';
+import { connect, type ConnectOptions } from '@moldau/client';
+import type { Clock } from '@moldau/runtime';
 import { startBroker, type StartBrokerOptions } from '@moldau/testing';
 import { MAX_WAITING_UPDATES, openSchemaLog, type SchemaLogOptions } from './kafka-schema-log.ts';
 import { encodeBatch } from './log-batches.ts';
@@ -16,15 +17,15 @@ async function setUp(t: TestContext, brokerOptions: StartBrokerOptions = {}) {
   t.after(async () => {
     for (const cleanup of cleanups.toReversed()) await cleanup();
   });
-  const newClient = () => {
-    const kafka = connect(broker.connection);
+  const newClient = (options: Partial<ConnectOptions> = {}) => {
+    const kafka = connect({ ...broker.connection, ...options });
     cleanups.push(() => kafka.close());
     return kafka;
   };
   /** Opens a log whose state is the list of applied keys. `next` appends the list's length. */
-  const open = async (options: Partial<SchemaLogOptions> = {}) => {
+  const open = async (options: Partial<SchemaLogOptions> = {}, connection: Partial<ConnectOptions> = {}) => {
     const [keys, events]: [string[], string[]] = [[], []];
-    const log = await openSchemaLog(newClient(), {
+    const log = await openSchemaLog(newClient(connection), {
       apply: ({ key }) => keys.push(key),
       onInvalidated: () => events.push('invalidated'),
       logger: { warn: (fields) => events.push((fields as { event: string }).event) },
@@ -109,6 +110,59 @@ test('starts a new epoch when the leader keeps rejecting an unused token', async
   await partition.produce(late, Infinity);
   await next();
   assert.deepEqual(keys, range(3));
+});
+
+test('rejects the delayed request of a process that was paused for longer than producer ids live', async (t) => {
+  const config = { 'producer.id.expiration.ms': 1000, 'producer.id.expiration.check.interval.ms': 1000 };
+  const { broker, kafka, open } = await setUp(t, { clock: 'manual', config });
+  const { log, next, keys } = await open();
+  await next();
+  await broker.clock.advance(5000);
+  const partition = new LogPartition(kafka.cluster, TOPIC, new AbortController().signal);
+  const late = encodeBatch([{ key: 'late', value: 'v' }], { epoch: 0, sequence: 0 }, broker.clock.now());
+  await partition.produce(late, Infinity);
+  await log.sync();
+  assert.deepEqual(keys, ['0']);
+});
+
+test('is invalidated if compaction removed a tombstone while its process was paused', async (t) => {
+  const configs = {
+    ...COMPACTED.configs,
+    'segment.ms': 1000,
+    'delete.retention.ms': 1000,
+    'min.cleanable.dirty.ratio': 0,
+  };
+  const { broker, open } = await setUp(t, {
+    clock: 'manual',
+    topics: { [TOPIC]: { partitions: 1, configs } },
+  });
+  // The timers of this clock never fire, so the logs do not poll.
+  const clock: Clock = {
+    now: () => broker.clock.now(),
+    monotonic: () => 0,
+    setTimer: () => ({ cancel() {} }),
+    defer: setImmediate,
+  };
+  const writer = await open({}, { runtime: { clock } });
+  await writer.next();
+  const paused = await open({}, { runtime: { clock } });
+  await writer.log.update(() => ({ records: [{ key: '0', value: null }], result: undefined }));
+  for (let rounds = 0; (await open()).keys.includes('0'); rounds++) {
+    assert.ok(rounds < 100, 'compaction did not remove the tombstone');
+    await writer.next();
+    await broker.clock.advance(60_000);
+  }
+  await assert.rejects(paused.log.sync(), /must be loaded again/);
+  assert.deepEqual(paused.events, ['registry.records_missed', 'invalidated']);
+  assert.deepEqual((await open()).events, []);
+});
+
+test('warns if the first records of the topic were deleted', async (t) => {
+  const { kafka, open } = await setUp(t, { topics: { [TOPIC]: { partitions: 1 } } });
+  await kafka.producer().send(TOPIC, { key: 'lost', value: 'v' });
+  await kafka.admin.topics.deleteRecords([{ topic: TOPIC, partition: 0, before: 1 }]);
+  await kafka.admin.configs.alter({ type: 'topic', name: TOPIC, set: COMPACTED.configs });
+  assert.deepEqual((await open()).events, ['registry.records_deleted']);
 });
 
 test('shares one read among concurrent syncs, but not a read that has started', async (t) => {

@@ -13,6 +13,7 @@
 // - The topic holds no rejected or aborted update, so its readers need no particular isolation level.
 // - After a write token was rejected for no visible reason, only a NOOP record starts a new producer epoch.
 //   The leader accepts a new epoch unconditionally.
+// - A log that was paused does not continue past compacted records, because they can include tombstones.
 
 import type { Kafka } from '@moldau/client';
 import { backoff, Mutex, sleep } from '@moldau/primitives';
@@ -48,14 +49,17 @@ export interface SchemaLogOptions {
   /** If true, the log creates and checks nothing, treats a missing topic as empty, and rejects updates. */
   readonly readOnly?: boolean;
   /**
-   * Called once if the topic was deleted or truncated. The log is then closed. The caller must discard the
-   * applied records and open a new log.
+   * Called once if the topic was deleted or truncated, or if compaction may have removed tombstones that the
+   * log has not read. The log is then closed. The caller must discard the applied records and open a new log.
    */
   readonly onInvalidated: () => void;
   readonly logger: { warn(fields: object, message: string): void };
   /** How long an operation may make no progress, in milliseconds. Default: 20,000. */
   readonly timeoutMs?: number;
 }
+
+/** Compaction has removed records that the log has not read. */
+class RecordsMissedError extends LogReplacedError {}
 
 /** An update whose batch was sent. */
 interface PendingWrite {
@@ -98,6 +102,8 @@ export class KafkaSchemaLog implements SchemaLog {
   /** The read that has not sent its request yet. Later callers of `sync` can share only this one. */
   #nextRead: Promise<void> | undefined;
   #position = 0;
+  /** When the latest complete read began. It is wall-clock time, which advances while a host sleeps. */
+  #readAtMs = Infinity;
   #appliedCount = 0;
   #token: WriteToken = { epoch: 0, sequence: 0 };
   #pending: PendingWrite | undefined;
@@ -209,6 +215,8 @@ export class KafkaSchemaLog implements SchemaLog {
   }
 
   async #readToEnd(): Promise<void> {
+    const { clock } = this.#kafka.cluster;
+    const startMs = clock.now();
     let deadline = this.#newDeadline();
     this.#checkDeadline(deadline);
     if (this.#options.readOnly === true && !(await this.#partition.wasCreated(deadline))) return;
@@ -220,14 +228,24 @@ export class KafkaSchemaLog implements SchemaLog {
       if (fetched === undefined) {
         if (this.#appliedCount > 0) throw this.#truncatedError();
         this.#position = await this.#partition.offset('start', deadline);
+        // Compaction does not move the start offset.
+        this.#options.logger.warn(
+          { event: 'registry.records_deleted', topic: this.#topic, startOffset: this.#position },
+          'first records of the schemas topic were deleted',
+        );
       } else {
         const bytes = concatRecords(fetched.records);
-        for (const batch of decodeBatches(bytes, position, fetched.abortedTransactions ?? []))
+        for (const batch of decodeBatches(bytes, position, fetched.abortedTransactions ?? [])) {
+          // A recent reader can only have missed records that later records replace.
+          if (batch.isCompacted && clock.now() - this.#readAtMs > this.#timeoutMs)
+            throw new RecordsMissedError(`The topic ${this.#topic} must be loaded again. Retry.`);
           this.#applyBatch(batch);
+        }
       }
       if (this.#position > position) deadline = this.#newDeadline();
       this.#checkDeadline(deadline);
     }
+    this.#readAtMs = startMs;
   }
 
   #applyBatch({ records, nextOffset, nextToken }: LogBatch): void {
@@ -256,7 +274,13 @@ export class KafkaSchemaLog implements SchemaLog {
     const topic = this.#topic;
     if (this.#closed.signal.aborted) return toLogError(err);
     if (err instanceof LogReplacedError) {
-      logger.warn({ event: 'registry.topic_replaced', topic, err }, 'schemas topic was deleted or truncated');
+      if (err instanceof RecordsMissedError)
+        logger.warn({ event: 'registry.records_missed', topic }, 'unread records were compacted, reloading');
+      else
+        logger.warn(
+          { event: 'registry.topic_replaced', topic, err },
+          'schemas topic was deleted or truncated',
+        );
       this.#stop();
       onInvalidated();
     } else if (this.#isAvailable)

@@ -13,6 +13,7 @@ import {
   batchPositions,
   batchProducerEpoch,
   batchProducerId,
+  batchRecordCount,
   buildBatch,
   checkBatch,
   openBatch,
@@ -29,6 +30,8 @@ export interface WriteToken {
 export interface LogBatch {
   readonly records: readonly (LogRecord & { readonly offset: number })[];
   readonly nextOffset: number;
+  /** True if compaction has removed records since the end of the previous batch. */
+  readonly isCompacted: boolean;
   /** The token for the next write. Undefined if the batch was not written by a Moldau registry. */
   readonly nextToken: WriteToken | undefined;
 }
@@ -87,7 +90,9 @@ export function* decodeBatches(
       producerId === SCHEMA_REGISTRY_PRODUCER_ID
         ? { epoch: batchProducerEpoch(bytes, at), sequence: addToSequence(batchLastSequence(bytes, at), 1) }
         : undefined;
-    yield { records: isHidden ? [] : decodeRecords(bytes, at, position), nextOffset, nextToken };
+    const records = isHidden ? [] : decodeRecords(bytes, at, position);
+    const isCompacted = batchRecordCount(bytes, at) < nextOffset - position;
+    yield { records, nextOffset, isCompacted, nextToken };
     position = nextOffset;
   }
 }

@@ -1,12 +1,13 @@
 // Wires the schemas topic, the state, the analyzer and the REST API together. `moldau serve`, `moldau
 // registry serve` and @moldau/testing mount its handlers on their HTTP listeners, which authenticate.
 //
-//   not loaded --request--> loading --> loaded --topic deleted or truncated--> not loaded
+//   not loaded --request--> loading --> loaded --topic deleted or truncated--> loading
 //                              +--failure: 503, and the next request retries
 //
 // Invariants:
 // - No request is served before the whole topic has been read.
 // - All handlers of a server share one state.
+// - If the topic loses schemas, the server does not assign their ids again. Records still refer to them.
 
 import { connect, type ConnectOptions, type Kafka } from '@moldau/client';
 import { HttpError, type NodeHandler } from '@moldau/http';
@@ -18,6 +19,7 @@ import { createNodeHandler } from '../api/node-handler.ts';
 import { RegistryApi } from '../api/registry-api.ts';
 import { type KafkaSchemaLog, openSchemaLog } from '../log/kafka-schema-log.ts';
 import { LogUnavailableError } from '../log/schema-log.ts';
+import { reserveIds } from '../state/deletion.ts';
 import { Registry } from '../state/registry.ts';
 import { RegistryState } from '../state/registry-state.ts';
 import { RegistryMetrics } from './registry-metrics.ts';
@@ -64,6 +66,8 @@ export class RegistryServer {
   readonly #metrics = new RegistryMetrics();
   #loading: Promise<Loaded> | undefined;
   #loaded: Loaded | undefined;
+  /** The highest id of each context in the state that was discarded last. */
+  #usedIds: ReadonlyMap<string, number> = new Map();
   #closing: Promise<void> | undefined;
 
   constructor(options: RegistryServerOptions) {
@@ -77,12 +81,13 @@ export class RegistryServer {
   }
 
   /**
-   * Returns true if the registry is loaded and its latest read of the topic succeeded. It also starts a
-   * load, because a process that fails its readiness probe gets no request that would.
+   * Returns true if the registry is loaded. That includes an outage of the topic, during which consumers
+   * still get known schemas. It also starts a load, because a process that fails its readiness probe gets no
+   * request that would.
    */
-  checkAvailable(): boolean {
+  checkLoaded(): boolean {
     this.#load().catch(() => {});
-    return this.#loaded?.log.isAvailable ?? false;
+    return this.#loaded !== undefined;
   }
 
   /**
@@ -142,6 +147,15 @@ export class RegistryServer {
     return this.#loading;
   }
 
+  /** Loads at once, so that the topic has the used ids before a process that does not know them starts. */
+  #reload(discarded: RegistryState): void {
+    // A load that is still in progress fails by itself.
+    if (this.#loaded?.state !== discarded) return;
+    this.#usedIds = discarded.maxIds();
+    this.#loading = this.#loaded = undefined;
+    this.#load().catch(() => {});
+  }
+
   async #open(): Promise<Loaded> {
     const { topic, authorization, audit, clock, logger } = this.#options;
     const startMs = clock.monotonic();
@@ -149,12 +163,15 @@ export class RegistryServer {
     const log = await openSchemaLog(this.#kafka, {
       topic,
       apply: state.apply,
-      onInvalidated: () => (this.#loading = this.#loaded = undefined),
+      onInvalidated: () => this.#reload(state),
       logger,
     });
-    if (this.#closing !== undefined) {
+    try {
+      if (this.#usedIds.size > 0) await log.update(() => reserveIds(state, this.#usedIds));
+      if (this.#closing !== undefined) throw shuttingDownError();
+    } catch (error) {
       await log.close();
-      throw shuttingDownError();
+      throw error;
     }
     const api = new RegistryApi({
       registry: new Registry({ state, log, analyzer: this.#analyzer, clock }),

@@ -93,6 +93,16 @@ export function deleteContext(state: RegistryState, context: string): Update<voi
   return { records: [...tombstones, ...resetScope(state, scope)], result: undefined };
 }
 
+/**
+ * Marks ids as used after the topic has lost their schemas.
+ *
+ * @param maxIds the highest id of each context before the loss
+ */
+export function reserveIds(state: RegistryState, maxIds: ReadonlyMap<string, number>): Update<void> {
+  const lost = [...maxIds].filter(([context, maxId]) => maxId > state.maxId(context));
+  return { records: lost.map(([context, maxId]) => maxIdRecord(context, maxId)), result: undefined };
+}
+
 function removeVersions(
   state: RegistryState,
   subject: string,

@@ -183,6 +183,11 @@ export class RegistryState {
     return this.#contexts.get(context)?.maxId ?? 0;
   }
 
+  /** The `maxId` of each context, including deleted contexts. */
+  maxIds(): Map<string, number> {
+    return new Map(this.#contexts.entries().map(([name, { maxId }]) => [name, maxId]));
+  }
+
   /** The config that is set for exactly this subject or context. */
   config(scope: string): Config | undefined {
     return this.#configs.get(scope);
