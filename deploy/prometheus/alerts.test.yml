@@ -388,6 +388,20 @@ tests:
             value: 1
       - { eval_time: 12m, expr: *firing, exp_samples: [] }
 
+  - name: one schema registry is down for five minutes, and another for one
+    interval: 1m
+    input_series:
+      - { series: 'moldau_schema_registry_up{job="m",instance="a"}', values: 1 0x4 1x5 }
+      - { series: 'moldau_schema_registry_up{job="m",instance="b"}', values: 1 1 1 0 1x7 }
+    promql_expr_test:
+      - { eval_time: 2m, expr: *firing, exp_samples: [] }
+      - eval_time: 4m
+        expr: *firing
+        exp_samples:
+          - labels: '{alertname="MoldauSchemaRegistryDown",severity="critical",job="m",instance="a"}'
+            value: 1
+      - { eval_time: 7m, expr: *firing, exp_samples: [] }
+
   - name: batches cannot be validated for ten minutes
     interval: 1m
     input_series:

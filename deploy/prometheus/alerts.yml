@@ -235,6 +235,15 @@ groups:
           description: '{{ $labels.instance }} could not write dead letters, and does not retry them.'
           runbook_url: docs/operations/runbook.md#moldaudeadlettersfailing
 
+      - alert: MoldauSchemaRegistryDown
+        expr: moldau_schema_registry_up == 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: The schema registry cannot read its topic.
+          description: '{{ $labels.instance }} cannot register schemas or look up subjects.'
+          runbook_url: docs/operations/runbook.md#moldauschemaregistrydown
+
       - alert: MoldauSchemaValidationUnavailable
         expr: rate(moldau_schema_validation_unchecked_batches_total[2m]) > 0
         for: 5m
