@@ -174,7 +174,9 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
     const owner = { transferredBytes: () => this.#transferredBytes(), evict };
     this.#requests = new RequestMemory(context.memoryPools, owner, () => this.updateFlowControl());
     this.#frames = new FrameReader(
-      createFrameLimits(authenticator, context.broker.config),
+      createFrameLimits(authenticator, context.broker.config, () =>
+        context.inProcessConnections.has(connection),
+      ),
       context.bufferPool,
       (frame, memory) => this.#received(frame, memory),
     );

@@ -37,10 +37,13 @@ export interface ListenerTlsContext {
 /**
  * Returns frame limits that follow the connection's authentication state. Until a client has authenticated,
  * its frames are limited to `sasl.server.max.receive.size`.
+ *
+ * @param isInProcess returns true for a connection of this process, which is trusted and never authenticates
  */
 export function createFrameLimits(
   authenticator: SaslAuthenticator,
   { socketRequestMaxBytes, saslServerMaxReceiveSize }: BrokerConfig,
+  isInProcess: () => boolean,
 ): FrameLimits {
   const authenticated: FrameLimits = { maxFrameBytes: socketRequestMaxBytes };
   if (authenticator.isAuthenticated) return authenticated;
@@ -48,7 +51,8 @@ export function createFrameLimits(
     maxFrameBytes: Math.min(socketRequestMaxBytes, saslServerMaxReceiveSize),
     configName: 'sasl.server.max.receive.size',
   };
-  const current = (): FrameLimits => (authenticator.isAuthenticated ? authenticated : unauthenticated);
+  const current = (): FrameLimits =>
+    authenticator.isAuthenticated || isInProcess() ? authenticated : unauthenticated;
   return {
     get maxFrameBytes() {
       return current().maxFrameBytes;

@@ -113,6 +113,9 @@ test("a secured broker needs a login, and does not lend the console's address to
   assert.match(login.resume().headers['set-cookie']![0]!, /HttpOnly; Secure/);
   const [admin, schema] = [{ auth: `admin:${sasl.password}` }, { type: 'AVRO', schema: '"int"' }];
   assert.equal(await call(`${api}/subjects/a/versions`, admin, schema), '200 {"id":1}');
+  // The registry's connection does not use SASL, but may send more than sasl.server.max.receive.size.
+  const large = { type: 'JSON', schema: JSON.stringify({ description: 'x'.repeat(600_000) }) };
+  assert.equal(await call(`${api}/subjects/b/versions`, admin, large), '200 {"id":2}');
 
   if (OWN_ADDRESS === undefined) return t.skip('this machine has only a loopback address');
   await using kafka = connect({ brokers: [bootstrap], tls: { ca: read('ca.pem') }, sasl });
