@@ -113,6 +113,8 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
   readonly state: LogState;
   readonly tail: Tail;
   readonly #writer: PartitionWriter;
+  /** The partition's entry in the latest durable checkpoint. */
+  #checkpointed: PartitionCheckpoint;
 
   constructor(context: LogContext, walNumber: number, checkpoint: PartitionCheckpoint, config: LogConfig) {
     this.id = checkpoint.id;
@@ -120,6 +122,7 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
     this.state = new LogState(context, this, checkpoint, config);
     this.tail = this.state.tail;
     this.#writer = new PartitionWriter(this.state, checkpoint.active !== undefined);
+    this.#checkpointed = checkpoint;
   }
 
   get startOffset(): number {
@@ -304,7 +307,12 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
       const dropped = await this.#withIoLockUnlessOffline(async () => {
         if (state.removed) return 0;
         await this.#writer.flush();
-        return dropSegments(state, start);
+        // If the log had no record above `start`, the checkpoint still refers to its last segment. An append
+        // can have rolled that segment since. It is then kept until the next retention check.
+        const referenced = [this.#checkpointed, state.checkpoint].map(
+          ({ active }) => active?.baseOffset ?? start,
+        );
+        return dropSegments(state, Math.min(start, ...referenced));
       });
       return dropped ?? 0;
     } catch (error) {
@@ -336,6 +344,7 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
 
   onCheckpointed(): void {
     this.#writer.directoryDurable = this.#writer.directoryCreated;
+    this.#checkpointed = this.state.checkpoint;
   }
 
   /**

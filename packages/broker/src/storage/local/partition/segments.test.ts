@@ -263,6 +263,20 @@ describe('retention', () => {
     assert.equal(again.startOffset, 7);
     assert.deepEqual((await readAll(fixture, again))[0], 7);
   });
+
+  it('keeps the segment that the checkpoint refers to, if an emptied log rolls during a deletion', async () => {
+    for (const delayMs of range(0, 12)) {
+      const { fixture, log } = await fourSegments({});
+      await fixture.run(log.deleteBefore(20));
+      await fixture.runFor(delayMs);
+      appendMany(log, 1);
+      await fixture.runFor(200);
+      await fixture.kill();
+      const again = await fixture.open();
+      await fixture.run((again as LocalPartitionLog).checkFiles());
+      assert.deepEqual(await readAll(fixture, again), [20], `with a delay of ${delayMs} ms`);
+    }
+  });
 });
 
 describe('large commits', () => {
