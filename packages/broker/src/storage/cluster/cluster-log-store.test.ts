@@ -144,6 +144,26 @@ describe('ClusterLogStore', () => {
     }
   });
 
+  it('ignores the outcome of a commit if the log was released while it was being resolved', async (t) => {
+    for (const code of ['LOST', 'DROPPED'] as const) {
+      const fixture = new ClusterFixture();
+      const process = fixture.start();
+      const [released, kept] = [await process.lead(0), await process.lead(1)];
+      const claim = fixture.sequencer.claim.bind(fixture.sequencer);
+      const releaseAndClaim: typeof claim = (partitions) => {
+        void process.store.release(partitionId(0));
+        return claim(partitions);
+      };
+      t.mock.method(fixture.sequencer, 'claim', releaseAndClaim, { times: 1 });
+      fixture.faults.fail({ operation: 'commit', code });
+      appendMany(released, 3);
+      appendMany(kept, 3);
+      await fixture.runFor(60_000);
+      assert.deepEqual(process.fatal, [], code);
+      assert.deepEqual([released.durableEndOffset, kept.durableEndOffset], [0, 3], code);
+    }
+  });
+
   it('buffers appends up to a limit during a PostgreSQL outage, then recovers', async () => {
     const fixture = new ClusterFixture({ unwrittenMaxBytes: 10 * KB, pressureBytes: 4 * KB });
     const process = fixture.start();

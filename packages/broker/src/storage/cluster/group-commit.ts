@@ -228,6 +228,8 @@ export class GroupCommit {
     const claims = await this.#deps.sequencer.claim([...members.keys()]);
     this.#deps.database.recordSuccess();
     for (const [member, last] of members) {
+      // A log that was released during the claim has discarded its batches.
+      if (member.inactive) continue;
       const found = claims.get(member.logId);
       if (found === undefined) {
         member.fenced();
