@@ -150,9 +150,9 @@ describe('ClusterLogStore', () => {
       const process = fixture.start();
       const [released, kept] = [await process.lead(0), await process.lead(1)];
       const claim = fixture.sequencer.claim.bind(fixture.sequencer);
-      const releaseAndClaim: typeof claim = (partitions) => {
+      const releaseAndClaim: typeof claim = (...args) => {
         void process.store.release(partitionId(0));
-        return claim(partitions);
+        return claim(...args);
       };
       t.mock.method(fixture.sequencer, 'claim', releaseAndClaim, { times: 1 });
       fixture.faults.fail({ operation: 'commit', code });
