@@ -31,6 +31,7 @@ import { Checkpointer, type CheckpointMember } from './checkpointer.ts';
 import { DEFAULT_LOCAL_LOG_CONFIG, type LocalLogConfig } from './config.ts';
 import { DiskState, SpaceReserve } from './disk-state.ts';
 import type { LogContext } from './log-context.ts';
+import { isCorruption } from './partition/corruption.ts';
 import { LocalPartitionLog, replayInto } from './partition/local-partition-log.ts';
 import { partitionDirectoryName, removedDirectoryName } from './partition/partition-files.ts';
 import {
@@ -323,6 +324,9 @@ export class LocalLogStore implements LogStore {
       } catch (error) {
         // Take only this partition offline.
         log.state.takeOffline(error as Error);
+        // The next checkpoint saves these batches to a `.kept` file. Otherwise they would keep the WAL from
+        // being reused, which would block all partitions.
+        if (isCorruption(error)) this.#carried?.applyTo(key, log, undefined);
       }
     }
     log.state.observer = observer;

@@ -157,6 +157,31 @@ describe('recovery', () => {
     }
   });
 
+  it('frees the WAL if a partition with carried-over batches is corrupt', async () => {
+    const wal = { walFileBytes: 64 * KB, walMaxBytes: 256 * KB, walCheckpointBytes: 64 * KB };
+    const fixture = await LocalLogFixture.start({ ...wal, maxFlushedAtStartup: 0, directMinBytes: Infinity });
+    const log = await fixture.open(0);
+    fixture.observers[0]!.snapshot = Buffer.from('state');
+    appendMany(log, 3);
+    await fixture.runFor(20);
+    await fixture.reopen();
+    appendMany(await fixture.open(0), 2);
+    await fixture.runFor(20);
+    await fixture.kill();
+    // Without its snapshot, opening the log reads the segment.
+    await fixture.run(fixture.disk.remove(`${DIRECTORY}/topic-0/00000000000000000003.snapshot`));
+    await fixture.overwrite('topic-0/00000000000000000000.log', 100, Buffer.from('corrupt'));
+    const [corrupt, healthy] = [await fixture.open(0), await fixture.open(1)];
+    await assert.rejects(readAll(fixture, corrupt), { code: 'DAMAGED' });
+    for (let i = 0; i < 40; i++) {
+      appendMany(healthy, 1, { size: 20 * KB });
+      await fixture.runFor(20);
+    }
+    assert.equal(healthy.durableEndOffset, 40);
+    assert.equal(corrupt.endOffset, 5);
+    assert((await fixture.names('topic-0')).includes('00000000000000000003.kept'));
+  });
+
   it('loses nothing if shutdown had no time to flush', async () => {
     const fixture = await LocalLogFixture.start({ closeTimeoutMs: 0 });
     for (let i = 0; i < 20; i++) appendMany(await fixture.open(i), 5);

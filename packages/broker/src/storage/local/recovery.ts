@@ -188,10 +188,11 @@ export class CarriedOverBatches implements CheckpointMember {
     return this.#batches.size === 0 ? 0 : this.#sequence;
   }
 
-  /** Hands a newly opened log its batches. */
-  applyTo(key: string, log: LocalPartitionLog, observer: LogObserver): void {
+  /** Hands a newly opened log the batches that it does not have yet. An offline log has no observer. */
+  applyTo(key: string, log: LocalPartitionLog, observer: LogObserver | undefined): void {
     for (const { batch, beginsSegment } of this.#batches.get(key) ?? []) {
-      observer.replay(batch.bytes, 0);
+      if (batch.baseOffset < log.endOffset) continue;
+      observer?.replay(batch.bytes, 0);
       addDurableBatch(log, batch, beginsSegment, this.#sequence);
     }
     this.#batches.delete(key);
