@@ -331,7 +331,7 @@ export class HttpListener {
     }
   }
 
-  /** @throws HttpError 429 if the bodies of other requests leave no room */
+  /** @throws HttpError 429 if the total size of the bodies in progress would exceed its limit */
   #reserveBody({ headers }: IncomingMessage, maxBytes: number): number {
     if (maxBytes === Infinity) return 0;
     const declared = headers['transfer-encoding'] === undefined ? headers['content-length'] : maxBytes;

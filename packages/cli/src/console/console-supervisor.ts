@@ -7,14 +7,13 @@
 // - The child runs only between a request and IDLE_TIMEOUT_MS without requests. A request restarts a dead
 //   one.
 // - Bodies are streamed with backpressure, and a client's disconnect reaches the child.
-// - At most MAX_REQUESTS requests are forwarded at a time, and at most one for each connection.
+// - At most MAX_REQUESTS requests are forwarded at a time. The listener passes on one for each connection.
 // - Secrets reach the child through IPC, never through its command line or environment.
 import { type ChildProcess, fork } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import type { Agent, IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
 import { getPriority, setPriority } from 'node:os';
 import { pipeline } from 'node:stream';
-import { setImmediate } from 'node:timers/promises';
 import type { BrokerAccess } from '@moldau/broker/console-access';
 import type { Logger } from '@moldau/broker/logger';
 import type { ConsoleOptions } from '@moldau/console';
@@ -102,10 +101,6 @@ export class ConsoleSupervisor {
    * @throws HttpError 429 if too many requests are in progress, or 503 if the child fails before it responds
    */
   async forward(request: IncomingMessage, response: ServerResponse, clientAddress: string): Promise<void> {
-    // A response has no socket until the previous one has ended, which may be reported a moment late.
-    if (response.socket === null) await setImmediate();
-    // Node.js does not limit pipelined requests, and does not emit `close` for their responses.
-    if (response.socket === null) throw new HttpError(429, 'The console does not support HTTP pipelining.');
     if (this.#requests >= MAX_REQUESTS)
       throw new HttpError(429, `The console is serving ${MAX_REQUESTS} requests. Retry in a moment.`);
     this.#requests += 1;

@@ -33,6 +33,7 @@ test('rejects large responses for a client that has not read its earlier ones', 
   const { port } = server.address() as AddressInfo;
   const open = async (user: string, path = '/list'): Promise<IncomingMessage> => {
     const sent = get({ host: '127.0.0.1', port, path, headers: { user }, agent: false });
+    t.after(() => sent.destroy());
     return ((await once(sent, 'response')) as [IncomingMessage])[0];
   };
 
