@@ -193,18 +193,30 @@ class CrashSimulation {
     });
     for (const model of this.#models) {
       model.alive = true;
-      model.log = await this.#store.open(model.id, LOG_CONFIG, model);
+      model.log = await this.#store.open(model.id, LOG_CONFIG, this.#observe(model));
     }
     for (const model of this.#models) {
       if (model.mayBeRemoved && model.log!.endOffset === 0) {
         // The deletion was not acknowledged, but it was durable.
         const next = this.#newPartition(model.id.partition);
         this.#models = this.#models.map((other) => (other === model ? next : other));
-        next.log = await this.#store.open(next.id, LOG_CONFIG, next);
+        next.log = await this.#store.open(next.id, LOG_CONFIG, this.#observe(next));
       } else {
         await model.verify();
       }
     }
+  }
+
+  /** The timers of a crashed store keep running. Its logs must not report a discard to a later round. */
+  #observe(model: ModelPartition): ModelPartition {
+    const round = this.round;
+    return new Proxy(model, {
+      get: (target, property) => {
+        if (property === 'discarded' && this.round !== round) return () => {};
+        const value = Reflect.get(target, property) as unknown;
+        return typeof value === 'function' ? (value as (...args: unknown[]) => unknown).bind(target) : value;
+      },
+    });
   }
 
   #pickTermination(): Termination {
@@ -315,7 +327,7 @@ class CrashSimulation {
       await store.remove(model.id);
       model.alive = false;
       this.#models = this.#models.map((other) => (other === model ? next : other));
-      next.log = await store.open(next.id, LOG_CONFIG, next);
+      next.log = await store.open(next.id, LOG_CONFIG, this.#observe(next));
       assert.equal(
         next.log.endOffset,
         0,

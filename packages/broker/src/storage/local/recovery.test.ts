@@ -157,6 +157,23 @@ describe('recovery', () => {
     }
   });
 
+  it('keeps batches in a WAL file whose creator was killed before it synced the directory', async () => {
+    for (let seed = 1; seed <= 20; seed++) {
+      const fixture = await LocalLogFixture.start({ walFileBytes: 64 * KB }, seed);
+      const directory = `${DIRECTORY}/wal`;
+      await fixture.run(fixture.disk.makeDirectory(directory));
+      const file = await fixture.run(fixture.disk.open(`${directory}/00000001.wal`, { mode: 'create' }));
+      await fixture.run(file.allocate(64 * KB));
+      await fixture.kill();
+      const log = await fixture.open();
+      appendMany(log, 3);
+      await fixture.runFor(20);
+      assert.equal(log.durableEndOffset, 3);
+      await fixture.powerCut();
+      assert.deepEqual(await readAll(fixture, await fixture.open()), range(0, 3), `seed ${seed}`);
+    }
+  });
+
   it('frees the WAL if a partition with carried-over batches is corrupt', async () => {
     const wal = { walFileBytes: 64 * KB, walMaxBytes: 256 * KB, walCheckpointBytes: 64 * KB };
     const fixture = await LocalLogFixture.start({ ...wal, maxFlushedAtStartup: 0, directMinBytes: Infinity });

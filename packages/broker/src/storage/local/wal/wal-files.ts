@@ -10,6 +10,7 @@
 //
 // Invariants:
 // - A reused file gets an epoch that no file has had before, so that its old frames are recognized as stale.
+// - A file's directory entry is durable before a frame is written to the file.
 // - A sealed file is unchanged until `release` declares all of its frames obsolete.
 // - The sealed and current files total at most `walMaxBytes`. Beyond that, commits wait for a checkpoint.
 import { type Disk, type DiskFile, makeDurableDirectory } from '@moldau/runtime';
@@ -210,15 +211,17 @@ export class WalFiles {
   }
 
   /**
-   * Creates the WAL directory when the first commit or checkpoint needs it. Also syncs the parent
-   * directories, because the previous process may have left unsynced entries there, most importantly the
-   * entry of the checkpoint file.
+   * Creates the WAL directory when the first commit or checkpoint needs it. Also syncs it and its parent
+   * directories, because a killed process may have left unsynced entries there: those of the checkpoint file
+   * and of a WAL file that is about to be reused.
    */
   ensureDirectory(): Promise<void> {
-    this.#directoryCreated ??= makeDurableDirectory(this.#disk, this.#directory).catch((error: unknown) => {
-      this.#directoryCreated = undefined;
-      throw error;
-    });
+    this.#directoryCreated ??= makeDurableDirectory(this.#disk, this.#directory)
+      .then(() => this.#disk.syncDirectory(this.#directory))
+      .catch((error: unknown) => {
+        this.#directoryCreated = undefined;
+        throw error;
+      });
     return this.#directoryCreated;
   }
 
