@@ -98,6 +98,7 @@ spec:
             - --http={{ $host }}:{{ .Values.ports.http }}
             {{- if .Values.schemaRegistry.enabled }}
             - --schema-registry={{ $host }}:{{ .Values.ports.schemaRegistry }}
+            - --http-allow-host={{ $name }}.{{ include "moldau.domain" . }}
             {{- else }}
             - --schema-registry=off
             {{- end }}
