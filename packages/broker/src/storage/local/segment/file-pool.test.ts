@@ -87,6 +87,17 @@ describe('FilePool', () => {
     await assert.rejects(run(files[0]!.sync()), { code: 'IO' });
   });
 
+  it('stays dirty after a failed sync, even if a later eviction syncs it', async () => {
+    const { disk, files, run } = await setUp(20);
+    disk.faults.fail({ operation: 'sync', path: '/f0', code: 'IO' });
+    for (let round = 0; round < 2; round++) {
+      await run(files[0]!.write([bytes(1)], round));
+      await run(Promise.all(files.slice(1).map((file) => file.write([bytes(1)], 0))));
+    }
+    assert.equal(files[0]!.dirty, true);
+    await assert.rejects(run(files[0]!.sync()), { code: 'IO' });
+  });
+
   it('releases the slot if a file cannot be opened', async () => {
     const { files, pool, run } = await setUp(1);
     const missing = Array.from({ length: 3 * MAX }, (_, i) => new PooledFile(pool, `/missing${i}`));

@@ -4,7 +4,7 @@
 // Invariants:
 // - At most `max` files are open. A waiter gets a slot as soon as any file is idle.
 // - A dirty file is synced before it is evicted, because the OS reports write-back errors only to open
-//   descriptors. If that sync fails, the next `sync` throws the error.
+//   descriptors. If that sync fails, the file stays dirty and the next `sync` throws the error.
 import type { Disk, DiskFile } from '@moldau/runtime';
 
 /**
@@ -209,7 +209,8 @@ export class PooledFile {
     if (this.dirty) {
       try {
         await file.sync();
-        if (this.#writes === writes) this.dirty = false;
+        // After a failed sync, a later one can succeed without writing the lost pages.
+        if (this.#writes === writes && this.#syncError === undefined) this.dirty = false;
       } catch (error) {
         this.#syncError = error;
       }
