@@ -39,8 +39,7 @@ export async function run({ short }: { readonly short: boolean }): Promise<void>
     }
     for (const [index, broker] of short ? [] : brokers.entries()) {
       broker.pause();
-      await registrations.waitForProgress(index);
-      broker.resume();
+      await registrations.waitForProgress(index).finally(() => broker.resume());
       await registrations.waitForProgress();
     }
     console.log(await registrations.verify(brokers.map(({ bootstrap }) => bootstrap).join()));

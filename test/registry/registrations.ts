@@ -15,6 +15,8 @@ const WRITERS_PER_REGISTRY = 2;
 /** Few subjects, so that the writers also compete for version numbers. */
 const SUBJECTS = 5;
 const RETRY_DELAY_MS = 100;
+/** A suspended registry never responds, and must not block the writers of the others. */
+const LOOKUP_TIMEOUT_MS = 2000;
 
 interface Version {
   readonly subject: string;
@@ -99,14 +101,15 @@ export class Registrations implements AsyncDisposable {
       }
       this.#ids.set(field, id);
       this.#countByRegistry[index]! += 1;
-      const found = await this.#post(`${this.#urls[(index + 1) % this.#urls.length]}${path}`, field);
+      const other = this.#urls[(index + 1) % this.#urls.length]!;
+      const found = await this.#post(`${other}${path}`, field, AbortSignal.timeout(LOOKUP_TIMEOUT_MS));
       assert.equal(found ?? id, id, 'another registry returned another id');
     }
   }
 
   /** Resolves to the id in the response, or to undefined if the registry is down or unavailable. */
-  async #post(url: string, field: string): Promise<number | undefined> {
-    const response = await restCall(url, { body: schemaWithField(field) }).catch(() => undefined);
+  async #post(url: string, field: string, signal?: AbortSignal): Promise<number | undefined> {
+    const response = await restCall(url, { body: schemaWithField(field), signal }).catch(() => undefined);
     if (response === undefined || response.status >= 500) return undefined;
     assert.equal(response.status, 200, `${url} with ${field}: ${response.text}`);
     return (JSON.parse(response.text) as Version).id;

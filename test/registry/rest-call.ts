@@ -12,6 +12,7 @@ export interface RestOptions {
   /** `user:password` */
   readonly auth?: string;
   readonly ca?: string | undefined;
+  readonly signal?: AbortSignal | undefined;
 }
 
 export async function restCall(
