@@ -114,7 +114,7 @@ export class LogPartition {
   }
 
   /**
-   * Resolves when the leader has accepted the batch or rejected its token. Only reading the log tells whether
+   * Resolves when the leader has accepted the batch or rejected its token. Only reading the log shows whether
    * the batch is stored, because the leader acknowledges any batch with the same sequence numbers.
    *
    * @throws UpdateTooLargeError

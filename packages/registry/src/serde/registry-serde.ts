@@ -8,7 +8,7 @@
 //     the record's schema id is unknown or unusable       the record is rejected
 //
 // Invariants:
-// - A record is rejected only after the registry has answered for its schema id.
+// - A record is rejected only after the registry has responded for its schema id.
 // - Concurrent loads of one schema share a request, and a failed load is not cached.
 
 import { type Serde, SerdeNotReadyError } from '@moldau/client/serde';
@@ -79,7 +79,7 @@ interface Writer {
 type Decoder = (body: Uint8Array) => unknown;
 type Options = SerdeOptions & Omit<ProtobufOptions & JsonSchemaOptions, 'schema'>;
 
-/** How long the registry's answer that a schema id is unknown stays valid, in ms. */
+/** How long the registry's response that a schema id is unknown stays valid, in ms. */
 const UNKNOWN_ID_TTL_MS = 5000;
 
 export class CachingSerde<T> implements RegistrySerde<T> {
@@ -136,7 +136,7 @@ export class CachingSerde<T> implements RegistrySerde<T> {
       try {
         return (this.#decoders.get(schemaId) ?? (await this.#decoders.load(schemaId)))(body) as T;
       } catch (error) {
-        // The answer that the id is unknown has expired.
+        // The response that the id is unknown has expired.
         if (!(error instanceof SerdeNotReadyError)) throw error;
       }
   }
@@ -282,7 +282,7 @@ export class CachingSerde<T> implements RegistrySerde<T> {
 
   #rejectingDecoder(id: SchemaId, cause: Error): Decoder {
     const { now } = this.#context;
-    // The time starts at the first use. Otherwise a slow consumer could load the answer again and again.
+    // The time starts at the first use. Otherwise a slow consumer could repeat the request indefinitely.
     let expiresAt: number | undefined;
     return () => {
       expiresAt ??= cause instanceof RegistryError ? now() + UNKNOWN_ID_TTL_MS : Infinity;

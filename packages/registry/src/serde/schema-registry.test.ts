@@ -178,7 +178,7 @@ test('rejects a Zod object or a Buffer as a schema, instead of registering its J
   registry.jsonSchema({ schema: z.toJSONSchema(Click) });
 });
 
-test('tells a producer that registers nothing to register its schema first', async () => {
+test('reports that a schema must be registered first if the producer registers none', async () => {
   const { registry } = open();
   for (const options of [{ ...V1, autoRegister: false }, { useLatest: true }])
     await assert.rejects(registry.avro(options).prepare('t'), {

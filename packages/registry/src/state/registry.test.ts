@@ -76,7 +76,7 @@ describe('Registry', () => {
     assert.equal(await new MemoryRegistry().errorCode('POST /subjects/a/versions', { schema }), 42209);
   });
 
-  it('tells validation whether a subject has a schema', async () => {
+  it('reports whether a subject has a schema', async () => {
     const memory = new MemoryRegistry();
     const { registry } = memory;
     const { guid } = await memory.ok('POST /subjects/a/versions', avroRecord('x'));

@@ -63,7 +63,7 @@ export class SchemaReplica {
     await this.#opened?.log.close();
   }
 
-  /** Resolves when the read has ended or is overdue. `#failure` then tells which. */
+  /** Resolves when the read has ended or is overdue. `#failure` then shows which. */
   #scheduleRead(): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();
     const settle = (failure: Error | undefined): void => {
