@@ -1,6 +1,7 @@
 // Scaffolding for the tests of other packages and for the suites in test/.
 
 export { runMachinesSimulation, runMachinesTransactions } from './machines/machines-simulation.ts';
+export { SimulatedMachines } from './machines/simulated-machines.ts';
 export {
   commitOffset,
   committedOffset,
@@ -14,7 +15,7 @@ export { createTopic, describeTopic, fetch, produce, readAll } from './requests/
 export { type ClusterSimulationResult, runClusterSimulation } from './simulation/cluster-simulation.ts';
 export { runShareSimulation } from './simulation/share-simulation.ts';
 export { DisconnectedError, SimulatedClient } from './simulation/simulated-client.ts';
-export { BROKER_HOST, simulate, type SimulatedCluster } from './simulation/simulated-cluster.ts';
+export { BROKER_HOST, simulate, SimulatedCluster } from './simulation/simulated-cluster.ts';
 export {
   runTransactionSimulation,
   type TransactionSimulationResult,

@@ -35,10 +35,12 @@ import {
   SimulatedMaintenance,
   SimulatedSequencer,
 } from '../storage/cluster/simulated-sequencer.ts';
-import { type MetadataMember, SimulatedMetadata } from './simulated-metadata.ts';
+import { LEASE_MS, type MetadataMember, SimulatedMetadata } from './simulated-metadata.ts';
 
 const PORT = 9092;
-const LEASE_CHECK_INTERVAL_MS = 50;
+const CHECKS_PER_LEASE = 10;
+/** The default of `moldau serve --lease`. */
+const DEFAULT_LEASE_MS = 6000;
 /** Background tasks run far more often than in production, because simulations are short. */
 const ENGINE_CONFIG = { snapshotIntervalMs: 40, mergeIntervalMs: 60, mergeMinRows: 4, gcIntervalMs: 200 };
 
@@ -47,6 +49,8 @@ export interface MachinesOptions {
   readonly machines: number;
   /** Broker configs as `key=value`. `{machine}` is replaced by the machine's host name. */
   readonly config?: readonly string[];
+  /** Uses the real defaults instead of TEST_CONFIG, ENGINE_CONFIG and a short lease. */
+  readonly defaults?: boolean;
   /** A safeguard to disable, to verify that the simulation detects its absence. */
   readonly disabledSafeguard?: DisabledChecks | undefined;
 }
@@ -83,11 +87,15 @@ export class SimulatedMachines implements SimulatedBrokers {
       this.scheduler.clock.monotonic(),
     );
     this.objects = new SimulatedObjectStore({ scheduler: this.scheduler });
-    this.metadata = new SimulatedMetadata(this.scheduler, this.sequencer);
+    this.metadata = new SimulatedMetadata(
+      this.scheduler,
+      this.sequencer,
+      options.defaults === true ? DEFAULT_LEASE_MS : LEASE_MS,
+    );
     this.#processes = Array.from({ length: options.machines });
     const expire = (): void => {
       this.metadata.expire();
-      this.scheduler.clock.setTimer(LEASE_CHECK_INTERVAL_MS, expire);
+      this.scheduler.clock.setTimer(this.metadata.leaseMs / CHECKS_PER_LEASE, expire);
     };
     expire();
   }
@@ -129,7 +137,7 @@ export class SimulatedMachines implements SimulatedBrokers {
     };
     this.#processes[machine] = process;
     const { config, errors } = parseBrokerConfig('', [
-      ...TEST_CONFIG,
+      ...(this.#options.defaults === true ? [] : TEST_CONFIG),
       ...(this.#options.config ?? []).map((line) => line.replaceAll('{machine}', machineHost(machine))),
       `broker.rack=${this.getRack(machine)}`,
     ]);
@@ -164,8 +172,9 @@ export class SimulatedMachines implements SimulatedBrokers {
     return async ({ random, onFatal }) => {
       const sequencer = database.wrap(this.sequencer);
       const maintenance = database.wrap(new SimulatedMaintenance(this.sequencer));
+      const config = this.#options.defaults === true ? {} : ENGINE_CONFIG;
       const logs = new ClusterLogStore(
-        { objects, clock, random, onFatal, config: ENGINE_CONFIG, deletion: UNGUARDED_DELETION },
+        { objects, clock, random, onFatal, config, deletion: UNGUARDED_DELETION },
         { sequencer, maintenance },
       );
       return {

@@ -24,7 +24,7 @@ import {
 import type { SimulatedSequencer } from '../storage/cluster/simulated-sequencer.ts';
 
 export const LEASE_MS = 500;
-const RENEWAL_MS = 100;
+const RENEWALS_PER_LEASE = 5;
 const ONE_WAY_LATENCY = { minMs: 0.2, maxMs: 3 };
 const REQUEST_TIMEOUT_MS = 2_000;
 const CLUSTER_ID = 'AAAAAAAAAAAAAAAAAAAAAQ';
@@ -39,9 +39,11 @@ export class SimulatedMetadata {
   readonly random: SeededRandom;
   readonly #sequencer: SimulatedSequencer;
   readonly members = new Set<MetadataMember>();
+  readonly leaseMs: number;
   image: MetadataImage;
 
-  constructor(scheduler: SimulatedScheduler, sequencer: SimulatedSequencer) {
+  constructor(scheduler: SimulatedScheduler, sequencer: SimulatedSequencer, leaseMs: number) {
+    this.leaseMs = leaseMs;
     this.scheduler = scheduler;
     this.random = scheduler.random.fork();
     this.#sequencer = sequencer;
@@ -68,7 +70,7 @@ export class SimulatedMetadata {
   expire(): void {
     const nowMs = this.scheduler.clock.monotonic();
     const expired = [...this.members].filter(
-      (member) => member.joined && nowMs - member.renewedAtMs > LEASE_MS,
+      (member) => member.joined && nowMs - member.renewedAtMs > this.leaseMs,
     );
     if (expired.length === 0 || expired.length === this.image.brokers.size) return;
     for (const member of expired) this.#removeMember(member);
@@ -170,7 +172,7 @@ export class MetadataMember implements MetadataStore {
   }
 
   get holdsLease(): boolean {
-    return this.#metadata.scheduler.clock.monotonic() - this.renewedAtMs <= LEASE_MS;
+    return this.#metadata.scheduler.clock.monotonic() - this.renewedAtMs <= this.#metadata.leaseMs;
   }
 
   get isConfirmed(): boolean {
@@ -245,7 +247,8 @@ export class MetadataMember implements MetadataStore {
     }
     if (!this.holdsLease) this.#onSilence(true);
     else if (this.image === this.#metadata.image) this.#onSilence(false);
-    this.#later({ minMs: RENEWAL_MS, maxMs: RENEWAL_MS }, () => void this.#renew());
+    const renewalMs = this.#metadata.leaseMs / RENEWALS_PER_LEASE;
+    this.#later({ minMs: renewalMs, maxMs: renewalMs }, () => void this.#renew());
   }
 
   #waitForVersion(version: number): Promise<void> {

@@ -42,6 +42,8 @@ export interface ClusterOptions {
   readonly wrapDisk?: (disk: Disk) => Disk;
   /** Broker configs as `key=value`. They override TEST_CONFIG. */
   readonly config?: readonly string[];
+  /** Omits TEST_CONFIG, so that the broker runs with its real defaults. */
+  readonly defaults?: boolean;
   readonly loadSchemaValidator?: Parameters<typeof startBrokers>[0]['loadSchemaValidator'];
 }
 
@@ -108,7 +110,10 @@ export class SimulatedCluster implements SimulatedBrokers {
     const clock = this.scheduler.clock.forProcess();
     this.#clock = clock;
     this.fatal = undefined;
-    const { config, errors } = parseBrokerConfig('', [...TEST_CONFIG, ...(this.#options.config ?? [])]);
+    const { config, errors } = parseBrokerConfig('', [
+      ...(this.#options.defaults === true ? [] : TEST_CONFIG),
+      ...(this.#options.config ?? []),
+    ]);
     assert.deepEqual(errors, []);
     try {
       const running = await startBrokers({

@@ -104,3 +104,18 @@ it('advances time for an arbitrarily small positive delay', () => {
   clock.advance(1);
   assert.equal(polls, 2);
 });
+
+it('skip() runs short timers first, and then the long timers that are due', () => {
+  const clock = new SimulatedClock({ startMs: 0 });
+  const fired: [number, number][] = [];
+  for (const delay of [2000, 500, 45, 5]) clock.setTimer(delay, () => fired.push([delay, clock.now()]));
+  clock.skip(1000, 10);
+  assert.equal(clock.monotonic(), 1000);
+  clock.advance(1000);
+  assert.deepEqual(fired, [
+    [5, 1005],
+    [45, 1010],
+    [500, 1010],
+    [2000, 2000],
+  ]);
+});

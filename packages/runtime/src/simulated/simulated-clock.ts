@@ -54,7 +54,7 @@ export class SimulatedClock implements Clock {
     // Round a positive delay up to at least 1 microsecond. Otherwise a deadline that is only a rounding error
     // away would cause an infinite loop.
     const delay = delayMs > 0 ? Math.max(1, Math.round(delayMs * MICROS_PER_MS)) : 0;
-    const timer = new SimulatedTimer(this.#elapsedMicros + delay, this.#nextSequence++, callback);
+    const timer = new SimulatedTimer(this.#elapsedMicros + delay, delay, this.#nextSequence++, callback);
     this.#timers.push(timer);
     return timer;
   }
@@ -79,6 +79,28 @@ export class SimulatedClock implements Clock {
    */
   jump(ms: number): void {
     this.#wallOffsetMs += ms;
+  }
+
+  /**
+   * Advances both clocks by `ms` without running a callback, as if every process had been suspended. A timer
+   * that was set for at most `graceMs` keeps its remaining time. Longer timers that have become due fire in
+   * their original order once `graceMs` has passed. Heartbeats therefore arrive before sessions time out.
+   */
+  skip(ms: number, graceMs: number): void {
+    const skipped = Math.round(ms * MICROS_PER_MS);
+    const grace = Math.round(graceMs * MICROS_PER_MS);
+    const timers: SimulatedTimer[] = [];
+    for (let timer = this.#nextTimer(); timer !== undefined; timer = this.#nextTimer()) {
+      timers.push(timer);
+      this.#timers.pop();
+    }
+    this.#elapsedMicros += skipped;
+    for (const timer of timers) {
+      timer.due =
+        timer.delay <= grace ? timer.due + skipped : Math.max(timer.due, this.#elapsedMicros + grace);
+      timer.sequence = this.#nextSequence++;
+      this.#timers.push(timer);
+    }
   }
 
   /** Runs the first callback that is due now. Returns false if there is none. */
@@ -172,12 +194,14 @@ export class SimulatedProcessClock implements Clock {
 }
 
 class SimulatedTimer implements Timer {
-  readonly due: number;
-  readonly sequence: number;
+  due: number;
+  readonly delay: number;
+  sequence: number;
   #callback: (() => void) | undefined;
 
-  constructor(due: number, sequence: number, callback: () => void) {
+  constructor(due: number, delay: number, sequence: number, callback: () => void) {
     this.due = due;
+    this.delay = delay;
     this.sequence = sequence;
     this.#callback = callback;
   }

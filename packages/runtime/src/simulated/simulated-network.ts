@@ -108,6 +108,13 @@ export class SimulatedNetwork implements Network {
     return this.#connect(DEFAULT_HOST, address, open);
   }
 
+  /** Returns the number of connections whose end on this host is open. */
+  countConnections(host: string): number {
+    return [...this.#links].filter(({ ends, hosts }) =>
+      ends.some((end, i) => hosts[i] === host && !end.isClosed),
+    ).length;
+  }
+
   setLatency(latency: Latency): void {
     this.#latency = latency;
   }

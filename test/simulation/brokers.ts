@@ -1,0 +1,64 @@
+// The broker processes of a simulation, with one interface for both storage engines.
+//
+// Invariants: the brokers use their real defaults, apart from the configs that the caller passes.
+import { SimulatedCluster, SimulatedMachines } from '@moldau/broker/test-support';
+import type { Address } from '@moldau/runtime';
+
+export const ENGINES = ['local', 'cluster'] as const;
+export type Engine = (typeof ENGINES)[number];
+
+export interface BrokersOptions {
+  /** Default: 1. */
+  readonly seed?: number;
+  /** Default: `local`. */
+  readonly engine?: Engine;
+  /** The number of brokers. Default: 1 on the local engine, and 2 on the cluster engine. */
+  readonly brokers?: number;
+  /** Broker configs as `key=value`. */
+  readonly config?: readonly string[];
+}
+
+export interface Brokers {
+  /** The engine's own simulation, for faults of its disk, database or object store. */
+  readonly cluster: SimulatedCluster | SimulatedMachines;
+  /** One address for each broker. */
+  readonly addresses: readonly Address[];
+  /** One host for each process. The local engine runs all brokers in one process. */
+  readonly hosts: readonly string[];
+  start(process: number): Promise<void>;
+  /** Shuts the process down gracefully. */
+  stop(process: number): Promise<void>;
+  /** Cuts the power of the process's machine. */
+  crash(process: number): void;
+  /** Extends the simulated leases by `ms`, because nothing renews them while the clock skips that time. */
+  extendLeases(ms: number): void;
+}
+
+export function createBrokers({ seed = 1, engine = 'local', brokers, config = [] }: BrokersOptions): Brokers {
+  const length = brokers ?? (engine === 'local' ? 1 : 2);
+  if (engine === 'local') {
+    const cluster = new SimulatedCluster({ seed, brokers: length, config, defaults: true });
+    return {
+      cluster,
+      addresses: Array.from({ length }, (_, index) => cluster.address(index)),
+      hosts: [cluster.address().host],
+      start: () => cluster.start(),
+      stop: () => cluster.stop(),
+      crash: () => cluster.powerCut(),
+      extendLeases: () => {},
+    };
+  }
+  const cluster = new SimulatedMachines({ seed, machines: length, config, defaults: true });
+  const addresses = Array.from({ length }, (_, index) => cluster.address(index));
+  return {
+    cluster,
+    addresses,
+    hosts: addresses.map(({ host }) => host),
+    start: (process) => cluster.start(process),
+    stop: (process) => cluster.stop(process),
+    crash: (process) => cluster.crash(process),
+    extendLeases: (ms) => {
+      for (const member of cluster.metadata.members) if (member.alive) member.renewedAtMs += ms;
+    },
+  };
+}
