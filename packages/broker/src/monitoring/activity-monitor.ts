@@ -295,6 +295,8 @@ export class ActivityMonitor implements ActivitySource {
             before === undefined || committed < before || seconds < 1
               ? UNKNOWN
               : (committed - before) / seconds,
+          stalledMs: 0,
+          neverCommitted: false,
         };
       });
       groups.set(groupId, { name: groupId, type, state, members, topics: lags });
@@ -305,6 +307,8 @@ export class ActivityMonitor implements ActivitySource {
         lag: records,
         lagMs: records === 0 ? 0 : UNKNOWN,
         recordsPerSecond: UNKNOWN,
+        stalledMs: 0,
+        neverCommitted: false,
       }),
     );
     return groups;

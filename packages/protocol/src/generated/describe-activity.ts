@@ -7,7 +7,7 @@
 import type { Codec } from '../codec.ts';
 import type { Reader, UnknownTaggedField } from '../reader.ts';
 import type { Writer } from '../writer.ts';
-import { defineCodec } from '../codec.ts';
+import { countUnknownTags, defineCodec } from '../codec.ts';
 import { within } from '../protocol-error.ts';
 
 /** DescribeActivityRequest, version 0. */
@@ -105,6 +105,8 @@ export interface ActivityGroupTopic {
   lag: number;
   lagMs: number;
   recordsPerSecond: number;
+  stalledMs: number;
+  neverCommitted: boolean;
   /** Tagged fields that are not in this schema. Absent if there are none. */
   unknownTaggedFields?: UnknownTaggedField[];
 }
@@ -235,6 +237,8 @@ export function newActivityGroupTopic(init: Partial<ActivityGroupTopic> = {}): A
     lag: init.lag ?? 0,
     lagMs: init.lagMs ?? 0,
     recordsPerSecond: init.recordsPerSecond ?? 0,
+    stalledMs: init.stalledMs ?? 0,
+    neverCommitted: init.neverCommitted ?? false,
   };
   if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
   return m;
@@ -453,9 +457,25 @@ function readActivityGroupTopic(r: Reader, _v: number): ActivityGroupTopic {
     lag: r.int64('lag'),
     lagMs: r.int64('lagMs'),
     recordsPerSecond: r.float64('recordsPerSecond'),
+    stalledMs: 0,
+    neverCommitted: false,
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  for (let count = r.tagCount(); count > 0; count--) {
+    const tag = r.uvarint('tag');
+    const end = r.tagEnd('tag');
+    switch (tag) {
+      case 0:
+        m.stalledMs = r.int64('stalledMs');
+        r.expectTagEnd(end, 'stalledMs');
+        break;
+      case 1:
+        m.neverCommitted = r.bool('neverCommitted');
+        r.expectTagEnd(end, 'neverCommitted');
+        break;
+      default:
+        m.unknownTaggedFields = r.unknownTag(m.unknownTaggedFields, tag, end);
+    }
+  }
   return m;
 }
 
@@ -474,7 +494,26 @@ function writeActivityGroupTopic(w: Writer, m: ActivityGroupTopic, _v: number): 
   w.int64(m.lag, 'lag');
   w.int64(m.lagMs, 'lagMs');
   w.float64(m.recordsPerSecond, 'recordsPerSecond');
-  w.unknownTags(m.unknownTaggedFields);
+  const unknown = m.unknownTaggedFields;
+  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [0, 1]);
+  const has0 = m.stalledMs !== 0;
+  if (has0) count++;
+  const has1 = m.neverCommitted;
+  if (has1) count++;
+  w.uvarint(count);
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, -1, 0);
+  if (has0) {
+    const tag = w.beginTag(0);
+    w.int64(m.stalledMs, 'stalledMs');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 0, 1);
+  if (has1) {
+    const tag = w.beginTag(1);
+    w.bool(m.neverCommitted, 'neverCommitted');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 1, Infinity);
 }
 
 function writeActivityGroupTopicArray(

@@ -18,6 +18,7 @@ import {
   type ActivityAuditEntry,
 } from '../describe-activity.ts';
 import type { Writer } from '../../writer.ts';
+import { countUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
 
@@ -89,7 +90,26 @@ function writeActivityGroupTopic(w: Writer, m: ActivityGroupTopic, _v: number): 
   w.int64(m.lag, 'lag');
   w.int64(m.lagMs, 'lagMs');
   w.float64(m.recordsPerSecond, 'recordsPerSecond');
-  w.unknownTags(m.unknownTaggedFields);
+  const unknown = m.unknownTaggedFields;
+  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [0, 1]);
+  const has0 = m.stalledMs !== 0;
+  if (has0) count++;
+  const has1 = m.neverCommitted;
+  if (has1) count++;
+  w.uvarint(count);
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, -1, 0);
+  if (has0) {
+    const tag = w.beginTag(0);
+    w.int64(m.stalledMs, 'stalledMs');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 0, 1);
+  if (has1) {
+    const tag = w.beginTag(1);
+    w.bool(m.neverCommitted, 'neverCommitted');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 1, Infinity);
 }
 
 function* writeActivityGroupTopicArray(
