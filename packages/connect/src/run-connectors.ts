@@ -17,6 +17,8 @@ import {
   type RunningConnector,
 } from './running-connector.ts';
 import type { RawConfig } from './config/parse-config.ts';
+import { OffsetKeeper } from './sink/offset-keeper.ts';
+import { sinkGroupId } from './sink/sink-config.ts';
 import { SourceOffsetStore } from './source/source-offsets.ts';
 import { CompactedTopic, OFFSETS_TOPIC } from './worker/compacted-topic.ts';
 import { type ConnectorLogEvent, createConnectorLogger } from './connector-log.ts';
@@ -85,6 +87,8 @@ export class RunningConnectors {
   readonly #ownsClient: boolean;
   readonly #log: (event: ConnectorLogEvent) => void;
   readonly #running: RunningConnector[] = [];
+  readonly #sinkGroups: string[] = [];
+  readonly #offsetKeeper: OffsetKeeper;
   #producer: Producer | undefined;
   #offsets: Promise<[SourceOffsetStore, CompactedTopic]> | undefined;
 
@@ -93,6 +97,8 @@ export class RunningConnectors {
     this.#kafka = kafka;
     this.#ownsClient = ownsClient;
     this.#log = log;
+    const logger = createConnectorLogger('', log);
+    this.#offsetKeeper = new OffsetKeeper({ kafka, groups: () => this.#sinkGroups, logger });
   }
 
   get status(): readonly ConnectorStatus[] {
@@ -106,7 +112,7 @@ export class RunningConnectors {
 
   /** Flushes buffered records, within a time limit, then commits offsets and stops the connectors. */
   async close(): Promise<void> {
-    await Promise.all(this.#running.map((item) => item.close()));
+    await Promise.all([...this.#running, this.#offsetKeeper].map((item) => item.close()));
     const [, offsetsTopic] = (await this.#offsets?.catch(() => undefined)) ?? [];
     await offsetsTopic?.close();
     if (this.#ownsClient) await this.#kafka.close();
@@ -120,6 +126,7 @@ export class RunningConnectors {
   /** @internal */
   async open(planned: PlannedSink | PlannedSource): Promise<void> {
     const connector = planned.name;
+    if (planned.kind === 'sink') this.#sinkGroups.push(sinkGroupId(connector, planned.common['group.id']));
     this.#running.push(
       await openConnector(planned, {
         kafka: this.#kafka,

@@ -6,8 +6,6 @@ import { KafkaError } from '@moldau/client';
 import { isObject, toDisplayText } from '@moldau/schemas/data/json';
 import type { SinkDefinition } from '../connector.ts';
 import { findRegisteredConnector } from '../connector-registry.ts';
-import { toConfigString } from '../config/parse-config.ts';
-import { resolveConfigAliases } from '../sink/sink-config.ts';
 import type { StoredOffset } from '../source/source-offsets.ts';
 import type { TopicEntry } from '../worker/compacted-topic.ts';
 import type { StoredConnector } from '../worker/config-store.ts';
@@ -39,7 +37,7 @@ export class ConnectorOffsets {
   async read(name: string): Promise<{ readonly offsets: readonly StoredOffset[] }> {
     const connector = this.#views.requireConnector(name);
     if (this.#views.type(connector.config) === 'source') return { offsets: this.#worker.offsets.all(name) };
-    const committed = await this.#groups.committed(consumerGroupId(connector));
+    const committed = await this.#groups.committed(this.#worker.sinkGroup(connector));
     return {
       offsets: committed.map(({ topic, partition, offset }) => ({
         partition: { kafka_topic: topic, kafka_partition: partition },
@@ -62,7 +60,7 @@ export class ConnectorOffsets {
       await this.#worker.writeOffsets(...positions.map((position) => this.#sourceEntry(name, position)));
     } else {
       const sinkPositions = positions.map(parseSinkPosition);
-      const group = consumerGroupId(connector);
+      const group = this.#worker.sinkGroup(connector);
       const altered = sinkPositions.flatMap(({ offset, ...topicPartition }) =>
         offset === null ? [] : [{ ...topicPartition, offset }],
       );
@@ -90,7 +88,7 @@ export class ConnectorOffsets {
       );
     } else {
       await this.#changeGroupOffsets(name, 'reset', async () => {
-        await this.#groups.delete(consumerGroupId(connector)).catch((error: unknown) => {
+        await this.#groups.delete(this.#worker.sinkGroup(connector)).catch((error: unknown) => {
           // The group does not exist if the sink has not consumed anything yet.
           if (!(error instanceof KafkaError) || error.code !== 'GROUP_ID_NOT_FOUND') throw error;
         });
@@ -183,9 +181,6 @@ const GROUP_NOT_EMPTY_CODES: ReadonlySet<string> = new Set([
   'NON_EMPTY_GROUP',
   'GROUP_SUBSCRIBED_TO_TOPIC',
 ]);
-
-const consumerGroupId = ({ name, config }: StoredConnector): string =>
-  toConfigString(resolveConfigAliases(config)['group.id']) || `connect-${name}`;
 
 function parseOffsets(body: unknown): readonly StoredOffset[] {
   const offsets: readonly unknown[] = isObject(body) && Array.isArray(body.offsets) ? body.offsets : [];

@@ -41,7 +41,8 @@ export class PartitionPipeline {
   readonly partition: OwnedPartition;
   /** The offset up to which records are durably stored or skipped (exclusive). It is safe to commit. */
   durable: number;
-  committed: number;
+  /** The offset that was last committed, or -1. */
+  committed = -1;
   readonly #options: PartitionPipelineOptions;
   readonly #retryOptions: RetryOptions;
   readonly #abortController = new AbortController();
@@ -58,7 +59,6 @@ export class PartitionPipeline {
   constructor(options: PartitionPipelineOptions) {
     this.partition = options.partition;
     this.durable = options.startOffset;
-    this.committed = options.startOffset;
     this.#options = options;
     this.#signal = AbortSignal.any([this.#abortController.signal, options.partition.signal]);
     this.#retryOptions = {

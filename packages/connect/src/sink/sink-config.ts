@@ -77,6 +77,10 @@ export function resolveConfigAliases(raw: RawConfig): RawConfig {
   );
 }
 
+/** Returns the id of a sink's consumer group, given the value of its `group.id` config. */
+export const sinkGroupId = (connector: string, configured: string | undefined): string =>
+  configured || `connect-${connector}`;
+
 /** Validates combinations of the common sink configs. */
 export function validateSinkConfig(config: SinkConfig): readonly string[] {
   const { topics, 'topics.regex': pattern, 'errors.deadletterqueue.topic.name': deadLetterTopic } = config;

@@ -30,7 +30,7 @@ import { DeadLetters, type RejectedRecord } from './dead-letters.ts';
 import { PartitionPipeline } from './partition-pipeline.ts';
 import { Backoff, isRetriableKafkaError, errorMessage, type RetryOptions } from './retry.ts';
 import { type RawConsumerRecord, convertRecords } from './convert-records.ts';
-import type { SinkConfig } from './sink-config.ts';
+import { type SinkConfig, sinkGroupId } from './sink-config.ts';
 import type { ConnectorLogger } from '../connector-log.ts';
 
 type RawConsumer = Consumer<RawConsumerRecord>;
@@ -93,6 +93,11 @@ export class SinkTask {
   #recordCount = 0;
   readonly #topics = new Set<string>();
   #committedAt = 0;
+  /**
+   * The partitions that have delivered a batch to this task, or whose start position it has committed. The
+   * position of any other partition is not ahead of the destination.
+   */
+  readonly #started = new Set<string>();
   #timer: Timer | undefined;
 
   constructor(options: SinkTaskOptions) {
@@ -102,7 +107,7 @@ export class SinkTask {
     const topics: readonly (string | RegExp)[] =
       pattern === undefined ? config.topics! : [new RegExp(`^(?:${pattern})$`, 'u')];
     this.#consumer = kafka.consumer({
-      group: config['group.id'] ?? `connect-${name}`,
+      group: sinkGroupId(name, config['group.id']),
       topics,
       from: config['auto.offset.reset'],
       autoCommit: false,
@@ -197,6 +202,7 @@ export class SinkTask {
       }
       if (batch === undefined) return;
       source.hold(batch.partition);
+      this.#started.add(partitionKey(batch.partition));
       const work = this.#deliver(batch)
         .catch((error: unknown) => this.#fail(error))
         .finally(() => {
@@ -291,6 +297,7 @@ export class SinkTask {
       retryOptions: this.#retryOptions(name),
       deadLetters: this.#deadLetters,
     });
+    if (!this.#startsAtLatest) pipeline.committed = startOffset;
     this.#pipelines.set(name, pipeline);
     return pipeline;
   }
@@ -411,14 +418,34 @@ export class SinkTask {
     const advanced = pipelines.filter(
       ({ partition, durable, committed }) => !partition.signal.aborted && durable > committed,
     );
-    if (advanced.length === 0) return;
-    const offsets = advanced.map(({ partition: { topic, partition }, durable }) => ({
+    const durable = advanced.map(({ partition: { topic, partition }, durable: offset }) => ({
       topic,
       partition,
-      offset: durable,
+      offset,
     }));
-    await this.#consumer.commit(offsets, signal === undefined ? {} : { signal });
-    advanced.forEach((pipeline, index) => (pipeline.committed = offsets[index]!.offset));
+    const starts = this.#uncommittedStarts();
+    if (durable.length + starts.length === 0) return;
+    await this.#consumer.commit([...durable, ...starts], signal === undefined ? {} : { signal });
+    advanced.forEach((pipeline, index) => (pipeline.committed = durable[index]!.offset));
+    for (const start of starts) this.#started.add(partitionKey(start));
+  }
+
+  /**
+   * Such a sink commits its start position even before it has delivered a record. Otherwise it would start at
+   * the end again after a restart, and skip the records in between.
+   */
+  get #startsAtLatest(): boolean {
+    return this.#options.config['auto.offset.reset'] === 'latest';
+  }
+
+  #uncommittedStarts(): readonly (TopicPartition & { readonly offset: number })[] {
+    if (!this.#startsAtLatest) return [];
+    return this.#consumer.assignment.flatMap((partition) => {
+      const offset = this.#started.has(partitionKey(partition))
+        ? undefined
+        : this.#consumer.position(partition);
+      return offset === undefined ? [] : { ...partition, offset };
+    });
   }
 
   #fail(error: unknown): void {

@@ -13,15 +13,18 @@
 
 import type { Kafka, Producer } from '@moldau/client';
 import { sleep } from '@moldau/primitives';
+import { resolvePlaceholders } from '@moldau/primitives/config';
 import type { Timer } from '@moldau/runtime';
-import { type RawConfig, SECRET_MASK } from '../config/parse-config.ts';
+import { type RawConfig, SECRET_MASK, toConfigString } from '../config/parse-config.ts';
 import type { ConnectorAccess } from '../connector-access.ts';
 import { getConfigDef, planConnectors } from '../connector-plan.ts';
 import { findRegisteredConnector } from '../connector-registry.ts';
 import type { ConnectorDefinition } from '../connector.ts';
 import { type ConnectorStatus, openConnector, type RunningConnector } from '../running-connector.ts';
 import { changedDestination, maskConnectorConfig } from '../secrets.ts';
+import { OffsetKeeper } from '../sink/offset-keeper.ts';
 import { errorMessage } from '../sink/retry.ts';
+import { resolveConfigAliases, sinkGroupId } from '../sink/sink-config.ts';
 import { SourceOffsetStore } from '../source/source-offsets.ts';
 import { CompactedTopic, OFFSETS_TOPIC, type RecordHandler, type TopicEntry } from './compacted-topic.ts';
 import { type StoredConnector, StoredConnectors } from './config-store.ts';
@@ -88,6 +91,7 @@ export class ConnectWorker {
     readonly states: CompactedTopic;
   };
   #group!: WorkerGroup;
+  #offsetKeeper!: OffsetKeeper;
   #timer: Timer | undefined;
   #closing = false;
   /** True if a call of `#reconcile` is scheduled. */
@@ -151,6 +155,17 @@ export class ConnectWorker {
     return this.#group.isLeader;
   }
 
+  /** Returns the id of a sink's consumer group. */
+  sinkGroup({ name, config }: StoredConnector): string {
+    const configured = toConfigString(resolveConfigAliases(config)['group.id']) ?? '';
+    try {
+      return sinkGroupId(name, resolvePlaceholders(configured, this.options.access.providers));
+    } catch {
+      // The sink's tasks fail with the same error, and report it.
+      return configured;
+    }
+  }
+
   /** Writes records to the config topic, and resolves when this worker has read them back. */
   async writeConfigs(...records: readonly TopicEntry[]): Promise<void> {
     for (const record of records) await this.#topics.configs.write(record);
@@ -171,7 +186,7 @@ export class ConnectWorker {
     this.#closing = true;
     this.#timer?.cancel();
     const unassignedRecords = this.#tasks.all.map(({ spec }) => this.#stateRecord(spec, 'UNASSIGNED', null));
-    await this.#tasks.close();
+    await Promise.all([this.#tasks.close(), this.#offsetKeeper.close()]);
     await this.#waitAtMost(
       this.options.kafka.cluster.closeTimeout,
       this.writeStates(...unassignedRecords).catch(() => {}),
@@ -236,7 +251,20 @@ export class ConnectWorker {
       onFailure: this.#fail,
     });
     this.#group.join();
+    this.#offsetKeeper = new OffsetKeeper({
+      kafka,
+      groups: () => (this.#group.isLeader ? this.#sinkGroups() : []),
+      logger: this.#logger,
+    });
     this.#schedulePeriodicReconcile();
+  }
+
+  #sinkGroups(): readonly string[] {
+    return this.connectors.all.flatMap((connector) => {
+      const found = findRegisteredConnector(connector.config['connector.class'], this.options.plugins);
+      // A connector whose plugin is missing can be a sink.
+      return typeof found !== 'string' && found.kind === 'source' ? [] : this.sinkGroup(connector);
+    });
   }
 
   #schedulePeriodicReconcile(): void {

@@ -1,0 +1,84 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { DAY, MINUTE, SECOND, SimulatedConnect } from '../../test-support/simulated-connect.ts';
+import { ConnectorFailure, defineSink, RetriableError } from '../connector.ts';
+import { runConnectors } from '../run-connectors.ts';
+import { configRecord, restartRecord, targetRecord } from '../worker/config-store.ts';
+
+/** A sink that stores the values by connector name, and throws the error that `errors` has for that name. */
+function memorySink(written: Record<string, unknown[]>, errors: ReadonlyMap<string, Error>) {
+  return defineSink({
+    name: 'memory',
+    doc: 'for the test',
+    configDef: {},
+    open: ({ name }) => ({
+      async write(records) {
+        if (errors.has(name)) throw errors.get(name)!;
+        (written[name] ??= []).push(...records.map(({ value }) => value));
+      },
+    }),
+  });
+}
+
+const CONFIG = { 'connector.class': 'memory', topics: 'payments' };
+
+test('a sink delivers each record once after eight days without progress', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const written: Record<string, unknown[]> = {};
+    const errors = new Map<string, Error>();
+    const plugins = [memorySink(written, errors)];
+    await simulation.createTopic('payments');
+    await simulation.produce('payments', 1, 2);
+    const worker = await simulation.startWorker(plugins);
+    for (const name of ['paused', 'stopped', 'failed', 'retrying', 'quiet'])
+      await worker.writeConfigs(configRecord(name, CONFIG));
+    const standalone = {
+      kafka: simulation.connect('standalone'),
+      plugins,
+      connectors: { standalone: CONFIG },
+    };
+    const running = await runConnectors(standalone);
+    await simulation.sleep(20 * SECOND);
+
+    await worker.writeConfigs(targetRecord('paused', 'PAUSED'), targetRecord('stopped', 'STOPPED'));
+    for (const name of ['failed', 'standalone']) errors.set(name, new ConnectorFailure('wrong password'));
+    errors.set('retrying', new RetriableError('unavailable'));
+    await simulation.sleep(5 * SECOND);
+    await simulation.produce('payments', 3);
+    await simulation.sleep(MINUTE);
+    await simulation.skip(4 * DAY);
+    await simulation.skip(4 * DAY);
+
+    errors.clear();
+    await worker.writeConfigs(targetRecord('paused', 'STARTED'), targetRecord('stopped', 'STARTED'));
+    for (const connector of ['failed', 'retrying', 'quiet'])
+      await worker.writeConfigs(restartRecord({ connector, includeTasks: true, onlyFailed: false }));
+    await running.close();
+    await runConnectors(standalone);
+    await simulation.sleep(20 * SECOND);
+    const once = [1, 2, 3];
+    assert.deepEqual(written, {
+      paused: once,
+      stopped: once,
+      failed: once,
+      retrying: once,
+      quiet: once,
+      standalone: once,
+    });
+  }));
+
+test('a sink that starts at the latest offset receives the records that arrive while it is paused', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const written: Record<string, unknown[]> = {};
+    await simulation.createTopic('payments');
+    await simulation.produce('payments', 1);
+    const worker = await simulation.startWorker([memorySink(written, new Map())]);
+    await worker.writeConfigs(configRecord('late', { ...CONFIG, 'auto.offset.reset': 'latest' }));
+    await simulation.sleep(10 * SECOND);
+    await worker.writeConfigs(targetRecord('late', 'PAUSED'));
+    await simulation.sleep(5 * SECOND);
+    await simulation.produce('payments', 2);
+    await worker.writeConfigs(targetRecord('late', 'STARTED'));
+    await simulation.sleep(10 * SECOND);
+    assert.deepEqual(written, { late: [2] });
+  }));

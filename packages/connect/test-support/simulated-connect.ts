@@ -1,0 +1,85 @@
+// Runs workers against the real broker in simulated time, with the default configs of the worker.
+
+import { connect, type Kafka } from '@moldau/client';
+import { SimulatedCluster } from '@moldau/broker/test-support';
+import { workerAccess } from '../src/connector-access.ts';
+import type { ConnectorLogEvent } from '../src/connector-log.ts';
+import type { ConnectorDefinition } from '../src/connector.ts';
+import { ConnectWorker, type WorkerOptions } from '../src/worker/worker.ts';
+
+export const SECOND = 1000;
+export const MINUTE = 60 * SECOND;
+export const DAY = 24 * 60 * MINUTE;
+
+const BROKER_CONFIG = [
+  // The broker would otherwise treat a skipped day as a clock error, and delay every expiry.
+  'moldau.clock.jump.delay.ms=0',
+  `offsets.retention.check.interval.ms=${MINUTE}`,
+];
+
+export class SimulatedConnect {
+  readonly cluster: SimulatedCluster;
+  /** A client for the test itself. */
+  readonly kafka: Kafka;
+  readonly logged: ConnectorLogEvent[] = [];
+
+  private constructor(cluster: SimulatedCluster) {
+    this.cluster = cluster;
+    this.kafka = this.connect('test');
+  }
+
+  /** Starts the broker and runs `body`, which may await only responses and simulated time. */
+  static async run(body: (simulation: SimulatedConnect) => Promise<void>): Promise<void> {
+    const cluster = new SimulatedCluster({ config: BROKER_CONFIG });
+    const work = cluster.start().then(() => body(new SimulatedConnect(cluster)));
+    await cluster.scheduler.run(work, { limitMs: DAY });
+  }
+
+  connect(host: string): Kafka {
+    const { scheduler, network } = this.cluster;
+    const { host: broker, port } = this.cluster.address(0);
+    return connect({
+      brokers: [`${broker}:${port}`],
+      runtime: { clock: scheduler.clock, random: scheduler.random.fork(), network: network.host(host) },
+    });
+  }
+
+  startWorker(
+    plugins: readonly ConnectorDefinition[],
+    { worker = 'worker', ...options }: Partial<WorkerOptions> = {},
+  ): Promise<ConnectWorker> {
+    return ConnectWorker.open({
+      kafka: this.connect(worker),
+      worker,
+      group: 'connect-cluster',
+      topics: { configs: 'connect-configs', offsets: 'connect-offsets', states: 'connect-status' },
+      sessionTimeout: 10_000,
+      plugins,
+      converters: {},
+      access: workerAccess({}, {}, []),
+      log: (event) => this.logged.push(event),
+      setLogLevel: () => {},
+      ...options,
+    });
+  }
+
+  sleep(ms: number): Promise<void> {
+    return this.cluster.sleep(ms);
+  }
+
+  /** Advances the wall clock by `ms`, and then runs until the broker has checked for expired offsets. */
+  async skip(ms: number): Promise<void> {
+    this.cluster.scheduler.clock.jump(ms);
+    await this.sleep(MINUTE + 10 * SECOND);
+  }
+
+  /** Creates a topic that keeps its records forever. */
+  async createTopic(topic: string): Promise<void> {
+    await this.kafka.admin.topics.create({ topic, partitions: 1, configs: { 'retention.ms': '-1' } });
+  }
+
+  async produce(topic: string, ...values: readonly number[]): Promise<void> {
+    await using producer = this.kafka.producer();
+    for (const value of values) await producer.send(topic, { value: String(value) });
+  }
+}
