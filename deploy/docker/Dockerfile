@@ -36,9 +36,13 @@ COPY --chmod=755 deploy/docker/entrypoint.sh deploy/docker/kafka-tool.sh /opt/mo
 # The paths and the user id are those of apache/kafka, Bitnami and Confluent. A new volume inherits the owner
 # of its mount point. Group 0 can write too, because OpenShift and Bitnami use other user ids.
 RUN set -eu; \
-    mkdir -p /opt/kafka/bin /opt/bitnami /etc/kafka/docker /etc/kafka/secrets /mnt/shared/config; \
+    mkdir -p /opt/kafka/bin /opt/bitnami/scripts/kafka /etc/kafka/docker /etc/kafka/secrets \
+      /etc/confluent/docker /mnt/shared/config; \
     ln -s /opt/kafka /opt/bitnami/kafka; \
-    ln -s /opt/moldau/libexec/entrypoint.sh /etc/kafka/docker/run; \
+    for start in /etc/kafka/docker/run /etc/confluent/docker/run /opt/bitnami/scripts/kafka/entrypoint.sh \
+        /opt/bitnami/scripts/kafka/run.sh; do \
+      ln -s /opt/moldau/libexec/entrypoint.sh "$start"; \
+    done; \
     for tool in topics broker-api-versions cluster metadata-quorum consumer-groups console-producer \
         console-consumer; do \
       ln -s /opt/moldau/libexec/kafka-tool.sh "/opt/kafka/bin/kafka-$tool.sh"; \

@@ -13,24 +13,36 @@ const MECHANISMS = Object.values(ScramMechanism);
 /**
  * Creates a user with credentials for both SCRAM mechanisms. If the user already exists, returns false and
  * leaves the existing password unchanged.
+ *
+ * @param replace if true, an existing user that has another password gets this one
  */
 export async function ensureUser(
   { context: { metadata } }: Broker,
   name: string,
   password: string,
+  replace = false,
 ): Promise<boolean> {
-  const userExists = ({ scramCredentials }: MetadataImage): boolean =>
-    MECHANISMS.some((mechanism) => scramCredentials.has(scramKey(name, mechanism)));
-  if (userExists(metadata.image)) return false;
-  const added: ScramCredential[] = [];
-  for (const mechanism of MECHANISMS) {
-    const scramParameters = { mechanism, iterations: ITERATIONS, salt: randomBytes(SALT_BYTES) };
-    const salted = await saltedPassword(password, scramParameters, true);
-    added.push(toScramCredential({ name, ...scramParameters, saltedPassword: salted }));
-  }
+  const findCredentials = ({ scramCredentials }: MetadataImage): ScramCredential[] =>
+    MECHANISMS.flatMap((mechanism) => scramCredentials.get(scramKey(name, mechanism)) ?? []);
+  const hash = async (mechanism: number, iterations: number, salt: Buffer): Promise<ScramCredential> => {
+    const salting = { mechanism, iterations, salt };
+    return toScramCredential({
+      name,
+      ...salting,
+      saltedPassword: await saltedPassword(password, salting, true),
+    });
+  };
+  const hasPassword = async ({ mechanism, iterations, salt, storedKey }: ScramCredential): Promise<boolean> =>
+    (await hash(mechanism, iterations, Buffer.from(salt, 'base64'))).storedKey === storedKey;
+  const existing = findCredentials(metadata.image);
+  if (existing.length > 0 && (!replace || (await Promise.all(existing.map(hasPassword))).every(Boolean)))
+    return false;
+  const added = await Promise.all(
+    MECHANISMS.map((mechanism) => hash(mechanism, ITERATIONS, randomBytes(SALT_BYTES))),
+  );
   // Another process of the cluster may have created the user in the meantime.
   return await metadata.propose((image) =>
-    userExists(image)
+    !replace && findCredentials(image).length > 0
       ? { changes: [], response: false }
       : {
           changes: [

@@ -1,21 +1,10 @@
 // Runs `moldau serve` as a process that is configured by its environment.
 import assert from 'node:assert/strict';
-import test, { type TestContext } from 'node:test';
-import { fileURLToPath } from 'node:url';
+import test from 'node:test';
 import { connect } from '@moldau/client';
-import { freePort, ProgramProcess, READY_LINE } from '@moldau/runtime/test-support';
+import { freePort } from '@moldau/runtime/test-support';
+import { serveFromEnvironment as serve } from '../../test-support/container-environment.ts';
 import { createTempDirectory } from '../../test-support/serve-process.ts';
-
-function serve(t: TestContext, environment: Readonly<Record<string, string>>): ProgramProcess {
-  const broker = new ProgramProcess({
-    name: 'moldau serve',
-    command: [process.execPath, fileURLToPath(new URL('../main.ts', import.meta.url)), 'serve'],
-    env: { ...process.env, MOLDAU_CONFIG_FROM_ENV: 'true', MOLDAU_HTTP: 'off', ...environment },
-    readyPattern: READY_LINE,
-  });
-  t.after(() => broker.terminate());
-  return broker;
-}
 
 test("applies the cluster id and Bitnami's users, and rejects another id after a restart", async (t) => {
   const port = await freePort();

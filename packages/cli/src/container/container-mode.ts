@@ -1,7 +1,8 @@
 // Applies --config-from-env to the options of `moldau serve`. This module does the I/O for
 // environment-config.ts, and is loaded only if the option is set.
-import { readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';
+import { join } from 'node:path';
 import type { Logger } from '@moldau/broker/logger';
 import type { Address } from '@moldau/runtime';
 import type { BrokerHost } from '../serve/broker-host.ts';
@@ -10,10 +11,15 @@ import {
   defaultAdvertisedHost,
   type EnvironmentConfig,
   readEnvironmentConfig,
+  toAssignments,
 } from './environment-config.ts';
+
+/** Exists in the data directory once the SCRAM users of the environment have been created. */
+const USERS_CREATED_FILE = 'users-created';
 
 interface ContainerOptions {
   readonly config?: string;
+  readonly data?: string;
   readonly set?: readonly string[];
   readonly listen?: Address;
   readonly advertise?: Address;
@@ -25,7 +31,10 @@ interface ContainerOptions {
 export interface ContainerMode<Options> {
   /** The options with the environment's configs in `set`. */
   readonly options: Options;
-  /** Creates the users that the environment lists. An existing user keeps its password. */
+  /**
+   * Stores the SCRAM users that the environment lists, when Bitnami's image would: at every start with
+   * ZooKeeper, and otherwise only at the first, so that a restart does not undo a revocation.
+   */
   onStarted(running: BrokerHost): Promise<void>;
 }
 
@@ -39,7 +48,7 @@ export function createContainerMode<Options extends ContainerOptions>(
   let result: EnvironmentConfig;
   try {
     result = readEnvironmentConfig(
-      { environment: process.env, hostname: hostname(), readFile },
+      { environment: process.env, hostname: hostname(), readFile, listDirectory },
       {
         file: options.config === undefined ? undefined : (readFile(options.config) ?? ''),
         overrides: set,
@@ -67,13 +76,20 @@ export function createContainerMode<Options extends ContainerOptions>(
       : {};
   // The config parser reports a malformed --set.
   const malformed = set.filter((assignment) => assignment.indexOf('=') <= 0);
-  const assignments = [...configs].map(([name, value]) => `${name}=${value}`);
   return {
-    options: { ...options, ...addresses, set: [...assignments, ...malformed] },
+    options: { ...options, ...addresses, set: [...toAssignments(configs), ...malformed] },
     async onStarted(running) {
-      for (const [name, password] of users) await running.ensureUser(name, password);
+      const marker = join(options.data ?? running.config.logDir!, USERS_CREATED_FILE);
+      const replace = configs.has('zookeeper.connect');
+      if (users.size === 0 || (!replace && existsSync(marker))) return;
+      for (const [name, password] of users) await running.ensureUser(name, password, replace);
+      if (!replace) writeFileSync(marker, '', { flush: true });
     },
   };
+}
+
+function listDirectory(path: string): string[] {
+  return existsSync(path) ? readdirSync(path) : [];
 }
 
 function readFile(path: string): string | undefined {

@@ -1,32 +1,7 @@
 // The environments in this file are modeled on the compose files in common use for each of Kafka's images.
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { parseBrokerConfig } from '@moldau/broker/config';
-import { type CommandLine, readEnvironmentConfig } from './environment-config.ts';
-
-type Strings = Readonly<Record<string, string>>;
-
-function read(environment: Strings, commandLine: Partial<CommandLine> = {}, files: Strings = {}) {
-  return readEnvironmentConfig(
-    { environment, hostname: 'box', readFile: (path) => files[path] },
-    { file: undefined, overrides: [], definesListener: false, isCluster: false, brokers: 1, ...commandLine },
-  );
-}
-
-/** Returns the broker config for a valid environment, and its listeners as `NAME bound advertised`. */
-function parse(...args: Parameters<typeof read>) {
-  const result = read(...args);
-  const { config, errors } = parseBrokerConfig(
-    '',
-    [...result.configs].map(([name, value]) => `${name}=${value}`),
-  );
-  assert.deepEqual([...result.errors, ...errors], []);
-  const listeners = config.listeners.map(
-    ({ name, address, advertised }) =>
-      `${name} ${address?.host}:${address?.port} ${advertised?.host}:${advertised?.port}`,
-  );
-  return { ...result, config, listeners };
-}
+import { parse, read, type Strings } from '../../test-support/container-environment.ts';
 
 const APACHE = {
   KAFKA_NODE_ID: '1',
@@ -125,14 +100,13 @@ describe('variable names', () => {
     assert.equal(configs.get('listener.name.a_b.scram-sha-256.sasl.jaas.config'), 'x');
   });
 
-  test('the precedence is file, KAFKA_, KAFKA_CFG_, --set', () => {
+  test('the precedence is file, variable, --set', () => {
     const files = { '/mnt/shared/config/server.properties': 'num.partitions=2' };
-    const both = { KAFKA_CFG_NUM_PARTITIONS: '4', KAFKA_NUM_PARTITIONS: '3' };
     const results = [
       read({ KAFKA_NUM_PARTITIONS: '' }, {}, files),
       read({ KAFKA_NUM_PARTITIONS: '3' }, {}, files),
-      read(both, {}, files),
-      read(both, { overrides: ['num.partitions=5'] }, files),
+      read({ KAFKA_CFG_NUM_PARTITIONS: '4' }, {}, files),
+      read({ KAFKA_NUM_PARTITIONS: '3' }, { overrides: ['num.partitions=5'] }, files),
       read({}, { file: 'num.partitions=6' }, files),
     ];
     assert.deepEqual(

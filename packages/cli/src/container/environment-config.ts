@@ -1,22 +1,32 @@
 // `moldau serve --config-from-env`: reads broker configs from the environment variables of the apache/kafka,
 // Bitnami and Confluent images.
 //
-//   config file < KAFKA_X_Y < KAFKA_CFG_X_Y < --set  ->  the images' defaults  ->  topology check
+//   config file < KAFKA_X_Y or KAFKA_CFG_X_Y < --set  ->  the images' defaults  ->  checks
 //
 // Invariants:
 // - A KAFKA_* variable is applied or reported, unless it is meant for the JVM or injected by Kubernetes.
+// - Whatever restricts access or protects data in one of those images is applied, or is an error.
 // - No message contains a password.
-import { findBrokerDefinition, isProviderConfig, parseListener } from '@moldau/broker/config';
+import {
+  type BrokerConfig,
+  findBrokerDefinition,
+  isProviderConfig,
+  parseBrokerConfig,
+  parseListener,
+} from '@moldau/broker/config';
 import { type Environment, parseProperties } from '@moldau/primitives/config';
-import { applyCredentials, CREDENTIAL_VARIABLES, type ReadFile } from './credentials.ts';
+import { applyBitnamiTls, BITNAMI_VARIABLES, resolveFileVariables, toMountedPath } from './bitnami.ts';
+import { findConfigFile } from './config-file.ts';
+import type { Container } from './container.ts';
+import {
+  applyBitnamiUsers,
+  applyCredentials,
+  CREDENTIAL_VARIABLES,
+  readBitnamiUsers,
+} from './credentials.ts';
+import { chooseDataDirectory } from './data-path.ts';
 import { findTopologyError } from './topology.ts';
-
-/** What the process can see of its container. */
-export interface Container {
-  readonly environment: Environment;
-  readonly hostname: string;
-  readonly readFile: ReadFile;
-}
+import { findUnsupportedSetup } from './unsupported-setup.ts';
 
 /** The options of `moldau serve` that affect the result. */
 export interface CommandLine {
@@ -40,20 +50,18 @@ export interface EnvironmentConfig {
   readonly warnings: readonly string[];
 }
 
-const MOUNTED_CONFIG_FILE = '/mnt/shared/config/server.properties';
-const DATA_DIRECTORY = '/var/lib/kafka/data';
-const BITNAMI_DATA_DIRECTORY = '/bitnami/kafka/data';
-/** Matches a line of /proc/self/mountinfo whose mount point holds Bitnami's data directory. */
-const BITNAMI_MOUNT = /^(?:\S+ ){4}\/bitnami(?:\/kafka(?:\/data)?)? /m;
 export const DEFAULT_PORT = 9092;
 const WILDCARD_HOSTS: readonly string[] = ['', '0.0.0.0', '::'];
 
-/** Variables whose config does not follow from their name. They have the lowest precedence. */
+/** Variables whose config does not follow from their name. */
 const ALIASES: Readonly<Record<string, string>> = {
   KAFKA_CLUSTER_ID: 'moldau.cluster.id',
   KAFKA_KRAFT_CLUSTER_ID: 'moldau.cluster.id',
   CLUSTER_ID: 'moldau.cluster.id',
   KAFKA_TLS_CLIENT_AUTH: 'ssl.client.auth',
+  KAFKA_LOGS_DIRS: 'log.dirs',
+  KAFKA_SEGMENT_BYTES: 'log.segment.bytes',
+  KAFKA_MAX_MESSAGE_BYTES: 'message.max.bytes',
 };
 
 /** Bitnami's variable for `ssl.client.auth` of one listener. Captures the name of the listener. */
@@ -67,66 +75,93 @@ const SERVICE_LINK = /_SERVICE_(?:HOST|PORT(?:_\w+)?)$|_PORT_\d+_(?:TCP|UDP|SCTP
 const SERVICE_URL = /^(?:tcp|udp|sctp):\/\//;
 
 /** Combines the environment with the config file and the command line. */
-export function readEnvironmentConfig(container: Container, commandLine: CommandLine): EnvironmentConfig {
-  const { environment, readFile } = container;
-  const file = parseProperties(commandLine.file ?? readFile(MOUNTED_CONFIG_FILE) ?? '');
+export function readEnvironmentConfig(given: Container, commandLine: CommandLine): EnvironmentConfig {
+  const errors: string[] = [];
+  const environment = resolveFileVariables(given, errors);
+  const container = { ...given, environment };
+  const mounted = commandLine.file === undefined ? findConfigFile(container, errors) : undefined;
+  const file = parseProperties(commandLine.file ?? mounted?.text ?? '');
   const configs = new Map(file.entries.map(({ key, value }) => [key, value]));
   // The caller reports the errors of a --config file.
-  const errors =
-    commandLine.file === undefined
-      ? file.errors.map((error) => `Invalid ${MOUNTED_CONFIG_FILE}, ${error}.`)
-      : [];
-  const warnings = applyVariables(configs, environment, errors);
+  if (mounted !== undefined) errors.push(...file.errors.map((error) => `Invalid ${mounted.path}, ${error}.`));
+  const { variables, warnings } = readVariables(environment, errors);
+  const usesVariables = mounted?.replacesVariables !== true;
+  for (const [name, { variable, value }] of variables) {
+    if (usesVariables || name.startsWith('moldau.')) configs.set(name, value);
+    else warnings.push(`The variable ${variable} has no effect, because ${mounted.path} is mounted.`);
+  }
   for (const override of commandLine.overrides) {
     const equals = override.indexOf('=');
     if (equals > 0) configs.set(override.slice(0, equals).trim(), override.slice(equals + 1));
   }
-  const credentials = applyCredentials(configs, environment, readFile);
-  errors.push(...credentials.errors);
+  applyCredentials(configs, container, errors);
   applyListenerDefaults(configs, container.hostname, commandLine);
-  if (!configs.has('log.dirs') && !configs.has('log.dir')) {
-    // Without this check, the data of a Bitnami compose file would be stored outside its volume.
-    const isBitnami = BITNAMI_MOUNT.test(readFile('/proc/self/mountinfo') ?? '');
-    configs.set('log.dirs', isBitnami ? BITNAMI_DATA_DIRECTORY : DATA_DIRECTORY);
+  const parse = (): BrokerConfig => parseBrokerConfig('', toAssignments(configs), environment).config;
+  let users: ReadonlyMap<string, string> = new Map();
+  if (usesVariables) {
+    if (parse().listeners.some(({ tls }) => tls !== undefined)) applyBitnamiTls(configs, container);
+    const clients = readBitnamiUsers(environment, errors);
+    if (clients.size > 0 && !configs.has('sasl.enabled.mechanisms'))
+      configs.set('sasl.enabled.mechanisms', 'PLAIN,SCRAM-SHA-256,SCRAM-SHA-512');
+    users = applyBitnamiUsers(configs, clients, environment, parse());
+  } else if (environment['KAFKA_CLIENT_USERS']) {
+    warnings.push(`The variable KAFKA_CLIENT_USERS has no effect, because ${mounted.path} is mounted.`);
   }
+  for (const [name, value] of configs)
+    if (name.endsWith('.location')) configs.set(name, toMountedPath(container, value));
+  if (!configs.has('log.dirs'))
+    configs.set('log.dirs', chooseDataDirectory(container, configs.get('log.dir'), errors));
+  errors.push(...findUnsupportedSetup(container, parse()));
   // With ZooKeeper, -1 requests a generated id.
   if (configs.get('broker.id') === '-1') configs.delete('broker.id');
   const topologyError = findTopologyError(configs, environment, commandLine.isCluster);
   if (topologyError !== undefined) errors.push(topologyError);
   if (!commandLine.isCluster) warnings.push(...capMinInsyncReplicas(configs, commandLine.brokers));
-  return { configs, users: credentials.users, errors, warnings };
+  return { configs, users, errors, warnings };
 }
 
-/** Converts the part of a variable name after its prefix: `_` is `.`, `__` is `_` and `___` is `-`. */
-function toConfigName(suffix: string): string {
-  return suffix.toLowerCase().replaceAll(/_{1,3}/g, ({ length }) => '._-'[length - 1]!);
+/** Returns the configs in the form of `--set`. */
+export function toAssignments(configs: ReadonlyMap<string, string>): string[] {
+  return [...configs].map(([name, value]) => `${name}=${value}`);
+}
+
+/** Returns the config that a variable names: `_` is `.`, `__` is `_` and `___` is `-`. */
+function toConfigName(variable: string): string {
+  const listener = BITNAMI_CLIENT_AUTH.exec(variable)?.[1]?.toLowerCase();
+  if (listener !== undefined) return `listener.name.${listener}.ssl.client.auth`;
+  const name = variable
+    .replace(/^KAFKA_(?:CFG_)?/, '')
+    .toLowerCase()
+    .replaceAll(/_{1,3}/g, ({ length }) => '._-'[length - 1]!);
+  // Bitnami's image keeps the underscore in these two listener names.
+  return variable.startsWith('KAFKA_CFG_') ? name.replace(/\bsasl\.(ssl|plaintext)\./, 'sasl_$1.') : name;
 }
 
 /**
- * Sets the config of each variable. Returns a warning for each variable that names no config. If ignoring
- * such a variable would admit more clients, it is added to `errors` instead.
+ * Returns the value of each config that a variable sets, and a warning for each variable that names no
+ * config. If ignoring such a variable would admit more clients, it is added to `errors` instead.
  */
-function applyVariables(configs: Map<string, string>, environment: Environment, errors: string[]): string[] {
+function readVariables(environment: Environment, errors: string[]) {
+  const variables = new Map<string, { readonly variable: string; readonly value: string }>();
   for (const [variable, name] of Object.entries(ALIASES)) {
     const value = environment[variable];
-    if (value !== undefined && value !== '') configs.set(name, value);
+    if (value) variables.set(name, { variable, value });
   }
-  const variables = Object.keys(environment)
-    .filter((variable) => variable.startsWith('KAFKA_') && !Object.hasOwn(ALIASES, variable))
-    .filter((variable) => !CREDENTIAL_VARIABLES.includes(variable) && !JVM_VARIABLE.test(variable))
-    .sort((a, b) => Number(isBitnamiVariable(a)) - Number(isBitnamiVariable(b)));
+  const appliedElsewhere = [...Object.keys(ALIASES), ...CREDENTIAL_VARIABLES, ...BITNAMI_VARIABLES];
   const warnings: string[] = [];
-  for (const variable of variables) {
-    const value = environment[variable] ?? '';
-    const listener = BITNAMI_CLIENT_AUTH.exec(variable)?.[1]?.toLowerCase();
-    const name =
-      listener === undefined
-        ? toConfigName(variable.replace(/^KAFKA_(?:CFG_)?/, ''))
-        : `listener.name.${listener}.ssl.client.auth`;
+  for (const [variable, value = ''] of Object.entries(environment)) {
+    if (!variable.startsWith('KAFKA_') || appliedElsewhere.includes(variable) || JVM_VARIABLE.test(variable))
+      continue;
+    const name = toConfigName(variable);
     // The topology check reads zookeeper.connect. The config parser then reports it as unknown.
     if (findBrokerDefinition(name) !== undefined || isProviderConfig(name) || name === 'zookeeper.connect') {
       // Compose passes an undefined ${VARIABLE} as an empty value.
-      if (value !== '') configs.set(name, value);
+      if (value === '') continue;
+      const other = variables.get(name);
+      // Which of the two applies depends on the image, so neither is a safe choice.
+      if (other !== undefined && other.value !== value && findBrokerDefinition(name)?.supported === true)
+        errors.push(`${other.variable} and ${variable} set ${name} to different values. Remove one of them.`);
+      variables.set(name, { variable, value });
     } else if (variable.includes('_CLIENT_AUTH') && value.toLowerCase() === 'required') {
       errors.push(
         `The variable ${variable} requires client certificates, but ${name} is not a broker config. Set ` +
@@ -136,10 +171,8 @@ function applyVariables(configs: Map<string, string>, environment: Environment, 
       warnings.push(`The variable ${variable} has no effect, because ${name} is not a broker config.`);
     }
   }
-  return warnings;
+  return { variables, warnings };
 }
-
-const isBitnamiVariable = (variable: string): boolean => variable.startsWith('KAFKA_CFG_');
 
 /** Clients reach a single container through a published port. Cluster members must reach each other. */
 export function defaultAdvertisedHost(hostname: string, isCluster: boolean): string {

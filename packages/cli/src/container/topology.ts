@@ -3,8 +3,7 @@
 //
 // Invariant: cluster mode accepts every broker, because PostgreSQL connects the processes.
 import type { Environment } from '@moldau/primitives/config';
-
-const DOCUMENTATION = 'See docs/operations/containers.md.';
+import { DOCUMENTATION } from './container.ts';
 
 /** Returns an error message if the container cannot do the job that its configs describe. */
 export function findTopologyError(

@@ -58,8 +58,11 @@ type AuditCall = {
 }[keyof RegistryAudit];
 
 export interface BrokerOperations {
-  /** Creates a SCRAM user. Resolves to false, and changes nothing, if the user exists. */
-  ensureUser(name: string, password: string): Promise<boolean>;
+  /**
+   * Creates a SCRAM user. Resolves to false, and changes nothing, if the user exists.
+   * @param replace if true, an existing user that has another password gets this one
+   */
+  ensureUser(name: string, password: string, replace?: boolean): Promise<boolean>;
   /** Resolves to the user of an HTTP request, or to undefined if the credentials are wrong. */
   authenticate(credentials: Credentials, clientAddress: string): Promise<string | undefined>;
   canDescribeCluster(user: string, clientAddress: string): Promise<boolean>;

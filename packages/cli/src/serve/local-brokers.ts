@@ -110,7 +110,7 @@ async function createHost(running: RunningBrokers): Promise<LocalBrokers> {
       return running.health.notReadyReason;
     },
     watchHttpCertificate: (validUntilMs) => running.health.watchCertificate('HTTP', validUntilMs),
-    ensureUser: (name, password) => ensureUser(first, name, password),
+    ensureUser: (name, password, replace) => ensureUser(first, name, password, replace),
     authenticate: async (credentials, address) => security?.authenticate(credentials, address),
     canDescribeCluster: async (user, address) =>
       (await loadSecurity()).canDescribeCluster(first, user, address),
