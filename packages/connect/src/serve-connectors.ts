@@ -199,7 +199,7 @@ function mountMetrics(
     const endpoint = new PrometheusEndpoint(registry, clock);
     return new Hono<HttpEnv>().get('/metrics', (c) => endpoint.respond(c.req.raw));
   };
-  listener.mount('/metrics', load, { monitoring: true });
+  listener.mount('/metrics', load, { service: true });
   return () => eventLoop.close();
 }
 

@@ -4,6 +4,8 @@ import { HttpError } from './http-error.ts';
 
 export const MAX_AUTHENTICATIONS_PER_ADDRESS = 32;
 const MAX_AUTHENTICATIONS = 4096;
+/** Above this total, an address may have only one attempt, so that few addresses cannot block all logins. */
+const CROWDED_AUTHENTICATIONS = 1024;
 
 export class AuthenticationLimiter {
   readonly #countByAddress = new Map<string, number>();
@@ -13,7 +15,8 @@ export class AuthenticationLimiter {
   async run<Result>(address: string, attempt: () => Promise<Result>): Promise<Result> {
     const counts = this.#countByAddress;
     const count = counts.get(address) ?? 0;
-    if (count >= MAX_AUTHENTICATIONS_PER_ADDRESS || this.#total >= MAX_AUTHENTICATIONS)
+    const maxCount = this.#total < CROWDED_AUTHENTICATIONS ? MAX_AUTHENTICATIONS_PER_ADDRESS : 1;
+    if (count >= maxCount || this.#total >= MAX_AUTHENTICATIONS)
       throw new HttpError(429, 'Too many authentication attempts are in progress. Retry in a moment.');
     counts.set(address, count + 1);
     this.#total += 1;

@@ -38,6 +38,21 @@ export function findForeignHost(
 }
 
 /**
+ * Returns true if a web page may have made the request. Over plain HTTP, a page's same-origin GET has no
+ * Origin or Sec-Fetch header. The page can change Accept-Language, and in some browsers User-Agent, but it
+ * cannot remove either. Node's fetch() also sends Accept-Language, but adds Sec-Fetch-Mode, which a page
+ * cannot set.
+ */
+export function isFromBrowser(headers: IncomingHttpHeaders): boolean {
+  return (
+    headers.origin !== undefined ||
+    headers['sec-fetch-site'] !== undefined ||
+    headers['user-agent']?.startsWith('Mozilla/') === true ||
+    (headers['accept-language'] !== undefined && headers['sec-fetch-mode'] === undefined)
+  );
+}
+
+/**
  * Returns true for a cross-site POST that needs no preflight. Browsers send an Origin header with every
  * cross-site POST.
  */

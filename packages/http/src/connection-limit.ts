@@ -16,7 +16,7 @@ import type { Socket } from 'node:net';
 
 interface Connection {
   readonly socket: Socket;
-  /** The response to the latest request. */
+  /** The response that is being sent. Those of pipelined requests wait behind it. */
   response?: ServerResponse | undefined;
 }
 
@@ -39,7 +39,6 @@ export function limitConnections(
     count--;
   };
 
-  // No event reports that a response has ended if the client does not read the responses before it.
   const isBusy = (response: ServerResponse | undefined): boolean =>
     response !== undefined && response.req.complete && !response.writableEnded && !isWaiting(response.req);
 
@@ -73,7 +72,9 @@ export function limitConnections(
     const { remoteAddress = '', remotePort = 0 } = request.socket;
     const connection = byAddress.get(remoteAddress)?.get(remotePort);
     if (connection === undefined) return;
-    connection.response = response;
+    const start = (): void => void (connection.response = response);
+    if (response.socket === null) response.once('socket', start);
+    else start();
     response.once('finish', () => {
       if (connection.response === response) connection.response = undefined;
     });

@@ -1,11 +1,19 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { type IncomingHttpHeaders, type IncomingMessage, request, type RequestOptions } from 'node:http';
-import { connect } from 'node:net';
+import {
+  type IncomingHttpHeaders,
+  type IncomingMessage,
+  request,
+  type RequestOptions,
+  type ServerResponse,
+} from 'node:http';
+import { connect, type Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { NodeClock } from '@moldau/runtime/node';
+import { SimulatedClock } from '@moldau/runtime/simulated';
+import { waitUntil } from '@moldau/runtime/test-support';
 import { Hono } from 'hono';
 import { streamSSE } from 'hono/streaming';
 import { MAX_AUTHENTICATIONS_PER_ADDRESS } from './authentication-limiter.ts';
@@ -17,6 +25,7 @@ import {
   type ListenerOptions,
   MAX_PIPELINED_REQUESTS,
 } from './http-listener.ts';
+import { CHECK_INTERVAL_MS, RESPONSE_TIMEOUT_MS } from './response-deadline.ts';
 
 async function listen(t: TestContext, options: Partial<ListenerOptions> = {}): Promise<HttpListener> {
   const listener = await HttpListener.listen({
@@ -132,7 +141,7 @@ test('accepts a foreign Host header only for probes, and for monitoring on an ex
   ] as const) {
     const listener = await listen(t, { address: { host, port: 0 } });
     listener.mount('/', echo('root'));
-    listener.mount('/metrics', echo('metrics'), { monitoring: true });
+    listener.mount('/metrics', echo('metrics'), { service: true });
     const statuses = ['/readyz', '/metrics', '/'].map(
       async (path) => (await send(listener, path, { headers: { host: 'kafka.svc:9080' } })).status,
     );
@@ -187,24 +196,91 @@ test('accepts any Host header for a service on an exposed address, unless a brow
   assert.deepEqual(await statuses('127.0.0.1'), [403, 403]);
 });
 
-test('rejects a body while the bodies of other requests use up the total limit', async (t) => {
-  const listener = await listen(t);
-  const [started, finish] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
-  const hold = async (): Promise<void> => (started.resolve(), finish.promise);
-  const maxBodyBytes = 256 * 1_048_576;
-  listener.mount('/large', async () => hold, { maxBodyBytes });
+test('denies a rebinding page the reads of a service that needs no credentials', async (t) => {
+  const address = { host: '0.0.0.0', port: 0 };
+  const [open, secured] = [await listen(t, { address }), await listen(t, { address, authenticator })];
+  const status = async (listener: HttpListener, headers: object): Promise<unknown> =>
+    (await send(listener, '/', { auth: 'ada:a:b', headers: { host: 'evil.example', ...headers } })).status;
+  for (const listener of [open, secured]) listener.mount('/', echo('app'), { service: true });
+  for (const page of [{ 'user-agent': 'Mozilla/5.0' }, { 'user-agent': 'curl', 'accept-language': '*' }]) {
+    assert.deepEqual([await status(open, page), await status(secured, page)], [403, 200]);
+    assert.equal(await status(open, { ...page, host: 'kafka.example' }), 200);
+  }
+  assert.equal(await status(open, { 'accept-language': '*', 'sec-fetch-mode': 'cors' }), 200);
+});
+
+/** Sends text on a new connection, and reads nothing. */
+function sendRaw(t: TestContext, { address }: HttpListener, text: string): Socket {
+  const socket = connect(address).on('error', () => {});
+  socket.write(text);
+  t.after(() => socket.destroy());
+  return socket;
+}
+
+const head = (line: string, headers = ''): string => `${line} HTTP/1.1\r\nhost: localhost\r\n${headers}\r\n`;
+const MALLORY = `authorization: Basic ${btoa('mallory:a:b')}\r\n`;
+
+test('accepts a large body while the unfinished bodies of another user are at their limit', async (t) => {
+  const listener = await listen(t, { authenticator });
   listener.mount('/', echo('app'));
-  const large = request(`${listener.url}/large`, {
-    method: 'POST',
-    headers: { 'content-length': maxBodyBytes },
+  const unfinished = `${head('POST /', `${MALLORY}content-length: 1048576\r\n`)}{`;
+  const responses = Array.from({ length: 129 }, () => once(sendRaw(t, listener, unfinished), 'data'));
+  assert.match(String(await Promise.any(responses)), /^HTTP\/1.1 429/);
+  const body = 'x'.repeat(1_048_576);
+  assert.equal((await send(listener, '/', { method: 'POST', auth: 'ada:a:b' }, body)).status, 200);
+});
+
+for (const [attack, text] of Object.entries({
+  'pipelines requests behind an unread response': head('GET /large', MALLORY).repeat(3),
+  'holds streams open': head('GET /stream', MALLORY),
+  'never finishes a body': `${head('POST /', `${MALLORY}content-length: 9\r\n`)}{`,
+}))
+  test(`serves probes and another user while a client ${attack}`, async (t) => {
+    const maxConnections = 8;
+    const listener = await listen(t, {
+      maxConnections,
+      clock: new SimulatedClock(),
+      authenticator: {
+        ...authenticator,
+        authenticate: (...args) => (seen++, authenticator.authenticate(...args)),
+      },
+    });
+    let seen = 0;
+    const large = Buffer.alloc(32 * 1_048_576);
+    listener.mount('/large', async () => async (_, response) => void response.end(large));
+    listener.mount('/stream', async () => async (_, response) => response.flushHeaders());
+    listener.mount('/', echo('app'));
+    const sockets: Socket[] = [];
+    try {
+      while (sockets.length < maxConnections) {
+        sockets.push(sendRaw(t, listener, text));
+        await waitUntil(() => seen >= sockets.length, { intervalMs: 1 });
+      }
+      assert.equal((await send(listener, '/healthz')).status, 200);
+      assert.equal((await send(listener, '/', { auth: 'ada:a:b' })).status, 200);
+    } finally {
+      for (const socket of sockets) socket.destroy();
+    }
   });
-  large.on('error', () => {}).flushHeaders();
-  await started.promise;
-  assert.equal((await send(listener, '/', { method: 'POST' }, 'x')).status, 429);
-  assert.equal((await send(listener, '/')).status, 200);
-  finish.resolve();
-  large.destroy();
-  assert.equal((await send(listener, '/', { method: 'POST' }, 'x')).status, 200);
+
+test('closes the connection of an unread response, but not that of an idle stream', async (t) => {
+  const clock = new SimulatedClock();
+  const listener = await listen(t, { clock });
+  const responses = new Map<string | undefined, ServerResponse>();
+  listener.mount('/', async () => async ({ url }, response) => {
+    responses.set(url, response);
+    response.write(url === '/unread' ? Buffer.alloc(32 * 1_048_576) : 'event');
+  });
+  const sockets = ['/unread', '/idle'].map((path) => sendRaw(t, listener, head(`GET ${path}`)));
+  await Promise.all(sockets.map((socket) => once(socket, 'readable')));
+  const closed = (): unknown[] =>
+    ['/unread', '/idle'].map((path) => responses.get(path)!.req.socket.destroyed);
+  clock.advance(RESPONSE_TIMEOUT_MS);
+  const early = closed();
+  clock.advance(CHECK_INTERVAL_MS);
+  const late = closed();
+  for (const socket of sockets) socket.destroy();
+  assert.deepEqual({ early, late }, { early: [false, false], late: [true, false] });
 });
 
 test('handles pipelined requests one at a time, and closes a connection that has too many', async (t) => {

@@ -2,34 +2,47 @@
 // Hono app that is mounted at the longest matching path prefix.
 //
 //   request -> /healthz, /readyz
-//           -> find the mount -> authenticate -> Host and Origin -> authorize -> body limit -> load -> app
+//           -> find the mount -> client certificate -> authenticate -> Host and Origin -> authorize
+//           -> request limit -> read the body -> load -> app
 //
 // Invariants:
 // - Hono and an app are loaded only when a request has passed all checks.
 // - The probes need no authentication and reveal only a state, such as "recovering".
-// - Connections, the time to send a request and the size of its body are limited.
+// - Requests in progress occupy only a part of the connections. Any other connection can be closed for a new
+//   one, so a probe always gets a connection.
+// - The time to send a request, the memory of its body and the time to read the response are limited.
 // - A connection has one request in progress. A pipelined request waits until the previous response is sent.
 // - The listener's own errors have the form {"error_code":404,"message":"..."}, as in Kafka's REST APIs.
 import { once, setMaxListeners } from 'node:events';
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';
 import type { SecureContext } from 'node:tls';
+import { getHeapStatistics } from 'node:v8';
 import type { HttpBindings } from '@hono/node-server';
 import { type Address, type Clock, formatAddress } from '@moldau/runtime';
 import { guardServerTls } from '@moldau/runtime/node';
 import type { Hono } from 'hono';
 import { AuthenticationLimiter } from './authentication-limiter.ts';
 import { type Credentials, parseAuthorization } from './authorization.ts';
-import { findForeignHost, isCrossSitePost } from './browser-guard.ts';
+import { BodyBudget } from './body-budget.ts';
+import { findForeignHost, isCrossSitePost, isFromBrowser } from './browser-guard.ts';
 import { limitConnections } from './connection-limit.ts';
 import { CredentialCache } from './credential-cache.ts';
 import { HttpError } from './http-error.ts';
+import { RequestLimit } from './request-limit.ts';
+import { ResponseDeadline } from './response-deadline.ts';
 
 const DEFAULT_MAX_CONNECTIONS = 256;
+/** The fraction of the connections that can have a request in progress. */
+const REQUEST_FRACTION = 3 / 4;
 /** A connection is closed if more requests than this wait behind the one in progress. */
 export const MAX_PIPELINED_REQUESTS = 16;
-/** The total size of the request bodies that are being received or handled. */
-const MAX_TOTAL_BODY_BYTES = 256 * 1_048_576;
+/** An app holds a body as bytes, as text and as parsed JSON. A string can need two bytes per character. */
+const BODY_COSTS = {
+  budgetBytes: Math.min(256 * 1_048_576, getHeapStatistics().heap_size_limit / 4),
+  perByte: 5,
+  perValue: 100,
+};
 /** How long a client may take for the TLS handshake and the request headers. */
 const HEADERS_TIMEOUT_MS = 10_000;
 /** How long a client may take to send a whole request. The response can take longer. */
@@ -83,13 +96,8 @@ export interface MountOptions {
     clientAddress: string,
   ) => string | undefined | Promise<string | undefined>;
   /**
-   * True for read-only endpoints that monitoring systems request under service names. If the listener is
-   * exposed, any Host header is accepted for them.
-   */
-  readonly monitoring?: boolean;
-  /**
    * True for an API that programs request under service names. If the listener is exposed, any Host header
-   * is accepted in a request without an Origin header. Browsers send that header with every change.
+   * is accepted unless the request could be a DNS rebinding attack.
    */
   readonly service?: boolean;
   /** How long verified credentials are accepted without another verification, in milliseconds. Default: 0. */
@@ -108,8 +116,8 @@ export interface Authenticator {
    */
   authenticate(credentials: Credentials, clientAddress: string): Promise<string | undefined>;
   /**
-   * Maps a trusted client certificate (DER) to a user. If this is set, the listener requests a certificate
-   * in each TLS handshake.
+   * Maps a trusted client certificate (DER) to a user, who then needs no other credentials. If this is set,
+   * the listener requests a certificate in each TLS handshake.
    *
    * @throws HttpError to reject the certificate
    */
@@ -130,6 +138,8 @@ export interface ListenerOptions {
   readonly allowHostFlag: string;
   /** Undefined disables authentication. */
   readonly authenticator?: Authenticator | undefined;
+  /** True if every request but a probe needs a trusted client certificate, in addition to any credentials. */
+  readonly requiresClientCertificate?: boolean;
   /** Returns why the process is not ready, such as `recovering`, or undefined if it is ready. */
   readonly notReadyReason: () => string | undefined;
   readonly clock: Pick<Clock, 'setTimer'>;
@@ -152,15 +162,17 @@ export class HttpListener {
   readonly #shutdown = new AbortController();
   /** Ordered by prefix length, longest first. */
   readonly #mounts: Mount[] = [];
-  /** The requests whose credentials are being verified. */
-  readonly #authenticating = new Set<IncomingMessage>();
+  /** The requests that count against the request limit. */
+  readonly #admitted = new WeakSet<IncomingMessage>();
   /** The verified client certificate of each TLS connection. */
   readonly #certificates = new WeakMap<Socket, Uint8Array>();
   /** The number of pipelined requests that are waiting on each connection. */
   readonly #pipelined = new WeakMap<Socket, number>();
   readonly #limiter = new AuthenticationLimiter();
+  readonly #bodies = new BodyBudget(BODY_COSTS);
+  readonly #requests: RequestLimit;
+  readonly #deadline: ResponseDeadline;
   #address: Address;
-  #bodyBytes = 0;
 
   private constructor(options: ListenerOptions) {
     this.#options = options;
@@ -179,9 +191,10 @@ export class HttpListener {
       },
     );
     if (options.secureContext !== undefined) this.#terminateTls(options.secureContext);
-    // A client without valid credentials must not be able to hold all connections and block the probes.
     const { maxConnections = DEFAULT_MAX_CONNECTIONS } = options;
-    limitConnections(this.#server, maxConnections, (request) => this.#authenticating.has(request));
+    limitConnections(this.#server, maxConnections, (request) => !this.#admitted.has(request));
+    this.#requests = new RequestLimit(Math.floor(maxConnections * REQUEST_FRACTION));
+    this.#deadline = new ResponseDeadline(options.clock);
     this.#server.on('connection', (socket) => {
       this.#sockets.add(socket);
       socket.once('close', () => this.#sockets.delete(socket));
@@ -276,10 +289,11 @@ export class HttpListener {
   #terminateTls(secureContext: () => SecureContext): void {
     const { TLSSocket } = process.getBuiltinModule('node:tls');
     const server = this.#server;
+    const { authenticator, requiresClientCertificate = false } = this.#options;
     // The probes need no certificate, so a handshake without one must succeed.
     const options = {
       isServer: true,
-      requestCert: this.#options.authenticator?.toUser !== undefined,
+      requestCert: requiresClientCertificate || authenticator?.toUser !== undefined,
       rejectUnauthorized: false,
     };
     const [parseHttp] = server.listeners('connection') as [(socket: Socket) => void];
@@ -307,39 +321,62 @@ export class HttpListener {
 
   async #handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
     if (response.socket === null) await this.#waitForTurn(request, response);
+    if (request.socket.destroyed) return;
+    this.#deadline.watch(response);
     // Parse the path as the app will, so that `..` cannot select one mount's rules for another path.
     const target = request.url ?? '/';
     const path = URL.parse(target.startsWith('/') ? `http://listener${target}` : target)?.pathname ?? '';
     if (path === '/healthz' || path === '/readyz') return this.#respondToProbe(path, request, response);
     const mount = this.#mounts.find(({ prefix }) => path === prefix || path.startsWith(`${prefix}/`));
     const clientAddress = request.socket.remoteAddress?.replace(/^::ffff:(?=\d+\.)/, '') ?? '';
+    if (this.#options.requiresClientCertificate === true && !this.#certificates.has(request.socket))
+      throw new HttpError(403, 'The request needs HTTPS with a client certificate that the server trusts.');
     const user =
       mount?.ownAuthentication === true ? undefined : await this.#authenticate(request, clientAddress, mount);
     this.#checkBrowserRequest(request, mount);
     if (mount === undefined) throw this.#unmountedError();
     const denial = user === undefined ? undefined : await mount.authorize?.(user, clientAddress);
     if (denial !== undefined) throw new HttpError(403, denial);
-    const { maxBodyBytes = DEFAULT_MAX_BODY_BYTES } = mount;
-    const reservedBytes = this.#reserveBody(request, maxBodyBytes);
-    try {
-      await limitBody(request, maxBodyBytes);
+    if (request.socket.destroyed) return;
+    const owner = user === undefined ? clientAddress : `User:${user}`;
+    this.#admit(request, response, owner);
+    await this.#withBody(request, owner, mount, async () => {
       const app = await loadApp(mount);
       if (typeof app === 'function') await app(request, response, clientAddress, user);
       else await this.#serveFetchApp(app, request, response, { clientAddress, user });
-    } finally {
-      this.#bodyBytes -= reservedBytes;
-    }
+    });
   }
 
-  /** @throws HttpError 429 if the total size of the bodies in progress would exceed its limit */
-  #reserveBody({ headers }: IncomingMessage, maxBytes: number): number {
-    if (maxBytes === Infinity) return 0;
-    const declared = headers['transfer-encoding'] === undefined ? headers['content-length'] : maxBytes;
-    const bytes = Math.min(Number(declared ?? 0), maxBytes);
-    if (this.#bodyBytes + bytes > MAX_TOTAL_BODY_BYTES)
-      throw new HttpError(429, 'Too many request bodies are in progress. Retry in a moment.');
-    this.#bodyBytes += bytes;
-    return bytes;
+  /** @throws HttpError 429 if the owner has too many requests in progress */
+  #admit(request: IncomingMessage, response: ServerResponse, owner: string): void {
+    const { socket } = request;
+    const release = this.#requests.admit(owner, {
+      isWaitingForClient: () => !request.complete || socket.writableLength > 0,
+      abort: () => void socket.destroy(),
+    });
+    response.once('close', release);
+    this.#admitted.add(request);
+  }
+
+  /**
+   * Reads the body into `rawBody`, where apps and Hono's adapter find it, and then calls `serve`.
+   *
+   * @throws HttpError 400, 413 or 429
+   */
+  #withBody(
+    request: IncomingMessage & { rawBody?: Buffer },
+    owner: string,
+    { maxBodyBytes: maxBytes = DEFAULT_MAX_BODY_BYTES }: Mount,
+    serve: () => Promise<void>,
+  ): Promise<void> {
+    const declaredBytes = Number(request.headers['content-length'] ?? 0);
+    const hasBody = declaredBytes > 0 || request.headers['transfer-encoding'] !== undefined;
+    if (!hasBody || maxBytes === Infinity) return serve();
+    const chunks = request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>;
+    return this.#bodies.run({ owner, chunks, declaredBytes, maxBytes }, (body) => {
+      request.rawBody = body;
+      return serve();
+    });
   }
 
   async #serveFetchApp(
@@ -401,7 +438,7 @@ export class HttpListener {
   }
 
   /** @throws HttpError 429 if too many attempts are in progress */
-  async #verifyCredentials(
+  #verifyCredentials(
     authenticator: Authenticator,
     request: IncomingMessage,
     address: string,
@@ -415,18 +452,14 @@ export class HttpListener {
         (await this.#limiter.run(address, () => authenticator.authenticate(credentials, address)))
       );
     };
-    this.#authenticating.add(request);
-    try {
-      return await (cache?.get(`${address} ${header}`, verify) ?? verify());
-    } finally {
-      this.#authenticating.delete(request);
-    }
+    return cache?.get(`${address} ${header}`, verify) ?? verify();
   }
 
   #checkBrowserRequest({ method, headers }: IncomingMessage, mount: Mount | undefined): void {
     const { address, allowedHosts, allowHostFlag } = this.#options;
-    const isServiceRequest = mount?.service === true && headers.origin === undefined;
-    const acceptsAnyHost = (mount?.monitoring === true || isServiceRequest) && this.exposed;
+    // A page that uses DNS rebinding has no credentials for its own host name.
+    const isSuspect = this.authenticates ? headers.origin !== undefined : isFromBrowser(headers);
+    const acceptsAnyHost = mount?.service === true && this.exposed && !isSuspect;
     const name = acceptsAnyHost ? undefined : findForeignHost(headers, [address.host, ...allowedHosts]);
     if (name !== undefined)
       throw new HttpError(
@@ -464,27 +497,4 @@ function loadApp(mount: Mount): Promise<HttpApp | NodeHandler> {
     throw error;
   });
   return mount.app;
-}
-
-/**
- * Enforces the body limit. A chunked body has no declared length, so it is read here. The adapter takes it
- * from `rawBody`.
- *
- * @throws HttpError 413
- */
-async function limitBody(request: IncomingMessage & { rawBody?: Buffer }, maxBytes: number): Promise<void> {
-  if (maxBytes === Infinity) return;
-  const check = (bytes: number): void => {
-    if (bytes > maxBytes)
-      throw new HttpError(413, `The request body exceeds the limit of ${maxBytes} bytes.`);
-  };
-  check(Number(request.headers['content-length'] ?? 0));
-  if (request.headers['transfer-encoding'] === undefined) return;
-  const chunks: Buffer[] = [];
-  let bytes = 0;
-  for await (const chunk of request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
-    check((bytes += chunk.length));
-    chunks.push(chunk);
-  }
-  request.rawBody = Buffer.concat(chunks);
 }

@@ -10,7 +10,6 @@ import {
   ConsoleSupervisor,
   HANG_TIMEOUT_MS,
   IDLE_TIMEOUT_MS,
-  MAX_REQUESTS,
   RESTART_DELAY_MS,
 } from './console-supervisor.ts';
 
@@ -108,8 +107,7 @@ test('limits what an anonymous client can make the broker hold', async (t) => {
   const pipeliner = send(head('GET /api/v1/session').repeat(2));
   await waitUntil(() => /200 OK.*200 OK/s.test(pipeliner.received));
 
-  const slow = Array.from({ length: MAX_REQUESTS + 1 }, () => send(head('POST /api/v1/login', chunked)));
-  await waitUntil(() => slow.some(({ received }) => received.startsWith('HTTP/1.1 429')));
-  for (const { socket } of slow) socket.destroy();
-  await waitUntil(async () => (await status()) === 200);
+  const slow = Array.from({ length: 200 }, () => send(head('POST /api/v1/login', chunked)));
+  await waitUntil(() => slow.filter(({ socket }) => socket.destroyed).length >= 8);
+  assert.equal(await status(), 200);
 });

@@ -7,7 +7,6 @@
 // - The child runs only between a request and IDLE_TIMEOUT_MS without requests. A request restarts a dead
 //   one.
 // - Bodies are streamed with backpressure, and a client's disconnect reaches the child.
-// - At most MAX_REQUESTS requests are forwarded at a time. The listener passes on one for each connection.
 // - Secrets reach the child through IPC, never through its command line or environment.
 import { type ChildProcess, fork } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
@@ -31,11 +30,6 @@ export const RESTART_DELAY_MS = 1000;
 const STOP_TIMEOUT_MS = 2000;
 /** A child is killed if it does not start, or does not respond to a probe, within this time. */
 export const HANG_TIMEOUT_MS = 120_000;
-/**
- * The listener cannot close a connection whose response is in progress, and it holds 256 connections. This
- * limit keeps some free for the probes, even if anonymous clients never read their responses.
- */
-export const MAX_REQUESTS = 192;
 const MAX_IDLE_SOCKETS = 16;
 /**
  * These variables can hold the broker's storage credentials, or options that are meant only for the broker.
@@ -97,12 +91,8 @@ export class ConsoleSupervisor {
     this.#options = options;
   }
 
-  /**
-   * @throws HttpError 429 if too many requests are in progress, or 503 if the child fails before it responds
-   */
+  /** @throws HttpError 503 if the child fails before it responds */
   async forward(request: IncomingMessage, response: ServerResponse, clientAddress: string): Promise<void> {
-    if (this.#requests >= MAX_REQUESTS)
-      throw new HttpError(429, `The console is serving ${MAX_REQUESTS} requests. Retry in a moment.`);
     this.#requests += 1;
     this.#idleTimer?.cancel();
     try {

@@ -119,7 +119,7 @@ async function serveRegistry(context: CommandContext, options: Options): Promise
   const eventLoop = monitorProcess(metrics, { clock, version: VERSION });
   stack.defer(() => eventLoop.close());
   listener.mount('/metrics', () => loadMetricsApp(metrics, clock), {
-    monitoring: true,
+    service: true,
     authorize: authorizeMetrics,
   });
   listener.mount('/', async () => server.handler(''), { ...REGISTRY_MOUNT, credentialCacheMs });

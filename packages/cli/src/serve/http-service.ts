@@ -237,7 +237,7 @@ function createCertificateAuthenticator(toPrincipal: (certificate: Uint8Array) =
 /** The mount options of /health and /metrics, which reveal the names of topics and groups. */
 function monitoringOptions(brokers: BrokerHost): MountOptions {
   return {
-    monitoring: true,
+    service: true,
     authorize: async (user, address) =>
       (await brokers.canDescribeCluster(user, address))
         ? undefined

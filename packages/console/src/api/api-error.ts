@@ -1,5 +1,6 @@
 // The errors of the HTTP API, and the HTTP status of each Kafka and schema registry error.
 import { KafkaError } from '@moldau/client';
+import { HttpError } from '@moldau/http';
 import { RegistryError } from '@moldau/schemas/client/registry-client';
 import { HTTPException } from 'hono/http-exception';
 import type { ContentfulStatusCode } from 'hono/utils/http-status';
@@ -31,10 +32,20 @@ const STATUS_BY_CODE: readonly (readonly [RegExp, ContentfulStatusCode])[] = [
   [/^(?:CONNECTION_FAILED|TIMED_OUT|CLOSED|ABORTED)$/, 503],
 ];
 
+/** The codes for the limits that the console shares with the HTTP listener. */
+const CODE_BY_STATUS: Readonly<Record<number, string>> = {
+  413: 'REQUEST_TOO_LARGE',
+  429: 'TOO_MANY_REQUESTS',
+};
+
 /** Converts an expected failure to an ApiError. Returns undefined for any other error, which is a bug. */
 export function toApiError(error: unknown): ApiError | undefined {
   if (error instanceof ApiError) return error;
   if (error instanceof HTTPException) return new ApiError(error.status, 'INVALID_REQUEST', error.message);
+  if (error instanceof HttpError) {
+    const status = error.status as ContentfulStatusCode;
+    return new ApiError(status, CODE_BY_STATUS[status] ?? 'INVALID_REQUEST', error.message);
+  }
   if (error instanceof RegistryError) return fromRegistryError(error);
   // The registry's client rejects with the reason of the request's signal.
   if (error instanceof DOMException && error.name === 'AbortError')

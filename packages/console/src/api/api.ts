@@ -19,7 +19,13 @@ import { recordEndpoints } from './records/record-endpoints.ts';
 import type { RegistryOptions } from './schemas/registry-access.ts';
 import { schemaEndpoints } from './schemas/schema-endpoints.ts';
 import { securityEndpoints } from './security/security-endpoints.ts';
-import { type AccessOptions, actAsUser, limitBody, rejectCrossSite } from './session/access.ts';
+import {
+  type AccessOptions,
+  actAsUser,
+  createBodyBudget,
+  limitBody,
+  rejectCrossSite,
+} from './session/access.ts';
 import type { Authenticator } from './session/authenticator.ts';
 import { loginEndpoints, sessionEndpoints } from './session/session-endpoints.ts';
 import { topicEndpoints } from './topics/topic-endpoints.ts';
@@ -53,6 +59,7 @@ export function createApi({
   schemaRegistry,
 }: ApiOptions): Endpoints {
   const worker = connectUrl === undefined ? undefined : new ConnectWorker(connectUrl, clock);
+  const bodies = createBodyBudget();
   const api = createEndpoints();
   api.use(async (c, next) => {
     await next();
@@ -60,11 +67,11 @@ export function createApi({
     c.header('x-content-type-options', 'nosniff');
   });
   api.use(rejectCrossSite);
-  api.use('/login', limitBody(MAX_LOGIN_BODY_BYTES));
+  api.use('/login', limitBody(bodies, MAX_LOGIN_BODY_BYTES));
   api.route('/', loginEndpoints({ authenticator, clock, onError }));
   // Every endpoint below this line needs authentication.
   api.use(actAsUser({ authenticator, authorize, clock, readOnly }));
-  api.use(limitBody(MAX_BODY_BYTES));
+  api.use(limitBody(bodies, MAX_BODY_BYTES));
 
   api.route('/', sessionEndpoints({ readOnly, version }));
   api.route('/', overviewEndpoints());

@@ -77,7 +77,7 @@ class UnsentResponses {
   }
 }
 
-/** The listener has limited the body's size, and has already read a chunked body into `rawBody`. */
+/** The listener has limited the body's size, and has already read it into `rawBody`. */
 async function readBody(request: IncomingMessage & { rawBody?: Buffer }): Promise<Buffer> {
   return request.rawBody ?? Buffer.concat((await request.toArray()) as Buffer[]);
 }

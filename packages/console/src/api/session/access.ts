@@ -3,6 +3,8 @@
 // Invariants:
 // - Another site's page can change nothing, whether or not the console needs a login.
 // - The user's Kafka client is leased until the response has ended, even if the response is a stream.
+import { getHeapStatistics } from 'node:v8';
+import { BodyBudget } from '@moldau/http';
 import type { Clock } from '@moldau/runtime';
 import type { Context, MiddlewareHandler } from 'hono';
 import { Activity } from '../../activity/activity.ts';
@@ -12,6 +14,13 @@ import { type Authenticator, clientAddress } from './authenticator.ts';
 
 /** The timeout of each call to the cluster. It is short, so that the page reports an outage promptly. */
 const CALL_TIMEOUT_MS = 10_000;
+
+const MAX_BODY_BUDGET_BYTES = 512 * 1024 * 1024;
+/**
+ * The heap holds the text of a body and two parsed copies, at up to two bytes per character. Validation
+ * creates several error objects for each invalid value.
+ */
+const BODY_COSTS = { perByte: 6, perValue: 1000 };
 
 /** These reads use POST, because their positions or schemas can be too long for a URL or a header. */
 const READ_BY_POST = /^\/api\/v1\/(?:topics\/[^/]+\/records\/(?:search|follow)|subjects\/[^/]+\/check)$/;
@@ -40,37 +49,28 @@ export const rejectCrossSite: MiddlewareHandler<ApiEnv> = async (c, next) => {
   await next();
 };
 
-/**
- * Rejects a larger request body with status 413. A chunked body has no declared length, so it is read here.
- */
-export function limitBody(maxBytes: number): MiddlewareHandler<ApiEnv> {
-  const check = (bytes: number): void => {
-    if (bytes > maxBytes)
-      throw new ApiError(
-        413,
-        'REQUEST_TOO_LARGE',
-        `The request body exceeds the limit of ${maxBytes} bytes.`,
-      );
-  };
-  return async (c, next) => {
-    const length = c.req.header('content-length');
-    check(Number(length ?? 0));
-    if (length === undefined && !isGet(c) && c.req.raw.body !== null) {
-      const { url, method, headers, signal, body } = c.req.raw;
-      const chunks: Uint8Array[] = [];
-      let bytes = 0;
-      try {
-        for await (const chunk of body.values({ preventCancel: true }) as AsyncIterable<Uint8Array>) {
-          if ((bytes += chunk.length) > maxBytes) break;
-          chunks.push(chunk);
-        }
-      } catch (cause) {
-        throw new ApiError(400, 'INVALID_REQUEST', 'The request body is incomplete.', { cause });
-      }
-      check(bytes);
-      c.req.raw = new Request(url, { method, headers, signal, body: Buffer.concat(chunks) });
-    }
-    await next();
+/** Creates the budget that all request bodies of a console share. */
+export const createBodyBudget = (): BodyBudget =>
+  new BodyBudget({
+    budgetBytes: Math.min(MAX_BODY_BUDGET_BYTES, getHeapStatistics().heap_size_limit / 2),
+    ...BODY_COSTS,
+  });
+
+/** Reads the request body. Responds with 413 if it is too large, or with 429 if it exceeds the budget now. */
+export function limitBody(budget: BodyBudget, maxBytes: number): MiddlewareHandler<ApiEnv> {
+  return (c, next) => {
+    if (isGet(c)) return next();
+    const { url, method, headers, signal, body } = c.req.raw;
+    const incoming = {
+      owner: c.var.user ? `User:${c.var.user}` : clientAddress(c),
+      chunks: (body?.values({ preventCancel: true }) ?? []) as AsyncIterable<Uint8Array> | [],
+      declaredBytes: Number(headers.get('content-length') ?? 0),
+      maxBytes,
+    };
+    return budget.run(incoming, (bytes) => {
+      if (body !== null) c.req.raw = new Request(url, { method, headers, signal, body: bytes });
+      return next();
+    });
   };
 }
 
