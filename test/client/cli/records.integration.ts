@@ -74,6 +74,10 @@ describe('moldau produce and consume', () => {
     assert.equal(await printed('-f', '%k\\n', '--from', '1', '-n', '1'), 'b\n');
     assert.equal(await printed('-f', '%k\\n', '--filter', 'json.n>4'), 'b\n');
     assert.equal(await printed('-f', '%k\\n', '--from', '2020-01-01', '--filter', 'key~[ac]'), 'a\nc\n');
+    await moldau(['produce', topic], { input: 'not\nJSON\n' });
+    const { out, err } = await moldau(['consume', topic, '-e', '-f', '%k\\n', '--filter', 'json.n!=4']);
+    assert.equal(out, 'a\nb\nc\n');
+    assert.match(err, /skipped the record at offset 3 .*skipped 2 records whose values are not JSON/s);
   });
 
   it('--last counts records, not transaction markers', async () => {

@@ -83,7 +83,7 @@ export default {
     ]);
     assert.match(
       await readFile(await download.path(), 'utf8'),
-      /^.*headers\r\n0,1,.*\r\n0,2,.*\r\n0,3,.*"'=1\+1",\r\n$/,
+      /^.*headers,error\r\n0,1,.*\r\n0,2,.*\r\n0,3,.*"'=1\+1",,\r\n$/,
     );
     await page.getByLabel('Start').selectOption('time');
     await enter('Filter', `json.id=${LARGE_ID}`);
@@ -112,6 +112,9 @@ export default {
     await producer.send('parcels.dlq', { key: 'huge', value: 'x'.repeat(10_000_000) });
     await producer.send('parcels.dlq', { key: 'deep', value: '['.repeat(200_000) + ']'.repeat(200_000) });
     await producer.send('parcels.dlq', { key: 'failed', value: 'retry me', headers });
+    const declined = { ...headers, '__connect.errors.exception.message': 'Card declined' };
+    for (const key of ['wanted', 'unwanted'])
+      await producer.send('parcels.dlq', { key, value: '{"paid":false}', headers: declined });
     await page.goto('/topics/parcels.dlq?record=0-0');
     await panel.getByText('Only the beginning is shown').waitFor();
     await rows.getByText('deep').click();
@@ -119,9 +122,28 @@ export default {
     await rows.getByText('failed').click();
     await panel.getByText('Failed in warehouse-sink').waitFor();
     await tab.check('dead-letter');
-    await button('Redrive 1').click();
+    await button('Close the message').click();
+    await rows.getByText('Card declined').first().waitFor();
+    await tab.check('dead-letters');
+    await button('Redrive 3').click();
+    await dialog.getByLabel('Error', { exact: true }).selectOption('Card declined');
+    await dialog.getByLabel('unwanted').uncheck();
+    await tab.check('redrive');
     await tab.submitDialog();
-    assert.deepEqual(await readParcel(5), ['failed', 'retry me']);
+    assert.deepEqual(await readParcel(5), ['wanted', '{"paid":false}']);
+    assert.equal(
+      (await kafka.admin.offsets.list({ topic: 'parcels', partition: 0, at: 'latest' })).offset,
+      6,
+    );
+
+    await enter('Filter', 'json.paid=false');
+    await page.getByText('Messages that this filter could not examine: 3.').waitFor();
+    await tab.check('skipped-messages');
+    await page.getByRole('button', { name: 'Remove the filter' }).click();
+    await enter('Filter', 'unwanted');
+    await expectKeys('unwanted');
+    await page.getByRole('button', { name: 'Remove the filter' }).click();
+    await rows.getByText('failed', { exact: true }).waitFor();
 
     // The search never responds, so it is certain to be running when it is cancelled.
     await page.route('**/records/search*', () => {}, { times: 1 });
@@ -130,6 +152,18 @@ export default {
     await page.unrouteAll();
     await button('Continue the search').click();
     await expectKeys('failed');
-    await kafka.admin.topics.delete(['parcels', 'parcels.dlq']);
+
+    // Another client has hashed the key to a different partition than ours does.
+    await kafka.admin.topics.create({ topic: 'parcels.keyed', partitions: 2 });
+    const { partition: ours } = await producer.send('parcels.keyed', { key: 'p-1', value: 'ours' });
+    await producer.send('parcels.keyed', { key: 'p-1', value: 'theirs', partition: 1 - ours });
+    await page.goto(`/topics/parcels.keyed?record=${1 - ours}-0`);
+    await button('Edit and resend').click();
+    await dialog.getByRole('textbox', { name: 'Value', exact: true }).fill('corrected');
+    await tab.check('resend');
+    await tab.submitDialog();
+    const end = await kafka.admin.offsets.list({ topic: 'parcels.keyed', partition: 1 - ours, at: 'latest' });
+    assert.equal(end.offset, 2);
+    await kafka.admin.topics.delete(['parcels', 'parcels.dlq', 'parcels.keyed']);
   },
 } satisfies Walk;

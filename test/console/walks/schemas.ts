@@ -84,7 +84,9 @@ export default {
 
     await page.goto('/topics/shipments');
     await click('Produce');
-    await dialog.getByLabel('Encoding: Value').selectOption('schema');
+    await dialog.getByText('The JSON is encoded with version 2 of shipments-value.').waitFor();
+    await dialog.getByRole('textbox', { name: 'Value', exact: true }).getByText('"grams"').waitFor();
+    await tab.check('schema-template');
     await dialog
       .getByRole('textbox', { name: 'Value', exact: true })
       .fill('{"id":"s-1","grams":250,"carrier":"bike"}');

@@ -213,7 +213,7 @@ export function addConsume(parent: Command): void {
     .option('-f, --format <template>', 'output template, such as "%t-%p @%o %k: %s\\n"; see below')
     .option(
       '--filter <condition>',
-      'print only matching records: key=o-1, value~error, header.a=1, json.total>100; may be repeated',
+      'print only matching records: key=o-1, text~error, header.a=1, json.total>100; may be repeated',
       collect,
     )
     .addOption(
@@ -279,6 +279,7 @@ async function consume(
   const signal = AbortSignal.any([context.signal, stop.signal, stalls.signal]);
   let printed = 0;
   let isInBatch = false;
+  using notJson = reportNotJson(context, options);
   try {
     for await (const batch of consumer.batches({ signal })) {
       isInBatch = true;
@@ -295,7 +296,10 @@ async function consume(
           decoder === undefined
             ? rawRecord
             : await decoder.decode(rawRecord, (name) => record.headers.get(name));
-        if (shown === undefined || !matchesFilter(shown)) continue;
+        if (shown === undefined) continue;
+        const verdict = matchesFilter(shown);
+        if (verdict === undefined) notJson.add(shown);
+        if (verdict !== true) continue;
         if (suggestsDecoding && seemsToHaveSchemaId(shown.value)) {
           suggestsDecoding = false;
           context.note('The values seem to start with a schema id. Pass --decode to print them as JSON.');
@@ -324,6 +328,26 @@ async function consume(
   }
   if (!stop.signal.aborted && printed !== options.count) stalls.signal.throwIfAborted();
   return finish(context, consumer);
+}
+
+/** Reports the first record that a `json.` filter cannot examine at once, and their number at the end. */
+function reportNotJson(
+  context: CommandContext,
+  { decode }: ConsumeOptions,
+): Disposable & { add(record: RecordBytes): void } {
+  let count = 0;
+  return {
+    add({ topic, partition, offset, value }) {
+      if (count++ > 0) return;
+      const hint = decode !== true && seemsToHaveSchemaId(value) ? ' Pass --decode to apply its schema.' : '';
+      context.note(
+        `The filter skipped the record at offset ${offset} of ${topic}-${partition}, because its value is not JSON.${hint}`,
+      );
+    },
+    [Symbol.dispose]() {
+      if (count > 1) context.note(`The filter skipped ${count} records whose values are not JSON.`);
+    },
+  };
 }
 
 /** Returns undefined if nothing is decoded. The codecs are loaded only if they are needed. */

@@ -65,7 +65,10 @@ test('handles null keys and non-JSON values', () => {
   const record = { ...RECORD, key: null, value: encodeUtf8('plain') };
   assert.equal(parseFilter('key')(record), false);
   assert.equal(parseFilter('key!=a')(record), true);
-  assert.equal(parseFilter('json.a=1')(record), false);
+  for (const text of ['json.a=1', 'json.a!=1']) assert.equal(parseFilter(text)(record), undefined, text);
+  assert.equal(parseFilter('json.a=1')({ ...record, value: null }), false, 'a tombstone has no fields');
+  assert.equal(allOf([parseFilter('json.a=1'), parseFilter('key')])(record), false);
+  assert.equal(allOf([parseFilter('json.a=1'), parseFilter('value')])(record), undefined);
 });
 
 test('checks every value of a repeated header', () => {
@@ -96,4 +99,52 @@ test('compares large ids by their digits and decimals by their value', () => {
     filters.map((filter) => parseFilter(filter)(record)),
     [true, false, true, true],
   );
+});
+
+test('compares numbers exactly when they round to the same double', () => {
+  const record = {
+    ...RECORD,
+    key: encodeUtf8('-9007199254740993'),
+    value: encodeUtf8('{"id":9007199254740993,"even":9007199254740992,"price":0.10000000000000000001}'),
+  };
+  const verdicts = {
+    'json.id>9007199254740992': true,
+    'json.id<=9007199254740992': false,
+    'json.id<9007199254740994': true,
+    'json.id=9007199254740993.0': true,
+    'json.id=9.007199254740993e15': true,
+    'json.even>=9007199254740993': false,
+    'json.price=0.1': false,
+    'json.price>0.1': true,
+    'key<-9007199254740992': true,
+    'offset=42.000000000000000001': false,
+  };
+  for (const [text, verdict] of Object.entries(verdicts))
+    assert.equal(parseFilter(text)(record), verdict, text);
+});
+
+test('searches both the key and the value for text', () => {
+  assert.deepEqual(
+    ['text~o-1', 'text~ann', 'text~ab', 'text!~o-1', 'text!~ab'].map((text) => parseFilter(text)(RECORD)),
+    [true, true, false, false, true],
+  );
+});
+
+test('gives no verdict on a part that was not decoded, unless its bytes contain the pattern', () => {
+  const record = { ...RECORD, undecoded: { value: true } };
+  assert.deepEqual(
+    ['value~ann', 'text~o-1', 'key=x', 'value~x', 'value!~x', 'text~x', 'json.total=12'].map((text) =>
+      parseFilter(text)(record),
+    ),
+    [true, true, false, undefined, undefined, undefined, undefined],
+  );
+});
+
+test('matches the error of a dead letter', () => {
+  const texts = { topic: 'orders', partition: '0', offset: '1', 'error.message': 'card declined' };
+  const headers = Object.entries(texts).map(
+    ([name, text]) => [`moldau.dlt.${name}`, encodeUtf8(text)] as const,
+  );
+  const filter = parseFilter('dlq.error~declined');
+  assert.deepEqual([filter({ ...RECORD, headers }), filter(RECORD)], [true, false]);
 });

@@ -1,19 +1,33 @@
 // The conditions of `consume --filter` and of the console's search. A record must match all of them.
 //
-//   key=o-1   key~^o-   value~error   header.trace=ab   header.retry
-//   json.total>100   json.user.name!=bob   partition=3   offset>=100
+//   key=o-1   key~^o-   value~error   text~o-1   header.trace=ab   header.retry
+//   json.total>100   json.user.name!=bob   partition=3   offset>=100   dlq.error~timeout
 //
 //   = !=         text equality (numeric equality for JSON numbers)
 //   ~ !~         regular expression match
 //   > >= < <=    numeric comparison
 //   no operator  the field exists
 //
-// For a repeated header, a condition matches if any value matches. With != and !~, every value must differ.
+// `text` stands for both the key and the value. For `text` and for a repeated header, a condition matches if
+// any value matches. With != and !~, every value must differ.
+//
+// Invariants:
+// - Numbers are compared exactly, however many digits they have.
+// - A condition on data that cannot be read is neither true nor false, so the caller can report the record.
 
-import { unwrapRawNumber, fieldAt, tryParseJsonValue } from './json-line.ts';
+import { findOrigin } from './dead-letter-origin.ts';
+import { fieldAt, numberText, tryParseJsonValue } from './json-line.ts';
 import { tryDecodeUtf8, type RecordBytes } from './record-bytes.ts';
 
-export type Filter = (record: RecordBytes) => boolean;
+/** Undefined means that the record cannot be examined, for example because its value is not JSON. */
+type Verdict = boolean | undefined;
+
+export type Filter = (record: FilteredRecord) => Verdict;
+
+interface FilteredRecord extends RecordBytes {
+  /** The parts that still hold encoded bytes, because their schema could not be applied. */
+  readonly undecoded?: { readonly key?: boolean; readonly value?: boolean };
+}
 
 /** An invalid condition. */
 export class FilterError extends Error {}
@@ -22,16 +36,21 @@ export class FilterError extends Error {}
 export interface FilterOptions {
   /** Compiles a regular expression, or throws if it is invalid. Default: JavaScript's RegExp. */
   readonly compilePattern?: (expression: string) => Pattern;
-  /** Parses a value for a `json.` condition. Default: tryParseJsonValue(). */
-  readonly parseJson?: (value: Uint8Array | null) => unknown;
+  /** Parses a value for a `json.` condition, or returns undefined. Default: tryParseJsonValue(). */
+  readonly parseJson?: (value: Uint8Array) => unknown;
 }
 
 interface Pattern {
-  test(text: string): boolean;
+  test(text: string): Verdict;
 }
 
 const FILTER_PATTERN =
-  /^(key|value|partition|offset|timestamp|topic|header\.[^=!~<>]+|json\.[^=!~<>]+)(?:(!=|!~|>=|<=|=|~|>|<)(.*))?$/s;
+  /^(key|value|text|partition|offset|timestamp|topic|dlq\.error|header\.[^=!~<>]+|json\.[^=!~<>]+)(?:(!=|!~|>=|<=|=|~|>|<)(.*))?$/s;
+
+/** A field's text, or undefined if the field does not exist. */
+type Field = { readonly text: string; readonly isNumber?: boolean } | undefined;
+
+type Predicate = (field: Field) => Verdict;
 
 /**
  * Parses one --filter condition.
@@ -46,56 +65,72 @@ export function parseFilter(text: string, options: FilterOptions = {}): Filter {
     );
   }
   const [, subject, operator, operand = ''] = match;
-  const matches = createPredicate(operator, operand, text, options);
-  if (subject!.startsWith('header.')) {
-    return headerFilter(subject!.slice('header.'.length).trim(), matches, operator?.startsWith('!') === true);
-  }
-  const field = createFieldGetter(subject!, options);
-  return (record) => matches(field(record));
+  const isNegated = operator?.startsWith('!') === true;
+  const positive = isNegated ? operator.slice(1) : operator;
+  const filter = createFilter(subject!, positive, createPredicate(positive, operand, text, options), options);
+  return isNegated ? (record) => not(filter(record)) : filter;
 }
 
 export function allOf(filters: readonly Filter[]): Filter {
-  return (record) => filters.every((filter) => filter(record));
+  return (record) => not(some(filters, (filter) => not(filter(record))));
 }
 
-type Field = string | number | undefined;
+const not = (verdict: Verdict): Verdict => (verdict === undefined ? undefined : !verdict);
 
-function headerFilter(name: string, matches: (field: Field) => boolean, negated: boolean): Filter {
-  return ({ headers }) => {
-    const values = headers.filter(([each]) => each === name);
-    if (values.length === 0) return matches(undefined);
-    const test = ([, value]: (typeof values)[number]): boolean => matches(asText(value ?? new Uint8Array(0)));
-    return negated ? values.every(test) : values.some(test);
-  };
+function some<Item>(items: readonly Item[], test: (item: Item) => Verdict): Verdict {
+  let result: Verdict = false;
+  for (const item of items) {
+    const verdict = test(item);
+    if (verdict === true) return true;
+    if (verdict === undefined) result = undefined;
+  }
+  return result;
 }
 
-function createFieldGetter(
+function createFilter(
   subject: string,
+  operator: string | undefined,
+  matches: Predicate,
   { parseJson = tryParseJsonValue }: FilterOptions,
-): (record: RecordBytes) => Field {
+): Filter {
+  if (subject.startsWith('header.')) {
+    const name = subject.slice('header.'.length).trim();
+    return ({ headers }) =>
+      some(headers, ([each, value]) => each === name && matches(toField(value ?? new Uint8Array(0))));
+  }
   if (subject.startsWith('json.')) {
     const path = subject.slice('json.'.length).trim();
-    return (record) => {
-      const value = fieldAt(parseJson(record.value), path);
-      const number = unwrapRawNumber(value);
-      // A number beyond the safe integer range is treated as text. Otherwise `=` could match a different
-      // large number, such as the next id, that rounds to the same double.
-      if (typeof number === 'number' && Math.abs(number) <= Number.MAX_SAFE_INTEGER) return number;
-      return value === undefined || typeof value === 'string' ? value : JSON.stringify(value);
+    return ({ value, undecoded }) => {
+      if (value === null) return false;
+      const json = undecoded?.value === true ? undefined : parseJson(value);
+      return json === undefined ? undefined : matches(toJsonField(fieldAt(json, path)));
     };
   }
-  if (subject === 'key' || subject === 'value') {
-    return (record) => {
-      const bytes = record[subject];
-      return bytes === null ? undefined : asText(bytes);
-    };
+  if (subject === 'key' || subject === 'value' || subject === 'text') {
+    const parts = subject === 'text' ? (['key', 'value'] as const) : ([subject] as const);
+    return (record) =>
+      some(parts, (part) => {
+        const verdict = matches(toField(record[part]));
+        if (record.undecoded?.[part] !== true || operator === undefined) return verdict;
+        // Encoded bytes contain their strings unchanged, so a match counts. Nothing else can be concluded.
+        return operator === '~' && verdict === true ? true : undefined;
+      });
   }
-  return (record) => record[subject as 'partition' | 'offset' | 'timestamp' | 'topic'];
+  if (subject === 'dlq.error')
+    return (record) => matches(toJsonField(findOrigin(record)?.reason ?? undefined));
+  return (record) => matches(toJsonField(record[subject as 'partition' | 'offset' | 'timestamp' | 'topic']));
 }
 
 /** Decodes the bytes as UTF-8, or as latin1 if they are not valid UTF-8. */
-function asText(bytes: Uint8Array): string {
-  return tryDecodeUtf8(bytes) ?? Buffer.from(bytes).toString('latin1');
+function toField(bytes: Uint8Array | null): Field {
+  return bytes === null ? undefined : { text: tryDecodeUtf8(bytes) ?? Buffer.from(bytes).toString('latin1') };
+}
+
+function toJsonField(value: unknown): Field {
+  if (value === undefined) return undefined;
+  const digits = numberText(value);
+  if (digits !== undefined) return { text: digits, isNumber: true };
+  return { text: typeof value === 'string' ? value : JSON.stringify(value) };
 }
 
 function createPredicate(
@@ -103,29 +138,19 @@ function createPredicate(
   operand: string,
   filterText: string,
   options: FilterOptions,
-): (field: Field) => boolean {
-  switch (operator) {
-    case undefined:
-      return (field) => field !== undefined;
-    case '=':
-      return (field) => field !== undefined && equal(field, operand);
-    case '!=':
-      return (field) => field === undefined || !equal(field, operand);
-    case '~': {
-      const pattern = compilePattern(operand, filterText, options);
-      return (field) => field !== undefined && pattern.test(String(field));
-    }
-    case '!~': {
-      const pattern = compilePattern(operand, filterText, options);
-      return (field) => field === undefined || !pattern.test(String(field));
-    }
-    default:
-      return createComparison(operator, operand, filterText);
+): Predicate {
+  if (operator === undefined) return (field) => field !== undefined;
+  if (operator === '=')
+    return (field) =>
+      field?.isNumber === true ? compareNumbers(field.text, operand) === 0 : field?.text === operand;
+  if (operator === '~') {
+    const pattern = compilePattern(operand, filterText, options);
+    return (field) => field !== undefined && pattern.test(field.text);
   }
-}
-
-function equal(field: string | number, operand: string): boolean {
-  return typeof field === 'number' ? operand.trim() !== '' && field === Number(operand) : field === operand;
+  if (Number.isNaN(compareNumbers(operand, '0')))
+    throw new FilterError(`The filter "${filterText}" compares with "${operand}", which is not a number.`);
+  const orders = [operator.startsWith('>') ? 1 : -1, ...(operator.endsWith('=') ? [0] : [])];
+  return (field) => field !== undefined && orders.includes(compareNumbers(field.text, operand));
 }
 
 function compilePattern(operand: string, filterText: string, options: FilterOptions): Pattern {
@@ -138,17 +163,31 @@ function compilePattern(operand: string, filterText: string, options: FilterOpti
   }
 }
 
-function createComparison(operator: string, operand: string, filterText: string): (field: Field) => boolean {
-  const limit = Number(operand);
-  if (operand.trim() === '' || Number.isNaN(limit)) {
-    throw new FilterError(`The filter "${filterText}" compares with "${operand}", which is not a number.`);
-  }
-  const compare: Readonly<Record<string, (value: number) => boolean>> = {
-    '>': (value) => value > limit,
-    '>=': (value) => value >= limit,
-    '<': (value) => value < limit,
-    '<=': (value) => value <= limit,
+const DECIMAL = /^([+-]?)(\d*)(?:\.(\d*))?(?:e([+-]?\d+))?$/i;
+
+/** Returns -1, 0 or 1 as `a` is less than, equal to or greater than `b`. Returns NaN for other text. */
+function compareNumbers(a: string, b: string): number {
+  const [x, y] = [a.trim(), b.trim()];
+  const [nearestX, nearestY] = [Number(x || Number.NaN), Number(y || Number.NaN)];
+  // Rounding keeps the order, so only numbers that round to the same double need their digits compared.
+  if (nearestX !== nearestY) return Math.sign(nearestX - nearestY);
+  const [left, right] = [toScientific(x), toScientific(y)];
+  if (left === undefined || right === undefined) return 0;
+  if (left.sign !== right.sign || left.sign === 0) return Math.sign(left.sign - right.sign);
+  const length = Math.max(left.digits.length, right.digits.length);
+  const [first, second] = [left.digits.padEnd(length, '0'), right.digits.padEnd(length, '0')];
+  const order = Math.sign(left.exponent - right.exponent) || Number(first > second) - Number(first < second);
+  return left.sign * order;
+}
+
+/** Splits a decimal into `sign × 0.digits × 10^exponent`. The first digit is not 0. */
+function toScientific(text: string): { sign: number; digits: string; exponent: number } | undefined {
+  const [matched, sign, whole = '', fraction = '', exponent = '0'] = DECIMAL.exec(text) ?? [];
+  if (matched === undefined) return undefined;
+  const digits = (whole + fraction).replace(/^0+/, '');
+  return {
+    sign: digits === '' ? 0 : sign === '-' ? -1 : 1,
+    digits,
+    exponent: Number(exponent) + digits.length - fraction.length,
   };
-  const matches = compare[operator]!;
-  return (field) => field !== undefined && String(field).trim() !== '' && matches(Number(field));
 }

@@ -50,8 +50,14 @@ export function parseExactJson(text: string): unknown {
  * Converts a number that `parseExactJson` kept as raw JSON text to the nearest double. Returns other values
  * unchanged.
  */
-export function unwrapRawNumber(value: unknown): unknown {
+function unwrapRawNumber(value: unknown): unknown {
   return isRawJSON(value) ? Number(value.rawJSON) : value;
+}
+
+/** Returns the exact digits of a number from `parseExactJson`, or undefined for any other value. */
+export function numberText(value: unknown): string | undefined {
+  if (isRawJSON(value)) return value.rawJSON;
+  return typeof value === 'number' ? String(value) : undefined;
 }
 
 /**
@@ -150,6 +156,8 @@ export function fromJsonRecord(json: unknown): RecordInput {
     throw new LineError('expected a JSON object such as {"key":"a","value":"b"}');
   }
   const fields = json as Record<string, unknown>;
+  if (typeof fields.skipped === 'string' && typeof fields.offset === 'number')
+    throw new LineError(`it reports that the export skipped the record at offset ${fields.offset}`);
   for (const name of Object.keys(fields)) {
     if (!FIELDS.has(name)) {
       throw new LineError(

@@ -79,6 +79,7 @@ const ENDPOINTS: Readonly<Record<string, Row>> = {
   'POST /subjects/{subject}/check': { body: SCHEMA },
   'GET /subjects/{subject}/versions/{version}': {},
   'DELETE /subjects/{subject}/versions/{version}': {},
+  'GET /subjects/{subject}/versions/{version}/template': {},
   'POST /subjects/{subject}/versions/{version}/encode': { body: { json: '{}' } },
   'PUT /subjects/{subject}/compatibility': { body: { level: 'NONE' } },
   'DELETE /subjects/{subject}/compatibility': {},

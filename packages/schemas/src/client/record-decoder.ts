@@ -191,7 +191,7 @@ function writeJson(codec: Codec, json: string, name: string | undefined): Uint8A
 }
 
 /** Interrupts `parse` at the timeout. protobufjs has no limit of its own on the time to resolve names. */
-function withTimeout<Result>(parse: () => Result): Result {
+export function withTimeout<Result>(parse: () => Result): Result {
   try {
     return runInNewContext(
       'parse()',

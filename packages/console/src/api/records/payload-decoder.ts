@@ -2,14 +2,24 @@
 //
 // Invariants:
 // - Bytes that cannot be decoded are shown as text or hex with the reason. They never fail a request.
+// - A key of eight bytes is taken for a 64-bit integer unless a key schema of the topic decodes it. Every
+//   integer from 2^24 to 2^55 starts like Confluent's wire format.
+// - Keys and values have separate limits on failed lookups, so keys never keep values from being decoded.
 // - The codecs are loaded when the first schema is needed.
 import { isUtf8 } from 'node:buffer';
 import { hash } from 'node:crypto';
 import { inflateRawSync } from 'node:zlib';
 import { findOrigin, type RecordBytes } from '@moldau/client/record-lines';
 import type { RecordDecoder } from '@moldau/schemas/client/record-decoder';
-import type { RegistryClient } from '@moldau/schemas/client/registry-client';
-import { peekSchemaId } from '@moldau/schemas/client/wire-format';
+import { type RegistryClient, RegistryError } from '@moldau/schemas/client/registry-client';
+import {
+  peekSchemaId,
+  readFrame,
+  type RecordPart,
+  SCHEMA_ID_HEADERS,
+  type SchemaId,
+  writeFrame,
+} from '@moldau/schemas/client/wire-format';
 import { ApiError } from '../api-error.ts';
 import type { DecodeQuery, Payload, RecordPreview } from './record-contract.ts';
 
@@ -20,6 +30,7 @@ const MAX_CACHED_SCHEMAS = 200;
 /** Binary data that merely starts with 0 looks like a different schema ID in every record. */
 const MAX_FAILED_LOOKUPS = 5;
 const MAX_SCHEMAS_PER_REQUEST = 200;
+const INT64_BYTES = 8;
 const MAX_ERROR_LENGTH = 300;
 const PREVIEW_LENGTH = 300;
 /** Valid UTF-8 with these characters is more likely a number or another binary encoding. */
@@ -33,7 +44,7 @@ export class DecoderCache {
   readonly #decoders = new Map<string, RecordDecoder>();
 
   /** Always fetches the schema, so that the registry checks the access of the client's user. */
-  async load(registry: RegistryClient, schemaId: number): Promise<RecordDecoder> {
+  async load(registry: RegistryClient, schemaId: SchemaId): Promise<RecordDecoder> {
     const schema = await registry.resolveId(schemaId);
     const { decoderOf } = await loadCodecs();
     const key = hash('sha256', JSON.stringify(schema));
@@ -46,11 +57,19 @@ export class DecoderCache {
   }
 }
 
-type LoadDecoder = (schemaId: number) => Promise<RecordDecoder>;
+/** The registry, as the user of one request may see it. */
+export interface SchemaLookup {
+  readonly client: RegistryClient;
+  readonly decoders: DecoderCache;
+}
 
-type Part = 'key' | 'value';
+/** `int64` is a key of eight bytes, which may be an integer. */
+type LookupKind = RecordPart | 'int64';
 
-/** The result of applying a schema. It has either `json` or `error`. */
+/** A decoder, the reason why there is none, or null if the bytes turned out not to name a schema. */
+type Lookup = RecordDecoder | string | null;
+
+/** The result of applying a schema. It has `json` or `error`, or neither if there is no schema. */
 interface Decoded {
   readonly format?: RecordDecoder['format'];
   readonly json?: string;
@@ -61,14 +80,18 @@ interface Decoded {
 /** The decoder of one request. */
 export class PayloadDecoder {
   readonly #format: DecodeQuery['format'];
-  readonly #registry: LoadDecoder | undefined;
+  readonly #registry: SchemaLookup | undefined;
   readonly #pasted: RecordDecoder | undefined;
-  /** The decoder for each schema ID so far, or the reason why there is none. */
-  readonly #schemas = new Map<number, RecordDecoder | string>();
-  #failedLookups = 0;
+  readonly #lookups: Readonly<
+    Record<LookupKind, { readonly results: Map<SchemaId, Lookup>; failures: number }>
+  > = {
+    key: { results: new Map(), failures: 0 },
+    value: { results: new Map(), failures: 0 },
+    int64: { results: new Map(), failures: 0 },
+  };
 
   /** @throws ApiError 400 if the request's schema is missing or invalid */
-  static async create(query: DecodeQuery, registry: LoadDecoder | undefined): Promise<PayloadDecoder> {
+  static async create(query: DecodeQuery, registry: SchemaLookup | undefined): Promise<PayloadDecoder> {
     const { format, schema, messageType } = query;
     const needsSchema = format === 'avro' || format === 'protobuf';
     if (needsSchema !== (schema !== undefined))
@@ -88,7 +111,7 @@ export class PayloadDecoder {
 
   private constructor(
     format: DecodeQuery['format'],
-    registry: LoadDecoder | undefined,
+    registry: SchemaLookup | undefined,
     pasted: RecordDecoder | undefined,
   ) {
     this.#format = format;
@@ -97,27 +120,34 @@ export class PayloadDecoder {
   }
 
   /** Loads the record's schemas. Call it before the other methods. Returns undefined if they are loaded. */
-  prepare(record: RecordBytes): Promise<void> | undefined {
-    if (this.#failedLookups >= MAX_FAILED_LOOKUPS || this.#schemas.size >= MAX_SCHEMAS_PER_REQUEST)
-      return undefined;
-    const schemaId = [this.#schemaId(record, 'value'), this.#schemaId(record, 'key')].find(
-      (id) => id !== undefined && !this.#schemas.has(id),
-    );
-    if (schemaId === undefined) return undefined;
-    return this.#registry!(schemaId)
-      .catch((error: unknown) => {
-        this.#failedLookups += 1;
-        return describe(error);
-      })
-      .then((decoder) => {
-        this.#schemas.set(schemaId, decoder);
-        return this.prepare(record);
+  prepare(record: RecordBytes, parts: readonly RecordPart[] = ['value', 'key']): Promise<void> | undefined {
+    for (const part of parts) {
+      const { schemaId, kind } = this.#frame(record, part) ?? {};
+      if (schemaId === undefined) continue;
+      const lookups = this.#lookups[kind!];
+      const { results, failures } = lookups;
+      if (results.has(schemaId) || failures >= MAX_FAILED_LOOKUPS || results.size >= MAX_SCHEMAS_PER_REQUEST)
+        continue;
+      return this.#lookUp(record.topic, schemaId, kind!).then((result) => {
+        results.set(schemaId, result);
+        if (result === null || typeof result === 'string') lookups.failures += 1;
+        return this.prepare(record, parts);
       });
+    }
+    return undefined;
   }
 
-  /** Returns the JSON text of a key or value, or undefined if no schema decodes it. */
-  json(record: RecordBytes, part: Part): string | undefined {
-    return this.#decode(record, part).json;
+  async #lookUp(topic: string, schemaId: SchemaId, kind: LookupKind): Promise<Lookup> {
+    const { client, decoders } = this.#registry!;
+    try {
+      if (kind === 'int64') {
+        const usages = await client.listUsages(schemaId as number, { deleted: true });
+        if (!usages.some(({ subject }) => mayDescribeKeys(subject, topic))) return null;
+      }
+      return await decoders.load(client, schemaId);
+    } catch (error) {
+      return kind === 'int64' && error instanceof RegistryError && !error.retriable ? null : describe(error);
+    }
   }
 
   /**
@@ -125,7 +155,7 @@ export class PayloadDecoder {
    * bytes. It does not if, for example, the value has fields that the schema lacks.
    */
   canEncode(record: RecordBytes): boolean {
-    const json = this.json(record, 'value');
+    const { json } = this.decode(record, 'value');
     try {
       return json !== undefined && Buffer.compare(this.encode(record, json), record.value!) === 0;
     } catch {
@@ -139,11 +169,19 @@ export class PayloadDecoder {
    * @throws ApiError 400 if the value has no schema, or the text does not match it
    */
   encode(record: RecordBytes, json: string): Uint8Array {
-    const decoder = this.#pasted ?? this.#schemas.get(this.#schemaId(record, 'value') ?? 0);
-    if (typeof decoder !== 'object' || record.value === null || record.value.length > MAX_PARSED_BYTES)
+    const frame = this.#frame(record, 'value');
+    const decoder = this.#pasted ?? (frame && this.#lookups.value.results.get(frame.schemaId));
+    if (
+      !decoder ||
+      typeof decoder === 'string' ||
+      record.value === null ||
+      record.value.length > MAX_PARSED_BYTES
+    )
       throw new ApiError(400, 'INVALID_SCHEMA', "The record's value cannot be decoded with a schema.");
     try {
-      return decoder.encode(json, record.value);
+      const framed = frame?.bytes ?? record.value;
+      // A schema ID that was in a header stays there.
+      return decoder.encode(json, framed).subarray(framed.length - record.value.length);
     } catch (error) {
       throw new ApiError(400, 'INVALID_VALUE', describe(error));
     }
@@ -165,10 +203,10 @@ export class PayloadDecoder {
     };
   }
 
-  #payload(record: RecordBytes, part: Part, maxLength: number): Payload | null {
+  #payload(record: RecordBytes, part: RecordPart, maxLength: number): Payload | null {
     const bytes = record[part];
     if (bytes === null) return null;
-    const { format: schemaFormat, json, ...details } = this.#decode(record, part);
+    const { format: schemaFormat, json, ...details } = this.decode(record, part);
     const common = { sizeBytes: bytes.length, ...details };
     if (json !== undefined) {
       // Copy the text, because a slice would keep the whole string in memory.
@@ -192,17 +230,18 @@ export class PayloadDecoder {
     };
   }
 
-  #decode(record: RecordBytes, part: Part): Decoded {
-    const bytes = record[part];
-    const schemaId = this.#schemaId(record, part);
+  /** Applies the schema of a key or value. */
+  decode(record: RecordBytes, part: RecordPart): Decoded {
+    const frame = this.#frame(record, part);
+    const bytes = frame?.bytes ?? record[part];
+    const mayBeInteger = frame?.kind === 'int64';
     const decoder =
-      schemaId === undefined
-        ? part === 'value'
-          ? this.#pasted
-          : undefined
-        : (this.#schemas.get(schemaId) ??
-          `Schema ${schemaId} was not loaded, because this request reached its limit of lookups.`);
-    if (bytes === null || decoder === undefined) return {};
+      frame === undefined
+        ? part === 'value' && this.#pasted
+        : (this.#lookups[frame.kind].results.get(frame.schemaId) ??
+          (!mayBeInteger &&
+            `Schema ${frame.schemaId} was not loaded, because this request reached its limit of lookups.`));
+    if (bytes === null || !decoder) return {};
     if (typeof decoder === 'string') return { error: decoder };
     if (bytes.length > MAX_PARSED_BYTES)
       return { error: `At most ${MAX_PARSED_BYTES} bytes can be decoded.` };
@@ -210,20 +249,35 @@ export class PayloadDecoder {
       return {
         format: decoder.format,
         json: decoder.decode(bytes),
-        ...(schemaId === undefined ? {} : { schemaId }),
+        ...(typeof frame?.schemaId === 'number' ? { schemaId: frame.schemaId } : {}),
       };
     } catch (error) {
-      return { error: describe(error) };
+      return mayBeInteger ? {} : { error: describe(error) };
     }
   }
 
-  /** Returns the schema ID of Confluent's wire format, if the registry is responsible for this part. */
-  #schemaId(record: RecordBytes, part: Part): number | undefined {
+  /**
+   * Returns the schema ID of Confluent's wire format, if the registry is responsible for this part. `bytes`
+   * starts with the ID even if the record has it in a header.
+   */
+  #frame(
+    record: RecordBytes,
+    part: RecordPart,
+  ): { schemaId: SchemaId; kind: LookupKind; bytes: Uint8Array } | undefined {
     const bytes = record[part];
-    if (this.#registry === undefined || (part === 'value' && this.#pasted !== undefined)) return undefined;
-    const schemaId = bytes?.[0] === 0 ? peekSchemaId(bytes) : undefined;
-    return typeof schemaId === 'number' && schemaId > 0 ? schemaId : undefined;
+    if (bytes === null || this.#registry === undefined || (part === 'value' && this.#pasted !== undefined))
+      return undefined;
+    const header = record.headers.findLast(([name]) => name === SCHEMA_ID_HEADERS[part])?.[1];
+    const schemaId = peekSchemaId(header ?? bytes);
+    if (schemaId === undefined || schemaId === 0) return undefined;
+    if (header) return { schemaId, kind: part, bytes: writeFrame(schemaId, readFrame(bytes, header).body) };
+    return { schemaId, kind: part === 'key' && bytes.length === INT64_BYTES ? 'int64' : part, bytes };
   }
+}
+
+/** A subject of the record name strategies ends with the record's name instead of `-key` or `-value`. */
+function mayDescribeKeys(subject: string, topic: string): boolean {
+  return subject.replace(/^:\.[^:]*:/, '') === `${topic}-key` || !/-(?:key|value)$/.test(subject);
 }
 
 function inflateSchema(schema: string): string {
@@ -235,3 +289,6 @@ function inflateSchema(schema: string): string {
 function describe(error: unknown): string {
   return (error instanceof Error ? error.message : String(error)).slice(0, MAX_ERROR_LENGTH);
 }
+
+export const describeFailure = (part: RecordPart, error: string): string =>
+  `The ${part} could not be decoded. ${error}`;

@@ -112,7 +112,7 @@ const SelectQuery = DecodeQuery.extend({
     .regex(/^(?:key|\d{1,9}(?:,\d{1,9})*)$/, 'Expected a list such as 0,3, or "key"')
     .optional()
     .describe('A list such as 0,3, or "key" for the partition of `key` in the Java producer. Default: all.'),
-  key: condition.optional().describe('The exact key.'),
+  key: condition.optional().describe('The exact key, as stored or as decoded with its schema.'),
   filter: z
     .union([condition, z.array(condition).max(10)])
     .optional()
@@ -214,9 +214,15 @@ export const ValueToEncode = z.strictObject({
 
 export const EncodedValue = z.object({ base64: z.string() });
 
+const SkippedRecord = z.object({ partition: int, offset: int, reason: z.string() }).openapi('SkippedRecord');
+export type SkippedRecord = z.infer<typeof SkippedRecord>;
+
 const SearchProgress = z.object({
   scanned: int.describe('The number of records examined.'),
-  skipped: int.describe('The number of records that were too large for the filter.'),
+  skipped: int.describe(
+    'The number of records that the filter could not decode, or that were too large for it.',
+  ),
+  skippedRecords: z.array(SkippedRecord).describe('The first 20 of them. An export lists all.'),
   remaining: int.describe('The number of offsets in `cursor`.'),
   cursor: z.string().nullable().describe('Continues after the records sent so far. Null at the end.'),
 });
@@ -245,7 +251,7 @@ export type SearchEvents = z.infer<typeof SearchEvents>;
 export const FollowEvents = z
   .object({
     records: z.union([z.array(ExactRecord), z.array(RecordPreview)]),
-    position: z.object({ skipped: SearchProgress.shape.skipped }),
+    position: SearchProgress.pick({ skipped: true, skippedRecords: true }),
     error: StreamError,
   })
   .openapi('FollowEvents');

@@ -1,7 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { deflateRawSync } from 'node:zlib';
+import { parseJsonLine } from '@moldau/client/record-lines';
 import { startTestRegistry } from '@moldau/connect/test-support';
+import { RegistryClient } from '@moldau/schemas/client/registry-client';
+import { writeFrame, writePrefix } from '@moldau/schemas/client/wire-format';
 import { removeLeader } from '../../../test-support/offline-partition.ts';
 import { readEvents } from '../../../test-support/server-events.ts';
 import { startTestConsole, type TestConsole } from '../../../test-support/test-console.ts';
@@ -157,7 +160,7 @@ test('bounds the cost of huge and deeply nested values, and counts the skipped r
   };
   assert.deepEqual(await outcome('value~needle'), [[0], 0]);
   assert.deepEqual(await outcome('value~^(a+)+$'), [[], 2]);
-  assert.deepEqual(await outcome('json.0.0'), [[], 1]);
+  assert.deepEqual(await outcome('json.0.0'), [[], 3]);
 });
 
 test('decodes and filters Avro through the registry, and Protobuf with a pasted schema', async () => {
@@ -211,6 +214,83 @@ test('decodes and filters Avro through the registry, and Protobuf with a pasted 
   assert.equal((await encode('{"id":"x"}')).body.code, 'INVALID_VALUE');
 });
 
+test('decodes every value whatever the 64-bit integers in the keys look like', async () => {
+  await using api = await startTestConsole({ topics: { orders: { configs } } });
+  const registry = new RegistryClient({ url: api.broker.schemaRegistryUrl });
+  const fields = [{ name: 'n', type: 'int' }];
+  const register = async (subject: string, schema: unknown) =>
+    (await registry.register(subject, { schema: JSON.stringify(schema) })).id;
+  const record = (...more: object[]) => ({ type: 'record', name: 'R', fields: [...fields, ...more] });
+  const v1 = await register('orders-value', record());
+  const v2 = await register('orders-value', record({ name: 'm', type: 'int', default: 0 }));
+  const [foreign, own] = [await register('users-key', 'long'), await register('orders-key', 'string')];
+  const int64 = (value: number) => Buffer.from(value.toString(16).padStart(16, '0'), 'hex');
+  const keys = [
+    writeFrame(own, Buffer.from('\x04ab')),
+    // This integer is also valid data for a schema of another topic.
+    writeFrame(foreign, Uint8Array.of(0x80, 0x80, 1)),
+    ...Array.from({ length: 18 }, (_, day) => int64(1_790_000_000_000 + day * 86_400_000)),
+  ];
+  await api.kafka.producer().sendMany(
+    'orders',
+    keys.map((key, n) => ({
+      key,
+      value: n < 10 ? writeFrame(v1, Uint8Array.of(2)) : writeFrame(v2, Uint8Array.of(2, 4)),
+    })),
+  );
+  const { records, skipped } = await search(api, 'from=earliest&filter=json.n=1');
+  assert.deepEqual([records.length, skipped], [20, 0]);
+  assert.deepEqual(
+    records.map(({ key }) => key!.error ?? key!.format),
+    ['avro', ...Array<string>(19).fill('hex')],
+  );
+  assert.equal((await search(api, 'from=earliest&key=ab')).records.length, 1);
+  const exported = await (await api.fetch(`${RECORDS}/export?filter=json.n=1`)).text();
+  assert.equal(exported.match(/"value"/g)?.length, 20);
+});
+
+test('decodes and edits a value whose schema is named by a GUID or in a header', async () => {
+  await using api = await startTestConsole({ topics: { orders: {} } });
+  const registry = new RegistryClient({ url: api.broker.schemaRegistryUrl });
+  const { id } = await registry.register('orders-value', { schema: '"int"' });
+  const { guid } = await registry.getSchema(id);
+  await api.kafka.producer().sendMany('orders', [
+    { key: '0', value: writeFrame(guid!, Uint8Array.of(2)) },
+    { key: '1', value: Uint8Array.of(2), headers: { __value_schema_id: writePrefix(guid!) } },
+  ]);
+  assert.deepEqual(keysOf(await search(api, 'filter=value=1')), [1, 0]);
+  const { body } = await api.request('POST', '/topics/orders/partitions/0/records/1/encode', { json: '3' });
+  assert.deepEqual(body, { base64: 'Bg==' });
+});
+
+test('reports each record that a filter or an export cannot decode exactly once', async () => {
+  await using api = await startTestConsole(ORDERS);
+  const values = ['{"n":1}', 'not JSON', '{"n":2}', Uint8Array.of(0, 0, 0, 0, 99, 2), null];
+  await api.kafka.producer().sendMany(
+    'orders',
+    Array.from({ length: 300 }, (_, n) => ({ partition: n % 2, key: String(n), value: values[n % 5]! })),
+  );
+  for (const from of ['earliest', 'latest']) {
+    const query = { from, filter: 'json.n=1', limit: '7' };
+    const pages = [await search(api, query)];
+    while (pages.at(-1)!.cursor !== null)
+      pages.push(await search(api, { ...query, cursor: pages.at(-1)!.cursor! }));
+    const skipped = pages.reduce((sum, page) => sum + page.skipped, 0);
+    assert.deepEqual([pages.flatMap(keysOf).length, skipped], [60, 120]);
+    assert.ok(pages[0]!.skippedRecords.some(({ reason }) => /Schema 99 .*not found/.test(reason)));
+  }
+  const download = async (query: string) => (await api.fetch(`${RECORDS}/export?${query}`)).text();
+  const lines = (await download('filter=json.n=1')).trim().split('\n');
+  const reports = lines.filter((line) => line.includes('"skipped"'));
+  assert.deepEqual([lines.length, reports.length], [180, 120]);
+  assert.throws(() => parseJsonLine(reports[0]!), /the export skipped/);
+  assert.equal((await download('as=csv&filter=json.n=1')).match(/,,,"Skipped: /g)?.length, 120);
+  assert.equal((await download('as=csv')).match(/,"The value could not be decoded/g)?.length, 60);
+
+  const events = readEvents(await api.fetch(`${RECORDS}/follow?from=earliest&partitions=0&filter=json.n=3`));
+  for await (const { data } of events) if ((data as { skipped: number }).skipped === 60) break;
+});
+
 test('follows a topic, and resumes from Last-Event-ID on another console', async () => {
   await using api = await startTestConsole(ORDERS);
   const producer = api.kafka.producer();
@@ -261,9 +341,9 @@ test('exports JSON lines, and CSV that a spreadsheet does not evaluate', async (
   await api.request('POST', '/topics/orders/records', { records });
   const download = async (query: string) => (await api.fetch(`${RECORDS}/export?${query}`)).text();
   assert.deepEqual((await download('as=csv')).split('\r\n'), [
-    'partition,offset,timestamp,key,value,headers',
-    `0,0,1970-01-01T00:00:00.000Z,"' @cmd","'=1+""1""\n","[[""a"",""b""]]"`,
-    '0,1,1970-01-01T00:00:00.001Z,,"{""base64"":""/w==""}",',
+    'partition,offset,timestamp,key,value,headers,error',
+    `0,0,1970-01-01T00:00:00.000Z,"' @cmd","'=1+""1""\n","[[""a"",""b""]]",`,
+    '0,1,1970-01-01T00:00:00.001Z,,"{""base64"":""/w==""}",,',
     '',
   ]);
   assert.deepEqual(JSON.parse(await download('cursor=0:1-99')), {

@@ -24,6 +24,7 @@ import {
   RecordDetail,
   RecordPage,
   RecordPath,
+  type RecordPreview,
   SearchBody,
   SearchEvents,
   SearchQuery,
@@ -34,14 +35,13 @@ import {
 import { RecordMatcher } from './record-matcher.ts';
 import { countOffsets, parseCursor, RecordSearch } from './record-search.ts';
 import {
-  CSV_HEADING,
   event,
+  EXPORT_FORMATS,
   exportLines,
   follow,
   formatPosition,
   parsePosition,
   toBody,
-  toCsvRow,
   toExactRecord,
   withErrorEvent,
 } from './record-streams.ts';
@@ -77,8 +77,8 @@ export function recordEndpoints({ schemaRegistry, onError }: RecordOptions): End
   /** A user who may read a topic may decode its records, so an external registry needs no further ACL. */
   const createDecoder = (context: ApiEnv['Variables'], query: DecodeQuery) => {
     const { signal, timeout } = context.call;
-    const registry = schemaRegistry && createRegistryClient(schemaRegistry, context, signal, timeout);
-    return PayloadDecoder.create(query, registry && ((schemaId) => decoders.load(registry, schemaId)));
+    const client = schemaRegistry && createRegistryClient(schemaRegistry, context, signal, timeout);
+    return PayloadDecoder.create(query, client && { client, decoders });
   };
 
   /** Prepares a streaming read. `start` returns the chunks, and the body then owns the reader. */
@@ -199,7 +199,10 @@ export function recordEndpoints({ schemaRegistry, onError }: RecordOptions): End
       const readsAll = query.partitions === undefined && query.cursor === undefined;
       const offline = new Set(readsAll ? reader.offlinePartitions : []);
       const ranges = await selectRanges(reader, query, isBackward ? 'earliest' : from, offline);
-      const select = matcher.select((record) => decoder.preview(record));
+      const select = matcher.select<RecordPreview | number>(
+        (record) => decoder.preview(record),
+        ({ offset }) => offset,
+      );
       async function* events(): AsyncGenerator<string> {
         const endPosition = formatPosition(ranges.map(({ partition, end }) => [partition, end]));
         yield event('start', {
@@ -209,7 +212,7 @@ export function recordEndpoints({ schemaRegistry, onError }: RecordOptions): End
           endPosition,
         });
         for await (const progress of new RecordSearch(reader, { ranges, isBackward, limit, select }).run())
-          yield event('progress', { ...progress, skipped: matcher.skipped });
+          yield event('progress', { ...progress, skippedRecords: matcher.skippedRecords });
         yield event('end', {});
       }
       return withErrorEvent(events(), onError);
@@ -259,13 +262,15 @@ export function recordEndpoints({ schemaRegistry, onError }: RecordOptions): End
       const resumed = lastEventId === undefined ? undefined : parsePosition(lastEventId);
       // A partition that the ID does not name was added later, so all its records are new.
       const ranges = await selectRanges(reader, query, resumed === undefined ? query.from : 'earliest');
+      let skipped = 0;
       const events = follow(reader, {
         offsets: new Map(ranges.map(({ partition, start }) => [partition, resumed?.get(partition) ?? start])),
         addsNewPartitions: query.partitions === undefined,
-        select: matcher.select((record) =>
-          query.preview === 'true' ? decoder.preview(record) : toExactRecord(record),
+        select: matcher.select(
+          (record) => (query.preview === 'true' ? decoder.preview(record) : toExactRecord(record)),
+          () => void (skipped += 1),
         ),
-        skipped: () => matcher.skipped,
+        skipped: () => ({ skipped, skippedRecords: matcher.skippedRecords }),
       });
       return withErrorEvent(events, onError);
     });
@@ -312,7 +317,8 @@ export function recordEndpoints({ schemaRegistry, onError }: RecordOptions): End
       tags,
       summary: 'Download the matching records of a topic',
       description:
-        'JSON lines keep every byte, and `moldau produce --format json` reads them. CSV is decoded.',
+        'JSON lines keep every byte, and `moldau produce --format json` reads them. CSV is decoded. A record that ' +
+        'the filter cannot decode has a line with the reason, in the field `skipped` or the column `error`.',
       request: { params: TopicPath, query: ExportQuery },
       responses: returnsStream('The file.', Object.values(EXPORT_TYPES), z.string()),
     }),
@@ -321,20 +327,9 @@ export function recordEndpoints({ schemaRegistry, onError }: RecordOptions): End
       const query = c.req.valid('query');
       const body = await stream(c.var, { topic, kind: 'scan', query }, async (reader, matcher, decoder) => {
         const ranges = await selectRanges(reader, query, query.from);
-        // Without the byte order mark, Excel does not read the file as UTF-8.
-        return query.as === 'csv'
-          ? exportLines(
-              reader,
-              ranges,
-              `\uFEFF${CSV_HEADING}`,
-              matcher.select((record) => toCsvRow(record, decoder)),
-            )
-          : exportLines(
-              reader,
-              ranges,
-              '',
-              matcher.select((record) => `${JSON.stringify(toExactRecord(record))}\n`),
-            );
+        const { heading, line, skippedLine } = EXPORT_FORMATS[query.as];
+        const select = matcher.select((record) => line(record, decoder), skippedLine);
+        return exportLines(reader, ranges, heading, select);
       });
       return c.body(body, 200, {
         'content-type': `${EXPORT_TYPES[query.as]}; charset=utf-8`,

@@ -11,6 +11,7 @@
 //   timestamps within each partition ascend.
 // - The cursor covers exactly the matches that have not been released, so a search that continues from it
 //   neither repeats nor misses a record.
+// - A skipped record is counted when the cursor passes it, so reading it twice does not count it twice.
 // - At most MAX_BUFFERED_MATCHES matches, or one per partition, are held in memory.
 import type { RecordPreview, SearchProgress } from './record-contract.ts';
 import type { OffsetRange, Select, TopicReader } from './topic-reader.ts';
@@ -30,6 +31,8 @@ interface Lane {
   windowOffsets: number;
   /** The matches that are not yet released, in the order of release. */
   matches: RecordPreview[];
+  /** The offsets of the skipped records that are not yet counted. */
+  skipped: number[];
   /** The timestamp at the edge of the unread offsets. Undefined before the first record. */
   edgeTimestamp: number | undefined;
 }
@@ -38,10 +41,11 @@ interface SearchOptions {
   readonly ranges: readonly OffsetRange[];
   readonly isBackward: boolean;
   readonly limit: number;
-  readonly select: Select<RecordPreview>;
+  /** Returns the preview of a match, or the offset of a skipped record. */
+  readonly select: Select<RecordPreview | number>;
 }
 
-type Progress = Omit<SearchProgress, 'skipped'> & { readonly records: RecordPreview[] };
+type Progress = Omit<SearchProgress, 'skippedRecords'> & { readonly records: RecordPreview[] };
 
 export function parseCursor(cursor: string): OffsetRange[] {
   return cursor.split(',').map((range) => {
@@ -53,6 +57,8 @@ export function parseCursor(cursor: string): OffsetRange[] {
 export const countOffsets = (ranges: readonly OffsetRange[]): number =>
   ranges.reduce((sum, { start, end }) => sum + end - start, 0);
 
+const contains = ({ start, end }: OffsetRange, offset: number): boolean => offset >= start && offset < end;
+
 export class RecordSearch {
   readonly #reader: Pick<TopicReader, 'read' | 'clock'>;
   readonly #options: SearchOptions;
@@ -61,6 +67,7 @@ export class RecordSearch {
   #released: RecordPreview[] = [];
   #releasedCount = 0;
   #scanned = 0;
+  #skipped = 0;
   #reportedAt: number;
 
   constructor(reader: Pick<TopicReader, 'read' | 'clock'>, options: SearchOptions) {
@@ -68,7 +75,13 @@ export class RecordSearch {
     this.#options = options;
     const ranges = options.ranges.filter(({ start, end }) => start < end);
     const windowOffsets = Math.min(options.limit, Math.ceil((2 * options.limit) / ranges.length));
-    this.#lanes = ranges.map((range) => ({ ...range, windowOffsets, matches: [], edgeTimestamp: undefined }));
+    this.#lanes = ranges.map((range) => ({
+      ...range,
+      windowOffsets,
+      matches: [],
+      skipped: [],
+      edgeTimestamp: undefined,
+    }));
     this.#maxLaneMatches = Math.min(options.limit, Math.ceil(MAX_BUFFERED_MATCHES / ranges.length));
     this.#reportedAt = reader.clock.monotonic();
   }
@@ -112,7 +125,7 @@ export class RecordSearch {
         const range = isBackward
           ? { start: Math.max(start, end - windowOffsets), end }
           : { start, end: Math.min(end, start + windowOffsets) };
-        const found = { matches: [] as RecordPreview[], isFull: false, bytes: 0 };
+        const found = { matches: [] as RecordPreview[], skipped: [] as number[], isFull: false, bytes: 0 };
         return [partition, { lane, partition, ...range, ...found, edge: undefined as number | undefined }];
       }),
     );
@@ -126,7 +139,9 @@ export class RecordSearch {
         const window = windows.get(slice.partition)!;
         this.#scanned += slice.records;
         window.bytes += slice.bytes;
-        window.matches.push(...slice.items);
+        for (const item of slice.items)
+          if (typeof item === 'number') window.skipped.push(item);
+          else window.matches.push(item);
         const excess = window.matches.length - this.#maxLaneMatches;
         if (excess > 0) {
           window.matches.splice(isBackward ? 0 : -excess, excess);
@@ -135,12 +150,13 @@ export class RecordSearch {
       }
       if (this.#reader.clock.monotonic() - this.#reportedAt >= PROGRESS_INTERVAL_MS) yield this.#progress();
     }
-    for (const { lane, start, end, matches, isFull, bytes, edge } of windows.values()) {
+    for (const { lane, start, end, matches, skipped, isFull, bytes, edge } of windows.values()) {
       lane.matches = isBackward ? matches.reverse() : matches;
       // The matches that did not fit are read again later.
       const last = isFull ? lane.matches.at(-1) : undefined;
       if (isBackward) lane.end = last?.offset ?? start;
       else lane.start = last === undefined ? end : last.offset + 1;
+      lane.skipped = lane.skipped.concat(skipped.filter((offset) => !contains(lane, offset)));
       lane.edgeTimestamp = last?.timestamp ?? edge ?? lane.edgeTimestamp;
       const growth = isFull ? 0.25 : Math.min(4, WINDOW_BYTES / bytes);
       lane.windowOffsets = Math.min(MAX_WINDOW_OFFSETS, Math.ceil(lane.windowOffsets * growth));
@@ -148,18 +164,27 @@ export class RecordSearch {
   }
 
   #progress(): Progress {
-    const ranges = this.#lanes
-      .map(({ partition, start, end, matches: [next] }) => {
-        if (next === undefined) return { partition, start, end };
-        return this.#options.isBackward
-          ? { partition, start, end: next.offset + 1 }
-          : { partition, start: next.offset, end };
-      })
-      .filter(({ start, end }) => start < end);
+    const ranges: OffsetRange[] = [];
+    for (const lane of this.#lanes) {
+      const { partition, start, end, matches, skipped } = lane;
+      const [next] = matches;
+      const rest = this.#options.isBackward
+        ? { partition, start, end: next === undefined ? end : next.offset + 1 }
+        : { partition, start: next?.offset ?? start, end };
+      if (rest.start < rest.end) ranges.push(rest);
+      lane.skipped = skipped.filter((offset) => contains(rest, offset));
+      this.#skipped += skipped.length - lane.skipped.length;
+    }
     const cursor = ranges.map(({ partition, start, end }) => `${partition}:${start}-${end}`).join() || null;
     const records = this.#released;
     this.#released = [];
     this.#reportedAt = this.#reader.clock.monotonic();
-    return { records, scanned: this.#scanned, remaining: countOffsets(ranges), cursor };
+    return {
+      records,
+      scanned: this.#scanned,
+      skipped: this.#skipped,
+      remaining: countOffsets(ranges),
+      cursor,
+    };
   }
 }

@@ -2,11 +2,12 @@
 //
 // Invariants:
 // - A chunk is produced only when the HTTP client is ready for it. A slow client slows the fetching down.
+// - An export has a line for every record that it could not decode.
 // - The ID of an event is the next offset of every partition, so any console can resume from it.
 import { type RecordBytes, toJsonBytes, toJsonRecord, tryDecodeUtf8 } from '@moldau/client/record-lines';
 import { ApiError, toApiError } from '../api-error.ts';
-import type { PayloadDecoder } from './payload-decoder.ts';
-import type { ExactRecord } from './record-contract.ts';
+import { describeFailure, type PayloadDecoder } from './payload-decoder.ts';
+import type { ExactRecord, SearchProgress } from './record-contract.ts';
 import { type OffsetRange, type Select, sizeOf, type TopicReader } from './topic-reader.ts';
 
 /** If the client reads nothing for this long, its read is cancelled and no longer counts as concurrent. */
@@ -81,13 +82,14 @@ interface FollowOptions {
   readonly offsets: Map<number, number>;
   readonly addsNewPartitions: boolean;
   readonly select: Select<unknown>;
-  readonly skipped: () => number;
+  readonly skipped: () => Pick<SearchProgress, 'skipped' | 'skippedRecords'>;
 }
 
 /** Yields events until the reader is closed. */
 export async function* follow(reader: TopicReader, options: FollowOptions): AsyncGenerator<string> {
   const { offsets, addsNewPartitions, select } = options;
-  const position = (): string => event('position', { skipped: options.skipped() }, formatPosition(offsets));
+  let reported = options.skipped();
+  const position = (): string => event('position', (reported = options.skipped()), formatPosition(offsets));
   const hasNewPartitions = (): boolean => addsNewPartitions && offsets.size < reader.partitionCount;
   yield position();
   for (;;) {
@@ -98,6 +100,7 @@ export async function* follow(reader: TopicReader, options: FollowOptions): Asyn
       if (slice !== undefined) {
         offsets.set(slice.partition, slice.nextOffset);
         if (slice.items.length > 0) yield event('records', slice.items, formatPosition(offsets));
+        if (options.skipped().skipped > reported.skipped) yield position();
       }
       if (reader.clock.monotonic() - heartbeatAt < HEARTBEAT_MS) continue;
       yield position();
@@ -122,31 +125,55 @@ function requireFormattable(record: RecordBytes): RecordBytes {
 /** @throws ApiError 413 if the record is too large */
 export const toExactRecord = (record: RecordBytes): ExactRecord => toJsonRecord(requireFormattable(record));
 
-export const CSV_HEADING = 'partition,offset,timestamp,key,value,headers\r\n';
-
 /** Matches text that a spreadsheet would evaluate, including the full-width forms of the operators. */
 const FORMULA = /^(?:[\t\r\n]|\s*[=+\-@＝＋－＠])/;
 
-export function toCsvRow(record: RecordBytes, decoder: PayloadDecoder): string {
-  const { partition, offset, timestamp, headers } = requireFormattable(record);
-  const cell = (text: string): string => `"${FORMULA.test(text) ? "'" : ''}${text.replaceAll('"', '""')}"`;
-  const payload = (part: 'key' | 'value'): string => {
-    const bytes = record[part];
-    if (bytes === null) return '';
-    return cell(decoder.json(record, part) ?? tryDecodeUtf8(bytes) ?? JSON.stringify(toJsonBytes(bytes)));
-  };
+const cell = (text: string): string => `"${FORMULA.test(text) ? "'" : ''}${text.replaceAll('"', '""')}"`;
+
+/** @param cells the key, the value, the headers and the error. Undefined is an empty cell. */
+function csvRow(
+  { partition, offset, timestamp }: RecordBytes,
+  cells: readonly (string | undefined)[],
+): string {
   const time = timestamp < 0 ? '' : ((new Date(timestamp).toJSON() as string | null) ?? timestamp);
-  const pairs = headers.map(([name, bytes]) => [name, toJsonBytes(bytes)]);
-  const cells = [
-    partition,
-    offset,
-    time,
-    payload('key'),
-    payload('value'),
-    pairs.length === 0 ? '' : cell(JSON.stringify(pairs)),
-  ];
-  return `${cells.join()}\r\n`;
+  return `${[partition, offset, time, ...cells.map((text) => (text === undefined ? '' : cell(text)))].join()}\r\n`;
 }
+
+function toCsvRow(record: RecordBytes, decoder: PayloadDecoder): string {
+  const pairs = requireFormattable(record).headers.map(([name, bytes]) => [name, toJsonBytes(bytes)]);
+  const errors: string[] = [];
+  const payloads = (['key', 'value'] as const).map((part) => {
+    const bytes = record[part];
+    if (bytes === null) return undefined;
+    const { json, error } = decoder.decode(record, part);
+    if (error !== undefined) errors.push(describeFailure(part, error));
+    return json ?? tryDecodeUtf8(bytes) ?? JSON.stringify(toJsonBytes(bytes));
+  });
+  const headers = pairs.length === 0 ? undefined : JSON.stringify(pairs);
+  return csvRow(record, [...payloads, headers, errors.join(' ') || undefined]);
+}
+
+interface ExportFormat {
+  readonly heading: string;
+  readonly line: (record: RecordBytes, decoder: PayloadDecoder) => string;
+  /** Reports a record that may or may not match. The line has no content that could be produced again. */
+  readonly skippedLine: (record: RecordBytes, reason: string) => string;
+}
+
+export const EXPORT_FORMATS: Readonly<Record<'jsonl' | 'csv', ExportFormat>> = {
+  jsonl: {
+    heading: '',
+    line: (record) => `${JSON.stringify(toExactRecord(record))}\n`,
+    skippedLine: ({ topic, partition, offset }, skipped) =>
+      `${JSON.stringify({ topic, partition, offset, skipped })}\n`,
+  },
+  csv: {
+    // Without the byte order mark, Excel does not read the file as UTF-8.
+    heading: '\uFEFFpartition,offset,timestamp,key,value,headers,error\r\n',
+    line: toCsvRow,
+    skippedLine: (record, reason) => csvRow(record, [undefined, undefined, undefined, `Skipped: ${reason}`]),
+  },
+};
 
 /** Yields the heading and then the lines of the ranges. A failure aborts the download. */
 export async function* exportLines(

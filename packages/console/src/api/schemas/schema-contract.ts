@@ -150,6 +150,7 @@ export type Validation = z.infer<typeof Validation>;
 
 export const TopicSchemas = z
   .object({
+    keySubject: z.string().describe('The subject of the keys under TopicNameStrategy. It may not exist.'),
     valueSubject: z.string().describe('The subject of the values under TopicNameStrategy. It may not exist.'),
     subjects: z.array(VersionSummary).describe('The first 50 subjects that are named after the topic.'),
     validation: z

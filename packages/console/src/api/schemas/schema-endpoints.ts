@@ -266,6 +266,28 @@ export function schemaEndpoints(options: RegistryOptions | undefined): Endpoints
 
   endpoints.openapi(
     createRoute({
+      method: 'get',
+      path: '/subjects/{subject}/versions/{version}/template',
+      tags,
+      summary: 'Get an example of the JSON that `encode` accepts',
+      request: { params: VersionPath },
+      responses: returnsJson('The example. It may violate a constraint such as a pattern.', ValueToEncode),
+    }),
+    async (c) => {
+      const { subject, version } = c.req.valid('param');
+      const registry = await view(c.var);
+      const schema = await registry.resolve(await registry.getVersion(subject, version));
+      const { createTemplate } = await import('@moldau/schemas/client/record-template');
+      try {
+        return c.json({ json: createTemplate(schema) }, 200);
+      } catch (cause) {
+        throw new ApiError(400, 'INVALID_SCHEMA', (cause as Error).message, { cause });
+      }
+    },
+  );
+
+  endpoints.openapi(
+    createRoute({
       method: 'put',
       path: '/subjects/{subject}/compatibility',
       tags,

@@ -8,6 +8,7 @@ const describe = (configs: Record<string, string>) =>
 
 test('finds the subjects of a topic by its strategy and context', () => {
   assert.deepEqual(describeTopicSchemas('orders', undefined, SUBJECTS), {
+    keySubject: 'orders-key',
     valueSubject: 'orders-value',
     subjects: ['orders-value', 'orders-shop.Paid'],
     validation: null,

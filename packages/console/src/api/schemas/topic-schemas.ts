@@ -35,6 +35,7 @@ export function describeTopicSchemas(
     ? /^[^-]+$/
     : /^(?:key|value|\w+(?:\.\w+)+)$/;
   return {
+    keySubject: `${prefix}key`,
     valueSubject: `${prefix}value`,
     subjects: allSubjects.filter((name) => name.startsWith(prefix) && suffix.test(name.slice(prefix.length))),
     validation: readConfig === undefined ? null : validation,

@@ -1,5 +1,5 @@
 // The Messages tab of a topic: the search form, the results with their progress, and the open record.
-import { Alert, Badge, Button, Group, Menu, Paper, Progress, Stack, Text } from '@mantine/core';
+import { Alert, Anchor, Badge, Button, Group, Menu, Paper, Progress, Stack, Text } from '@mantine/core';
 import { Download, Pause, Play, Radio, RefreshCw, SearchX, Send, Undo2 } from 'lucide-react';
 import { useState } from 'react';
 import type { RecordPreview } from '../../../src/api/records/record-contract.ts';
@@ -10,18 +10,20 @@ import { API_PREFIX } from '../../data/api.ts';
 import { formatCount } from '../../i18n/format.ts';
 import { defineMessages } from '../../i18n/locale.ts';
 import './messages.css';
+import { ProduceDialog } from './produce-dialog.tsx';
 import { MAX_TAIL_RECORDS, type Search, useSearch, useTail } from './record-feeds.ts';
 import { RecordPanel } from './record-panel.tsx';
 import { RecordTable } from './record-table.tsx';
+import { RedriveDialog } from './redrive-dialog.tsx';
 import { SearchForm } from './search-form.tsx';
 import {
   consumeCommand,
+  recordId,
   type Selection,
   streamUrl,
   type UpdateSelection,
   useSelection,
 } from './selection.ts';
-import { ProduceDialog, RedriveDialog } from './write-dialogs.tsx';
 
 const t = defineMessages({
   en: {
@@ -44,7 +46,8 @@ const t = defineMessages({
     scanned: (count: string, percent: number) => `${count} scanned (${percent}%)`,
     received: (count: string) => `${count} new`,
     skipped: (count: string) =>
-      `Messages that were too large for this filter: ${count}. A search for plain text works at any size.`,
+      `Messages that this filter could not examine: ${count}. They may match. An export lists all of them.`,
+    position: (partition: number, offset: number) => `Partition ${partition}, offset ${offset}`,
     offline: (partitions: string) =>
       `These partitions have no leader, so their messages are missing and the live tail cannot start: ${partitions}.`,
     empty: 'No messages here yet',
@@ -79,7 +82,8 @@ const t = defineMessages({
     scanned: (count, percent) => `${count}개 검사 (${percent}%)`,
     received: (count) => `새 메시지 ${count}개`,
     skipped: (count) =>
-      `메시지 ${count}개는 너무 커서 이 필터를 적용하지 못했습니다. 일반 텍스트 검색은 크기와 관계없이 동작합니다.`,
+      `메시지 ${count}개에는 이 필터를 적용하지 못했습니다. 조건에 맞을 수도 있습니다. 내보내기에 전체 목록이 있습니다.`,
+    position: (partition, offset) => `파티션 ${partition}, 오프셋 ${offset}`,
     offline: (partitions) =>
       `다음 파티션에는 리더가 없어 메시지를 표시하거나 실시간으로 따라갈 수 없습니다: ${partitions}`,
     empty: '아직 메시지가 없습니다',
@@ -96,6 +100,7 @@ const t = defineMessages({
   },
 });
 
+const MAX_SKIPPED_SHOWN = 3;
 const LINE = '1px solid var(--line)';
 
 export default function Messages({ topic }: { readonly topic: string }) {
@@ -209,7 +214,7 @@ function Results({ topic, url, selection, update, refresh, onProduced }: Results
           >
             {t.refresh}
           </Button>
-          <ExportMenu topic={topic} selection={selection} records={records} />
+          <ExportMenu topic={topic} selection={selection} records={records} hasSkipped={skipped > 0} />
           {deadLetters.length > 0 && (
             <ActionButton
               size="xs"
@@ -247,6 +252,22 @@ function Results({ topic, url, selection, update, refresh, onProduced }: Results
       {skipped > 0 && (
         <Alert color="yellow" radius={0} py="xs" role="note">
           {t.skipped(formatCount(skipped))}
+          {[...search.skippedRecords, ...tail.skippedRecords]
+            .slice(0, Math.min(skipped, MAX_SKIPPED_SHOWN))
+            .map((record) => (
+              <Text key={recordId(record)} size="xs" mt={4} className="name">
+                <Anchor
+                  component="button"
+                  inherit
+                  c="inherit"
+                  underline="always"
+                  onClick={() => update({ record: recordId(record) })}
+                >
+                  {t.position(record.partition, record.offset)}
+                </Anchor>
+                : <span lang="en">{record.reason}</span>
+              </Text>
+            ))}
         </Alert>
       )}
       {error && <ErrorState error={error} retry={refresh} />}
@@ -280,7 +301,11 @@ function ExportMenu({
   topic,
   selection,
   records,
-}: Pick<ResultsProps, 'topic' | 'selection'> & { readonly records: readonly RecordPreview[] }) {
+  hasSkipped,
+}: Pick<ResultsProps, 'topic' | 'selection'> & {
+  readonly records: readonly RecordPreview[];
+  readonly hasSkipped: boolean;
+}) {
   // The listed records are all the matches between the lowest and the highest offset of each partition.
   const cursor = Array.from(
     Map.groupBy(records, ({ partition }) => partition),
@@ -312,13 +337,13 @@ function ExportMenu({
           size="xs"
           variant="default"
           leftSection={<Download size={15} />}
-          disabled={records.length === 0}
+          disabled={records.length === 0 && !hasSkipped}
         >
           {t.export}
         </Button>
       </Menu.Target>
       <Menu.Dropdown>
-        {items(t.exportListed, { cursor })}
+        {records.length > 0 && items(t.exportListed, { cursor })}
         {items(t.exportAll, { from: selection.from === 'latest' ? undefined : selection.from })}
       </Menu.Dropdown>
     </Menu>

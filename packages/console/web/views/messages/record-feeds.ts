@@ -8,6 +8,7 @@ import type {
   RecordPreview,
   SearchEvents,
   SearchProgress,
+  SkippedRecord,
 } from '../../../src/api/records/record-contract.ts';
 import { API_PREFIX, RequestError } from '../../data/api.ts';
 
@@ -105,6 +106,7 @@ const INITIAL: SearchState = {
   isRunning: true,
   scanned: 0,
   skipped: 0,
+  skippedRecords: [],
   remaining: 0,
   cursor: null,
 };
@@ -139,6 +141,7 @@ export function useSearch(url: string): Search {
                 : [...records, ...progress.records].slice(-MAX_SEARCH_RECORDS),
             scanned: before.scanned + progress.scanned,
             skipped: before.skipped + progress.skipped,
+            skippedRecords: before.skipped > 0 ? before.skippedRecords : progress.skippedRecords,
           });
           // Without a cursor, a retry would start from the beginning.
           if (progress.cursor === null) break;
@@ -160,18 +163,19 @@ interface Tail {
   readonly records: readonly RecordPreview[];
   readonly received: number;
   readonly skipped: number;
+  readonly skippedRecords: readonly SkippedRecord[];
   readonly error?: RequestError;
 }
 
 /** Follows a topic from `position` while `isActive`. A pause closes the connection and keeps the position. */
 export function useTail(url: string, position: string | undefined, isActive: boolean): Tail {
-  const [tail, setTail] = useState<Tail>({ records: [], received: 0, skipped: 0 });
+  const [tail, setTail] = useState<Tail>({ records: [], received: 0, skipped: 0, skippedRecords: [] });
   const latest = useRef(tail);
   const lastEventId = useRef<string>(undefined);
   useEffect(() => {
     if (!isActive || position === undefined) return undefined;
     const attempt = async (signal: AbortSignal): Promise<void> => {
-      const skippedBefore = latest.current.skipped;
+      const before = latest.current;
       for await (const { name, id, data } of readEvents(url, signal, {
         lastEventId: lastEventId.current ?? position,
       })) {
@@ -185,8 +189,13 @@ export function useTail(url: string, position: string | undefined, isActive: boo
             .sort((a, b) => b.timestamp - a.timestamp);
           latest.current = { ...latest.current, records: merged, received: received + added.length };
         } else {
-          const skipped = skippedBefore + (data as { skipped: number }).skipped;
-          latest.current = { records, received, skipped };
+          const { skipped, skippedRecords } = data as SearchProgress;
+          latest.current = {
+            records,
+            received,
+            skipped: before.skipped + skipped,
+            skippedRecords: before.skipped > 0 ? before.skippedRecords : skippedRecords,
+          };
         }
       }
     };

@@ -27,9 +27,10 @@ import { path, useApi, withQuery } from '../../data/api.ts';
 import { formatBytes, formatCount } from '../../i18n/format.ts';
 import { defineMessages } from '../../i18n/locale.ts';
 import { hexDump, indentJson, isJson, toBytes } from './payload-text.ts';
+import { ProduceDialog } from './produce-dialog.tsx';
 import { FORMAT_NAMES, formatTimestamp } from './record-table.tsx';
+import { RedriveDialog } from './redrive-dialog.tsx';
 import { decodeParameters, recordId, type Selection } from './selection.ts';
-import { ProduceDialog, RedriveDialog } from './write-dialogs.tsx';
 
 const CodeEditor = lazy(() => import('../../components/code-editor.tsx'));
 

@@ -87,12 +87,15 @@ const Row = memo(({ record, isOpen, search }: RowProps) => {
         <PayloadText payload={key} ifNull="null" />
       </td>
       <td>
-        {origin && (
-          <Badge component="span" size="sm" mr={6} color="red">
-            {t.deadLetter}
-          </Badge>
-        )}
         <PayloadText payload={value} ifNull={t.tombstone} />
+        {origin && (
+          <div className="record-error" title={origin.reason ?? undefined}>
+            <Badge component="span" size="sm" mr={6} color="red">
+              {t.deadLetter}
+            </Badge>
+            {origin.reason}
+          </div>
+        )}
       </td>
       <td className="secondary" style={{ textAlign: 'right' }}>
         {formatBytes(value?.sizeBytes)}

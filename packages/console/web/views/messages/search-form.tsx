@@ -48,12 +48,13 @@ const t = defineMessages({
     helpText:
       'A message must match all filters. The operators are = != > >= < <=, and ~ !~ for RE2 expressions.',
     examples: [
-      'The value contains this text',
+      'The key or the value contains this text',
       'A JSON field',
       'A nested field',
       'A header',
       'The header exists',
       'The key starts with this',
+      'The error of a dead letter',
     ],
     schemaTitle: 'Decode values with a schema',
     schema: 'Schema',
@@ -88,12 +89,13 @@ const t = defineMessages({
     helpText:
       '모든 필터에 맞는 메시지만 표시합니다. 연산자는 = != > >= < <= 이며, RE2 정규식에는 ~ !~ 를 씁니다.',
     examples: [
-      '값에 이 텍스트가 포함됨',
+      '키 또는 값에 이 텍스트가 포함됨',
       'JSON 필드',
       '중첩된 필드',
       '헤더',
       '헤더가 있음',
       '키가 이렇게 시작함',
+      '데드 레터의 오류',
     ],
     schemaTitle: '스키마로 값 디코딩',
     schema: '스키마',
@@ -115,6 +117,7 @@ const EXAMPLES = [
   'header.source=web',
   'header.retry',
   'key~^order-',
+  'dlq.error~timeout',
 ];
 const LIMITS = ['20', '50', '100', '500'];
 const DEFAULT_AGE_MS = 15 * 60_000;

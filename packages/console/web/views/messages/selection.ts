@@ -36,11 +36,13 @@ export const recordId = ({
 export const conditionsOf = ({ filter }: Selection): string[] =>
   filter.split('\n').filter((line) => line !== '');
 
-/** Returns a condition as it is, and turns any other text into a search of the value. */
+/** Returns a condition as it is, and turns any other text into a search of the key and the value. */
 export function toCondition(text: string): string {
-  return /^(?:(?:key|value|partition|offset|timestamp)(?:[=~<>]|![=~])|(?:header|json)\.)/.test(text)
+  return /^(?:(?:key|value|text|partition|offset|timestamp|dlq\.error)(?:[=~<>]|![=~])|(?:header|json)\.)/.test(
+    text,
+  )
     ? text
-    : `value~${text.replaceAll(/[\\^$.*+?()[\]{}|]/g, '\\$&')}`;
+    : `text~${text.replaceAll(/[\\^$.*+?()[\]{}|]/g, '\\$&')}`;
 }
 
 export const decodeParameters = ({ format, schema, messageType, isolation }: Selection) => ({

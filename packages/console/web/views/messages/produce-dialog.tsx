@@ -1,6 +1,8 @@
-// The dialogs that produce a record, resend an edited record, and redrive dead letters.
+// The dialog that produces a record, or resends an edited one.
 //
-// Invariant: a key, value or header that the user does not edit is sent byte for byte.
+// Invariants:
+// - A key, value or header that the user does not edit is sent byte for byte.
+// - A resent record stays in its partition while its key is unchanged, because clients hash keys differently.
 import {
   ActionIcon,
   Button,
@@ -13,21 +15,23 @@ import {
   TextInput,
 } from '@mantine/core';
 import { useDebouncedValue } from '@mantine/hooks';
-import { useQuery } from '@tanstack/react-query';
 import { Plus, X } from 'lucide-react';
 import { lazy, Suspense, useState } from 'react';
-import type {
-  Bytes,
-  ExactRecord,
-  RecordPreview,
-  StoredRecords,
-} from '../../../src/api/records/record-contract.ts';
+import type { ExactRecord, StoredRecords } from '../../../src/api/records/record-contract.ts';
 import type { TopicSchemas } from '../../../src/api/schemas/schema-contract.ts';
 import { moldauCommand, operands, shellQuote } from '../../../src/command-line.ts';
 import { ActionDialog } from '../../components/action.tsx';
 import { LoadingState } from '../../components/states.tsx';
-import { path, request, type RequestError, useApi } from '../../data/api.ts';
+import { path, request, useApi } from '../../data/api.ts';
 import { defineMessages } from '../../i18n/locale.ts';
+import {
+  changeField,
+  type Field,
+  fromField,
+  type PartEditor,
+  toField,
+  usePartEditor,
+} from './part-editor.ts';
 
 const CodeEditor = lazy(() => import('../../components/code-editor.tsx'));
 
@@ -40,6 +44,7 @@ const t = defineMessages({
     topic: 'Topic',
     partition: 'Partition',
     byKey: 'Chosen by key',
+    samePartition: (partition: number) => `${partition}, as the original`,
     key: 'Key',
     keyHelp: 'Messages with the same key go to the same partition and keep their order.',
     value: 'Value',
@@ -51,6 +56,10 @@ const t = defineMessages({
     subjectHelp: (subject: string, version: number) =>
       `The JSON is encoded with version ${version} of ${subject}.`,
     noSubject: (subject: string) => `The subject ${subject} does not exist, or you cannot read it.`,
+    bypassed: (subject: string) => `Consumers that expect the schema of ${subject} may fail to read this.`,
+    lookingUp: "Looking up the topic's schema…",
+    lookupFailed: (message: string) => `The topic's schema is unknown: ${message}`,
+    template: 'Reset to the template',
     headerName: (number: number) => `Name of header ${number}`,
     headerValue: (number: number) => `Value of header ${number}`,
     removeHeader: (number: number) => `Remove header ${number}`,
@@ -60,15 +69,6 @@ const t = defineMessages({
     moreHeaders: (count: number) => `${count} more headers are sent unchanged.`,
     stored: (topic: string, partition: number, offset: number) =>
       `Stored in ${topic}, partition ${partition}, offset ${offset}`,
-    redriveTitle: 'Redrive dead letters',
-    redrive: 'Redrive',
-    destination: 'Original topic',
-    option: (topic: string, count: number) => `${topic} (${count})`,
-    redriveHelp: (count: number, topic: string) =>
-      `This sends ${count === 1 ? '1 message' : `${count} messages`} back to the original partition in ${topic}, without the dead-letter headers.`,
-    redriveWarning:
-      'Every consumer group of that topic receives the messages again. The dead letters stay here, so a second redrive sends duplicates.',
-    redriven: (count: number) => (count === 1 ? '1 message was redriven' : `${count} messages were redriven`),
   },
   ko: {
     produceTitle: '메시지 보내기',
@@ -78,6 +78,7 @@ const t = defineMessages({
     topic: '토픽',
     partition: '파티션',
     byKey: '키에 따라 결정',
+    samePartition: (partition) => `${partition} (원본과 같음)`,
     key: '키',
     keyHelp: '키가 같은 메시지는 같은 파티션에 저장되어 순서가 유지됩니다.',
     value: '값',
@@ -88,6 +89,10 @@ const t = defineMessages({
     schemaHelp: 'JSON은 원본과 같은 스키마로 인코딩됩니다.',
     subjectHelp: (subject, version) => `JSON은 ${subject}의 버전 ${version} 스키마로 인코딩됩니다.`,
     noSubject: (subject) => `${subject} 서브젝트가 없거나 읽을 권한이 없습니다.`,
+    bypassed: (subject) => `${subject} 스키마를 기대하는 컨슈머는 이 데이터를 읽지 못할 수 있습니다.`,
+    lookingUp: '토픽의 스키마를 찾는 중…',
+    lookupFailed: (message) => `토픽의 스키마를 알 수 없습니다: ${message}`,
+    template: '템플릿으로 되돌리기',
     headerName: (number) => `${number}번 헤더의 이름`,
     headerValue: (number) => `${number}번 헤더의 값`,
     removeHeader: (number) => `${number}번 헤더 제거`,
@@ -97,55 +102,22 @@ const t = defineMessages({
     moreHeaders: (count) => `나머지 헤더 ${count}개는 그대로 전송됩니다.`,
     stored: (topic, partition, offset) =>
       `${topic} 토픽의 파티션 ${partition}, 오프셋 ${offset}에 저장했습니다`,
-    redriveTitle: '데드 레터 재처리',
-    redrive: '재처리',
-    destination: '원래 토픽',
-    option: (topic, count) => `${topic} (${count}개)`,
-    redriveHelp: (count, topic) =>
-      `메시지 ${count}개를 데드 레터 헤더 없이 ${topic} 토픽의 원래 파티션으로 다시 보냅니다.`,
-    redriveWarning:
-      '해당 토픽의 모든 컨슈머 그룹이 메시지를 다시 받습니다. 데드 레터는 이곳에 남으므로 한 번 더 재처리하면 중복됩니다.',
-    redriven: (count) => `메시지 ${count}개를 재처리했습니다`,
   },
 });
 
-const ENCODE_DELAY_MS = 300;
+const LOOKUP_DELAY_MS = 300;
 const MAX_EDITED_HEADERS = 50;
 /** A longer record is not spelled out in the CLI command. */
 const MAX_COMMAND_LENGTH = 2000;
-/** The limit of the redrive endpoint. */
-const MAX_REDRIVEN = 500;
-const MAX_COMMANDS = 3;
-
-interface Field {
-  readonly encoding: string;
-  readonly text: string;
-}
-
-function toField(bytes: Bytes): Field {
-  if (bytes === null) return { encoding: 'null', text: '' };
-  return typeof bytes === 'string'
-    ? { encoding: 'text', text: bytes }
-    : { encoding: 'base64', text: bytes.base64 };
-}
-
-function fromField({ encoding, text }: Field): Bytes {
-  if (encoding === 'null') return null;
-  return encoding === 'text' ? text : { base64: text.replaceAll(/\s/g, '') };
-}
 
 interface FieldProps {
   readonly name: string;
   readonly field: Field;
-  readonly onChange: (field: Field) => void;
+  readonly onChange: (change: Partial<Field>) => void;
+  readonly hasSchema?: boolean;
 }
 
-function EncodingSelect({
-  name,
-  field,
-  onChange,
-  hasSchema = false,
-}: FieldProps & { readonly hasSchema?: boolean }) {
+function EncodingSelect({ name, field, onChange, hasSchema = false }: FieldProps) {
   return (
     <NativeSelect
       aria-label={t.encodingOf(name)}
@@ -156,13 +128,13 @@ function EncodingSelect({
         'null',
       ]}
       value={field.encoding}
-      onChange={(event) => onChange({ ...field, encoding: event.currentTarget.value })}
+      onChange={(event) => onChange({ encoding: event.currentTarget.value })}
       flex="0 0 100px"
     />
   );
 }
 
-function FieldInput({ name, field, onChange }: FieldProps) {
+function FieldInput({ name, field, onChange, hasSchema }: FieldProps) {
   const isNull = field.encoding === 'null';
   return (
     <Group gap={6} wrap="nowrap" flex="2 1 200px">
@@ -171,22 +143,17 @@ function FieldInput({ name, field, onChange }: FieldProps) {
         aria-label={name}
         placeholder={isNull ? 'null' : undefined}
         value={isNull ? '' : field.text}
-        onChange={(event) =>
-          onChange({ encoding: isNull ? 'text' : field.encoding, text: event.currentTarget.value })
-        }
+        onChange={(event) => onChange({ text: event.currentTarget.value })}
         flex={1}
       />
-      <EncodingSelect name={name} field={field} onChange={onChange} />
+      <EncodingSelect name={name} field={field} onChange={onChange} hasSchema={hasSchema} />
     </Group>
   );
 }
 
-interface DialogProps {
+interface ProduceProps {
   readonly topic: string;
   readonly close: () => void;
-}
-
-interface ProduceProps extends DialogProps {
   /** The record to edit and resend. */
   readonly original?: ExactRecord;
   /** The decoded value of `original`, if it can be edited as JSON, and the endpoint that encodes it. */
@@ -194,66 +161,57 @@ interface ProduceProps extends DialogProps {
   readonly onDone: () => void;
 }
 
-/**
- * Finds the endpoint that encodes with the latest version of the topic's value subject. The request makes a
- * broker load its registry, so enable it only when the user has asked for a schema.
- */
-function useValueSubject(topic: string, enabled: boolean): { encodeUrl?: string; help?: string } {
-  const { data, error } = useApi<TopicSchemas>(
-    path`/topics/${topic}/schemas`,
-    {},
-    { interval: false, enabled },
+/** Says how a key or value is encoded, or why it cannot be. */
+function SchemaStatus({ editor, help }: { readonly editor: PartEditor; readonly help?: string | undefined }) {
+  const { field, subject, version, error } = editor;
+  const usesSchema = field.encoding === 'schema';
+  let [text, color] = [help, 'dimmed'];
+  if (error !== undefined) [text, color] = [error, 'red'];
+  else if (usesSchema && subject !== undefined)
+    text ??= version === undefined ? t.noSubject(subject) : t.subjectHelp(subject, version);
+  else if (version !== undefined && field.encoding !== 'null')
+    [text, color] = [t.bypassed(subject!), 'yellow'];
+  return (
+    text !== undefined && (
+      <Text size="xs" c={color} role="status" className="name">
+        {text}
+      </Text>
+    )
   );
-  if (data === undefined) return { help: error?.message };
-  const name = data.valueSubject;
-  const version = data.subjects.find((each) => each.name === name)?.version ?? null;
-  if (version === null) return { help: t.noSubject(name) };
-  return {
-    encodeUrl: path`/subjects/${name}/versions/${version}/encode`,
-    help: t.subjectHelp(name, version),
-  };
 }
 
 export function ProduceDialog({ topic: initialTopic, original, decoded, close, onDone }: ProduceProps) {
   const [topic, setTopic] = useState(initialTopic);
   const [partition, setPartition] = useState<string | number>('');
-  const [key, setKey] = useState(toField(original?.key ?? null));
-  const [value, setValue] = useState(
-    decoded
-      ? { encoding: 'schema', text: decoded.json }
-      : toField(original === undefined ? '' : original.value),
+  const [settledTopic] = useDebouncedValue(topic, LOOKUP_DELAY_MS);
+  const lookup = useApi<TopicSchemas>(
+    path`/topics/${settledTopic}/schemas`,
+    {},
+    { interval: false, enabled: settledTopic !== '' },
   );
-  const hasSchema = value.encoding === 'schema';
-  const subject = useValueSubject(topic, hasSchema && decoded === undefined);
-  const { encodeUrl, help } = decoded ? { ...decoded, help: t.schemaHelp } : subject;
-  const [json] = useDebouncedValue(value.text, ENCODE_DELAY_MS);
-  const encoded = useQuery<Bytes, RequestError>({
-    queryKey: [encodeUrl, hasSchema && json],
-    queryFn: ({ signal }) => request<Bytes>('POST', encodeUrl!, { json }, signal),
-    enabled: hasSchema && encodeUrl !== undefined && json !== '',
-    gcTime: 0,
-  });
-  // JSON and its encoded bytes have no text in common, so a switch replaces the text.
-  const changeEncoding = (next: Field): void => {
-    if (next.encoding === 'schema')
-      setValue({ encoding: 'schema', text: decoded?.json ?? (value.encoding === 'text' ? value.text : '') });
-    else
-      setValue(
-        hasSchema && next.encoding === 'base64'
-          ? toField(encoded.data ?? original?.value ?? { base64: '' })
-          : next,
-      );
+  const isLookingUp = settledTopic !== topic || !lookup.isFetched;
+  const key = usePartEditor({ part: 'key', schemas: lookup.data, isLookingUp, original });
+  const value = usePartEditor({ part: 'value', schemas: lookup.data, isLookingUp, original, decoded });
+  const keepsKey = topic === original?.topic && JSON.stringify(key.bytes) === JSON.stringify(original.key);
+  const defaultPartition = keepsKey ? original.partition : undefined;
+  const valueHelp = (): string | undefined => {
+    if (decoded !== undefined && value.field.encoding === 'schema') return t.schemaHelp;
+    if (isLookingUp) return t.lookingUp;
+    // Status 501 means that there is no registry.
+    return lookup.error === null || lookup.error.status === 501
+      ? undefined
+      : t.lookupFailed(lookup.error.message);
   };
   const [headers, setHeaders] = useState(() =>
     (original?.headers ?? []).map(([name, bytes]) => ({ name, field: toField(bytes) })),
   );
   const record = {
-    key: fromField(key),
-    value: hasSchema ? (encoded.data ?? original?.value ?? null) : fromField(value),
+    key: key.bytes ?? null,
+    value: value.bytes ?? null,
     headers: headers.length === 0 ? undefined : headers.map(({ name, field }) => [name, fromField(field)]),
-    partition: partition === '' ? undefined : Number(partition),
+    partition: partition === '' ? defaultPartition : Number(partition),
   };
-  const line = value.text.length > MAX_COMMAND_LENGTH ? undefined : JSON.stringify(record);
+  const line = value.field.text.length > MAX_COMMAND_LENGTH ? undefined : JSON.stringify(record);
   const produce = moldauCommand('produce', operands(topic), '--format', 'json');
   return (
     <ActionDialog
@@ -267,7 +225,7 @@ export function ProduceDialog({ topic: initialTopic, original, decoded, close, o
       run={() => request<StoredRecords>('POST', path`/topics/${topic}/records`, { records: [record] })}
       done={({ records: [stored] }) => t.stored(topic, stored!.partition, stored!.offset)}
       onDone={onDone}
-      isValid={topic !== '' && (!hasSchema || (json === value.text && encoded.isSuccess))}
+      isValid={topic !== '' && key.bytes !== undefined && value.bytes !== undefined}
       close={close}
       size="xl"
     >
@@ -280,7 +238,7 @@ export function ProduceDialog({ topic: initialTopic, original, decoded, close, o
         <TextInput label={t.topic} value={topic} onChange={(event) => setTopic(event.currentTarget.value)} />
         <NumberInput
           label={t.partition}
-          placeholder={t.byKey}
+          placeholder={defaultPartition === undefined ? t.byKey : t.samePartition(defaultPartition)}
           value={partition}
           onChange={setPartition}
           allowDecimal={false}
@@ -292,15 +250,23 @@ export function ProduceDialog({ topic: initialTopic, original, decoded, close, o
         <Input.Label labelElement="div">{t.key}</Input.Label>
         <Input.Description>{t.keyHelp}</Input.Description>
         <Group>
-          <FieldInput name={t.key} field={key} onChange={setKey} />
+          <FieldInput name={t.key} field={key.field} onChange={key.change} hasSchema />
         </Group>
+        <SchemaStatus editor={key} />
       </Stack>
       <Stack gap={4}>
         <Group justify="space-between" align="flex-end">
-          <Input.Label labelElement="div">{t.value}</Input.Label>
-          <EncodingSelect name={t.value} field={value} onChange={changeEncoding} hasSchema />
+          <Input.Label labelElement="div" flex={1}>
+            {t.value}
+          </Input.Label>
+          {value.template !== undefined && (
+            <Button variant="subtle" size="xs" onClick={() => value.change({ text: value.template! })}>
+              {t.template}
+            </Button>
+          )}
+          <EncodingSelect name={t.value} field={value.field} onChange={value.change} hasSchema />
         </Group>
-        {value.encoding === 'null' ? (
+        {value.field.encoding === 'null' ? (
           <Text size="sm" c="dimmed">
             {t.tombstone}
           </Text>
@@ -308,17 +274,13 @@ export function ProduceDialog({ topic: initialTopic, original, decoded, close, o
           <Suspense fallback={<LoadingState />}>
             <CodeEditor
               label={t.value}
-              value={value.text}
-              onChange={(text) => setValue({ ...value, text })}
-              isJson={/^\s*[[{]/.test(value.text)}
+              value={value.field.text}
+              onChange={(text) => value.change({ text })}
+              isJson={/^\s*[[{]/.test(value.field.text)}
             />
           </Suspense>
         )}
-        {hasSchema && (
-          <Text size="xs" c={encoded.isError ? 'red' : 'dimmed'} role="status" className="name">
-            {encoded.error?.message ?? help}
-          </Text>
-        )}
+        <SchemaStatus editor={value} help={valueHelp()} />
       </Stack>
       <Stack gap={6} align="flex-start">
         <Input.Label labelElement="div">{t.headers}</Input.Label>
@@ -336,7 +298,9 @@ export function ProduceDialog({ topic: initialTopic, original, decoded, close, o
             <FieldInput
               name={t.headerValue(index + 1)}
               field={header.field}
-              onChange={(field) => setHeaders(headers.with(index, { ...header, field }))}
+              onChange={(change) =>
+                setHeaders(headers.with(index, { ...header, field: changeField(header.field, change) }))
+              }
             />
             <ActionIcon
               variant="subtle"
@@ -364,60 +328,6 @@ export function ProduceDialog({ topic: initialTopic, original, decoded, close, o
           </Text>
         )}
       </Stack>
-    </ActionDialog>
-  );
-}
-
-/** Redrives the dead letters that came from one topic. All `deadLetters` must have an origin. */
-export function RedriveDialog({
-  topic,
-  deadLetters,
-  close,
-}: DialogProps & { readonly deadLetters: readonly RecordPreview[] }) {
-  // A live tail must not change the records while the user confirms them.
-  const [byOrigin] = useState(() =>
-    Map.groupBy(deadLetters.slice(0, MAX_REDRIVEN), ({ origin }) => origin!.topic),
-  );
-  const [to, setTo] = useState(byOrigin.keys().next().value!);
-  const chosen = byOrigin.get(to)!.toSorted((a, b) => a.partition - b.partition || a.offset - b.offset);
-  const commands = chosen.slice(0, MAX_COMMANDS).map(({ origin, ...position }) => {
-    const source = origin!.isComplete ? { topic, ...position } : origin!;
-    const consume = moldauCommand(
-      'consume',
-      operands(source.topic),
-      '-P',
-      source.partition,
-      '--from',
-      `offset:${source.offset}`,
-      '-n',
-      1,
-      '-o',
-      'json',
-    );
-    return `${consume} | ${moldauCommand('produce', operands(to), '--format', 'json', origin!.isComplete && '--redrive')}`;
-  });
-  const records = chosen.map(({ partition, offset }) => ({ partition, offset }));
-  return (
-    <ActionDialog
-      title={t.redriveTitle}
-      submit={t.redrive}
-      cli={[...commands, ...(chosen.length > MAX_COMMANDS ? ['# …'] : [])].join('\n')}
-      run={() => request('POST', path`/topics/${topic}/records/redrive`, { to, records })}
-      done={t.redriven(records.length)}
-      warning={t.redriveWarning}
-      close={close}
-    >
-      {byOrigin.size > 1 && (
-        <NativeSelect
-          label={t.destination}
-          data={Array.from(byOrigin, ([name, same]) => ({ value: name, label: t.option(name, same.length) }))}
-          value={to}
-          onChange={(event) => setTo(event.currentTarget.value)}
-        />
-      )}
-      <Text size="sm" className="name">
-        {t.redriveHelp(records.length, to)}
-      </Text>
     </ActionDialog>
   );
 }
