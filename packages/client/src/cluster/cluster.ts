@@ -173,7 +173,8 @@ export interface Cluster {
 
   /**
    * Returns topic metadata, fetching it if it is not cached or is older than `metadataMaxAge`. The client
-   * then keeps refreshing these topics until they have been unused for `metadataIdle` ms.
+   * then keeps refreshing these topics until they have been unused for `metadataIdle` ms. A component that
+   * reads a topic from `image` for longer must name it in `onImage()`.
    *
    * With `allowMissing`, unknown topics are omitted. Without it, the call retries an unknown topic, in case
    * the topic is still being created. If the topic is still unknown at the timeout, the call throws
@@ -213,6 +214,11 @@ export interface Cluster {
    * looks it up again.
    */
   invalidateCoordinator(type: CoordinatorType, key: string): void;
-  /** Calls `listener` with every new image. Returns a function that unsubscribes. */
-  onImage(listener: (image: ClusterImage) => void): () => void;
+  /**
+   * Calls `listener` with every new image. Returns a function that unsubscribes.
+   *
+   * @param usedTopics returns the topics that the listener reads from the image. The cache does not evict
+   *   them. It does not load them either, so call `topics()` once for each.
+   */
+  onImage(listener: (image: ClusterImage) => void, usedTopics?: () => Iterable<string>): () => void;
 }

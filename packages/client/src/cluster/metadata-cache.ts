@@ -16,6 +16,7 @@
 //   in flight may predate the change that the caller saw.
 // - A refresh is retried until the client closes, unless the error is permanent (such as failed
 //   authentication).
+// - A topic is never evicted while a producer or consumer uses it.
 
 import { backoff } from '@moldau/primitives';
 import { ErrorCode, isRetriable } from '@moldau/protocol';
@@ -48,6 +49,8 @@ export interface MetadataCacheOptions {
    * `onImage` follows in a microtask.
    */
   onLeaderMoved(image: ClusterImage): void;
+  /** Returns the topics that must not be evicted, however long ago they were looked up. */
+  usedTopics(): Iterable<string>;
   /** Called when the client should drop the known brokers and use the bootstrap addresses. */
   rebootstrap(): void;
 }
@@ -340,6 +343,10 @@ export class MetadataCache {
   #evictUnused(): void {
     const { cluster, metadataIdle } = this.#options;
     const now = cluster.clock.monotonic();
+    for (const name of this.#options.usedTopics()) {
+      const tracked = this.#tracked.get(name);
+      if (tracked !== undefined) tracked.usedAt = now;
+    }
     for (const [name, { usedAt }] of this.#tracked)
       if (now - usedAt > metadataIdle) this.#tracked.delete(name);
   }

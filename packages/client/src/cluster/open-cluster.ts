@@ -80,7 +80,7 @@ class ConnectedCluster implements OpenCluster {
   readonly #brokers: BrokerPool;
   readonly #metadata: MetadataCache;
   readonly #coordinators: CoordinatorCache;
-  readonly #listeners = new Set<(image: ClusterImage) => void>();
+  readonly #listeners = new Map<(image: ClusterImage) => void, () => Iterable<string>>();
   readonly #router: RequestRouter;
   readonly #topics: TopicLookup;
   /**
@@ -123,6 +123,7 @@ class ConnectedCluster implements OpenCluster {
       metadataIdle: config.metadataIdle,
       rebootstrapAfter: config.rebootstrapAfter,
       onImage: (image) => this.#publish(image),
+      usedTopics: () => this.#listeners.values().flatMap((usedTopics) => usedTopics()),
       onLeaderMoved: (image) => this.#brokers.update(image.brokers),
       rebootstrap: () => this.#brokers.rebootstrap(),
     });
@@ -212,8 +213,11 @@ class ConnectedCluster implements OpenCluster {
     this.#coordinators.invalidate(type, key);
   }
 
-  onImage(listener: (image: ClusterImage) => void): () => void {
-    this.#listeners.add(listener);
+  onImage(
+    listener: (image: ClusterImage) => void,
+    usedTopics: () => Iterable<string> = () => [],
+  ): () => void {
+    this.#listeners.set(listener, usedTopics);
     return () => this.#listeners.delete(listener);
   }
 
@@ -309,7 +313,7 @@ class ConnectedCluster implements OpenCluster {
 
   #publish(image: ClusterImage): void {
     this.#brokers.update(image.brokers);
-    for (const listener of this.#listeners) listener(image);
+    for (const listener of this.#listeners.keys()) listener(image);
   }
 
   #closeOnAbort(signal: AbortSignal): void {

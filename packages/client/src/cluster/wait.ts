@@ -53,6 +53,34 @@ export function waitFor<T>(promise: Promise<T>, options: WaitOptions): Promise<T
   });
 }
 
+/**
+ * Runs `work` for at most `timeout` ms, if a timeout is given. `work` gets a signal that is aborted when the
+ * time is up or the caller's signal is aborted.
+ *
+ * @throws the error of `work`, or KafkaError TIMED_OUT, ABORTED or CLOSED
+ */
+export async function withTimeout<T>(
+  context: { readonly clock: Clock; readonly closed: AbortSignal },
+  { signal, timeout }: { readonly signal?: AbortSignal | undefined; readonly timeout?: number | undefined },
+  operation: string,
+  work: (signal: AbortSignal | undefined) => Promise<T>,
+): Promise<T> {
+  if (timeout === undefined) return await work(signal);
+  if (!(timeout >= 0))
+    throw clientError('INVALID_ARGUMENT', `\`timeout\` must be a non-negative number, got ${timeout}`);
+  if (signal?.aborted === true) throw abortedError(signal, operation);
+  const { clock, closed } = context;
+  const cancel = new AbortController();
+  const timeoutError = (): KafkaError =>
+    clientError('TIMED_OUT', `${operation} did not complete within ${timeout} ms`, { retriable: true });
+  try {
+    const deadline = clock.monotonic() + timeout;
+    return await waitFor(work(cancel.signal), { clock, deadline, timeoutError, signal, closed, operation });
+  } finally {
+    cancel.abort();
+  }
+}
+
 export function closedError(): KafkaError {
   return clientError('CLOSED', 'the client is closed');
 }

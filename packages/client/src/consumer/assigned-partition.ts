@@ -90,6 +90,15 @@ export type PositionPhase =
   | { readonly phase: 'validating' }
   | { readonly phase: 'ready' };
 
+/** An offset that the group has committed, as far as this consumer knows. */
+export interface KnownCommit {
+  readonly offset: number;
+  readonly leaderEpoch: number;
+  readonly metadata?: string | undefined;
+  /** Monotonic time of the commit, in ms. -Infinity if the offset was fetched from the coordinator. */
+  readonly at: number;
+}
+
 export interface AssignedPartitionOptions {
   readonly topic: string;
   readonly partition: number;
@@ -155,6 +164,15 @@ export class AssignedPartition {
    * for this partition. It is cleared once the buffer has space again.
    */
   slow = false;
+  /** The last commit, which the Committer repeats so that the offset does not expire. */
+  lastCommit: KnownCommit | undefined;
+  /**
+   * The offset after the record that was last handed to the application, or -1 if there is none. The
+   * application might commit offsets up to this one in a transaction, without the consumer's knowledge.
+   */
+  deliveredEnd = -1;
+  /** Set while `lastCommit` is being repeated. It is aborted when a record is delivered. */
+  renewal: AbortController | undefined;
   readonly #controller = new AbortController();
   readonly #beforeSeek: (partition: AssignedPartition) => void;
   #owned: OwnedPosition;
@@ -304,6 +322,8 @@ export class AssignedPartition {
     this.#processed = -1;
     this.#delivered = -1;
     this.#committed = -1;
+    this.lastCommit = undefined;
+    this.deliveredEnd = -1;
     this.#epochs = [];
     this.leaderEpoch = -1;
   }
@@ -335,6 +355,8 @@ export class AssignedPartition {
         if (read.records.length > 0) {
           this.#recordEpochStart(read.records[0]!.offset, read.leaderEpoch);
           this.#delivered = position;
+          this.deliveredEnd = read.records.at(-1)!.offset + 1;
+          this.renewal?.abort();
           this.#owned.hasDelivered = true;
           return read;
         }
@@ -357,6 +379,7 @@ export class AssignedPartition {
   putBack(read: ReadRecords): void {
     this.buffer.putBack(read);
     this.#delivered = Math.max(this.#processed, this.buffer.position);
+    this.deliveredEnd = Math.min(this.deliveredEnd, this.#delivered);
   }
 
   /**
@@ -386,13 +409,16 @@ export class AssignedPartition {
 
   markCommitted(offset: number): void {
     this.#committed = offset;
+    // The position may have been moved back.
+    this.deliveredEnd = Math.min(this.deliveredEnd, Math.max(offset, this.#delivered));
   }
 
   /**
    * Marks everything before `nextOffset` as processed and externally committed, for example by a transaction.
    */
-  markCommittedExternally(nextOffset: number): void {
+  markCommittedExternally(nextOffset: number, now: number): void {
     this.done(nextOffset);
+    this.lastCommit = { offset: nextOffset, leaderEpoch: this.processedEpoch, at: now };
     if (this.#processed >= nextOffset) this.#committed = nextOffset;
   }
 

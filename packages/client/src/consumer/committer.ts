@@ -1,5 +1,9 @@
 // Commits processed offsets: periodically, on request, before revocation and on close.
 //
+// The coordinator deletes an offset `offsets.retention.minutes` after its last commit, as soon as no member
+// subscribes to the topic. The Committer therefore renews unchanged offsets by repeating their last commit.
+// The Java client gets the same effect from auto-committing every position, and has none without auto-commit.
+//
 // Invariants:
 // - Commits are serialized, so an earlier commit never overwrites a later one.
 // - Only processed offsets of assigned partitions are committed, unless the caller passes explicit offsets to
@@ -7,6 +11,7 @@
 // - If a commit of processed offsets fails, the next such commit includes those partitions again.
 // - If an auto-commit fails, the error appears in the consumer's `status`. If an explicit commit fails, its
 //   promise rejects.
+// - A renewal never overwrites an offset that a transaction of the application might have committed.
 
 import { Mutex } from '@moldau/primitives';
 import { uuidEquals } from '@moldau/protocol';
@@ -14,13 +19,15 @@ import type { Timer } from '@moldau/runtime';
 
 import type { Cluster } from '../cluster/cluster.ts';
 import { clientError, type KafkaError } from '../errors/kafka-error.ts';
-import type { AssignedPartition } from './assigned-partition.ts';
+import { type AssignedPartition, partitionKey } from './assigned-partition.ts';
 import type { OffsetToCommit } from './membership.ts';
 import type { OffsetStore } from './group/offset-store.ts';
 
 export interface CommitterOptions {
   readonly cluster: Cluster;
   readonly offsetStore: OffsetStore | undefined;
+  /** Whether the consumer is a group member, so that no other consumer commits its partitions. */
+  readonly isMember: boolean;
   /** Auto-commit interval in ms, or undefined if it is disabled. */
   readonly interval: number | undefined;
   readonly partitions: ReadonlyMap<string, AssignedPartition>;
@@ -30,12 +37,19 @@ export interface CommitterOptions {
   readonly reportProgress: () => void;
 }
 
+/** The age at which a commit is repeated. It is the lowest value of `offsets.retention.minutes`, halved. */
+const RENEWAL_AGE_MS = 30_000;
+/** How often to look for offsets to renew if auto-commit is disabled. */
+const RENEWAL_CHECK_MS = 5_000;
+
 export class Committer {
   readonly #options: CommitterOptions;
   #timer: Timer | undefined;
   readonly #commits = new Mutex();
   /** Number of callers that have suspended auto-commit. */
   #suspendCount = 0;
+  /** Whether only auto-commit has been in charge of the offsets, so that no transaction commits them. */
+  #onlyAutoCommits: boolean;
   /** A promise that resolves when auto-commit resumes. Undefined while auto-commit is not suspended. */
   #resumed: PromiseWithResolvers<void> | undefined;
   /** The error of the last auto-commit, or undefined if it succeeded. */
@@ -43,15 +57,17 @@ export class Committer {
 
   constructor(options: CommitterOptions) {
     this.#options = options;
+    this.#onlyAutoCommits = options.interval !== undefined;
   }
 
-  /** Starts periodic commits. */
+  /** Starts periodic commits and renewals. */
   start(): void {
     const { cluster, interval, offsetStore } = this.#options;
-    if (interval === undefined || offsetStore === undefined) return;
-    this.#timer = cluster.clock.setTimer(interval, () => {
-      const committed = this.#suspendCount > 0 ? Promise.resolve() : this.commitProcessed(undefined);
+    if (offsetStore === undefined) return;
+    this.#timer = cluster.clock.setTimer(interval ?? RENEWAL_CHECK_MS, () => {
+      const committed = this.autoCommitActive ? this.commitProcessed(undefined) : Promise.resolve();
       committed
+        .then(() => this.renew())
         .then(() => (this.lastError = undefined))
         .catch((error: unknown) => (this.lastError = error as KafkaError))
         .finally(() => {
@@ -73,6 +89,7 @@ export class Committer {
   /** Suspends auto-commit until the returned function is called. Waits for any in-flight commit. */
   async suspend(): Promise<() => void> {
     this.#suspendCount++;
+    this.#onlyAutoCommits = false;
     this.#resumed ??= Promise.withResolvers<void>();
     await this.#commits.idle();
     let released = false;
@@ -95,7 +112,11 @@ export class Committer {
    * undefined.
    * @throws KafkaError
    */
-  commitProcessed(only: readonly AssignedPartition[] | undefined, signal?: AbortSignal): Promise<void> {
+  commitProcessed(
+    only: readonly AssignedPartition[] | undefined,
+    signal?: AbortSignal,
+    timeout?: number,
+  ): Promise<void> {
     return this.#commits.run(async () => {
       this.#options.reportProgress();
       const offsets: OffsetToCommit[] = [];
@@ -107,7 +128,7 @@ export class Committer {
         included.push(partition);
       }
       if (offsets.length === 0) return;
-      await this.#send(offsets, signal);
+      await this.#send(offsets, signal, timeout);
       for (const [index, partition] of included.entries()) partition.markCommitted(offsets[index]!.offset);
     });
   }
@@ -117,18 +138,72 @@ export class Committer {
    *
    * @throws KafkaError
    */
-  commit(offsets: readonly OffsetToCommit[], signal?: AbortSignal): Promise<void> {
-    return this.#commits.run(() => this.#send(offsets, signal));
+  commit(offsets: readonly OffsetToCommit[], signal?: AbortSignal, timeout?: number): Promise<void> {
+    return this.#commits.run(() => this.#send(offsets, signal, timeout));
   }
 
-  async #send(offsets: readonly OffsetToCommit[], signal: AbortSignal | undefined): Promise<void> {
+  /**
+   * Repeats the commits that are older than RENEWAL_AGE_MS.
+   *
+   * @throws KafkaError
+   */
+  renew(): Promise<void> {
+    return this.#commits.run(async () => {
+      const now = this.#options.cluster.clock.monotonic();
+      const due = [...this.#options.partitions.values()].filter((assigned) => this.#isDue(assigned, now));
+      if (due.length === 0) return;
+      const offsets = due.map(({ topic, partition, lastCommit }) => {
+        const { offset, leaderEpoch, metadata = '' } = lastCommit!;
+        return { topic, partition, offset, leaderEpoch, metadata };
+      });
+      // Stop retrying once a record is delivered, because a transaction could then commit a later offset.
+      const renewal = new AbortController();
+      for (const assigned of due) assigned.renewal = renewal;
+      try {
+        await this.#send(offsets, renewal.signal);
+      } catch (error) {
+        if (!renewal.signal.aborted && !due.some(({ closed }) => closed)) throw error;
+      } finally {
+        for (const assigned of due) assigned.renewal = undefined;
+      }
+    });
+  }
+
+  #isDue(partition: AssignedPartition, now: number): boolean {
+    const { lastCommit, deliveredEnd, revoking } = partition;
+    if (lastCommit === undefined || now - lastCommit.at < RENEWAL_AGE_MS) return false;
+    if (revoking || !this.#topicStillExists(partition)) return false;
+    if (this.#onlyAutoCommits) return true;
+    // Without auto-commit, a non-member might only be reading the offsets of other consumers.
+    const { isMember, interval } = this.#options;
+    if (!isMember && interval === undefined && lastCommit.at === -Infinity) return false;
+    return deliveredEnd <= lastCommit.offset;
+  }
+
+  async #send(
+    offsets: readonly OffsetToCommit[],
+    signal: AbortSignal | undefined,
+    timeout?: number,
+  ): Promise<void> {
     const store = this.#options.offsetStore;
     if (store === undefined) {
       throw clientError('INVALID_STATE', 'a consumer without a group cannot commit offsets', {
         hint: 'Set the `group` option.',
       });
     }
-    await store.commit(offsets, signal);
+    const { cluster, partitions } = this.#options;
+    const assigned = offsets.map(({ topic, partition }) => partitions.get(partitionKey(topic, partition)));
+    const topicIds = assigned.map((partition) => partition?.topicId);
+    const previous = assigned.map((partition) => partition?.lastCommit);
+    await store.commit(offsets, signal, timeout);
+    const at = cluster.clock.monotonic();
+    for (const [index, partition] of assigned.entries()) {
+      // Meanwhile, a transaction may have committed a later offset, or the topic may have been recreated.
+      if (partition === undefined || partition.lastCommit !== previous[index]) continue;
+      const topicId = topicIds[index];
+      if (topicId === undefined || uuidEquals(topicId, partition.topicId!))
+        partition.lastCommit = { ...offsets[index]!, at };
+    }
   }
 
   /**

@@ -14,7 +14,8 @@ import type { RunOptions } from './run/run-options.ts';
 export interface CallOptions {
   readonly signal?: AbortSignal;
   /**
-   * Timeout in ms. Default: the client's `requestTimeout`. `commit()` and `committed()` ignore this option.
+   * Timeout in ms. Default: the client's `requestTimeout`. By default, `commit()` retries for 60,000 ms
+   * and `committed()` waits until pending transactions end. A commit that times out might still take effect.
    */
   readonly timeout?: number;
 }

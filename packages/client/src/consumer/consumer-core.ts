@@ -45,6 +45,8 @@ export interface ConsumerDeps {
  */
 const HANDLER_TIMEOUT_FRACTION = 2 / 3;
 const COMMIT_TIMEOUT_FRACTION = 5 / 6;
+/** How long closing waits for the renewal of unchanged offsets, which is not essential. */
+const FINAL_RENEWAL_TIMEOUT_MS = 1_000;
 
 export class ConsumerCore {
   readonly cluster: Cluster;
@@ -83,6 +85,7 @@ export class ConsumerCore {
     this.assignments = this.#createSubscriptionState(budget, subscription);
     const { partitions } = this.assignments;
     this.source = new BufferedSource(partitions, {
+      now: () => cluster.clock.monotonic(),
       onDrained: (partition) => this.#fetcher.onDrained(partition),
       onWaiting: () => this.#fetcher.onReaderWaiting(),
       commit: (signal) => this.committer.commitProcessed(undefined, signal),
@@ -118,6 +121,7 @@ export class ConsumerCore {
     this.committer = new Committer({
       cluster,
       offsetStore,
+      isMember: this.membership !== undefined,
       interval: config.commitInterval,
       partitions,
       reportProgress: () => this.deliveries.forEach((delivery) => delivery.reportProgress()),
@@ -134,10 +138,13 @@ export class ConsumerCore {
   start(): void {
     if (this.started || this.closed) return;
     this.started = true;
-    this.#stopListening = this.cluster.onImage((image) => {
-      this.assignments.onMetadataUpdate(image);
-      this.#wake();
-    });
+    this.#stopListening = this.cluster.onImage(
+      (image) => {
+        this.assignments.onMetadataUpdate(image);
+        this.#wake();
+      },
+      () => this.assignments.partitions.values().map(({ topic }) => topic),
+    );
     this.cluster.closed.addEventListener('abort', this.#onClientClosed, { once: true });
     if (this.cluster.closed.aborted) return this.#onClientClosed();
     this.topicWatcher.start();
@@ -260,6 +267,7 @@ export class ConsumerCore {
     const committed = this.committer
       .commitProcessed(undefined, timeoutController.signal)
       .catch((error: unknown) => (failure ??= error));
+    const deadline = this.cluster.clock.monotonic() + timeout;
     await waitAtMost(this.cluster.clock, timeout, committed, () => {
       failure = clientError(
         'TIMED_OUT',
@@ -272,6 +280,9 @@ export class ConsumerCore {
       timeoutController.abort(failure);
     });
     if (failure !== undefined) throw failure;
+    // A consumer that runs for less than the commit interval must also keep its offsets from expiring.
+    const remaining = Math.min(FINAL_RENEWAL_TIMEOUT_MS, deadline - this.cluster.clock.monotonic());
+    await waitAtMost(this.cluster.clock, remaining, this.committer.renew());
   }
 
   #wake(): void {

@@ -2,6 +2,7 @@
 
 import type { CloseOptions } from '../cluster/close-options.ts';
 import type { Cluster } from '../cluster/cluster.ts';
+import { withTimeout } from '../cluster/wait.ts';
 import { clientError } from '../errors/kafka-error.ts';
 import type { ConsumerRecord, TopicPartition } from '../record.ts';
 import type { AnyTopic } from '../topic.ts';
@@ -193,12 +194,13 @@ class ClusterConsumer implements Consumer {
   }
 
   async commit(offsets?: readonly CommitOffset[], options: CallOptions = {}): Promise<void> {
-    const { committer } = this.#core;
-    if (offsets === undefined) return await committer.commitProcessed(undefined, options.signal);
-    offsets.forEach(checkOffset);
-    await committer.commit(
-      offsets.map((offset) => ({ ...offset, leaderEpoch: offset.leaderEpoch ?? -1 })),
-      options.signal,
+    const { cluster, committer } = this.#core;
+    offsets?.forEach(checkOffset);
+    const explicit = offsets?.map((offset) => ({ ...offset, leaderEpoch: offset.leaderEpoch ?? -1 }));
+    await withTimeout(cluster, options, 'the commit', (signal) =>
+      explicit === undefined
+        ? committer.commitProcessed(undefined, signal, options.timeout)
+        : committer.commit(explicit, signal, options.timeout),
     );
   }
 
@@ -210,7 +212,9 @@ class ClusterConsumer implements Consumer {
     if (offsetStore === undefined)
       throw clientError('INVALID_STATE', 'a consumer without a group has no committed offsets');
     if (partitions.length === 0) return [];
-    const found = await offsetStore.committed(partitions, options.signal);
+    const found = await withTimeout(this.#core.cluster, options, 'reading committed offsets', (signal) =>
+      offsetStore.committed(partitions, signal),
+    );
     return found.map((offset) => ({ ...offset, metadata: offset.metadata ?? '' }));
   }
 

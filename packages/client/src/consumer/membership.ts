@@ -80,7 +80,7 @@ export interface Membership {
    *
    * @throws KafkaError if the member was fenced or no longer owns a partition
    */
-  commit(offsets: readonly OffsetToCommit[], signal?: AbortSignal): Promise<void>;
+  commit(offsets: readonly OffsetToCommit[], signal?: AbortSignal, timeout?: number): Promise<void>;
   /**
    * Leaves the group and stops calling the handler. A static member stays in the group until its session
    * times out.

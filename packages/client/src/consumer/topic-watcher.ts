@@ -55,7 +55,10 @@ export class TopicWatcher {
   start(): void {
     const { cluster, subscription } = this.#options;
     if (subscription.patterns.length === 0) this.#publish(subscription.names.toSorted());
-    this.#removeMetadataListener = cluster.onImage((image) => this.#detectDeletions(image));
+    this.#removeMetadataListener = cluster.onImage(
+      (image) => this.#detectDeletions(image),
+      () => this.#topics ?? [],
+    );
     void this.#poll();
   }
 
@@ -88,7 +91,6 @@ export class TopicWatcher {
       const hasPatterns = subscription.patterns.length > 0;
       const existing = hasPatterns ? await cluster.allTopics({ signal }) : [];
       const topics = subscription.resolve(existing);
-      // Requesting the topics also keeps them from being evicted from the cache.
       let missing: string | undefined;
       if (topics.length > 0) {
         const found = await cluster.topics(topics, { signal, allowMissing: true });

@@ -288,6 +288,8 @@ const DEFAULT_MAX_RECORDS = 1_000;
 const DEFAULT_MAX_WAIT_MS = 100;
 /** Idle time after which the committed offset is moved past transaction markers and aborted records. */
 const IDLE_COMMIT_MS = 1_000;
+/** How often a loop that is never idle makes the same commit, for its quiet partitions. */
+const BUSY_COMMIT_MS = 5_000;
 /** The retry options for transient cluster errors, which are retried indefinitely. */
 const TRANSIENT_RETRY: RetryOptions = {
   attempts: Number.POSITIVE_INFINITY,
@@ -343,6 +345,8 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
   #handlerFailures = 0;
   #transientFailures = 0;
   #otherFailures = 0;
+  /** Monotonic time at which a busy loop calls `#commitPositions()` next, in ms. */
+  #positionsDueAt: number;
 
   constructor(
     consumer: ExactlyOnceConsumer<R>,
@@ -358,6 +362,7 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
     this.#transientPolicy = new RetryPolicy(TRANSIENT_RETRY, context.random);
     this.#failurePolicy = new FailurePolicy(options.onFailure ?? 'stop', consumer, context);
     this.#stopSignal = options.signal;
+    this.#positionsDueAt = context.clock.monotonic() + BUSY_COMMIT_MS;
     this.#maxRecords = options.maxRecords ?? DEFAULT_MAX_RECORDS;
   }
 
@@ -369,9 +374,14 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
       while (this.#stopSignal?.aborted !== true) {
         const first = await this.#next();
         if (first === undefined) return;
+        const isBusy = this.#context.clock.monotonic() >= this.#positionsDueAt;
         const failure = await this.#process(first);
-        if (failure === undefined) this.#handlerFailures = this.#transientFailures = this.#otherFailures = 0;
-        else await this.#backOff(failure);
+        if (failure !== undefined) {
+          await this.#backOff(failure);
+          continue;
+        }
+        this.#handlerFailures = this.#transientFailures = this.#otherFailures = 0;
+        if (isBusy) await this.#commitPositions();
       }
     } finally {
       unsubscribe();
@@ -404,9 +414,18 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
       const timer = this.#context.clock.setTimer(IDLE_COMMIT_MS, () => idle.abort());
       const polled = await this.#poll(this.#maxRecords, idle.signal).finally(() => timer.cancel());
       if (polled !== undefined || !idle.signal.aborted || this.#stopSignal?.aborted === true) return polled;
-      // A failure is harmless. The commit is repeated on the next idle timeout.
-      await this.#consumer.source.commit(this.#stopSignal).catch(() => {});
+      await this.#commitPositions();
     }
+  }
+
+  /**
+   * Commits the positions that no transaction covers: those after transaction markers and aborted records,
+   * and the start positions of partitions without records.
+   */
+  async #commitPositions(): Promise<void> {
+    // A failure is harmless. The commit is repeated later.
+    await this.#consumer.source.commit(this.#stopSignal).catch(() => {});
+    this.#positionsDueAt = this.#context.clock.monotonic() + BUSY_COMMIT_MS;
   }
 
   /**

@@ -23,7 +23,7 @@ export type PartitionerFunction = (context: PartitionerContext) => number;
 /**
  * How the producer chooses partitions.
  * - `default` hashes the key with murmur2 like the Java producer, and is sticky for records without a key.
- * - `sticky` fills a batch for one partition and then switches (KIP-794).
+ * - `sticky` stays on one partition until its batch is full (KIP-794) or has been sent.
  * - `round-robin` switches for every record.
  *
  * `sticky` and `round-robin` ignore keys and prefer partitions that have a leader.
@@ -92,7 +92,11 @@ export class StickyPartitioner {
   }
 
   reset(): void {
-    this.#partition = -1;
+    this.moveTo(-1);
+  }
+
+  moveTo(partition: number): void {
+    this.#partition = partition;
     this.#bytes = 0;
   }
 

@@ -2,6 +2,8 @@
 //
 // Invariants:
 // - Metadata is requested repeatedly while records wait for a topic or a leader.
+// - The first record after an idle period waits for metadata that is at most `metadataMaxAge` old. An older
+//   partition count could send its key to the wrong partition.
 // - An unused topic is evicted unless it has sequence state. If its sequences restarted at 0 under the same
 //   producer id, the broker would treat the new batches as duplicates.
 
@@ -10,11 +12,8 @@ import type { Cluster, ClusterImage, TopicInfo } from '../cluster/cluster.ts';
 import type { PartitionQueue } from './partition-queue.ts';
 import { ProducerTopic, type WaitingRecord } from './record-accumulator.ts';
 
-/**
- * How often the metadata of topics in use is requested again. The interval must be shorter than
- * `metadataIdle`, or the cache evicts those topics.
- */
-const TOUCH_INTERVAL_MS = 60_000;
+/** A topic becomes idle if no record is sent to it between two checks. */
+const IDLE_CHECK_MS = 60_000;
 
 export interface TopicEvents {
   leaderChanged(queue: PartitionQueue, leader: number, leaderEpoch: number): void;
@@ -27,14 +26,17 @@ export class ProducerMetadata {
   readonly #events: TopicEvents;
   readonly #topics = new Map<string, ProducerTopic>();
   readonly #unsubscribe: () => void;
-  #touchTimer: Timer | undefined;
+  #idleTimer: Timer | undefined;
   #retryTimer: Timer | undefined;
   #closed = false;
 
   constructor(cluster: Cluster, events: TopicEvents) {
     this.#cluster = cluster;
     this.#events = events;
-    this.#unsubscribe = cluster.onImage((image) => this.#applyImage(image));
+    this.#unsubscribe = cluster.onImage(
+      (image) => this.#applyImage(image),
+      () => this.#usedTopics(),
+    );
   }
 
   get(name: string): ProducerTopic {
@@ -43,16 +45,15 @@ export class ProducerMetadata {
       topic = new ProducerTopic(name, this.#cluster.random);
       this.#topics.set(name, topic);
       this.#update(topic, this.#cluster.image);
-      this.#touchTimer ??= this.#cluster.clock.setTimer(TOUCH_INTERVAL_MS, () => this.#touchAll());
+      this.#idleTimer ??= this.#cluster.clock.setTimer(IDLE_CHECK_MS, () => this.#checkIdle());
     }
     return topic;
   }
 
-  /** Reactivates an idle topic, which may have been evicted. Returns the instance to use from now on. */
+  /** Marks a topic as used. It may have been evicted, so this returns the instance to use from now on. */
   reactivate(topic: ProducerTopic): ProducerTopic {
-    topic.used = true;
     const current = this.get(topic.name);
-    if (current === topic) this.#cluster.topics([topic.name], { allowMissing: true }).catch(() => {});
+    current.used = true;
     return current;
   }
 
@@ -70,6 +71,7 @@ export class ProducerMetadata {
     const found = await this.#cluster.topics([topic.name], { timeout, autoCreate });
     const info = found.get(topic.name);
     if (info !== undefined) this.#apply(topic, info);
+    topic.idle = false;
   }
 
   /** Refreshes metadata, and keeps refreshing it while any batch waits for a leader. */
@@ -84,7 +86,7 @@ export class ProducerMetadata {
   close(): void {
     this.#closed = true;
     this.#unsubscribe();
-    this.#touchTimer?.cancel();
+    this.#idleTimer?.cancel();
     this.#retryTimer?.cancel();
   }
 
@@ -109,17 +111,20 @@ export class ProducerMetadata {
     topic.update(info, (queue, leader, epoch) => this.#events.leaderChanged(queue, leader, epoch));
   }
 
-  #touchAll(): void {
-    this.#touchTimer = undefined;
-    const inUse: string[] = [];
+  #checkIdle(): void {
+    this.#idleTimer = undefined;
     for (const topic of this.#topics.values()) {
-      if (topic.used || topic.queues.some((queue) => !queue.idle)) inUse.push(topic.name);
-      else if (topic.waiting.length === 0 && !topic.queues.some((queue) => queue.hasSequenceState))
-        this.#topics.delete(topic.name);
+      if (!topic.used && topic.waiting.length === 0 && topic.queues.every((queue) => queue.idle)) {
+        topic.idle = true;
+        if (!topic.queues.some((queue) => queue.hasSequenceState)) this.#topics.delete(topic.name);
+      }
       topic.used = false;
     }
-    if (inUse.length > 0) this.#cluster.topics(inUse, { allowMissing: true }).catch(() => {});
     if (this.#topics.size > 0)
-      this.#touchTimer = this.#cluster.clock.setTimer(TOUCH_INTERVAL_MS, () => this.#touchAll());
+      this.#idleTimer = this.#cluster.clock.setTimer(IDLE_CHECK_MS, () => this.#checkIdle());
+  }
+
+  *#usedTopics(): Generator<string> {
+    for (const { name, idle, waiting } of this.#topics.values()) if (!idle || waiting.length > 0) yield name;
   }
 }

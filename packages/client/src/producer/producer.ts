@@ -432,6 +432,7 @@ export class BatchingProducer implements Producer, RecordSink {
     return (
       this.#record.deferred === undefined &&
       topic.partitions > 0 &&
+      !topic.idle &&
       this.#record.partition < topic.partitions &&
       topic.waiting.length === 0 &&
       this.#waitQueue.length === 0
@@ -510,6 +511,7 @@ export class BatchingProducer implements Producer, RecordSink {
     const { partition, deferred } = entry.record;
     if (
       topic.partitions === 0 ||
+      topic.idle ||
       topic.waiting.length > 0 ||
       partition >= topic.partitions ||
       deferred !== undefined

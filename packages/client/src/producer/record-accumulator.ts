@@ -170,6 +170,8 @@ export class ProducerTopic {
   waiting: WaitingRecord[] = [];
   /** Whether a record was sent since the last idle check. */
   used = true;
+  /** Whether the topic has been unused for so long that its metadata must be loaded again. */
+  idle = false;
   #id: Uint8Array | undefined;
   #allPartitions: readonly number[] = [];
   #roundRobinCounter = 0;
@@ -196,6 +198,8 @@ export class ProducerTopic {
     while (this.queues.length < count) this.queues.push(new PartitionQueue(this.name, this.queues.length));
     if (count !== this.partitions) {
       this.partitions = count;
+      // A recreated topic can have fewer partitions.
+      if (this.sticky.partition >= count) this.sticky.reset();
       this.#allPartitions = info.partitions.map((_, partition) => partition);
     }
     this.available = info.partitions.filter(({ leader }) => leader >= 0).map(({ partition }) => partition);
@@ -244,6 +248,19 @@ export class ProducerTopic {
     const candidates = this.available.length > 0 ? this.available : this.#allPartitions;
     return sticky.choose(candidates, (partition) => this.queues[partition]!.waiting.length);
   }
+
+  /**
+   * Moves the sticky partitioner to the next available partition that has no pending batches, if there is
+   * one. Called when the sticky partition's batch was sent before it filled up. Staying would not improve
+   * batching, and a slow producer would send hours of records to one partition and thus one consumer.
+   */
+  rotateSticky(): void {
+    const { sticky, partitions, queues } = this;
+    for (let step = 1; step < partitions; step++) {
+      const queue = queues[(sticky.partition + step) % partitions]!;
+      if (queue.idle && queue.leader >= 0) return sticky.moveTo(queue.partition);
+    }
+  }
 }
 
 /** A serialized record. One instance is reused for all records, so it must not be retained. */
@@ -288,6 +305,8 @@ export class RecordAccumulator {
     const sticky =
       partition < 0 &&
       (this.#partitioner === 'sticky' || (this.#partitioner === 'default' && record.keyBytes === null));
+    if (sticky && topic.sticky.partition >= 0 && topic.queues[topic.sticky.partition]!.waiting.length === 0)
+      topic.rotateSticky();
     if (partition < 0) partition = this.#choose(topic, record);
     let queue = topic.queues[partition]!;
     const { timestamp, keyBytes, valueBytes, headers } = record;

@@ -1,8 +1,17 @@
 // Tracks the records that this share group member has acquired and not yet acknowledged. The fetcher uses
 // their count to limit how many more records it fetches.
 //
-// Invariants: a record whose acquisition lock has expired is dropped and never delivered, because another
-// member might have acquired it.
+// What happens to a record when half of its lock has passed:
+//
+//   a loop is processing it                       renewed, for up to `maxProcessingTime`
+//   a loop has moved on without acknowledging it  nothing: the application renews or acknowledges it
+//   buffered, first delivery                      released, so that another member can process it
+//   buffered, later delivery                      renewed while a loop is processing a record
+//
+// Invariants:
+// - A buffered record is dropped only on its first delivery. On a later delivery it reaches the application
+//   even if its lock has expired. Otherwise the broker could archive a record that no application has seen.
+// - A record is buffered at most once, even if the member acquires it again.
 
 import type { AcquiredRecords } from '@moldau/protocol/messages/share-fetch';
 import {
@@ -111,6 +120,10 @@ export interface HeldRecord {
   readonly raw: RawAcquiredRecord;
   /** Monotonic time at which the acquisition lock expires, in ms. */
   lockedUntil: number;
+  /** `processing` lasts until the loop that received the record asks for the next one. */
+  state: 'buffered' | 'processing' | 'delivered' | 'dropped';
+  /** Monotonic time at which the record was handed to the application, in ms. */
+  deliveredAt: number;
 }
 
 /**
@@ -123,6 +136,8 @@ export class HeldRecords {
   readonly #held = new Map<string, HeldRecord>();
   #undelivered: HeldRecord[] = [];
   #next = 0;
+  /** The lock duration that a broker reported last, in ms. */
+  lockMs = Infinity;
 
   /** Number of acquired, unacknowledged records. */
   get size(): number {
@@ -135,25 +150,30 @@ export class HeldRecords {
   }
 
   add(records: readonly HeldRecord[], now: number, lockMs: number): void {
-    if (this.undelivered === 0) {
-      this.#undelivered = [];
-      this.#next = 0;
-    }
+    if (records.length === 0) return;
+    this.lockMs = lockMs;
+    this.#undelivered = this.#undelivered.slice(this.#next);
+    this.#next = 0;
     for (const held of records) {
       held.lockedUntil = now + lockMs * (1 - LOCK_MARGIN);
-      this.#held.set(recordKey(held.partition, held.raw.offset), held);
+      const key = recordKey(held.partition, held.raw.offset);
+      const previous = this.#held.get(key);
+      if (previous?.state === 'buffered') previous.state = 'dropped';
+      this.#held.set(key, held);
       this.#undelivered.push(held);
     }
   }
 
-  /**
-   * Returns the next undelivered record whose lock is still valid, if any. Drops the expired records before
-   * it.
-   */
+  /** Returns the next record to deliver, if any, and marks it as being processed. */
   poll(now: number): HeldRecord | undefined {
     while (this.#next < this.#undelivered.length) {
       const held = this.#undelivered[this.#next++]!;
-      if (held.lockedUntil > now) return held;
+      if (held.state === 'dropped') continue;
+      if (held.lockedUntil > now || held.raw.deliveryCount > 1) {
+        held.state = 'processing';
+        held.deliveredAt = now;
+        return held;
+      }
       this.remove(held);
     }
     return undefined;
@@ -161,17 +181,41 @@ export class HeldRecords {
 
   /** Undoes the last `poll()`, which must have returned a record. */
   unpoll(): void {
-    this.#next--;
+    this.#undelivered[--this.#next]!.state = 'buffered';
   }
 
-  /** Returns the undelivered records whose locks are still valid. */
-  undeliveredRecords(now: number): HeldRecord[] {
-    return this.#undelivered.slice(this.#next).filter(({ lockedUntil }) => lockedUntil > now);
+  remove(held: HeldRecord): void {
+    const key = recordKey(held.partition, held.raw.offset);
+    const current = this.#held.get(key);
+    if (current?.broker !== held.broker) return;
+    // If the record was acquired again, this acknowledgement also settles that delivery.
+    if (current.state === 'buffered') current.state = 'dropped';
+    this.#held.delete(key);
   }
 
-  remove({ partition, raw, broker }: HeldRecord): void {
-    const key = recordKey(partition, raw.offset);
-    if (this.#held.get(key)?.broker === broker) this.#held.delete(key);
+  /**
+   * Returns the records that need attention because half of their lock has passed.
+   *
+   * @param keepBuffered whether to renew all buffered records, because they wait for a serde
+   */
+  expiring(
+    now: number,
+    maxProcessingTime: number,
+    keepBuffered: boolean,
+  ): { readonly renew: readonly HeldRecord[]; readonly release: readonly HeldRecord[] } {
+    const isActive = ({ state, deliveredAt }: HeldRecord): boolean =>
+      state === 'processing' && now - deliveredAt < maxProcessingTime;
+    const isLoopActive = this.#held.values().some(isActive);
+    const renew: HeldRecord[] = [];
+    const release: HeldRecord[] = [];
+    for (const held of this.#held.values()) {
+      if (held.lockedUntil <= now || held.lockedUntil - now > this.lockMs / 2) continue;
+      if (held.state !== 'buffered') {
+        if (isActive(held)) renew.push(held);
+      } else if (!keepBuffered && held.raw.deliveryCount === 1) release.push(held);
+      else if (keepBuffered || isLoopActive) renew.push(held);
+    }
+    return { renew, release };
   }
 
   renewed(partition: SharePartition, offsets: readonly number[], now: number, lockMs: number): void {
@@ -181,9 +225,15 @@ export class HeldRecords {
     }
   }
 
-  /** Drops the records whose locks have expired. */
+  /** Ends the locks from a broker whose share session was lost, because the broker releases those records. */
+  sessionLost(broker: ShareBrokerSession): void {
+    for (const held of this.#held.values()) if (held.broker === broker) held.lockedUntil = -Infinity;
+  }
+
+  /** Stops counting the records whose locks have expired, unless they are still buffered. */
   expire(now: number): void {
-    for (const [key, held] of this.#held) if (held.lockedUntil <= now) this.#held.delete(key);
+    for (const [key, held] of this.#held)
+      if (held.lockedUntil <= now && held.state !== 'buffered') this.#held.delete(key);
   }
 }
 

@@ -42,6 +42,14 @@ export interface ShareAcknowledgeOutcome extends SharePartition {
   /** Duration of renewed locks, in ms. */
   readonly lockMs: number;
   readonly error: KafkaError | undefined;
+  /** Whether this is a renewal that the application did not ask for. */
+  readonly automatic: boolean;
+}
+
+export interface ShareFetchLimit {
+  readonly maxRecords: number;
+  /** Whether the broker must not round `maxRecords` up to whole batches (KIP-1206). */
+  readonly strict: boolean;
 }
 
 const RENEW_VERSION = 2;
@@ -51,6 +59,7 @@ const acknowledgeApi = { request: shareAcknowledgeRequest, response: shareAcknow
 interface PendingAcknowledgements {
   readonly partition: SharePartition;
   readonly acknowledgements: Acknowledgements;
+  readonly automatic?: boolean;
 }
 
 /**
@@ -106,11 +115,7 @@ export class ShareBrokerSession {
   }
 
   add(partition: SharePartition, offset: number, acknowledgement: AcknowledgeType): void {
-    const key = sharePartitionKey(partition);
-    let pending = this.#pending.get(key);
-    if (pending === undefined)
-      this.#pending.set(key, (pending = { partition, acknowledgements: new Acknowledgements() }));
-    pending.acknowledgements.add(offset, acknowledgement);
+    acknowledgementsOf(this.#pending, partition).add(offset, acknowledgement);
   }
 
   /**
@@ -120,11 +125,11 @@ export class ShareBrokerSession {
    */
   async fetch(
     requested: readonly SharePartition[],
-    maxRecords: number,
+    { maxRecords, strict }: ShareFetchLimit,
   ): Promise<readonly ShareFetchResult[]> {
     this.#failPendingIfSessionEnded();
     const request = this.#session.fetch(requested);
-    const { maxBytes, maxWait, group, strictLimit, connectionKey } = this.#config;
+    const { maxBytes, maxWait, group, connectionKey } = this.#config;
     const sent = this.#takePending();
     const topics = buildRequestTopics([...request.added, ...sent.map(({ partition }) => partition)], sent);
     const message = newShareFetchRequest({
@@ -136,7 +141,7 @@ export class ShareBrokerSession {
       maxBytes,
       maxRecords,
       batchSize: maxRecords,
-      shareAcquireMode: strictLimit ? 1 : 0,
+      shareAcquireMode: strict ? 1 : 0,
       topics,
       forgottenTopicsData: byTopic(request.forgotten, ({ partition }) => partition),
     });
@@ -173,7 +178,29 @@ export class ShareBrokerSession {
     this.#failPendingIfSessionEnded();
     if (this.#session.isNew) return;
     const sent = this.#takePending();
-    if (sent.length === 0 && !close) return;
+    if (sent.length > 0 || close) await this.#acknowledge(sent, close);
+  }
+
+  /**
+   * Renews locks on the consumer's own initiative. The request carries no other acknowledgements, because a
+   * broker that rejects a renewal also rejects the other acknowledgements for that partition.
+   *
+   * @throws KafkaError only if the request itself fails
+   */
+  async renew(
+    records: readonly { readonly partition: SharePartition; readonly raw: { readonly offset: number } }[],
+  ): Promise<void> {
+    if (this.#session.isNew || records.length === 0) return;
+    const renewals = new Map<string, PendingAcknowledgements>();
+    for (const { partition, raw } of records)
+      acknowledgementsOf(renewals, partition).add(raw.offset, 'renew');
+    await this.#acknowledge(
+      Array.from(renewals.values(), (renewal) => ({ ...renewal, automatic: true })),
+      false,
+    );
+  }
+
+  async #acknowledge(sent: readonly PendingAcknowledgements[], close: boolean): Promise<void> {
     const renews = sent.some(({ acknowledgements }) => acknowledgements.hasRenewals);
     const epoch = close ? this.#session.close() : this.#session.acknowledge();
     const message = newShareAcknowledgeRequest({
@@ -253,11 +280,12 @@ export class ShareBrokerSession {
       this.#session.succeeded();
       return response;
     } catch (error) {
-      this.#session.reset();
       const failure =
         error instanceof KafkaError
           ? error
           : clientError('PROTOCOL_ERROR', String(error), { cause: error, broker: String(this.id) });
+      // An unsupported request was never sent, so the session is intact.
+      if (failure.code !== 'UNSUPPORTED_BY_BROKER') this.#session.reset();
       this.#fail(sent, failure);
       throw failure;
     } finally {
@@ -269,10 +297,11 @@ export class ShareBrokerSession {
   #fail(sent: readonly PendingAcknowledgements[], error: KafkaError): void {
     if (sent.length === 0) return;
     this.#onAcknowledged(
-      sent.map(({ partition, acknowledgements }) => ({
+      sent.map(({ partition, acknowledgements, automatic = false }) => ({
         ...partition,
         offsets: acknowledgements.offsets,
         lockMs: 0,
+        automatic,
         error,
       })),
     );
@@ -285,14 +314,25 @@ export class ShareBrokerSession {
   ): void {
     if (sent.length === 0) return;
     this.#onAcknowledged(
-      sent.map(({ partition, acknowledgements }) => {
+      sent.map(({ partition, acknowledgements, automatic = false }) => {
         const { errorCode, message } = findError(partition);
         const error =
           errorCode === 0 ? undefined : brokerError(errorCode, { message, broker: String(this.id) });
-        return { ...partition, offsets: acknowledgements.offsets, lockMs, error };
+        return { ...partition, offsets: acknowledgements.offsets, lockMs, error, automatic };
       }),
     );
   }
+}
+
+function acknowledgementsOf(
+  all: Map<string, PendingAcknowledgements>,
+  partition: SharePartition,
+): Acknowledgements {
+  const key = sharePartitionKey(partition);
+  let pending = all.get(key);
+  if (pending === undefined)
+    all.set(key, (pending = { partition, acknowledgements: new Acknowledgements() }));
+  return pending.acknowledgements;
 }
 
 function buildRequestTopics(

@@ -324,7 +324,8 @@ void describe('a share consumer', () => {
     assert.ok(context.client.clock.monotonic() - onStart < 8_100);
   });
 
-  scenario('does not deliver records whose lock has expired', async (context) => {
+  scenario('does not deliver records whose first lock has expired', async (context) => {
+    context.shared.fault = (acknowledges) => (acknowledges ? 'silent' : undefined);
     context.shared.lockMs = 1_000;
     context.partition.write('a', 'b', 'c');
     const consumer = createShareConsumer(context.client, {

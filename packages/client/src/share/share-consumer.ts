@@ -11,6 +11,7 @@
 // Invariants:
 // - Heartbeats are sent even while the application is not reading records.
 // - Fetching stops while the consumer holds `maxRecords` records that are acquired but not acknowledged.
+// - The consumer renews the locks of the records that a loop is processing. See held-records.ts.
 // - Every acknowledgement is sent with the next fetch, or on its own after `acknowledgeLinger` ms. Its result
 //   is always reported.
 // - While a serde loads what a record needs, the consumer acquires no records and renews the locks of the
@@ -25,7 +26,7 @@ import { asKafkaError } from '../consumer/group/group-requests.ts';
 import { DeserializationError } from '../consumer/record-source.ts';
 import { missingTopicError, Subscription } from '../consumer/subscription.ts';
 import { processChannel, type ProcessContext } from '../diagnostics/channels.ts';
-import type { KafkaError } from '../errors/kafka-error.ts';
+import { clientError, type KafkaError } from '../errors/kafka-error.ts';
 import type { TopicPartition } from '../record.ts';
 import { type Serde, SerdeNotReadyError } from '../serde/serde.ts';
 import type { AnyTopic } from '../topic.ts';
@@ -166,7 +167,7 @@ class RecordTracer {
 
 export type ShareConsumerStatus =
   | { readonly state: 'idle' | 'joining' | 'running' | 'closed' }
-  /** The consumer is retrying. `reason` describes the cause. */
+  /** The consumer is retrying or waiting for the application. `reason` describes the cause. */
   | { readonly state: 'stalled'; readonly reason: string; readonly error: KafkaError }
   | { readonly state: 'failed'; readonly error: KafkaError };
 
@@ -199,8 +200,6 @@ export interface ShareConsumer<T extends AnyTopic | string = AnyTopic | string>
  * for leaving the group.
  */
 const ACKNOWLEDGE_TIMEOUT_FRACTION = 3 / 4;
-/** The shortest time between two lock renewals while a serde is loading. */
-const MIN_RENEWAL_INTERVAL_MS = 100;
 
 /**
  * Creates a share consumer. It joins the group on the first read.
@@ -212,6 +211,12 @@ export function createShareConsumer<T extends AnyTopic | string>(
   options: ShareConsumerOptions<T>,
 ): ShareConsumer<T> {
   return new ShareGroupConsumer(cluster, options, resolveShareConfig(options)) as unknown as ShareConsumer<T>;
+}
+
+/** The result of a poll. Both arrays have one entry for each record. */
+interface Polled {
+  readonly records: AcquiredRecord[];
+  readonly held: HeldRecord[];
 }
 
 class ShareGroupConsumer {
@@ -226,6 +231,8 @@ class ShareGroupConsumer {
   readonly #fetcher: ShareFetcher;
   readonly #tracer: RecordTracer;
   #waiters: (() => void)[] = [];
+  /** The records that each loop is processing. */
+  readonly #processing = new Set<readonly HeldRecord[]>();
   /** The load that the next record waits for, with its last retried error. */
   #serdeLoad: { readonly cancel: AbortController; error?: KafkaError } | undefined;
   #closing: Promise<void> | undefined;
@@ -244,11 +251,18 @@ class ShareGroupConsumer {
       onResolved: (partitions) => this.#assigned(partitions),
       failed: (error) => this.#fail(error),
     });
-    this.#fetcher = new ShareFetcher(cluster, config, this.#membership.memberId, this.#held, {
-      received: () => this.#wakeAll(),
-      failed: (error) => this.#fail(error),
-      acknowledged: (results) => options.onAcknowledged?.(results),
-    });
+    this.#fetcher = new ShareFetcher(
+      cluster,
+      config,
+      this.#membership.memberId,
+      this.#subscription.names,
+      this.#held,
+      {
+        received: () => this.#wakeAll(),
+        failed: (error) => this.#fail(error),
+        acknowledged: (results) => options.onAcknowledged?.(results),
+      },
+    );
     this.#signal = options.signal;
     if (this.#signal?.aborted === true) this.#end();
     else this.#signal?.addEventListener('abort', this.#end, { once: true });
@@ -265,8 +279,33 @@ class ShareGroupConsumer {
       this.#membership.stallError ??
       this.#resolver.lastError ??
       this.#fetcher.stallError ??
-      this.#serdeLoad?.error;
+      this.#serdeLoad?.error ??
+      this.#overdueError();
     return error === undefined ? this.#state : { state: 'stalled', reason: error.message, error };
+  }
+
+  /** Describes a record that a loop is still processing although its lock could not be kept. */
+  #overdueError(): KafkaError | undefined {
+    const now = this.#cluster.clock.monotonic();
+    const overdue = this.#processing
+      .values()
+      .flatMap((records) => records)
+      .find(({ lockedUntil, deliveredAt }) => lockedUntil <= now && now - deliveredAt > this.#held.lockMs);
+    if (overdue === undefined) return undefined;
+    const elapsed = Math.round(now - overdue.deliveredAt);
+    return clientError(
+      'TIMED_OUT',
+      `the record's lock expired while it was being processed for ${elapsed} ms`,
+      {
+        topic: overdue.topic,
+        partition: overdue.partition.partition,
+        offset: overdue.raw.offset,
+        retriable: true,
+        hint:
+          'The record will be redelivered. The consumer renews a lock for `maxProcessingTime`, if the group ' +
+          'allows renewals and the broker is Kafka 4.2 or later.',
+      },
+    );
   }
 
   get memberId(): string {
@@ -318,20 +357,34 @@ class ShareGroupConsumer {
     max: number,
   ): AsyncIterableIterator<Item, undefined> {
     let delivered: readonly AcquiredRecord[] = [];
+    let processing: readonly HeldRecord[] = [];
     const implicit = this.#config.acknowledge === 'implicit';
+    const finishProcessing = (): void => {
+      for (const held of processing) held.state = 'delivered';
+      this.#processing.delete(processing);
+      processing = [];
+      delivered = [];
+    };
     const next = async (): Promise<IteratorResult<Item, undefined>> => {
       if (implicit) for (const record of delivered) if (!record.acknowledged) record.accept();
-      delivered = [];
-      const records = await this.#poll(max);
+      const [first] = processing;
+      if (first !== undefined)
+        this.#fetcher.window.finished(processing.length, first.deliveredAt, this.#cluster.clock.monotonic());
+      finishProcessing();
+      const { records, held } = await this.#poll(max);
       if (records.length === 0) return { done: true, value: undefined };
+      // Another call of next() may have returned in the meantime.
+      finishProcessing();
       delivered = records;
+      processing = held;
+      this.#processing.add(held);
       return { done: false, value: toItem(records[0]!, records) };
     };
     const end = async (): Promise<IteratorResult<Item, undefined>> => {
       // The application left the loop, so the current records might not have been processed. Release them for
       // redelivery.
       if (implicit) for (const record of delivered) if (!record.acknowledged) record.release();
-      delivered = [];
+      finishProcessing();
       return { done: true, value: undefined };
     };
     const iterator: AsyncIterableIterator<Item, undefined> = {
@@ -343,26 +396,33 @@ class ShareGroupConsumer {
   }
 
   /**
-   * Waits for records and returns up to `max`. Returns an empty array once the consumer is closed.
+   * Waits for records and returns up to `max`. Returns none once the consumer is closed.
    *
    * @throws KafkaError if the consumer has failed, or DESERIALIZATION_FAILED
    */
-  async #poll(max: number): Promise<AcquiredRecord[]> {
+  async #poll(max: number): Promise<Polled> {
     this.#start();
     for (;;) {
       if (this.#state.state === 'failed') throw this.#state.error;
-      if (this.#state.state === 'closed') return [];
-      const records = this.#tryPoll(max);
-      this.#fetcher.onPolled();
-      if (records.length > 0) return records;
-      await new Promise<void>((resolve) => this.#waiters.push(resolve));
+      if (this.#state.state === 'closed') return { records: [], held: [] };
+      const now = this.#cluster.clock.monotonic();
+      const polled = this.#tryPoll(max, now);
+      if (polled.records.length > 0) {
+        this.#fetcher.onPolled(now);
+        return polled;
+      }
+      this.#fetcher.window.demand += max;
+      const woken = new Promise<void>((resolve) => this.#waiters.push(resolve));
+      this.#fetcher.sendRequests();
+      await woken;
     }
   }
 
-  #tryPoll(max: number): AcquiredRecord[] {
-    const records: AcquiredRecord[] = [];
+  #tryPoll(max: number, now: number): Polled {
+    const polled: Polled = { records: [], held: [] };
+    const { records } = polled;
     while (records.length < max && this.#serdeLoad === undefined) {
-      const held = this.#held.poll(this.#cluster.clock.monotonic());
+      const held = this.#held.poll(now);
       if (held === undefined) break;
       try {
         const serdes = this.#subscription.getSerdes(held.topic);
@@ -373,6 +433,8 @@ class ShareGroupConsumer {
         });
         if (processChannel.hasSubscribers) endTrace = this.#tracer.begin(record);
         records.push(record);
+        polled.held.push(held);
+        this.#fetcher.window.delivered(record.deliveryCount);
       } catch (error) {
         if (error instanceof SerdeNotReadyError) {
           this.#held.unpoll();
@@ -385,34 +447,20 @@ class ShareGroupConsumer {
         throw error;
       }
     }
-    return records;
+    return polled;
   }
 
   async #awaitSerde(notReady: SerdeNotReadyError, topic: string): Promise<void> {
-    const { clock } = this.#cluster;
     const cancel = new AbortController();
     this.#serdeLoad = { cancel };
     const load = this.#serdeLoad;
     this.#fetcher.setPaused(true);
-    let timer: Timer | undefined;
-    const scheduleRenewal = (): void => {
-      const now = clock.monotonic();
-      const [first] = this.#held.undeliveredRecords(now);
-      if (first === undefined) return;
-      timer = clock.setTimer(Math.max(MIN_RENEWAL_INTERVAL_MS, (first.lockedUntil - now) / 2), () => {
-        this.#fetcher.renew(this.#held.undeliveredRecords(clock.monotonic()));
-        scheduleRenewal();
-      });
-    };
-    scheduleRenewal();
-    cancel.signal.addEventListener('abort', () => timer?.cancel());
     const failure = await loadSerde(this.#cluster, notReady, {
       topic,
       signal: cancel.signal,
       onRetry: (error) => (load.error = error),
     });
     if (cancel.signal.aborted) return;
-    cancel.abort();
     this.#serdeLoad = undefined;
     if (failure !== undefined) return this.#fail(failure);
     this.#fetcher.setPaused(false);
@@ -442,6 +490,7 @@ class ShareGroupConsumer {
   #wakeAll(): void {
     const waiting = this.#waiters;
     this.#waiters = [];
+    this.#fetcher.window.demand = 0;
     for (const wake of waiting) wake();
   }
 }

@@ -5,6 +5,7 @@
 // - A failing broker or partition backs off without delaying the others.
 // - At most `maxRecords` records are held (acquired but not acknowledged), except that a broker can round the
 //   requested count up to whole batches.
+// - Records are acquired only as far as the ShareFetchWindow allows.
 
 import { backoff } from '@moldau/primitives';
 import { ErrorCode, uuidToString } from '@moldau/protocol';
@@ -19,8 +20,10 @@ import { type HeldRecord, type HeldRecords, readAcquiredRecords } from './held-r
 import {
   type ShareAcknowledgeOutcome,
   ShareBrokerSession,
+  type ShareFetchLimit,
   type ShareFetchResult,
 } from './share-broker-session.ts';
+import { ShareFetchWindow } from './share-fetch-window.ts';
 import type { AcknowledgeResult, ShareConsumerConfig } from './share-options.ts';
 import { type SharePartition, sharePartitionKey } from './share-session.ts';
 
@@ -57,6 +60,11 @@ export class BackoffTracker<Key> {
     this.#states.delete(key);
   }
 
+  /** Forgets the failures of brokers or partitions that are no longer in use. */
+  retain(isUsed: (key: Key) => boolean): void {
+    for (const key of this.#states.keys()) if (!isUsed(key)) this.#states.delete(key);
+  }
+
   isBackingOff(key: Key, now: number): boolean {
     const state = this.#states.get(key);
     return state !== undefined && now < state.until;
@@ -80,7 +88,7 @@ export interface NamedPartition {
   readonly partition: SharePartition;
 }
 
-/** How often to check for expired locks while the consumer holds `maxRecords` records. */
+/** How often to check the locks while the consumer holds records. */
 const LOCK_CHECK_MS = 500;
 /** Maximum time that closing waits for in-flight requests. */
 const CLOSE_TIMEOUT_MS = 5_000;
@@ -104,6 +112,7 @@ const STALE_METADATA_ERRORS: ReadonlySet<number> = new Set([
 ]);
 
 export class ShareFetcher {
+  readonly window = new ShareFetchWindow();
   readonly #cluster: Cluster;
   readonly #config: ShareConsumerConfig;
   readonly #memberId: string;
@@ -117,6 +126,8 @@ export class ShareFetcher {
   readonly #partitionBackoff: BackoffTracker<string>;
   #timers = new Set<Timer>();
   #lockCheckScheduled = false;
+  /** The brokers that hold locks which are due for renewal. */
+  readonly #renewalsDue = new Set<ShareBrokerSession>();
   /** Monotonic time at which pending acknowledgements are sent, even if no fetch is due to carry them. */
   #flushAt = Infinity;
   #idleWaiters: (() => void)[] = [];
@@ -131,6 +142,7 @@ export class ShareFetcher {
     cluster: Cluster,
     config: ShareConsumerConfig,
     memberId: string,
+    topics: readonly string[],
     held: HeldRecords,
     events: ShareFetcherEvents,
   ) {
@@ -143,17 +155,24 @@ export class ShareFetcher {
     this.#partitionBackoff = new BackoffTracker(cluster);
     this.#connectionKey = acquireConnectionKey(cluster, 'fetch');
     // New metadata might name a leader for a leaderless partition.
-    this.#unsubscribe = cluster.onImage(() => this.sendRequests());
+    this.#unsubscribe = cluster.onImage(
+      () => this.sendRequests(),
+      () => topics,
+    );
   }
 
   /** The error of a broker or partition that keeps failing, if any. */
   get stallError(): KafkaError | undefined {
+    // A broker that no longer leads an assigned partition is never retried, so its last error is irrelevant.
+    this.#brokerBackoff.retain((id) => this.#assigned.some((assigned) => this.#leader(assigned) === id));
     return this.#brokerBackoff.stallError ?? this.#partitionBackoff.stallError;
   }
 
   assign(partitions: readonly NamedPartition[]): void {
     this.#assigned = partitions;
     for (const { topic, partition } of partitions) this.#topics.set(sharePartitionKey(partition), topic);
+    const keys = new Set(partitions.map(({ partition }) => sharePartitionKey(partition)));
+    this.#partitionBackoff.retain((key) => keys.has(key));
     this.sendRequests();
   }
 
@@ -166,29 +185,28 @@ export class ShareFetcher {
     for (const broker of this.#brokers.values()) {
       if (broker.busy || this.#brokerBackoff.isBackingOff(broker.id, now)) continue;
       const requested = byLeader.get(broker.id) ?? [];
-      const capacity = this.#capacity(now, Math.max(1, byLeader.size));
+      const limit = requested.length === 0 ? undefined : this.#fetchLimit(now, byLeader.size);
       // A renewal cannot be combined with a fetch.
-      if (
-        broker.hasPending &&
-        (broker.hasRenewals || ((capacity === 0 || requested.length === 0) && now >= this.#flushAt))
-      ) {
+      if (this.#renewalsDue.delete(broker)) {
+        const records = this.#expiring(now).renew.filter((held) => held.broker === broker);
+        void this.#run(broker, () => broker.renew(records));
+      } else if (broker.hasPending && (broker.hasRenewals || (limit === undefined && now >= this.#flushAt))) {
         void this.#run(broker, () => broker.acknowledge());
-      } else if (requested.length > 0 && capacity > 0) {
+      } else if (limit !== undefined) {
         void this.#run(broker, async () => {
-          this.#handleFetchResults(broker, requested, await broker.fetch(requested, capacity));
+          this.#handleFetchResults(broker, requested, await broker.fetch(requested, limit));
         });
       } else if (broker.hasPending) this.#flushSoon();
-      else if (requested.length > 0 && this.#held.undelivered === 0) this.#scheduleLockCheck();
     }
     if (![...this.#brokers.values()].some(({ hasPending }) => hasPending)) this.#flushAt = Infinity;
   }
 
   /**
    * Called after the application polled records. Starts the next fetch when the number of undelivered records
-   * is down to half of `maxRecords`. This method runs for every record, so it must be cheap.
+   * is down to half of the window. This method runs for every record, so it must be cheap.
    */
-  onPolled(): void {
-    if (this.#held.undelivered * 2 <= this.#config.maxRecords) this.sendRequests();
+  onPolled(now: number): void {
+    if (this.#fetchLimit(now, 1) !== undefined) this.sendRequests();
   }
 
   acknowledge(held: HeldRecord, acknowledgement: AcknowledgeType): void {
@@ -200,15 +218,9 @@ export class ShareFetcher {
     }
   }
 
-  /** Stops or resumes acquiring records. Acknowledgements are still sent. */
+  /** Stops or resumes acquiring records. Acknowledgements are still sent, and all locks are renewed. */
   setPaused(paused: boolean): void {
     this.#paused = paused;
-    this.sendRequests();
-  }
-
-  /** Extends the locks of several records with one request for each broker. */
-  renew(records: readonly HeldRecord[]): void {
-    for (const { broker, partition, raw } of records) broker.add(partition, raw.offset, 'renew');
     this.sendRequests();
   }
 
@@ -262,14 +274,30 @@ export class ShareFetcher {
 
   #byLeader(now: number): Map<number, SharePartition[]> {
     const byLeader = new Map<number, SharePartition[]>();
-    for (const { topic, partition } of this.#assigned) {
-      const leader = this.#cluster.image.topics.get(topic)?.partitions[partition.partition]?.leader ?? -1;
-      if (leader < 0 || this.#partitionBackoff.isBackingOff(sharePartitionKey(partition), now)) continue;
+    for (const assigned of this.#assigned) {
+      const { partition } = assigned;
+      if (this.#partitionBackoff.isBackingOff(sharePartitionKey(partition), now)) continue;
+      const leader = this.#leader(assigned);
+      if (leader < 0) {
+        this.#findLeader(assigned);
+        continue;
+      }
       const existing = byLeader.get(leader);
       if (existing === undefined) byLeader.set(leader, [partition]);
       else existing.push(partition);
     }
     return byLeader;
+  }
+
+  #leader({ topic, partition }: NamedPartition): number {
+    return this.#cluster.image.topics.get(topic)?.partitions[partition.partition]?.leader ?? -1;
+  }
+
+  /** Counts a missing leader as a failure, and refreshes the metadata. */
+  #findLeader({ topic, partition }: NamedPartition): void {
+    const error = brokerError(ErrorCode.LEADER_NOT_AVAILABLE, { topic, partition: partition.partition });
+    this.#wakeAfter(this.#partitionBackoff.recordFailure(sharePartitionKey(partition), error));
+    void this.#refresh();
   }
 
   #getOrCreateSession(id: number): ShareBrokerSession {
@@ -285,15 +313,21 @@ export class ShareFetcher {
   }
 
   /**
-   * Returns how many records to request from each broker. Returns 0 while more than half of `maxRecords` are
-   * undelivered, because the acquisition locks of further records could expire while they wait in the buffer.
+   * Returns how many records to request from each broker. Returns undefined while the undelivered records
+   * fill more than half of the window.
    */
-  #capacity(now: number, brokers: number): number {
-    const { maxRecords } = this.#config;
-    if (this.#paused || this.#held.undelivered * 2 > maxRecords) return 0;
-    if (this.#held.size >= maxRecords) this.#held.expire(now);
-    const free = maxRecords - this.#held.size;
-    return free <= 0 ? 0 : Math.max(1, Math.floor(free / brokers));
+  #fetchLimit(now: number, brokers: number): ShareFetchLimit | undefined {
+    const { maxRecords, strictLimit } = this.#config;
+    const { undelivered, size } = this.#held;
+    const window = Math.min(maxRecords, this.window.size(now));
+    if (this.#paused || undelivered * 2 > window) return undefined;
+    const count = Math.min(window - undelivered, maxRecords - size);
+    if (count <= 0) return undefined;
+    // A whole producer batch could be far more than a slow application can process.
+    return {
+      maxRecords: Math.max(1, Math.floor(count / brokers)),
+      strict: strictLimit || window < maxRecords,
+    };
   }
 
   async #run(broker: ShareBrokerSession, send: () => Promise<void>): Promise<void> {
@@ -317,6 +351,7 @@ export class ShareFetcher {
       this.#events.failed(failure);
       return;
     }
+    this.#held.sessionLost(broker);
     this.#wakeAfter(this.#brokerBackoff.recordFailure(broker.id, error));
     void this.#refresh();
   }
@@ -352,7 +387,15 @@ export class ShareFetcher {
         broker.add(partition, offset, 'gap'),
       );
       this.#held.add(
-        records.map((raw) => ({ topic, partition, broker, raw, lockedUntil: 0 })),
+        records.map((raw) => ({
+          topic,
+          partition,
+          broker,
+          raw,
+          lockedUntil: 0,
+          state: 'buffered',
+          deliveredAt: 0,
+        })),
         now,
         lockMs,
       );
@@ -369,16 +412,19 @@ export class ShareFetcher {
     }
     for (const key of healthy) this.#partitionBackoff.recordSuccess(key);
     if (isMetadataStale) void this.#refresh();
+    this.#scheduleLockCheck();
     this.#events.received();
   }
 
   #reportResults(results: readonly ShareAcknowledgeOutcome[]): void {
     const now = this.#cluster.clock.monotonic();
-    const named = results.map(({ topicId, partition, offsets, error, lockMs }) => {
+    const named = results.flatMap(({ topicId, partition, offsets, error, lockMs, automatic }) => {
       if (error === undefined && lockMs > 0) this.#held.renewed({ topicId, partition }, offsets, now, lockMs);
+      if (automatic) return [];
       const topic = this.#topics.get(sharePartitionKey({ topicId, partition })) ?? uuidToString(topicId);
       return { topic, partition, offsets, error };
     });
+    if (named.length === 0) return;
     for (const collector of this.#collectors) collector.push(...named);
     this.#events.acknowledged(named);
   }
@@ -393,17 +439,29 @@ export class ShareFetcher {
   }
 
   #flushSoon(): void {
-    if (this.#flushAt < Infinity) return;
+    if (this.#flushAt < Infinity || this.#closed) return;
     const { acknowledgeLinger } = this.#config;
     this.#flushAt = this.#cluster.clock.monotonic() + acknowledgeLinger;
     this.#wakeAfter(acknowledgeLinger);
   }
 
-  /** Schedules a single check for expired locks. */
+  /** Renews, releases and forgets expiring locks for as long as the consumer holds records. */
   #scheduleLockCheck(): void {
-    if (this.#lockCheckScheduled) return;
+    if (this.#lockCheckScheduled || this.#closed || this.#held.size === 0) return;
     this.#lockCheckScheduled = true;
-    this.#wakeAfter(LOCK_CHECK_MS, () => (this.#lockCheckScheduled = false));
+    this.#wakeAfter(Math.min(LOCK_CHECK_MS, this.#held.lockMs / 4), () => {
+      this.#lockCheckScheduled = false;
+      const now = this.#cluster.clock.monotonic();
+      const { renew, release } = this.#expiring(now);
+      for (const held of release) this.acknowledge(held, 'release');
+      for (const { broker } of renew) this.#renewalsDue.add(broker);
+      this.#held.expire(now);
+      this.#scheduleLockCheck();
+    });
+  }
+
+  #expiring(now: number): ReturnType<HeldRecords['expiring']> {
+    return this.#held.expiring(now, this.#config.maxProcessingTime, this.#paused);
   }
 
   #wakeAfter(delay: number, callback: () => void = () => {}): void {

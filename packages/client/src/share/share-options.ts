@@ -34,8 +34,17 @@ export interface ShareConsumerOptions<T extends AnyTopic | string = AnyTopic | s
   readonly acknowledge?: 'implicit' | 'explicit';
   /** Called with the results of acknowledgements. Must not throw. */
   readonly onAcknowledged?: (results: readonly AcknowledgeResult[]) => void;
-  /** Maximum number of acquired, unacknowledged records. Fetching pauses at this limit. Default: 500. */
+  /**
+   * Maximum number of acquired, unacknowledged records. Fetching pauses at this limit. Below it, the consumer
+   * acquires about as many records as the application processes in a second. Default: 500.
+   */
   readonly maxRecords?: number;
+  /**
+   * Time in ms for which the consumer renews the locks of the records that a loop is processing (KIP-1222,
+   * Kafka 4.2). Afterwards the locks expire, the records are redelivered and the status is `stalled`.
+   * Default: 1,800,000.
+   */
+  readonly maxProcessingTime?: number;
   /**
    * Maximum size of a fetch response, in bytes. A record that exceeds this limit is still returned. Default:
    * 8 MiB.
@@ -45,7 +54,7 @@ export interface ShareConsumerOptions<T extends AnyTopic | string = AnyTopic | s
   readonly maxWait?: number;
   /**
    * Makes the broker enforce `maxRecords` exactly instead of acquiring whole batches (KIP-1206). Ignored
-   * before Kafka 4.2. Default: false.
+   * before Kafka 4.2. Default: false, which asks for exact counts only while the application is slow.
    */
   readonly strictLimit?: boolean;
   /** Time in ms that acknowledgements wait so that they can be sent together. Default: 20. */
@@ -59,6 +68,7 @@ export interface ShareConsumerConfig {
   readonly group: string;
   readonly acknowledge: 'implicit' | 'explicit';
   readonly maxRecords: number;
+  readonly maxProcessingTime: number;
   readonly maxBytes: number;
   readonly maxWait: number;
   readonly strictLimit: boolean;
@@ -83,6 +93,7 @@ export function resolveShareConfig(options: ShareConsumerOptions): ShareConsumer
     group: options.group,
     acknowledge,
     maxRecords: checkInteger(options.maxRecords ?? 500, 1, 'maxRecords'),
+    maxProcessingTime: checkInteger(options.maxProcessingTime ?? 1_800_000, 0, 'maxProcessingTime'),
     maxBytes: checkInteger(options.maxBytes ?? 8 * 1024 * 1024, 1, 'maxBytes'),
     maxWait: checkInteger(options.maxWait ?? 500, 0, 'maxWait'),
     strictLimit: options.strictLimit ?? false,

@@ -1,5 +1,6 @@
 // Tests how producers and consumers wait for a registry, with a real broker and the registry's real API.
 import assert from 'node:assert/strict';
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { describe, it, type TestContext } from 'node:test';
 import { connect, deadLetter, type KafkaError, string, topic } from '@moldau/client';
 import { waitUntil } from '@moldau/runtime/test-support';
@@ -235,14 +236,13 @@ describe('a registry serde', { concurrency: true }, () => {
     await writeInput();
     outage.status = 503;
     let renewals = 0;
-    const consumer = kafka.shareConsumer({
-      group: 'g',
-      topics: [typed('in')],
-      maxWait: 20,
-      onAcknowledged() {
-        if (++renewals === 3) outage.status = undefined;
-      },
-    });
+    const onRequest = (request: unknown): void => {
+      if ((request as { api: string }).api === 'ShareAcknowledge' && ++renewals === 3)
+        outage.status = undefined;
+    };
+    subscribe('tracing:moldau.request:start', onRequest);
+    t.after(() => unsubscribe('tracing:moldau.request:start', onRequest));
+    const consumer = kafka.shareConsumer({ group: 'g', topics: [typed('in')], maxWait: 20 });
     const seen: unknown[] = [];
     for await (const { value, deliveryCount } of consumer)
       if (seen.push([value?.id, deliveryCount]) === 4) break;

@@ -22,6 +22,8 @@ import {
 } from '../record-source.ts';
 
 export interface SourceHooks {
+  /** Returns the monotonic time, in ms. */
+  now(): number;
   /**
    * Called after a partition's records were read or processed, or its backpressure was released. Another
    * fetch might then be possible.
@@ -195,7 +197,7 @@ export class BufferedSource implements RecordSource {
   committed(partition: OwnedPartition, nextOffset: number): void {
     const assigned = this.#resolveHandle(partition);
     if (assigned === undefined) return;
-    assigned.markCommittedExternally(nextOffset);
+    assigned.markCommittedExternally(nextOffset, this.#hooks.now());
     this.#hooks.onDrained(assigned);
   }
 

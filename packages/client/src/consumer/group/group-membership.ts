@@ -163,9 +163,9 @@ class GroupMembership implements Membership {
     return this.#offsets.tryFetchCommitted(partitions, signal);
   }
 
-  commit(offsets: readonly OffsetToCommit[], signal?: AbortSignal): Promise<void> {
+  commit(offsets: readonly OffsetToCommit[], signal?: AbortSignal, timeout?: number): Promise<void> {
     const assignmentIds = offsets.map((offset) => this.#member?.ownership.assignmentId(offset));
-    return this.#offsets.commit(offsets, signal, () => {
+    return this.#offsets.commit(offsets, signal, timeout, () => {
       for (const [index, offset] of offsets.entries()) {
         const assignmentId = this.#member?.ownership.assignmentId(offset);
         const owned =

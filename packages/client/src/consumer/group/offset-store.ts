@@ -229,11 +229,11 @@ export interface OffsetStore {
     signal?: AbortSignal,
   ): Promise<CommittedOffsetsResult>;
   /**
-   * Commits offsets, retrying retriable errors for up to API_TIMEOUT_MS.
+   * Commits offsets, retrying retriable errors for up to `timeout` ms (default: API_TIMEOUT_MS).
    *
    * @throws KafkaError for a non-retriable error, or when that time has passed
    */
-  commit(offsets: readonly OffsetToCommit[], signal?: AbortSignal): Promise<void>;
+  commit(offsets: readonly OffsetToCommit[], signal?: AbortSignal, timeout?: number): Promise<void>;
 }
 
 /**
@@ -303,10 +303,11 @@ export class GroupOffsets implements OffsetStore {
   commit(
     offsets: readonly OffsetToCommit[],
     signal?: AbortSignal,
+    timeout: number = API_TIMEOUT_MS,
     checkOwnership: () => void = () => {},
   ): Promise<void> {
     if (offsets.length === 0) return Promise.resolve();
-    const run = (): Promise<void> => this.#commit(offsets, signal, checkOwnership);
+    const run = (): Promise<void> => this.#commit(offsets, signal, timeout, checkOwnership);
     return this.#commits.run(() => {
       if (!commitChannel.hasSubscribers) return run();
       return commitChannel.tracePromise(run, {
@@ -320,9 +321,10 @@ export class GroupOffsets implements OffsetStore {
   async #commit(
     offsets: readonly OffsetToCommit[],
     signal: AbortSignal | undefined,
+    timeout: number,
     checkOwnership: () => void,
   ): Promise<void> {
-    const deadline = this.#cluster.clock.monotonic() + API_TIMEOUT_MS;
+    const deadline = this.#cluster.clock.monotonic() + timeout;
     let remaining = offsets;
     const originalIds = new Map<string, Uint8Array>();
     for (let failures = 0; ;) {

@@ -272,6 +272,7 @@ export class OffsetFetcher {
       else if (found === undefined) partition.resetTo(undefined);
       else {
         partition.startAt(found.offset, found.leaderEpoch, true);
+        partition.lastCommit = { ...found, at: -Infinity };
         partition.state = { phase: found.leaderEpoch >= 0 ? 'validating' : 'ready' };
       }
     }

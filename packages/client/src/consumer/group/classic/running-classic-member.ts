@@ -21,10 +21,7 @@ import { applyOwnershipEffect, type Member, MemberRunner } from '../member.ts';
 import type { Ownership } from '../ownership.ts';
 import { type ClassicEffect, type ClassicInput, ClassicMember } from './classic-member.ts';
 
-/**
- * How often the group leader requests metadata for the group's topics. This keeps the metadata cached and
- * detects when a missing topic is created.
- */
+/** How often the group leader requests metadata for the group's topics, to detect when one is created. */
 const WATCH_INTERVAL_MS = 30_000;
 
 /** The first JoinGroup version that supports `group.instance.id`. */
@@ -71,7 +68,10 @@ export class RunningClassicMember implements Member {
       backoff(cluster.retryBackoff, failures, cluster.random),
     );
     this.#runner = new MemberRunner(cluster.clock, this.#machine, (effect) => this.#perform(effect));
-    this.#removeMetadataListener = cluster.onImage(() => this.#checkWatchedTopics());
+    this.#removeMetadataListener = cluster.onImage(
+      () => this.#checkWatchedTopics(),
+      () => this.#watched.topics,
+    );
     this.#runner.dispatch({ type: 'start', topics });
   }
 

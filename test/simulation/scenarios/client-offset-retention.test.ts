@@ -1,0 +1,119 @@
+// Tests that a running consumer keeps its committed offsets for longer than `offsets.retention.minutes`.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Kafka } from '@moldau/client';
+import { DAY, MINUTE, SECOND, simulate } from '../world.ts';
+
+const PARTITION = { topic: 'refunds', partition: 0 } as const;
+const SUBSCRIBED = { group: 'billing', topics: ['refunds'] } as const;
+
+type Application = (kafka: Kafka, onRecord: (offset: number) => void) => Promise<void>;
+
+const APPLICATIONS: Record<string, Application> = {
+  'default options': (kafka, onRecord) =>
+    kafka.consumer(SUBSCRIBED).run({ handler: ({ offset }) => onRecord(offset) }),
+  'the classic protocol': (kafka, onRecord) =>
+    kafka.consumer({ ...SUBSCRIBED, protocol: 'classic' }).run({ handler: ({ offset }) => onRecord(offset) }),
+  'assigned partitions': (kafka, onRecord) =>
+    kafka
+      .consumer({ group: 'billing', assign: [PARTITION] })
+      .run({ handler: ({ offset }) => onRecord(offset) }),
+  'manual commits': async (kafka, onRecord) => {
+    const consumer = kafka.consumer({ ...SUBSCRIBED, autoCommit: false });
+    for await (const { offset } of consumer) {
+      onRecord(offset);
+      await consumer.commit([{ ...PARTITION, offset: offset + 1 }]);
+    }
+  },
+  'exactlyOnce()': (kafka, onRecord) =>
+    kafka.exactlyOnce(kafka.consumer(SUBSCRIBED), { transactionalId: 'billing' }, (records) =>
+      records.forEach(({ offset }) => onRecord(offset)),
+    ),
+};
+
+for (const [name, application] of Object.entries(APPLICATIONS)) {
+  test(`a consumer with ${name} keeps the offset of a quiet partition through restarts`, () =>
+    simulate({}, async (world) => {
+      const kafka = world.connect();
+      const producer = kafka.producer();
+      await kafka.admin.topics.create({ topic: 'refunds', partitions: 1 });
+      const seen: number[] = [];
+      const start = async (): Promise<Kafka> => {
+        const client = world.connect();
+        application(client, (offset) => void seen.push(offset)).catch(() => {});
+        await world.sleep(10 * SECOND);
+        return client;
+      };
+      const first = await start();
+      await producer.send('refunds', { value: 'a' });
+      await world.sleep(10 * SECOND);
+      await world.skip(8 * DAY, 4 * DAY);
+      await first.close();
+      await world.skip(20 * MINUTE);
+      // This instance never commits a new offset.
+      const second = await start();
+      await world.skip(8 * DAY, 4 * DAY);
+      await second.close();
+      await producer.send('refunds', { value: 'b' });
+      await world.skip(20 * MINUTE);
+      await start();
+      assert.deepEqual(seen, [0, 1]);
+    }));
+}
+
+test('a consumer that runs for a moment every few days keeps its offset', () =>
+  simulate({}, async (world) => {
+    const { admin } = world.connect();
+    await admin.topics.create({ topic: 'refunds', partitions: 1 });
+    await world
+      .connect()
+      .consumer({ group: 'billing', assign: [PARTITION] })
+      .commit([{ ...PARTITION, offset: 0 }]);
+    for (let run = 0; run < 2; run++) {
+      const consumer = world.connect().consumer({ group: 'billing', assign: [PARTITION], from: 'error' });
+      consumer.start();
+      await world.sleep(2 * SECOND);
+      await consumer.close();
+      await world.skip(5 * DAY, 5 * DAY);
+    }
+    assert.equal((await admin.groups.committed('billing')).length, 1);
+  }));
+
+test('a renewal keeps the metadata, and never overwrites the offset of a transaction', () =>
+  simulate({}, async (world) => {
+    const kafka = world.connect();
+    await kafka.admin.topics.create({ topic: 'refunds', partitions: 1 });
+    const consumer = kafka.consumer({ ...SUBSCRIBED, autoCommit: false, from: 'earliest' });
+    const records = consumer.records();
+    const committed = async (): Promise<unknown> => {
+      await world.skip(DAY);
+      return (await consumer.committed()).map(({ offset, metadata }) => [offset, metadata]);
+    };
+    await kafka.producer().send('refunds', { value: 'a' });
+    await records.next();
+    await consumer.commit([{ ...PARTITION, offset: 1, metadata: 'note' }]);
+    assert.deepEqual(await committed(), [[1, 'note']]);
+
+    await kafka.producer().send('refunds', { value: 'b' });
+    await records.next();
+    await kafka
+      .producer({ transactionalId: 'billing' })
+      .transaction((tx) => tx.sendOffsets(consumer, [{ ...PARTITION, offset: 2 }]));
+    assert.deepEqual(await committed(), [[2, '']]);
+  }));
+
+test('exactlyOnce() commits the start position of a quiet partition while another one is busy', () =>
+  simulate({}, async (world) => {
+    const kafka = world.connect();
+    await kafka.admin.topics.create({ topic: 'refunds', partitions: 2 });
+    const producer = kafka.producer();
+    const send = (): Promise<unknown> => producer.send('refunds', { partition: 0, value: 'a' });
+    await send();
+    const consumer = kafka.consumer({ ...SUBSCRIBED, from: 'earliest' });
+    consumer.start();
+    await world.until(MINUTE, () => consumer.lag.length === 2);
+    void kafka.exactlyOnce(consumer, { transactionalId: 'billing' }, send);
+    await world.sleep(7 * SECOND);
+    assert.equal((await kafka.admin.groups.committed('billing')).length, 2);
+  }));
