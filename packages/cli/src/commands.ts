@@ -245,6 +245,10 @@ export const COMMANDS: CommandTable = {
         summary: 'stop connectors, so that their offsets can be changed',
         add: async (parent) => (await import('./connect/lifecycle.ts')).addConnectLifecycle(parent, 'stop'),
       },
+      reset: {
+        summary: 'delete the offsets of stopped connectors',
+        add: async (parent) => (await import('./connect/lifecycle.ts')).addConnectLifecycle(parent, 'reset'),
+      },
       restart: {
         summary: 'restart connectors and their tasks',
         add: async (parent) =>

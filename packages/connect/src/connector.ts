@@ -122,6 +122,17 @@ export interface SinkContext<S extends ConfigDef> extends ConnectorContext<S> {
    *   record
    */
   readonly produce: (topic: string, record: { value: Uint8Array; headers: HeadersToSend }) => Promise<void>;
+  /** Present if the sink is opened only to validate its config. See `SinkDefinition.supportsDryRun`. */
+  readonly dryRun?: DryRun | undefined;
+}
+
+/** What a sink would receive, for checking that the destination can store it. */
+export interface DryRun {
+  /** The topics of the records after the transforms, as far as they are known. */
+  readonly topics: readonly string[];
+  /** One recent record of each topic that has records. */
+  readonly records: readonly SinkRecord[];
+  readonly reject: RejectRecord;
 }
 
 /** How a RetriableError is retried. Retries also stop when `errors.retry.timeout` expires. */
@@ -163,7 +174,8 @@ export interface SinkDefinition<S extends ConfigDef = ConfigDef> {
   retryPolicy?(config: ParsedConfig<S>): RetryPolicy;
   /**
    * True if the destination stores the offsets. The consumer group's committed offsets then only report
-   * progress, and the stored offsets take precedence.
+   * progress, and the stored offsets take precedence. Moving the offsets back is refused unless the sink has
+   * `resetOffsets`.
    */
   readonly storesOffsets?: boolean;
   /**
@@ -184,6 +196,11 @@ export interface SinkDefinition<S extends ConfigDef = ConfigDef> {
    * @param raw the unparsed config, including the keys of converters and transforms
    */
   check?(config: ParsedConfig<S>, raw: RawConfig): readonly string[];
+  /**
+   * True if `open` changes nothing in the destination when its context has `dryRun`. A worker then opens and
+   * closes the sink to validate a config, and reports any error that `open` throws.
+   */
+  readonly supportsDryRun?: boolean;
   /** Connects to the destination and verifies that it is usable. */
   open(context: SinkContext<S>): SinkWriter | BufferingSinkWriter | Promise<SinkWriter | BufferingSinkWriter>;
 }

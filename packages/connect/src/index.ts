@@ -80,6 +80,7 @@ export {
   nonEmptyString,
   url,
   urls,
+  important,
   integer,
   writablePath,
   type ConfigKey,

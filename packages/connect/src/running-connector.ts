@@ -113,6 +113,7 @@ async function openSink(
         batchSize: definition.batchSize?.(config) ?? 1000,
         retryPolicy: definition.retryPolicy?.(config),
         writer,
+        storesOffsets: definition.storesOffsets,
         sessionTimeout,
         logger,
       }),

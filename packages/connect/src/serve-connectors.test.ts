@@ -387,3 +387,34 @@ async function first(
     return record;
   throw new Error('the consumer has ended');
 }
+
+void test('validation connects to the destination only on request, and marks credentials as important', async () => {
+  await using broker = await startBroker({ topics: { clicks: 1 } });
+  await using one = await startWorker(broker, new Map(), 'one');
+  const validate = async (query: string, config: Readonly<Record<string, string>>) => {
+    const call = `PUT /connector-plugins/${config['connector.class']}/config/validate${query}`;
+    const { body } = await request(one, call, { name: 'shop', topics: 'clicks', ...config });
+    return (
+      body as unknown as {
+        configs: { definition: { importance: string }; value: { name: string; errors: string[] } }[];
+      }
+    ).configs;
+  };
+  const invalid = async (query: string, config: Readonly<Record<string, string>>) =>
+    (await validate(query, config)).flatMap(({ value }) => (value.errors.length > 0 ? value.name : []));
+  const nowhere = 'http://127.0.0.1:1';
+  for (const [plugin, name, value] of [
+    ['postgres', 'connection.url', 'postgres://app:secret@127.0.0.1:1/shop'],
+    ['webhook', 'http.url', nowhere],
+    ['hdfs', 'hdfs.url', nowhere],
+    ['search', 'connection.url', nowhere],
+  ] as const) {
+    const config = { 'connector.class': plugin, [name]: value };
+    assert.deepEqual([await invalid('', config), await invalid('?verify=true', config)], [[], [name]]);
+  }
+  const fields = await validate('', { 'connector.class': 'postgres' });
+  assert.partialDeepStrictEqual(
+    fields.flatMap(({ definition, value }) => (definition.importance === 'HIGH' ? value.name : [])),
+    ['connection.url', 'connection.password', 'connection.user'],
+  );
+});

@@ -3,7 +3,13 @@
 
 import type { TopicPartition } from '@moldau/client';
 import { NodeClock, NodeRandom } from '@moldau/runtime/node';
-import type { BufferingSinkWriter, PartitionWriter, RejectRecord, SinkRecord } from '../src/connector.ts';
+import type {
+  BufferingSinkWriter,
+  DryRun,
+  PartitionWriter,
+  RejectRecord,
+  SinkRecord,
+} from '../src/connector.ts';
 import { trustedAccess } from '../src/connector-access.ts';
 import { planConnectors } from '../src/connector-plan.ts';
 import { toBufferingWriter } from '../src/sink/direct-writer.ts';
@@ -24,7 +30,7 @@ export interface TestSink extends BufferingSinkWriter {
  *
  * @throws ConfigError, or the error that the connector throws
  */
-export async function openSink(config: RawConfig): Promise<TestSink> {
+export async function openSink(config: RawConfig, dryRun?: DryRun): Promise<TestSink> {
   const connectors = { sink: { topics: 'clicks', ...config } };
   const [planned] = await planConnectors(connectors, { directory: '.', access: trustedAccess({}) });
   if (planned?.kind !== 'sink') throw new TypeError('The connector is not a sink.');
@@ -34,6 +40,7 @@ export async function openSink(config: RawConfig): Promise<TestSink> {
   const context = {
     name: 'sink',
     config: parsed,
+    dryRun,
     clock: new NodeClock(),
     random: new NodeRandom(),
     logger: createConnectorLogger('', (event) => logged.push(formatLogEvent(event))),

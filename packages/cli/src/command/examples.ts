@@ -91,6 +91,7 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   'connect pause': ['moldau connect pause archive'],
   'connect resume': ['moldau connect resume archive'],
   'connect stop': ['moldau connect stop archive'],
+  'connect reset': ['moldau connect reset warehouse'],
   'connect restart': ['moldau connect restart archive'],
   'connect delete': ['moldau connect delete archive'],
   'cluster status': ['moldau cluster status --cluster postgres://moldau@db.example/moldau -o json'],

@@ -1,5 +1,5 @@
-// `moldau connect pause`, `resume`, `stop`, `restart` and `delete`: lifecycle actions on the connectors of a
-// running worker.
+// `moldau connect pause`, `resume`, `stop`, `restart`, `reset` and `delete`: lifecycle actions on the
+// connectors of a running worker.
 
 import type { Command } from 'commander';
 import { addYesOption, commandAction } from '../command/client-command.ts';
@@ -12,6 +12,8 @@ interface LifecycleAction {
   readonly method: 'PUT' | 'POST' | 'DELETE';
   readonly path: string;
   readonly pastTense: string;
+  /** Completes the question before an action that cannot be undone. */
+  readonly consequence?: string;
 }
 
 const ACTIONS = {
@@ -39,20 +41,31 @@ const ACTIONS = {
     path: '/restart?includeTasks=true',
     pastTense: 'restarted',
   },
+  reset: {
+    description:
+      'Delete the offsets of stopped connectors, including those that a sink stores in its destination. ' +
+      'They copy their data again when they are resumed.',
+    method: 'DELETE',
+    path: '/offsets',
+    pastTense: 'reset',
+    consequence: 'will copy all data again',
+  },
   delete: {
     description: 'Delete connectors. Data that they have written is kept.',
     method: 'DELETE',
     path: '',
     pastTense: 'deleted',
+    consequence: 'will be deleted',
   },
 } as const satisfies Readonly<Record<string, LifecycleAction>>;
 
 export function addConnectLifecycle(parent: Command, name: keyof typeof ACTIONS): void {
-  const { description, method, path, pastTense }: LifecycleAction = ACTIONS[name];
+  const { description, method, path, pastTense, consequence }: LifecycleAction = ACTIONS[name];
   const command = workerCommand(parent, `${name} <connectors...>`).description(description);
-  (name === 'delete' ? addYesOption(command) : command).action(
+  (consequence === undefined ? command : addYesOption(command)).action(
     commandAction<WorkerOptions>(async (context, options, names: readonly string[]) => {
-      if (name === 'delete') await context.confirm(`${formatNames('connector', names)} will be deleted.`);
+      if (consequence !== undefined)
+        await context.confirm(`${formatNames('connector', names)} ${consequence}.`);
       const client = new WorkerClient(options, context.signal);
       const changed: string[] = [];
       for (const connector of names) {

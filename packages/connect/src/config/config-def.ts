@@ -25,6 +25,8 @@ export interface ConfigKey<T = unknown> {
   readonly optional: boolean;
   /** True for a password or a key. Its value is masked in the REST API and in messages. */
   readonly secret: boolean;
+  /** True if a form should show the config although it is not required. */
+  readonly important?: boolean;
   /** Present if the value names files on this machine. See `readablePath` and `writablePath`. */
   readonly localPaths?: { readonly writes: boolean; extract(value: unknown): readonly string[] };
   /** Parses a value. Returns undefined if it is invalid. */
@@ -183,4 +185,9 @@ const asPaths = (value: unknown): readonly string[] => [value].flat().map(String
 /** Marks a config as a secret, so that its value is masked in the REST API and in messages. */
 export function secret<T>(key: ConfigKey<T>): ConfigKey<T> {
   return { ...key, type: 'PASSWORD', secret: true };
+}
+
+/** Marks an optional config that most connectors need, such as a credential. Forms show it from the start. */
+export function important<T>(key: ConfigKey<T>): ConfigKey<T> {
+  return { ...key, important: true };
 }

@@ -9,6 +9,7 @@ import { connect, json, string, topic } from '@moldau/client';
 import { startBroker, type TestBroker } from '@moldau/testing';
 import { parquetReadObjects } from 'hyparquet';
 import { waitUntil } from '@moldau/runtime/test-support';
+import { openSink } from '../../test-support/open-sink.ts';
 import { runConnectors, type RunningConnectors } from '../run-connectors.ts';
 
 const clicks = topic('clicks', { key: string(), value: json<{ n: number }>() });
@@ -125,4 +126,13 @@ void test('a number that Parquet cannot hold rejects one record, not the whole f
   const file = new Uint8Array(readFileSync(join(directory, 'clicks/clicks+0+0000000000+0000000500.parquet')))
     .buffer;
   assert.deepEqual([(await parquetReadObjects({ file })).length, tolerant.status[0]!.skipped], [500, 1]);
+});
+
+void test('a dry run checks that the directory can be created, and creates nothing', async (t) => {
+  const parent = createTempDirectory(t);
+  const dryRun = (directory: string) =>
+    openSink({ 'connector.class': 'files', directory }, { topics: [], records: [], reject: () => {} });
+  await (await dryRun(join(parent, 'a', 'b'))).close?.();
+  assert.deepEqual(globSync('*', { cwd: parent }), []);
+  await assert.rejects(dryRun(join(import.meta.filename, 'a')), /cannot write to "directory"/);
 });

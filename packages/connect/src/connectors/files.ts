@@ -1,13 +1,14 @@
 // Sink `files`: writes records to files in a local or mounted directory.
 
 import { NodeDisk } from '@moldau/runtime/node/files';
-import { resolve } from 'node:path';
+import { access, constants } from 'node:fs/promises';
+import { dirname, resolve } from 'node:path';
 import { randomUUID } from 'node:crypto';
 import { Archive } from '../archive/archive.ts';
 import { createArchivePlan } from '../archive/archive-plan.ts';
 import { ARCHIVE_CONFIG_DEF, ARCHIVE_SINK } from '../archive/archive-config.ts';
 import { DirectoryStore } from '../archive/file-store.ts';
-import { defineSink } from '../connector.ts';
+import { ConnectorFailure, defineSink } from '../connector.ts';
 import { nonEmptyString, writablePath } from '../config/config-def.ts';
 
 export const files = defineSink({
@@ -18,9 +19,11 @@ export const files = defineSink({
     directory: writablePath(nonEmptyString('the directory that holds the files')),
     ...ARCHIVE_CONFIG_DEF,
   },
-  async open({ config, clock, random }) {
+  supportsDryRun: true,
+  async open({ config, clock, random, dryRun }) {
     const disk = new NodeDisk();
     const directory = resolve(config.directory);
+    if (dryRun !== undefined) await requireWritable(directory);
     const store = new DirectoryStore(disk, directory);
     return new Archive({
       store: () => store,
@@ -33,3 +36,14 @@ export const files = defineSink({
     });
   },
 });
+
+/** Checks that the directory is writable, or can be created. */
+async function requireWritable(directory: string): Promise<void> {
+  try {
+    // With the trailing slash, a regular file is an error.
+    await access(`${directory}/`, constants.W_OK | constants.X_OK);
+  } catch (cause) {
+    if ((cause as NodeJS.ErrnoException).code === 'ENOENT') return requireWritable(dirname(directory));
+    throw new ConnectorFailure('The worker cannot write to "directory"', { cause });
+  }
+}

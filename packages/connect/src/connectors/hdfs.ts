@@ -14,7 +14,15 @@ import { ARCHIVE_CONFIG_DEF, ARCHIVE_SINK } from '../archive/archive-config.ts';
 import { createArchivePlan } from '../archive/archive-plan.ts';
 import { Archive } from '../archive/archive.ts';
 import { checkSize, type FileStore, IncompleteFile } from '../archive/file-store.ts';
-import { integer, nonEmptyString, optional, secret, url, writablePath } from '../config/config-def.ts';
+import {
+  important,
+  integer,
+  nonEmptyString,
+  optional,
+  secret,
+  url,
+  writablePath,
+} from '../config/config-def.ts';
 import { ConnectorFailure, defineSink, RetriableError } from '../connector.ts';
 import { probeDestination } from '../sink/retry.ts';
 import {
@@ -239,8 +247,8 @@ export const hdfs = defineSink({
       kind: 'a WebHDFS address such as http://namenode:9870, or hdfs://namenode:8020',
       parse: (value: string) => (RPC_URL.test(value) ? value : WEBHDFS_URL.parse(value)),
     },
-    'hadoop.user': optional(nonEmptyString('the user that owns the files')),
-    'delegation.token': optional(secret(nonEmptyString('a Hadoop delegation token'))),
+    'hadoop.user': important(optional(nonEmptyString('the user that owns the files'))),
+    'delegation.token': important(optional(secret(nonEmptyString('a Hadoop delegation token')))),
     'connection.username': optional(nonEmptyString('the user name for Knox')),
     'connection.password': optional(secret(nonEmptyString('the password for Knox'))),
     'topics.dir': nonEmptyString('the directory of the archive', { default: '/topics' }),
@@ -292,7 +300,8 @@ export const hdfs = defineSink({
         : [`"topics.dir" has the placeholder ${placeholder}, which is not supported.`]),
     ];
   },
-  async open({ config, clock, random, logger }) {
+  supportsDryRun: true,
+  async open({ config, clock, random, logger, dryRun }) {
     const user = config['hadoop.user'];
     const token = config['delegation.token'];
     const baseUrl = webHdfsUrl(config['hdfs.url']);
@@ -310,7 +319,7 @@ export const hdfs = defineSink({
         headers: basicAuthHeader(config['connection.username'], config['connection.password']),
       },
     });
-    await probeDestination(() => store.list('_moldau'), logger);
+    await probeDestination(() => store.list('_moldau'), { logger, dryRun });
     return new Archive({
       store: () => store,
       stagingParent: config['staging.dir'],

@@ -111,3 +111,35 @@ void test(
     assert.deepEqual(await store.list('fields/clicks/'), []);
   },
 );
+
+void test(
+  'a dry run checks the credentials, and does not create the bucket',
+  { skip: testStore.missing },
+  async () => {
+    const { endpoint, credentials } = testStore.options;
+    const name = `dry-run-${process.pid}`;
+    const dryRun = (secret: string) =>
+      openSink(
+        {
+          'connector.class': 's3',
+          's3.bucket.name': name,
+          'store.url': endpoint,
+          'aws.access.key.id': credentials!.accessKeyId,
+          'aws.secret.access.key': secret,
+        },
+        { topics: [], records: [], reject: () => {} },
+      );
+    await assert.rejects(dryRun('wrong'), /aws.secret.access.key/);
+    await (await dryRun(credentials!.secretAccessKey)).close?.();
+    await assert.rejects(
+      openBucket({
+        ...testStore.options,
+        clock: new NodeClock(),
+        random: new NodeRandom(),
+        bucket: `s3://${name}`,
+        mustExist: true,
+      }),
+      /no such bucket/,
+    );
+  },
+);

@@ -11,6 +11,7 @@ import { createArchivePlan } from '../archive/archive-plan.ts';
 import { Archive } from '../archive/archive.ts';
 import { checkSize, type FileStore } from '../archive/file-store.ts';
 import {
+  important,
   integer,
   nonEmptyString,
   oneOf,
@@ -124,11 +125,11 @@ export const s3 = defineSink({
     's3.region': optional(
       nonEmptyString('the region of the bucket. By default, it is detected automatically'),
     ),
-    'store.url': optional(url('the endpoint of an S3-compatible store')),
-    'aws.access.key.id': optional(
-      nonEmptyString('the access key id. Default: the AWS credential provider chain'),
+    'store.url': important(optional(url('the endpoint of an S3-compatible store'))),
+    'aws.access.key.id': important(
+      optional(nonEmptyString('the access key id. Default: the AWS credential provider chain')),
     ),
-    'aws.secret.access.key': optional(secret(nonEmptyString('the secret access key'))),
+    'aws.secret.access.key': important(optional(secret(nonEmptyString('the secret access key')))),
     'staging.dir': writablePath(
       nonEmptyString('the local directory for files that are still being written', {
         default: join(tmpdir(), 'moldau-connect'),
@@ -185,16 +186,18 @@ export const s3 = defineSink({
       errors.push('Set both "aws.access.key.id" and "aws.secret.access.key", or neither.');
     return errors;
   },
-  async open({ config, clock, random, logger }) {
+  supportsDryRun: true,
+  async open({ config, clock, random, logger, dryRun }) {
     const { openBucket } = await import('@moldau/runtime/node/s3');
     const [accessKeyId, secretAccessKey] = [config['aws.access.key.id'], config['aws.secret.access.key']];
     const prefix = config['topics.dir'].replaceAll(/^\/+|\/+$/g, '');
+    const mustExist = config['file.conventions'] === 'confluent-s3';
     const connectToBucket = (): Promise<ObjectStore> =>
       openBucket({
         bucket: `s3://${config['s3.bucket.name']}/${prefix}`,
         endpoint: config['store.url'],
         region: config['s3.region'],
-        mustExist: config['file.conventions'] === 'confluent-s3',
+        mustExist: mustExist || dryRun !== undefined,
         clock,
         random,
         ...(accessKeyId === undefined
@@ -208,7 +211,11 @@ export const s3 = defineSink({
         throw new ConnectorFailure(`${asSentence(error.message)} ${CONFIG_HINT}`, { cause: error });
       });
     let bucket: Promise<ObjectStore> | undefined;
-    await probeDestination(() => (bucket ??= connectToBucket()), logger);
+    await probeDestination(() => (bucket ??= connectToBucket()), { logger, dryRun }).catch((error: Error) => {
+      // A dry run does not create the bucket, but the task will.
+      if (mustExist || dryRun === undefined || !error.message.includes('there is no such bucket'))
+        throw error;
+    });
     const disk = new NodeDisk();
     const gzip = config.gzip || config['s3.compression.type'] === 'gzip';
     return new Archive({

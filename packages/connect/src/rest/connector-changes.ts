@@ -6,8 +6,8 @@
 // - If a request has `********` in place of a secret, the stored secret is kept.
 
 import { toDisplayText } from '@moldau/schemas/data/json';
-import { type RawConfig, SECRET_MASK, toConfigString } from '../config/parse-config.ts';
-import { changedDestination, maskConnectorConfig } from '../secrets.ts';
+import { type RawConfig, toConfigString } from '../config/parse-config.ts';
+import { maskConnectorConfig } from '../secrets.ts';
 import {
   configRecord,
   type ConnectorConfig,
@@ -21,6 +21,7 @@ import type { ConnectWorker } from '../worker/worker.ts';
 import type { ConnectorPlugins } from './connector-plugins.ts';
 import type { ConnectorViews } from './connector-views.ts';
 import { RestError } from './rest-error.ts';
+import { withStoredSecrets } from './stored-secrets.ts';
 
 export interface PutOptions {
   /** Whether to replace an existing connector of the same name. */
@@ -121,25 +122,6 @@ export class ConnectorChanges {
       throw new RestError(404, `Unknown task: ${connector}-${task}`);
     await this.#worker.writeConfigs(restartRecord(request));
   }
-}
-
-/**
- * Replaces each `********` with the stored value.
- *
- * @throws RestError if the secret would be sent to a new destination
- */
-function withStoredSecrets(raw: RawConfig, stored: ConnectorConfig = {}): RawConfig {
-  const maskedKeys = Object.keys(stored).filter((name) => raw[name] === SECRET_MASK);
-  const config = { ...raw, ...Object.fromEntries(maskedKeys.map((name) => [name, stored[name]])) };
-  for (const secret of maskedKeys) {
-    const changed = changedDestination(secret, stored, config);
-    if (changed !== undefined)
-      throw new RestError(
-        400,
-        `The request changes "${changed}", so the stored value of "${secret}" cannot be kept. Send "${secret}" again, or remove it.`,
-      );
-  }
-  return config;
 }
 
 /** Converts the values of a validated config to strings. */

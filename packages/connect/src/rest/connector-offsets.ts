@@ -1,8 +1,10 @@
 // Reads, alters and resets a connector's offsets (KIP-875). For a sink they are the committed offsets of its
 // consumer group. For a source they are the records in the offsets topic. Offsets can be changed only while
 // the connector is stopped.
+//
+// Invariant: a change that the sink would ignore, because its destination stores the offsets, is refused.
 
-import { KafkaError } from '@moldau/client';
+import { KafkaError, type TopicPartition } from '@moldau/client';
 import { isObject, toDisplayText } from '@moldau/schemas/data/json';
 import type { SinkDefinition } from '../connector.ts';
 import { findRegisteredConnector } from '../connector-registry.ts';
@@ -61,8 +63,15 @@ export class ConnectorOffsets {
     } else {
       const sinkPositions = positions.map(parseSinkPosition);
       const group = this.#worker.sinkGroup(connector);
+      const committed = await this.#groups.committed(group);
+      const previous = ({ topic, partition }: TopicPartition) =>
+        committed.find((each) => each.topic === topic && each.partition === partition);
+      if (sinkPositions.some((position) => (position.offset ?? -1) < (previous(position)?.offset ?? 0)))
+        this.#requireRewindable(connector);
       const altered = sinkPositions.flatMap(({ offset, ...topicPartition }) =>
-        offset === null ? [] : [{ ...topicPartition, offset }],
+        offset === null
+          ? []
+          : [{ ...topicPartition, offset, metadata: previous(topicPartition)?.metadata ?? '' }],
       );
       const deleted = sinkPositions.filter(({ offset }) => offset === null);
       await this.#changeGroupOffsets(name, 'alter', async () => {
@@ -71,7 +80,7 @@ export class ConnectorOffsets {
       });
       await this.#resetDestinationOffsets(connector, sinkPositions);
     }
-    return this.#successResponse(connector, 'altered');
+    return { message: 'The offsets for this connector have been altered successfully' };
   }
 
   /**
@@ -87,6 +96,7 @@ export class ConnectorOffsets {
         ...stored.map(({ partition }) => this.#sourceEntry(name, { partition, offset: null })),
       );
     } else {
+      this.#requireRewindable(connector);
       await this.#changeGroupOffsets(name, 'reset', async () => {
         await this.#groups.delete(this.#worker.sinkGroup(connector)).catch((error: unknown) => {
           // The group does not exist if the sink has not consumed anything yet.
@@ -95,7 +105,7 @@ export class ConnectorOffsets {
       });
       await this.#resetDestinationOffsets(connector);
     }
-    return this.#successResponse(connector, 'reset');
+    return { message: 'The offsets for this connector have been reset successfully' };
   }
 
   /**
@@ -154,13 +164,16 @@ export class ConnectorOffsets {
     }
   }
 
-  #successResponse(connector: StoredConnector, pastTense: string): object {
+  /** @throws RestError 400 if the destination has offsets that the sink cannot reset */
+  #requireRewindable(connector: StoredConnector): void {
     const sinkDefinition = this.#sinkDefinition(connector);
-    const message =
-      sinkDefinition?.storesOffsets === true && sinkDefinition.resetOffsets === undefined
-        ? `The Connect framework-managed offsets for this connector have been ${pastTense} successfully. However, if this connector manages offsets externally, they will need to be manually ${pastTense} in the system that the connector uses.`
-        : `The offsets for this connector have been ${pastTense} successfully`;
-    return { message };
+    if (sinkDefinition?.storesOffsets !== true || sinkDefinition.resetOffsets !== undefined) return;
+    throw new RestError(
+      400,
+      `The offsets of connector ${connector.name} cannot be moved back, because its destination records ` +
+        'what was written and the sink would skip those records. To write them again, create a connector ' +
+        'with another name and an empty destination.',
+    );
   }
 
   /**

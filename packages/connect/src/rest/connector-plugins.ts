@@ -1,6 +1,7 @@
 // Implements the `/connector-plugins` endpoints, which list plugins, describe their configs and validate a
 // config. Kafka Connect UIs build their forms from these responses.
 
+import { hasPlaceholder } from '@moldau/primitives/config';
 import { toDisplayText } from '@moldau/schemas/data/json';
 import { type ConfigDef, type ConfigKey, nonEmptyString } from '../config/config-def.ts';
 import { ConfigError, type RawConfig, toConfigString } from '../config/parse-config.ts';
@@ -9,10 +10,12 @@ import { CONNECTORS, findRegisteredConnector } from '../connector-registry.ts';
 import type { ConnectorDefinition } from '../connector.ts';
 import { CONVERTERS } from '../converters/built-in-converters.ts';
 import { maskConnectorConfig } from '../secrets.ts';
+import { verifySink } from '../sink/verify-sink.ts';
 import { PREDICATES, TRANSFORMS } from '../transforms/transform-chain.ts';
 import type { ConnectWorker } from '../worker/worker.ts';
 import { KAFKA_VERSION } from './connector-views.ts';
 import { RestError } from './rest-error.ts';
+import { withStoredSecrets } from './stored-secrets.ts';
 
 // OtherPlugin describes a converter, transform or predicate. `/connector-plugins` lists these by Java class
 // name, in addition to the connectors.
@@ -109,10 +112,11 @@ export class ConnectorPlugins {
   /**
    * Returns each config with its validation errors.
    *
+   * @param verifies whether to also check a valid sink against its topics and its destination
    * @throws RestError 400 if `connector.class` is missing, unknown or different from `plugin`
    */
-  async validate(plugin: string, config: RawConfig): Promise<object> {
-    const connectorClass = config['connector.class'];
+  async validate(plugin: string, submitted: RawConfig, verifies: boolean): Promise<object> {
+    const connectorClass = submitted['connector.class'];
     if (connectorClass === undefined) throw new RestError(400, `Connector config contains no connector type`);
     const found = findRegisteredConnector(connectorClass, this.#worker.options.plugins);
     if (typeof found === 'string') throw new RestError(400, found);
@@ -121,12 +125,33 @@ export class ConnectorPlugins {
         400,
         `Included connector type ${toDisplayText(connectorClass)} does not match request type ${plugin}`,
       );
-    const name = typeof config.name === 'string' ? config.name : '';
-    const errors = groupByConfig(await this.findErrors(name, config));
-    const masked = maskConnectorConfig(config, this.#worker.options.plugins);
+    const name = typeof submitted.name === 'string' ? submitted.name : '';
+    const config = withStoredSecrets(submitted, this.#worker.connectors.get(name)?.config);
+    let errors = groupByConfig(await this.findErrors(name, config));
+    if (verifies && errors.size === 0) errors = await this.#verify(name, config);
+    const masked = maskConnectorConfig(submitted, this.#worker.options.plugins);
     const configs = toConfigInfos(found, masked, errors);
     const count = configs.reduce((sum, { value }) => sum + value.errors.length, 0);
     return { name: connectorClass, error_count: count, groups: [GROUP], configs };
+  }
+
+  /** Returns the problems of a valid config, by the first config that each message names. */
+  async #verify(name: string, config: RawConfig): Promise<ReadonlyMap<string, readonly string[]>> {
+    const { kafka, access } = this.#worker.options;
+    const planned = await this.#worker.plan(name, config);
+    if (planned.kind !== 'sink') return new Map();
+    const configDef = getConfigDef(planned.definition);
+    const problems = Map.groupBy(await verifySink(planned, kafka), (problem) => {
+      const quoted = Array.from(problem.matchAll(/"([^"]+)"/g), ([, key]) => key!);
+      return quoted.find((key) => Object.hasOwn(configDef, key)) ?? 'connector.class';
+    });
+    // A message can quote a host or a user, but never quotes a secret.
+    const revealing = Object.keys(config).find(
+      (key) => configDef[key]?.secret !== true && hasPlaceholder(toConfigString(config[key]) ?? ''),
+    );
+    if (revealing === undefined || !access.hidesResolvedValues) return problems;
+    const hidden = `The task would fail or wait. The reason is hidden because it could reveal the value of "${revealing}".`;
+    return new Map(Array.from(problems.keys(), (key) => [key, [hidden]]));
   }
 
   /** Returns one message for each validation error. */
@@ -159,7 +184,7 @@ function toConfigKeyInfos(configDef: ConfigDef): readonly ConfigKeyInfo[] {
       type: definition.type,
       required,
       default_value: toConfigString(defaultValue) ?? null,
-      importance: required ? 'HIGH' : 'MEDIUM',
+      importance: required || definition.important === true ? 'HIGH' : 'MEDIUM',
       documentation: `${definition.doc}: ${definition.kind}`,
       group: GROUP,
       order_in_group: order + 1,

@@ -240,8 +240,8 @@ function pluginRoutes(plugins: ConnectorPlugins): readonly Route[] {
     {
       method: 'PUT',
       path: '/connector-plugins/:plugin/config/validate',
-      handle: async ({ params: { plugin = '' }, body }) =>
-        ok(await plugins.validate(plugin, parseConfigBody(body))),
+      handle: async ({ params: { plugin = '' }, query, body }) =>
+        ok(await plugins.validate(plugin, parseConfigBody(body), query.get('verify') === 'true')),
     },
   ];
 }

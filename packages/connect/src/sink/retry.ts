@@ -6,8 +6,7 @@
 import { KafkaError } from '@moldau/client';
 import { backoff, sleep } from '@moldau/primitives';
 import type { Clock, Random } from '@moldau/runtime';
-import { ConnectorFailure, RetriableError, type RetryPolicy } from '../connector.ts';
-import type { ConnectorLogger } from '../connector-log.ts';
+import { ConnectorFailure, RetriableError, type RetryPolicy, type SinkContext } from '../connector.ts';
 
 export interface RetryOptions extends RetryPolicy {
   readonly clock: Clock;
@@ -119,16 +118,16 @@ export function asSentence(text: string): string {
 /**
  * Probes a destination when a sink starts, so that a wrong address or wrong credentials are reported
  * immediately. A RetriableError is only logged, because the sink retries when it writes its first records.
- * Other errors are thrown.
+ * Other errors are thrown. A dry run throws every error.
  */
 export async function probeDestination(
   probe: () => Promise<unknown>,
-  logger: ConnectorLogger,
+  { logger, dryRun }: Pick<SinkContext<never>, 'logger' | 'dryRun'>,
 ): Promise<void> {
   try {
     await probe();
   } catch (error) {
-    if (!(error instanceof RetriableError)) throw error;
+    if (!(error instanceof RetriableError) || dryRun !== undefined) throw error;
     logger.info(
       { event: 'sink.destination_unavailable', reason: errorMessage(error) },
       'waiting for the destination to become available',

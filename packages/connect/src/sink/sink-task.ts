@@ -15,6 +15,7 @@
 //   commit is not reported, and is retried at the next interval.
 
 import type { Consumer, Kafka, OwnedPartition, FetchedRecords, TopicPartition } from '@moldau/client';
+import { EXTERNAL_OFFSETS_METADATA } from '@moldau/client/internal';
 import type { Timer } from '@moldau/runtime';
 import {
   ConnectorFailure,
@@ -45,6 +46,8 @@ export interface SinkTaskOptions {
   readonly batchSize: number;
   readonly retryPolicy?: RetryPolicy | undefined;
   readonly writer: BufferingSinkWriter;
+  /** Whether the destination's offsets take precedence. Commits then say so in their metadata. */
+  readonly storesOffsets?: boolean | undefined;
   /**
    * The consumer's session timeout, in ms. The partitions of a killed process are reassigned after this time.
    * Default: 10,000.
@@ -425,7 +428,9 @@ export class SinkTask {
     }));
     const starts = this.#uncommittedStarts();
     if (durable.length + starts.length === 0) return;
-    await this.#consumer.commit([...durable, ...starts], signal === undefined ? {} : { signal });
+    const metadata = this.#options.storesOffsets === true ? EXTERNAL_OFFSETS_METADATA : '';
+    const offsets = [...durable, ...starts].map((offset) => ({ ...offset, metadata }));
+    await this.#consumer.commit(offsets, signal === undefined ? {} : { signal });
     advanced.forEach((pipeline, index) => (pipeline.committed = durable[index]!.offset));
     for (const start of starts) this.#started.add(partitionKey(start));
   }

@@ -20,6 +20,7 @@ import { getTopicMetadata } from '../core/executor.ts';
 import type { Results } from '../core/results.ts';
 import { listOffsets, type OffsetLookup } from '../list-offsets.ts';
 import { describeGroups, type GroupDescription } from './describe-groups.ts';
+import { EXTERNAL_OFFSETS_METADATA } from './external-offsets.ts';
 import { alterOffsets, committedOffsets } from './group-offsets.ts';
 import { shareGroupsAdmin } from './share-groups.ts';
 
@@ -92,14 +93,29 @@ export async function seekGroup(
     );
   }
   const steps = await planSeek(context, partitions, target, committed, call);
+  const isExternal = ({ topic, partition }: TopicPartition): boolean =>
+    committed.get(partitionKey(topic, partition))?.metadata === EXTERNAL_OFFSETS_METADATA;
+  if (steps.some((step) => isExternal(step) && step.to < step.from!))
+    throw clientError(
+      'INVALID_ARGUMENT',
+      'the group belongs to a sink connector that stores its offsets in its destination, so moving them back ' +
+        'here would replay nothing. Stop the connector, and reset it with "moldau connect reset" or change ' +
+        "its offsets through the worker's REST API",
+      { group },
+    );
   if (options.dryRun === true) return steps;
   if (described !== undefined) assertGroupEmpty(described);
-  const offsets = steps.map(({ topic, partition, to }) => ({ topic, partition, offset: to }));
+  const offsets = steps.map(({ topic, partition, to }) => ({
+    topic,
+    partition,
+    offset: to,
+    ...(isExternal({ topic, partition }) ? { metadata: EXTERNAL_OFFSETS_METADATA } : {}),
+  }));
   (await store.write(group, offsets, call)).orThrow();
   return steps;
 }
 
-type Offset = TopicPartition & { readonly offset: number };
+type Offset = TopicPartition & { readonly offset: number; readonly metadata?: string };
 
 /** Reads and writes the offsets of one type of group. */
 interface OffsetStore {

@@ -21,6 +21,27 @@ void test('parses the URL forms of the JDBC driver', () => {
   assert.deepEqual(parseConnectionUrl('jdbc:postgresql:shop').servers, [{ host: 'localhost', port: 5432 }]);
 });
 
+void test('parses the usual forms of DATABASE_URL', () => {
+  const parse = (text: string) => {
+    const { user, password, servers, database, searchPath } = parseConnectionUrl(text);
+    return [user, password, servers[0]!.host, database, searchPath];
+  };
+  assert.deepEqual(parse('postgres://app:p%2Fw:@x@db:5432/shop?sslmode=require'), [
+    'app',
+    'p/w:@x',
+    'db',
+    'shop',
+    undefined,
+  ]);
+  assert.deepEqual(parse('postgresql+psycopg://app@db/shop?schema=sales&connection_limit=5'), [
+    'app',
+    undefined,
+    'db',
+    'shop',
+    'sales',
+  ]);
+});
+
 void test('derives the TLS mode as the JDBC driver does', () => {
   const modes = {
     '': 'prefer',
@@ -36,7 +57,9 @@ void test('derives the TLS mode as the JDBC driver does', () => {
 void test('rejects unsupported URLs and parameters without quoting secrets', () => {
   const errors = {
     'jdbc:mysql://a/b?password=hidden': /driver "mysql"/,
-    'postgres://user:hidden@a/b': /the user and the password/,
+    'postgres://user:12/hidden@a/b': /Percent-encode/,
+    'postgres://user:12?hidden@a/b': /Percent-encode/,
+    'postgres://user:hidden%@a/b': /password has invalid percent-encoding/,
     'postgres://a/b?socketFactory=hidden': /"socketFactory" is not supported/,
     'postgres://a/b?sslmode=hidden': /sslmode must be/,
     'postgres://a/b?targetServerType=secondary': /targetServerType/,

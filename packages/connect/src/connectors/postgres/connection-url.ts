@@ -1,6 +1,8 @@
 // Parses `connection.url` with the syntax, defaults and parameters of the PostgreSQL JDBC driver (pgjdbc).
+// It also accepts libpq's form, which is the usual value of DATABASE_URL.
 //
 //     jdbc:postgresql://primary:5432,standby:5432/shop?currentSchema=sales&sslmode=verify-full
+//     postgres://app:secret@primary:5432/shop?sslmode=require
 //
 // Invariants:
 // - A parameter is ignored only if it affects neither the stored data nor the security of the connection.
@@ -37,7 +39,7 @@ export interface ConnectionUrl {
     readonly keyFile: string | undefined;
     readonly keyPassword: string | undefined;
   };
-  /** The names of the parameters that are ignored because they only tune the Java driver. */
+  /** The names of the parameters that are ignored because they only tune another driver. */
   readonly ignored: readonly string[];
 }
 
@@ -60,6 +62,10 @@ const DRIVER_TUNING = new Set([
   'rewritebatchedinserts',
   'sendbuffersize',
   'tcpnodelay',
+  // Prisma's pool.
+  'connection_limit',
+  'pgbouncer',
+  'pool_timeout',
   // The sink always casts strings to the column's type, which is what `stringtype=unspecified` requests.
   'stringtype',
   // The remaining parameters belong to MySQL's driver. pgjdbc ignores them, and they are often left over in
@@ -71,7 +77,7 @@ const DRIVER_TUNING = new Set([
 ]);
 
 const NON_VALIDATING_FACTORY = 'org.postgresql.ssl.NonValidatingFactory';
-const SYNTAX = /^(?:jdbc:)?postgres(?:ql)?:(?:\/\/([^/?]*)(?:\/([^?]*))?|([^/?][^?]*))(?:\?(.*))?$/;
+const SYNTAX = /^(?:jdbc:)?postgres(?:ql)?(?:\+\w+)?:(?:\/\/([^/?]*)(?:\/([^?]*))?|([^/?][^?]*))(?:\?(.*))?$/;
 
 /**
  * Parses a JDBC or libpq URL.
@@ -84,14 +90,15 @@ export function parseConnectionUrl(url: string): ConnectionUrl {
     const driver = /^jdbc:(\w+):/.exec(url)?.[1];
     throw new RangeError(
       driver === undefined || driver === 'postgresql'
-        ? 'The URL must have the form jdbc:postgresql://host:5432/database.'
+        ? 'The URL must have the form postgres://host:5432/database or jdbc:postgresql://host:5432/database.'
         : `The URL is for the JDBC driver "${driver}". This sink writes to PostgreSQL only.`,
     );
   }
-  if (authority.includes('@'))
-    throw new RangeError(
-      'The URL must not have credentials before "@". Set the user and the password in their own configs.',
-    );
+  // Otherwise a part of the password would be taken for the host or the database, which messages quote.
+  if (path?.includes('@') === true || /^[^=]*@/.test(query))
+    throw new RangeError('The URL has "@" after the host. Percent-encode "/" and "?" in the password.');
+  const hostsAt = authority.lastIndexOf('@') + 1;
+  const [, user = '', password = ''] = /^([^:]*):?(.*)@$/s.exec(authority.slice(0, hostsAt)) ?? [];
   const parameters = new Parameters(query);
   const target = parameters.take('targetServerType') ?? 'any';
   if (!['any', 'primary', 'master', 'preferPrimary'].includes(target))
@@ -99,11 +106,11 @@ export function parseConnectionUrl(url: string): ConnectionUrl {
       'The parameter targetServerType must be primary or any, because the sink cannot write to a standby.',
     );
   const parsed = {
-    servers: authority.split(',').map(parseServer),
-    database: decodeName(path ?? barePath ?? '') || undefined,
-    user: parameters.take('user'),
-    password: parameters.take('password'),
-    searchPath: parameters.take('currentSchema'),
+    servers: authority.slice(hostsAt).split(',').map(parseServer),
+    database: decodePart(path ?? barePath ?? '', 'database name'),
+    user: parameters.take('user') ?? decodePart(user, 'user name'),
+    password: parameters.take('password') ?? decodePart(password, 'password'),
+    searchPath: parameters.take('currentSchema') ?? parameters.take('schema'),
     options: parameters.take('options'),
     applicationName:
       parameters.take('ApplicationName') ?? parameters.take('application_name') ?? 'moldau connect',
@@ -151,11 +158,12 @@ function parseServer(address: string): ConnectionUrl['servers'][number] {
   return { host: ipv6 ?? (name || 'localhost'), port: Number(port) };
 }
 
-function decodeName(name: string): string {
+/** Returns undefined for an empty part. */
+function decodePart(text: string, name: string): string | undefined {
   try {
-    return decodeURIComponent(name);
+    return decodeURIComponent(text) || undefined;
   } catch {
-    throw new RangeError('The database name has invalid percent-encoding.');
+    throw new RangeError(`The ${name} has invalid percent-encoding.`);
   }
 }
 

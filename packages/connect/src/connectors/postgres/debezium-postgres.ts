@@ -6,6 +6,7 @@
 import { getField, isPlainObject } from '@moldau/schemas/data/schema';
 import {
   boolean,
+  important,
   integer,
   list,
   nonEmptyString,
@@ -38,7 +39,7 @@ const TABLE_NAMING = optional(
 
 const CONFIG_DEF = {
   ...COMMON_CONFIG_DEF,
-  'connection.username': optional(nonEmptyString('the user')),
+  'connection.username': important(optional(nonEmptyString('the user'))),
   'connection.pool.max_size': integer('maximum number of connections', { default: 32, min: 1 }),
   'connection.pool.timeout': integer('seconds after which an idle connection is closed', {
     default: 1800,
@@ -152,7 +153,8 @@ export const debeziumPostgres = defineSink({
       await database.close();
     }
   },
-  async open({ name, config, logger }) {
+  supportsDryRun: true,
+  async open({ name, config, logger, dryRun }) {
     const rules = changeRules(config);
     const evolves = config['schema.evolution'] === 'basic';
     const hint = evolves ? undefined : 'Create it, or set "schema.evolution" to basic.';
@@ -168,7 +170,7 @@ export const debeziumPostgres = defineSink({
         creationHint: hint,
         evolutionHint: hint,
       },
-      logger,
+      { logger, dryRun },
     );
   },
 });

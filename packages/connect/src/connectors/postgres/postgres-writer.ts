@@ -17,15 +17,24 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { TopicPartition } from '@moldau/client';
 import { DataError } from '@moldau/schemas/data/data-error';
-import { type ConfigKey, nonEmptyString, optional, readablePath, secret } from '../../config/config-def.ts';
+import {
+  type ConfigKey,
+  important,
+  nonEmptyString,
+  optional,
+  readablePath,
+  secret,
+} from '../../config/config-def.ts';
 import {
   type BufferingSinkWriter,
   ConnectorFailure,
+  type DryRun,
   type PartitionWriter,
   RecordError,
   type RejectRecord,
   RetriableError,
   RewindError,
+  type SinkContext,
   type SinkRecord,
 } from '../../connector.ts';
 import { bisectBatch } from '../../sink/bisect-batch.ts';
@@ -49,7 +58,6 @@ import {
   writeStatement,
 } from './rows.ts';
 import { quoteTable, readTable } from './table-definition.ts';
-import type { ConnectorLogger } from '../../connector-log.ts';
 
 export interface WriterOptions extends RowOptions {
   readonly connector: string;
@@ -62,6 +70,8 @@ export interface WriterOptions extends RowOptions {
    * @throws RecordError or DataError
    */
   readonly toChange: (record: SinkRecord) => Change | undefined;
+  /** Returns the table of a topic's records. Undefined if the table can depend on their content. */
+  readonly tableOf?: (topic: string) => string;
   /**
    * Advice that is appended to the error for a missing table. It explains how to enable table creation.
    * Undefined if table creation is enabled.
@@ -169,6 +179,24 @@ class PostgresWriter implements PartitionWriter {
     this.#pending = [];
     this.#dirty = false;
     return Promise.resolve();
+  }
+
+  /**
+   * Checks the tables and the user's privileges, and encodes the sample records. Changes nothing.
+   *
+   * @throws ConnectorFailure
+   */
+  async verify({ topics, records, reject }: DryRun): Promise<void> {
+    const { database, offsetsTable, tableOf, creationHint, mode } = this.#options;
+    await this.put(records, 0, reject, () => Promise.resolve());
+    await database.use(async (query) => {
+      await requirePrivileges(query, offsetsTable, ['select', 'insert', 'update'], undefined);
+      const { plans, rejected } = await this.#encode(query, this.#pending);
+      for (const [{ record }, reason] of rejected) reject(record, reason);
+      const needed = mode === 'upsert' ? ['insert', 'update'] : [mode];
+      for (const table of new Set([...plans.keys(), ...(tableOf === undefined ? [] : topics.map(tableOf))]))
+        await requirePrivileges(query, table, needed, creationHint);
+    });
   }
 
   /**
@@ -327,6 +355,39 @@ async function tableExists(query: Query, quotedTable: string): Promise<boolean> 
   return rows[0]!.found !== null;
 }
 
+/**
+ * Checks that the user has the privileges on a table, or may create the table if it is missing.
+ *
+ * @param creationHint the advice for a missing table, or undefined if the sink creates it
+ */
+async function requirePrivileges(
+  query: Query,
+  table: string,
+  privileges: readonly string[],
+  creationHint: string | undefined,
+): Promise<void> {
+  const quoted = quoteTable(table);
+  if (await tableExists(query, quoted)) {
+    const { rows } = await query<{ name: string }>(
+      'select name from unnest($2::text[]) as name where not has_any_column_privilege($1::text, name)',
+      [quoted, privileges],
+    );
+    if (rows.length === 0) return;
+    const missing = rows.map(({ name }) => name.toUpperCase()).join(', ');
+    throw new ConnectorFailure(`The user lacks ${missing} on the table ${table}. Grant the privilege.`);
+  }
+  if (creationHint !== undefined)
+    throw new ConnectorFailure(`The table ${table} does not exist. ${creationHint}`);
+  const { rows } = await query<{ allowed: boolean | null }>(
+    "select has_schema_privilege(coalesce($1, current_schema()), 'create') as allowed",
+    [table.split('.').at(-2) ?? null],
+  );
+  if (rows[0]!.allowed !== true)
+    throw new ConnectorFailure(
+      `The table ${table} does not exist, and the user may not create it. Grant CREATE on its schema.`,
+    );
+}
+
 async function runDdl(query: Query, text: string): Promise<void> {
   await query(text).catch((error: unknown) => {
     if (!CREATED_CONCURRENTLY.has(sqlState((error as Error).cause) ?? '')) throw error;
@@ -347,10 +408,13 @@ function requireRecordError(error: unknown): Error {
 
 export const COMMON_CONFIG_DEF = {
   'connection.url': readablePath(
-    nonEmptyString('the database, as in jdbc:postgresql://host:5432/shop?currentSchema=sales'),
+    nonEmptyString(
+      'the database, as in postgres://user:password@host:5432/shop or ' +
+        'jdbc:postgresql://host:5432/shop?currentSchema=sales',
+    ),
     tlsFiles,
   ),
-  'connection.password': optional(secret(nonEmptyString('the password'))),
+  'connection.password': important(optional(secret(nonEmptyString('the password')))),
   'offsets.table': nonEmptyString('the table that stores the offsets of written records', {
     default: 'moldau_offsets',
   }),
@@ -385,18 +449,20 @@ function tlsFiles(url: string): readonly string[] {
 /** Returns a warning for each ignored parameter of a valid URL. */
 export function urlWarnings(url: string): readonly string[] {
   return parseConnectionUrl(url).ignored.map(
-    (name) => `The parameter ${name} of "connection.url" has no effect: it only tunes a Java driver.`,
+    (name) => `The parameter ${name} of "connection.url" has no effect: it only tunes another driver.`,
   );
 }
 
 /** Opens the sink. The sink takes ownership of `options.database` and closes it. */
 export async function openPostgresSink(
   options: WriterOptions & { readonly database: PostgresDatabase },
-  logger: ConnectorLogger,
+  context: Pick<SinkContext<never>, 'logger' | 'dryRun'>,
 ): Promise<BufferingSinkWriter> {
   const { database } = options;
   try {
-    await probeDestination(() => database.ping(), logger);
+    await probeDestination(() => database.ping(), context);
+    if (context.dryRun !== undefined)
+      await new PostgresWriter(options, { topic: '', partition: 0 }).verify(context.dryRun);
   } catch (error) {
     await database.close();
     throw error;

@@ -496,3 +496,45 @@ describe('the PostgreSQL sink', { skip: testDb.missing }, () => {
     assert.ok(steps >= 10);
   });
 });
+
+void test(
+  'a dry run reports what the task will lack, and changes nothing',
+  { skip: testDb.missing },
+  async (t) => {
+    const user = `dry_run_${process.pid}`;
+    await rows(`create role ${user} login`);
+    t.after(() => rows(`drop owned by ${user}; drop role ${user}`));
+    const url = Object.assign(new URL(testDb.url), { username: user, password: 'p@ss' });
+    const rejected: string[] = [];
+    const dryRun = async (config: object = {}) => {
+      const sinkWriter = await openSink(
+        {
+          'connector.class': 'postgres',
+          'connection.url': url.href,
+          'table.name.format': 'dry.${topic}',
+          'offsets.table': 'dry.offsets',
+          ...config,
+        },
+        {
+          topics: ['clicks', 'views'],
+          records: [sinkRecord(0, null, { id: 1, page: 'a' })],
+          reject: (_, reason) => void rejected.push((reason as Error).message),
+        },
+      );
+      await sinkWriter.close?.();
+    };
+    await assert.rejects(dryRun({ 'connection.url': 'postgres://127.0.0.1:1/shop' }), /is unreachable/);
+    await assert.rejects(dryRun({ 'connection.url': url.href.replace(user, 'nobody') }), /denied access/);
+    await rows(`create schema dry; grant usage on schema dry to ${user}`);
+    await assert.rejects(dryRun(), /dry.offsets does not exist, and the user may not create it/);
+    await rows(`grant create on schema dry to ${user}`);
+    await assert.rejects(dryRun(), /dry.clicks does not exist. Create it, or set "auto.create"/);
+    await dryRun(CREATES);
+    assert.deepEqual([rejected, await rows("select from pg_tables where schemaname = 'dry'")], [[], []]);
+    await rows('create table dry.clicks (id bigint)');
+    await assert.rejects(dryRun(), /lacks INSERT on the table dry.clicks/);
+    assert.match(rejected[0]!, /has no column "page"/);
+    await rows(`grant insert on dry.clicks to ${user}`);
+    await assert.rejects(dryRun(), /dry.views does not exist/);
+  },
+);

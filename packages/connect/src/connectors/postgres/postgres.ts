@@ -6,6 +6,7 @@ import { getTemporalType } from '@moldau/schemas/data/logical-type';
 import { type Data, TIMESTAMP } from '@moldau/schemas/data/schema';
 import {
   boolean,
+  important,
   integer,
   list,
   nonEmptyString,
@@ -13,9 +14,9 @@ import {
   optional,
   type ParsedConfig,
 } from '../../config/config-def.ts';
-import { defineSink } from '../../connector.ts';
+import { defineSink, type SinkRecord } from '../../connector.ts';
 import { RETRY_CONFIG_DEF, retryPolicy } from '../retry-config.ts';
-import { type ChangeRules, foldCase, toChange } from './changes.ts';
+import { type ChangeRules, foldCase, tableFor, toChange } from './changes.ts';
 import { UTC } from './column-values.ts';
 import { parseConnectionUrl } from './connection-url.ts';
 import { PostgresDatabase } from './postgres-database.ts';
@@ -30,7 +31,7 @@ import {
 
 const CONFIG_DEF = {
   ...COMMON_CONFIG_DEF,
-  'connection.user': optional(nonEmptyString('the user')),
+  'connection.user': important(optional(nonEmptyString('the user'))),
   'dialect.name': optional(
     oneOf('the SQL dialect', ['PostgreSqlDatabaseDialect'], {
       aliases: { 'io.confluent.connect.jdbc.dialect.PostgreSqlDatabaseDialect': 'PostgreSqlDatabaseDialect' },
@@ -101,7 +102,7 @@ const CONFIG_DEF = {
     ['seconds', 'milliseconds', 'microseconds', 'nanoseconds'],
     { default: 'microseconds' },
   ),
-  'auto.create': boolean('whether a missing table is created', { default: false }),
+  'auto.create': important(boolean('whether a missing table is created', { default: false })),
   'auto.evolve': boolean('whether missing columns are added', { default: false }),
   'timestamp.column.type': oneOf(
     'the type of the columns that the sink creates for timestamps. Default if connector.class is a ' +
@@ -169,7 +170,8 @@ export const postgres = defineSink({
       await database.close();
     }
   },
-  async open({ name, config, logger }) {
+  supportsDryRun: true,
+  async open({ name, config, logger, dryRun }) {
     const rules = changeRules(config);
     return openPostgresSink(
       {
@@ -178,6 +180,7 @@ export const postgres = defineSink({
         offsetsTable: offsetsTable(config),
         mode: config['insert.mode'],
         toChange: (record) => toChange(record, rules),
+        tableOf: (topic) => tableFor({ topic } as SinkRecord, rules),
         zone: config['db.timezone'] ?? UTC,
         instants: config['timestamp.column.type'],
         creationHint: config['auto.create'] ? undefined : 'Create it, or set "auto.create" to true.',
@@ -185,7 +188,7 @@ export const postgres = defineSink({
           ? undefined
           : 'Add it, set "auto.evolve" to true, or select fields with "fields.whitelist".',
       },
-      logger,
+      { logger, dryRun },
     );
   },
 });

@@ -4,6 +4,7 @@
 import { readFile } from 'node:fs/promises';
 import {
   boolean,
+  important,
   integer,
   list,
   nonEmptyString,
@@ -26,8 +27,8 @@ import type { ConnectorLogger } from '../../connector-log.ts';
 
 const CONFIG_DEF = {
   'connection.url': urls('the addresses of the search engine; the next one is used when one is unavailable'),
-  'connection.username': optional(nonEmptyString('the user')),
-  'connection.password': optional(secret(nonEmptyString('the password'))),
+  'connection.username': important(optional(nonEmptyString('the user'))),
+  'connection.password': important(optional(secret(nonEmptyString('the password')))),
   'elastic.security.protocol': oneOf('with `SSL`, every address must use https', ['PLAINTEXT', 'SSL'], {
     default: 'PLAINTEXT',
   }),
@@ -213,7 +214,8 @@ export const search = defineSink({
   },
   batchSize: (config) => config['batch.size'],
   retryPolicy,
-  async open({ name, config, logger }) {
+  supportsDryRun: true,
+  async open({ name, config, logger, dryRun }) {
     const template = await readTemplate(config['template.file']);
     const endpoint = {
       displayName: 'The search engine',
@@ -222,7 +224,7 @@ export const search = defineSink({
       headers: basicAuthHeader(config['connection.username'], config['connection.password']),
     };
     const engine = new SearchEngine(endpoint, config['connection.url'], config['connection.compression']);
-    await probeDestination(() => engine.ping(), logger);
+    await probeDestination(() => engine.ping(), { logger, dryRun });
     const bulk = bulkOptions(config);
     const mustExist = !['disabled', 'index'].includes(config['external.resource.usage']);
     const creates = mustExist ? 'nothing' : bulk.usesDataStreams ? 'stream' : 'index';

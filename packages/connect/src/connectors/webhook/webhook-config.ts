@@ -5,6 +5,7 @@
 import {
   boolean,
   type ConfigKey,
+  important,
   integer,
   list,
   nonEmptyString,
@@ -25,12 +26,12 @@ const MAX_TIMEOUT_MS = 2 ** 31 - 1;
 export const WEBHOOK_TRANSPORT = { tls: 'https.ssl.', proxy: 'http.proxy.' };
 
 export const WEBHOOK_CONFIG_DEF = {
-  'http.url': optional(
-    urlTemplate('the URL; ${topic}, ${key} and ${field.path} are replaced in its path and query'),
+  'http.url': important(
+    optional(urlTemplate('the URL; ${topic}, ${key} and ${field.path} are replaced in its path and query')),
   ),
   'http.api.url': optional(urlTemplate("Confluent's name for http.url")),
   'request.method': oneOf('the request method', ['POST', 'PUT', 'PATCH'], { default: 'POST' }),
-  'http.headers.authorization': optional(secret(nonEmptyString('the Authorization header'))),
+  'http.headers.authorization': important(optional(secret(nonEmptyString('the Authorization header')))),
   'http.headers.content.type': nonEmptyString('the Content-Type header', { default: 'application/json' }),
   'http.headers.additional': optional(secret(list('additional headers, as name:value'))),
   headers: optional(

@@ -64,7 +64,8 @@ export const webhook = defineSink({
   // No maxRetries here. The writer applies `max.retries` to each request itself, because `behavior.on.error`
   // decides what happens after the last retry.
   retryPolicy: (config) => ({ initialBackoffMs: config['retry.backoff.ms'] }),
-  async open({ name, config, clock, logger, produce }) {
+  supportsDryRun: true,
+  async open({ name, config, clock, logger, produce, dryRun }) {
     const requests = new WebhookRequests(config);
     const endpoint = {
       displayName: 'The receiver',
@@ -75,10 +76,10 @@ export const webhook = defineSink({
     };
     // Any response shows that the receiver is reachable.
     const probeUrl = requests.isTemplate ? new URL(requests.url).origin : requests.url;
-    await probeDestination(
-      () => exchange(endpoint, probeUrl, { method: 'HEAD', redirect: 'manual' }),
+    await probeDestination(() => exchange(endpoint, probeUrl, { method: 'HEAD', redirect: 'manual' }), {
       logger,
-    );
+      dryRun,
+    });
     const oauth = authType(config) === 'oauth2' ? createOAuthClient(config, endpoint) : undefined;
     return new WebhookWriter({ name, config, clock, logger, produce, endpoint, requests, oauth });
   },
