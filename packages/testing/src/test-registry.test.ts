@@ -19,18 +19,26 @@ test('loads the registry at its first request, and keeps its schemas and URL acr
   assert.deepEqual(await (await fetch(`${url}/subjects`)).json(), ['a']);
 });
 
-test('reloads the registry after its topic was deleted, and does not reuse the lost ids', async () => {
-  await using broker = await startBroker();
+test('does not let a client delete the schemas topic, add a partition to it or create it wrongly', async () => {
+  await using broker = await startBroker({ config: { 'num.partitions': 3 } });
   await using kafka = connect(broker.connection);
-  const url = `${broker.schemaRegistryUrl}/subjects`;
-  await fetch(`${url}/a/versions`, { method: 'POST', headers: HEADERS, body: BODY });
-  await kafka.admin.topics.delete('_schemas');
-  // This request fails if it is the one that detects the deletion.
-  await fetch(url);
-  assert.deepEqual(await (await fetch(url)).json(), []);
-  const body = JSON.stringify({ schema: '"int"' });
-  const response = await fetch(`${url}/b/versions`, { method: 'POST', headers: HEADERS, body });
-  assert.partialDeepStrictEqual(await response.json(), { id: 2 });
+  const { topics, configs } = kafka.admin;
+  const topic = '_schemas';
+  await assert.rejects(topics.create({ topic, partitions: 2 }), { code: 'INVALID_PARTITIONS' });
+  await assert.rejects(topics.create({ topic, configs: { 'cleanup.policy': 'delete' } }), {
+    code: 'INVALID_CONFIG',
+  });
+  await kafka
+    .producer({ autoCreateTopics: true })
+    .send(topic, { key: '{"keytype":"NOOP","magic":0}', value: null });
+  await assert.rejects(topics.addPartitions({ topic, total: 2 }), { code: 'INVALID_PARTITIONS' });
+  await assert.rejects(topics.delete(topic), { code: 'POLICY_VIOLATION', message: /--schema-registry off/ });
+  assert.equal((await topics.describe(topic)).partitions.length, 1);
+  assert.equal(
+    (await configs.describe({ type: 'topic', name: topic })).get('cleanup.policy')?.value,
+    'compact',
+  );
+  assert.equal((await fetch(`${broker.schemaRegistryUrl}/subjects`)).status, 200);
 });
 
 test('rejects a config change that would let retention delete schemas', async () => {

@@ -23,7 +23,8 @@ import { validateDynamicBrokerConfig } from './dynamic-broker-config.ts';
 import { DEAD_LETTER_GRANTOR, validateGroupConfig } from './group-config.ts';
 import { errorOutcome, type Outcome, SUCCESS } from './outcome.ts';
 import { brokerLayers } from './resolve-config.ts';
-import { buildTopicConfig, validateTopicConfigs } from './topic-config.ts';
+import { findSchemasConfigError, isSchemasTopic } from './schemas-topic.ts';
+import { validateTopicConfigs } from './topic-config.ts';
 
 // Limits on the total size of group configs and client metrics subscriptions. A client can create them under
 // arbitrary names, and they cost more than their stored size suggests. A group config of 50 bytes takes 300
@@ -355,18 +356,10 @@ function validate(
   if (error !== undefined) {
     return errorOutcome(ErrorCode.INVALID_CONFIG, error);
   }
-  if (config.schemaRegistry.enabled && name === config.schemaRegistry.topic) {
-    const deletes = (configs: ConfigOverrides | undefined): boolean =>
-      buildTopicConfig(configs, layers).log.deletes;
-    if (deletes(next) && !deletes(image.topicConfigs.get(name)))
-      return errorOutcome(
-        ErrorCode.INVALID_CONFIG,
-        `The topic ${name} stores the schema registry, and retention would delete schemas. Keep cleanup.policy=compact.`,
-      );
-  }
-  return image.topics.has(name)
-    ? undefined
-    : errorOutcome(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, `The topic '${name}' does not exist.`);
+  if (!image.topics.has(name))
+    return errorOutcome(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, `The topic '${name}' does not exist.`);
+  const schemasError = isSchemasTopic(config, name) ? findSchemasConfigError(name, next) : undefined;
+  return schemasError === undefined ? undefined : errorOutcome(ErrorCode.INVALID_CONFIG, schemasError);
 }
 
 function difference(

@@ -163,7 +163,7 @@ export async function startHttpService(
       if (certificates !== undefined) running.watchHttpCertificate(() => certificates.validUntilMs);
       registry = mountRegistry({ shared: listener, own }, running, { clock, logger });
       if (listener !== undefined) {
-        mountMonitoring(listener, running, clock);
+        mountMonitoring(listener, running, registry, clock);
         webConsole = mountConsole(listener, running, options, { clock, logger, openRegistry });
       }
       brokers = running;
@@ -190,9 +190,18 @@ function explainListenError(listener: string, flag: string): (error: Error) => n
   };
 }
 
-function mountMonitoring(listener: HttpListener, running: BrokerHost, clock: Clock): void {
+function mountMonitoring(
+  listener: HttpListener,
+  running: BrokerHost,
+  registry: RegistryService,
+  clock: Clock,
+): void {
   const options = monitoringOptions(running);
-  listener.mount('/health', async () => (await import('./health-app.ts')).createHealthApp(running), options);
+  listener.mount(
+    '/health',
+    async () => (await import('./health-app.ts')).createHealthApp(running, registry),
+    options,
+  );
   const metrics = { collect: () => running.collectMetrics() };
   listener.mount('/metrics', () => loadMetricsApp(metrics, clock), options);
 }

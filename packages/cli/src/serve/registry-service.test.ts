@@ -1,11 +1,14 @@
 // Tests the schema registry of `moldau serve` as a process.
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
+import { connect } from '@moldau/client';
 import { CLEAN_EXIT, waitUntil } from '@moldau/runtime/test-support';
 import { createTempDirectory, ServeProcess } from '../../test-support/serve-process.ts';
 
-async function serve(t: TestContext, ...flags: string[]) {
-  const broker = new ServeProcess(t, createTempDirectory(t), '--listen', '127.0.0.1:0', ...flags);
+const serve = (t: TestContext, ...flags: string[]) => serveIn(createTempDirectory(t), t, ...flags);
+
+async function serveIn(directory: string, t: TestContext, ...flags: string[]) {
+  const broker = new ServeProcess(t, directory, '--listen', '127.0.0.1:0', ...flags);
   await waitUntil(() => broker.output.includes('"broker.ready"') || undefined, {
     timeoutMs: 60_000,
     message: () => broker.output,
@@ -39,4 +42,24 @@ test('does not serve other machines if the broker does not, or if it is turned o
   assert.deepEqual([exposed.registryUrl, off.registryUrl], [undefined, undefined]);
   assert.equal((await fetch(`${exposed.httpUrl}/schema-registry/subjects`)).status, 403);
   assert.equal((await fetch(`${off.httpUrl}/schema-registry/subjects`)).status, 404);
+});
+
+test('reports critical health while the registry cannot load, and recovers without a request', async (t) => {
+  const directory = createTempDirectory(t);
+  const flags = ['--http', '127.0.0.1:0'];
+  const unprotected = await serveIn(directory, t, ...flags, '--schema-registry', 'off');
+  {
+    await using kafka = connect({ brokers: [await unprotected.broker.ready()] });
+    await kafka.admin.topics.create({ topic: '_schemas', partitions: 1 });
+  }
+  await unprotected.broker.terminate();
+  const { broker, httpUrl, registryUrl } = await serveIn(directory, t, ...flags);
+  const health = async (): Promise<string> => (await fetch(`${httpUrl}/health`)).text();
+  assert.equal((await fetch(`${registryUrl}/subjects`)).status, 503);
+  assert.match(await health(), /^\{"status":"critical".*"schema_registry".*cleanup.policy=delete/);
+  await using kafka = connect({ brokers: [await broker.ready()] });
+  await kafka.admin.configs.alter({ type: 'topic', name: '_schemas', set: { 'cleanup.policy': 'compact' } });
+  await waitUntil(async () => !(await health()).includes('schema_registry') || undefined, {
+    timeoutMs: 60_000,
+  });
 });

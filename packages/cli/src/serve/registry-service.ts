@@ -65,6 +65,8 @@ export interface RegistryService {
   readonly url: string | undefined;
   /** Also serves the registry at the root of this listener. */
   mountAt(listener: HttpListener): void;
+  /** Resolves to undefined if the registry works, or has not been used. */
+  findProblem(): Promise<string | undefined>;
   close(): Promise<void>;
 }
 
@@ -108,6 +110,7 @@ export function mountRegistry(
   return {
     url: own === undefined ? sharedUrl : mount(own, ''),
     mountAt: (listener) => void mount(listener, ''),
+    findProblem: async () => (await server?.catch(() => undefined))?.findProblem(),
     close: async () => (await server?.catch(() => undefined))?.close(),
   };
 }

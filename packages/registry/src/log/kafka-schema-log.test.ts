@@ -12,7 +12,9 @@ const TOPIC = '_schemas';
 const COMPACTED = { partitions: 1, configs: { 'cleanup.policy': 'compact' } };
 
 async function setUp(t: TestContext, brokerOptions: StartBrokerOptions = {}) {
-  const broker = await startBroker(brokerOptions);
+  // With its own registry off, the broker does not protect the topic. Apache Kafka does not either.
+  const config = { 'moldau.schema.registry.enable': false, ...brokerOptions.config };
+  const broker = await startBroker({ ...brokerOptions, config });
   const cleanups: (() => Promise<void>)[] = [() => broker.close()];
   t.after(async () => {
     for (const cleanup of cleanups.toReversed()) await cleanup();
@@ -52,11 +54,13 @@ test('creates a compacted topic with one partition', async (t) => {
   assert.equal(configs.get('cleanup.policy')?.value, 'compact');
 });
 
-test('rejects a topic that has retention or several partitions', async (t) => {
+test('rejects a topic that has retention, or records in several partitions', async (t) => {
   const both = { partitions: 1, configs: { 'cleanup.policy': 'compact,delete' } };
-  const { open } = await setUp(t, { topics: { both, wide: { ...COMPACTED, partitions: 2 } } });
+  const { kafka, open } = await setUp(t, { topics: { both, wide: { ...COMPACTED, partitions: 2 } } });
   await assert.rejects(open({ topic: 'both' }), /cleanup.policy=compact,delete/);
-  await assert.rejects(open({ topic: 'wide' }), /has 2 partitions/);
+  await (await open({ topic: 'wide' })).next();
+  await kafka.producer().send('wide', { key: 'k', value: 'v', partition: 1 });
+  await assert.rejects(open({ topic: 'wide' }), /more than its first partition/);
 });
 
 test('decides every update on the latest state when three logs write concurrently', async (t) => {

@@ -19,10 +19,15 @@ export async function ensureSchemasTopic(kafka: Kafka, topic: string, timeout: n
   const isCreated = !exists && (await createTopic(kafka, topic, timeout));
   const { partitions } = (await cluster.topics([topic], { timeout })).get(topic)!;
   if (isCreated) return;
-  if (partitions.length !== 1)
+  // Kafka cannot remove a partition that was added by mistake. It does no harm while it is empty.
+  const others = partitions
+    .slice(1)
+    .map((_, index) => ({ topic, partition: index + 1, at: 'latest' as const }));
+  const ends = others.length === 0 ? [] : (await admin.offsets.list(others, { timeout })).orThrow();
+  if (ends.some(({ offset }) => offset > 0))
     throw new LogUnavailableError(
-      `The topic ${topic} has ${partitions.length} partitions, but the registry needs exactly one to order ` +
-        'its records. Delete the topic if it holds no schemas, or configure another topic.',
+      `The topic ${topic} has records in more than its first partition, but the registry needs one partition ` +
+        'to order its records. Copy the schemas to a topic with one partition, and configure that topic.',
     );
   const name = 'cleanup.policy';
   const configs = await admin.configs.describe({ type: 'topic', name: topic }, { names: [name], timeout });

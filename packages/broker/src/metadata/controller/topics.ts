@@ -9,6 +9,13 @@ import { describeTopic } from '../../config/describe-configs.ts';
 import { INTERNAL_TOPICS, METADATA_TOPIC } from '../../config/internal-topics.ts';
 import { errorOutcome, type Outcome, SUCCESS } from '../../config/outcome.ts';
 import { brokerLayers } from '../../config/resolve-config.ts';
+import {
+  findSchemasConfigError,
+  isSchemasTopic,
+  SCHEMAS_TOPIC_DEFAULTS,
+  schemasDeletionError,
+  schemasPartitionsError,
+} from '../../config/schemas-topic.ts';
 import { validateTopicConfigs } from '../../config/topic-config.ts';
 import type { MutationQuota } from '../../security/quotas/mutation-quotas.ts';
 import { newTopicId } from '../ids.ts';
@@ -83,16 +90,17 @@ export function createTopics(
 
 /**
  * Returns the number of partitions requested for a topic. Without manual assignments or a positive
- * `numPartitions`, this is the broker's `num.partitions`.
+ * `numPartitions`, this is the broker's `num.partitions`, or 1 for the schema registry's topic.
  */
 export function countRequestedPartitions(
-  { assignments, numPartitions }: Pick<TopicToCreate, 'assignments' | 'numPartitions'>,
+  { name, assignments, numPartitions }: Pick<TopicToCreate, 'name' | 'assignments' | 'numPartitions'>,
   config: BrokerConfig,
 ): number {
   if (assignments.length > 0) {
     return assignments.length;
   }
-  return numPartitions > 0 ? numPartitions : config.numPartitions;
+  if (numPartitions > 0) return numPartitions;
+  return isSchemasTopic(config, name) ? 1 : config.numPartitions;
 }
 
 /** The state of one CreateTopics request. */
@@ -128,6 +136,14 @@ class TopicCreation {
     if (error !== undefined) {
       return error;
     }
+    const configs = Object.fromEntries(topic.configs.map(({ name, value }) => [name, value as string]));
+    if (isSchemasTopic(this.#context.config, topic.name)) {
+      for (const [name, value] of Object.entries(SCHEMAS_TOPIC_DEFAULTS)) configs[name] ??= value;
+      const configError = findSchemasConfigError(topic.name, new Map(Object.entries(configs)));
+      if (configError !== undefined) return errorOutcome(ErrorCode.INVALID_CONFIG, configError);
+      if (this.#partitionCount(topic) > 1)
+        return errorOutcome(ErrorCode.INVALID_PARTITIONS, schemasPartitionsError(topic.name));
+    }
     const partitions =
       topic.assignments.length > 0 ? this.#placeManually(topic) : this.#placeAutomatically(topic);
     if ('errorCode' in partitions) {
@@ -144,7 +160,7 @@ class TopicCreation {
       id: newTopicId(this.#context.random),
       internal: INTERNAL_TOPICS.has(topic.name),
       partitions,
-      configs: Object.fromEntries(topic.configs.map(({ name, value }) => [name, value as string])),
+      configs,
     };
     this.created.push(change);
     const collisionKey = unifiedName(topic.name);
@@ -326,6 +342,8 @@ export function addPartitions(
     if ((entriesByName.get(name) as unknown[]).length > 1) {
       return { name, ...errorOutcome(ErrorCode.INVALID_REQUEST, 'Duplicate topic name.') };
     }
+    if (isSchemasTopic(config, name))
+      return { name, ...errorOutcome(ErrorCode.INVALID_PARTITIONS, schemasPartitionsError(name)) };
     const partitions = requestError ?? planNewPartitions(image, topic, placer, limits);
     if ('errorCode' in partitions) {
       return { name, ...partitions };
@@ -464,6 +482,8 @@ export function deleteTopics(
         ),
       };
     }
+    if (isSchemasTopic(config, topic.name))
+      return { ...named, ...errorOutcome(ErrorCode.POLICY_VIOLATION, schemasDeletionError(topic.name)) };
     const quotaError = quota?.take(topic.partitions.length);
     if (quotaError !== undefined) {
       return { ...named, ...quotaError };

@@ -48,8 +48,8 @@ export interface HealthFacts {
 }
 
 interface HealthProblem {
-  /** Only the supervisor of `moldau serve --processes` reports `process`. */
-  readonly id: (typeof HEALTH_CHECKS)[number] | 'process';
+  /** `process` and `schema_registry` are added by `moldau serve`, which runs those components. */
+  readonly id: (typeof HEALTH_CHECKS)[number] | 'process' | 'schema_registry';
   /** The numbers of the supervised processes that have the problem. */
   readonly processes?: readonly number[];
   /** `critical`: requests fail now, or are about to. `warning`: they will fail unless an operator acts. */
