@@ -108,8 +108,8 @@ function jsonSchemas({ url, jsonFile }: Baits): HostileSchema[] {
       ...json('exponential comparison', { type: 'string' }, /cannot be compared/),
       previous: toText(product),
     },
-    json('nested quantifiers', { pattern: '^(a+)+$' }, /exponential/),
-    json('overlapping alternatives', { patternProperties: { '^(ab|a|b)*$': {} } }, /exponential/),
+    json('nested quantifiers', { pattern: '^(?!b)(a+)+$' }, /exponential/),
+    json('overlapping alternatives', { patternProperties: { '^(?!c)(ab|a|b)*$': {} } }, /exponential/),
     json(
       'catastrophic lookahead',
       { propertyNames: { pattern: String.raw`^(?=(\w+\s?)*$)` } },

@@ -1,4 +1,4 @@
-// The long form of the JSON Schema property test: if STRICT calls a change compatible, a third-party
+// The long form of the JSON Schema property test: if LOSSLESS calls a change compatible, a third-party
 // validator must accept the writer's generated data with the reader's schema. The full run uses a new seed.
 import assert from 'node:assert/strict';
 import { randomInt } from 'node:crypto';
@@ -6,7 +6,7 @@ import { checkSoundness } from '@moldau/schemas/test-support/json-schema-soundne
 
 export function run({ short }: { readonly short: boolean }): Promise<void> {
   const seed = short ? 2 : randomInt(2 ** 31);
-  const report = checkSoundness({ seed, schemas: short ? 2000 : 50_000, policy: 'STRICT' });
+  const report = checkSoundness({ seed, schemas: short ? 2000 : 50_000, policy: 'LOSSLESS' });
   const { counterexamples, disagreements, ...counts } = report;
   console.log({ seed, ...counts });
   assert.deepEqual(counterexamples.slice(0, 3), []);

@@ -43,7 +43,13 @@ export class MemoryRegistry {
     const log = { sync: () => this.#sync(), update: this.#update.bind(this) };
     this.registry = new Registry({ state, log, clock, analyzer: this.#countingAnalyzer(), maxStateBytes });
     const logger = { error: ({ err }: Record<string, unknown>) => assert.ifError(err) };
-    this.api = new RegistryApi({ registry: this.registry, clock, logger, ...options });
+    this.api = new RegistryApi({
+      registry: this.registry,
+      clusterId: 'cluster-1',
+      clock,
+      logger,
+      ...options,
+    });
   }
 
   /** @param line the method and the target, such as `GET /subjects` */
@@ -119,6 +125,7 @@ export class MemoryRegistry {
       analyze: (...args) => counted(analyzer.analyze(...args)),
       compare: (...args) => counted(analyzer.compare(...args)),
       format: (...args) => counted(analyzer.format(...args)),
+      propagateTags: (...args) => counted(analyzer.propagateTags(...args)),
       close: () => analyzer.close(),
     };
   }

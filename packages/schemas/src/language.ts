@@ -20,10 +20,14 @@ export class InvalidSchemaError extends Error {
 }
 
 /**
- * LENIENT allows optional properties to be added and removed in JSON Schema, and changes that can lose values
- * in Protobuf. Avro ignores the policy.
+ * Each policy accepts what the one before it accepts. Avro ignores the policy.
+ *
+ * - LOSSLESS accepts a change only if every value stays readable and unaltered.
+ * - STRICT, the default, also accepts the changes that Confluent's registry accepts by default.
+ * - LENIENT also lets a JSON Schema add and remove optional properties.
  */
-export type CompatibilityPolicy = 'STRICT' | 'LENIENT';
+export const COMPATIBILITY_POLICIES = ['LOSSLESS', 'STRICT', 'LENIENT'] as const;
+export type CompatibilityPolicy = (typeof COMPATIBILITY_POLICIES)[number];
 
 /** BACKWARD: the new schema reads the old schema's data. FORWARD: the old schema reads the new one's. */
 export type Direction = 'BACKWARD' | 'FORWARD';
@@ -52,6 +56,8 @@ export interface ParsedSchema {
    * other languages have at most one.
    */
   recordNames(): readonly string[];
+  /** The names of the top-level fields. For Protobuf, these are the fields of the first message. */
+  fieldNames(): readonly string[];
 }
 
 export interface SchemaLanguage<Parsed extends ParsedSchema = ParsedSchema> {
@@ -72,4 +78,11 @@ export interface SchemaLanguage<Parsed extends ParsedSchema = ParsedSchema> {
     direction: Direction,
     policy: CompatibilityPolicy,
   ): Incompatibility[];
+  /**
+   * Returns the text of `next`, in which each element also has the inline tags of the same element in
+   * `previous`. The text is unchanged if that adds no tag.
+   *
+   * @throws InvalidSchemaError
+   */
+  propagateTags(previous: Parsed, next: SchemaSource): string;
 }

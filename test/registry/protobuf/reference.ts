@@ -108,7 +108,7 @@ async function checkReadability(total: number): Promise<void> {
     for (const [index, [previous, next]] of pairs.entries()) {
       const direction = index % 2 === 0 ? 'BACKWARD' : 'FORWARD';
       const isCompatible =
-        protobufLanguage.compare(parse(previous), parse(next), direction, 'STRICT').length === 0;
+        protobufLanguage.compare(parse(previous), parse(next), direction, 'LOSSLESS').length === 0;
       if (isCompatible)
         assert.equal(results[index], 'ok', `${results[index]}, ${direction}:\n${previous}\n\n${next}`);
       const outcome = `${isCompatible ? 'compatible' : 'incompatible'}, ${results[index]}`;

@@ -34,8 +34,8 @@ export function addSchemasCompatibility(parent: Command): void {
     .addOption(
       caseInsensitiveChoice(
         '--policy <policy>',
-        'set the policy; lenient lets a JSON Schema add and remove optional properties',
-        ['STRICT', 'LENIENT'],
+        'set the policy; lenient lets a JSON Schema add and remove optional properties, and lossless rejects changes that can alter values',
+        ['LOSSLESS', 'STRICT', 'LENIENT'],
       ),
     )
     .addOption(

@@ -11,7 +11,7 @@ it('documents every route with its operation', () => {
   const documented = [...page.matchAll(/^\| `([A-Z]+ \/\S*)` \| ([A-Z_]+)/gm)].map(
     ([, line, operation]) => `${line} ${operation}`,
   );
-  const isPublic = (path: string): boolean => path === '/' || path === '/schemas/types';
+  const isPublic = (path: string): boolean => /^\/(?:$|schemas\/types$|v1\/metadata\/)/.test(path);
   const declared = ROUTES.filter(({ path }) => !isPublic(path)).map(
     ({ method, path, operation }) => `${method} ${path} ${operation}`,
   );

@@ -79,12 +79,12 @@ export class Query {
     return format === 'qualified';
   }
 
-  /** Applies `offset` and `limit`. A negative limit, which is the default, returns all items. */
+  /** Applies `offset` and `limit`. A limit that is not positive returns all items. */
   page<T>(items: readonly T[]): T[] {
     const offset = this.#integer('offset') ?? 0;
     const limit = this.#integer('limit') ?? -1;
     if (offset < 0) throw invalid('offset', String(offset), 'at least 0');
-    return items.slice(offset, limit < 0 ? undefined : offset + limit);
+    return items.slice(offset, limit <= 0 ? undefined : offset + limit);
   }
 
   #integer(name: 'offset' | 'limit'): number | undefined {

@@ -106,7 +106,7 @@ describe('RegistryApi', () => {
       ['POST /subjects/a', Buffer.from([0x22, 0xff, 0x22]), 400],
       ['POST /subjects/a', Buffer.from(`{"metadata":${'['.repeat(1e5)}${']'.repeat(1e5)}}`), 422],
       ['PUT /config', { compatibilty: 'NONE' }, 422],
-      ['PUT /config', { validateFields: true }, 422],
+      ['PUT /config', { validateRules: true }, 422],
       ['POST /subjects/a/versions', { ...V1, schemaTagsToAdd: [{}] }, 422],
       ['GET /subjects?normalize=true', none, [':.eu:c', 'a', 'b']],
     ]);
@@ -144,10 +144,11 @@ describe('RegistryApi', () => {
       ['DELETE /subjects/a?permanent=true', none, 40405],
       ['DELETE /subjects/a', none, [1]],
       ['DELETE /subjects/a', none, 40404],
-      ['GET /config/a', none, 40408],
+      ['GET /config/a', none, { compatibilityLevel: 'NONE' }],
       ['GET /subjects', none, [':.eu:c', 'b']],
       ['GET /subjects?deletedOnly=true', none, ['a']],
       ['DELETE /subjects/a?permanent=true', none, [1, 2]],
+      ['GET /config/a', none, 40408],
       ['GET /subjects?deleted=true', none, [':.eu:c', 'b']],
       ['GET /schemas/ids/2', none, 40403],
       ['GET /schemas/ids/1', none, V1],
@@ -271,7 +272,9 @@ describe('authorization', () => {
     for (const { method, path } of ROUTES) {
       const line = `${method} ${path.replaceAll(/\{(\w+)\}/g, (_, name: string) => values[name]!)}`;
       const { text, json } = await registry.request(line, V1);
-      const isPublic = ['{}', '[]', '["."]', '["JSON","PROTOBUF","AVRO"]'].includes(text);
+      const isPublic =
+        path.startsWith('/v1/metadata/') ||
+        ['{}', '[]', '["."]', '["JSON","PROTOBUF","AVRO"]'].includes(text);
       assert.ok(isPublic || json.error_code === 40301, `${line}: ${text}`);
     }
     assert.equal(registry.records.length, count);

@@ -26,6 +26,7 @@ import { Query } from './parameters.ts';
 import type { Reply, Route } from './route.ts';
 import { schemaRoutes } from './schema-routes.ts';
 import { scopeRoutes } from './scope-routes.ts';
+import { serverRoutes } from './server-routes.ts';
 import { subjectRoutes } from './subject-routes.ts';
 
 const V1_JSON = 'application/vnd.schemaregistry.v1+json';
@@ -34,27 +35,13 @@ const REQUEST_TYPES = new Set([...RESPONSE_TYPES, 'application/octet-stream']);
 /** A list is sent in chunks of about this many characters. */
 const CHUNK_CHARACTERS = 65_536;
 
-const rootRoute = (method: 'GET' | 'POST'): Route => ({
-  action: 'Root',
-  method,
-  path: '/',
-  operation: 'DESCRIBE',
-  resource: 'results',
-  skipsSync: true,
-  handle: () => ({ json: {} }),
-});
-
-export const ROUTES: readonly Route[] = [
-  ...schemaRoutes,
-  ...subjectRoutes,
-  ...scopeRoutes,
-  rootRoute('GET'),
-  rootRoute('POST'),
-];
+export const ROUTES: readonly Route[] = [...schemaRoutes, ...subjectRoutes, ...scopeRoutes, ...serverRoutes];
 const PATTERNS = ROUTES.map((route) => ({ route, pattern: splitPath(route.path) }));
 
 export interface ApiOptions {
   readonly registry: Registry;
+  /** The id of the Kafka cluster that has the schemas topic. */
+  readonly clusterId: string;
   readonly clock: Pick<Clock, 'monotonic'>;
   readonly logger: {
     error(fields: { readonly event: string; readonly [field: string]: unknown }, message: string): void;
@@ -121,7 +108,7 @@ export class RegistryApi {
   }
 
   async #run({ route, params, context }: Match, request: ApiRequest, queryText: string): Promise<Reply> {
-    const { registry, authorizer, audit } = this.#options;
+    const { registry, clusterId, authorizer, audit } = this.#options;
     const { caller } = request;
     const { action } = route;
     const ignoresUnknown = request.headers['confluent-accept-unknown-properties'] === 'true';
@@ -163,6 +150,7 @@ export class RegistryApi {
       });
     const reply = await route.handle({
       registry,
+      clusterId,
       params,
       query,
       body,

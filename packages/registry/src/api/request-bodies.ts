@@ -2,6 +2,7 @@
 //
 // Invariant: an unknown top-level property is rejected, unless the client has asked the server to ignore it.
 
+import { COMPATIBILITY_POLICIES } from '@moldau/schemas/language';
 import { z } from 'zod';
 import {
   COMPATIBILITY_LEVELS,
@@ -50,7 +51,7 @@ const schemaBody = z.object({
   guid: z.union([z.guid(), z.literal('')]).nullish(),
   schemaTagsToAdd: unsupported('Editing tags'),
   schemaTagsToRemove: unsupported('Editing tags'),
-  propagateSchemaTags: unsupported('Editing tags'),
+  propagateSchemaTags: z.boolean().nullish(),
   // Migration scripts send the response of one registry to another, including these properties.
   subject: z.unknown().optional(),
   ts: z.unknown().optional(),
@@ -61,8 +62,7 @@ const configBody = z.object({
   ...configFields,
   compatibility: upperCase(COMPATIBILITY_LEVELS),
   compatibilityLevel: upperCase(COMPATIBILITY_LEVELS),
-  compatibilityPolicy: upperCase(['STRICT', 'LENIENT']),
-  validateFields: z.literal(false, 'Checking reserved fields is not supported').nullish(),
+  compatibilityPolicy: upperCase(COMPATIBILITY_POLICIES),
   validateRules: z.literal(false, 'Validating rules is not supported').nullish(),
 });
 
@@ -83,7 +83,10 @@ const REASONS: Readonly<Record<string, ErrorReason>> = {
 };
 
 export function parseSchemaBody(body: Body): Omit<SchemaRequest, 'subject' | 'normalize' | 'owner'> {
-  const { schema, schemaType, references, metadata, ruleSet, id, version, guid } = parse(schemaBody, body);
+  const { schema, schemaType, references, metadata, ruleSet, id, version, guid, propagateSchemaTags } = parse(
+    schemaBody,
+    body,
+  );
   // Clients send 0 or -1 for "not set".
   const positive = (value: number | null | undefined): number | undefined =>
     (value ?? 0) > 0 ? value! : undefined;
@@ -96,6 +99,7 @@ export function parseSchemaBody(body: Body): Omit<SchemaRequest, 'subject' | 'no
     id: positive(id),
     version: positive(version),
     guid: guid?.toLowerCase() || undefined,
+    propagatesTags: propagateSchemaTags ?? false,
   };
 }
 

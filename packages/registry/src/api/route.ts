@@ -26,6 +26,7 @@ export interface Route {
 
 export interface Call {
   readonly registry: Registry;
+  readonly clusterId: string;
   readonly params: Readonly<Record<string, string | undefined>>;
   readonly query: Query;
   readonly body: Body;

@@ -16,7 +16,6 @@ export async function formatText(
   return format === undefined ? schema.text : registry.format(schema, format, owner);
 }
 
-/** `schemaType` is omitted for Avro, as clients expect. */
 export function schemaView({ query }: Call, { schema }: SubjectVersion, text: string): object {
   const references = query.qualifiesReferences()
     ? schema.references.map((reference) => ({
@@ -26,7 +25,7 @@ export function schemaView({ query }: Call, { schema }: SubjectVersion, text: st
     : schema.references;
   return {
     guid: schema.guid,
-    schemaType: schema.type === 'AVRO' ? undefined : schema.type,
+    schemaType: schema.type,
     references: references.length === 0 ? undefined : references,
     metadata: schema.metadata,
     ruleSet: schema.ruleSet,

@@ -68,6 +68,8 @@ export class RegistryServer {
   #loaded: Loaded | undefined;
   /** The highest id of each context in the state that was discarded last. */
   #usedIds: ReadonlyMap<string, number> = new Map();
+  /** Why the latest load failed. */
+  #loadError: string | undefined;
   #closing: Promise<void> | undefined;
 
   constructor(options: RegistryServerOptions) {
@@ -88,6 +90,15 @@ export class RegistryServer {
   checkLoaded(): boolean {
     this.#load().catch(() => {});
     return this.#loaded !== undefined;
+  }
+
+  /**
+   * Returns why the registry cannot serve requests, if it cannot. After a failed load it starts another one,
+   * so that the problem disappears without a request once its cause is fixed.
+   */
+  findProblem(): string | undefined {
+    if (!this.checkLoaded()) return this.#loadError;
+    return this.#loaded!.log.isAvailable ? undefined : `The topic ${this.#options.topic} cannot be read.`;
   }
 
   /**
@@ -137,6 +148,7 @@ export class RegistryServer {
     this.#loading ??= this.#open().catch((err: unknown) => {
       this.#loading = undefined;
       if (this.#closing !== undefined) throw shuttingDownError();
+      this.#loadError = (err as Error).message;
       if (!(err instanceof LogUnavailableError)) throw err;
       this.#options.logger.error(
         { event: 'registry.load_failed', err },
@@ -175,6 +187,7 @@ export class RegistryServer {
     }
     const api = new RegistryApi({
       registry: new Registry({ state, log, analyzer: this.#analyzer, clock }),
+      clusterId: this.#kafka.cluster.image.clusterId ?? '',
       clock,
       logger,
       authorizer: authorization && createAclAuthorizer(authorization),
@@ -184,6 +197,7 @@ export class RegistryServer {
     const { subjects, schemas } = state.counts();
     const loadMs = Math.round(clock.monotonic() - startMs);
     logger.info({ event: 'registry.loaded', topic, subjects, schemas, loadMs }, 'schema registry loaded');
+    this.#loadError = undefined;
     return (this.#loaded = { state, log, api });
   }
 }

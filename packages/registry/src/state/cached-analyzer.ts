@@ -55,6 +55,8 @@ export function withCache(analyzer: SchemaAnalyzer, maxBytes = MAX_CACHE_BYTES):
       cached(`analyze ${options.isNew}`, [schema], () => analyzer.analyze(schema, options, owner)),
     format: (schema, name, owner) =>
       cached(`format ${name}`, [schema], () => analyzer.format(schema, name, owner)),
+    propagateTags: (previous, next, owner) =>
+      cached('propagateTags', [previous, next], () => analyzer.propagateTags(previous, next, owner)),
     compare: (comparison, owner) =>
       cached(
         `compare ${comparison.policy} ${comparison.directions.join()}`,
@@ -74,6 +76,8 @@ export function withTimeSlices(analyzer: CachedAnalyzer, scheduler: CooperativeS
   return {
     analyze: (schema, options, owner) => inTurn(owner, () => analyzer.analyze(schema, options, owner)),
     format: (schema, name, owner) => inTurn(owner, () => analyzer.format(schema, name, owner)),
+    propagateTags: (previous, next, owner) =>
+      inTurn(owner, () => analyzer.propagateTags(previous, next, owner)),
     compare: (comparison, owner) => inTurn(owner, () => analyzer.compare(comparison, owner)),
   };
 }

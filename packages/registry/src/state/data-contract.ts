@@ -4,13 +4,15 @@
 
 import { compact, type Config, isEmpty, type Metadata, type RuleSet, type SchemaContent } from './model.ts';
 
-/** A metadata property that holds the version number. A positive value in a request must be the next one. */
+/** A metadata property that holds the version number. The registry replaces the value of a request. */
 const VERSION_PROPERTY = 'confluent:version';
+/** A metadata property that lists names, separated by commas, which no top-level field may have. */
+const RESERVED_PROPERTY = 'confluent:reserved';
 
 export type Contract = Pick<SchemaContent, 'metadata' | 'ruleSet'>;
 
-/** Returns the version that the metadata demands, if any. */
-export function demandedVersion(metadata: Metadata | undefined): number | undefined {
+/** Returns the version that the metadata names, if any. */
+export function namedVersion(metadata: Metadata | undefined): number | undefined {
   const version = Number(metadata?.properties?.[VERSION_PROPERTY]);
   return version > 0 ? version : undefined;
 }
@@ -33,8 +35,14 @@ export function mergeContract(config: Config, specific: Contract, version: numbe
  * startup would create a version whenever the contract has changed.
  */
 export function contractMatcher(config: Config, request: Contract): (stored: Contract) => boolean {
-  const keyOf = (part: object | undefined): string =>
-    JSON.stringify(part ?? {}, (name, value: unknown) => (name === VERSION_PROPERTY ? '' : value));
+  // A request with a value such as "0" asks for the property, so it matches only versions that have it.
+  const needsVersion =
+    request.metadata?.properties?.[VERSION_PROPERTY] !== undefined &&
+    namedVersion(request.metadata) === undefined;
+  const keyOf = (part: Metadata | RuleSet | undefined): string => {
+    const { [VERSION_PROPERTY]: version, ...properties } = (part as Metadata | undefined)?.properties ?? {};
+    return JSON.stringify([compact({ ...part, properties }), needsVersion && version !== undefined]);
+  };
   const tests = (['metadata', 'ruleSet'] as const)
     .filter((part) => request[part] !== undefined)
     .map((part) => {
@@ -42,6 +50,30 @@ export function contractMatcher(config: Config, request: Contract): (stored: Con
       return (stored: Contract) => keys.includes(keyOf(stored[part]));
     });
   return (stored) => tests.every((test) => test(stored));
+}
+
+/** Returns a message for each field with a reserved name, and for each name that is no longer reserved. */
+export function findReservedViolations(
+  fieldNames: readonly string[],
+  metadata: Metadata | undefined,
+  previous: Metadata | undefined,
+): string[] {
+  const [reserved, reservedBefore] = [reservedNames(metadata), reservedNames(previous)];
+  const used = fieldNames.filter((name) => reserved.has(name));
+  return [
+    ...used.map(
+      (name) => `${name}: ${RESERVED_PROPERTY} reserves this name. Rename the field. (RESERVED_FIELD_USED)`,
+    ),
+    ...Array.from(
+      reservedBefore.difference(reserved),
+      (name) => `${name}: The name was removed from ${RESERVED_PROPERTY}. Keep it. (RESERVED_FIELD_REMOVED)`,
+    ),
+  ];
+}
+
+function reservedNames(metadata: Metadata | undefined): Set<string> {
+  const names = metadata?.properties?.[RESERVED_PROPERTY]?.split(',') ?? [];
+  return new Set(names.map((name) => name.trim()).filter((name) => name !== ''));
 }
 
 /** Compares two metadata objects or two rule sets. An empty one equals a missing one. */

@@ -48,7 +48,7 @@ export function deleteVersion(
   return { records, result: entry.version };
 }
 
-/** Also deletes the subject's config and mode. The result is the deleted versions. */
+/** A permanent delete also deletes the subject's config and mode. The result is the deleted versions. */
 export function deleteSubject(state: RegistryState, subject: string, permanent: boolean): Update<number[]> {
   const all = state.versions(subject);
   const live = all.filter(isLive);
@@ -68,12 +68,9 @@ export function deleteSubject(state: RegistryState, subject: string, permanent: 
   checkUnreferenced(state, deleted, permanent);
   // Versions that CLEAR_SUBJECT removed depend on the DELETE_SUBJECT record that is about to be replaced.
   const records = permanent
-    ? removeVersions(state, subject, all)
+    ? [...removeVersions(state, subject, all), ...resetScope(state, subject)]
     : [...removeVersions(state, subject, []), deleteSubjectRecord(subject, all.at(-1)!.version)];
-  return {
-    records: [...records, ...resetScope(state, subject)],
-    result: deleted.map(({ version }) => version),
-  };
+  return { records, result: deleted.map(({ version }) => version) };
 }
 
 /** Also deletes the context's config and mode. Its ids stay used. */

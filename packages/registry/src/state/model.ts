@@ -3,7 +3,7 @@
 // Invariant: the shapes drop nulls and empty collections and sort keys, so equal values have equal JSON.
 
 import { hash } from 'node:crypto';
-import type { SchemaType } from '@moldau/schemas/language';
+import { COMPATIBILITY_POLICIES, type SchemaType } from '@moldau/schemas/language';
 import { z } from 'zod';
 import { qualify } from './subject-name.ts';
 
@@ -77,9 +77,10 @@ export const configFields = {
   alias: z.string().nullish(),
   normalize: z.boolean().nullish(),
   validateFields: z.boolean().nullish(),
+  validateNewSchemas: z.boolean().nullish(),
   validateRules: z.boolean().nullish(),
   compatibilityLevel: z.enum(COMPATIBILITY_LEVELS).nullish(),
-  compatibilityPolicy: z.enum(['STRICT', 'LENIENT']).nullish(),
+  compatibilityPolicy: z.enum(COMPATIBILITY_POLICIES).nullish(),
   compatibilityGroup: z.string().nullish(),
   defaultMetadata: metadataShape.nullish(),
   overrideMetadata: metadataShape.nullish(),
@@ -103,7 +104,7 @@ export interface SchemaContent {
 export interface StoredSchema extends SchemaContent {
   readonly context: string;
   readonly fingerprint: string;
-  /** The GUID in the record, or the fingerprint if the record has none. */
+  /** The `guid` or the `md5` of the record. A record that has neither gets the result of `guidOf`. */
   readonly guid: string;
   /** True if another registry produced the text, which can therefore differ from our canonical text. */
   readonly isForeign: boolean;
@@ -126,12 +127,13 @@ export const referencesKey = (references: readonly Reference[], context: string)
     .map(({ name, subject, version }) => JSON.stringify([name, qualify(subject, context), version]))
     .join();
 
-/** Returns 128 bits of the content's SHA-256 as a UUID. Stored GUIDs depend on it, so it must not change. */
+/** Returns 128 bits of the content's SHA-256 as a UUID. Stored records contain it, so it must not change. */
 export function fingerprintOf(content: SchemaContent, context: string): string {
   const { type, text, references, metadata, ruleSet } = content;
   const head = JSON.stringify([type, referencesKey(references, context), metadata, ruleSet]);
-  const hex = hash('sha256', head + text);
-  return [hex.slice(0, 8), hex.slice(8, 12), hex.slice(12, 16), hex.slice(16, 20), hex.slice(20, 32)].join(
-    '-',
-  );
+  return formatUuid(hash('sha256', head + text));
 }
+
+/** Formats the first 32 hexadecimal digits as a UUID. */
+export const formatUuid = (hex: string): string =>
+  [hex.slice(0, 8), hex.slice(8, 12), hex.slice(12, 16), hex.slice(16, 20), hex.slice(20, 32)].join('-');

@@ -13,10 +13,12 @@
 
 import { z } from 'zod';
 import type { LogRecord } from '../log/schema-log.ts';
+import { guidOf } from './guid.ts';
 import {
   type Config,
   configShape,
   fingerprintOf,
+  formatUuid,
   isEmpty,
   metadataShape,
   type Mode,
@@ -61,6 +63,10 @@ const idShape = z.object({ id: z.int32().nonnegative() });
 
 const schemaShape = idShape.extend({
   guid: z.string().nullish(),
+  /** Confluent's registry stores the GUID in this form: 16 bytes in base64. */
+  md5: z.string().nullish(),
+  /** Marks the text as canonical. Only we write it. */
+  fingerprint: z.string().nullish(),
   schemaType: z.enum(SCHEMA_TYPES).nullish(),
   schema: z.string(),
   references: z.array(referenceShape).nullish(),
@@ -125,9 +131,11 @@ function decodeVersion(subject: string, version: number, json: string): SubjectV
   const references = value.references?.length ? value.references : NO_REFERENCES;
   const metadata = isEmpty(value.metadata) ? undefined : value.metadata!;
   const ruleSet = isEmpty(value.ruleSet) ? undefined : value.ruleSet!;
-  const fingerprint = fingerprintOf({ type, text, references, metadata, ruleSet }, context);
-  const isForeign = value.guid !== fingerprint;
-  const guid = isForeign ? (value.guid?.toLowerCase() ?? fingerprint) : fingerprint;
+  const content = { type, text, references, metadata, ruleSet };
+  const fingerprint = fingerprintOf(content, context);
+  // Earlier versions stored the fingerprint as the GUID.
+  const isForeign = (value.fingerprint ?? value.guid) !== fingerprint;
+  const guid = value.guid?.toLowerCase() ?? md5ToGuid(value.md5) ?? guidOf(content);
   const schema = { type, text, references, metadata, ruleSet, context, fingerprint, guid, isForeign };
   return {
     subject,
@@ -137,6 +145,11 @@ function decodeVersion(subject: string, version: number, json: string): SubjectV
     deleted: value.deleted ?? false,
     ts: value.ts ?? undefined,
   };
+}
+
+function md5ToGuid(md5: string | null | undefined): string | undefined {
+  const hex = Buffer.from(md5 ?? '', 'base64').toString('hex');
+  return hex.length === 32 ? formatUuid(hex) : undefined;
 }
 
 export function encodeKey(key: Key): string {
@@ -159,8 +172,13 @@ export function versionRecord({ subject, version, id, schema, deleted, ts }: Sub
       subject,
       version,
       id,
-      // A GUID that equals the fingerprint marks the text as canonical.
-      guid: schema.isForeign && schema.guid === schema.fingerprint ? undefined : schema.guid,
+      guid: schema.guid,
+      // An empty value prevents a GUID that equals the fingerprint from marking the text.
+      fingerprint: schema.isForeign
+        ? schema.guid === schema.fingerprint
+          ? ''
+          : undefined
+        : schema.fingerprint,
       schemaType: schema.type === 'AVRO' ? undefined : schema.type,
       references: schema.references.length === 0 ? undefined : schema.references,
       metadata: schema.metadata,

@@ -3,8 +3,10 @@
 //
 // Invariants:
 // - A new id is higher than every id that its context has ever had.
+// - A GUID that the registry assigns belongs to no other schema.
 // - While an id or a version exists, its content does not change.
 
+import type { SchemaAnalysis } from '@moldau/schemas/analyzer/analyzer';
 import type { SchemaType } from '@moldau/schemas/language';
 import type { Update } from '../log/schema-log.ts';
 import type { CachedAnalyzer } from './cached-analyzer.ts';
@@ -12,10 +14,12 @@ import { findViolations, versionsToCompare } from './compatibility.ts';
 import {
   type Contract,
   contractMatcher,
-  demandedVersion,
+  findReservedViolations,
   isSameValue,
   mergeContract,
+  namedVersion,
 } from './data-contract.ts';
+import { guidOf } from './guid.ts';
 import {
   fingerprintOf,
   isEmpty,
@@ -46,6 +50,8 @@ export interface SchemaRequest extends Contract {
   readonly version: number | undefined;
   readonly guid: string | undefined;
   readonly normalize: boolean;
+  /** True to copy the inline tags of the latest version into the text. */
+  readonly propagatesTags: boolean;
   /** Identifies the client, for the analyzer's fair queue. */
   readonly owner: string;
 }
@@ -77,7 +83,7 @@ export class Registration {
   /** Returns the violations against `version`, or against the versions that a registration would check. */
   async check(request: SchemaRequest, version: SubjectVersion | undefined): Promise<string[]> {
     const probe = this.#toProbe(request);
-    await this.#matcher.analyze(probe, true);
+    await this.#analyzeNew(request, probe);
     return this.#findViolations(request, probe, version);
   }
 
@@ -85,11 +91,15 @@ export class Registration {
   async register(request: SchemaRequest, now: number): Promise<Update<SubjectVersion>> {
     const { subject, id, version } = request;
     checkSubject(subject);
-    const probe = this.#toProbe(request);
+    const requested = this.#toProbe(request);
     const mode = this.#state.effectiveMode(subject);
-    if (mode === 'IMPORT' && id !== undefined) return this.#import(request, probe, id, now);
+    if (mode === 'IMPORT' && id !== undefined) return this.#import(request, requested, id, now);
 
-    const existing = await this.#findVersion(request, probe, this.#state.liveVersions(subject));
+    const probe = request.propagatesTags ? await this.#withInheritedTags(subject, requested) : requested;
+    const live = this.#state.liveVersions(subject);
+    const existing =
+      (await this.#findVersion(request, probe, live)) ??
+      (probe.text === requested.text ? undefined : await this.#findVersion(request, requested, live));
     if (existing !== undefined && (id ?? existing.id) === existing.id)
       return { records: [], result: existing };
     checkWritable(this.#state, subject);
@@ -98,11 +108,10 @@ export class Registration {
     if (id !== undefined)
       throw notPermitted(`Subject ${subject} is not in import mode. Omit the id, or set the mode to IMPORT.`);
     const nextVersion = this.#nextVersion(subject);
-    const demanded = version ?? demandedVersion(request.metadata) ?? nextVersion;
-    if (demanded !== nextVersion)
+    if ((version ?? nextVersion) !== nextVersion)
       throw new RegistryError(
         'INVALID_SCHEMA',
-        `The request is for version ${demanded}, but the next version of subject '${subject}' is ${nextVersion}.`,
+        `The request is for version ${version}, but the next version of subject '${subject}' is ${nextVersion}.`,
       );
 
     const schema = await this.#toNewSchema(request, probe);
@@ -131,7 +140,7 @@ export class Registration {
     const metadata = isEmpty(request.metadata) ? undefined : request.metadata;
     const ruleSet = isEmpty(request.ruleSet) ? undefined : request.ruleSet;
     const text = request.normalize ? normalized : probe.text;
-    let schema = toStored({ ...probe, text, metadata, ruleSet }, probe.context, true);
+    let schema = this.#toStored({ ...probe, text, metadata, ruleSet }, probe.context, true);
 
     const holder = this.#state.versionsWithId(probe.context, id)[0];
     if (holder !== undefined) {
@@ -177,23 +186,44 @@ export class Registration {
     };
   }
 
-  #findVersion(
+  async #withInheritedTags(subject: string, probe: Probe): Promise<Probe> {
+    const latest = this.#state.versions(subject).findLast(isLive)?.schema;
+    if (latest?.type !== probe.type) return probe;
+    const [previous, next] = [latest, probe].map((schema) =>
+      resolveSource(this.#state, schema, schema.context),
+    );
+    return { ...probe, text: await this.#analyzer.propagateTags(previous!, next!, probe.owner) };
+  }
+
+  async #findVersion(
     request: SchemaRequest,
     probe: Probe,
     versions: readonly SubjectVersion[],
   ): Promise<SubjectVersion | undefined> {
-    const demanded = request.version ?? demandedVersion(request.metadata);
+    const demanded = request.version ?? namedVersion(request.metadata);
     const hasContract = contractMatcher(this.#state.effectiveConfig(request.subject), request);
     const hasVersion = ({ version, schema }: SubjectVersion): boolean =>
-      demanded === undefined || demanded === version || demanded === demandedVersion(schema.metadata);
+      demanded === undefined || demanded === version || demanded === namedVersion(schema.metadata);
     // A request without a text is about the latest version only.
-    const candidates = (request.text === undefined ? versions.slice(-1) : versions).filter(
-      (entry) => hasVersion(entry) && hasContract(entry.schema),
+    const candidates = (request.text === undefined ? versions.slice(-1) : versions).filter((entry) =>
+      hasContract(entry.schema),
     );
-    return this.#matcher.find(probe, candidates);
+    // Metadata that names the next version asks for it. Any other number was copied from an older version.
+    const isCopied =
+      request.version === undefined &&
+      demanded !== undefined &&
+      demanded !== this.#nextVersion(request.subject);
+    return (
+      (await this.#matcher.find(probe, candidates.filter(hasVersion))) ??
+      (isCopied ? await this.#matcher.find(probe, candidates) : undefined)
+    );
   }
 
-  #findViolations(
+  #analyzeNew({ subject }: SchemaRequest, probe: Probe): Promise<SchemaAnalysis> {
+    return this.#matcher.analyze(probe, this.#state.effectiveConfig(subject).validateNewSchemas ?? true);
+  }
+
+  async #findViolations(
     request: SchemaRequest,
     probe: Probe,
     version: SubjectVersion | undefined,
@@ -201,7 +231,13 @@ export class Registration {
     const state = this.#state;
     const config = state.effectiveConfig(request.subject);
     const live = version === undefined ? state.liveVersions(request.subject) : [version];
-    const versions = versionsToCompare(live, config, this.#contractFor(request).metadata);
+    const { metadata } = this.#contractFor(request);
+    const versions = versionsToCompare(live, config, metadata);
+    if (config.validateFields === true) {
+      const { fieldNames } = await this.#analyzeNew(request, probe);
+      const reserved = findReservedViolations(fieldNames, metadata, versions[0]?.schema.metadata);
+      if (reserved.length > 0) return reserved;
+    }
     const next = resolveSource(state, probe, probe.context);
     return findViolations({ state, analyzer: this.#analyzer }, next, versions, config, probe.owner);
   }
@@ -211,11 +247,22 @@ export class Registration {
       if (this.#state.version(qualify(reference.subject, probe.context), reference.version)?.deleted)
         throw invalidReference(reference, 'is soft-deleted. Refer to a version that is not deleted');
     }
-    const { canonical, normalized } = await this.#matcher.analyze(probe, true);
+    const { canonical, normalized } = await this.#analyzeNew(request, probe);
     const content = probe.normalize
       ? { ...probe, text: normalized, references: sortByName(probe.references) }
       : { ...probe, text: canonical };
-    return toStored({ ...content, ...this.#contractFor(request) }, probe.context, false);
+    return this.#toStored({ ...content, ...this.#contractFor(request) }, probe.context, false);
+  }
+
+  #toStored(content: SchemaContent, context: string, isForeign: boolean): StoredSchema {
+    const { type, text, references, metadata, ruleSet } = content;
+    const fingerprint = fingerprintOf(content, context);
+    const md5 = guidOf(content);
+    const isTaken = this.#state
+      .versionsWithGuid(md5)
+      .some(({ schema }) => schema.fingerprint !== fingerprint);
+    const guid = isTaken ? fingerprint : md5;
+    return { type, text, references, metadata, ruleSet, context, fingerprint, guid, isForeign };
   }
 
   #contractFor({ subject, metadata, ruleSet }: SchemaRequest): Contract {
@@ -258,12 +305,6 @@ export class Registration {
       throw notPermitted(`Context '${context}' has used the highest id. Use another context.`);
     return id;
   }
-}
-
-function toStored(content: SchemaContent, context: string, isForeign: boolean): StoredSchema {
-  const { type, text, references, metadata, ruleSet } = content;
-  const fingerprint = fingerprintOf(content, context);
-  return { type, text, references, metadata, ruleSet, context, fingerprint, guid: fingerprint, isForeign };
 }
 
 const notPermitted = (message: string): RegistryError =>

@@ -75,22 +75,4 @@ describe('Registry', () => {
     const schema = JSON.stringify({ type: 'fixed', name: 'F', size: 1, doc: 'x'.repeat(1_000_000) });
     assert.equal(await new MemoryRegistry().errorCode('POST /subjects/a/versions', { schema }), 42209);
   });
-
-  it('reports whether a subject has a schema', async () => {
-    const memory = new MemoryRegistry();
-    const { registry } = memory;
-    const { guid } = await memory.ok('POST /subjects/a/versions', avroRecord('x'));
-    await memory.register('b', avroRecord('x'));
-    await memory.ok('DELETE /subjects/a');
-    await memory.ok('PUT /config/c', { alias: 'b' });
-    assert.partialDeepStrictEqual(registry.find({ id: 1 }, 'a'), { isRegistered: true, isDeleted: true });
-    assert.partialDeepStrictEqual(registry.find({ guid }, 'c'), {
-      id: 1,
-      isRegistered: true,
-      isDeleted: false,
-    });
-    assert.equal(registry.find({ id: 1 }, 'd')?.isRegistered, false);
-    assert.equal(registry.find({ id: 1 }, ':.eu:a'), undefined);
-    assert.equal(registry.find({ id: 1 }, 'b')?.source().text, avroRecord('x').schema);
-  });
 });

@@ -10,7 +10,7 @@
 import { getHeapStatistics } from 'node:v8';
 import { CooperativeScheduler } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
-import type { SchemaAnalyzer, TypedSource } from '@moldau/schemas/analyzer/analyzer';
+import type { SchemaAnalyzer } from '@moldau/schemas/analyzer/analyzer';
 import { LogUnavailableError, type SchemaLog, type Update } from '../log/schema-log.ts';
 import { type CachedAnalyzer, withCache, withTimeSlices } from './cached-analyzer.ts';
 import { deleteContext, deleteSubject, deleteVersion } from './deletion.ts';
@@ -41,21 +41,6 @@ export interface RegistryOptions {
   readonly clock: Pick<Clock, 'now' | 'monotonic' | 'setTimer' | 'defer'>;
   /** The limit for the estimated memory of the state. Default: 512 MiB, or less with a small heap. */
   readonly maxStateBytes?: number | undefined;
-}
-
-export type SchemaKey = { readonly id: number } | { readonly guid: string };
-
-export interface FoundSchema {
-  readonly id: number;
-  readonly schema: StoredSchema;
-  /** True if a version of the subject has the schema. A soft-deleted version counts. */
-  readonly isRegistered: boolean;
-  /** True if the subject has the schema only in soft-deleted versions. */
-  readonly isDeleted: boolean;
-  /** The subjects that have the schema. */
-  subjects(): Iterable<string>;
-  /** @throws RegistryError if a reference cannot be resolved */
-  source(): TypedSource;
 }
 
 export interface Written<T> {
@@ -116,22 +101,6 @@ export class Registry {
   resolveAlias(subject: string): string {
     const alias = this.state.config(subject)?.alias;
     return alias ? qualify(alias, contextOf(subject)) : subject;
-  }
-
-  /** Looks up a schema for validation, in the local state. On a miss, call sync() and ask again. */
-  find(key: SchemaKey, subject: string): FoundSchema | undefined {
-    const name = this.resolveAlias(qualify(subject));
-    const versions =
-      'id' in key
-        ? this.state.versionsWithId(contextOf(name), key.id)
-        : this.state.versionsWithGuid(key.guid.toLowerCase());
-    const entry = this.pickVersion(versions, name);
-    if (entry === undefined) return undefined;
-    const { id, schema } = entry;
-    const source = (): TypedSource => resolveSource(this.state, schema, schema.context);
-    const subjects = (): Set<string> => new Set(versions.map((other) => other.subject));
-    const isRegistered = entry.subject === name;
-    return { id, schema, isRegistered, isDeleted: isRegistered && entry.deleted, subjects, source };
   }
 
   /**

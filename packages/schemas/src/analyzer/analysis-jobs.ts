@@ -46,9 +46,11 @@ export class AnalysisJobs {
         canonical: parsed.canonical(),
         normalized: parsed.normalized(),
         recordNames: parsed.recordNames(),
+        fieldNames: parsed.fieldNames(),
       };
     }
     const previous = this.#parse(job.previous, false);
+    if (job.kind === 'propagateTags') return LANGUAGES[job.next.type].propagateTags(previous, job.next);
     const next = this.#parse(job.next, false);
     return LANGUAGES[job.next.type].compare(previous, next, job.direction, job.policy);
   }

@@ -19,6 +19,7 @@ export interface SchemaAnalysis {
   readonly canonical: string;
   readonly normalized: string;
   readonly recordNames: readonly string[];
+  readonly fieldNames: readonly string[];
 }
 
 interface Comparison {
@@ -49,5 +50,7 @@ export interface SchemaAnalyzer {
   compare(comparison: Comparison, owner?: string): Promise<readonly Violation[]>;
   /** Resolves to undefined if the schema's language has no such format. */
   format(schema: TypedSource, name: string, owner?: string): Promise<string | undefined>;
+  /** Resolves to the text of `next` with the inline tags of `previous`. Both must have the same type. */
+  propagateTags(previous: TypedSource, next: TypedSource, owner?: string): Promise<string>;
   close(): Promise<void>;
 }

@@ -17,6 +17,7 @@ const MAX_VIOLATIONS = 100;
 export type AnalysisJob =
   | { readonly kind: 'analyze'; readonly schema: TypedSource; readonly isNew: boolean }
   | { readonly kind: 'format'; readonly schema: TypedSource; readonly name: string }
+  | { readonly kind: 'propagateTags'; readonly previous: TypedSource; readonly next: TypedSource }
   | {
       readonly kind: 'compare';
       readonly previous: TypedSource;
@@ -28,6 +29,7 @@ export type AnalysisJob =
 export interface AnalysisResults {
   readonly analyze: SchemaAnalysis;
   readonly format: string | undefined;
+  readonly propagateTags: string;
   readonly compare: readonly Incompatibility[];
 }
 
@@ -48,6 +50,7 @@ export function createJobAnalyzer(
   return {
     analyze: (schema, { isNew }, owner) => run({ kind: 'analyze', schema, isNew }, owner),
     format: (schema, name, owner) => run({ kind: 'format', schema, name }, owner),
+    propagateTags: (previous, next, owner) => run({ kind: 'propagateTags', previous, next }, owner),
     async compare({ next, previous: versions, directions, policy }, owner) {
       const violations: Violation[] = [];
       for (const [previousIndex, previous] of versions.entries()) {

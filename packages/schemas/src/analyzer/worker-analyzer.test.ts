@@ -13,6 +13,7 @@ void test('analyzes and compares schemas in a worker thread', async (context) =>
     canonical: '{"type":"null","title":"A"}',
     normalized: '{"title":"A","type":"null"}',
     recordNames: ['A'],
+    fieldNames: [],
   });
   // The cached result of the lenient parse must not be used for a new schema.
   await analyzer.analyze(json('{"type":1}'), { isNew: false });

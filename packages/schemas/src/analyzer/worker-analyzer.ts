@@ -28,15 +28,14 @@ export function createWorkerAnalyzer(options: {
   });
   return createJobAnalyzer(
     async (job, owner) => {
-      const isComparison = job.kind === 'compare';
-      const bytes = isComparison ? lengthOf(job.previous) + lengthOf(job.next) : lengthOf(job.schema);
+      const bytes = 'schema' in job ? lengthOf(job.schema) : lengthOf(job.previous) + lengthOf(job.next);
       try {
         return await worker.run(job, { owner, bytes });
       } catch (error) {
         if (error instanceof WorkerBusyError)
           throw new AnalyzerBusyError(`The schema cannot be analyzed now: ${error.message}. Retry later.`);
         if (!(error instanceof JobLimitError)) throw error;
-        const work = isComparison ? 'Comparing the schemas' : 'Parsing the schema';
+        const work = job.kind === 'compare' ? 'Comparing the schemas' : 'Parsing the schema';
         return { invalid: `${work} needs more than ${error.limit}. Use a smaller or simpler schema.` };
       }
     },

@@ -4,13 +4,17 @@
 // their definitions. Only the `resolved` format includes them.
 
 import { DataError } from '../data/data-error.ts';
+import { mergeTags, TAGS_ATTRIBUTE } from '../inline-tags.ts';
 import { InvalidSchemaError, type ParsedSchema, type SchemaLanguage } from '../language.ts';
 import { compareAvro } from './avro-compatibility.ts';
+import type { JsonObject } from './avro-json.ts';
 import { AvroParser } from './avro-parser.ts';
 import { isNamed, type NamedSchema, type Schema, toAvroText } from './avro-schema.ts';
 
 interface ParsedAvro extends ParsedSchema {
   readonly root: Schema;
+  /** The named types that the schema itself defines. */
+  readonly definitions: ReadonlySet<NamedSchema>;
 }
 
 export const avroLanguage: SchemaLanguage<ParsedAvro> = {
@@ -31,13 +35,38 @@ export const avroLanguage: SchemaLanguage<ParsedAvro> = {
     const canonical = rejectInvalid(() => toAvroText(root, { isExternal }));
     return {
       root,
+      definitions: parser.namedTypes().difference(referenced),
       canonical: () => canonical,
       normalized: () => toAvroText(root, { isExternal, sorted: true }),
       format: (name) => (name === 'resolved' ? rejectInvalid(() => toAvroText(root)) : undefined),
       recordNames: () => (isNamed(root) ? [root.fullName] : []),
+      fieldNames: () => (root.kind === 'record' ? [...root.fields.keys()] : []),
     };
   },
   compare: (previous, next, direction) => compareAvro(previous.root, next.root, direction),
+  propagateTags(previous, source) {
+    const { root, definitions } = avroLanguage.parse(source, { isNew: false });
+    const oldTypes = new Map(previous.definitions.values().map((type) => [type.fullName, type]));
+    let isChanged = false;
+    const copy = (
+      from: { properties: JsonObject } | undefined,
+      { properties }: { properties: JsonObject },
+    ): void => {
+      const tags = mergeTags(properties.get(TAGS_ATTRIBUTE), from?.properties.get(TAGS_ATTRIBUTE));
+      if (tags === undefined) return;
+      properties.set(TAGS_ATTRIBUTE, tags);
+      isChanged = true;
+    };
+    for (const type of definitions) {
+      const old = oldTypes.get(type.fullName);
+      copy(old, type);
+      if (type.kind !== 'record' || old?.kind !== 'record') continue;
+      for (const field of type.fields.values())
+        for (const name of [field.name, ...field.aliases]) copy(old.fields.get(name), field);
+    }
+    const isExternal = (type: NamedSchema): boolean => !definitions.has(type);
+    return isChanged ? rejectInvalid(() => toAvroText(root, { isExternal })) : source.text;
+  },
 };
 
 /** A request without `schemaType` is for Avro, so a client that omits it gets an Avro error. */

@@ -27,6 +27,7 @@ const MAX_NAME_LENGTH = 1000;
 /** Maximum number of values checked for all defaults. Unions of records can require exponentially many. */
 const MAX_DEFAULT_CHECKS = 1_000_000;
 
+const SKIP_HINT = " To skip this check, set validateNewSchemas to false in the subject's config.";
 const NAME = /^[\p{L}_][\p{L}\p{Nd}_]*$/u;
 const NAMED_KINDS = new Set<Json | undefined>(['record', 'error', 'enum', 'fixed']);
 const RESERVED = new Set('type name namespace doc aliases fields items values symbols size'.split(' '));
@@ -186,7 +187,7 @@ export class AvroParser {
     if (name.length > MAX_NAME_LENGTH) fail(`${role} is longer than ${MAX_NAME_LENGTH} characters.`);
     if (this.#isNew && !NAME.test(name))
       fail(
-        `${role}, ${show(name)}, must have only letters, digits and "_", and must not start with a digit.`,
+        `${role}, ${show(name)}, must have only letters, digits and "_", and must not start with a digit.${SKIP_HINT}`,
       );
   }
 
@@ -194,7 +195,9 @@ export class AvroParser {
     for (const { name, type, default: value } of fields.values()) {
       if (value === undefined || this.#fits(type, value, 0)) continue;
       const hint = value === null ? ' To allow null, use a union with "null".' : '';
-      fail(`The default of ${fullName}.${name}, ${show(value)}, is not a valid ${typeName(type)}.${hint}`);
+      fail(
+        `The default of ${fullName}.${name}, ${show(value)}, is not a valid ${typeName(type)}.${hint}${SKIP_HINT}`,
+      );
     }
   }
 

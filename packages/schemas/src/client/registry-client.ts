@@ -72,8 +72,11 @@ export type CompatibilityLevel =
 /** The config of a subject, a context or the registry. */
 export interface SubjectConfig {
   readonly compatibilityLevel?: CompatibilityLevel;
-  /** LENIENT allows a JSON Schema to add and remove optional properties. */
-  readonly compatibilityPolicy?: 'STRICT' | 'LENIENT';
+  /**
+   * Default: STRICT. LENIENT allows a JSON Schema to add and remove optional properties. LOSSLESS, which only
+   * Moldau's registry has, also rejects wire-compatible changes that can alter values.
+   */
+  readonly compatibilityPolicy?: 'LOSSLESS' | 'STRICT' | 'LENIENT';
   readonly normalize?: boolean;
   readonly [name: string]: unknown;
 }

@@ -14,6 +14,7 @@ import { valueKey } from '../data/value-key.ts';
 import { InvalidSchemaError, type SchemaSource } from '../language.ts';
 import { ALL_KINDS, type JsonObject } from './json-instance.ts';
 import { type Draft, KeywordReader } from './keyword-reader.ts';
+import { findMetaSchema } from './meta-schemas.ts';
 import { findCatastrophicRepetition } from './pattern/catastrophic-repetition.ts';
 import { Pattern } from './pattern/pattern.ts';
 import { ANYTHING, inPlaceSubschemas, NOTHING, type SchemaNode } from './schema-node.ts';
@@ -57,6 +58,8 @@ interface Resource {
   readonly appliesRefSiblings: boolean;
   /** Whether a problem causes an error. */
   readonly isStrict: boolean;
+  /** For a part of a standard meta-schema, the URI of the whole meta-schema. */
+  readonly dialect?: string | undefined;
   readonly anchors: Map<string, SchemaNode>;
   readonly dynamicAnchors: Map<string, SchemaNode>;
 }
@@ -108,7 +111,7 @@ class SchemaCompiler {
     };
   }
 
-  #addDocument(text: string, name: string, uri: string, isStrict: boolean): Resource {
+  #addDocument(text: string, name: string, uri: string, isStrict: boolean, dialect?: string): Resource {
     const root = parseDocument(text, name);
     const schema = isPlainObject(root) ? root : {};
     const draft = DRAFTS.find(
@@ -123,6 +126,7 @@ class SchemaCompiler {
       // pydantic writes draft 2020-12 without `$schema`. It can be recognized by `$defs`.
       appliesRefSiblings: draft === undefined ? Object.hasOwn(schema, '$defs') : draft >= 2019,
       isStrict,
+      dialect,
       anchors: new Map(),
       dynamicAnchors: new Map(),
     };
@@ -209,6 +213,7 @@ class SchemaCompiler {
       if (name !== undefined && !resource.anchors.has(name)) resource.anchors.set(name, node);
     if (dynamic === undefined || resource.dynamicAnchors.has(dynamic)) return;
     resource.dynamicAnchors.set(dynamic, node);
+    if (resource.dialect !== undefined) return;
     this.#dynamicAnchorCounts.set(dynamic, (this.#dynamicAnchorCounts.get(dynamic) ?? 0) + 1);
   }
 
@@ -227,24 +232,31 @@ class SchemaCompiler {
       const reason = error.message.slice(error.message.lastIndexOf(': ') + 1).trim();
       return `${describeValue(source)} is not a supported ECMAScript regular expression: ${reason}.`;
     }
-    const repetition = isStrict ? findCatastrophicRepetition(pattern) : undefined;
+    const repetition = isStrict && !pattern.isLinear ? findCatastrophicRepetition(pattern) : undefined;
     if (repetition !== undefined)
       return (
         `The repetition ${describeValue(repetition)} can match the same text in many ways, which takes ` +
-        'exponential time in most validators. Rewrite it so that each character can match only one part, ' +
+        'exponential time in a pattern that is this large or has a lookaround, a backreference or a ' +
+        'Unicode property. Rewrite it so that each character can match only one part, ' +
         'for example "a+( a+)*" instead of "(a+ ?)+".'
       );
     this.#patterns.set(source, pattern);
     return pattern;
   }
 
-  #resolve({ node, keyword, text, resource: from }: Reference): void {
+  #resolve({ node, keyword, text: written, resource: from }: Reference): void {
+    // Unless the schema extends a standard meta-schema, the dynamic references in that have one target.
+    const isFixed =
+      from.dialect !== undefined && keyword !== '$ref' && !this.#dynamicAnchorCounts.has(written.slice(1));
+    const text = isFixed ? from.dialect : written;
     const [name = ''] = text.split('#', 1);
     const absolute = resolveUri(text, from.uri);
     const resource =
       name === ''
         ? from
-        : (this.#resources.get(absolute?.uri ?? '') ?? this.#resourcesByReferenceName.get(name));
+        : (this.#resources.get(absolute?.uri ?? '') ??
+          this.#resourcesByReferenceName.get(name) ??
+          this.#addMetaSchema(absolute?.uri));
     const fragment = decodeFragment(text.slice(name.length + 1));
     const target = resource && this.#find(resource, fragment);
     if (resource === undefined || target === undefined) {
@@ -258,10 +270,19 @@ class SchemaCompiler {
     }
     const isDynamic =
       keyword !== '$ref' &&
+      !isFixed &&
       resource.dynamicAnchors.get(fragment) === target &&
-      this.#dynamicAnchorCounts.get(fragment)! > 1;
+      (resource.dialect !== undefined || this.#dynamicAnchorCounts.get(fragment)! > 1);
     if (isDynamic) node.dynamicRef = { anchor: fragment, fallback: target };
     else node.allOf = [target, ...(node.allOf ?? [])];
+  }
+
+  #addMetaSchema(uri = ''): Resource | undefined {
+    const found = findMetaSchema(uri);
+    if (found === undefined) return undefined;
+    const resource = this.#addDocument(found.text, uri, uri, false, found.dialect);
+    this.#node(resource.root, resource, resource.location);
+    return resource;
   }
 
   #find(resource: Resource, fragment: string): SchemaNode | undefined {

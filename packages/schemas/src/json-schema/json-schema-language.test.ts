@@ -20,7 +20,7 @@ function compare(
   previous: unknown,
   next: unknown,
   direction: Direction = 'BACKWARD',
-  policy: CompatibilityPolicy = 'STRICT',
+  policy: CompatibilityPolicy = 'LOSSLESS',
 ): Incompatibility[] {
   return jsonSchemaLanguage.compare(parse(previous), parse(next), direction, policy);
 }
@@ -29,7 +29,7 @@ const summarize = (found: Incompatibility[]): string =>
   found.map(({ code, path }) => `${code} ${path}`).join(', ');
 
 /** Returns the directions in which a change is compatible, as a compatibility level. */
-function level(previous: unknown, next: unknown, policy: CompatibilityPolicy = 'STRICT'): string {
+function level(previous: unknown, next: unknown, policy: CompatibilityPolicy = 'LOSSLESS'): string {
   const directions = (['BACKWARD', 'FORWARD'] as const).filter(
     (item) => compare(previous, next, item, policy).length === 0,
   );
@@ -102,8 +102,8 @@ void describe('parsing', () => {
       { pattern: '(' },
       /not a supported ECMAScript regular expression: Unterminated group/,
     ],
-    ['a catastrophic pattern', { pattern: '^(a+)+$' }, /"\(a\+\)\+" .* exponential time/],
-    ['a catastrophic property pattern', { patternProperties: { '^(a|a)*$': {} } }, /exponential time/],
+    ['a catastrophic pattern', { pattern: '^(?!b)(a+)+$' }, /"\(a\+\)\+" .* exponential time/],
+    ['a catastrophic property pattern', { patternProperties: { '^(?=(a|a)*$)': {} } }, /exponential time/],
   ] as const)
     void test(`rejects ${name}`, () =>
       assert.throws(() => parse(schema), { name: 'InvalidSchemaError', message }));
@@ -114,8 +114,8 @@ void describe('parsing', () => {
       {},
       false,
     );
-    assert.deepEqual(jsonSchemaLanguage.compare(stored, parse(open({})), 'BACKWARD', 'STRICT'), []);
-    const forward = jsonSchemaLanguage.compare(stored, parse(closed({ a: STRING })), 'FORWARD', 'STRICT');
+    assert.deepEqual(jsonSchemaLanguage.compare(stored, parse(open({})), 'BACKWARD', 'LOSSLESS'), []);
+    const forward = jsonSchemaLanguage.compare(stored, parse(closed({ a: STRING })), 'FORWARD', 'LOSSLESS');
     assert.equal(summarize(forward), 'UNUSABLE_SCHEMA $.a');
   });
 
@@ -132,7 +132,7 @@ void describe('parsing', () => {
       withAmount('number'),
       withAmount('integer'),
       'BACKWARD',
-      'STRICT',
+      'LOSSLESS',
     );
     assert.equal(summarize(found), 'TYPE_NARROWED $.a, TYPE_NARROWED $.b');
   });
@@ -212,6 +212,7 @@ void describe('compatibility', () => {
       { oneOf: [INTEGER] },
       { oneOf: [INTEGER, { type: 'number' }] },
       'NONE',
+      'BACKWARD',
     ],
     [
       'splitting an object with allOf',
@@ -229,7 +230,7 @@ void describe('compatibility', () => {
       'BACKWARD',
     ],
   ] as const)
-    void test(`${name} is ${strict} under STRICT and ${lenient} under LENIENT`, () =>
+    void test(`${name} is ${strict} under LOSSLESS and ${lenient} under LENIENT`, () =>
       assert.deepEqual([level(previous, next), level(previous, next, 'LENIENT')], [strict, lenient]));
 
   void test('names the property, the change and the fix for each direction', () => {

@@ -3,6 +3,7 @@
 // Invariant: the canonical and the normalized text keep every digit of every number.
 
 import { isPlainObject } from '../data/schema.ts';
+import { mergeTags, TAGS_ATTRIBUTE } from '../inline-tags.ts';
 import {
   type CompatibilityPolicy,
   InvalidSchemaError,
@@ -13,6 +14,7 @@ import {
 import { findProblems } from './compatibility/inclusion.ts';
 import { describeProblem, type Problem, problem } from './compatibility/problem.ts';
 import { type CompiledSchema, compileSchema } from './compile-schema.ts';
+import type { JsonObject } from './json-instance.ts';
 import { StepLimitError } from './step-budget.ts';
 
 /** The keywords whose arrays of names are sets. The order of `enum` matters to code generators. */
@@ -46,6 +48,13 @@ class ParsedJsonSchema implements ParsedSchema {
     return isPlainObject(document) && typeof document.title === 'string' ? [document.title] : [];
   }
 
+  fieldNames(): readonly string[] {
+    const { document } = this.compiled;
+    return isPlainObject(document) && isPlainObject(document.properties)
+      ? Object.keys(document.properties)
+      : [];
+  }
+
   #normalize(value: unknown): string {
     if (Array.isArray(value)) return `[${value.map((item) => this.#normalize(item)).join()}]`;
     if (!isPlainObject(value)) return JSON.stringify(value);
@@ -73,7 +82,7 @@ export const jsonSchemaLanguage: SchemaLanguage<ParsedJsonSchema> = {
     const [writer, reader] = direction === 'BACKWARD' ? [previous, next] : [next, previous];
     const problems = compareSchemas(writer, reader, policy);
     const underLenient =
-      policy === 'STRICT' && problems.length > 0 ? compareSchemas(writer, reader, 'LENIENT') : problems;
+      policy !== 'LENIENT' && problems.length > 0 ? compareSchemas(writer, reader, 'LENIENT') : problems;
     return problems.map((item) => {
       const incompatibility = describeProblem(item, direction);
       const isAllowedByLenient =
@@ -83,6 +92,23 @@ export const jsonSchemaLanguage: SchemaLanguage<ParsedJsonSchema> = {
         ? { ...incompatibility, fix: incompatibility.fix + LENIENT_HINT }
         : incompatibility;
     });
+  },
+  propagateTags(previous, source) {
+    const { document, schemaObjects } = compileSchema(source, { isNew: false });
+    let isChanged = false;
+    // Subschemas are matched by their position in the document.
+    const copy = (from: unknown, to: unknown): void => {
+      if (typeof from !== 'object' || from === null || typeof to !== 'object' || to === null) return;
+      for (const [key, item] of Object.entries(from))
+        if (Object.hasOwn(to, key)) copy(item, (to as JsonObject)[key]);
+      if (!isPlainObject(from) || !isPlainObject(to) || !schemaObjects.has(to)) return;
+      const tags = mergeTags(to[TAGS_ATTRIBUTE], from[TAGS_ATTRIBUTE]);
+      if (tags === undefined) return;
+      Object.assign(to, { [TAGS_ATTRIBUTE]: tags });
+      isChanged = true;
+    };
+    copy(previous.compiled.document, document);
+    return isChanged ? JSON.stringify(document) : source.text;
   },
 };
 

@@ -11,12 +11,12 @@ const compare = (
   previous: string,
   next: string,
   direction: Direction,
-  policy: CompatibilityPolicy = 'STRICT',
+  policy: CompatibilityPolicy = 'LOSSLESS',
 ) => protobufLanguage.compare(parse(previous), parse(next), direction, policy);
 
 describe('Protobuf compatibility', () => {
   const [one, two] = ['enum E { X = 0; }', 'enum E { X = 0; Y = 1; }'];
-  // A code that starts with "~" is reported only under STRICT.
+  // A code that starts with "~" is reported only under LOSSLESS.
   const changes: [string, string, string, backward: string, forward: string][] = [
     [
       'added, removed and renamed fields',
@@ -151,8 +151,9 @@ describe('Protobuf compatibility', () => {
           compare(previous, next, direction, policy)
             .map(({ code }) => code)
             .join(' ');
-        assert.equal(codes('STRICT'), expected.replace('~', ''));
-        assert.equal(codes('LENIENT'), expected.startsWith('~') ? '' : expected);
+        assert.equal(codes('LOSSLESS'), expected.replace('~', ''));
+        for (const policy of ['STRICT', 'LENIENT'] as const)
+          assert.equal(codes(policy), expected.startsWith('~') ? '' : expected);
       }
     });
 
@@ -166,7 +167,7 @@ describe('Protobuf compatibility', () => {
           'The field "id" (1) changed from int32 to int64, and not every value of int64 can be read as int32.',
         fix:
           'Keep the type int32. For another type, add a field with a new number. ' +
-          'To accept the risk, set compatibilityPolicy to LENIENT.',
+          'To accept the risk, set compatibilityPolicy to STRICT.',
       },
     ]);
     assert.match(compare(wide, narrow, 'BACKWARD')[0]!.change, /changed from int64 to int32/);
@@ -178,7 +179,7 @@ describe('Protobuf compatibility', () => {
         proto3('B b = 1;', 'import "b.proto";'),
         `syntax = "proto3"; message B { ${type} n = 1; } message C { ${type} n = 1; }`,
       );
-    const results = protobufLanguage.compare(version('bool'), version('string'), 'BACKWARD', 'STRICT');
+    const results = protobufLanguage.compare(version('bool'), version('string'), 'BACKWARD', 'LOSSLESS');
     assert.deepEqual(
       results.map(({ path }) => path),
       ['B.n'],

@@ -2,11 +2,11 @@
 // and fields by number. Each result describes the change from the old schema to the new one.
 //
 // A change is "lossy" if the Protobuf language guide calls it wire-compatible, but some values are altered,
-// dropped or undecodable. Narrowing int64 to int32 is an example. Only the LENIENT policy accepts it.
+// dropped or undecodable. Narrowing int64 to int32 is an example. Only the LOSSLESS policy rejects it.
 //
 // Invariants:
-// - Under STRICT, a field that both schemas have is read with the value that was written.
-// - Each message is compared once.
+// - Under LOSSLESS, a field that both schemas have is read with the value that was written.
+// - Each pair of messages is compared once.
 
 import {
   type DescEnum,
@@ -68,12 +68,13 @@ class Comparison {
   readonly #writer: CompiledProto;
   /** Whether the reader is the new schema. */
   readonly #backward: boolean;
-  readonly #isStrict: boolean;
+  readonly #policy: CompatibilityPolicy;
   readonly #results: Incompatibility[] = [];
-  /** The writer's messages. Imported messages are added when a field uses them. */
-  readonly #messages: Set<DescMessage>;
+  /** The writer's messages and the reader's. Imported messages are added when a field uses them. */
+  readonly #pairs = new Map<string, readonly [writer: DescMessage, reader: DescMessage | undefined]>();
   readonly #extensions: ReadonlyMap<DescMessage, readonly DescExtension[]>;
-  readonly #missingValues = new Map<DescEnum, string | undefined>();
+  #readersByLocalName: ReadonlyMap<string, readonly DescMessage[]> | undefined;
+  readonly #missingValues = new Map<string, string | undefined>();
 
   constructor(
     previous: CompiledProto,
@@ -82,31 +83,54 @@ class Comparison {
     policy: CompatibilityPolicy,
   ) {
     this.#backward = direction === 'BACKWARD';
-    this.#isStrict = policy === 'STRICT';
+    this.#policy = policy;
     [this.#reader, this.#writer] = this.#backward ? [next, previous] : [previous, next];
-    this.#messages = new Set(messagesOf(this.#writer.file));
+    for (const writer of messagesOf(this.#writer.file)) this.#addPair(writer, this.#findReader(writer));
     const extensions = [...previous.registry, ...next.registry].filter((type) => type.kind === 'extension');
     this.#extensions = Map.groupBy(extensions, ({ extendee }) => extendee);
   }
 
   run(): Incompatibility[] {
     const prefix = `${this.#writer.file.proto.package}.`;
-    for (const writer of this.#messages) {
+    for (const [writer, reader] of this.#pairs.values()) {
       const { typeName, parent } = writer;
       const path = typeName.startsWith(prefix) ? typeName.slice(prefix.length) : typeName;
-      const reader = this.#reader.registry.getMessage(typeName);
       if (reader !== undefined) this.#checkMessage(reader, writer, path);
-      else if (parent === undefined || this.#reader.registry.getMessage(parent.typeName) !== undefined)
+      else if (parent === undefined || this.#findReader(parent) !== undefined)
         this.#reportMissingMessage(path);
     }
     return this.#results;
   }
 
+  #addPair(writer: DescMessage, reader: DescMessage | undefined): void {
+    this.#pairs.set(`${writer.typeName} ${reader?.typeName}`, [writer, reader]);
+  }
+
+  #findReader(writer: DescMessage): DescMessage | undefined {
+    const { registry } = this.#reader;
+    const same = registry.getMessage(writer.typeName);
+    if (same !== undefined) return same;
+    this.#readersByLocalName ??= Map.groupBy(
+      [...registry].filter((type) => type.kind === 'message'),
+      localName,
+    );
+    return this.#readersByLocalName.get(localName(writer))?.find((reader) => this.#isMoved(reader, writer));
+  }
+
+  /** A type that moves to a file of another package keeps its encoding. Only `Any` values have its name. */
+  #isMoved(reader: DescMessage | DescEnum, writer: DescMessage | DescEnum): boolean {
+    return this.#policy !== 'LOSSLESS' && localName(reader) === localName(writer);
+  }
+
   #report(code: string, path: string, change: string, fix: string, fit: Fit = 'none'): void {
-    if (fit === 'exact' || (fit === 'lossy' && !this.#isStrict) || this.#results.length >= MAX_RESULTS)
+    if (
+      fit === 'exact' ||
+      (fit === 'lossy' && this.#policy !== 'LOSSLESS') ||
+      this.#results.length >= MAX_RESULTS
+    )
       return;
-    const lenient = fit === 'lossy' ? ' To accept the risk, set compatibilityPolicy to LENIENT.' : '';
-    this.#results.push({ code, path, change, fix: `${fix}${lenient}` });
+    const hint = fit === 'lossy' ? ' To accept the risk, set compatibilityPolicy to STRICT.' : '';
+    this.#results.push({ code, path, change, fix: `${fix}${hint}` });
   }
 
   /** Returns the old and the new one of a reader's and a writer's value. */
@@ -216,11 +240,11 @@ class Comparison {
         readerType === writerType ? 'FIELD_SCALAR_KIND_CHANGED' : 'FIELD_KIND_CHANGED',
         valueFit(reader, writer),
       );
-    else if (readerType.typeName !== writerType.typeName) {
+    else if (readerType.typeName !== writerType.typeName && !this.#isMoved(readerType, writerType)) {
       const change = `The field ${describe(after)} changed from ${typeText(before)} to ${typeText(after)}.`;
       const fix = `Keep the type ${typeText(before)} and its name. For another type, add a field with a new number.`;
       this.#report('FIELD_NAMED_TYPE_CHANGED', path, change, fix);
-    } else if (writerType.kind === 'message') this.#messages.add(writerType);
+    } else if (writerType.kind === 'message') this.#addPair(writerType, reader.message);
     else this.#checkEnum(reader, writerType, path);
   }
 
@@ -228,9 +252,10 @@ class Comparison {
   #checkEnum(field: Field, writer: DescEnum, path: string): void {
     const reader = field.enum!;
     if (reader.open) return;
-    if (!this.#missingValues.has(writer))
-      this.#missingValues.set(writer, writer.values.find(({ number }) => !(number in reader.value))?.name);
-    const missing = this.#missingValues.get(writer);
+    const pair = `${writer.typeName} ${reader.typeName}`;
+    if (!this.#missingValues.has(pair))
+      this.#missingValues.set(pair, writer.values.find(({ number }) => !(number in reader.value))?.name);
+    const missing = this.#missingValues.get(pair);
     const fit = isRequired(field) ? 'none' : 'lossy';
     const effect = 'A closed enum reads an unknown value as not set.';
     if (missing !== undefined) {
@@ -250,6 +275,11 @@ class Comparison {
       );
     }
   }
+}
+
+/** Returns the name without the package. */
+function localName({ typeName, file }: DescMessage | DescEnum): string {
+  return file.proto.package === '' ? typeName : typeName.slice(file.proto.package.length + 1);
 }
 
 function isRequired(field: Field | undefined): boolean {

@@ -18,6 +18,10 @@ import { quote } from './protobuf-tokens.ts';
 /** Maximum length of a chain of imports. */
 const MAX_IMPORT_DEPTH = 100;
 
+/** Confluent's Protobuf converter uses the options of this file without importing it. */
+const META_FILE = 'confluent/meta.proto';
+const META_OPTION = /^\(\.?confluent\.(?:file|message|field|enum|enum_value)_meta\)$/;
+
 const WELL_KNOWN: ReadonlyMap<string, wkt.FileDescriptorProto> = new Map(
   [
     wkt.file_google_protobuf_any,
@@ -52,21 +56,28 @@ export function isDescriptor(text: string): boolean {
 /**
  * @param isNew false to tolerate what other registries accept: missing imports that only define options,
  *   indirect imports, and duplicate enum values
+ * @param options.importsMeta true to import Confluent's options even if the schema uses none
  * @throws InvalidSchemaError
  */
-export function compileProto(source: SchemaSource, isNew: boolean): CompiledProto {
-  return new Compilation(source).compile(isNew);
+export function compileProto(
+  source: SchemaSource,
+  isNew: boolean,
+  { importsMeta = false } = {},
+): CompiledProto {
+  return new Compilation(source, importsMeta).compile(isNew);
 }
 
 class Compilation {
   readonly #source: SchemaSource;
+  readonly #importsMeta: boolean;
   readonly #linker = new Linker();
   /** The linked imports by path. Each follows its own imports. */
   readonly #files = new Map<string, wkt.FileDescriptorProto>();
   readonly #importChain: string[] = [];
   #isComplete = true;
 
-  constructor(source: SchemaSource) {
+  constructor(source: SchemaSource, importsMeta: boolean) {
+    this.#importsMeta = importsMeta;
     this.#source = source;
   }
 
@@ -106,6 +117,8 @@ class Compilation {
       removeImports(file, new Set(missing));
       this.#isComplete = false;
     }
+    if (path === '' && !imports.includes(META_FILE) && this.#needsMeta(parsed) && this.#import(META_FILE))
+      for (const list of [imports, file.dependency]) list.push(META_FILE);
     // Standard options come first, because the linker and the reflection model depend on some of them.
     for (const [element, texts] of parsed.options)
       this.#attempt(isNew, () =>
@@ -116,6 +129,16 @@ class Compilation {
       );
     this.#inFile(path, () => this.#linker.link(file, isNew ? this.#visibleFrom(file, imports) : undefined));
     return parsed;
+  }
+
+  /** A schema that has its own definitions of the options keeps them. */
+  #needsMeta({ file, options }: ParsedFile): boolean {
+    if (file.package === 'confluent') return false;
+    if (this.#linker.isDeclared('confluent.Meta') && !this.#files.has(META_FILE)) return false;
+    return (
+      this.#importsMeta ||
+      options.values().some((texts) => texts.some(({ name }) => META_OPTION.test(name[0]!)))
+    );
   }
 
   #inFile<T>(path: string, step: () => T): T {

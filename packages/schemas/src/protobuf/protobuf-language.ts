@@ -10,6 +10,7 @@ import { InvalidSchemaError, type ParsedSchema, type SchemaLanguage } from '../l
 import { compareProto, messagesOf } from './protobuf-compatibility.ts';
 import { type CompiledProto, compileProto, isDescriptor } from './protobuf-compiler.ts';
 import { printProto } from './protobuf-printer.ts';
+import { copyProtoTags } from './protobuf-tags.ts';
 import { validateProto } from './protobuf-validator.ts';
 
 /** The file name in a served descriptor. A registry does not store names, but the runtimes require one. */
@@ -37,10 +38,15 @@ export const protobufLanguage: SchemaLanguage<ParsedProtobuf> = {
       normalized: () => verbatim ?? print(compiled, true),
       format: (name) => (name === 'serialized' ? serialize(recompile().file) : undefined),
       recordNames: () => messagesOf(compiled.file).map(({ typeName }) => typeName),
+      fieldNames: () => compiled.file.messages[0]?.fields.map(({ name }) => name) ?? [],
     };
   },
   compare: (previous, next, direction, policy) =>
     compareProto(previous.compiled, next.compiled, direction, policy),
+  propagateTags(previous, source) {
+    const next = compileProto(source, false, { importsMeta: true });
+    return next.isComplete && copyProtoTags(previous.compiled, next) ? print(next, false) : source.text;
+  },
 };
 
 function print(compiled: CompiledProto, sorted: boolean): string {

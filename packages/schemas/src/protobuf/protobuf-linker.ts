@@ -115,6 +115,10 @@ export class Linker {
     return this.#owned.has(message);
   }
 
+  isDeclared(fullName: string): boolean {
+    return this.#declarations.has(fullName);
+  }
+
   /** Returns the full name of the extension that an option of `user` refers to, if there is one. */
   findExtension(name: string, user: Element): string | undefined {
     const found = this.#find(name, user, ['extension']);

@@ -154,7 +154,8 @@ function checkDistinct<T extends { name: string; number: number }>(
     const other = others.find(({ number }) => number !== first!.number);
     if (other !== undefined)
       fail(
-        `In ${owner}, "${first!.name}" and "${other.name}" have the same name in JSON or in generated code.`,
+        `In ${owner}, "${first!.name}" and "${other.name}" have the same name in JSON or in generated code. ` +
+          "To skip this check, set validateNewSchemas to false in the subject's config.",
       );
   }
 }

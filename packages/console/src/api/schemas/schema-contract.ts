@@ -50,7 +50,7 @@ const Level = z.enum([
   'FULL_TRANSITIVE',
   'NONE',
 ]);
-const Policy = z.enum(['STRICT', 'LENIENT']);
+const Policy = z.enum(['LOSSLESS', 'STRICT', 'LENIENT']);
 
 export const Compatibility = z.object({ level: Level, policy: Policy }).openapi('Compatibility');
 export type Compatibility = z.infer<typeof Compatibility>;

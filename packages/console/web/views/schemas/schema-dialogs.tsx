@@ -26,9 +26,10 @@ const t = defineMessages({
     level: 'Level',
     inherit: 'Use the default',
     inheritDetail: "This removes the subject's whole config, including settings such as normalize and alias.",
-    lenient: 'Lenient policy',
-    lenientDetail:
-      'Allows a JSON Schema to add and remove optional properties, and Protobuf changes that can lose data.',
+    policy: 'Policy',
+    LOSSLESS: 'Also rejects changes that can alter values, such as int32 to uint32.',
+    STRICT: "Applies the default rules of Confluent's registry.",
+    LENIENT: 'Also lets a JSON Schema add and remove optional properties.',
     save: 'Save',
     saved: 'The compatibility level was changed',
     deleteTitle: (name: string) => `Delete ${name}`,
@@ -51,8 +52,10 @@ const t = defineMessages({
     level: '수준',
     inherit: '기본값 사용',
     inheritDetail: 'normalize, alias 등을 포함해 서브젝트의 설정을 모두 제거합니다.',
-    lenient: '완화된 정책',
-    lenientDetail: 'JSON Schema의 선택 속성 추가와 제거, 데이터가 손실될 수 있는 Protobuf 변경을 허용합니다.',
+    policy: '정책',
+    LOSSLESS: 'int32에서 uint32로의 변경처럼 값을 바꿀 수 있는 변경도 거부합니다.',
+    STRICT: 'Confluent 레지스트리의 기본 규칙을 적용합니다.',
+    LENIENT: 'JSON Schema의 선택 속성 추가와 제거도 허용합니다.',
     save: '저장',
     saved: '호환성 수준을 변경했습니다',
     deleteTitle: (name) => `${name} 삭제`,
@@ -136,11 +139,13 @@ export function ChangeCompatibility({ subject, current, close }: CompatibilityPr
         data-autofocus
       />
       {level !== '' && (
-        <Checkbox
-          label={t.lenient}
-          description={t.lenientDetail}
-          checked={chosenPolicy === 'LENIENT'}
-          onChange={(event) => setPolicy(event.currentTarget.checked ? 'LENIENT' : 'STRICT')}
+        <NativeSelect
+          label={t.policy}
+          description={t[chosenPolicy]}
+          inputWrapperOrder={['label', 'input', 'description']}
+          data={['LOSSLESS', 'STRICT', 'LENIENT']}
+          value={chosenPolicy}
+          onChange={(event) => setPolicy(event.currentTarget.value as typeof chosenPolicy)}
         />
       )}
     </ActionDialog>

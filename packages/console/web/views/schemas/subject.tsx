@@ -116,7 +116,7 @@ export function SubjectPage({ name, tab }: { readonly name: string; readonly tab
 }
 
 function describeLevel({ compatibility: { level, policy }, hasOwnConfig }: Subject): string {
-  const notes = [...(hasOwnConfig ? [] : [t.inherited]), ...(policy === 'LENIENT' ? [policy] : [])];
+  const notes = [...(hasOwnConfig ? [] : [t.inherited]), ...(policy === 'STRICT' ? [] : [policy])];
   return `${level}${notes.length === 0 ? '' : ` (${notes.join(', ')})`} · ${LEVELS[level]}`;
 }
 

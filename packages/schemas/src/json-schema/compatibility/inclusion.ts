@@ -5,7 +5,7 @@
 //   reader --> keywords (keyword-rules.ts), combinators ------+
 //
 // Invariants:
-// - Under STRICT, the check is sound: if it finds no problem, the reader allows all of the writer's values.
+// - Under LOSSLESS, the check is sound: if it finds no problem, the reader allows all of the writer's values.
 //   It is not complete, so it can report a problem although no value shows it.
 // - The work is bounded by MAX_STEPS.
 
@@ -36,6 +36,8 @@ export function findProblems(
 
 class Inclusion implements RuleContext {
   readonly isLenient: boolean;
+  /** Confluent's registry treats `oneOf` as `anyOf`, and ignores that a value can match two alternatives. */
+  readonly #checksOverlap: boolean;
   readonly budget = new StepBudget(MAX_STEPS);
   readonly #equivalence = new NodeEquivalence(this.budget);
   readonly cases = new WriterCases(this.budget, this.#equivalence);
@@ -43,6 +45,7 @@ class Inclusion implements RuleContext {
 
   constructor(policy: CompatibilityPolicy) {
     this.isLenient = policy === 'LENIENT';
+    this.#checksOverlap = policy === 'LOSSLESS';
   }
 
   check(writers: readonly SchemaNode[], reader: SchemaNode): readonly Problem[] {
@@ -88,7 +91,7 @@ class Inclusion implements RuleContext {
       ...[reader, ...rewritten].flatMap((node) => checkKeywords(this, writer, node)),
       ...allOf.flatMap((node) => this.#checkCase(writer, node)),
       ...(anyOf === undefined ? [] : this.#checkAlternatives(writer, anyOf, false)),
-      ...(oneOf === undefined ? [] : this.#checkAlternatives(writer, oneOf, true)),
+      ...(oneOf === undefined ? [] : this.#checkAlternatives(writer, oneOf, this.#checksOverlap)),
       ...(not === undefined || this.#excludes(not, writer)
         ? []
         : problem({ code: 'SUBSCHEMA_CHANGED', keyword: 'not' })),
@@ -121,7 +124,11 @@ class Inclusion implements RuleContext {
     );
   }
 
-  #checkAlternatives(writer: WriterCase, all: readonly SchemaNode[], isOneOf: boolean): readonly Problem[] {
+  #checkAlternatives(
+    writer: WriterCase,
+    all: readonly SchemaNode[],
+    mustBeOnly: boolean,
+  ): readonly Problem[] {
     const alternatives = all.filter((node) => this.#mayAllowKind(node, writer.kind));
     if (alternatives.length === 0) return problem({ code: 'TYPE_NARROWED', kinds: writer.kind });
     const candidates = alternatives.filter((node) => !this.cases.hasOtherDiscriminator(writer, node));
@@ -129,7 +136,7 @@ class Inclusion implements RuleContext {
     for (const [index, candidate] of candidates.entries()) {
       let problems = this.#checkCase(writer, candidate);
       if (
-        isOneOf &&
+        mustBeOnly &&
         problems.length === 0 &&
         !candidates.every((node, i) => i === index || this.#excludes(node, writer))
       )

@@ -76,3 +76,17 @@ void test('charges backtracking to the budget', () => {
   for (const source of [String.raw`^(a+)+\1$`, '(?=)(?:(?:|){30}){30}b', '(?:){1000000000}b'])
     assert.throws(() => matches(source, `${'a'.repeat(40)}!`, 1000), { name: 'StepLimitError' });
 });
+
+void test('matches in linear time if a pattern is valid only without the Unicode flag', () => {
+  assert.equal(matches(String.raw`^([\w-.]+/?)+$`, `${'a'.repeat(10_000)}!`, 20_000), false);
+});
+
+void test('applies leading flags', () => {
+  assert.deepEqual(
+    [matches('(?i)^eur$', 'EUR'), matches('(?s)^a.b$', 'a\nb'), matches('(?m)^b$', 'a\nb')],
+    [true, true, true],
+  );
+  assert.deepEqual([matches('(?s)^eur$', 'EUR'), matches('(?i)^a.b$', 'a\nb')], [false, false]);
+  assert.equal(new Pattern('(?i)^a').isDisjointFrom(new Pattern('^A')), false);
+  assert.throws(() => new Pattern('(?i)a(?=b)'), /Flags require/);
+});

@@ -6,6 +6,7 @@
 // Invariants:
 // - The result equals that of `new RegExp(source, 'u').test(text)`. The flag is omitted for a pattern that is
 //   valid only without it, such as `[\w-.]`.
+// - As in Java and Python, a pattern can start with the flags `i`, `m` and `s`, such as `(?i)`.
 // - JavaScript's own engine, which cannot be interrupted, never runs a whole pattern.
 
 import { type AST, RegExpParser } from '@eslint-community/regexpp';
@@ -20,13 +21,20 @@ const MAX_RE2_SIZE = 400;
 /** RE2 executes about this many instructions in the time of one step, because few are active at once. */
 const RE2_INSTRUCTIONS_PER_STEP = 16;
 
+const LEADING_FLAGS = /^\(\?([ims]+)\)/;
+const SURROGATE = /[\ud800-\udfff]/;
+
 const parser = new RegExpParser({ ecmaVersion: 2024 });
 
 export class Pattern {
   readonly source: string;
   readonly syntax: AST.Pattern;
   readonly isUnicode: boolean;
-  #matcher: Matcher | undefined;
+  /** True if RE2 can express the pattern, so that matching takes linear time. */
+  readonly isLinear: boolean;
+  readonly #flags: string;
+  #re2: Matcher | undefined;
+  #backtracker: Matcher | undefined;
 
   /** @throws SyntaxError if the pattern is invalid or exceeds a limit */
   constructor(source: string) {
@@ -34,13 +42,18 @@ export class Pattern {
       throw new SyntaxError(`It is longer than ${MAX_PATTERN_LENGTH} characters`);
     checkGroupDepth(source);
     this.source = source;
+    const [prefix = '', flags = ''] = LEADING_FLAGS.exec(source) ?? [];
+    this.#flags = flags;
     try {
-      this.syntax = parser.parsePattern(source, 0, source.length, { unicode: true });
+      this.syntax = parser.parsePattern(source, prefix.length, source.length, { unicode: true });
       this.isUnicode = true;
     } catch {
-      this.syntax = parser.parsePattern(source, 0, source.length, { unicode: false });
+      this.syntax = parser.parsePattern(source, prefix.length, source.length, { unicode: false });
       this.isUnicode = false;
     }
+    this.isLinear = re2Size(this.syntax) <= MAX_RE2_SIZE;
+    if (flags !== '' && !this.isLinear)
+      throw new SyntaxError('Flags require a short pattern without lookarounds and backreferences');
   }
 
   /**
@@ -49,14 +62,17 @@ export class Pattern {
    * @throws StepLimitError
    */
   test(text: string, budget: StepBudget): boolean {
-    this.#matcher ??=
-      (this.isUnicode ? compileRe2(this.syntax) : undefined) ??
-      compileBacktracker(this.syntax, this.isUnicode);
-    return this.#matcher(text, budget);
+    // RE2 matches code points. Without the Unicode flag, ECMAScript matches code units.
+    const usesRe2 = this.isLinear && (this.isUnicode || this.#flags !== '' || !SURROGATE.test(text));
+    const matcher = usesRe2
+      ? (this.#re2 ??= compileRe2(this.syntax, this.#flags))
+      : (this.#backtracker ??= compileBacktracker(this.syntax, this.isUnicode));
+    return matcher(text, budget);
   }
 
   /** Returns true if the literal prefixes, as in `^s_` and `^i_`, prove that no text matches both. */
   isDisjointFrom(other: Pattern): boolean {
+    if (this.#flags !== '' || other.#flags !== '') return false;
     const [a, b] = [literalPrefix(this.syntax), literalPrefix(other.syntax)];
     return !a.startsWith(b) && !b.startsWith(a);
   }
@@ -88,11 +104,10 @@ function literalPrefix({ alternatives }: AST.Pattern): string {
   return prefix;
 }
 
-function compileRe2(syntax: AST.Pattern): Matcher | undefined {
-  const size = re2Size(syntax);
-  if (size > MAX_RE2_SIZE) return undefined;
-  const compiled = RE2JS.compile(toRe2(syntax));
-  const stepsPerCharacter = Math.ceil(size / RE2_INSTRUCTIONS_PER_STEP);
+function compileRe2(syntax: AST.Pattern, flags: string): Matcher {
+  const body = flags.includes('s') ? toRe2(syntax).replaceAll(ANY_EXCEPT_NEWLINE, '.') : toRe2(syntax);
+  const compiled = RE2JS.compile(`(?${flags}:${body})`);
+  const stepsPerCharacter = Math.ceil(re2Size(syntax) / RE2_INSTRUCTIONS_PER_STEP);
   return (text, budget) => {
     budget.spend((text.length + 1) * stepsPerCharacter);
     // Unlike test(), a matcher does not use the DFA cache, which can grow to 8 MB for each pattern.
@@ -122,6 +137,7 @@ const SPACE = String.raw`\t-\r \xa0\x{1680}\x{2000}-\x{200a}\x{2028}\x{2029}\x{2
 const NON_SPACE =
   String.raw`\x00-\x08\x0e-\x1f!-\x9f\xa1-\x{167f}\x{1681}-\x{1fff}\x{200b}-\x{2027}\x{202a}-\x{202e}` +
   String.raw`\x{2030}-\x{205e}\x{2060}-\x{2fff}\x{3001}-\x{fefe}\x{ff00}-\x{10ffff}`;
+const ANY_EXCEPT_NEWLINE = String.raw`[^\n\r\x{2028}\x{2029}]`;
 
 function toRe2(node: AST.Node): string {
   if ('alternatives' in node) return `(?:${node.alternatives.map(toRe2).join('|')})`;
@@ -133,7 +149,7 @@ function toRe2(node: AST.Node): string {
   if (node.type === 'CharacterClassRange') return `${toRe2(node.min)}-${toRe2(node.max)}`;
   if (node.type === 'Character') return `\\x{${node.value.toString(16)}}`;
   if (node.type !== 'CharacterSet') return node.raw;
-  if (node.kind === 'any') return String.raw`[^\n\r\x{2028}\x{2029}]`;
+  if (node.kind === 'any') return ANY_EXCEPT_NEWLINE;
   if (node.kind !== 'space') return node.raw;
   const ranges = node.negate ? NON_SPACE : SPACE;
   return node.parent.type === 'CharacterClass' ? ranges : `[${ranges}]`;
