@@ -56,6 +56,9 @@ export interface PickConditions {
   readonly linger: number;
 }
 
+/** The `leader` of a partition that has none. */
+export const NO_LEADER = -1;
+
 /** An ordinal that no batch has. */
 const NONE = -1;
 
@@ -64,7 +67,7 @@ const NOTHING: PickResult = { after: Infinity };
 export class PartitionQueue {
   readonly topic: string;
   readonly partition: number;
-  leader = -1;
+  leader: number = NO_LEADER;
   leaderEpoch = -1;
   /** Batches without a sequence, oldest first. Only the last batch can be open. */
   readonly waiting: ProducerBatch[] = [];
