@@ -76,6 +76,7 @@ export type {
   Subscribable,
 } from './consumer/consumer-options.ts';
 export type { ConsumerStatus } from './consumer/consumer-status.ts';
+export type { OffsetResetMessage } from './diagnostics/channels.ts';
 export type { CustomAssignor, SubscribedMember } from './consumer/group/assignor/custom-assignor.ts';
 export { DeserializationError } from './consumer/record-source.ts';
 export type { RecordBatch } from './consumer/delivery/loops.ts';

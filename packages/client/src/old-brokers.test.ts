@@ -237,7 +237,7 @@ class ReleaseFixture {
               resourceType,
               resourceName,
               configs: [...this.configs].map(([name, value]) =>
-                newDescribeConfigsResourceResult({ name, value, configSource: 1 }),
+                newDescribeConfigsResourceResult({ name, value, configSource: resourceName === '' ? 3 : 1 }),
               ),
             }),
           ),
@@ -405,6 +405,14 @@ for (const [name, release] of [
             ({ name: key, value }) => `${key}=${value}`,
           ),
           ['retention.ms=5', 'cleanup.policy=compact'],
+        );
+        configs.clear();
+        configs.set('log.retention.ms', '7');
+        await kafka.admin.configs.alter({ type: 'broker', name: '', set: { 'log.cleaner.threads': '2' } });
+        const defaults = cluster.requests('AlterConfigs')[1]!.message as AlterConfigsRequest;
+        assert.deepEqual(
+          defaults.resources[0]!.configs.map(({ name: key, value }) => `${key}=${value}`),
+          ['log.retention.ms=7', 'log.cleaner.threads=2'],
         );
       },
     );

@@ -422,7 +422,7 @@ export class KafkaConnection implements ConnectionHandler {
   #sendVersion(request: PendingRequest, version: number): void {
     const { clock, clientId, requestTimeout } = this.options;
     const correlationId = this.#nextCorrelationId;
-    this.#nextCorrelationId = (correlationId + 1) & 0x7fffffff;
+    this.#nextCorrelationId = nextCorrelationId(correlationId);
     let frame;
     try {
       const { message } = request;
@@ -585,6 +585,11 @@ export class KafkaConnection implements ConnectionHandler {
       connectionChannel.publish({ clientId, event: 'closed', host, port, error });
     }
   }
+}
+
+/** Returns the next correlation id. It wraps to 0 after the largest int32. */
+export function nextCorrelationId(correlationId: number): number {
+  return (correlationId + 1) & 0x7fffffff;
 }
 
 /**

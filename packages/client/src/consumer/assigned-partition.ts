@@ -18,6 +18,7 @@
 // - A closed partition stays closed. A reassigned partition gets a new object.
 
 import type { SerdeLoadContext } from '../cluster/load-serde.ts';
+import type { OffsetResetMessage } from '../diagnostics/channels.ts';
 import { clientError, KafkaError } from '../errors/kafka-error.ts';
 import type { ByteBudget } from './fetch/byte-budget.ts';
 import { PartitionBuffer, type ReadRecords, type RecordSerdes } from './fetch/partition-buffer.ts';
@@ -89,6 +90,12 @@ export type PositionPhase =
   /** The position is being validated against the leader's log to detect log truncation (KIP-320). */
   | { readonly phase: 'validating' }
   | { readonly phase: 'ready' };
+
+/** Why the consumer itself moves a partition's position. */
+export interface ResetCause {
+  readonly reason: OffsetResetMessage['reason'];
+  readonly previousOffset: number | undefined;
+}
 
 /** An offset that the group has committed, as far as this consumer knows. */
 export interface KnownCommit {
@@ -164,6 +171,10 @@ export class AssignedPartition {
    * for this partition. It is cleared once the buffer has space again.
    */
   slow = false;
+  /** The cause of the reset in progress. Undefined if the application asked for it. */
+  resetCause: ResetCause | undefined;
+  /** Monotonic time since which fetches have returned nothing although the log has more records, in ms. */
+  emptyFetchesSince: number | undefined;
   /** The last commit, which the Committer repeats so that the offset does not expire. */
   lastCommit: KnownCommit | undefined;
   /**
@@ -264,6 +275,7 @@ export class AssignedPartition {
     this.#epochs = [];
     if (isCommitted) this.#committed = offset;
     this.clearError();
+    this.emptyFetchesSince = undefined;
     this.retryAt = 0;
     this.preferredReplica = -1;
   }

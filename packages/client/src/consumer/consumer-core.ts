@@ -4,14 +4,16 @@
 //       ^                                                                    │
 //       └──────────────────── Committer <──────── processed offsets ─────────┘
 
+import type { Timer } from '@moldau/runtime';
 import { waitAtMost, type CloseOptions } from '../cluster/close-options.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { clientError, KafkaError } from '../errors/kafka-error.ts';
 import type { TopicPartition } from '../record.ts';
-import type { AssignedPartition } from './assigned-partition.ts';
+import type { AssignedPartition, ResetCause } from './assigned-partition.ts';
 import { SubscriptionState } from './subscription-state.ts';
 import { Committer } from './committer.ts';
 import type { CommonConsumerOptions, ConsumerConfig } from './consumer-options.ts';
+import { SLOW_PROCESSING_MS } from './consumer-status.ts';
 import { createOffsetStore, type OffsetStore } from './group/offset-store.ts';
 import { BufferedSource } from './delivery/buffered-source.ts';
 import { Delivery } from './delivery/delivery.ts';
@@ -19,6 +21,7 @@ import { ByteBudget } from './fetch/byte-budget.ts';
 import { Fetcher } from './fetch/fetcher.ts';
 import type { GroupOptions, Membership, MembershipState } from './membership.ts';
 import { OffsetFetcher } from './position/offset-fetcher.ts';
+import { reportOffsetReset } from './position/offset-reset.ts';
 import type { Subscription } from './subscription.ts';
 import { TopicWatcher } from './topic-watcher.ts';
 
@@ -47,6 +50,8 @@ const HANDLER_TIMEOUT_FRACTION = 2 / 3;
 const COMMIT_TIMEOUT_FRACTION = 5 / 6;
 /** How long closing waits for the renewal of unchanged offsets, which is not essential. */
 const FINAL_RENEWAL_TIMEOUT_MS = 1_000;
+/** How often the progress of the application's loops is sampled. */
+const LOOP_SAMPLE_MS = 30_000;
 
 export class ConsumerCore {
   readonly cluster: Cluster;
@@ -69,6 +74,7 @@ export class ConsumerCore {
   readonly #offsetFetcher: OffsetFetcher;
   readonly topicWatcher: TopicWatcher;
   #stopListening: () => void = () => {};
+  #sampleTimer: Timer | undefined;
   #closing: Promise<void> | undefined;
 
   constructor(deps: ConsumerDeps) {
@@ -96,6 +102,7 @@ export class ConsumerCore {
     this.#fetcher = new Fetcher(cluster, { ...config, group: group?.groupId }, partitions, budget, {
       onReceived: (partition) => this.source.offer(partition),
       onOutOfRange: (partition) => {
+        partition.resetCause = { reason: 'out-of-range', previousOffset: partition.fetchOffset };
         partition.resetTo(undefined, partition.fetchOffset);
         this.#offsetFetcher.wake();
       },
@@ -116,7 +123,11 @@ export class ConsumerCore {
           ((topicPartitions, signal) => offsetStore.tryFetchCommitted(topicPartitions, signal)),
       },
       partitions,
-      { onLookupFinished: () => this.#wake(), onFatalError: (error) => this.fail(error) },
+      {
+        onLookupFinished: () => this.#wake(),
+        onReset: (partition, cause) => this.#onReset(partition, cause),
+        onFatalError: (error) => this.fail(error),
+      },
     );
     this.committer = new Committer({
       cluster,
@@ -163,7 +174,15 @@ export class ConsumerCore {
     });
     if (this.membership !== undefined) this.membershipState = this.membership.state;
     this.committer.start();
+    this.#sampleLoops();
     this.#wake();
+  }
+
+  /** Describes a loop that has been processing one record or batch for too long, if there is one. */
+  get stuckLoop(): string | undefined {
+    const now = this.cluster.clock.monotonic();
+    const reasons = this.deliveries.values().map((delivery) => delivery.stuckReason(now, SLOW_PROCESSING_MS));
+    return reasons.find((reason) => reason !== undefined);
   }
 
   /** Creates and registers the `Delivery` for a loop over all partitions, or over the partition `only`. */
@@ -237,6 +256,7 @@ export class ConsumerCore {
     for (const partition of this.assignments.partitions.values()) this.interrupt(partition);
     for (const watcher of this.watchers) watcher();
     this.committer.stop();
+    this.#sampleTimer?.cancel();
     this.topicWatcher.close();
     this.#offsetFetcher.close();
     const fetcherClosed = this.#fetcher.close();
@@ -291,6 +311,26 @@ export class ConsumerCore {
     this.#fetcher.wake();
   }
 
+  #sampleLoops(): void {
+    const { clock } = this.cluster;
+    for (const delivery of this.deliveries) delivery.sample(clock.monotonic());
+    if (!this.closed) this.#sampleTimer = clock.setTimer(LOOP_SAMPLE_MS, () => this.#sampleLoops());
+  }
+
+  #onReset(partition: AssignedPartition, cause: ResetCause): void {
+    const isRecreated =
+      cause.reason === 'no-committed-offset' && this.topicWatcher.wasRecreated(partition.topic);
+    try {
+      reportOffsetReset(partition, isRecreated ? { ...cause, reason: 'topic-recreated' } : cause, {
+        clientId: this.cluster.clientId,
+        group: this.config.group?.groupId,
+        listener: this.#options.onOffsetReset,
+      });
+    } catch (error) {
+      this.fail(error);
+    }
+  }
+
   #onAssigned(partitions: readonly TopicPartition[]): void {
     this.assignments.add(partitions);
     this.#wake();
@@ -311,7 +351,11 @@ export class ConsumerCore {
         this.#wake();
       },
       onTopicRecreated: (partition) => {
-        const { fetchOffset } = partition;
+        const { fetchOffset, position } = partition;
+        partition.resetCause = {
+          reason: 'topic-recreated',
+          previousOffset: position < 0 ? undefined : position,
+        };
         partition.onTopicRecreated();
         // Every record in the recreated topic is new, so read from the start. With `from: 'error'`, treat the
         // old position as out of range instead, so that the application gets an error.

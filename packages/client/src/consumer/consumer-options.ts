@@ -1,5 +1,6 @@
 // Consumer options, their defaults and their validation.
 
+import type { OffsetResetMessage } from '../diagnostics/channels.ts';
 import { clientError } from '../errors/kafka-error.ts';
 import type { ConsumerRecord, RecordOf, TopicPartition } from '../record.ts';
 import type { AnyTopic } from '../topic.ts';
@@ -113,6 +114,11 @@ export interface CommonConsumerOptions {
    */
   readonly onDeserializationError?: (error: DeserializationError) => 'skip' | 'stop';
   readonly onRebalance?: RebalanceListener;
+  /**
+   * Called when the consumer moves a partition's position on its own, before it delivers records from there.
+   * If the function throws, the consumer fails. Default: emits a process warning if a position was lost.
+   */
+  readonly onOffsetReset?: (reset: OffsetResetMessage) => void;
   /** Closes the consumer when aborted. */
   readonly signal?: AbortSignal;
   /**

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 
 import { ErrorCode } from '@moldau/protocol';
+import { newFetchResponse } from '@moldau/protocol/messages/fetch';
 import { newCoordinator, newFindCoordinatorResponse } from '@moldau/protocol/messages/find-coordinator';
 
 import { consume, scenario } from '../../test-support/consumer/consumer-scenario.ts';
@@ -15,6 +16,32 @@ const stallReason = ({ status }: Consumer): string =>
   status.state === 'stalled' ? status.reason : status.state;
 
 void describe('consumer status', () => {
+  scenario('reports a broker that returns neither records nor an error', async (context) => {
+    const { simulation, cluster, partition, client } = context;
+    partition.write('a');
+    let isBroken = true;
+    cluster.broker(1).on(FETCH, (request, _, reply) => {
+      const response = cluster.fetch(1, request, (data) => (isBroken ? { ...data, records: null } : data));
+      void simulation.sleep(request.maxWaitMs).then(() => reply(response));
+      return undefined;
+    });
+    const consumer = consume(client);
+    consumer.start();
+    await simulation.sleep(35_000);
+    assert.match(stallReason(consumer), /^t-0: .*no records .* ends at offset 1/);
+    isBroken = false;
+    await simulation.sleep(2_000);
+    assert.equal(stallReason(consumer), 'running');
+  });
+
+  scenario('reports a broker that rejects every fetch session', async ({ simulation, cluster, client }) => {
+    cluster.broker(1).on(FETCH, () => newFetchResponse({ errorCode: ErrorCode.FETCH_SESSION_ID_NOT_FOUND }));
+    const consumer = consume(client);
+    consumer.start();
+    await simulation.sleep(5_000);
+    assert.match(stallReason(consumer), /FETCH_SESSION_ID_NOT_FOUND/);
+  });
+
   scenario(
     'reports a partition that is blocked by a long-running transaction',
     async ({ simulation, cluster, partition, client }) => {

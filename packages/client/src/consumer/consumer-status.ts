@@ -30,7 +30,7 @@ export interface StatusInputs {
   /** The connection error if no broker is reachable. */
   readonly unreachable: KafkaError | undefined;
   readonly membership: MembershipState | undefined;
-  /** Describes a stuck `run()` handler. */
+  /** Describes a stuck handler, `for await` loop or `exactlyOnce()` transaction. */
   readonly stuckHandler: string | undefined;
   /** Describes a stuck rebalance listener. */
   readonly stuckListener: string | undefined;
@@ -43,6 +43,8 @@ export interface StatusInputs {
   readonly now: number;
 }
 
+/** How long the application may process one record or batch before the status is `stalled`, in ms. */
+export const SLOW_PROCESSING_MS = 300_000;
 /**
  * The number of consecutive failures after which a partition counts as stalled. A partition whose last error
  * is TIMED_OUT counts as stalled immediately.

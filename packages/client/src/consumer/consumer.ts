@@ -76,8 +76,6 @@ class ClusterConsumer implements Consumer {
    * error.
    */
   #closeReported = false;
-  /** Tracks the stuck handlers of the active `run()`, for `status`. */
-  #stalledWork: StallTracker | undefined;
 
   constructor(cluster: Cluster, options: ConsumerOptions, context: ConsumerContext) {
     const config = resolveConsumerConfig(options);
@@ -164,7 +162,7 @@ class ClusterConsumer implements Consumer {
     const { cluster, source, config, membership } = this.#core;
     const { deadLetters } = this.#context;
     const stallTracker = new StallTracker();
-    this.#stalledWork = stallTracker;
+    source.stallReason = () => stallTracker.reason;
     try {
       this.#running = runConsumer(source, options, {
         clientId: cluster.clientId,
@@ -179,7 +177,7 @@ class ClusterConsumer implements Consumer {
       await this.#running;
     } finally {
       this.#running = undefined;
-      this.#stalledWork = undefined;
+      source.stallReason = undefined;
       this.#releaseReader();
     }
   }
@@ -229,6 +227,7 @@ class ClusterConsumer implements Consumer {
 
   seek(topicPartition: TopicPartition, to: number | Exclude<StartPosition, 'error'>): void {
     const partition = this.#core.assignments.getOrThrow(topicPartition);
+    partition.resetCause = undefined;
     if (typeof to === 'number') {
       if (!Number.isSafeInteger(to) || to < 0)
         throw clientError('INVALID_ARGUMENT', `invalid offset ${to}`, topicPartition);
@@ -351,7 +350,7 @@ class ClusterConsumer implements Consumer {
       failure: source.failure,
       unreachable: this.#core.cluster.unreachable,
       membership: membershipState,
-      stuckHandler: this.#stalledWork?.reason,
+      stuckHandler: source.stallReason?.() ?? this.#core.stuckLoop,
       stuckListener: this.#core.assignments.listeners.stalled,
       commitError: committer.lastError,
       topicLookupError: topicWatcher.lastError,

@@ -114,6 +114,11 @@ export interface RecordSource<R = ConsumerRecord> {
    * processed.
    */
   committed(partition: OwnedPartition, nextOffset: number): void;
+  /**
+   * Set by the code that processes the records. While the function returns a reason, the consumer's status is
+   * `stalled`.
+   */
+  stallReason?: (() => string | undefined) | undefined;
 }
 
 /**

@@ -94,6 +94,22 @@ export interface RebalanceMessage {
   readonly lost: readonly { readonly topic: string; readonly partition: number }[];
 }
 
+/** Published when a consumer moves a partition's position on its own, which can skip or repeat records. */
+export interface OffsetResetMessage {
+  readonly clientId: string;
+  readonly group: string | undefined;
+  readonly topic: string;
+  readonly partition: number;
+  /** `no-committed-offset` means that the group is new or that its offset has expired. */
+  readonly reason: 'no-committed-offset' | 'out-of-range' | 'log-truncated' | 'topic-recreated';
+  /** The position before the reset, or undefined if the consumer had none. */
+  readonly previousOffset: number | undefined;
+  /** The next offset to deliver. */
+  readonly offset: number;
+  /** A sentence that describes the reset and its consequence. */
+  readonly message: string;
+}
+
 /** Published when processing a record fails or is slow. */
 export interface ProcessingMessage {
   readonly clientId: string;
@@ -134,5 +150,6 @@ export const processChannel: TracingChannel<ProcessContext, ProcessContext> =
 export const commitChannel: TracingChannel<CommitContext, CommitContext> = tracingChannel('moldau.commit');
 export const fetchChannel: Channel<unknown, FetchedMessage> = channel('moldau.fetch');
 export const rebalanceChannel: Channel<unknown, RebalanceMessage> = channel('moldau.rebalance');
+export const offsetResetChannel: Channel<unknown, OffsetResetMessage> = channel('moldau.reset');
 export const processingChannel: Channel<unknown, ProcessingMessage> = channel('moldau.processing');
 export const connectionChannel: Channel<unknown, ConnectionMessage> = channel('moldau.connection');

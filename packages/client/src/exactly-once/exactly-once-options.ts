@@ -19,6 +19,7 @@ export interface ExactlyOnceConsumer<R> {
 
 /** The part of a transactional producer that `exactlyOnce()` uses. */
 interface ExactlyOnceProducer {
+  readonly status?: { readonly reason?: string };
   transaction<T>(body: (tx: Transaction) => Promise<T> | T, options?: TransactionOptions): Promise<T>;
 }
 

@@ -20,27 +20,23 @@
 
 import { isSerdeLoadError } from '../cluster/load-serde.ts';
 import { cancellableSleep } from '../cluster/wait.ts';
+import { SLOW_PROCESSING_MS } from '../consumer/consumer-status.ts';
 import { runInHandlerScope } from '../consumer/handler-scope.ts';
-import type {
-  FetchedRecords,
-  OwnedPartition,
-  RawRecord,
-  RecordSource,
-  SkippedRecord,
-} from '../consumer/record-source.ts';
+import type { FetchedRecords, OwnedPartition, RawRecord, SkippedRecord } from '../consumer/record-source.ts';
 import { type DeadLetter, deadLetterRecord } from '../consumer/run/dead-letter.ts';
 import { type RetryOptions, RetryPolicy } from '../consumer/run/retry-policy.ts';
 import { processingChannel, type ProcessingMessage } from '../diagnostics/channels.ts';
 import { clientError, KafkaError } from '../errors/kafka-error.ts';
 import { isTransactionRetriable } from '../producer/transaction/transaction-errors.ts';
-import type { OffsetInTransaction, Transaction } from '../producer/transaction/transactional-producer.ts';
-import type { ConsumerRecord, RecordToSend, TopicPartition } from '../record.ts';
+import type { Transaction } from '../producer/transaction/transactional-producer.ts';
+import type { ConsumerRecord, RecordToSend } from '../record.ts';
 import type {
   ExactlyOnceConsumer,
   ExactlyOnceContext,
   ExactlyOnceHandler,
   ExactlyOnceOptions,
 } from './exactly-once-options.ts';
+import { OpenBatch, type RangePosition, toOffsets } from './open-batch.ts';
 
 // Applies the `onFailure` policy of `exactlyOnce()`.
 
@@ -142,126 +138,6 @@ function deadLetterError(topic: string, raw: RawRecord, cause: unknown): KafkaEr
   });
 }
 
-// The records of the current batch, with their offset range in each partition.
-//
-// Invariants:
-// - A range's `first` offset advances only after a commit. An abort rewinds to it.
-// - A partition that is lost, being revoked or repositioned is not rewound.
-
-/** The uncommitted offset range of one partition in the batch. */
-interface OffsetRange {
-  readonly partition: OwnedPartition;
-  first: number;
-  next: number;
-  leaderEpoch: number;
-}
-
-/** The offset that a transaction commits for one partition's range. */
-interface RangePosition {
-  readonly range: OffsetRange;
-  readonly next: number;
-  readonly leaderEpoch: number;
-}
-
-class OpenBatch<R extends ConsumerRecord> {
-  readonly #source: RecordSource<R>;
-  readonly #ranges: OffsetRange[] = [];
-  readonly records: R[] = [];
-  readonly #revoked: OwnedPartition[] = [];
-
-  constructor(source: RecordSource<R>) {
-    this.#source = source;
-  }
-
-  add({ partition, records, nextOffset }: FetchedRecords<R>): void {
-    if (partition.signal.aborted) return;
-    for (const record of records) this.records.push(record);
-    this.extend(partition, records[0]?.offset ?? nextOffset, nextOffset, records.at(-1)?.leaderEpoch ?? -1);
-  }
-
-  /**
-   * Extends the partition's range to `next`. If the partition has no range yet, creates one that starts at
-   * `first`.
-   */
-  extend(partition: OwnedPartition, first: number, next: number, leaderEpoch: number): OffsetRange {
-    const existing = this.#ranges.find((range) => range.partition === partition);
-    if (existing === undefined) {
-      const range = { partition, first, next, leaderEpoch };
-      this.#ranges.push(range);
-      return range;
-    }
-    existing.next = next;
-    existing.leaderEpoch = Math.max(existing.leaderEpoch, leaderEpoch);
-    return existing;
-  }
-
-  get partitions(): readonly OwnedPartition[] {
-    return this.#ranges.map(({ partition }) => partition);
-  }
-
-  /** The positions after the whole batch. */
-  get endPositions(): readonly RangePosition[] {
-    return this.#ranges.map((range) => ({ range, next: range.next, leaderEpoch: range.leaderEpoch }));
-  }
-
-  /** Returns the position after this record. */
-  positionsAfter(record: R): readonly RangePosition[] {
-    const range = this.#ranges.find(({ partition }) => isSamePartition(record, partition));
-    if (range === undefined) return [];
-    const isLast = this.records.findLast((other) => isSamePartition(other, range.partition)) === record;
-    return [{ range, next: isLast ? range.next : record.offset + 1, leaderEpoch: record.leaderEpoch }];
-  }
-
-  /** Whether the batch has records of these partitions, including records polled before a seek. */
-  has(partitions: readonly OwnedPartition[]): boolean {
-    return this.#ranges.some(({ partition }) =>
-      partitions.some((other) => isSamePartition(other, partition)),
-    );
-  }
-
-  /** Marks partitions as being revoked. */
-  revoke(partitions: readonly OwnedPartition[]): void {
-    this.#revoked.push(...partitions);
-  }
-
-  /**
-   * Whether a partition of the batch is being revoked, was lost or has changed its position. If so, the loop
-   * must not start another transaction for this batch.
-   */
-  get interrupted(): boolean {
-    return this.has(this.#revoked) || this.#ranges.some(({ partition }) => partition.signal.aborted);
-  }
-
-  markCommitted(positions: readonly RangePosition[]): void {
-    for (const { range, next } of positions) {
-      range.first = next;
-      this.#source.committed(range.partition, next);
-    }
-  }
-
-  /** Rewinds each partition to its first uncommitted record. */
-  rewind(): void {
-    for (const { partition, first, next } of this.#ranges) {
-      if (first >= next || partition.signal.aborted) continue;
-      if (!this.#revoked.some((other) => isSamePartition(other, partition)))
-        this.#source.rewind(partition, first);
-    }
-  }
-}
-
-function toOffsets(positions: readonly RangePosition[]): OffsetInTransaction[] {
-  return positions.map(({ range: { partition }, next, leaderEpoch }) => ({
-    topic: partition.topic,
-    partition: partition.partition,
-    offset: next,
-    leaderEpoch,
-  }));
-}
-
-function isSamePartition(a: TopicPartition, b: TopicPartition): boolean {
-  return a.topic === b.topic && a.partition === b.partition;
-}
-
 export type {
   ExactlyOnceConsumer,
   ExactlyOnceContext,
@@ -290,6 +166,8 @@ const DEFAULT_MAX_WAIT_MS = 100;
 const IDLE_COMMIT_MS = 1_000;
 /** How often a loop that is never idle makes the same commit, for its quiet partitions. */
 const BUSY_COMMIT_MS = 5_000;
+/** Consecutive failed transactions after which the consumer is `stalled`. */
+const STALL_THRESHOLD = 3;
 /** The retry options for transient cluster errors, which are retried indefinitely. */
 const TRANSIENT_RETRY: RetryOptions = {
   attempts: Number.POSITIVE_INFINITY,
@@ -345,6 +223,8 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
   #handlerFailures = 0;
   #transientFailures = 0;
   #otherFailures = 0;
+  #lastFailure: Failure | undefined;
+  #batchStartedAt = 0;
   /** Monotonic time at which a busy loop calls `#commitPositions()` next, in ms. */
   #positionsDueAt: number;
 
@@ -370,12 +250,14 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
     const { source } = this.#consumer;
     const resumeAutoCommit = await source.suspendAutoCommit();
     const unsubscribe = source.onRevoke((partitions, deadline) => this.#onRevoke(partitions, deadline));
+    source.stallReason = () => this.#stallReason();
     try {
       while (this.#stopSignal?.aborted !== true) {
         const first = await this.#next();
         if (first === undefined) return;
         const isBusy = this.#context.clock.monotonic() >= this.#positionsDueAt;
         const failure = await this.#process(first);
+        this.#lastFailure = failure;
         if (failure !== undefined) {
           await this.#backOff(failure);
           continue;
@@ -384,9 +266,23 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
         if (isBusy) await this.#commitPositions();
       }
     } finally {
+      source.stallReason = undefined;
       unsubscribe();
       resumeAutoCommit();
     }
+  }
+
+  #stallReason(): string | undefined {
+    const producerReason = this.#options.producer.status?.reason;
+    if (producerReason !== undefined) return producerReason;
+    const failures = this.#handlerFailures + this.#transientFailures + this.#otherFailures;
+    if (failures >= STALL_THRESHOLD && this.#lastFailure !== undefined) {
+      const { error } = this.#lastFailure;
+      return `${failures} transactions in a row have failed: ${error instanceof Error ? error.message : String(error)}`;
+    }
+    const elapsed = this.#context.clock.monotonic() - this.#batchStartedAt;
+    if (this.#batch === undefined || elapsed < SLOW_PROCESSING_MS) return undefined;
+    return `exactlyOnce() has been processing one batch for ${Math.round(elapsed)} ms`;
   }
 
   /** Returns the next input, or undefined when the loop should end. */
@@ -414,6 +310,8 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
       const timer = this.#context.clock.setTimer(IDLE_COMMIT_MS, () => idle.abort());
       const polled = await this.#poll(this.#maxRecords, idle.signal).finally(() => timer.cancel());
       if (polled !== undefined || !idle.signal.aborted || this.#stopSignal?.aborted === true) return polled;
+      // No work is left, for example because the partitions of the failed transactions were revoked.
+      this.#lastFailure = undefined;
       await this.#commitPositions();
     }
   }
@@ -436,6 +334,7 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
     const batch = new OpenBatch<R>(this.#consumer.source);
     const batchEnded = Promise.withResolvers<void>();
     this.#batch = batch;
+    this.#batchStartedAt = this.#context.clock.monotonic();
     this.#batchEnded = batchEnded.promise;
     let watched: readonly OwnedPartition[] = [];
     const watch = (): void => {

@@ -83,6 +83,8 @@ export class PartitionQueue {
   batchLimit = Infinity;
   /** Consecutive failures, for the backoff. */
   failures = 0;
+  /** Monotonic time of the last acknowledgement, in ms. */
+  acknowledgedAt = -Infinity;
   #retryAt = 0;
   #producer: IdAndEpoch | undefined;
   /** The producer id with which the broker last acknowledged a batch of this partition. */

@@ -9,9 +9,23 @@ import type { AnyTopic } from '../topic.ts';
 import type { SendManyResult } from './batch/record-group.ts';
 import type { UntypedRecord } from './record-serialization.ts';
 
+/** How long a producer must have had work without progress before its state is `stalled`, in ms. */
+export const STALL_MS = 10_000;
+
+/** Why a producer makes no progress. */
+export interface ProducerStall {
+  readonly reason: string;
+  readonly error: KafkaError | undefined;
+}
+
 /** A snapshot of a producer's state and counters, for dashboards and troubleshooting. */
 export interface ProducerStatus {
-  readonly state: 'open' | 'closing' | 'closed';
+  /** `stalled` means that records or a transaction have waited for 10 s. The producer keeps retrying. */
+  readonly state: 'open' | 'stalled' | 'closing' | 'closed';
+  /** The cause of the `stalled` state. */
+  readonly reason?: string;
+  /** The last error in the `stalled` state, if there was one. */
+  readonly error?: KafkaError | undefined;
   /** Bytes of `bufferMemory` that unacknowledged batches use. */
   readonly bufferedBytes: number;
   readonly bufferMemory: number;

@@ -21,6 +21,11 @@ import { NO_PRODUCER_EPOCH, NO_PRODUCER_ID } from '@moldau/protocol/records';
 import type { Cluster } from '../cluster/cluster.ts';
 import { brokerError, KafkaError } from '../errors/kafka-error.ts';
 
+/** The hint for INVALID_PRODUCER_ID_MAPPING. */
+export const EXPIRED_ID_HINT: string =
+  'The transactional id expired because it was unused for transactional.id.expiration.ms (7 days by ' +
+  'default). Run the transaction again. The producer then gets a new producer id.';
+
 export interface IdAndEpoch {
   readonly producerId: number;
   readonly producerEpoch: number;
@@ -52,6 +57,8 @@ export interface ProducerIdentity {
    *   transaction. Waiting batches fail with this error.
    */
   ready(topic: string, partition: number): boolean;
+  /** The error of a request for the id or the transaction that is being retried, if any. */
+  readonly retriedError?: KafkaError | undefined;
   /** Set by the sender. Called when the result of `ready()` may have changed. */
   onReady: () => void;
   /** Called when a batch is acknowledged. */
@@ -99,6 +106,7 @@ export class IdempotentIdentity implements ProducerIdentity {
   readonly transactional = false;
   readonly sequenced = true;
   onReady: () => void = () => {};
+  retriedError: KafkaError | undefined;
   readonly #cluster: Cluster;
   #current: IdAndEpoch | undefined;
   #initializing = false;
@@ -159,6 +167,7 @@ export class IdempotentIdentity implements ProducerIdentity {
       if (message.errorCode === 0) {
         this.#initializing = false;
         this.#failure = undefined;
+        this.retriedError = undefined;
         this.#failures = 0;
         this.#current = { producerId: message.producerId, producerEpoch: message.producerEpoch };
         this.onReady();
@@ -167,11 +176,13 @@ export class IdempotentIdentity implements ProducerIdentity {
       throw initError(message.errorCode);
     } catch (error) {
       if (error instanceof KafkaError && error.retriable && !this.#cluster.closed.aborted) {
+        this.retriedError = error;
         const delay = backoff(this.#cluster.retryBackoff, failures + 1, this.#cluster.random);
         this.#cluster.clock.setTimer(delay, () => void this.#initProducerId(failures + 1));
         return;
       }
       this.#initializing = false;
+      this.retriedError = undefined;
       this.#handleInitFailure(
         error instanceof KafkaError
           ? error

@@ -10,6 +10,7 @@
 import type { Timer } from '@moldau/runtime';
 import type { Cluster, ClusterImage, TopicInfo } from '../cluster/cluster.ts';
 import type { PartitionQueue } from './partition-queue.ts';
+import { type ProducerStall, STALL_MS } from './producer-api.ts';
 import { ProducerTopic, type WaitingRecord } from './record-accumulator.ts';
 
 /** A topic becomes idle if no record is sent to it between two checks. */
@@ -55,6 +56,21 @@ export class ProducerMetadata {
     const current = this.get(topic.name);
     current.used = true;
     return current;
+  }
+
+  /** Describes a topic whose records have waited STALL_MS for metadata or a serde, if there is one. */
+  get stall(): ProducerStall | undefined {
+    const now = this.#cluster.clock.monotonic();
+    for (const { name, waiting } of this.#topics.values()) {
+      const oldest = waiting.find(({ finished }) => !finished);
+      if (oldest === undefined || now - oldest.createdAt < STALL_MS) continue;
+      const cause =
+        oldest.record.deferred !== undefined && this.#cluster.image.topics.has(name)
+          ? 'the serde has not loaded its schema'
+          : 'the topic does not exist, or its metadata is unavailable';
+      return { reason: `${name}: ${cause}`, error: undefined };
+    }
+    return undefined;
   }
 
   /** Yields the records that are waiting for topic metadata. */
@@ -113,12 +129,16 @@ export class ProducerMetadata {
 
   #checkIdle(): void {
     this.#idleTimer = undefined;
+    const now = this.#cluster.clock.monotonic();
     for (const topic of this.#topics.values()) {
       if (!topic.used && topic.waiting.length === 0 && topic.queues.every((queue) => queue.idle)) {
         topic.idle = true;
         if (!topic.queues.some((queue) => queue.hasSequenceState)) this.#topics.delete(topic.name);
       }
       topic.used = false;
+      // A broker forgets a producer after `producer.id.expiration.ms`, and then accepts any sequence.
+      for (const queue of topic.queues)
+        if (queue.idle && now - queue.acknowledgedAt >= IDLE_CHECK_MS) queue.resetBrokerState();
     }
     if (this.#topics.size > 0)
       this.#idleTimer = this.#cluster.clock.setTimer(IDLE_CHECK_MS, () => this.#checkIdle());

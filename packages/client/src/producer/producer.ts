@@ -21,6 +21,7 @@ import type { ProducerBatch } from './batch/producer-batch.ts';
 import { RecordGroup, type SendManyResult } from './batch/record-group.ts';
 import {
   type Producer,
+  type ProducerStall,
   type ProducerStatus,
   type Sendable,
   type SendOptions,
@@ -367,8 +368,11 @@ export class BatchingProducer implements Producer, RecordSink {
 
   get status(): ProducerStatus {
     const { counters, inFlight } = this.#sender;
+    const state = this.#stopped ? 'closed' : this.#closing !== undefined ? 'closing' : 'open';
+    const stall = state === 'open' ? this.#findStall() : undefined;
     return {
-      state: this.#stopped ? 'closed' : this.#closing !== undefined ? 'closing' : 'open',
+      state: stall === undefined ? state : 'stalled',
+      ...stall,
       bufferedBytes: this.#pool.used,
       bufferMemory: this.#config.bufferMemory,
       waitingRecords: this.#waitQueue.length,
@@ -419,6 +423,13 @@ export class BatchingProducer implements Producer, RecordSink {
     // The topic may have been evicted while it was idle.
     if (!producerTopic.used) producerTopic = this.#lastTopic = this.#metadata.reactivate(producerTopic);
     return producerTopic;
+  }
+
+  #findStall(): ProducerStall | undefined {
+    const stall = this.#sender.stall ?? this.#metadata.stall;
+    const { unreachable } = this.#cluster;
+    if (stall === undefined || unreachable === undefined) return stall;
+    return { reason: `no broker can be reached: ${unreachable.message}`, error: unreachable };
   }
 
   /** Marks a part of `#record` as deferred, and returns a placeholder for its bytes. */
@@ -498,10 +509,12 @@ export class BatchingProducer implements Producer, RecordSink {
     onRejected: (error: KafkaError) => void,
     signal?: AbortSignal,
   ): void {
+    const now = this.#cluster.clock.monotonic();
     const entry: WaitingRecord = {
       topic,
       record: { ...this.#record },
-      deadline: this.#cluster.clock.monotonic() + this.#config.maxBlock,
+      createdAt: now,
+      deadline: now + this.#config.maxBlock,
       onAppended,
       onRejected,
       watchers: [],

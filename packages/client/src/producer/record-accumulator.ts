@@ -34,6 +34,8 @@ import type { Sender } from './sender/sender.ts';
 export interface WaitingRecord {
   readonly topic: ProducerTopic;
   readonly record: SerializedRecord;
+  /** Monotonic time at which the record was sent, in ms. */
+  readonly createdAt: number;
   /** Monotonic time at which the record fails with BUFFER_FULL. */
   readonly deadline: number;
   /** Called with the batch to which the record was just appended. */

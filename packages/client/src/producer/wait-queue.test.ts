@@ -32,6 +32,7 @@ function createQueue(records: number) {
         timestamp: 0,
         partition,
       },
+      createdAt: clock.monotonic(),
       deadline: clock.monotonic() + 100,
       onAppended: () => fixture.events.push(`${name} appended`),
       onRejected: (error) => fixture.events.push(`${name} ${error.code}`),

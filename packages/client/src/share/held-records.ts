@@ -120,7 +120,7 @@ export interface HeldRecord {
   readonly raw: RawAcquiredRecord;
   /** Monotonic time at which the acquisition lock expires, in ms. */
   lockedUntil: number;
-  /** `processing` lasts until the loop that received the record asks for the next one. */
+  /** `processing` lasts until the loop that received the record acknowledges it or asks for more. */
   state: 'buffered' | 'processing' | 'delivered' | 'dropped';
   /** Monotonic time at which the record was handed to the application, in ms. */
   deliveredAt: number;
@@ -136,6 +136,7 @@ export class HeldRecords {
   readonly #held = new Map<string, HeldRecord>();
   #undelivered: HeldRecord[] = [];
   #next = 0;
+  #overdue: HeldRecord | undefined;
   /** The lock duration that a broker reported last, in ms. */
   lockMs = Infinity;
 
@@ -172,6 +173,7 @@ export class HeldRecords {
       if (held.lockedUntil > now || held.raw.deliveryCount > 1) {
         held.state = 'processing';
         held.deliveredAt = now;
+        this.#overdue = undefined;
         return held;
       }
       this.remove(held);
@@ -185,6 +187,7 @@ export class HeldRecords {
   }
 
   remove(held: HeldRecord): void {
+    if (held.state === 'processing') held.state = 'delivered';
     const key = recordKey(held.partition, held.raw.offset);
     const current = this.#held.get(key);
     if (current?.broker !== held.broker) return;
@@ -232,8 +235,20 @@ export class HeldRecords {
 
   /** Stops counting the records whose locks have expired, unless they are still buffered. */
   expire(now: number): void {
-    for (const [key, held] of this.#held)
-      if (held.lockedUntil <= now && held.state !== 'buffered') this.#held.delete(key);
+    for (const [key, held] of this.#held) {
+      if (held.lockedUntil > now || held.state === 'buffered') continue;
+      if (held.state === 'processing') this.#overdue = held;
+      this.#held.delete(key);
+    }
+  }
+
+  /**
+   * Returns a record that a loop has been processing for longer than a lock lasts, if its lock has expired
+   * and the application has polled no record since.
+   */
+  overdue(now: number): HeldRecord | undefined {
+    const held = this.#overdue;
+    return held?.state === 'processing' && now - held.deliveredAt > this.lockMs ? held : undefined;
   }
 }
 

@@ -231,8 +231,6 @@ class ShareGroupConsumer {
   readonly #fetcher: ShareFetcher;
   readonly #tracer: RecordTracer;
   #waiters: (() => void)[] = [];
-  /** The records that each loop is processing. */
-  readonly #processing = new Set<readonly HeldRecord[]>();
   /** The load that the next record waits for, with its last retried error. */
   #serdeLoad: { readonly cancel: AbortController; error?: KafkaError } | undefined;
   #closing: Promise<void> | undefined;
@@ -287,10 +285,7 @@ class ShareGroupConsumer {
   /** Describes a record that a loop is still processing although its lock could not be kept. */
   #overdueError(): KafkaError | undefined {
     const now = this.#cluster.clock.monotonic();
-    const overdue = this.#processing
-      .values()
-      .flatMap((records) => records)
-      .find(({ lockedUntil, deliveredAt }) => lockedUntil <= now && now - deliveredAt > this.#held.lockMs);
+    const overdue = this.#held.overdue(now);
     if (overdue === undefined) return undefined;
     const elapsed = Math.round(now - overdue.deliveredAt);
     return clientError(
@@ -361,7 +356,6 @@ class ShareGroupConsumer {
     const implicit = this.#config.acknowledge === 'implicit';
     const finishProcessing = (): void => {
       for (const held of processing) held.state = 'delivered';
-      this.#processing.delete(processing);
       processing = [];
       delivered = [];
     };
@@ -377,7 +371,6 @@ class ShareGroupConsumer {
       finishProcessing();
       delivered = records;
       processing = held;
-      this.#processing.add(held);
       return { done: false, value: toItem(records[0]!, records) };
     };
     const end = async (): Promise<IteratorResult<Item, undefined>> => {

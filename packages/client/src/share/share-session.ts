@@ -13,6 +13,7 @@
 //   that the same request removes.
 
 import { uuidToString } from '@moldau/protocol';
+import { nextSessionEpoch } from '../consumer/fetch/fetch-session.ts';
 
 export interface SharePartition {
   readonly topicId: Uint8Array;
@@ -27,7 +28,6 @@ export interface SessionRequest {
 
 const INITIAL_EPOCH = 0;
 const FINAL_EPOCH = -1;
-const MAX_EPOCH = 2_147_483_647;
 
 export function sharePartitionKey({ topicId, partition }: SharePartition): string {
   return `${uuidToString(topicId)}-${partition}`;
@@ -74,7 +74,7 @@ export class ShareSession {
   succeeded(): void {
     if (this.#requested !== undefined) this.#partitions = this.#requested;
     this.#requested = undefined;
-    this.#epoch = this.#epoch === MAX_EPOCH ? 1 : this.#epoch + 1;
+    this.#epoch = nextSessionEpoch(this.#epoch);
   }
 
   reset(): void {

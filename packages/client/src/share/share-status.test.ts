@@ -130,6 +130,20 @@ void describe('share consumer status', () => {
     assert.deepEqual(consumer.assignment, [{ topic: 't', partition: 0 }]);
   });
 
+  scenario('reports a partition without a leader, and finds its next leader', async (context) => {
+    const { simulation, cluster, consumer } = context;
+    const partition = cluster.topics.get('t')!.partitions[0]!;
+    await simulation.sleep(2_000);
+    partition.leader = -1;
+    context.errorCode = ErrorCode.NOT_LEADER_OR_FOLLOWER;
+    await simulation.sleep(10_000);
+    assert.match(stallReason(consumer), /LEADER_NOT_AVAILABLE.*t-0/);
+    partition.leader = 1;
+    context.errorCode = 0;
+    await simulation.sleep(5_000);
+    assert.equal(stallReason(consumer), 'running');
+  });
+
   scenario('reports failing heartbeats', async (context) => {
     context.heartbeatError = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS;
     await context.simulation.sleep(10_000);

@@ -153,7 +153,8 @@ async function sendLegacy(
   const resources = items.map(({ change, configs }) => {
     const found = before.get(change);
     if (found?.error !== undefined) throw found.error;
-    const overrides = [...(found?.value.values() ?? [])].filter(({ source }) => source === change.type);
+    const ownSource = change.type === 'broker' && change.name === '' ? 'default-broker' : change.type;
+    const overrides = [...(found?.value.values() ?? [])].filter(({ source }) => source === ownSource);
     assertNoSensitiveConfigs(change, overrides);
     const values = new Map(overrides.map(({ name, value }) => [name, value]));
     for (const config of configs) applyOperation(values, config, found?.value.get(config.name)?.value);

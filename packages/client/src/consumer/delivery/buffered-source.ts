@@ -55,6 +55,7 @@ export interface PolledSlice extends FetchedRecords {
 }
 
 export class BufferedSource implements RecordSource {
+  stallReason: (() => string | undefined) | undefined;
   readonly #partitions: ReadonlyMap<string, AssignedPartition>;
   readonly #hooks: SourceHooks;
   readonly #queue = new Fifo<AssignedPartition>();

@@ -36,6 +36,8 @@ export class Delivery {
   #deliveredAsBatch = false;
   #idleWaiters: (() => void)[] = [];
   #ended = false;
+  /** What the loop was processing at the last `sample()`, and the monotonic time it was first seen there. */
+  #sampled: { readonly slice: PolledSlice; readonly count: number; readonly since: number } | undefined;
   readonly #unsubscribe: () => void;
 
   constructor(source: BufferedSource, only: AssignedPartition | undefined) {
@@ -46,6 +48,27 @@ export class Delivery {
 
   get slice(): PolledSlice | undefined {
     return this.#slice;
+  }
+
+  /** Notes what the loop is processing. Periodic samples avoid reading the clock for each record. */
+  sample(now: number): void {
+    const slice = this.#slice;
+    if (slice === undefined) this.#sampled = undefined;
+    else if (!this.#isAtSample) this.#sampled = { slice, count: this.deliveredCount, since: now };
+  }
+
+  /** Describes the record or batch that the loop has been processing for at least `ms`, if any. */
+  stuckReason(now: number, ms: number): string | undefined {
+    if (!this.#isAtSample || now - this.#sampled!.since < ms) return undefined;
+    const { slice, count, since } = this.#sampled!;
+    const { topic, partition } = slice.partition;
+    const next = this.#interruptedAt ?? (slice.records[Math.max(0, count - 1)]?.offset ?? 0) + 1;
+    return `a loop has been processing ${topic}-${partition} at offset ${next - 1} for more than ${Math.round(now - since)} ms`;
+  }
+
+  get #isAtSample(): boolean {
+    const sampled = this.#sampled;
+    return sampled !== undefined && sampled.slice === this.#slice && sampled.count === this.deliveredCount;
   }
 
   /** Marks the delivered records as processed. */

@@ -90,7 +90,11 @@ class Reader {
 
   constructor(
     client: OpenCluster,
-    options: { readonly from?: 'earliest' | 'error'; readonly rack?: string } = {},
+    options: {
+      readonly from?: 'earliest' | 'error';
+      readonly rack?: string;
+      readonly fetch?: { readonly maxWait: number };
+    } = {},
   ) {
     this.consumer = createConsumer(client, {
       assign: [{ topic: 't', partition: 0, ...(options.from === 'error' ? { offset: 0 } : {}) }],
@@ -286,6 +290,27 @@ void describe('a truncated log', () => {
 });
 
 void describe('a preferred read replica', () => {
+  scenario('is chosen again by the leader after five minutes', async ({ cluster, partition, client }) => {
+    partition.write('a');
+    cluster
+      .broker(1)
+      .on(FETCH, (request) =>
+        cluster.fetch(1, request, (data) => ({ ...data, records: null, preferredReadReplica: 2 })),
+      );
+    cluster.broker(2).on(FETCH, (request, _, reply) => {
+      partition.leader = 2;
+      const response = cluster.fetch(2, request);
+      partition.leader = 1;
+      void cluster.simulation.sleep(request.maxWaitMs).then(() => reply(response));
+      return undefined;
+    });
+    const reader = new Reader(client, { rack: 'here', fetch: { maxWait: 20_000 } });
+    assert.equal(await reader.next(1), 'a');
+    assert.equal(fetches(cluster, 1).length, 1);
+    await cluster.simulation.sleep(310_000);
+    assert.equal(fetches(cluster, 1).length, 2);
+  });
+
   scenario('is used until it returns OFFSET_OUT_OF_RANGE', async ({ cluster, partition, client }) => {
     partition.write('a');
     let lagging = false;

@@ -11,7 +11,7 @@ import type { FetchResponse, PartitionData } from '@moldau/protocol/messages/fet
 import { batchSizeInBytes, concatRecords, RECORD_BATCH_OVERHEAD } from '@moldau/protocol/records';
 import type { Cluster } from '../../cluster/cluster.ts';
 import { fetchChannel } from '../../diagnostics/channels.ts';
-import { brokerError, type KafkaError } from '../../errors/kafka-error.ts';
+import { brokerError, clientError, type KafkaError } from '../../errors/kafka-error.ts';
 import type { AssignedPartition } from '../assigned-partition.ts';
 import { countRecords, scanCompleteBatches } from './batch-scan.ts';
 import { type ByteBudget, ResponseBuffer } from './byte-budget.ts';
@@ -93,6 +93,8 @@ export interface FetchResponseOptions {
  * `metadataMaxAge`.
  */
 const PREFERRED_REPLICA_TTL_MS = 300_000;
+/** How long fetches may return nothing for a partition that has more records before it counts as stalled. */
+const EMPTY_FETCHES_STALL_MS = 30_000;
 
 export class FetchResponseHandler {
   readonly #cluster: Cluster;
@@ -157,6 +159,29 @@ export class FetchResponseHandler {
       }
     }
     responseBuffer.release();
+    for (const [key, partition] of plan.partitions)
+      if (positionVersions.get(key) === partition.positionVersion)
+        this.#checkProgress(broker, partition, plan.requested.get(key)!.offset);
+  }
+
+  /**
+   * Detects a broker that returns neither records nor an error for a partition that has more records, for
+   * example because it cannot read them from its storage.
+   */
+  #checkProgress(broker: number, assigned: AssignedPartition, requestedOffset: number): void {
+    const end =
+      this.#options.isolation === 'read_committed' ? assigned.lastStableOffset : assigned.highWatermark;
+    if (assigned.fetchOffset !== requestedOffset || requestedOffset >= end) {
+      assigned.emptyFetchesSince = undefined;
+      return;
+    }
+    const now = this.#cluster.clock.monotonic();
+    assigned.emptyFetchesSince ??= now;
+    if (now - assigned.emptyFetchesSince < EMPTY_FETCHES_STALL_MS) return;
+    const { topic, partition } = assigned;
+    const message = `the broker has returned no records for more than ${EMPTY_FETCHES_STALL_MS} ms, although the log ends at offset ${end}`;
+    const details = { topic, partition, offset: requestedOffset, broker: String(broker), retriable: true };
+    assigned.lastError ??= clientError('TIMED_OUT', message, details);
   }
 
   /** Records `error` as the last error of these partitions, and refreshes metadata. */

@@ -78,8 +78,7 @@ export class FetchSessionHandler {
    */
   handleResponse(sessionId: number): void {
     this.#id = sessionId;
-    this.#epoch =
-      sessionId === NO_SESSION ? INITIAL_EPOCH : this.#epoch === 2 ** 31 - 1 ? 1 : this.#epoch + 1;
+    this.#epoch = sessionId === NO_SESSION ? INITIAL_EPOCH : nextSessionEpoch(this.#epoch);
   }
 
   /** Handles a session error or a missing response. The next request is a full fetch. */
@@ -140,4 +139,9 @@ function forgottenTopics(partitions: readonly PartitionToFetch[]): ForgottenTopi
     else entry.partitions.push(partition);
   }
   return topics;
+}
+
+/** Returns the next epoch of a fetch or share session. It wraps to 1, because epoch 0 opens a new session. */
+export function nextSessionEpoch(epoch: number): number {
+  return epoch === 2 ** 31 - 1 ? 1 : epoch + 1;
 }

@@ -318,7 +318,8 @@ export class Fetcher {
       const retrySoon = isSessionError(message.errorCode) && state.failures === 0;
       state.failures++;
       if (!retrySoon) state.retryAt = this.#cluster.clock.monotonic() + this.#backoff(state.failures);
-      if (!isSessionError(message.errorCode) || message.errorCode === ErrorCode.INCONSISTENT_TOPIC_ID) {
+      // One session error is routine, but a broker that also rejects the new session blocks the consumer.
+      if (!retrySoon || message.errorCode === ErrorCode.INCONSISTENT_TOPIC_ID) {
         const error = brokerError(message.errorCode, { broker: String(broker) });
         this.#responseHandler.recordFailure(plan.partitions.values(), error);
       }

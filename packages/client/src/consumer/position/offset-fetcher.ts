@@ -19,7 +19,12 @@ import type { Timer } from '@moldau/runtime';
 import type { Cluster } from '../../cluster/cluster.ts';
 import { brokerError, clientError, KafkaError } from '../../errors/kafka-error.ts';
 import type { TopicPartition } from '../../record.ts';
-import { type AssignedPartition, partitionKey, type StartPoint } from '../assigned-partition.ts';
+import {
+  type AssignedPartition,
+  partitionKey,
+  type ResetCause,
+  type StartPoint,
+} from '../assigned-partition.ts';
 import type { CommittedOffsetsResult } from '../membership.ts';
 import { type FoundOffset, listOffsetsOnce, type OffsetQuery } from './list-offsets.ts';
 
@@ -141,6 +146,8 @@ export interface OffsetFetcherOptions {
 export interface PositionEvents {
   /** Called after each lookup, even a failed one. Some partitions might now have a position. */
   onLookupFinished(): void;
+  /** Called when a partition has its new position after a reset that the application did not ask for. */
+  onReset(partition: AssignedPartition, cause: ResetCause): void;
   /** Called on a fatal error. */
   onFatalError(error: KafkaError): void;
 }
@@ -269,8 +276,11 @@ export class OffsetFetcher {
         continue;
       const found = byKey.get(partition.key);
       if (pendingKeys.has(partition.key)) this.#handleFailure([partition], response?.error);
-      else if (found === undefined) partition.resetTo(undefined);
-      else {
+      else if (found === undefined) {
+        if (committed !== undefined)
+          partition.resetCause = { reason: 'no-committed-offset', previousOffset: undefined };
+        partition.resetTo(undefined);
+      } else {
         partition.startAt(found.offset, found.leaderEpoch, true);
         partition.lastCommit = { ...found, at: -Infinity };
         partition.state = { phase: found.leaderEpoch >= 0 ? 'validating' : 'ready' };
@@ -347,12 +357,16 @@ export class OffsetFetcher {
       partition.state = { phase: 'resetting', to, end: offset };
     } else if (offset < 0) {
       // No record has a timestamp at or after the requested time.
-      partition.startAt(end!, -1, false);
-      partition.state = { phase: 'ready' };
-    } else {
-      partition.startAt(offset, leaderEpoch, false);
-      partition.state = { phase: 'ready' };
-    }
+      this.#finishReset(partition, end!, -1);
+    } else this.#finishReset(partition, offset, leaderEpoch);
+  }
+
+  #finishReset(partition: AssignedPartition, offset: number, leaderEpoch: number): void {
+    const { resetCause } = partition;
+    partition.resetCause = undefined;
+    partition.startAt(offset, leaderEpoch, false);
+    partition.state = { phase: 'ready' };
+    if (resetCause !== undefined) this.#events.onReset(partition, resetCause);
   }
 
   async #validate(partition: AssignedPartition): Promise<void> {
@@ -403,8 +417,11 @@ export class OffsetFetcher {
   #handleTruncation(partition: AssignedPartition, offset: number, epoch: number): void {
     if (this.#options.from(partition.topic) !== 'error') {
       // Discard the truncated records and continue with the new log.
+      const previousOffset = partition.position;
       partition.truncateTo(offset, epoch);
       partition.state = { phase: 'ready' };
+      if (partition.position < previousOffset)
+        this.#events.onReset(partition, { reason: 'log-truncated', previousOffset });
       return;
     }
     this.#events.onFatalError(

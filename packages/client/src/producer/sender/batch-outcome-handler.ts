@@ -2,7 +2,8 @@
 // producer (KIP-98, KIP-360). partition-queue.ts describes the sequence states.
 //
 // - out-of-order or unknown-producer: retry if an earlier batch is outstanding. Otherwise, restart sequences
-//   under a new epoch.
+//   under a new epoch. A broker that does not know the producer cannot detect duplicates, so a batch that it
+//   may have stored fails instead. Java resends such a batch.
 // - old-epoch: handled like out-of-order, but sequences restart under a new producer id. If an earlier
 //   attempt may have been stored, the batch fails instead.
 // - If a failed batch may have been stored, the response to the next batch shows whether it was. Success
@@ -27,6 +28,7 @@ import {
   mayBeStored,
   produceError,
   toBatchError,
+  unknownOutcomeError,
 } from './produce-result.ts';
 
 export interface SenderCounters {
@@ -129,11 +131,11 @@ export class BatchOutcomeHandler {
         return;
       case 'unknown-producer':
         if (!identity.sequenced) break;
-        this.#resequence(queue, batch, createError(), false);
+        this.#handleLostState(queue, batch, createError(), false);
         return;
       case 'old-epoch':
         if (!identity.sequenced || batch.uncertain) break;
-        this.#resequence(queue, batch, createError(), true);
+        this.#handleLostState(queue, batch, createError(), true);
         return;
       case 'failed':
         break;
@@ -148,6 +150,7 @@ export class BatchOutcomeHandler {
   ): void {
     const { counters, identity } = this.#deps;
     this.#restartIfBroken(queue, batch, queue.removeAcknowledged(batch));
+    queue.acknowledgedAt = this.#deps.clock.monotonic();
     counters.batches++;
     counters.records += batch.count;
     counters.bytes += batch.size;
@@ -200,6 +203,27 @@ export class BatchOutcomeHandler {
     if (queue.inFlight === 0) return queue.probeWithNext(batch);
     this.#retry(queue, batch, error);
     return true;
+  }
+
+  /**
+   * Handles a response which shows that the broker no longer has the sequences of this producer id and epoch.
+   * The outcome of an earlier attempt can then never be known.
+   */
+  #handleLostState(
+    queue: PartitionQueue,
+    batch: ProducerBatch,
+    error: KafkaError,
+    newProducerId: boolean,
+  ): void {
+    if (batch.uncertain && queue.hasLaterAck(batch)) return this.#handleStored(queue, batch, UNKNOWN_OFFSET);
+    if (!queue.followsUnacked(batch)) {
+      // `batch` has unacknowledged predecessors only if it was sent as their probe.
+      for (const unknown of queue.unacked.slice(0, queue.unacked.indexOf(batch) + 1))
+        if (unknown.uncertain && !unknown.inFlight)
+          this.fail(queue, unknown, unknownOutcomeError(error), true);
+      if (batch.uncertain) return;
+    }
+    this.#resequence(queue, batch, error, newProducerId);
   }
 
   /**

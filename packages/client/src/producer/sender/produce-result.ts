@@ -12,6 +12,7 @@ import { ErrorCode, isRetriable } from '@moldau/protocol';
 import { messageWithoutHint } from '../../connection/connection-errors.ts';
 import { brokerError, clientError, KafkaError } from '../../errors/kafka-error.ts';
 import type { ProducerBatch } from '../batch/producer-batch.ts';
+import { EXPIRED_ID_HINT } from '../producer-identity.ts';
 
 /** The broker's response for one batch. */
 export interface BatchResponse {
@@ -107,6 +108,7 @@ const HINTS: ReadonlyMap<number, string> = new Map([
     'The partition has fewer in-sync replicas than min.insync.replicas. Restore the brokers or ' +
       'lower that config.',
   ],
+  [ErrorCode.INVALID_PRODUCER_ID_MAPPING, EXPIRED_ID_HINT],
   [
     ErrorCode.PRODUCER_FENCED,
     'Another producer with the same transactional id has fenced this one. Close this producer.',
@@ -118,7 +120,6 @@ const FATAL: ReadonlySet<number> = new Set([
   ErrorCode.PRODUCER_FENCED,
   ErrorCode.CLUSTER_AUTHORIZATION_FAILED,
   ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
-  ErrorCode.INVALID_PRODUCER_ID_MAPPING,
 ]);
 
 /** Creates the error for a broker's error code. In a transaction, a non-fatal error is abortable. */
@@ -140,6 +141,24 @@ export function produceError(
     abortable: transactional && !fatal,
     hint: HINTS.get(errorCode),
     cause,
+  });
+}
+
+/** Creates the error for a batch whose response was lost before the broker lost the producer's state. */
+export function unknownOutcomeError(cause: KafkaError): KafkaError {
+  const { code, errorCode, topic, partition, broker, abortable } = cause;
+  return new KafkaError(code, {
+    message:
+      'the broker may have stored the record, but its response was lost and it can no longer detect a ' +
+      'duplicate from this producer',
+    ...(errorCode === undefined ? {} : { errorCode }),
+    topic,
+    partition,
+    broker,
+    abortable,
+    retriable: false,
+    cause,
+    hint: 'Send the record again if a duplicate is acceptable. Otherwise use a transaction.',
   });
 }
 

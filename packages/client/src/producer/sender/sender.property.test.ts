@@ -24,7 +24,7 @@ function faults(random: SeededRandom, rate: number, faultsOff: () => boolean): (
       const kind = LOSSES[random.integer(LOSSES.length)]!;
       return kind === 'lost-late' ? { kind, after: random.integer(4) } : { kind };
     }
-    return { kind: 'rejected', errorCode: ERROR_CODES[random.integer(3)]! };
+    return { kind: 'rejected', errorCode: ERROR_CODES[random.integer(ERROR_CODES.length)]! };
   };
 }
 
@@ -68,7 +68,11 @@ function check(fixture: SenderFixture): void {
     }
   }
   for (const { stored, value } of fixture.results) {
-    if (stored !== undefined) assert.equal(fixture.log(stored.partition)[stored.offset], value);
+    if (stored === undefined) continue;
+    const offset = fixture.log(stored.partition).indexOf(value);
+    assert.notEqual(offset, -1, `record ${value} was acknowledged but is not stored`);
+    // The offset is unknown only if a later batch proved that this one is stored.
+    if (stored.offset !== -1) assert.equal(stored.offset, offset);
   }
   assert.equal(fixture.memory.used, 0, 'all memory was released');
   assert.equal(fixture.sender.inFlight, 0);

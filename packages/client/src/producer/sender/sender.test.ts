@@ -163,6 +163,19 @@ test("bumps the epoch when the broker has lost the producer's state", () => {
   assert.deepEqual(fixture.log(), [0, 1]);
 });
 
+test('fails a batch that may be stored instead of resending it after UNKNOWN_PRODUCER_ID', () => {
+  const fixture = new SenderFixture({
+    fault: faultSequence({ kind: 'fine' }, { kind: 'lost-after' }, rejectWith(59)),
+  });
+  for (let count = 0; count < 3; count++) {
+    fixture.send(0);
+    fixture.clock.advance(1000);
+  }
+  assert.deepEqual(fixture.log(), [0, 1, 2]);
+  assert.match(fixture.results[1]?.error?.message ?? '', /may have stored/);
+  assert.equal(fixture.results[2]?.stored?.offset, 2);
+});
+
 test('refreshes metadata on NOT_LEADER and retries on the new leader without backoff', () => {
   const fixture = new SenderFixture({
     brokers: 2,

@@ -26,6 +26,7 @@ import { clientError, KafkaError } from '../../errors/kafka-error.ts';
 import type { BufferPool } from '../batch/buffer-pool.ts';
 import type { ProducerBatch } from '../batch/producer-batch.ts';
 import { NO_LEADER, type PartitionQueue } from '../partition-queue.ts';
+import { type ProducerStall, STALL_MS } from '../producer-api.ts';
 import type { ProducerIdentity } from '../producer-identity.ts';
 import type { ProducerConfig } from '../producer-options.ts';
 import { BatchOutcomeHandler, type SenderCounters } from './batch-outcome-handler.ts';
@@ -127,6 +128,25 @@ export class Sender {
   /** Whether any batch is waiting for a leader. */
   get leaderless(): boolean {
     return this.#node(NO_LEADER).queues.size > 0;
+  }
+
+  /** Describes a partition whose batches have not been acknowledged for STALL_MS, if there is one. */
+  get stall(): ProducerStall | undefined {
+    const now = this.#clock.monotonic();
+    for (const queue of this.#nonEmptyQueues) {
+      const oldest = queue.unacked[0] ?? queue.waiting[0];
+      if (oldest === undefined) continue;
+      const waitedMs = now - Math.max(oldest.createdAt + this.#config.linger, queue.acknowledgedAt);
+      if (waitedMs < STALL_MS) continue;
+      const error = (oldest.hasSequence ? undefined : this.#identity.retriedError) ?? oldest.lastError;
+      const cause =
+        queue.leader === NO_LEADER
+          ? 'the partition has no leader'
+          : (error?.message ?? `broker ${queue.leader} has not responded`);
+      const name = `${queue.topic}-${queue.partition}`;
+      return { reason: `${name}: no acknowledgement for ${Math.round(waitedMs)} ms: ${cause}`, error };
+    }
+    return undefined;
   }
 
   /** Yields all queued and in-flight batches. */

@@ -7,6 +7,7 @@
 import { ErrorCode, isRetriable } from '@moldau/protocol';
 
 import { brokerError, KafkaError } from '../../errors/kafka-error.ts';
+import { EXPIRED_ID_HINT } from '../producer-identity.ts';
 
 export type TransactionRequestKind = 'init' | 'add-partitions' | 'add-offsets' | 'commit-offsets' | 'end';
 
@@ -104,6 +105,50 @@ export function classifyBatchFailure(error: KafkaError, transactionalId: string)
   return isFatal ? { kind: 'fatal', error } : { kind: 'abortable', error, renew: true };
 }
 
+/** Creates the error for a repeated commit that the coordinator can no longer match to its transaction. */
+export function unknownCommitError(transactionalId: string, cause: KafkaError): KafkaError {
+  return brokerError(E.INVALID_PRODUCER_ID_MAPPING, {
+    message: `the outcome of the commit is unknown: its response was lost, and ${transactionalId} has expired since`,
+    fatal: true,
+    cause,
+    hint: 'Check whether the records were committed before you send them again, and create a new producer.',
+  });
+}
+
+/** The errors with which brokers reject a transaction that the coordinator has aborted at its timeout. */
+const ABORTED_BY_COORDINATOR: ReadonlySet<number> = new Set([...FENCED, E.INVALID_TXN_STATE]);
+
+/**
+ * Names the timeout as the cause of a failure, for a transaction that has been open for longer than that.
+ *
+ * @param isV2Commit whether the request was a commit with protocol V2. Its INVALID_TXN_STATE means that the
+ *   transaction is aborted but the producer is not fenced, so the next transaction can succeed.
+ */
+export function explainTimeout(
+  outcome: TransactionOutcome,
+  {
+    openMs,
+    timeout,
+    isV2Commit,
+  }: { readonly openMs: number; readonly timeout: number; readonly isV2Commit: boolean },
+): TransactionOutcome {
+  if (openMs <= timeout || (outcome.kind !== 'fatal' && outcome.kind !== 'abortable')) return outcome;
+  const { errorCode } = outcome.error;
+  if (errorCode === undefined || !ABORTED_BY_COORDINATOR.has(errorCode)) return outcome;
+  const fatal = outcome.kind === 'fatal' && !(isV2Commit && errorCode === E.INVALID_TXN_STATE);
+  const error = brokerError(errorCode, {
+    message: `the transaction was open for ${Math.round(openMs)} ms, which exceeds transactionTimeout (${timeout} ms)`,
+    fatal,
+    abortable: !fatal,
+    retriable: !fatal,
+    cause: outcome.error,
+    hint:
+      `${fatal ? 'Create a new producer. ' : ''}If the work itself took that long, raise \`transactionTimeout\` ` +
+      'or put less work into a transaction, for example with the `maxRecords` option of exactlyOnce().',
+  });
+  return fatal ? { kind: 'fatal', error } : { kind: 'abortable', error, renew: true };
+}
+
 function fencedError(transactionalId: string): KafkaError {
   return brokerError(E.PRODUCER_FENCED, {
     message:
@@ -119,7 +164,11 @@ function fencedError(transactionalId: string): KafkaError {
 function abortable(errorCode: number, context: ErrorContext, renew: boolean): TransactionOutcome {
   return {
     kind: 'abortable',
-    error: brokerError(errorCode, { ...errorDetails(context), abortable: true }),
+    error: brokerError(errorCode, {
+      ...errorDetails(context),
+      abortable: true,
+      ...(errorCode === E.INVALID_PRODUCER_ID_MAPPING ? { hint: EXPIRED_ID_HINT } : {}),
+    }),
     renew,
   };
 }

@@ -190,6 +190,20 @@ void describe('a commit', () => {
     );
   }
 
+  scenario(
+    'is not run again if its response was lost and the id has expired',
+    async ({ coordinator, producer }) => {
+      const faults = ['lose-after', ErrorCode.INVALID_PRODUCER_ID_MAPPING] as const;
+      let ends = 0;
+      coordinator.fault = (request) => (request === 'end' ? faults[ends++] : undefined);
+      await assert.rejects(transact(producer, 'a'), {
+        fatal: true,
+        message: /outcome of the commit is unknown/,
+      });
+      assert.deepEqual(coordinator.decisions, ['commit']);
+    },
+  );
+
   scenario('follows a coordinator that moves', async ({ cluster, coordinator, partition, producer }) => {
     assert.equal(await transact(producer, 'a'), 1);
     let moved = false;

@@ -17,10 +17,16 @@ import type { Timer } from '@moldau/runtime';
 
 import type { Cluster } from '../../cluster/cluster.ts';
 import type { GroupMetadata, OffsetToCommit } from '../../record.ts';
-import { clientError, KafkaError } from '../../errors/kafka-error.ts';
+import { brokerError, clientError, KafkaError } from '../../errors/kafka-error.ts';
+import { type ProducerStall, STALL_MS } from '../producer-api.ts';
 import type { IdAndEpoch, ProducerIdentity } from '../producer-identity.ts';
 import { sendTransactionRequest, type TransactionConfig } from './transaction-requests.ts';
-import { classifyBatchFailure, type TransactionOutcome } from './transaction-errors.ts';
+import {
+  classifyBatchFailure,
+  explainTimeout,
+  type TransactionOutcome,
+  unknownCommitError,
+} from './transaction-errors.ts';
 import {
   TransactionState,
   type OffsetsJob,
@@ -45,12 +51,17 @@ export class TransactionManager implements ProducerIdentity {
   readonly transactional = true;
   readonly sequenced = true;
   onReady: () => void = () => {};
+  retriedError: KafkaError | undefined;
   readonly #cluster: Cluster;
   readonly #config: TransactionConfig;
   readonly #state = new TransactionState();
   /** Whether a coordinator request is in flight. */
   #requestInFlight = false;
   #failures = 0;
+  /** The coordinator request that has no final response yet, and the monotonic time of its first attempt. */
+  #pending: { readonly kind: TransactionRequest['kind']; readonly since: number } | undefined;
+  /** Monotonic time at which the current transaction began, in ms. */
+  #beganAt = 0;
   #closed = false;
   #timer: Timer | undefined;
   #waiters: {
@@ -90,6 +101,18 @@ export class TransactionManager implements ProducerIdentity {
     return this.#state.error;
   }
 
+  /** Describes a coordinator request that has had no final response for STALL_MS, if there is one. */
+  get stall(): ProducerStall | undefined {
+    if (this.#pending === undefined) return undefined;
+    const waitedMs = this.#cluster.clock.monotonic() - this.#pending.since;
+    if (waitedMs < STALL_MS) return undefined;
+    const error = this.#cluster.unreachable ?? this.retriedError;
+    const reason =
+      `the transaction of ${this.transactionalId} has waited ${Math.round(waitedMs)} ms for its coordinator ` +
+      `(${this.#pending.kind})${error === undefined ? '' : `: ${error.message}`}`;
+    return { reason, error };
+  }
+
   ready(topic: string, partition: number): boolean {
     const { phase, error } = this.#state;
     if (phase === 'failed' || phase === 'fatal') throw error ?? this.#notOpenError();
@@ -122,7 +145,7 @@ export class TransactionManager implements ProducerIdentity {
 
   /** Fails the open transaction. It can then only be aborted. */
   fail(error: KafkaError): void {
-    this.#state.fail(classifyBatchFailure(error, this.transactionalId));
+    this.#state.fail(this.#explain(classifyBatchFailure(error, this.transactionalId)));
     this.#changed();
   }
 
@@ -133,6 +156,7 @@ export class TransactionManager implements ProducerIdentity {
    */
   async begin(signal?: AbortSignal): Promise<void> {
     this.#state.begin(this.#protocol());
+    this.#beganAt = this.#cluster.clock.monotonic();
     this.#sendNext();
     await this.#waitUntil(() => this.#state.phase !== 'starting', signal);
     if (this.#state.phase === 'fatal') throw this.#state.error ?? this.#notOpenError();
@@ -213,7 +237,12 @@ export class TransactionManager implements ProducerIdentity {
   #sendNext(): void {
     if (this.#requestInFlight || this.#timer !== undefined || this.#isClosed) return;
     const request = this.#state.next();
-    if (request === undefined) return;
+    if (request === undefined) {
+      this.#pending = undefined;
+      return;
+    }
+    if (this.#pending?.kind !== request.kind)
+      this.#pending = { kind: request.kind, since: this.#cluster.clock.monotonic() };
     this.#requestInFlight = true;
     this.#state.onRequestSent(request);
     void this.#send(request);
@@ -226,6 +255,8 @@ export class TransactionManager implements ProducerIdentity {
       const result = await sendTransactionRequest(this.#cluster, this.#config, this.#state.protocol, request);
       outcome = result.outcome;
       id = result.id;
+      if (outcome.kind === 'retry' && outcome.errorCode !== 0)
+        this.retriedError = brokerError(outcome.errorCode);
       if (outcome.kind === 'retry' && outcome.lookUp)
         this.#cluster.invalidateCoordinator(result.coordinator.type, result.coordinator.key);
     } catch (error) {
@@ -234,16 +265,39 @@ export class TransactionManager implements ProducerIdentity {
     this.#requestInFlight = false;
     if (outcome.kind === 'retry') this.#scheduleRetry(outcome.errorCode);
     else {
+      const isCommit = request.kind === 'end' && request.committed;
+      const isRepeatedCommit = isCommit && this.#failures > 0;
+      if (
+        isRepeatedCommit &&
+        outcome.kind === 'abortable' &&
+        outcome.error.code === 'INVALID_PRODUCER_ID_MAPPING'
+      )
+        outcome = { kind: 'fatal', error: unknownCommitError(this.transactionalId, outcome.error) };
       this.#failures = 0;
-      this.#state.handleResponse(request, outcome, id);
+      this.#pending = undefined;
+      this.retriedError = undefined;
+      this.#state.handleResponse(
+        request,
+        request.kind === 'init' ? outcome : this.#explain(outcome, isCommit),
+        id,
+      );
       this.#changed();
     }
+  }
+
+  #explain(outcome: TransactionOutcome, isCommit = false): TransactionOutcome {
+    return explainTimeout(outcome, {
+      openMs: this.#cluster.clock.monotonic() - this.#beganAt,
+      timeout: this.#config.transactionTimeout,
+      isV2Commit: isCommit && this.#state.protocol === 2,
+    });
   }
 
   #handleRequestFailure(request: TransactionRequest, error: unknown): TransactionOutcome {
     const cause = error instanceof KafkaError ? error : new KafkaError('PROTOCOL_ERROR', { cause: error });
     if (cause.code === 'CLOSED') this.#settleWaiters();
     if (cause.retriable) {
+      this.retriedError = cause;
       // A lost connection may mean that the coordinator has moved.
       const { transactionalId } = this.#config;
       if (request.kind === 'commit-offsets')

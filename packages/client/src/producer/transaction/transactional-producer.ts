@@ -8,6 +8,7 @@ import { cancellableSleep } from '../../cluster/wait.ts';
 import { abortedError, clientError, KafkaError } from '../../errors/kafka-error.ts';
 import type { GroupMetadata, OffsetToCommit, RecordFor, RecordToSend, StoredRecord } from '../../record.ts';
 import type { AnyTopic } from '../../topic.ts';
+import type { ProducerStatus } from '../producer-api.ts';
 import type { ProducerOptions } from '../producer-options.ts';
 import { createProducer } from '../producer.ts';
 import { isTransactionRetriable } from './transaction-errors.ts';
@@ -178,7 +179,11 @@ class TransactionRunner {
       return { committed: true, value };
     } catch (error) {
       tx.end(error);
-      const reported = await this.#abort(error);
+      // The manager may know the cause of a failed send, such as the transaction timeout.
+      const explained = this.#manager.error;
+      const reported = await this.#abort(
+        explained !== undefined && explained.cause === error ? explained : error,
+      );
       return { committed: false, error: reported };
     } finally {
       this.#tx = undefined;
@@ -362,6 +367,7 @@ export interface TransactionalProducerOptions extends ProducerOptions {
 
 export interface TransactionalProducer extends AsyncDisposable {
   readonly transactionalId: string;
+  readonly status: ProducerStatus;
   /**
    * Runs `body` in a transaction (KIP-98). Commits when `body` returns and aborts when it throws.
    *
@@ -422,6 +428,11 @@ export function createTransactionalProducer(
   const close = (options: CloseOptions = {}): Promise<void> => (closing ??= shutDown(options));
   const transactional: TransactionalProducer = {
     transactionalId,
+    get status() {
+      const { status } = producer;
+      const stall = status.state === 'open' ? manager.stall : undefined;
+      return stall === undefined ? status : { ...status, state: 'stalled' as const, ...stall };
+    },
     transaction: (body, transactionOptions) => transactions.run(body, transactionOptions),
     close,
     [Symbol.asyncDispose]: () => close(),

@@ -1,0 +1,65 @@
+// Tests that a consumer reports every position that it moves on its own.
+
+import assert from 'node:assert/strict';
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import { test } from 'node:test';
+import type { OffsetResetMessage } from '@moldau/client';
+import { SECOND, simulate } from '../world.ts';
+
+const PARTITION = { topic: 'orders', partition: 0 };
+
+const summarize = ({ reason, previousOffset, offset }: OffsetResetMessage): string =>
+  `${reason}: ${previousOffset} to ${offset}`;
+
+for (const mode of ['classic', 'consumer', 'assign'] as const) {
+  test(`a consumer reports deleted records and a recreated topic, but not a seek (${mode})`, () =>
+    simulate({}, async (world) => {
+      const kafka = world.connect();
+      await kafka.admin.topics.create({ topic: 'orders', partitions: 1 });
+      const resets: string[] = [];
+      const consumer = world.connect().consumer({
+        group: 'g',
+        ...(mode === 'assign' ? { assign: [PARTITION] } : { topics: ['orders'], protocol: mode }),
+        onOffsetReset: (reset) => resets.push(summarize(reset)),
+      });
+      void consumer.run({ handler: () => {} });
+      await world.sleep(10 * SECOND);
+      assert.deepEqual(resets.splice(0), ['no-committed-offset: undefined to 0']);
+
+      consumer.pause([PARTITION]);
+      await world.sleep(SECOND);
+      await kafka.producer().sendMany('orders', [{ value: 'a' }, { value: 'b' }]);
+      await kafka.admin.topics.empty('orders');
+      consumer.resume([PARTITION]);
+      await world.sleep(2 * SECOND);
+      consumer.seek(PARTITION, 'earliest');
+      await world.sleep(2 * SECOND);
+      assert.deepEqual(resets.splice(0), ['out-of-range: 0 to 2']);
+
+      await kafka.admin.topics.delete('orders');
+      await kafka.admin.topics.create({ topic: 'orders', partitions: 1 });
+      await world.sleep(15 * SECOND);
+      assert.notEqual(resets.length, 0);
+      for (const reset of resets) assert.match(reset, /^topic-recreated: \w+ to 0$/);
+    }));
+}
+
+test('a consumer without onOffsetReset publishes the reset and emits a warning', (t) =>
+  simulate({}, async (world) => {
+    const warn = t.mock.method(process, 'emitWarning', () => {});
+    const published: string[] = [];
+    const onReset = (reset: unknown): void => void published.push(summarize(reset as OffsetResetMessage));
+    subscribe('moldau.reset', onReset);
+    t.after(() => unsubscribe('moldau.reset', onReset));
+    const kafka = world.connect();
+    await kafka.admin.topics.create({ topic: 'orders', partitions: 1 });
+    await kafka.producer().sendMany('orders', [{ value: 'a' }, { value: 'b' }]);
+    await kafka.admin.topics.empty('orders');
+    kafka.consumer({ group: 'g', assign: [{ ...PARTITION, offset: 0 }] }).start();
+    await world.sleep(2 * SECOND);
+    assert.deepEqual(published, ['out-of-range: 0 to 2']);
+    assert.match(
+      String(warn.mock.calls[0]?.arguments[0]),
+      /orders-0 from offset 2, because offsets 0 to 1 were deleted/,
+    );
+  }));
