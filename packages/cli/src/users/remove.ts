@@ -8,7 +8,7 @@ import { formatNames } from '../output/format.ts';
 
 export function addUsersRemove(parent: Command): void {
   addYesOption(clientCommand(parent, 'remove <users...>'))
-    .description('Delete the SCRAM credentials of users.')
+    .description('Delete all SCRAM credentials of users.')
     .action(
       commandAction(async (context, _options, names: string[]) => {
         const admin = await context.admin();
@@ -17,18 +17,17 @@ export function addUsersRemove(parent: Command): void {
         if (unknown.length > 0)
           throw notFound(`There is no user ${unknown.join(', ')}.`, '"moldau users list" lists the users.');
         await context.confirm(`${formatNames('user', names)} will no longer be able to authenticate.`);
-        const credentials = known
-          .filter(({ user }) => names.includes(user))
-          .flatMap(({ user, credentials: each }) => each.map(({ mechanism }) => ({ user, mechanism })));
+        const users = Array.from(new Set(names), (user) => ({ user }));
         const { done, exitCode } = collectResults(
           context,
-          await admin.users.delete(credentials, context.call),
+          await admin.users.delete(users, context.call),
           (user) => `user ${user}`,
         );
-        if (done.length > 0)
+        const removed = done.map(({ item }) => item);
+        if (removed.length > 0)
           await context.output.show({
-            data: { removed: names },
-            tables: [names.map((name) => `${name} removed`).join('\n')],
+            data: { removed },
+            tables: [removed.map((name) => `${name} removed`).join('\n')],
           });
         return exitCode;
       }),

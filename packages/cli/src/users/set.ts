@@ -24,7 +24,10 @@ export function addUsersSet(parent: Command): void {
   clientCommand(parent, 'set <user>')
     .description('Add a SCRAM user or change its password. By default, the command prompts for the password.')
     .addOption(
-      new Option('--mechanism <name>', 'the SCRAM mechanism')
+      new Option(
+        '--mechanism <name>',
+        "the SCRAM mechanism to add; the user's other one gets the password too",
+      )
         .choices(['SCRAM-SHA-256', 'SCRAM-SHA-512'])
         .default('SCRAM-SHA-512'),
     )

@@ -32,7 +32,11 @@ export function userTests(suite: AdminSuite): void {
           message: /user dave \(SCRAM-SHA-512\)/,
         }),
       );
-      await eventually(async () => assert.deepEqual(await authenticate('SCRAM-SHA-512', 'another'), []));
+      await eventually(async () => {
+        await assert.rejects(authenticate('SCRAM-SHA-256'), { code: 'SASL_AUTHENTICATION_FAILED' });
+        assert.deepEqual(await authenticate('SCRAM-SHA-256', 'another'), []);
+        assert.deepEqual(await authenticate('SCRAM-SHA-512', 'another'), []);
+      });
       const removed = await admin.users.delete([
         { user: 'dave', mechanism: 'SCRAM-SHA-256' },
         { user: 'nobody', mechanism: 'SCRAM-SHA-256' },
@@ -42,7 +46,9 @@ export function userTests(suite: AdminSuite): void {
         [undefined, 'RESOURCE_NOT_FOUND'],
       );
       await eventually(async () => {
-        await assert.rejects(authenticate('SCRAM-SHA-256'), { code: 'SASL_AUTHENTICATION_FAILED' });
+        await assert.rejects(authenticate('SCRAM-SHA-256', 'another'), {
+          code: 'SASL_AUTHENTICATION_FAILED',
+        });
         assert.deepEqual((await admin.users.describe('dave')).credentials, [credentials[1]]);
       });
     });

@@ -1,5 +1,9 @@
 // The `admin.users` API: DescribeUserScramCredentials and AlterUserScramCredentials (KIP-554, Kafka 2.7). The
 // client sends only the SaltedPassword of RFC 5802, never the password.
+//
+// Kafka stores one credential for each mechanism, and a request can alter only one credential of a user.
+//
+// Invariant: a user is reported as changed or deleted only if none of the previous credentials remains.
 
 import { pbkdf2 } from 'node:crypto';
 import { promisify } from 'node:util';
@@ -16,16 +20,18 @@ import {
   describeUserScramCredentialsResponse,
   newDescribeUserScramCredentialsRequest,
 } from '@moldau/protocol/messages/describe-user-scram-credentials';
-import { clientError } from '../../errors/kafka-error.ts';
+import type { Target } from '../../cluster/cluster.ts';
+import { clientError, type KafkaError } from '../../errors/kafka-error.ts';
 import { requireInteger, requireNonEmpty, requireOneOf } from '../core/arguments.ts';
 import { executeBatch, executeOne } from '../core/executor.ts';
-import type { CallOptions } from '../core/call-options.ts';
+import { type CallOptions, withSharedDeadline } from '../core/call-options.ts';
 import type { AdminContext } from '../core/admin-context.ts';
-import { oneOrMany, type OneOrMany } from '../core/results.ts';
+import { oneOrMany, type OneOrMany, Results } from '../core/results.ts';
 
 export type ScramMechanism = 'SCRAM-SHA-256' | 'SCRAM-SHA-512';
 
 const MECHANISMS: readonly ScramMechanism[] = ['SCRAM-SHA-256', 'SCRAM-SHA-512'];
+const DEFAULT_MECHANISM = 'SCRAM-SHA-512';
 const DIGESTS = {
   'SCRAM-SHA-256': { name: 'sha256', bytes: 32 },
   'SCRAM-SHA-512': { name: 'sha512', bytes: 64 },
@@ -43,15 +49,16 @@ interface ScramUser {
 interface UserToSet {
   readonly user: string;
   readonly password: string;
-  /** The SCRAM mechanism. Defaults to `SCRAM-SHA-512`. */
+  /** The SCRAM mechanism to add if the user lacks it. Defaults to `SCRAM-SHA-512`. */
   readonly mechanism?: ScramMechanism;
-  /** The SCRAM iteration count, from 4,096 (the default) to 16,384. */
+  /** The iteration count of `mechanism`, from 4,096 to 16,384. Defaults to its current count, or 4,096. */
   readonly iterations?: number;
 }
 
 interface UserToDelete {
   readonly user: string;
-  readonly mechanism: ScramMechanism;
+  /** Deletes only the credential for this mechanism. Defaults to all of the user's credentials. */
+  readonly mechanism?: ScramMechanism;
 }
 
 export interface UsersAdmin {
@@ -64,14 +71,16 @@ export interface UsersAdmin {
    */
   readonly describe: OneOrMany<string, ScramUser, CallOptions>;
   /**
-   * Creates or replaces SCRAM credentials. A call must not list the same user twice.
+   * Creates users or changes their passwords. The password replaces the previous one for every mechanism that
+   * the user has. After an error, the previous password may still work for one mechanism, so repeat the call.
+   * A call must not list the same user twice.
    *
    * Per-user errors: UNACCEPTABLE_CREDENTIAL, CLUSTER_AUTHORIZATION_FAILED.
    */
   readonly set: OneOrMany<UserToSet, void, CallOptions, string>;
   /**
-   * Deletes the credential of a user for one mechanism. Fails with RESOURCE_NOT_FOUND if that credential does
-   * not exist. A call must not list the same user twice.
+   * Deletes the credentials of users. Fails with RESOURCE_NOT_FOUND if there is no credential to delete. A
+   * call must not list the same user twice.
    */
   readonly delete: OneOrMany<UserToDelete, void, CallOptions, string>;
 }
@@ -101,43 +110,105 @@ export function usersAdmin(context: AdminContext): UsersAdmin {
         },
         options,
       ),
-    describe: oneOrMany((users, options = {}) =>
-      executeBatch<string, ScramUser>(
-        context,
-        {
-          description: 'describing users',
-          items: users.map((user) => requireNonEmpty(user, 'a user')),
-          send: async (target, batch, requestOptions) => {
-            const message = newDescribeUserScramCredentialsRequest({
-              users: batch.map((name) => ({ name })),
-            });
-            const response = (await context.request(target, describeApi, message, requestOptions)).message;
-            if (response.errorCode !== 0) {
-              return batch.map(() => ({ errorCode: response.errorCode, message: response.errorMessage }));
-            }
-            return batch.map((user) => {
-              const found = response.results.find((result) => result.user === user);
-              if (found?.errorCode === 0) return { value: toScramUser(found) };
-              const errorCode = found?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
-              return { errorCode, message: found?.errorMessage ?? null };
-            });
-          },
-        },
-        options,
-      ),
-    ),
-    set: oneOrMany(async (users, options = {}) => {
-      const upsertions = await Promise.all(users.map((user) => toUpsertion(context, user)));
-      return alter(context, upsertions, (batch) => ({ upsertions: batch, deletions: [] }), options);
-    }),
-    delete: oneOrMany((users, options = {}) => {
-      const deletions = users.map(({ user, mechanism }) => ({
-        name: requireNonEmpty(user, 'a user'),
-        mechanism: mechanismId(mechanism),
-      }));
-      return alter(context, deletions, (batch) => ({ upsertions: [], deletions: batch }), options);
-    }),
+    describe: oneOrMany((users, options = {}) => describeUsers(context, users, 'any', options)),
+    set: oneOrMany((users, options = {}) => setUsers(context, users, options)),
+    delete: oneOrMany((users, options = {}) => deleteUsers(context, users, options)),
   };
+}
+
+function describeUsers(
+  context: AdminContext,
+  users: readonly string[],
+  target: Target,
+  options: CallOptions,
+): Promise<Results<string, ScramUser>> {
+  return executeBatch<string, ScramUser>(
+    context,
+    {
+      description: 'describing users',
+      items: users.map((user) => requireNonEmpty(user, 'a user')),
+      route: (batch) => Promise.resolve(batch.map(() => ({ target }))),
+      send: async (routed, batch, requestOptions) => {
+        const message = newDescribeUserScramCredentialsRequest({ users: batch.map((name) => ({ name })) });
+        const response = (await context.request(routed, describeApi, message, requestOptions)).message;
+        if (response.errorCode !== 0) {
+          return batch.map(() => ({ errorCode: response.errorCode, message: response.errorMessage }));
+        }
+        return batch.map((user) => {
+          const found = response.results.find((result) => result.user === user);
+          if (found?.errorCode === 0) return { value: toScramUser(found) };
+          const errorCode = found?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
+          return { errorCode, message: found?.errorMessage ?? null };
+        });
+      },
+    },
+    options,
+  );
+}
+
+async function setUsers(
+  context: AdminContext,
+  users: readonly UserToSet[],
+  options: CallOptions,
+): Promise<Results<string, void>> {
+  const names = requireDistinctNames(users);
+  for (const user of users) validateUserToSet(user);
+  const call = withSharedDeadline(context.cluster.clock, options);
+  // The changes reuse this connection, so a user who changes its own password need not authenticate again.
+  const current = [...(await describeUsers(context, names, 'controller', call))];
+  const errors = new Map<string, KafkaError>();
+  for (const { item, error } of current)
+    if (error !== undefined && error.code !== 'RESOURCE_NOT_FOUND') errors.set(item, error);
+  for (const mechanism of MECHANISMS) {
+    const upsertions = users.flatMap((input, index) => {
+      const existing = current[index]!.value?.credentials.find((each) => each.mechanism === mechanism);
+      const isRequested = mechanism === (input.mechanism ?? DEFAULT_MECHANISM);
+      if (errors.has(input.user) || (!isRequested && existing === undefined)) return [];
+      const iterations = (isRequested ? input.iterations : undefined) ?? existing?.iterations;
+      return toUpsertion(context, input, mechanism, iterations ?? MIN_ITERATIONS);
+    });
+    const build = (batch: ScramCredentialUpsertion[]) => ({ upsertions: batch, deletions: [] });
+    for (const { item, error } of await alter(context, await Promise.all(upsertions), build, call))
+      if (error !== undefined) errors.set(item, error);
+  }
+  return toResults(names, errors);
+}
+
+async function deleteUsers(
+  context: AdminContext,
+  users: readonly UserToDelete[],
+  options: CallOptions,
+): Promise<Results<string, void>> {
+  const names = requireDistinctNames(users);
+  for (const { mechanism } of users) if (mechanism !== undefined) mechanismId(mechanism);
+  const call = withSharedDeadline(context.cluster.clock, options);
+  const [errors, notFound] = [new Map<string, KafkaError>(), new Map<string, KafkaError>()];
+  const deleted = new Set<string>();
+  for (const mechanism of MECHANISMS) {
+    const deletions = users
+      .filter((input) => (input.mechanism ?? mechanism) === mechanism)
+      .map(({ user }) => ({ name: user, mechanism: mechanismId(mechanism) }));
+    const build = (batch: ScramCredentialDeletion[]) => ({ upsertions: [], deletions: batch });
+    for (const { item, error } of await alter(context, deletions, build, call))
+      if (error === undefined) deleted.add(item);
+      else (error.code === 'RESOURCE_NOT_FOUND' ? notFound : errors).set(item, error);
+  }
+  for (const [user, error] of notFound) if (!deleted.has(user) && !errors.has(user)) errors.set(user, error);
+  return toResults(names, errors);
+}
+
+function requireDistinctNames(users: readonly { readonly user: string }[]): string[] {
+  const names = users.map(({ user }) => requireNonEmpty(user, 'a user'));
+  if (new Set(names).size < names.length) {
+    throw clientError('INVALID_ARGUMENT', 'each user may occur only once per call');
+  }
+  return names;
+}
+
+function toResults(names: readonly string[], errors: ReadonlyMap<string, KafkaError>): Results<string, void> {
+  return new Results<string, void>(
+    names.map((item) => (errors.has(item) ? { item, error: errors.get(item)! } : { item, value: undefined })),
+  );
 }
 
 async function alter<Item extends { readonly name: string }>(
@@ -149,9 +220,6 @@ async function alter<Item extends { readonly name: string }>(
   },
   options: CallOptions,
 ): ReturnType<typeof executeBatch<string, void>> {
-  if (new Set(items.map(({ name }) => name)).size < items.length) {
-    throw clientError('INVALID_ARGUMENT', 'each user may occur only once per call');
-  }
   const results = await executeBatch<Item, void>(
     context,
     {
@@ -178,26 +246,30 @@ async function alter<Item extends { readonly name: string }>(
   return results.mapItems(({ name }) => name);
 }
 
-async function toUpsertion(context: AdminContext, input: UserToSet): Promise<ScramCredentialUpsertion> {
-  const mechanism = input.mechanism ?? 'SCRAM-SHA-512';
-  const iterations = requireInteger(input.iterations ?? MIN_ITERATIONS, MIN_ITERATIONS, '`iterations`');
-  if (iterations > MAX_ITERATIONS) {
+function validateUserToSet({
+  password,
+  mechanism = DEFAULT_MECHANISM,
+  iterations = MIN_ITERATIONS,
+}: UserToSet): void {
+  mechanismId(mechanism);
+  requireNonEmpty(password, 'a password');
+  if (requireInteger(iterations, MIN_ITERATIONS, '`iterations`') > MAX_ITERATIONS) {
     throw clientError(
       'INVALID_ARGUMENT',
       `\`iterations\` must be at most ${MAX_ITERATIONS}, not ${iterations}`,
     );
   }
-  const wireMechanism = mechanismId(mechanism);
+}
+
+async function toUpsertion(
+  context: AdminContext,
+  { user, password }: UserToSet,
+  mechanism: ScramMechanism,
+  iterations: number,
+): Promise<ScramCredentialUpsertion> {
   const salt = context.cluster.random.bytes(SALT_BYTES);
-  const password = requireNonEmpty(input.password, 'a password');
   const saltedPassword = await saltPassword(password, salt, iterations, mechanism);
-  return {
-    name: requireNonEmpty(input.user, 'a user'),
-    mechanism: wireMechanism,
-    iterations,
-    salt,
-    saltedPassword,
-  };
+  return { name: user, mechanism: mechanismId(mechanism), iterations, salt, saltedPassword };
 }
 
 /**

@@ -104,8 +104,7 @@ function addUserEndpoints(endpoints: Endpoints): void {
       const { users } = c.var.kafka.admin;
       const { user, credentials } = await users.describe(c.req.valid('param').name, c.var.call);
       const { password } = c.req.valid('json');
-      // A request must not name the same user twice.
-      for (const credential of credentials) await users.set({ user, password, ...credential }, c.var.call);
+      await users.set({ user, password, ...credentials[0] }, c.var.call);
       return c.json({}, 200);
     },
   );
@@ -120,9 +119,7 @@ function addUserEndpoints(endpoints: Endpoints): void {
       responses: returnsJson('The user was deleted.', z.object({})),
     }),
     async (c) => {
-      const { users } = c.var.kafka.admin;
-      const { user, credentials } = await users.describe(c.req.valid('param').name, c.var.call);
-      for (const { mechanism } of credentials) await users.delete({ user, mechanism }, c.var.call);
+      await c.var.kafka.admin.users.delete({ user: c.req.valid('param').name }, c.var.call);
       return c.json({}, 200);
     },
   );
