@@ -13,6 +13,7 @@ import type { Clock } from '@moldau/runtime';
 import type { SchemaAnalyzer } from '@moldau/schemas/analyzer/analyzer';
 import { LogUnavailableError, type SchemaLog, type Update } from '../log/schema-log.ts';
 import { type CachedAnalyzer, withCache, withTimeSlices } from './cached-analyzer.ts';
+import { CapacityReserve } from './capacity-reserve.ts';
 import { deleteContext, deleteSubject, deleteVersion } from './deletion.ts';
 import type { Config, ConfigChange, Mode, StoredSchema, SubjectVersion } from './model.ts';
 import { resolveSource } from './references.ts';
@@ -57,6 +58,7 @@ export class Registry {
   readonly #options: RegistryOptions;
   readonly #analyzer: CachedAnalyzer;
   readonly #registration: Registration;
+  readonly #reserve: CapacityReserve;
   /** The number of sync() calls that are still running after MAX_KNOWN_ID_WAIT_MS. */
   #overdueSyncs = 0;
 
@@ -66,6 +68,7 @@ export class Registry {
     this.scheduler = new CooperativeScheduler(options.clock, SLICE_MS);
     this.#analyzer = withTimeSlices(withCache(options.analyzer), this.scheduler);
     this.#registration = new Registration(this.state, this.#analyzer);
+    this.#reserve = new CapacityReserve(options.maxStateBytes ?? MAX_STATE_BYTES);
   }
 
   /**
@@ -149,13 +152,21 @@ export class Registry {
 
   /** Call sync() first, because an existing version is returned from the local state. */
   async register(request: SchemaRequest): Promise<Written<SubjectVersion>> {
+    let bytesBefore = 0;
     const decide = async (): Promise<Update<SubjectVersion>> => {
       const update = await this.#registration.register(request, this.#options.clock.now());
-      if (update.records.length > 0) this.#checkSubjectSize(request.subject);
+      bytesBefore = this.state.bytes;
+      if (update.records.length > 0) {
+        this.#checkSubjectSize(request.subject);
+        this.#reserve.check(request.owner, bytesBefore);
+      }
       return this.#checkSize(update);
     };
     const { records, result } = await decide();
-    return records.length === 0 ? { result, changed: false } : this.#write(decide);
+    if (records.length === 0) return { result, changed: false };
+    const written = await this.#write(decide);
+    this.#reserve.charge(request.owner, bytesBefore, this.state.bytes);
+    return written;
   }
 
   deleteVersion(subject: string, version: number | 'latest', permanent: boolean): Promise<Written<number>> {
