@@ -445,6 +445,7 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
   }
 
   #failAuthentication(): void {
+    if (this.connection.authenticator.isUnverified) return this.stop();
     this.#context.broker.requestMetrics.listener(this.connection.listener).authenticationFailures += 1;
     const anonymous = { principal: ANONYMOUS, clientHost: this.clientHost };
     this.#context.broker.audit.authenticationFailed(anonymous, `listener ${this.connection.listener}`);

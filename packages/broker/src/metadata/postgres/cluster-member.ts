@@ -90,7 +90,10 @@ export class ClusterMember implements Cluster {
         return current().secret;
       },
       // If the lookup fails, the peer is treated as unknown and will retry.
-      findSecret: (id) => sessions.findSessionSecret(options.database, id).catch(ignoreDatabaseError),
+      findSecret: (id) =>
+        sessions
+          .findSessionSecret(options.database, id)
+          .catch((error: unknown) => ignoreDatabaseError(error) ?? null),
     };
   }
 

@@ -242,7 +242,7 @@ describe('cluster processes', { skip: postgres.missing }, () => {
     assert.equal(await cut, true);
     assert.equal(
       await b.members.findSecret(a.members.id),
-      undefined,
+      null,
       'peers cannot authenticate during the outage',
     );
     const without = await waitForImage(a.metadata, ({ brokers }) => !brokers.has(1));

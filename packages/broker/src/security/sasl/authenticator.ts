@@ -59,6 +59,7 @@ export class SaslAuthenticator {
   #exchange: SaslExchange | undefined;
   /** The stored credential used in the last successful authentication, if any. */
   #credential: StoredCredential | undefined;
+  #isUnverified = false;
 
   constructor(policy: AuthenticationPolicy, client: SaslClient) {
     this.#policy = policy;
@@ -99,6 +100,11 @@ export class SaslAuthenticator {
     return this.#state.phase === 'failed';
   }
 
+  /** True if authentication failed because of an outage, and not because of the client's credentials. */
+  get isUnverified(): boolean {
+    return this.#isUnverified;
+  }
+
   /** True if the next frame is a raw SASL token without a Kafka header. */
   get expectsRawToken(): boolean {
     return this.#state.phase === 'exchange' && !this.#state.framed;
@@ -135,6 +141,7 @@ export class SaslAuthenticator {
 
   async authenticate(message: Uint8Array): Promise<SaslResponse> {
     const step = (await this.#exchange?.next(message)) ?? rejected();
+    if (step.kind === 'rejected' && step.isUnverified === true) this.#isUnverified = true;
     if (step.kind === 'accepted') {
       const { image, clock } = this.#policy;
       // Check the credential again. It was read at the start of the exchange, and might have been revoked or

@@ -17,7 +17,12 @@ export type SaslStep =
       readonly credential?: StoredCredential | undefined;
     }
   /** `reason` is sent to the client. Without it, the client gets a generic "invalid credentials" message. */
-  | { readonly kind: 'rejected'; readonly reason?: string };
+  | {
+      readonly kind: 'rejected';
+      readonly reason?: string;
+      /** True if an outage prevented the check, so the credentials may be correct. */
+      readonly isUnverified?: boolean;
+    };
 
 /** The server side of one authentication attempt. */
 export interface SaslExchange {

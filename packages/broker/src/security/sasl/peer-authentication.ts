@@ -28,8 +28,8 @@ export interface Membership {
   /** The member ID. It changes each time the process joins the cluster. */
   readonly id: string;
   readonly secret: string;
-  /** Looks up another process's secret. Resolves to undefined if the ID is unknown or the lookup fails. */
-  readonly findSecret: (id: string) => Promise<string | undefined>;
+  /** Resolves to another process's secret, to undefined for an unknown ID, or to null if the lookup fails. */
+  readonly findSecret: (id: string) => Promise<string | undefined | null>;
 }
 
 export const newNonce = (random: Random): string =>
@@ -89,6 +89,8 @@ export function peerExchange(
           : rejected();
       const [, id, nonce] = FIRST_MESSAGE.exec(text) ?? [];
       const secret = id === undefined ? undefined : await membership.findSecret(id);
+      if (secret === null)
+        return { kind: 'rejected', reason: 'The broker cannot reach PostgreSQL.', isUnverified: true };
       if (secret === undefined || nonce === undefined) return rejected();
       const handshake: PeerHandshake = { nonces: [nonce, newNonce(random)], binding: binding() };
       pendingChallenge = { secret, handshake };
