@@ -8,7 +8,7 @@ import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
 import type { AddressInfo } from 'node:net';
 import { getRequestListener } from '@hono/node-server';
-import { createConsole } from '@moldau/console';
+import { createConsole, type SessionStore } from '@moldau/console';
 import { formatAddress } from '@moldau/runtime';
 import { ignoreStopSignals, sendToParent } from './child-program.ts';
 import { VERSION } from './version.ts';
@@ -17,6 +17,7 @@ import {
   ADDRESS_HEADER,
   type ChildMessage,
   type ConsoleSetup,
+  type SessionCall,
   type SupervisorMessage,
   TOKEN_HEADER,
 } from './console/console-supervisor.ts';
@@ -28,6 +29,22 @@ const send: (message: ChildMessage, onSent?: () => void) => void = sendToParent;
 
 let hostRestrictedUsers: ReadonlySet<string> = new Set();
 let exemptUsers: ReadonlySet<string> = new Set();
+
+/** The calls that wait for the supervisor. Each belongs to a request in progress. */
+const calls = new Map<number, PromiseWithResolvers<unknown>>();
+let nextCallId = 0;
+
+function callSupervisor<Result>(call: SessionCall): Promise<Result> {
+  const [id, pending] = [nextCallId++, Promise.withResolvers<unknown>()];
+  calls.set(id, pending);
+  send({ type: 'call', id, call });
+  return pending.promise.finally(() => calls.delete(id)) as Promise<Result>;
+}
+
+const sessions: SessionStore = {
+  describe: (...args) => callSupervisor({ method: 'describe', args }),
+  logOut: (...args) => callSupervisor({ method: 'logOut', args }),
+};
 
 function checkHostAcls(user = 'ANONYMOUS', clientAddress: string): string | undefined {
   const isLocal = /^(?:127\.|::1$)/.test(clientAddress);
@@ -47,7 +64,7 @@ async function serve({ access, options }: ConsoleSetup, token: Buffer): Promise<
       brokers: access.localBrokers.map(({ bound }) => formatAddress(bound)),
       runtime: { network: createDialer(access) },
     },
-    login: access.login,
+    login: access.login && { ...access.login, sessions },
     authorize: checkHostAcls,
     version: VERSION,
     onError: (error) => send({ type: 'error', stack: (error as Error | undefined)?.stack ?? String(error) }),
@@ -78,7 +95,9 @@ ignoreStopSignals();
 process.once('disconnect', () => setTimeout(() => process.exit(0), EXIT_TIMEOUT_MS).unref());
 process.on('message', (message: SupervisorMessage) => {
   if (message.type === 'start') void serve(message.setup, Buffer.from(message.token));
-  else hostRestrictedUsers = new Set(message.users);
+  else if (message.type === 'host-restricted') hostRestrictedUsers = new Set(message.users);
+  else if (message.error === undefined) calls.get(message.id)?.resolve(message.value);
+  else calls.get(message.id)?.reject(new Error(message.error));
 });
 // When memory runs out, Linux should kill the console instead of the broker. Other systems lack this file.
 writeFile('/proc/self/oom_score_adj', '1000', { flag: 'r+' }).catch(() => {});

@@ -4,7 +4,7 @@
 //   /assets/...            scripts, styles and fonts
 //   any other GET          the page, which selects a view from its URL
 //
-// Invariant: the console stores nothing. Every response is derived from the cluster and its services.
+// Invariant: the console stores only logouts. Every response is derived from the cluster and its services.
 import type { ConnectOptions } from '@moldau/client';
 import type { Clock } from '@moldau/runtime';
 import { NodeClock } from '@moldau/runtime/node';

@@ -6,3 +6,4 @@ export { CooperativeScheduler } from './cooperative-scheduler.ts';
 export { FairQueue } from './fair-queue.ts';
 export { Fifo } from './fifo.ts';
 export { MinHeap, PriorityQueue } from './priority-queue.ts';
+export { isObsolete, isRevoked, type Revocable, type RevocationList, revoke } from './revocation-list.ts';

@@ -174,6 +174,6 @@ function comparableMetadata(image: MetadataImage): unknown {
     return { name, id, internal, epochs: partitions.map(({ leaderEpoch }) => leaderEpoch) };
   });
   const configs = { topicConfigs, brokerConfigs, groupConfigs, clientMetricsConfigs };
-  const users = { acls, scramCredentials, delegationTokens };
+  const users = { acls, scramCredentials, delegationTokens, logouts: image.logouts };
   return { clusterId, topicSummaries, ...configs, features, clientQuotas, ...users, nextProducerId };
 }

@@ -3,6 +3,7 @@
 import { inspect, parseArgs } from 'node:util';
 import { isSkippable } from '../../harness/missing-tool.ts';
 import { Services } from '../../harness/services.ts';
+import { ACCESS_CASES } from './access-cases.ts';
 import { CLOCK_CASES } from './clock-cases.ts';
 import { Deployment, type OperationsCase } from './deployment.ts';
 import { HEALTH_CASES } from './health-cases.ts';
@@ -22,6 +23,7 @@ const CASES: readonly OperationsCase[] = [
   ...CLOCK_CASES,
   ...REPLICA_CASES,
   ...SECURITY_CASES,
+  ...ACCESS_CASES,
   ...UPGRADE_CASES,
   ...OWNERSHIP_CASES,
   ...HEALTH_CASES,

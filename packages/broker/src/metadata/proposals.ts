@@ -23,6 +23,7 @@ function growsMetadata(change: MetadataChange): boolean {
     case 'acls-changed':
     case 'scram-credentials-changed':
     case 'delegation-tokens-changed':
+    case 'logouts-changed':
       return change.added.length > 0;
     default:
       return false;

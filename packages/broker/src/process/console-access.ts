@@ -2,12 +2,14 @@
 // console's first request.
 //
 // Invariant: the description contains no credential or private key with which the console could authenticate.
-import { createHmac } from 'node:crypto';
+import { createHash, createHmac } from 'node:crypto';
+import { isObsolete, isRevoked, type Revocable, type RevocationList, revoke } from '@moldau/primitives';
 import type { Address } from '@moldau/runtime';
 import { NodeDisk } from '@moldau/runtime/node/files';
 import type { BrokerContext } from '../api/context.ts';
 import type { SaslConfig } from '../config/sasl-config.ts';
 import type { TlsConfig } from '../config/tls-config.ts';
+import { scramKey, ScramMechanism } from '../metadata/image/credentials.ts';
 import { findEndpoint, type MetadataImage } from '../metadata/image/image.ts';
 import { listCertificates, loadCertificates } from '../security/tls/certificate-store.ts';
 import { readStoreFiles } from '../security/tls/listener-certificates.ts';
@@ -31,6 +33,13 @@ export interface BrokerAccess {
   /** Undefined if the listener does not use SASL. */
   readonly login: ReturnType<typeof describeLogin> | undefined;
   readonly superUsers: readonly string[];
+}
+
+/** What the console checks at each request of a user. */
+export interface UserAccess {
+  /** Changes when a SCRAM credential of the user is added, replaced or deleted. */
+  readonly credentialVersion: string;
+  readonly logouts: RevocationList | undefined;
 }
 
 const toUserName = (principal: string): string => principal.replace(/^User:/, '');
@@ -82,6 +91,30 @@ export class ConsoleAccess {
       login: sasl && describeLogin(sasl, context, this.#fallbackSecret),
       superUsers: Array.from(context.config.superUsers, toUserName),
     };
+  }
+
+  describeUser(user: string): UserAccess {
+    const { scramCredentials, logouts } = this.#context.metadata.image;
+    const credentials = Object.values(ScramMechanism).map((each) =>
+      scramCredentials.get(scramKey(user, each)),
+    );
+    const credentialVersion = createHash('sha256').update(JSON.stringify(credentials)).digest('base64url');
+    return { credentialVersion, logouts: logouts.get(user) };
+  }
+
+  /**
+   * Ends a session on every broker, and deletes the logouts whose sessions have expired.
+   *
+   * @throws MetadataError (rejects)
+   */
+  async logOut(user: string, session: Revocable): Promise<void> {
+    const { metadata, clock } = this.#context;
+    await metadata.propose(({ logouts }) => {
+      if (isRevoked(logouts.get(user), session)) return { changes: [], response: undefined };
+      const added = [{ user, ...revoke(logouts.get(user), session) }];
+      const removed = [...logouts.keys()].filter((name) => isObsolete(logouts.get(name)!, clock.now()));
+      return { changes: [{ kind: 'logouts-changed', added, removed }], response: undefined };
+    });
   }
 
   /** Returns the users that have an ACL for a specific host. `*` stands for all users. */

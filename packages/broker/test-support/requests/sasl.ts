@@ -34,9 +34,15 @@ export function computeScramProof(
   challenge: string,
   hash: 'sha256' | 'sha512' = 'sha256',
 ): { readonly proof: string; readonly verifier: string } {
-  const [, nonce = '', salt = ''] = /^r=([^,]+),s=([^,]+)/.exec(challenge) ?? [];
+  const [, nonce = '', salt = '', iterations = '4096'] = /^r=([^,]+),s=([^,]+),i=(\d+)/.exec(challenge) ?? [];
   const hmac = (key: Buffer, text: string): Buffer => createHmac(hash, key).update(text).digest();
-  const salted = pbkdf2Sync(password, Buffer.from(salt, 'base64'), 4096, hash === 'sha256' ? 32 : 64, hash);
+  const salted = pbkdf2Sync(
+    password,
+    Buffer.from(salt, 'base64'),
+    Number(iterations),
+    hash === 'sha256' ? 32 : 64,
+    hash,
+  );
   const clientKey = hmac(salted, 'Client Key');
   const withoutProof = `c=biws,r=${nonce}`;
   const authMessage = `${bare},${challenge},${withoutProof}`;

@@ -16,7 +16,12 @@ import {
 } from '../command/client-command.ts';
 import { toConnectOptions } from '../command/client-options.ts';
 import { usageFailure } from '../command/command-failure.ts';
-import { type CertificateFlags, loadCertificate } from '../command/https-certificate.ts';
+import {
+  addCertificateOptions,
+  type CertificateFlags,
+  checkLoginFactors,
+  loadCertificate,
+} from '../command/https-certificate.ts';
 import { collectHostNames, parseAddress } from '../command/option-values.ts';
 import { VERSION } from '../version.ts';
 import { connectUrlOption, httpUrlParser } from './connect-url-option.ts';
@@ -38,7 +43,7 @@ interface Options extends CertificateFlags, CommonOptions {
 }
 
 export function addConsole(parent: Command): void {
-  clientCommand(parent, 'console')
+  addCertificateOptions(clientCommand(parent, 'console'))
     .description('Serve the web console and the HTTP API until Ctrl-C. Prints "READY URL" on stdout.')
     .option(
       '--http <host:port>',
@@ -46,8 +51,6 @@ export function addConsole(parent: Command): void {
       parseAddress,
     )
     .option('--http-allow-host <name>', 'a host name that browsers use; may be repeated', collectHostNames)
-    .option('--http-tls-cert <file>', 'serve HTTPS with this certificate chain (PEM)')
-    .option('--http-tls-key <file>', 'private key for --http-tls-cert (PEM)')
     .addOption(connectUrlOption())
     .option('--read-only', 'reject every change')
     .addOption(
@@ -87,6 +90,7 @@ async function serveConsole(context: CommandContext, options: Options): Promise<
     allowedHosts: options.httpAllowHost ?? [],
     allowHostFlag: '--http-allow-host',
     secureContext: secureContext && (() => secureContext),
+    requiresClientCertificate: options.httpTlsClientCa !== undefined,
     notReadyReason: () => undefined,
     clock: new NodeClock(),
     onError,
@@ -100,6 +104,7 @@ async function serveConsole(context: CommandContext, options: Options): Promise<
       `Anyone who can reach ${listener.address.host} would have this command's access to the cluster.`,
       'Use a loopback address in --http, or pass --login or --allow-anonymous.',
     );
+  if (listener.exposed && mechanisms !== undefined) checkLoginFactors(options, connection);
   const running = createConsole({
     connection,
     login,

@@ -35,6 +35,7 @@ async function startSupervisor(t: TestContext) {
   const supervisor = new ConsoleSupervisor({
     setup: () => Promise.resolve({ access, options: {} }),
     hostRestrictedUsers: () => [],
+    sessions: { describe: () => assert.fail('no login'), logOut: () => assert.fail('no login') },
     tls: false,
     heapMegabytes: 96,
     niceness: 0,

@@ -15,7 +15,7 @@ import { getPriority, setPriority } from 'node:os';
 import { pipeline } from 'node:stream';
 import type { BrokerAccess } from '@moldau/broker/console-access';
 import type { Logger } from '@moldau/broker/logger';
-import type { ConsoleOptions } from '@moldau/console';
+import type { ConsoleOptions, SessionStore } from '@moldau/console';
 import { HttpError } from '@moldau/http';
 import type { Clock, Timer } from '@moldau/runtime';
 import { programPath, sendToChild } from '../child-program.ts';
@@ -44,11 +44,21 @@ export interface ConsoleSetup {
 
 export type SupervisorMessage =
   | { readonly type: 'start'; readonly setup: ConsoleSetup; readonly token: string }
-  | { readonly type: 'host-restricted'; readonly users: readonly string[] };
+  | { readonly type: 'host-restricted'; readonly users: readonly string[] }
+  | { readonly type: 'result'; readonly id: number; readonly value?: unknown; readonly error?: string };
 
 const send: (child: ChildProcess, message: SupervisorMessage) => void = sendToChild;
 
+/** A call of the child to the supervisor's session store. */
+export type SessionCall = {
+  [Method in keyof SessionStore]: {
+    readonly method: Method;
+    readonly args: Parameters<SessionStore[Method]>;
+  };
+}[keyof SessionStore];
+
 export type ChildMessage =
+  | { readonly type: 'call'; readonly id: number; readonly call: SessionCall }
   | { readonly type: 'listening'; readonly port: number }
   | { readonly type: 'error'; readonly stack: string };
 
@@ -57,6 +67,7 @@ export interface SupervisorOptions {
   readonly setup: () => Promise<ConsoleSetup>;
   /** The child gets the users again whenever the result is a different array. */
   readonly hostRestrictedUsers: () => readonly string[] | Promise<readonly string[]>;
+  readonly sessions: SessionStore;
   readonly tls: boolean;
   readonly heapMegabytes: number;
   /** How far the child's scheduling priority is below the broker's, from 0 to 19. */
@@ -166,6 +177,7 @@ export class ConsoleSupervisor {
     forked.once('close', (code, signal) => onExit(signal ?? `exit code ${code}`));
     forked.on('message', (message: ChildMessage) => {
       if (message.type === 'listening') port.resolve(message.port);
+      else if (message.type === 'call') this.#respond(forked, message.id, message.call);
       else logger.error({ event: 'console.request_failed', error: message.stack }, 'console request failed');
     });
     setup().then(
@@ -175,6 +187,14 @@ export class ConsoleSupervisor {
     this.#watchForHang(child);
     logger.info({ event: 'console.started', consolePid: forked.pid }, 'console process started');
     return child;
+  }
+
+  #respond(child: ChildProcess, id: number, call: SessionCall): void {
+    const { sessions } = this.#options;
+    (call.method === 'describe' ? sessions.describe(...call.args) : sessions.logOut(...call.args)).then(
+      (value) => send(child, { type: 'result', id, value }),
+      (error: Error) => send(child, { type: 'result', id, error: error.message }),
+    );
   }
 
   /**

@@ -7,7 +7,12 @@ import { waitForAbort } from '../command/abort.ts';
 import { clientCommand, commandAction, type CommandContext } from '../command/client-command.ts';
 import { toConnectOptions } from '../command/client-options.ts';
 import { usageFailure } from '../command/command-failure.ts';
-import { type CertificateFlags, loadCertificate } from '../command/https-certificate.ts';
+import {
+  addCertificateOptions,
+  type CertificateFlags,
+  checkLoginFactors,
+  loadCertificate,
+} from '../command/https-certificate.ts';
 import { collect, collectHostNames, parseAddress } from '../command/option-values.ts';
 import { VERSION } from '../version.ts';
 import type { SecurityFlags } from './registry-security.ts';
@@ -23,7 +28,7 @@ interface Options extends CertificateFlags, SecurityFlags {
 }
 
 export function addRegistryServe(parent: Command): void {
-  clientCommand(parent, 'serve')
+  addCertificateOptions(clientCommand(parent, 'serve'))
     .description('Run a schema registry for any Kafka cluster until Ctrl-C. Prints "READY URL" on stdout.')
     .addOption(
       new Option(
@@ -48,8 +53,6 @@ export function addRegistryServe(parent: Command): void {
       'a host name that HTTP clients use; may be repeated',
       collectHostNames,
     )
-    .option('--http-tls-cert <file>', 'serve HTTPS with this certificate chain (PEM)')
-    .option('--http-tls-key <file>', 'private key for --http-tls-cert (PEM)')
     .action(commandAction<Options>(serveRegistry));
 }
 
@@ -92,6 +95,7 @@ async function serveRegistry(context: CommandContext, options: Options): Promise
     allowedHosts: options.httpAllowHost ?? [],
     allowHostFlag: '--http-allow-host',
     secureContext: secureContext && (() => secureContext),
+    requiresClientCertificate: options.httpTlsClientCa !== undefined,
     authenticator,
     notReadyReason: () => (server.checkLoaded() ? undefined : 'the schemas topic is not loaded'),
     clock,
@@ -105,6 +109,7 @@ async function serveRegistry(context: CommandContext, options: Options): Promise
       `Anyone who can reach ${listener.address.host} could change and delete schemas.`,
       'Use a loopback address in --listen, or pass --login, --credentials-file or --allow-anonymous.',
     );
+  if (listener.exposed && options.login === true) checkLoginFactors(options, connection);
   // A connection problem gets the same explanation as in every other command.
   await (await context.admin()).cluster.describe(context.call);
   await Promise.race([server.load(), waitForAbort(context.signal)]);

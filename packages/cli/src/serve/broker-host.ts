@@ -6,11 +6,12 @@
 import type { HealthReport } from '@moldau/broker';
 import type { ClusterStorageOptions } from '@moldau/broker/cluster-engine';
 import type { BrokerConfig } from '@moldau/broker/config';
-import type { BrokerAccess } from '@moldau/broker/console-access';
+import type { BrokerAccess, UserAccess } from '@moldau/broker/console-access';
 import type { InternalClientOptions, MemberAccess } from '@moldau/broker/internal-client';
 import type { Logger } from '@moldau/broker/logger';
 import type { Credentials } from '@moldau/http';
 import type { MetricFamily } from '@moldau/metrics';
+import type { Revocable } from '@moldau/primitives';
 import type { Acls, AclSource, RegistryAudit } from '@moldau/registry/server';
 import type { Address, Clock } from '@moldau/runtime';
 
@@ -72,6 +73,9 @@ export interface BrokerOperations {
   /** Starts recording the history for the console's charts. */
   recordHistory(): Promise<void>;
   describeConsoleAccess(): Promise<BrokerAccess>;
+  describeConsoleUser(user: string): Promise<UserAccess>;
+  /** Ends a console session on every broker. */
+  logOutOfConsole(user: string, session: Revocable): Promise<void>;
   /** Lists the users that have an ACL for a specific host. */
   hostRestrictedUsers(): Promise<readonly string[]>;
   /** Requires the cluster engine. */

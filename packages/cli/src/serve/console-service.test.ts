@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { type IncomingMessage, request as httpRequest } from 'node:http';
 import { request as httpsRequest, type RequestOptions } from 'node:https';
 import { getPriority, networkInterfaces } from 'node:os';
@@ -10,6 +10,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { createCa, issueCertificate } from '@moldau/broker/certificates';
 import { connect } from '@moldau/client';
 import { ProgramProcess, READY_LINE, waitUntil } from '@moldau/runtime/test-support';
 import { startBroker } from '@moldau/testing';
@@ -134,6 +135,95 @@ test("a secured broker needs a login, and does not lend the console's address to
   });
   assert.match(await call(remote, alice), /^403 .*--console-allow host-acls/);
   assert.match(await call(`${api}/topics`, alice), /^200/);
+});
+
+test('a logout outlasts a restart, and spares the other sessions of the user', async (t) => {
+  const data = createTempDirectory(t);
+  const start = async () => {
+    const broker = new ServeProcess(
+      t,
+      data,
+      '--secure',
+      '--listen',
+      '127.0.0.1:0',
+      '--http',
+      '127.0.0.1:0',
+      '--set',
+      'moldau.console.niceness=0',
+    );
+    await broker.ready();
+    return {
+      broker,
+      api: `${await waitUntil(() => /"url":"([^"]+)"/.exec(broker.output)?.[1], WAIT)}/api/v1`,
+    };
+  };
+  const first = await start();
+  const password = readFileSync(join(data, 'security', 'admin.password'), 'utf8').trim();
+  const logIn = async () => {
+    const { headers } = (await open(`${first.api}/login`, {}, { user: 'admin', password })).resume();
+    return { headers: { cookie: headers['set-cookie']![0]!.split(';')[0]! } };
+  };
+  const [ended, other] = [await logIn(), await logIn()];
+  assert.equal(await call(`${first.api}/logout`, { ...ended, method: 'POST' }), '200 {}');
+  await first.broker.terminate();
+  const { api } = await start();
+  assert.match(await call(`${api}/session`, ended), /^401/);
+  assert.match(await call(`${api}/session`, other), /^200/);
+});
+
+test('moldau console and moldau registry serve do not lend their client certificate', async (t) => {
+  await using broker = await startBroker({ secure: true });
+  const { brokers, sasl } = broker.connection;
+  const validity = { nowMs: Date.now(), days: 1 };
+  const ca = createCa({ name: 'ca', ...validity });
+  const { certificate: cert, key } = issueCertificate(ca, { name: 'own', hosts: ['127.0.0.1'], ...validity });
+  const directory = createTempDirectory(t);
+  const file = (flag: string, content: string): string[] => {
+    writeFileSync(join(directory, flag), content);
+    return [flag, join(directory, flag)];
+  };
+  const connection = [
+    '-b',
+    brokers.join(),
+    '--tls-insecure',
+    ...file('--tls-cert', cert),
+    ...file('--tls-key', key),
+  ];
+  const login = [
+    '--login',
+    '--sasl',
+    sasl!.mechanism,
+    '--sasl-user',
+    'admin',
+    ...file('--sasl-password-file', sasl!.password),
+  ];
+  const https = [...file('--http-tls-cert', cert), ...file('--http-tls-key', key)];
+  const auth = `admin:${sasl!.password}`;
+  for (const [path, ...args] of [
+    ['/api/v1/topics', 'console', '--http'],
+    ['/subjects', 'registry', 'serve', '--listen'],
+  ]) {
+    const start = (...flags: string[]) => {
+      const command = [
+        process.execPath,
+        MAIN,
+        ...args,
+        '0.0.0.0:0',
+        ...connection,
+        ...login,
+        ...https,
+        ...flags,
+      ];
+      const program = new ProgramProcess({ name: args[0]!, command, readyPattern: READY_LINE });
+      t.after(() => program.kill());
+      return program.ready();
+    };
+    await assert.rejects(start(), /--http-tls-client-ca/);
+    const url = await start(...file('--http-tls-client-ca', ca.certificate));
+    assert.match(await call(`${url}${path}`, { auth }), /^403 .*client certificate/);
+    assert.match(await call(`${url}${path}`, { cert, key }), /^401/);
+    assert.match(await call(`${url}${path}`, { cert, key, auth }), /^200/);
+  }
 });
 
 test('moldau console detects that a cluster needs a login, and stays on loopback otherwise', async (t) => {

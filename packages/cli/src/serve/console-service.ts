@@ -97,6 +97,10 @@ export function mountConsole(
         },
       }),
       hostRestrictedUsers: () => (checksHosts ? running.hostRestrictedUsers() : noUsers),
+      sessions: {
+        describe: (user) => running.describeConsoleUser(user),
+        logOut: (user, session) => running.logOutOfConsole(user, session),
+      },
       tls: listener.tls,
       heapMegabytes: heapMegabytes(),
       niceness: config.niceness,

@@ -6,6 +6,7 @@
 // - The listener is bound before recovery starts, so that the probes get a response during a long recovery.
 // - If any listener of the broker requires SASL or requests client certificates, only the probes and apps
 //   with their own authentication are served without credentials.
+// - If the SASL listener also requires a client certificate, every request but a probe needs one too.
 // - Every app is imported lazily, at its first request.
 import type { BrokerConfig } from '@moldau/broker/config';
 import type { Logger } from '@moldau/broker/logger';
@@ -98,14 +99,9 @@ export async function startHttpService(
   let webConsole: ConsoleService | undefined;
   const sasl = config.listeners.find((listener) => listener.sasl !== undefined)?.sasl;
   const clientAuth = findClientAuthTls(config);
-  const securityModule = clientAuth && (await import('@moldau/broker/http-security'));
   const saslAuthenticator = sasl && createAuthenticator(sasl.oauth !== undefined, () => brokers);
   const authenticator =
-    clientAuth === undefined
-      ? saslAuthenticator
-      : createCertificateAuthenticator(
-          securityModule!.createCertificateMapper(clientAuth.principalMappingRules),
-        );
+    saslAuthenticator ?? (clientAuth && (await createCertificateAuthenticator(clientAuth)));
   const currentConfig = (): BrokerConfig => brokers?.config ?? config;
   const certificates = await openHttpCertificates(options, currentConfig, { clock, logger });
   const common = {
@@ -113,6 +109,7 @@ export async function startHttpService(
     allowHostFlag: '--http-allow-host',
     secureContext: certificates && (() => certificates.context),
     authenticator,
+    requiresClientCertificate: sasl !== undefined && clientAuth !== undefined,
     notReadyReason: () => (brokers === undefined ? 'recovering' : brokers.notReadyReason),
     clock,
     onError: (err: unknown) => logger.error({ event: 'http.request_failed', err }, 'http request failed'),
@@ -140,6 +137,7 @@ export async function startHttpService(
       address: { host: '127.0.0.1', port: 0 },
       secureContext: undefined,
       authenticator: saslAuthenticator,
+      requiresClientCertificate: false,
     }).then(
       (opened) => {
         registry!.mountAt(opened);
@@ -228,8 +226,11 @@ function createAuthenticator(acceptsTokens: boolean, brokers: () => BrokerHost |
   };
 }
 
-/** @param toPrincipal throws if no mapping rule matches */
-function createCertificateAuthenticator(toPrincipal: (certificate: Uint8Array) => string): Authenticator {
+async function createCertificateAuthenticator({
+  principalMappingRules,
+}: NonNullable<ReturnType<typeof findClientAuthTls>>): Promise<Authenticator> {
+  const { createCertificateMapper } = await import('@moldau/broker/http-security');
+  const toPrincipal = createCertificateMapper(principalMappingRules);
   return {
     challenges: [],
     authenticate: async () => undefined,

@@ -1,7 +1,6 @@
 // Chooses and loads the certificate of the HTTP listener: the files from --http-tls-cert and --http-tls-key,
-// or else the certificate of the broker's first listener. If requests are authenticated by client
-// certificate, the listener that requests those certificates provides the truststore and the default
-// keystore.
+// or else the certificate of the broker's first listener. If requests need a client certificate, the
+// listener that requests those certificates provides the truststore and the default keystore.
 //
 // Invariant: a renewed certificate is used without a restart.
 import { resolve } from 'node:path';
@@ -71,9 +70,13 @@ export async function openHttpCertificates(
   });
 }
 
-/** Returns the TLS config of the first listener that requests client certificates, unless SASL is used. */
+/**
+ * Returns the TLS config whose client certificates HTTP requests need. That is the config of the first SASL
+ * listener if it requires them. Without SASL, it is that of the first listener that requests them.
+ */
 export function findClientAuthTls({ listeners }: BrokerConfig): BrokerConfig['listeners'][number]['tls'] {
-  if (listeners.some(({ sasl }) => sasl !== undefined)) return undefined;
+  const withSasl = listeners.find(({ sasl }) => sasl !== undefined);
+  if (withSasl !== undefined) return withSasl.tls?.clientAuth === 'required' ? withSasl.tls : undefined;
   return listeners.find(({ tls }) => tls !== undefined && tls.clientAuth !== 'none')?.tls;
 }
 

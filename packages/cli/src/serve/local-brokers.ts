@@ -118,6 +118,8 @@ async function createHost(running: RunningBrokers): Promise<LocalBrokers> {
     collectMetrics: () => running.metrics.collect(),
     recordHistory: async () => running.recordHistory(),
     describeConsoleAccess: async () => (await loadConsoleAccess()).describe(),
+    describeConsoleUser: async (user) => (await loadConsoleAccess()).describeUser(user),
+    logOutOfConsole: async (user, session) => (await loadConsoleAccess()).logOut(user, session),
     hostRestrictedUsers: async () => (await loadConsoleAccess()).hostRestrictedUsers(),
     describeMemberAccess: async () => (await loadInternalClient()).describeMemberAccess(running),
     async describeAcls(knownVersion) {

@@ -85,6 +85,8 @@ function remainingMetadataChanges(source: MetadataImage, target: MetadataImage):
     { kind: 'scram-credentials-changed', added: [...source.scramCredentials.values()], removed: [] },
     { kind: 'delegation-tokens-changed', added: [...source.delegationTokens.values()], removed: [] },
   ];
+  if (source.logouts.size > 0)
+    changes.push({ kind: 'logouts-changed', added: [...source.logouts.values()], removed: [] });
   if (source.nextProducerId > target.nextProducerId)
     changes.push({ kind: 'producer-ids-allocated', next: source.nextProducerId });
   changes.push({ kind: 'cluster-created', clusterId: source.clusterId });

@@ -13,7 +13,7 @@ import assert from 'node:assert/strict';
 import { type AclBinding, aclKey } from '@moldau/protocol/acls';
 import type { ConfigResource, MetadataChange } from './change.ts';
 import { quotaEntityKey } from './client-quota-entity.ts';
-import { type DelegationToken, type ScramCredential, scramKey } from './credentials.ts';
+import { type DelegationToken, type Logouts, type ScramCredential, scramKey } from './credentials.ts';
 import { DEFAULT_FEATURES } from './features.ts';
 import { forkMap } from './image-map.ts';
 import type {
@@ -80,6 +80,7 @@ export function emptyImage(): MetadataImage {
     acls: new Map(),
     scramCredentials: new Map(),
     delegationTokens: new Map(),
+    logouts: new Map(),
     nextProducerId: 0,
   };
 }
@@ -128,6 +129,7 @@ export class ImageDraft {
   readonly #acls: DraftMap<string, AclBinding>;
   readonly #scramCredentials: DraftMap<string, ScramCredential>;
   readonly #delegationTokens: DraftMap<string, DelegationToken>;
+  readonly #logouts: DraftMap<string, Logouts>;
   /** Partition lists that this draft has copied. Only these may be modified in place. */
   readonly #copiedPartitions = new Map<string, PartitionImage[]>();
 
@@ -152,6 +154,7 @@ export class ImageDraft {
     this.#acls = new DraftMap(image.acls);
     this.#scramCredentials = new DraftMap(image.scramCredentials);
     this.#delegationTokens = new DraftMap(image.delegationTokens);
+    this.#logouts = new DraftMap(image.logouts);
   }
 
   get version(): number {
@@ -224,6 +227,10 @@ export class ImageDraft {
         for (const id of change.removed) this.#delegationTokens.writable().delete(id);
         for (const token of change.added) this.#delegationTokens.writable().set(token.id, token);
         break;
+      case 'logouts-changed':
+        for (const user of change.removed) this.#logouts.writable().delete(user);
+        for (const logouts of change.added) this.#logouts.writable().set(logouts.user, logouts);
+        break;
       case 'client-quotas-changed':
         this.#changeQuotas(change);
         break;
@@ -261,6 +268,7 @@ export class ImageDraft {
       acls: this.#acls.current,
       scramCredentials: this.#scramCredentials.current,
       delegationTokens: this.#delegationTokens.current,
+      logouts: this.#logouts.current,
       nextProducerId: this.#nextProducerId,
     };
   }

@@ -3,7 +3,7 @@
 // add a case in apply-change.ts.
 import type { AclBinding } from '@moldau/protocol/acls';
 import type { QuotaEntity } from './client-quota-entity.ts';
-import type { DelegationToken, ScramCredential } from './credentials.ts';
+import type { DelegationToken, Logouts, ScramCredential } from './credentials.ts';
 import type { BrokerImage, PartitionImage } from './image.ts';
 
 export type ConfigResource = 'topic' | 'broker' | 'group' | 'client-metrics';
@@ -63,6 +63,12 @@ export type MetadataChange =
   | {
       readonly kind: 'delegation-tokens-changed';
       readonly added: readonly DelegationToken[];
+      readonly removed: readonly string[];
+    }
+  /** Adds or replaces the logouts of users, and removes those of the users in `removed`. */
+  | {
+      readonly kind: 'logouts-changed';
+      readonly added: readonly Logouts[];
       readonly removed: readonly string[];
     }
   | { readonly kind: 'producer-ids-allocated'; readonly next: number };

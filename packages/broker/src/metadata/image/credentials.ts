@@ -3,6 +3,7 @@
 // A stored SCRAM credential (RFC 5802) is sufficient to verify a client's proof, but not to create one.
 //
 // Invariant: neither the password nor the salted password is stored.
+import type { RevocationList } from '@moldau/primitives';
 
 /** Kafka's SCRAM mechanism codes. */
 export const ScramMechanism = { SCRAM_SHA_256: 1, SCRAM_SHA_512: 2 } as const;
@@ -47,4 +48,9 @@ export interface DelegationToken {
   readonly expiresMs: number;
   /** The latest time to which renewals can extend the token, in milliseconds since the Unix epoch. */
   readonly maxMs: number;
+}
+
+/** The console sessions from which a user has logged out. A copy of their cookies must not work. */
+export interface Logouts extends RevocationList {
+  readonly user: string;
 }

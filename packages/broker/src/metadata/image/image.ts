@@ -6,7 +6,7 @@
 // - `version` increases by one with each change.
 import type { AclBinding } from '@moldau/protocol/acls';
 import type { QuotaEntity } from './client-quota-entity.ts';
-import type { DelegationToken, ScramCredential } from './credentials.ts';
+import type { DelegationToken, Logouts, ScramCredential } from './credentials.ts';
 
 export interface BrokerImage {
   readonly id: number;
@@ -83,6 +83,8 @@ export interface MetadataImage {
   readonly scramCredentials: ReadonlyMap<string, ScramCredential>;
   /** The delegation tokens, keyed by token ID. The map can include expired tokens. */
   readonly delegationTokens: ReadonlyMap<string, DelegationToken>;
+  /** The console sessions that have ended, keyed by user. The map can include expired sessions. */
+  readonly logouts: ReadonlyMap<string, Logouts>;
   /**
    * The number of times that the set of live brokers has been replaced. DescribeQuorum reports this number as
    * the quorum's leader epoch.

@@ -10,7 +10,7 @@ import assert from 'node:assert/strict';
 import { type AclBinding, aclKey } from '@moldau/protocol/acls';
 import { buildTopicIndexes } from './apply-change.ts';
 import { type QuotaEntity, quotaEntityKey } from './client-quota-entity.ts';
-import { type DelegationToken, type ScramCredential, scramKey } from './credentials.ts';
+import { type DelegationToken, type Logouts, type ScramCredential, scramKey } from './credentials.ts';
 import { DEFAULT_FEATURES } from './features.ts';
 import type {
   BrokerImage,
@@ -97,6 +97,7 @@ interface SnapshotDocument {
   readonly acls?: readonly AclBinding[];
   readonly scramCredentials?: readonly ScramCredential[];
   readonly delegationTokens?: readonly DelegationToken[];
+  readonly logouts?: readonly Logouts[];
 }
 
 export function encodeSnapshot(image: MetadataImage): Uint8Array {
@@ -140,6 +141,7 @@ function encodeDocument(image: MetadataImage): JsonFragments {
     acls: jsonArray(image.acls.values()),
     scramCredentials: jsonArray(image.scramCredentials.values()),
     delegationTokens: jsonArray(image.delegationTokens.values()),
+    logouts: jsonArray(image.logouts.values()),
     clientQuotas: jsonArray(
       quotas.map(({ entity, values }) => ({ entity, values: Object.fromEntries(values) })),
     ),
@@ -182,6 +184,7 @@ export function decodeSnapshot(payload: Uint8Array): MetadataImage {
       ]),
     ),
     delegationTokens: new Map((document.delegationTokens ?? []).map((token) => [token.id, token])),
+    logouts: new Map((document.logouts ?? []).map((logouts) => [logouts.user, logouts])),
     acls: new Map((document.acls ?? []).map((acl) => [aclKey(acl), acl])),
     clientQuotas: new Map(
       (document.clientQuotas ?? []).map(({ entity, values }): [string, EntityQuotas] => [

@@ -133,6 +133,8 @@ export class SupervisedBrokers implements BrokerHost {
   readonly ensureUser = this.#forward('ensureUser');
   readonly authenticate = this.#forward('authenticate');
   readonly canDescribeCluster = this.#forward('canDescribeCluster');
+  readonly describeConsoleUser = this.#forward('describeConsoleUser');
+  readonly logOutOfConsole = this.#forward('logOutOfConsole');
   readonly hostRestrictedUsers = this.#forward('hostRestrictedUsers');
   readonly describeMemberAccess = this.#forward('describeMemberAccess');
   readonly describeAcls = this.#forward('describeAcls');

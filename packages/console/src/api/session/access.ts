@@ -93,9 +93,9 @@ export function actAsUser({
     const request = new AbortController();
     const abort = (): void => request.abort();
     const disconnected = c.req.raw.signal;
-    for (const signal of [disconnected, lease.closed])
-      if (signal.aborted) abort();
-      else signal.addEventListener('abort', abort);
+    for (const signal of [disconnected, lease.closed, lease.ended])
+      if (signal?.aborted === true) abort();
+      else signal?.addEventListener('abort', abort);
     const finish = (): void => {
       lease.closed.removeEventListener('abort', abort);
       lease.release();

@@ -85,17 +85,26 @@ test('a session cookie is sealed, works in another process with the same secret,
   assert.equal(browser.cookies.size, 0);
 });
 
-for (const ending of ['a password change', 'the deletion of the user', 'a logout'])
-  test(`a session ends after ${ending}`, async () => {
+for (const ending of ['a password change', 'the deletion of the user', 'a logout', '12 hours'])
+  test(`a session, its copies and its streams end after ${ending}`, async () => {
     await using started = await startWithPassword();
     const { api, clock, browser } = started;
     const credential = { user: 'alice', mechanism: 'SCRAM-SHA-256' } as const;
+    const copy = api.withHeaders(browser.headers);
+    await api.kafka.admin.topics.create({ topic: 'orders' });
+    const acl = { principal: 'User:alice', operation: 'read', permission: 'allow' } as const;
+    await api.kafka.admin.acls.create({ ...acl, resourceType: 'topic', resourceName: 'orders' });
+    const stream = await copy.fetch('/api/v1/topics/orders/records/follow');
+    assert.equal(stream.status, 200);
     if (ending === 'a logout') await browser.send('/api/v1/logout', {});
     else if (ending === 'a password change')
       await api.kafka.admin.users.set({ ...credential, password: 'new' });
+    else if (ending === '12 hours') clock.advance(SESSION_LIFETIME_MS);
     else await api.kafka.admin.users.delete(credential);
     clock.advance(VERIFY_INTERVAL_MS);
     assert.equal(await browser.user(), 401);
+    assert.equal((await copy.request('GET', '/session')).status, 401);
+    await stream.text();
   });
 
 test('rejects even a correct password while too many attempts from the address are delayed', async () => {
@@ -139,6 +148,11 @@ test('logs in with OIDC, refreshes the token once, and ends when the provider re
   await browser.send(start('/'));
   assert.equal(await browser.follow(callback), '/?loginError=expired');
   assert.equal(await browser.user(), 401);
+
+  const slow = new Browser(api.withHeaders({}));
+  const lateCallback = await slow.follow(start('/'), /\/callback\?/);
+  clock.advance(15 * 60_000);
+  assert.equal(await slow.follow(lateCallback), '/?loginError=expired');
 
   for (const hostile of ['//evil.example/a', '/\\evil.example', '/.//evil.example'])
     assert.match(await new Browser(api.withHeaders({})).follow(start(hostile)), /^\/(?![/\\])/);

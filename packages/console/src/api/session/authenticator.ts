@@ -2,24 +2,27 @@
 //
 //   Authorization header ──> rate limit ──┐
 //   login ─────────────────> rate limit ──┼──> ClientPool ──> SASL ──> the cluster
-//   session cookie ──> refresh the token ─┘
+//   session cookie ──> logouts, refresh ──┘
 //
 // Invariants:
 // - The console verifies no password or token itself. The cluster does.
-// - A session is only its cookie, so every process with the same secret serves it.
+// - A session is its cookie, so every process with the same secret serves it, until the session store
+//   records a logout.
 // - Every guess passes the rate limit, even one that matches a pooled client. Otherwise an attacker who is
 //   over the limit could still tell a correct password from a wrong one.
+import { randomUUID } from 'node:crypto';
 import type { ConnectOptions } from '@moldau/client';
 import { AuthenticationLimiter, type Credentials, HttpError, parseAuthorization } from '@moldau/http';
-import { sleep } from '@moldau/primitives';
+import { isRevoked, type Revocable, sleep } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
 import type { Context } from 'hono';
 import { decodeJwt } from 'jose';
 import { ApiError } from '../api-error.ts';
-import { type ClientLease, ClientPool, PASSWORD_MECHANISMS } from './client-pool.ts';
+import { type ClientLease, ClientPool, PASSWORD_MECHANISMS, VERIFY_INTERVAL_MS } from './client-pool.ts';
 import { OidcClient, type OidcOptions, type Tokens } from './oidc-client.ts';
 import { SealedCookie } from './sealed-cookie.ts';
 import type { LoginMethods } from './session-contract.ts';
+import { createMemorySessionStore, type SessionStore } from './session-store.ts';
 
 export const SESSION_LIFETIME_MS = 12 * 3_600_000;
 const DEFAULT_FAILURE_DELAY_MS = 1000;
@@ -34,24 +37,33 @@ export interface LoginOptions {
   readonly userClaim?: string | undefined;
   /** How long the response to wrong credentials is delayed, in ms. Default: 1,000. */
   readonly failureDelayMs?: number;
+  /** Default: a store in the memory of this process. */
+  readonly sessions?: SessionStore;
 }
 
-interface SessionCookie {
+interface SessionCookie extends Revocable {
   readonly credentials: Credentials;
   readonly refresh?: Tokens['refresh'];
-  readonly expiresMs: number;
 }
 
 export interface UserLease extends ClientLease {
   /** Undefined if the console needs no login. */
   readonly user?: string;
   readonly credentials?: Credentials;
+  /** Aborted when the browser session ends. Undefined for a request without a session. */
+  readonly ended?: AbortSignal;
 }
 
 export const clientAddress = (c: Context): string =>
   (c.env as { readonly clientAddress?: string } | undefined)?.clientAddress ?? '';
 
 const isRejection = (error: unknown): boolean => error instanceof ApiError && error.status === 401;
+
+const storeFailure =
+  (problem: string) =>
+  (cause: Error): never => {
+    throw new ApiError(503, 'SESSIONS_UNAVAILABLE', `${problem}: ${cause.message}`, { cause });
+  };
 
 export class Authenticator {
   readonly methods: LoginMethods;
@@ -60,6 +72,7 @@ export class Authenticator {
   readonly #login: LoginOptions | undefined;
   readonly #clock: Clock;
   readonly #cookie: SealedCookie<SessionCookie>;
+  readonly #sessions: SessionStore;
   readonly #limiter = new AuthenticationLimiter();
 
   constructor(connection: ConnectOptions, login: LoginOptions | undefined, clock: Clock) {
@@ -68,6 +81,7 @@ export class Authenticator {
     this.#login = login;
     this.#clock = clock;
     this.#cookie = this.createCookie('session');
+    this.#sessions = login?.sessions ?? createMemorySessionStore(clock);
     this.oidc = login?.oidc && new OidcClient(login.oidc, clock);
     this.methods = {
       password: PASSWORD_MECHANISMS.some((name) => mechanisms.includes(name)),
@@ -85,10 +99,7 @@ export class Authenticator {
     const credentials = parseAuthorization(c.req.header('authorization'));
     if (credentials !== undefined) return this.#attempt(c, credentials);
     try {
-      const session = await this.#readSession(c);
-      if (session === undefined)
-        throw new ApiError(401, 'UNAUTHENTICATED', 'Log in, or send Basic or Bearer credentials.');
-      return await this.#acquire(session.credentials);
+      return await this.#resumeSession(c);
     } catch (error) {
       if (isRejection(error)) this.#cookie.clear(c);
       throw error;
@@ -103,20 +114,63 @@ export class Authenticator {
   async logIn(c: Context, credentials: Credentials, refresh?: Tokens['refresh']): Promise<void> {
     (await this.#attempt(c, credentials, 0)).release();
     const expiresMs = this.#clock.now() + SESSION_LIFETIME_MS;
-    await this.#cookie.write(c, { credentials, refresh, expiresMs }, expiresMs);
+    await this.#cookie.write(c, { id: randomUUID(), credentials, refresh, expiresMs }, expiresMs);
   }
 
-  logOut(c: Context): void {
+  /** @throws ApiError 503 if the logout cannot be stored. The browser still loses its cookie. */
+  async logOut(c: Context): Promise<void> {
+    const session = await this.#cookie.read(c);
     this.#cookie.clear(c);
+    if (session === undefined) return;
+    const { id, expiresMs, credentials } = session;
+    await this.#sessions
+      .logOut(this.#userName(credentials), { id, expiresMs })
+      .catch(storeFailure('This browser is logged out, but a copy of its cookie would still work'));
   }
 
   close(): Promise<void> {
     return this.#pool.close();
   }
 
-  async #readSession(c: Context): Promise<SessionCookie | undefined> {
-    const session = await this.#cookie.read(c);
-    if (session?.refresh === undefined || this.#clock.now() < session.refresh.atMs) return session;
+  async #resumeSession(c: Context): Promise<UserLease> {
+    const stored = await this.#cookie.read(c);
+    const access = stored && (await this.#describeUser(stored.credentials));
+    const session =
+      stored && !isRevoked(access?.logouts, stored) ? await this.#refresh(c, stored) : undefined;
+    if (session === undefined)
+      throw new ApiError(401, 'UNAUTHENTICATED', 'Log in, or send Basic or Bearer credentials.');
+    return this.#watchSession(await this.#acquire(session.credentials, access!.credentialVersion), session);
+  }
+
+  /** Checks the session until the lease is released, because a stream sends no further request. */
+  #watchSession(lease: UserLease, session: SessionCookie): UserLease {
+    const ended = new AbortController();
+    const check = (): void => {
+      timer = this.#clock.setTimer(VERIFY_INTERVAL_MS, check);
+      if (this.#clock.now() >= session.expiresMs) return ended.abort();
+      this.#describeUser(session.credentials).then(
+        ({ logouts }) => isRevoked(logouts, session) && ended.abort(),
+        // After an outage, the next check retries.
+        () => {},
+      );
+    };
+    let timer = this.#clock.setTimer(VERIFY_INTERVAL_MS, check);
+    const release = (): void => {
+      timer.cancel();
+      lease.release();
+    };
+    return { ...lease, ended: ended.signal, release };
+  }
+
+  #describeUser(credentials: Credentials): ReturnType<SessionStore['describe']> {
+    return this.#sessions
+      .describe(this.#userName(credentials))
+      .catch(storeFailure('The login cannot be checked'));
+  }
+
+  /** Renews the token if that is due. Resolves to undefined if the provider has ended the session. */
+  async #refresh(c: Context, session: SessionCookie): Promise<SessionCookie | undefined> {
+    if (session.refresh === undefined || this.#clock.now() < session.refresh.atMs) return session;
     const tokens = await this.oidc?.refresh(session.refresh.token);
     if (tokens === undefined) return undefined;
     const credentials = { scheme: 'bearer', token: tokens.accessToken } as const;
@@ -126,19 +180,21 @@ export class Authenticator {
   }
 
   async #attempt(c: Context, credentials: Credentials, maxAgeMs?: number): Promise<UserLease> {
-    const attempt = () =>
-      this.#acquire(credentials, maxAgeMs).catch(async (error: unknown) => {
+    const attempt = async (): Promise<UserLease> => {
+      const { credentialVersion } = await this.#describeUser(credentials);
+      return this.#acquire(credentials, credentialVersion, maxAgeMs).catch(async (error: unknown) => {
         await sleep(this.#clock, this.#login?.failureDelayMs ?? DEFAULT_FAILURE_DELAY_MS);
         throw error;
       });
+    };
     return this.#limiter.run(clientAddress(c), attempt).catch((error: unknown) => {
       throw error instanceof HttpError ? new ApiError(429, 'TOO_MANY_ATTEMPTS', error.message) : error;
     });
   }
 
-  async #acquire(credentials: Credentials, maxAgeMs?: number): Promise<UserLease> {
+  async #acquire(credentials: Credentials, version: string, maxAgeMs?: number): Promise<UserLease> {
     const user = this.#userName(credentials);
-    return { ...(await this.#pool.acquire(credentials, user, maxAgeMs)), user, credentials };
+    return { ...(await this.#pool.acquire(credentials, user, maxAgeMs, version)), user, credentials };
   }
 
   /** The name can be trusted once the cluster has accepted the credentials. */

@@ -9,6 +9,7 @@ import {
   IDLE_TIMEOUT_MS,
   MAX_CLIENTS,
   MAX_CLIENTS_PER_USER,
+  MAX_REQUESTS_PER_USER,
   VERIFY_INTERVAL_MS,
 } from './client-pool.ts';
 
@@ -74,5 +75,17 @@ test('limits the clients of a user who has many credentials', async () => {
   leases[0]!.release();
   await acquire('u0');
   assert.ok(leases[0]!.closed.aborted);
+  await pool.close();
+});
+
+test('limits the requests of each user', async () => {
+  await using broker = await startWithUsers();
+  const pool = new ClientPool(broker.connection, ['PLAIN'], new SimulatedClock());
+  const acquire = (user: string) => pool.acquire({ scheme: 'basic', user, password: 'p' }, user);
+  const leases = await Promise.all(Array.from({ length: MAX_REQUESTS_PER_USER }, () => acquire('u0')));
+  await assert.rejects(acquire('u0'), { status: 429 });
+  await acquire('u1');
+  leases[0]!.release();
+  await acquire('u0');
   await pool.close();
 });

@@ -15,8 +15,10 @@ import { ApiError } from '../api-error.ts';
 
 export const MAX_CLIENTS = 64;
 export const MAX_CLIENTS_PER_USER = 16;
-/** A changed password or a deleted user is noticed after this time. */
-export const VERIFY_INTERVAL_MS = 30_000;
+/** Users behind one proxy have the same address, so the listener cannot limit them separately. */
+export const MAX_REQUESTS_PER_USER = 128;
+/** A changed password or a deleted user is noticed after this time at the latest. */
+export const VERIFY_INTERVAL_MS = 5000;
 export const IDLE_TIMEOUT_MS = 600_000;
 const VERIFY_TIMEOUT_MS = 5000;
 const CLOSE_TIMEOUT_MS = 1000;
@@ -95,16 +97,22 @@ export class ClientPool {
    * @param credentials undefined selects the client that uses the connection options as they are
    * @param user the name of the user that the credentials belong to, or '' if it is unknown
    * @param maxAgeMs how long ago the cluster may have last accepted the credentials
-   * @throws ApiError 401 if the cluster rejects the credentials, 429 if all of the user's clients are in use,
-   * or 503 if all clients are
+   * @param version credentials that the cluster has accepted under another version are verified again
+   * @throws ApiError 401 if the cluster rejects the credentials, 429 if the user has too many requests or
+   * clients in use, or 503 if all clients are in use
    * @throws KafkaError if the cluster cannot be reached
    */
   async acquire(
     credentials: Credentials | undefined,
     user = '',
     maxAgeMs = VERIFY_INTERVAL_MS,
+    version = '',
   ): Promise<ClientLease> {
-    const key = credentials ? createHash('sha256').update(JSON.stringify(credentials)).digest('hex') : '';
+    const key = credentials
+      ? createHash('sha256')
+          .update(JSON.stringify([credentials, version]))
+          .digest('hex')
+      : '';
     const cached = this.#entries.get(key);
     if (credentials === undefined) {
       if (cached === undefined) this.#add({ key, user }, undefined);
@@ -113,6 +121,7 @@ export class ClientPool {
       await this.#verify(cached, [cached.sasl!]);
     const entry = this.#entries.get(key);
     if (entry === undefined) throw unavailable();
+    if (user !== '') this.#checkRequestCount(user);
     entry.leases += 1;
     return {
       kafka: entry.kafka,
@@ -127,6 +136,18 @@ export class ClientPool {
   async close(): Promise<void> {
     this.#isClosed = true;
     await Promise.all(Array.from(this.#entries.values(), (entry) => this.#remove(entry)));
+  }
+
+  #checkRequestCount(user: string): void {
+    const count = this.#entries
+      .values()
+      .reduce((sum, each) => sum + (each.user === user ? each.leases : 0), 0);
+    if (count >= MAX_REQUESTS_PER_USER)
+      throw new ApiError(
+        429,
+        'TOO_MANY_REQUESTS',
+        `The user "${user}" has ${count} requests in progress. Retry in a moment.`,
+      );
   }
 
   #candidates(credentials: Credentials): Sasl[] {

@@ -74,10 +74,10 @@ export function loginEndpoints(deps: LoginDeps): Endpoints {
       method: 'post',
       path: '/logout',
       summary: 'End the browser session',
-      responses: returnsJson('The response deletes the session cookie.', Empty),
+      responses: returnsJson('The session has ended. The response deletes its cookie.', Empty),
     }),
-    (c) => {
-      authenticator.logOut(c);
+    async (c) => {
+      await authenticator.logOut(c);
       return c.json({}, 200);
     },
   );
