@@ -19,6 +19,7 @@ export interface BrokerOptions {
 /** Offsets from the plaintext port. The idle broker uses the ports in between. */
 const SASL_PORT_OFFSET = 2;
 const TLS_PORT_OFFSET = 4;
+const HTTP_PORT_OFFSET = 6;
 const CERTIFICATE = 'broker.pem';
 
 export class BrokerUnderAttack {
@@ -57,6 +58,10 @@ export class BrokerUnderAttack {
   /** Port of the TLS listener. */
   get tlsPort(): number {
     return this.port + TLS_PORT_OFFSET;
+  }
+
+  get httpPort(): number {
+    return this.port + HTTP_PORT_OFFSET;
   }
 
   get pid(): number {
@@ -112,6 +117,7 @@ export class BrokerUnderAttack {
       '--set listener.security.protocol.map=PLAINTEXT:PLAINTEXT,LOGIN:SASL_PLAINTEXT,TLS:SSL',
       `--set ssl.keystore.type=PEM --set ssl.keystore.location=${join(data, CERTIFICATE)}`,
       '--set sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256',
+      `--http 127.0.0.1:${port + HTTP_PORT_OFFSET} --http-tls off --set moldau.console.niceness=0`,
     ].join(' ');
     return new BrokerProcess(data, port, [], { command });
   }

@@ -164,6 +164,11 @@ export class AttackHarness {
       this.#failedCase = label;
   }
 
+  /** Excludes the preparation of an attack from the next check of the latencies. */
+  async discardLatencies(): Promise<void> {
+    await this.#clients.controlClient.latencies();
+  }
+
   /** Kills and restarts the broker, then checks that every acknowledged record is still stored. */
   async checkRestart(): Promise<void> {
     const label: CaseLabel = { api: 'all', where: 'final restart' };

@@ -35,7 +35,7 @@ async function main(): Promise<number> {
   if (!(minutes > 0) || !Number.isSafeInteger(seed) || !(heapMb > 0)) {
     throw new Error('--minutes, --seed and --heap must be numbers');
   }
-  const port = values.port === undefined ? await freePorts(6) : Number(values.port);
+  const port = values.port === undefined ? await freePorts(8) : Number(values.port);
   const options: BrokerOptions = { root: resolve(values['broker-root']), port, heapMb };
   const findings = new Findings();
   const idle = await BrokerUnderAttack.start({ ...options, port: port + 1 });

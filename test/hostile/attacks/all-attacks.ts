@@ -7,6 +7,7 @@ import { concurrentRequests } from './concurrent-requests.ts';
 import { abruptDisconnects } from './abrupt-disconnects.ts';
 import { slowloris } from './slowloris.ts';
 import { handshakes } from './handshakes.ts';
+import { http } from './http.ts';
 import { slowReaders } from './slow-readers.ts';
 import { unauthenticatedClients } from './unauthenticated.ts';
 import { values } from './values.ts';
@@ -17,6 +18,7 @@ export const allAttacks: readonly Attack[] = [
   abruptDisconnects,
   batches,
   concurrentRequests,
+  http,
   slowloris,
   slowReaders,
   handshakes,
