@@ -1,7 +1,7 @@
 // Runs the local log store on a simulated disk with power loss, process kills, failed writes and syncs, a
-// full disk and bit flips. A seed determines the whole run.
+// full disk, inaccessible partitions and bit flips. A seed determines the whole run.
 //
-//   round:  start and verify -> random operations -> crash or shutdown -> next round
+//   round:  start and verify -> (an outage) -> random operations -> crash or shutdown -> next round
 //
 // A run fails if:
 // - An acknowledged batch is missing or altered.
@@ -9,6 +9,8 @@
 // - The state restored from a snapshot does not match the batches.
 // - The store does not start. After a bit flip it may report corruption instead, but must not silently serve
 //   less data.
+// - On a full disk, the store does not restart, cannot delete data, or does not resume by itself.
+// - An inaccessible partition keeps the others from starting or from writing.
 //
 // In the last frame written, a bit flip is indistinguishable from a torn write. The store closes that gap by
 // writing a marker when it becomes idle, so the test flips bits only after an idle period.
@@ -18,7 +20,12 @@ import { type LocalLogStore, type LogConfig, openLocalLogStore } from '@moldau/b
 import { LogError } from '@moldau/broker/storage';
 import { writeBatchHeader } from '@moldau/protocol/records';
 import type { Disk, DiskFile } from '@moldau/runtime';
-import { type SeededRandom, SimulatedDisk, SimulatedScheduler } from '@moldau/runtime/simulated';
+import {
+  type SeededRandom,
+  SimulatedDisk,
+  type SimulatedProcessClock,
+  SimulatedScheduler,
+} from '@moldau/runtime/simulated';
 
 import { ModelPartition } from './log-model.ts';
 
@@ -49,6 +56,7 @@ const DIRECTORY = '/data/log';
 const PARTITIONS = 4;
 const MAX_ROUNDS = 5;
 const KB = 1024;
+const PROGRESS_TIMEOUT_MS = 10_000;
 
 const STORE_CONFIG = {
   walFileBytes: 64 * KB,
@@ -68,7 +76,10 @@ const STORE_CONFIG = {
   maxOpenFiles: 3,
   retentionCheckIntervalMs: 40,
   diskFullProbeMs: 3,
-  diskFullReserveBytes: 96 * KB,
+  diskFullRetentionMs: 10,
+  diskFullResumeBytes: 96 * KB,
+  reserveBytes: 256 * KB,
+  walSmallFileBytes: 8 * KB,
 } as const;
 
 /** The write paths. The seed modulo the number of variants selects one. */
@@ -124,12 +135,17 @@ class CrashSimulation {
   readonly #random: SeededRandom;
   #disk: SimulatedDisk;
   #store: LocalLogStore | undefined;
+  #processClock: SimulatedProcessClock | undefined;
   #models: ModelPartition[] = [];
   #nextTopicId = 1;
   #fatal = false;
   #alive = true;
   #faulty = false;
   #flipped = false;
+  #appendedBytes = 0;
+  #unverified: ModelPartition | undefined;
+  /** The number of processes that have ended. */
+  #terminations = 0;
   readonly #counts = { powerCuts: 0, kills: 0, failures: 0, flips: 0, reported: 0, appended: 0 };
 
   constructor(seed: number, options: SimulatedCrashOptions) {
@@ -149,6 +165,8 @@ class CrashSimulation {
     const rounds = 2 + this.#random.integer(MAX_ROUNDS - 1);
     for (this.round = 1; this.round <= rounds; this.round++) {
       if (!(await this.#start())) return;
+      if (!this.#flipped && this.#chance(8)) await this.#fillDisk();
+      if (!this.#flipped && this.#chance(8)) await this.#denyAccess();
       const termination = this.#pickTermination();
       await this.#work(termination);
       await this.#terminate(termination);
@@ -175,11 +193,102 @@ class CrashSimulation {
     }
   }
 
-  async #openAll(): Promise<void> {
+  /** Fills the disk, possibly restarts, and checks that deleting data makes the store writable again. */
+  async #fillDisk(): Promise<void> {
+    const leaveFree = async (bytes: number) => this.#disk.setCapacity((await this.#usedBytes()) + bytes);
+    await leaveFree(700 * KB);
+    for (let fills = 1 + this.#random.integer(2); fills > 0; fills--) {
+      await this.#scheduler.run(this.#write(this.#models, 200 * KB + this.#random.integer(500 * KB)));
+      // Another program takes the rest.
+      if (!this.#store!.isDiskFull) await leaveFree(0);
+      await this.#scheduler.run(this.#write(this.#models, Infinity));
+      // The batches that were still pending fail their whole commit.
+      await this.#scheduler.runFor(50);
+      for (let restarts = this.#random.integer(3); restarts > 0; restarts--) await this.#restart();
+      for (const model of this.#models) await this.#scheduler.run(this.#deleteData(model));
+      await this.#scheduler.runFor(200);
+      for (const { log } of this.#models) assert.equal(log!.offlineError, undefined);
+      assert(!this.#store!.isDiskFull, 'appends did not resume after all data was deleted');
+      await this.#checkProgress(this.#models, 10 * KB);
+    }
+    this.#disk.setCapacity(2 ** 40);
+    await this.#scheduler.runFor(20);
+  }
+
+  /** Returns the space in use. The caller must set the capacity again. */
+  async #usedBytes(): Promise<number> {
+    this.#disk.setCapacity(2 ** 40);
+    const { free, total } = await this.#scheduler.run(this.#disk.space(DIRECTORY));
+    return total - free;
+  }
+
+  async #deleteData(model: ModelPartition): Promise<void> {
+    const log = model.log!;
+    model.possibleStart = log.endOffset;
+    const method = this.#random.integer(3);
+    if (method === 0) return this.#recreate(model);
+    if (method === 1) return log.deleteBefore(log.endOffset);
+    log.configure({ ...LOG_CONFIG, retentionBytes: 0 });
+    await log.applyRetention(this.#scheduler.clock.now());
+    log.configure(LOG_CONFIG);
+    return undefined;
+  }
+
+  /** Makes one partition's files inaccessible for a few restarts, and checks that the others keep working. */
+  async #denyAccess(): Promise<void> {
+    await this.#scheduler.run(this.#write(this.#models, this.#random.integer(100 * KB)));
+    const denied = this.#models[this.#random.integer(PARTITIONS)]!;
+    const others = this.#models.filter((model) => model !== denied);
+    const path = `/${denied.id.topic}-${denied.id.partition}/`;
+    for (const operation of ['open', 'metadata'] as const)
+      this.#disk.faults.fail({ operation, path, code: 'DENIED', times: Infinity });
+    for (let restarts = 1 + this.#random.integer(2); restarts > 0; restarts--) {
+      if (this.#chance(2)) await this.#scheduler.run(this.#write(this.#models, 100 * KB));
+      await this.#restart(denied);
+      await this.#checkProgress(others, STORE_CONFIG.walMaxBytes + 50 * KB);
+    }
+    this.#disk.faults.clear();
+    await this.#restart();
+  }
+
+  /** Appends `bytes` to random partitions. Stops early if the disk is full. */
+  async #write(models: readonly ModelPartition[], bytes: number): Promise<void> {
+    const end = this.#appendedBytes + bytes;
+    const deadline = this.#scheduler.clock.monotonic() + PROGRESS_TIMEOUT_MS;
+    while (this.#appendedBytes < end && !this.#store!.isDiskFull) {
+      assert(!this.#fatal, 'the store has failed');
+      assert(this.#scheduler.clock.monotonic() < deadline, 'appends make no progress');
+      if (!this.#store!.pressure) await this.#append(models[this.#random.integer(models.length)]!);
+      if (this.#store!.pressure || this.#chance(2)) await this.#sleep(1);
+    }
+  }
+
+  async #checkProgress(models: readonly ModelPartition[], bytes: number): Promise<void> {
+    const acknowledged = (): number => models.reduce((sum, model) => sum + model.acknowledgedEnd, 0);
+    const before = acknowledged();
+    await this.#scheduler.run(this.#write(models, bytes));
+    await this.#scheduler.runFor(200);
+    assert(acknowledged() > before, 'no append was acknowledged');
+    for (const { log } of models) assert.equal(log!.durableEndOffset, log!.endOffset, 'a commit hangs');
+  }
+
+  /** Restarts without ending the current faults, and verifies all partitions except `unreadable`. */
+  async #restart(unreadable?: ModelPartition): Promise<void> {
+    await this.#terminate((['power-cut', 'kill', 'close'] as const)[this.#random.integer(3)]!);
+    this.#alive = true;
+    // A simulated power loss can restore deleted files. Unlike a real disk, it may exceed the capacity.
+    const { total } = await this.#scheduler.run(this.#disk.space(DIRECTORY));
+    this.#disk.setCapacity(Math.max(total, await this.#usedBytes()));
+    await this.#scheduler.run(this.#openAll(unreadable));
+  }
+
+  async #openAll(unreadable?: ModelPartition): Promise<void> {
     const { removedSync } = this.#options;
+    this.#unverified = undefined;
+    this.#processClock = this.#scheduler.clock.forProcess();
     this.#store = await openLocalLogStore({
       disk: removedSync === undefined ? this.#disk : withoutSync(this.#disk, removedSync),
-      clock: this.#scheduler.clock,
+      clock: this.#processClock,
       directory: DIRECTORY,
       config: {
         ...STORE_CONFIG,
@@ -193,30 +302,20 @@ class CrashSimulation {
     });
     for (const model of this.#models) {
       model.alive = true;
-      model.log = await this.#store.open(model.id, LOG_CONFIG, this.#observe(model));
+      model.log = await this.#store.open(model.id, LOG_CONFIG, model);
+      // The model accepts appends only after it has been verified.
+      if (model === unreadable) this.#unverified = model;
     }
     for (const model of this.#models) {
       if (model.mayBeRemoved && model.log!.endOffset === 0) {
         // The deletion was not acknowledged, but it was durable.
         const next = this.#newPartition(model.id.partition);
         this.#models = this.#models.map((other) => (other === model ? next : other));
-        next.log = await this.#store.open(next.id, LOG_CONFIG, this.#observe(next));
-      } else {
+        next.log = await this.#store.open(next.id, LOG_CONFIG, next);
+      } else if (model !== unreadable) {
         await model.verify();
       }
     }
-  }
-
-  /** The timers of a crashed store keep running. Its logs must not report a discard to a later round. */
-  #observe(model: ModelPartition): ModelPartition {
-    const round = this.round;
-    return new Proxy(model, {
-      get: (target, property) => {
-        if (property === 'discarded' && this.round !== round) return () => {};
-        const value = Reflect.get(target, property) as unknown;
-        return typeof value === 'function' ? (value as (...args: unknown[]) => unknown).bind(target) : value;
-      },
-    });
   }
 
   #pickTermination(): Termination {
@@ -278,6 +377,7 @@ class CrashSimulation {
   }
 
   async #append(model: ModelPartition): Promise<void> {
+    if (model === this.#unverified) return;
     const log = model.log!;
     while (this.#store!.pressure && !this.#fatal) await this.#sleep(1);
     const batches = [];
@@ -293,6 +393,7 @@ class CrashSimulation {
     try {
       model.append(batches);
       this.#counts.appended += batches.length;
+      for (const { bytes } of batches) this.#appendedBytes += bytes.length;
     } catch (error) {
       if (!(error instanceof LogError)) throw error;
       await this.#sleep(2);
@@ -327,7 +428,7 @@ class CrashSimulation {
       await store.remove(model.id);
       model.alive = false;
       this.#models = this.#models.map((other) => (other === model ? next : other));
-      next.log = await store.open(next.id, LOG_CONFIG, this.#observe(next));
+      next.log = await store.open(next.id, LOG_CONFIG, next);
       assert.equal(
         next.log.endOffset,
         0,
@@ -360,8 +461,14 @@ class CrashSimulation {
         faults.fail({ operation: 'metadata', after });
         break;
       case 3:
-        // A sparse WAL file can run out of space.
-        faults.fail({ operation: 'write', path: '.wal', code: 'NO_SPACE', after: after % 10 });
+        // A sparse WAL file can run out of space. The reserve absorbs a few failures.
+        faults.fail({
+          operation: 'write',
+          path: '.wal',
+          code: 'NO_SPACE',
+          after: after % 10,
+          times: 1 + after ** 2,
+        });
         break;
       default:
         this.#scheduleDiskFull(
@@ -402,6 +509,8 @@ class CrashSimulation {
       else await this.#scheduler.runFor(30);
     }
     this.#alive = false;
+    this.#terminations += 1;
+    this.#processClock!.kill();
     for (const model of this.#models) model.alive = false;
     if (termination === 'power-cut' || termination === 'flip' || this.#chance(2)) {
       this.#disk.powerCut();
@@ -424,10 +533,10 @@ class CrashSimulation {
 
   /** Never resolves if the simulated process crashes first. */
   #sleep(ms: number): Promise<void> {
-    const round = this.round;
+    const terminations = this.#terminations;
     return new Promise((resolve) => {
       this.#scheduler.clock.setTimer(ms, () => {
-        if (this.round === round && this.#alive) resolve();
+        if (this.#terminations === terminations && this.#alive) resolve();
       });
     });
   }

@@ -336,7 +336,7 @@ test('read_committed matches the model across failed commits, deletions and rest
     fc.asyncProperty(fc.array(step, { minLength: 5, maxLength: 60 }), fc.nat(1000), async (steps, seed) => {
       const fixture = new PartitionSimulation(
         await LocalLogFixture.start(
-          { walFileBytes: 16 * KB, diskFullProbeMs: 50, diskFullReserveBytes: 1 },
+          { walFileBytes: 16 * KB, diskFullProbeMs: 50, diskFullResumeBytes: 1, reserveBytes: 0 },
           seed,
         ),
       );

@@ -1,8 +1,19 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
+import { ErrorCode } from '@moldau/protocol';
+import {
+  deleteRecordsRequest,
+  deleteRecordsResponse,
+  newDeleteRecordsPartition,
+  newDeleteRecordsRequest,
+  newDeleteRecordsTopic,
+} from '@moldau/protocol/messages/delete-records';
+import { setConfig, topicResource } from '../../test-support/requests/configs.ts';
+import { commitOffset, joinAsOnlyMember } from '../../test-support/requests/groups.ts';
+import type { SimulatedClient } from '../../test-support/simulation/simulated-client.ts';
 import { testBatch } from '../../test-support/batches.ts';
-import { createTopic, fetch, produce } from '../../test-support/requests/topics.ts';
-import { simulate } from '../../test-support/simulation/simulated-cluster.ts';
+import { createTopic, deleteTopic, fetch, produce } from '../../test-support/requests/topics.ts';
+import { simulate, type SimulatedCluster } from '../../test-support/simulation/simulated-cluster.ts';
 
 test('a broker restarts repeatedly and serves reads on a full disk', () =>
   simulate({}, async (cluster) => {
@@ -17,4 +28,79 @@ test('a broker restarts repeatedly and serves reads on a full disk', () =>
       assert.deepEqual([errorCode, highWatermark], [0, 1]);
       cluster.processCrash();
     }
+  }));
+
+const MB = 1024 * 1024;
+
+/** Lets another program take all free space, except for `bytes`. */
+async function leaveFree({ disk }: SimulatedCluster, bytes: number): Promise<void> {
+  const { free, total } = await disk.space('/data');
+  disk.setCapacity(total - free + bytes);
+}
+
+async function produceUntilFull(client: SimulatedClient): Promise<void> {
+  const value = 'x'.repeat(MB / 2);
+  let errorCode: number = ErrorCode.NONE;
+  while (errorCode === ErrorCode.NONE) ({ errorCode } = await produce(client, 'big', testBatch([value])));
+  assert.equal(errorCode, ErrorCode.KAFKA_STORAGE_ERROR);
+}
+
+async function deleteAllRecords(client: SimulatedClient): Promise<number> {
+  const partitions = [newDeleteRecordsPartition({ partitionIndex: 0, offset: -1 })];
+  const topics = [newDeleteRecordsTopic({ name: 'big', partitions })];
+  const message = newDeleteRecordsRequest({ topics, timeoutMs: 5000 });
+  const response = await client.request(deleteRecordsRequest, deleteRecordsResponse, message);
+  return response.topics[0]!.partitions[0]!.errorCode;
+}
+
+for (const [remedy, apply] of [
+  ['lowering the retention', (client) => setConfig(client, topicResource('big'), 'retention.ms', '1')],
+  ['deleting records', deleteAllRecords],
+  ['deleting a topic', (client) => deleteTopic(client, 'big')],
+] as [string, (client: SimulatedClient) => Promise<unknown>][]) {
+  test(`${remedy} frees a full disk repeatedly, and writes resume by themselves`, () =>
+    simulate({}, async (cluster) => {
+      let client = await cluster.connect();
+      await createTopic(client, 'small');
+      await leaveFree(cluster, 10 * MB);
+      for (let fill = 0; fill < 3; fill++) {
+        await createTopic(client, 'big');
+        await setConfig(client, topicResource('big'), 'retention.ms', '-1');
+        await produceUntilFull(client);
+        if (fill === 1) {
+          cluster.powerCut();
+          await cluster.start();
+          client = await cluster.connect();
+        }
+        await apply(client);
+        await cluster.sleep(5000);
+        const { errorCode, baseOffset } = await produce(client, 'small', testBatch(['resumed']));
+        assert.deepEqual([errorCode, baseOffset], [ErrorCode.NONE, fill]);
+      }
+    }));
+}
+
+test('a new broker restarts, and keeps serving groups, while another program takes all free space', () =>
+  simulate({}, async (cluster) => {
+    let client = await cluster.connect();
+    await createTopic(client, 'topic', 12);
+    for (let partition = 0; partition < 12; partition++)
+      await produce(client, 'topic', testBatch(['kept']), { partition });
+    await leaveFree(cluster, 0);
+    cluster.processCrash();
+    await cluster.start();
+    client = await cluster.connect();
+    assert.equal((await fetch(client, 'topic', 0, { partition: 11 })).highWatermark, 1);
+    // The WAL frames of these commits are larger than the reserve.
+    const member = await joinAsOnlyMember(client, 'group');
+    for (let offset = 0; offset < 1200; offset++) {
+      await leaveFree(cluster, 0);
+      assert.equal(
+        await commitOffset(client, member, 'topic', 0, offset),
+        ErrorCode.NONE,
+        `commit ${offset}`,
+      );
+      await cluster.sleep(100);
+    }
+    assert.equal(await deleteTopic(client, 'topic'), ErrorCode.NONE);
   }));

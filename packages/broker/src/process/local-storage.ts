@@ -2,14 +2,20 @@
 // owns.
 import { openDataDirectory } from './data-directory.ts';
 import { openLocalLogStore } from '../storage/local/local-log-store.ts';
+import { DEFAULT_LOCAL_LOG_CONFIG } from '../storage/local/config.ts';
+import { SpaceReserve } from '../storage/local/space-reserve.ts';
 import { planMembershipChange } from '../metadata/controller/membership.ts';
 import { openLocalMetadataStore } from '../metadata/local/local-metadata-store.ts';
 import { planClusterCreation } from '../metadata/ids.ts';
 import { MetadataError, type MetadataStore } from '../metadata/metadata-store.ts';
 import { DynamicBrokerConfig } from '../config/dynamic-broker-config.ts';
+import { GROUP_METADATA_TOPIC, SHARE_STATE_TOPIC } from '../config/internal-topics.ts';
 import type { OpenStorage, Storage, StorageOptions } from './storage.ts';
 import { openLocalClock } from '../storage/time/local-clock.ts';
 import { CleanupStack } from './cleanup-stack.ts';
+
+/** Groups keep working on a full disk, so that applications can read records before they are deleted. */
+const ESSENTIAL_TOPICS = new Set([GROUP_METADATA_TOPIC, SHARE_STATE_TOPIC]);
 
 /**
  * Returns a function that opens the local storage engine. That function rejects with a DataDirectoryError,
@@ -29,8 +35,9 @@ async function openLocalStorage(options: StorageOptions, durability: 'fsync' | '
   return cleanup.cleanUpOnError(async () => {
     const directory = await openDataDirectory(disk, options.dir);
     cleanup.push(() => directory.release());
+    const reserve = await SpaceReserve.open(disk, directory.logs, DEFAULT_LOCAL_LOG_CONFIG.reserveBytes);
     const metadata = await openLocalMetadataStore({
-      disk,
+      disk: reserve.controlDisk,
       directory: directory.metadata,
       logger,
       onFatal,
@@ -39,6 +46,7 @@ async function openLocalStorage(options: StorageOptions, durability: 'fsync' | '
     cleanup.push(() => metadata.close());
     const localClock = await openLocalClock({
       ...options,
+      disk: reserve.controlDisk,
       directory: options.dir,
       limits: config.clockJump,
     });
@@ -49,6 +57,8 @@ async function openLocalStorage(options: StorageOptions, durability: 'fsync' | '
       disk,
       clock,
       directory: directory.logs,
+      reserve,
+      essentialTopics: ESSENTIAL_TOPICS,
       config: {
         durability,
         commitLingerMs: config.logCommitLingerMs,
@@ -99,8 +109,8 @@ async function registerBrokers(
       return { changes, response: undefined };
     });
   } catch (error) {
-    // UNAVAILABLE means that the disk is full. If the broker registrations are unchanged, the failed write
-    // would only have recorded this startup. In that case, start anyway and serve reads.
+    // UNAVAILABLE means that the disk and its reserve are full. If the broker registrations are unchanged,
+    // the failed write would only have recorded this startup. In that case, start anyway and serve reads.
     if (!(isUnchanged && error instanceof MetadataError && error.code === 'UNAVAILABLE')) throw error;
   }
 }

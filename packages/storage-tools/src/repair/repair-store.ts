@@ -74,6 +74,13 @@ export async function repairLogs({
   const corrupt: CorruptPartition[] = [];
   for (const [key, checkpoint] of partitions) {
     const partition = partitionDirectoryName(checkpoint.id);
+    if (checkpoint.deferred !== undefined) {
+      // A repair would lose the records that are only in the write-ahead log.
+      const { startOffset, endOffset, deferred } = checkpoint;
+      const problems = [`${deferred.reason}. Make the files accessible. No repair is needed`];
+      corrupt.push({ partition, startOffset, endOffset, lost: [], problems, repaired: false });
+      continue;
+    }
     if (await disk.exists(`${logs}/${partition}`)) await finishSwaps(disk, `${logs}/${partition}`);
     const examined = await examinePartition(disk, logs, checkpoint);
     const { lost, problems, endOffset } = examined;

@@ -128,8 +128,8 @@ function checkDisk({ disk, isDiskFull }: HealthFacts): HealthProblem | undefined
         ? 'The disk of the data directory is full, so produce requests are rejected.'
         : `The disk of the data directory has ${toMib(disk.free)} MiB free of ${toMib(disk.total)} MiB.`,
     action:
-      'Enlarge the volume, lower retention.ms or retention.bytes, or delete topics. Do not delete files in ' +
-      'the data directory.',
+      'Lower retention.ms or retention.bytes, delete records or topics, or enlarge the volume. All of these ' +
+      'work on a full disk, and writes resume by themselves. Do not delete files in the data directory.',
   };
 }
 
@@ -144,8 +144,8 @@ function checkPartitions({ offlinePartitions }: HealthFacts): HealthProblem | un
     severity: 'critical',
     message: `Partitions are offline: ${names}${unnamed > 0 ? ` and ${unnamed} more` : ''}.`,
     action:
-      'Find the cause in the log. "moldau doctor" diagnoses corrupt files, and "moldau cluster status" shows ' +
-      'stopped brokers.',
+      'Find the cause in the log. If files were inaccessible, fix that and restart the broker. "moldau ' +
+      'doctor" diagnoses corrupt files, and "moldau cluster status" shows stopped brokers.',
   };
 }
 

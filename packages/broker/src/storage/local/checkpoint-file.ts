@@ -10,7 +10,7 @@
 //
 // Invariants:
 // - All data that a partition's entry describes is durable before the checkpoint is written.
-// - Frames below `walSequence` are not needed.
+// - Frames below `walSequence` are not needed, except those that an entry lists in `deferred`.
 import { type Disk, readFileIfExists, replaceFileAtomically, writeFileUnsynced } from '@moldau/runtime';
 
 import { crc32c } from '@moldau/protocol/records';
@@ -40,6 +40,26 @@ export interface PartitionCheckpoint {
   readonly compaction?: CompactionMark | undefined;
   /** Why the partition is offline. It stays offline until an operator repairs it. */
   readonly damage?: string | undefined;
+  /** Present if changes after this entry are only in the WAL, because the partition was inaccessible. */
+  readonly deferred?: DeferredRecovery | undefined;
+}
+
+/** The part of a partition's recovery that the next startup has to retry. */
+export interface DeferredRecovery {
+  /** The error that made the partition inaccessible. */
+  readonly reason: string;
+  readonly ranges: readonly WalRange[];
+}
+
+/** Consecutive WAL frames. Their files are not reused while a checkpoint entry refers to them. */
+export interface WalRange {
+  readonly fromSequence: number;
+  /** The sequence number of the last frame. */
+  readonly toSequence: number;
+  /** The epoch of the oldest file. */
+  readonly fromEpoch: number;
+  /** File names in the WAL directory. */
+  readonly files: readonly string[];
 }
 
 /** The number of entries in a segment's transaction index. */

@@ -5,18 +5,28 @@
 // - A checkpoint makes full write-ahead log (WAL) files reusable. It syncs every partition that still depends
 //   on those files, then replaces the checkpoint file.
 //
+// On a full disk, flushing pauses. A checkpoint then skips the partitions that it cannot sync, so that it can
+// still free the space of the others.
+//
 // The WAL is a sequence of numbered frames, one per group commit.
 //
 // Invariants:
-// - A checkpoint's `walSequence` is never above the first frame that any partition still needs.
+// - A checkpoint's `walSequence` is never above the first frame that any partition still needs. The
+//   exception is an inaccessible partition, whose entry lists the WAL files that are retained for it.
 // - The checkpoint file is durable before a WAL file is reused.
 import { forEachConcurrent } from '@moldau/primitives';
 import type { Disk } from '@moldau/runtime';
 
 import type { LogError } from '../partition-log.ts';
-import { writeCheckpoint, type PartitionCheckpoint, type RemovedPartition } from './checkpoint-file.ts';
+import {
+  writeCheckpoint,
+  type PartitionCheckpoint,
+  type RemovedPartition,
+  type WalRange,
+} from './checkpoint-file.ts';
 import type { GroupCommit } from './wal/group-commit.ts';
 import type { LocalLogConfig } from './config.ts';
+import { isNoSpace } from './space-reserve.ts';
 import type { TailMemory, TailOwner } from '../tail.ts';
 import type { WalFiles } from './wal/wal-files.ts';
 
@@ -33,6 +43,10 @@ export interface CheckpointMember extends TailOwner {
    * or 0 if there is no such frame.
    */
   readonly dirtyFrom: number;
+  /** True if the partition's files are inaccessible, so that its batches must stay in the WAL. */
+  readonly isInaccessible: boolean;
+  /** Records in the partition's entry that its changes are in `range`, and resets `dirtyFrom`. */
+  deferRecovery(range: WalRange): void;
   /** Writes the committed batches to the segments. */
   flush(): Promise<void>;
   /** Flushes and fsyncs the segments. If `snapshot` is true, also writes a producer snapshot. */
@@ -56,18 +70,22 @@ export interface CheckpointerDeps {
    * because a retried fsync can report success without writing anything.
    */
   failure(): LogError | undefined;
-  /** Returns an error if the engine has failed or the disk is full. Background work pauses meanwhile. */
+  /** Returns an error if the engine has failed or the disk is full. Flushing pauses meanwhile. */
   writeError(): LogError | undefined;
+  /** Returns false if the remaining space is needed for partitions that are about to free space. */
+  hasSpareSpace(): boolean;
 }
+
+type WaitersByLog = Map<
+  CheckpointMember | undefined,
+  { resolve: () => void; reject: (error: unknown) => void }[]
+>;
 
 export class Checkpointer {
   readonly #deps: CheckpointerDeps;
   readonly #dirtyLogs = new Set<CheckpointMember>();
   /** Callers that are waiting for a checkpoint, by the partition that it must cover. */
-  #waitersByLog = new Map<
-    CheckpointMember | undefined,
-    { resolve: () => void; reject: (error: unknown) => void }[]
-  >();
+  #waitersByLog: WaitersByLog = new Map();
   #flushing: Promise<void> | undefined;
   #running: Promise<void> | undefined;
   #rerun = false;
@@ -112,7 +130,8 @@ export class Checkpointer {
     );
     const reachedSizeThreshold =
       wal.sealedBytes >= intervalBytes || commit.directBytes >= config.directCheckpointBytes;
-    if (reachedSizeThreshold || wal.full) this.start();
+    const freesSpace = this.#deps.writeError() !== undefined && wal.sealedBytes > 0;
+    if (reachedSizeThreshold || wal.full || (freesSpace && this.#deps.hasSpareSpace())) this.start();
   }
 
   /** Flushes tails to segments until at most half of `flushBytes` remains unwritten. */
@@ -188,7 +207,7 @@ export class Checkpointer {
   async #flush(): Promise<void> {
     const { memory, config } = this.#deps;
     try {
-      while (memory.unwrittenBytes > config.flushBytes / 2) {
+      while (memory.unwrittenBytes > config.flushBytes / 2 && this.#deps.writeError() === undefined) {
         const log = memory.oldestUnwritten;
         if (log === undefined) return;
         await log.flush();
@@ -217,9 +236,9 @@ export class Checkpointer {
         if (isFinal || (log.dirtyFrom !== 0 && log.dirtyFrom <= syncUpToSequence)) logs.add(log);
       }
       const due = isFinal || waitersByLog.size > 0 || logs.size > 0 || this.changed || wal.sealedBytes > 0;
-      const synced = [...logs];
-      await this.#syncLogs(synced);
+      const synced = await this.#syncLogs([...logs], waitersByLog);
       this.#throwIfFailed();
+      this.#deferInaccessibleLogs();
       if (due) {
         if (isFinal) wal.seal();
         let walSequence = commit.nextSequence;
@@ -260,9 +279,30 @@ export class Checkpointer {
     if (failure !== undefined) throw failure;
   }
 
-  async #syncLogs(logs: readonly CheckpointMember[]): Promise<void> {
+  /** Returns the logs that were synced. Rejects the waiters of a log that ran out of space. */
+  async #syncLogs(logs: readonly CheckpointMember[], waiters: WaitersByLog): Promise<CheckpointMember[]> {
+    const synced: CheckpointMember[] = [];
     await forEachConcurrent(logs.toReversed(), SYNC_CONCURRENCY, async (log) => {
-      if (this.#hasTimeLeft() && this.#deps.failure() === undefined) await log.sync(true);
+      if (!this.#hasTimeLeft() || this.#deps.failure() !== undefined) return;
+      if (!waiters.has(log) && !this.#deps.hasSpareSpace()) return;
+      try {
+        await log.sync(true);
+        synced.push(log);
+      } catch (error) {
+        if (!isNoSpace(error)) throw error;
+        const reason = this.#deps.writeFailed(error);
+        for (const waiter of waiters.get(log) ?? []) waiter.reject(reason);
+      }
     });
+    return synced;
+  }
+
+  /** Retains the WAL files that inaccessible partitions need, so that all other files can be reused. */
+  #deferInaccessibleLogs(): void {
+    const logs = [...this.#dirtyLogs].filter((log) => log.isInaccessible && log.dirtyFrom !== 0);
+    if (logs.length === 0) return;
+    const fromSequence = logs.reduce((lowest, log) => Math.min(lowest, log.dirtyFrom), Infinity);
+    const range = this.#deps.wal.retain(fromSequence, this.#deps.commit.nextSequence - 1);
+    for (const log of logs) log.deferRecovery(range);
   }
 }

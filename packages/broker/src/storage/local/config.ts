@@ -15,6 +15,8 @@ export interface LocalLogConfig {
    * The size of a preallocated write-ahead log (WAL) file. A commit that is larger gets a file of its own.
    */
   readonly walFileBytes: number;
+  /** The size of a new WAL file while the disk is full or nearly full. */
+  readonly walSmallFileBytes: number;
   /**
    * The maximum size of the WAL files in use. At this size, commits wait for a checkpoint to free some files.
    */
@@ -92,9 +94,13 @@ export interface LocalLogConfig {
   readonly retentionCheckIntervalMs: number;
   /** How often to check for free space while the disk is full. */
   readonly diskFullProbeMs: number;
-  /** The free space needed to accept appends again after the disk was full. */
-  readonly diskFullReserveBytes: number;
-  /** The disk space set aside for crash recovery. The default is twice `pressureBytes`. */
+  /** How often retention runs while the disk is full. */
+  readonly diskFullRetentionMs: number;
+  /**
+   * The free space needed to accept appends again after the disk was full. A tenth of a small disk suffices.
+   */
+  readonly diskFullResumeBytes: number;
+  /** The size of the space reserve, in addition to the unflushed batches. The value 0 disables it. */
   readonly reserveBytes: number;
 }
 
@@ -103,6 +109,7 @@ const MB = 1024 * 1024;
 export const DEFAULT_LOCAL_LOG_CONFIG: LocalLogConfig = {
   durability: 'fsync',
   walFileBytes: 32 * MB,
+  walSmallFileBytes: 256 * 1024,
   walMaxBytes: 1024 * MB,
   walCheckpointBytes: 512 * MB,
   walCheckpointBytesPerPartition: 4 * MB,
@@ -126,6 +133,7 @@ export const DEFAULT_LOCAL_LOG_CONFIG: LocalLogConfig = {
   maxOpenFiles: 1000,
   retentionCheckIntervalMs: 300_000,
   diskFullProbeMs: 1_000,
-  diskFullReserveBytes: 64 * MB,
-  reserveBytes: 32 * MB,
+  diskFullRetentionMs: 2_000,
+  diskFullResumeBytes: 64 * MB,
+  reserveBytes: 8 * MB,
 };

@@ -1,7 +1,6 @@
-// Protects the local storage engine against a full or failing disk. DiskState tracks whether the disk accepts
-// writes. SpaceReserve sets disk space aside for crash recovery.
+// Tracks whether the disk of the local storage engine accepts writes.
 //
-//   healthy --NO_SPACE--> full --a probe finds free space--> healthy
+//   healthy --NO_SPACE--> full --a probe refills the space reserve and finds free space--> healthy
 //   healthy or full --any other write or fsync error--> failed
 //
 // Invariants: the failed state is permanent. Only a restart, with recovery, clears it.
@@ -16,11 +15,14 @@ export class DiskState {
   readonly #config: LocalLogConfig;
   #writeError: LogError | undefined;
   #probe: Timer | undefined;
+  #probing: Promise<void> | undefined;
   #closed = false;
   /** Called once when the disk enters the failed state. */
   onFailed: (error: LogError) => void = () => {};
   onFull: (error: LogError) => void = () => {};
   onSpaceAvailable: () => void = () => {};
+  /** Called before each check for free space. Resolves to true if the space reserve is complete. */
+  onProbe: () => Promise<boolean> = () => Promise.resolve(true);
 
   constructor(disk: Disk, clock: Clock, directory: string, config: LocalLogConfig) {
     this.#disk = disk;
@@ -36,6 +38,10 @@ export class DiskState {
 
   get failed(): boolean {
     return this.#writeError?.code === 'FAILED';
+  }
+
+  get isFull(): boolean {
+    return this.#writeError?.code === 'NO_SPACE';
   }
 
   /** Classifies a failed write or fsync and updates the state. Returns the error to pass to waiters. */
@@ -57,14 +63,15 @@ export class DiskState {
     return writeError;
   }
 
-  /** Enters the full state at startup. */
-  markFullAtStartup(): void {
-    this.#enterFullState(new DiskError('NO_SPACE', this.#directory, 'no free space at startup'));
+  /** Enters the full state because the space reserve cannot be completed. */
+  markFull(): LogError {
+    return this.#enterFullState(new DiskError('NO_SPACE', this.#directory, 'no space left for the reserve'));
   }
 
-  close(): void {
+  async close(): Promise<void> {
     this.#closed = true;
     this.#probe?.cancel();
+    await this.#probing;
   }
 
   #enterFullState(cause: DiskError): LogError {
@@ -84,126 +91,28 @@ export class DiskState {
 
   #scheduleProbe(): void {
     if (this.#closed) return;
-    this.#probe = this.#clock.setTimer(this.#config.diskFullProbeMs, () => void this.#checkSpace());
+    this.#probe = this.#clock.setTimer(this.#config.diskFullProbeMs, () => {
+      this.#probing = this.#checkSpace();
+    });
   }
 
   async #checkSpace(): Promise<void> {
-    let free = 0;
+    let hasSpace = false;
     try {
-      free = (await this.#disk.space(this.#directory)).free;
+      const hasReserve = await this.onProbe();
+      const { free, total } = await this.#disk.space(this.#directory);
+      const { diskFullResumeBytes, walSmallFileBytes } = this.#config;
+      const neededBytes = Math.min(diskFullResumeBytes, Math.max(total / 10, 4 * walSmallFileBytes));
+      hasSpace = hasReserve && free >= neededBytes;
     } catch {
       // The next probe retries.
     }
-    if (this.#writeError?.code !== 'NO_SPACE') return;
-    if (free >= this.#config.diskFullReserveBytes) {
+    if (!this.isFull || this.#closed) return;
+    if (hasSpace) {
       this.#writeError = undefined;
       this.onSpaceAvailable();
     } else {
       this.#scheduleProbe();
     }
-  }
-}
-
-// SpaceReserve sets disk space aside for crash recovery. Recovery copies acknowledged batches from the
-// write-ahead log into segments. On a full disk the copy would fail, and the broker could not even serve
-// reads.
-//
-// The file `<directory>/reserve` is created soon after the first commit. Startup deletes it if the disk is
-// full.
-//
-// Invariant: if the reserve file is missing and the disk is nearly full, appends are rejected (see
-// `checkMissingOnFullDisk`). Recovery therefore never needs more space than is available.
-
-/**
- * The delay before the reserve is created, so that the allocation does not compete with startup or with the
- * start of a benchmark.
- */
-const CREATE_DELAY_MS = 5000;
-/** The file grows by this much per step. */
-const STEP_BYTES = 1024 * 1024;
-/** The pause between steps, which leaves disk bandwidth for produce requests. */
-const STEP_PAUSE_MS = 250;
-
-export class SpaceReserve {
-  readonly #disk: Disk;
-  readonly #clock: Clock;
-  readonly #directory: string;
-  readonly #path: string;
-  readonly #config: LocalLogConfig;
-  #timer: Timer | undefined;
-  #growing: Promise<void> | undefined;
-  #closed = false;
-  /** True if the reserve exists or is being created. */
-  #reserved = false;
-
-  constructor(disk: Disk, clock: Clock, directory: string, config: LocalLogConfig) {
-    this.#disk = disk;
-    this.#clock = clock;
-    this.#directory = directory;
-    this.#path = `${directory}/reserve`;
-    this.#config = config;
-  }
-
-  /** Call before recovery. Deletes the reserve if free space is low. */
-  async releaseIfLowOnSpace(): Promise<void> {
-    const { free } = await this.#disk.space(this.#directory);
-    if (free >= this.#config.reserveBytes) return;
-    for (const path of [this.#path, this.#tempPath]) await this.#disk.remove(path);
-  }
-
-  /**
-   * Call after recovery. Records whether the reserve file exists. Returns true if the file is missing and the
-   * free space is below `diskFullReserveBytes`.
-   */
-  async checkMissingOnFullDisk(): Promise<boolean> {
-    this.#reserved = await this.#disk.exists(this.#path);
-    return (
-      !this.#reserved && (await this.#disk.space(this.#directory)).free < this.#config.diskFullReserveBytes
-    );
-  }
-
-  /** Call after each commit. Starts creating the reserve if necessary. */
-  ensure(): void {
-    if (this.#reserved || this.#config.reserveBytes === 0) return;
-    this.#reserved = true;
-    this.#scheduleGrow(CREATE_DELAY_MS, STEP_BYTES);
-  }
-
-  async close(): Promise<void> {
-    this.#closed = true;
-    this.#timer?.cancel();
-    await this.#growing;
-  }
-
-  #scheduleGrow(afterMs: number, size: number): void {
-    if (this.#closed) return;
-    this.#timer = this.#clock.setTimer(afterMs, () => {
-      this.#growing = this.#grow(size).catch(async () => {
-        // The disk is full or failing. Delete the partial reserve file, so that records can use its space.
-        // The next commit starts a new attempt.
-        await this.#disk.remove(this.#tempPath).catch(() => {});
-        this.#reserved = false;
-      });
-    });
-  }
-
-  async #grow(size: number): Promise<void> {
-    const { reserveBytes } = this.#config;
-    const file = await this.#disk.open(this.#tempPath, { mode: 'create' });
-    try {
-      await file.allocate(Math.min(size, reserveBytes));
-    } finally {
-      await file.close();
-    }
-    if (size < reserveBytes) {
-      this.#scheduleGrow(STEP_PAUSE_MS, size + STEP_BYTES);
-      return;
-    }
-    await this.#disk.rename(this.#tempPath, this.#path);
-    await this.#disk.syncDirectory(this.#directory);
-  }
-
-  get #tempPath(): string {
-    return `${this.#path}.tmp`;
   }
 }

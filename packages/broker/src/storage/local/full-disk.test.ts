@@ -11,7 +11,7 @@ import {
   readAll,
 } from '../../../test-support/storage/local-log-fixture.ts';
 
-const CONFIG = { reserveBytes: 300 * KB, diskFullReserveBytes: 400 * KB, flushBytes: 50 * KB };
+const CONFIG = { reserveBytes: 300 * KB, walSmallFileBytes: 16 * KB, flushBytes: 50 * KB };
 
 async function leaveFree(fixture: LocalLogFixture, bytes: number): Promise<void> {
   const { free, total } = await fixture.run(fixture.disk.space(DIRECTORY));
@@ -21,29 +21,21 @@ async function leaveFree(fixture: LocalLogFixture, bytes: number): Promise<void>
 it('after a crash on a full disk, serves all reads and resumes appends once there is space', async () => {
   for (const end of ['kill', 'powerCut'] as const) {
     const fixture = await LocalLogFixture.start(CONFIG);
-    const log = await fixture.open();
-    appendMany(log, 10, { size: KB });
-    await fixture.runFor(6000);
+    let log = await fixture.open();
+    appendMany(log, 40, { size: KB });
+    await fixture.runFor(20);
     await leaveFree(fixture, 20 * KB);
-    for (let i = 0; i < 200; i++) {
-      try {
-        appendMany(log, 1, { size: KB });
-      } catch {
-        break;
-      }
-      await fixture.runFor();
-    }
-    const acknowledged = log.durableEndOffset;
-    assert(
-      acknowledged > 50,
-      `expected more WAL data than fits in the segments, got ${acknowledged} batches`,
-    );
-    await leaveFree(fixture, 0);
     for (let start = 0; start < 3; start++) {
+      while (!fixture.store.isDiskFull) {
+        appendMany(log, 1, { size: KB });
+        await fixture.runFor();
+      }
+      assert.throws(() => log.append([batchAt(log.endOffset)]), { code: 'NO_SPACE' });
+      const acknowledged = log.durableEndOffset;
+      await leaveFree(fixture, 0);
       await fixture[end]();
-      const again = await fixture.open();
-      assert.deepEqual(await readAll(fixture, again), range(0, acknowledged));
-      assert.throws(() => again.append([batchAt(again.endOffset)]), { code: 'NO_SPACE' });
+      log = await fixture.open();
+      assert.deepEqual(await readAll(fixture, log), range(0, acknowledged));
     }
     await leaveFree(fixture, 1000 * KB);
     await fixture.runFor(2000);
@@ -55,20 +47,37 @@ it('after a crash on a full disk, serves all reads and resumes appends once ther
   }
 });
 
-it('grows the space reserve in small steps so that producers are not delayed', async () => {
-  const fixture = await LocalLogFixture.start({ reserveBytes: 3000 * KB, walFileBytes: 100 * KB });
+it('ends backpressure while the disk is full, so that clients receive the error', async () => {
+  const fixture = await LocalLogFixture.start({ ...CONFIG, pressureBytes: 20 * KB });
   const log = await fixture.open();
-  appendMany(log, 1);
-  await fixture.runFor(4000);
-  const { free } = await fixture.run(fixture.disk.space(DIRECTORY));
-  const usedBytes = async (): Promise<number> =>
-    free - (await fixture.run(fixture.disk.space(DIRECTORY))).free;
-  await fixture.runFor(1100);
-  assert.equal(await usedBytes(), 1024 * KB);
-  await fixture.runFor(250);
-  assert.equal(await usedBytes(), 2048 * KB);
-  await fixture.runFor(250);
-  assert.equal(await usedBytes(), 3000 * KB);
-  await fixture.runFor(1000);
-  assert.equal(await usedBytes(), 3000 * KB);
+  appendMany(log, 30, { size: KB });
+  await fixture.runFor(20);
+  const changes: boolean[] = [];
+  fixture.store.onPressure((pressure) => changes.push(pressure));
+  await leaveFree(fixture, 0);
+  appendMany(log, 30, { size: KB });
+  await fixture.runFor(20);
+  assert.deepEqual([fixture.store.isDiskFull, fixture.store.pressure, changes.at(-1)], [true, false, false]);
+});
+
+it('frees the space of a removed partition whose files are open', async () => {
+  const fixture = await LocalLogFixture.start(CONFIG);
+  const log = await fixture.open();
+  appendMany(log, 200, { size: KB });
+  await fixture.runFor(100);
+  const before = await fixture.run(fixture.disk.space(DIRECTORY));
+  await fixture.run(fixture.store.remove(log.id));
+  const after = await fixture.run(fixture.disk.space(DIRECTORY));
+  assert(after.free - before.free >= 200 * KB, `${after.free - before.free} bytes were freed`);
+});
+
+it('stops the engine if an fsync reports a full disk', async () => {
+  const fixture = await LocalLogFixture.start(CONFIG);
+  const log = await fixture.open();
+  fixture.disk.faults.fail({ operation: 'sync', path: '.log', code: 'NO_SPACE' });
+  for (let commit = 0; commit < 50 && fixture.fatal.length === 0; commit++) {
+    appendMany(log, 100, { size: KB });
+    await fixture.runFor(20);
+  }
+  assert.equal(fixture.fatal.length, 1);
 });

@@ -4,14 +4,14 @@
 //     checkpoint                  the durable state of all segments
 //     wal/00000001.wal ...        everything written since the checkpoint
 //     <topic>-<partition>/ ...    segments
-//     reserve                     space set aside for crash recovery
+//     reserve                     space set aside for a full disk
 //     quarantine/                 copies of corrupt files
 //
 // Invariants:
 // - Only one store uses a directory. The caller holds the directory's lock.
-// - Opening a new store creates its directory, but no files.
+// - On a full disk, the store rejects producers' batches, but can still delete records and partitions.
 // - After a failed write or fsync, the store rejects all appends.
-import { type Clock, type Disk, expiryNow, makeDurableDirectory, type Timer } from '@moldau/runtime';
+import { type Clock, type Disk, expiryNow, type Timer } from '@moldau/runtime';
 import type { BrokerCollection } from '../../observability/metrics/catalog.ts';
 import { type CleanerConfig, Compactor, DEFAULT_CLEANER_CONFIG } from '../compaction/compactor.ts';
 import {
@@ -26,16 +26,16 @@ import {
 } from '../partition-log.ts';
 import { StorageMetrics } from '../storage-metrics.ts';
 import { TailMemory } from '../tail.ts';
+import type { CarriedOverBatches } from './carry-over.ts';
 import type { PartitionCheckpoint } from './checkpoint-file.ts';
 import { Checkpointer, type CheckpointMember } from './checkpointer.ts';
 import { DEFAULT_LOCAL_LOG_CONFIG, type LocalLogConfig } from './config.ts';
-import { DiskState, SpaceReserve } from './disk-state.ts';
+import { DiskState } from './disk-state.ts';
 import type { LogContext } from './log-context.ts';
-import { isCorruption } from './partition/corruption.ts';
+import { isAccessError, isCorruption } from './partition/corruption.ts';
 import { LocalPartitionLog, replayInto } from './partition/local-partition-log.ts';
 import { partitionDirectoryName, removedDirectoryName } from './partition/partition-files.ts';
 import {
-  type CarriedOverBatches,
   emptyCheckpoint,
   partitionKey,
   type RecoveredStore,
@@ -44,7 +44,9 @@ import {
 } from './recovery.ts';
 import { FilePool } from './segment/file-pool.ts';
 import { ReadCache } from './segment/read-cache.ts';
-import { GroupCommit } from './wal/group-commit.ts';
+import { SpaceReserve } from './space-reserve.ts';
+import { TopicNameIndex } from './topic-names.ts';
+import { type CommitMember, GroupCommit } from './wal/group-commit.ts';
 import { WalFiles } from './wal/wal-files.ts';
 
 /**
@@ -64,66 +66,11 @@ async function removePartitionDirectory(disk: Disk, storeDirectory: string, id: 
     return;
   }
   await disk.syncDirectory(storeDirectory);
-  for (const entry of await disk.list(removed)) await disk.remove(`${removed}/${entry.name}`);
-}
-
-interface TopicNameOwner {
-  /**
-   * The topic ID that owns the topic name. Undefined if the disk might hold partitions of several topic IDs
-   * under that name.
-   */
-  readonly topicId: string | undefined;
-  /** Resolves once the partitions of other topic IDs have been removed. */
-  readonly cleanup: Promise<void>;
-  readonly partitions: Set<number>;
-}
-
-const DONE = Promise.resolve();
-
-/**
- * Tracks which topic ID owns each topic name on disk. Directories are named `<topic>-<partition>`, so
- * leftovers of a deleted topic must be removed before a new topic with that name is opened. This index makes
- * the check O(1) per opened partition.
- */
-export class TopicNameIndex {
-  readonly #owners = new Map<string, TopicNameOwner>();
-
-  constructor(stored: Iterable<PartitionId>) {
-    for (const id of stored) {
-      const known = this.#owners.get(id.topic);
-      this.#set(id, known === undefined || known.topicId === id.topicId ? id.topicId : undefined);
-    }
-  }
-
-  /**
-   * Registers a partition that is being opened.
-   * @param removeOthers removes the partitions that have the same topic name but another topic ID. Called
-   *   once, and only if such partitions might exist.
-   */
-  register(id: PartitionId, removeOthers: () => Promise<void>): Promise<void> {
-    const known = this.#owners.get(id.topic);
-    if (known?.topicId === id.topicId) {
-      known.partitions.add(id.partition);
-      return known.cleanup;
-    }
-    const cleanup = known === undefined ? DONE : removeOthers();
-    this.#set(id, id.topicId, cleanup);
-    // If the removal fails, the next call of `register` for this topic name retries it.
-    cleanup.catch(() => this.#set(id, undefined));
-    return cleanup;
-  }
-
-  /** Unregisters a removed partition. */
-  unregister({ topic, topicId, partition }: PartitionId): void {
-    const known = this.#owners.get(topic);
-    if (known?.topicId !== topicId) return;
-    known.partitions.delete(partition);
-    if (known.partitions.size === 0) this.#owners.delete(topic);
-  }
-
-  #set({ topic, partition }: PartitionId, topicId: string | undefined, cleanup = DONE): void {
-    const partitions = this.#owners.get(topic)?.partitions ?? new Set();
-    this.#owners.set(topic, { topicId, cleanup, partitions: partitions.add(partition) });
+  try {
+    for (const entry of await disk.list(removed)) await disk.remove(`${removed}/${entry.name}`);
+  } catch (error) {
+    // Each startup retries deleting inaccessible files.
+    if (!isAccessError(error)) throw error;
   }
 }
 
@@ -138,6 +85,10 @@ export interface LocalLogOptions {
   readonly config?: Partial<LocalLogConfig>;
   /** Returns the log cleaner config. Called on each use, so changes take effect immediately. */
   readonly cleaner?: () => Partial<CleanerConfig>;
+  /** The reserve in `directory`, if the caller also uses it. By default, the store opens the reserve. */
+  readonly reserve?: SpaceReserve;
+  /** Topics that can still be written on a full disk, as long as the space reserve lasts. */
+  readonly essentialTopics?: ReadonlySet<string>;
   readonly logger?: StorageLogger;
   /** Called once if a write or fsync fails. The broker must stop and recover by restarting. */
   readonly onFatal: (reason: LogError) => void;
@@ -149,16 +100,13 @@ export interface LocalLogOptions {
  */
 export async function openLocalLogStore(options: LocalLogOptions): Promise<LocalLogStore> {
   const config = { ...DEFAULT_LOCAL_LOG_CONFIG, ...options.config };
-  const reserve = new SpaceReserve(options.disk, options.clock, options.directory, config);
   const recover = async () => {
-    // Create the directory now, because DescribeLogDirs may query its disk before the first append.
-    await makeDurableDirectory(options.disk, options.directory);
-    await reserve.releaseIfLowOnSpace();
-    const recovered = await recoverStore({ ...options, config });
-    const isNewStore = recovered.nextSequence === 1;
-    return { recovered, isFull: !isNewStore && (await reserve.checkMissingOnFullDisk()) };
+    const reserve =
+      options.reserve ?? (await SpaceReserve.open(options.disk, options.directory, config.reserveBytes));
+    const recovered = await recoverStore({ ...options, disk: reserve.dataDisk, config }, reserve.controlDisk);
+    return { recovered, reserve, isFull: !(await reserve.refill(recovered.carried?.bytes ?? 0)) };
   };
-  const { recovered, isFull } = await recover().catch((error: unknown) => {
+  const { recovered, reserve, isFull } = await recover().catch((error: unknown) => {
     throw error instanceof LogError
       ? error
       : new LogError('IO', `Cannot recover the log in ${options.directory}: ${(error as Error).message}`, {
@@ -185,7 +133,9 @@ export class LocalLogStore implements LogStore {
   readonly #open = new Map<string, LocalPartitionLog>();
   readonly #carried: CarriedOverBatches | undefined;
   readonly #names: TopicNameIndex;
+  readonly #pressureListeners = new Set<(pressure: boolean) => void>();
   #nextWalNumber = 1;
+  /** Undefined while retention is running. */
   #retentionTimer: Timer | undefined;
   #fileCheckTimer: Timer | undefined;
   readonly #compactor: Compactor;
@@ -198,7 +148,8 @@ export class LocalLogStore implements LogStore {
     reserve: SpaceReserve,
     isFull: boolean,
   ) {
-    const { disk, clock, directory } = options;
+    const { clock, directory } = options;
+    const disk = reserve.dataDisk;
     this.#options = options;
     this.#config = config;
     this.#stored = recovered.partitions;
@@ -207,7 +158,7 @@ export class LocalLogStore implements LogStore {
     this.#reserve = reserve;
     this.#memory = new TailMemory(config);
     this.#files = new FilePool(disk, config.maxOpenFiles);
-    this.#wal = new WalFiles(disk, directory, config, {
+    this.#wal = new WalFiles(reserve.walDisk, directory, config, {
       nextEpoch: recovered.nextEpoch,
       nextFileNumber: recovered.nextFileNumber,
       free: recovered.files,
@@ -226,7 +177,7 @@ export class LocalLogStore implements LogStore {
     this.#diskState = new DiskState(disk, clock, directory, config);
     const writeFailed = (error: unknown): LogError => this.#diskState.writeFailed(error);
     this.#checkpointer = new Checkpointer({
-      disk,
+      disk: reserve.controlDisk,
       directory,
       config,
       memory: this.#memory,
@@ -236,6 +187,7 @@ export class LocalLogStore implements LogStore {
       writeFailed,
       failure: () => (this.#diskState.failed ? this.#diskState.writeError : undefined),
       writeError: () => this.#diskState.writeError,
+      hasSpareSpace: () => this.#hasSpareSpace,
     });
     this.#context = {
       disk,
@@ -249,15 +201,16 @@ export class LocalLogStore implements LogStore {
       metrics: this.#metrics,
       logger: options.logger,
       cleaner: () => ({ ...DEFAULT_CLEANER_CONFIG, ...options.cleaner?.() }),
-      appendError: () => this.#appendError(),
+      appendError: (topic) => this.#appendError(topic),
+      isDiskFull: () => this.isDiskFull,
       markDirty: (log) => this.#checkpointer.markDirty(log),
       awaitCheckpoint: (log) => this.#checkpointer.awaitCheckpoint(log),
       writeFailed,
     };
     this.#connectCallbacks();
     if (this.#carried !== undefined) this.#checkpointer.markDirty(this.#carried);
-    if (isFull) this.#diskState.markFullAtStartup();
     this.#scheduleRetention();
+    if (isFull) this.#diskState.markFull();
     this.#scheduleFileCheck();
     this.#compactor = new Compactor({
       clock,
@@ -279,12 +232,14 @@ export class LocalLogStore implements LogStore {
     return { ...this.#memory.usage(), read };
   }
 
+  /** A full disk causes no backpressure, because clients must receive the error and be able to free space. */
   get pressure(): boolean {
-    return this.#memory.pressure;
+    return this.#memory.pressure && !this.isDiskFull;
   }
 
   onPressure(listener: (pressure: boolean) => void): () => void {
-    return this.#memory.onPressure(listener);
+    this.#pressureListeners.add(listener);
+    return () => this.#pressureListeners.delete(listener);
   }
 
   /** The number of group commits since startup. */
@@ -323,10 +278,11 @@ export class LocalLogStore implements LogStore {
         this.#carried?.applyTo(key, log, observer);
       } catch (error) {
         // Take only this partition offline.
-        log.state.takeOffline(error as Error);
-        // The next checkpoint saves these batches to a `.kept` file. Otherwise they would keep the WAL from
-        // being reused, which would block all partitions.
-        if (isCorruption(error)) this.#carried?.applyTo(key, log, undefined);
+        if (isCorruption(error)) log.state.takeOffline(error);
+        else log.state.markInaccessible(error as Error);
+        // The log takes its batches anyway. Otherwise they would keep the WAL from being reused, which would
+        // block all partitions.
+        this.#carried?.applyTo(key, log, undefined);
       }
     }
     log.state.observer = observer;
@@ -355,7 +311,7 @@ export class LocalLogStore implements LogStore {
       log.discard(new LogError('CLOSED', `The log ${log.state.directory} was removed.`));
       await log.detach();
       log.release();
-      await removePartitionDirectory(this.#options.disk, this.#options.directory, id);
+      await removePartitionDirectory(this.#reserve.controlDisk, this.#options.directory, id);
     } catch (error) {
       throw this.#diskState.writeFailed(error);
     } finally {
@@ -375,12 +331,12 @@ export class LocalLogStore implements LogStore {
 
   async listPartitions(): Promise<readonly PartitionId[]> {
     const ids = [...this.#stored.values()].map((checkpoint) => checkpoint.id);
-    for (const log of this.#open.values()) if (log.endOffset > 0) ids.push(log.id);
+    for (const log of this.#open.values()) if (log.endOffset > 0 || log.isInaccessible) ids.push(log.id);
     return ids;
   }
 
   get isDiskFull(): boolean {
-    return this.#diskState.writeError?.code === 'NO_SPACE';
+    return this.#diskState.isFull;
   }
 
   space(): Promise<{ readonly free: number; readonly total: number }> {
@@ -395,7 +351,7 @@ export class LocalLogStore implements LogStore {
   async #close(): Promise<void> {
     this.#retentionTimer?.cancel();
     this.#fileCheckTimer?.cancel();
-    this.#diskState.close();
+    await this.#diskState.close();
     while (!this.#commit.idle && !this.#diskState.failed) await this.#commit.next();
     // Record in the WAL that the last commit is durable, in case there is no time to flush that commit to
     // segments.
@@ -413,32 +369,48 @@ export class LocalLogStore implements LogStore {
       // from the segment later.
       for (const log of this.#open.values()) if (hasTimeLeft()) await log.writeAllIndexes();
     }
-    await this.#reserve.close();
     await this.#files.close();
     await this.#wal.close();
   }
 
   #connectCallbacks(): void {
-    this.#commit.onCommitted = () => {
-      this.#reserve.ensure();
-      this.#checkpointer.startDueWork();
+    const notifyPressure = (): void => {
+      for (const listener of this.#pressureListeners) listener(this.pressure);
     };
+    this.#memory.onPressure(notifyPressure);
+    this.#commit.beforeCommit = (members) =>
+      this.isDiskFull || !this.#reserve.covers(this.#memory.unwrittenBytes)
+        ? this.#reserveSpace(members())
+        : undefined;
+    this.#commit.onCommitted = () => this.#checkpointer.startDueWork();
     this.#commit.onFailure = (error) => {
       const reason = this.#diskState.writeFailed(error);
       for (const log of this.#open.values()) log.discard(reason);
       this.#commit.clearPending();
     };
     this.#wal.onCheckpointMayBeDue = () => this.#checkpointer.startDueWork();
-    this.#diskState.onFull = (reason) =>
+    this.#wal.isDiskFull = () => this.isDiskFull;
+    this.#reserve.onUsed = (cause) => this.#diskState.writeFailed(cause);
+    this.#diskState.onProbe = async () => {
+      await this.#wal.deleteUnusedFiles();
+      const hasReserve = await this.#reserve.refill(this.#memory.unwrittenBytes);
+      if (this.#hasSpareSpace) this.#checkpointer.startDueWork();
+      return hasReserve;
+    };
+    this.#diskState.onFull = (reason) => {
       this.#options.logger?.warn(
         { event: 'storage.disk_full', directory: this.#options.directory, err: reason },
         'disk is full, rejecting appends',
       );
+      notifyPressure();
+      if (this.#retentionTimer !== undefined) this.#scheduleRetention();
+    };
     this.#diskState.onSpaceAvailable = () => {
       this.#options.logger?.warn(
         { event: 'storage.disk_space_available', directory: this.#options.directory },
         'disk space is available again, accepting appends',
       );
+      notifyPressure();
       this.#checkpointer.start();
       this.#checkpointer.flush();
     };
@@ -449,8 +421,25 @@ export class LocalLogStore implements LogStore {
     };
   }
 
-  #appendError(): LogError | undefined {
-    if (this.#diskState.writeError !== undefined) return this.#diskState.writeError;
+  /** Grows the reserve for a commit. Throws if the disk is full and the commit has batches of producers. */
+  async #reserveSpace(members: readonly CommitMember[]): Promise<void> {
+    if (!this.isDiskFull && (await this.#reserve.refill(this.#memory.unwrittenBytes))) return;
+    const error = this.#diskState.markFull();
+    if (!members.every(({ id }) => this.#isEssential(id.topic))) throw error;
+  }
+
+  #isEssential(topic: string): boolean {
+    return this.#options.essentialTopics?.has(topic) === true;
+  }
+
+  get #hasSpareSpace(): boolean {
+    return !this.isDiskFull || this.#reserve.hasSpare(this.#memory.unwrittenBytes);
+  }
+
+  #appendError(topic: string): LogError | undefined {
+    const { writeError, isFull } = this.#diskState;
+    if (writeError !== undefined)
+      return isFull && this.#isEssential(topic) && this.#hasSpareSpace ? undefined : writeError;
     return this.#memory.exhausted
       ? new LogError(
           'NO_SPACE',
@@ -469,8 +458,9 @@ export class LocalLogStore implements LogStore {
   #checkpoints(): PartitionCheckpoint[] {
     const checkpoints = [...this.#stored.values()];
     for (const log of this.#open.values()) {
-      if (log.state.checkpoint.endOffset > 0 || log.state.checkpoint.active !== undefined)
-        checkpoints.push(log.state.checkpoint);
+      const { checkpoint } = log.state;
+      if (checkpoint.endOffset > 0 || checkpoint.active !== undefined || checkpoint.deferred !== undefined)
+        checkpoints.push(checkpoint);
     }
     return checkpoints;
   }
@@ -481,10 +471,13 @@ export class LocalLogStore implements LogStore {
   }
 
   #scheduleRetention(): void {
-    this.#retentionTimer = this.#options.clock.setTimer(this.#config.retentionCheckIntervalMs, () => {
-      void this.#applyRetention().finally(() => {
-        if (this.#closing === undefined) this.#scheduleRetention();
-      });
+    this.#retentionTimer?.cancel();
+    if (this.#closing !== undefined) return;
+    const { retentionCheckIntervalMs, diskFullRetentionMs } = this.#config;
+    const delayMs = Math.min(retentionCheckIntervalMs, this.isDiskFull ? diskFullRetentionMs : Infinity);
+    this.#retentionTimer = this.#options.clock.setTimer(delayMs, () => {
+      this.#retentionTimer = undefined;
+      void this.#applyRetention().finally(() => this.#scheduleRetention());
     });
   }
 

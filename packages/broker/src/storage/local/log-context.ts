@@ -35,7 +35,9 @@ export interface LogContext {
    * Returns an error if appends must be rejected: the disk is full, the engine has failed, or too many bytes
    * are waiting to be written.
    */
-  appendError(): LogError | undefined;
+  appendError(topic: string): LogError | undefined;
+  /** True while the disk is full. */
+  isDiskFull(): boolean;
   /** Records that the partition has data that is not yet part of a checkpoint. */
   markDirty(log: CheckpointMember): void;
   /** Resolves once a checkpoint that covers all current data of `log` is durable. */

@@ -10,28 +10,30 @@
 //   [segment ........................|...garbage?]     [frame][frame][frame]torn
 //                                    ^ truncated, then rewritten from the frames
 //
+// If a partition's files cannot be read or written, its recovery is deferred. Its checkpoint entry then lists
+// the WAL files that it needs, and each startup retries. The other partitions are not affected.
+//
 // Invariants:
 // - The WAL is unchanged until a checkpoint covers the recovered data, so recovery can be repeated after a
 //   crash.
 // - Frames of a removed partition are never applied to a recreated partition with the same name.
 import { forEachConcurrent } from '@moldau/primitives';
 import { batchMaxTimestamp } from '@moldau/protocol/records';
-import { type Clock, type Disk, makeDurableDirectory } from '@moldau/runtime';
+import { type Clock, type Disk, DiskError } from '@moldau/runtime';
 import { DEFAULT_CLEANER_CONFIG } from '../compaction/compactor.ts';
-import {
-  type AppendedBatch,
-  type LogConfig,
-  LogError,
-  type LogObserver,
-  type PartitionId,
-} from '../partition-log.ts';
+import { type AppendedBatch, type LogConfig, LogError, type PartitionId } from '../partition-log.ts';
 import { StorageMetrics } from '../storage-metrics.ts';
-import { Tail, TailMemory } from '../tail.ts';
-import { type PartitionCheckpoint, readCheckpoint, writeCheckpoint } from './checkpoint-file.ts';
-import type { CheckpointMember } from './checkpointer.ts';
+import { TailMemory } from '../tail.ts';
+import { addDurableBatch, CarriedOverBatches, writeCarryOverFrame } from './carry-over.ts';
+import {
+  type PartitionCheckpoint,
+  readCheckpoint,
+  type WalRange,
+  writeCheckpoint,
+} from './checkpoint-file.ts';
 import type { LocalLogConfig } from './config.ts';
 import type { LogContext } from './log-context.ts';
-import { isCorruption } from './partition/corruption.ts';
+import { isAccessError, isCorruption } from './partition/corruption.ts';
 import { LocalPartitionLog } from './partition/local-partition-log.ts';
 import type { LogState } from './partition/log-state.ts';
 import {
@@ -41,9 +43,16 @@ import {
 } from './partition/partition-files.ts';
 import { FilePool } from './segment/file-pool.ts';
 import { ReadCache } from './segment/read-cache.ts';
-import { WAL_DIRECTORY, type WalFile, walFileName } from './wal/wal-files.ts';
-import { type FrameSection, FrameWriter } from './wal/wal-frame.ts';
-import { matchesFrameEntry, type ScannedFrame, scanWal, type SegmentSection } from './wal/wal-scan.ts';
+import { WAL_DIRECTORY, type WalFile, walFileNameOf } from './wal/wal-files.ts';
+import type { FrameSection } from './wal/wal-frame.ts';
+import {
+  matchesFrameEntry,
+  type ScannedFrame,
+  scanWal,
+  type SegmentSection,
+  type WalScanOptions,
+  type WalScanResult,
+} from './wal/wal-scan.ts';
 
 // The following functions apply recovered data to one partition. The data is either batches from the WAL or a
 // direct write that a frame refers to.
@@ -73,20 +82,6 @@ function recoverBatch(
   const { active } = segments;
   addDurableBatch(log, batch, beginsSegment, sequence);
   if (segments.active !== active) deferTruncation(log.state);
-}
-
-/** Adds a batch from WAL frame `sequence` to the log's in-memory batches and marks it durable. */
-function addDurableBatch(
-  log: LocalPartitionLog,
-  batch: AppendedBatch,
-  beginsSegment: boolean,
-  sequence: number,
-): void {
-  const { state, tail } = log;
-  if (beginsSegment || (state.segments.active?.finished ?? true)) state.beginSegment();
-  state.add([batch]);
-  tail.taken = tail.end;
-  log.committed(tail.end, undefined, sequence);
 }
 
 /** Advances the end offset of an offline log to `offset`, skipping any missing offsets. */
@@ -152,101 +147,6 @@ async function rewriteDirectWrite(log: LogState, section: SegmentSection): Promi
   await segment.log.write([bytes], section.position);
 }
 
-// CarriedOverBatches speeds up crash recovery when many partitions have data in the WAL.
-//
-// Flushing one partition to its segments takes a few ms, so thousands of partitions would take minutes.
-// Instead, recovery rewrites all unflushed batches as one frame in a new WAL file, which frees the old files.
-// Each log takes its batches from that frame when it is opened, as if they had just been committed.
-//
-// Invariants:
-// - The frame is durable before the checkpoint that points to it.
-// - Checkpoints keep the frame until every log has taken its batches.
-
-interface CarriedBatch {
-  readonly batch: AppendedBatch;
-  readonly beginsSegment: boolean;
-}
-
-export class CarriedOverBatches implements CheckpointMember {
-  readonly tail = new Tail();
-  readonly #sequence: number;
-  /** The batches that no log has taken yet, by partition key. */
-  readonly #batches: Map<string, readonly CarriedBatch[]>;
-
-  /** @param sequence the sequence number of the frame */
-  constructor(sequence: number, logs: ReadonlyMap<string, LocalPartitionLog>) {
-    this.#sequence = sequence;
-    this.#batches = new Map(logs.entries().map(([key, log]) => [key, unflushedBatches(log)]));
-  }
-
-  /**
-   * The sequence number of the carry-over frame, or 0 once every log has taken its batches. A nonzero value
-   * makes checkpoints keep the frame. After a log has taken its batches, its own `dirtyFrom` protects the
-   * frame.
-   */
-  get dirtyFrom(): number {
-    return this.#batches.size === 0 ? 0 : this.#sequence;
-  }
-
-  /** Hands a newly opened log the batches that it does not have yet. An offline log has no observer. */
-  applyTo(key: string, log: LocalPartitionLog, observer: LogObserver | undefined): void {
-    for (const { batch, beginsSegment } of this.#batches.get(key) ?? []) {
-      if (batch.baseOffset < log.endOffset) continue;
-      observer?.replay(batch.bytes, 0);
-      addDurableBatch(log, batch, beginsSegment, this.#sequence);
-    }
-    this.#batches.delete(key);
-  }
-
-  /** Drops the batches of a removed partition. */
-  drop(key: string): void {
-    this.#batches.delete(key);
-  }
-
-  // These methods do nothing, because only open logs can be flushed to segments.
-  async flush(): Promise<void> {}
-  async sync(): Promise<void> {}
-  onCheckpointed(): void {}
-}
-
-function unflushedBatches({ tail, state }: LocalPartitionLog): CarriedBatch[] {
-  const batches: CarriedBatch[] = [];
-  for (let i = tail.written; i < tail.end; i++) {
-    const batch = tail.at(i);
-    batches.push({ batch, beginsSegment: state.newSegments.has(batch.baseOffset) });
-  }
-  return batches;
-}
-
-/**
- * Durably writes the logs' unflushed batches as the first frame of a new WAL file.
- * @throws DiskError
- */
-async function writeCarryOverFrame(
-  disk: Disk,
-  storeDirectory: string,
-  logs: Iterable<LocalPartitionLog>,
-  { sequence, epoch, fileNumber }: { sequence: number; epoch: number; fileNumber: number },
-): Promise<WalFile> {
-  const frame = new FrameWriter();
-  // Pass 0 as the durable sequence number, so that the new frame does not confirm any earlier frame as
-  // durable. The last earlier frame might be torn. If the process crashes before the next checkpoint, the
-  // next recovery must still treat that frame as a torn write and not as corruption.
-  frame.begin(sequence, 0, epoch);
-  for (const log of logs) {
-    frame.beginBatchSection(log);
-    for (const { batch, beginsSegment } of unflushedBatches(log)) frame.batch(batch, beginsSegment);
-  }
-  const { buffers, byteLength } = frame.finish();
-  const directory = `${storeDirectory}/${WAL_DIRECTORY}`;
-  await makeDurableDirectory(disk, directory);
-  const path = `${directory}/${walFileName(fileNumber)}`;
-  const file = await disk.open(path, { mode: 'create' });
-  await file.writeDurably(buffers, 0);
-  await disk.syncDirectory(directory);
-  return { path, file, capacity: byteLength, epoch, end: byteLength, lastSequence: sequence };
-}
-
 /** Flushing is mostly waiting for the disk, so several partitions are flushed concurrently. */
 const FLUSH_CONCURRENCY = 16;
 
@@ -300,10 +200,14 @@ export function partitionKey(id: PartitionId): string {
 
 /**
  * Recovers the store from its checkpoint and WAL.
+ * @param checkpointDisk the disk through which the new checkpoint is written
  * @throws DiskError
  * @throws LogError `CORRUPT`, in which case nothing was changed
  */
-export async function recoverStore(options: RecoveryOptions): Promise<RecoveredStore> {
+export async function recoverStore(
+  options: RecoveryOptions,
+  checkpointDisk = options.disk,
+): Promise<RecoveredStore> {
   const { disk, directory } = options;
   const checkpoint = await readCheckpoint(disk, directory);
   const removedDirectories = await removedPartitions(disk, directory);
@@ -312,37 +216,42 @@ export async function recoverStore(options: RecoveryOptions): Promise<RecoveredS
     ...(checkpoint?.removed ?? []).map((partition) => partition.key),
   ]);
   const recovery = new StoreRecovery(options, checkpoint?.partitions ?? [], removed);
-  const scanned = await scanWal({
-    disk,
-    storeDirectory: directory,
-    walDirectory: `${directory}/${WAL_DIRECTORY}`,
-    fromSequence: checkpoint?.walSequence ?? 1,
-    fromEpoch: checkpoint?.walEpoch ?? 1,
-    checkSegment: (section, id) => recovery.checkSegment(section, id),
-    segmentLost: (section, reason) => recovery.segmentLost(section, reason),
-    onFrame: (frame) => recovery.replayFrame(frame),
-  });
-  const carried = await recovery.finish();
+  const from = { fromSequence: checkpoint?.walSequence ?? 1, fromEpoch: checkpoint?.walEpoch ?? 1 };
+  const scanned = await recovery.replay(from);
+  const carried = await recovery.finish(options.config.maxFlushedAtStartup);
+  const live = scanned.files.filter(({ epoch }) => epoch >= from.fromEpoch);
+  recovery.deferInaccessible({ ...from, toSequence: recovery.lastSequence, files: live.map(walFileNameOf) });
   const { partitions, frames } = recovery;
+  const recoveredDeferred = await recoverDeferred(options, partitions);
   const { nextSequence: walSequence, nextEpoch: walEpoch, nextFileNumber } = scanned;
   const sealed: WalFile[] = [];
   if (carried.size > 0) {
     const position = { sequence: walSequence, epoch: walEpoch, fileNumber: nextFileNumber };
     sealed.push(await writeCarryOverFrame(disk, directory, carried.values(), position));
   }
-  if (frames > 0 || scanned.torn || removedDirectories.size > 0) {
-    await writeCheckpoint(disk, directory, {
+  if (frames > 0 || scanned.torn || removedDirectories.size > 0 || recoveredDeferred) {
+    await writeCheckpoint(checkpointDisk, directory, {
       walSequence,
       walEpoch,
       partitions: [...partitions.values()],
       removed: [],
     });
   }
-  for (const path of removedDirectories.values()) await disk.removeTree(path);
+  for (const path of removedDirectories.values()) {
+    await disk.removeTree(path).catch((error: unknown) => {
+      if (!isAccessError(error)) throw error;
+    });
+  }
+  const retained = new Set(deferredRanges(partitions.values()).flatMap(({ files }) => files));
+  const free: WalFile[] = [];
+  for (const file of scanned.files) {
+    if (retained.has(walFileNameOf(file))) await file.file.close();
+    else free.push(file);
+  }
   const addedFiles = sealed.length;
   return {
     ...scanned,
-    files: await dropUndersizedFiles(disk, scanned.files, options.config.walFileBytes),
+    files: await dropUndersizedFiles(disk, free, options.config.walFileBytes),
     nextSequence: walSequence + addedFiles,
     nextEpoch: walEpoch + addedFiles,
     nextFileNumber: nextFileNumber + addedFiles,
@@ -351,6 +260,34 @@ export async function recoverStore(options: RecoveryOptions): Promise<RecoveredS
     sealed,
     carried: addedFiles === 0 ? undefined : new CarriedOverBatches(walSequence, carried),
   };
+}
+
+function deferredRanges(partitions: Iterable<PartitionCheckpoint>): WalRange[] {
+  return [...partitions].flatMap(({ deferred }) => deferred?.ranges ?? []);
+}
+
+/**
+ * Retries the deferred recoveries, and updates the entries in `partitions`. Returns true if any partition was
+ * recovered.
+ */
+async function recoverDeferred(
+  options: RecoveryOptions,
+  partitions: Map<string, PartitionCheckpoint>,
+): Promise<boolean> {
+  const deferred = [...partitions.values()].filter((entry) => entry.deferred !== undefined);
+  let hasRecovered = false;
+  for (const group of Map.groupBy(deferred, (entry) => JSON.stringify(entry.deferred!.ranges)).values()) {
+    const entries = group.map((entry) => ({ ...entry, deferred: undefined }));
+    const recovery = new StoreRecovery(options, entries, undefined);
+    for (const range of group[0]!.deferred!.ranges) await recovery.replayRange(range);
+    await recovery.finish(Infinity);
+    for (const [key, entry] of recovery.partitions) {
+      if (recovery.isInaccessible(key)) continue;
+      partitions.set(key, entry);
+      hasRecovered = true;
+    }
+  }
+  return hasRecovered;
 }
 
 /**
@@ -373,8 +310,10 @@ async function dropUndersizedFiles(
 class StoreRecovery {
   readonly partitions = new Map<string, PartitionCheckpoint>();
   frames = 0;
+  /** The sequence number of the last frame that was replayed. */
+  lastSequence = 0;
   readonly #options: RecoveryOptions;
-  readonly #removed: ReadonlySet<string>;
+  readonly #removed: ReadonlySet<string> | undefined;
   readonly #logs = new Map<string, LocalPartitionLog>();
   /** Logs that might have batches that are not yet flushed to segments. */
   readonly #unwritten = new Set<LocalPartitionLog>();
@@ -382,21 +321,24 @@ class StoreRecovery {
   readonly #logsWithOtherChanges = new Set<LocalPartitionLog>();
   readonly #context: LogContext;
   /** The direct writes of the last frame. No later frame confirms that their fsync succeeded. */
-  #lastDirectWrites: { readonly log: LocalPartitionLog; readonly section: SegmentSection }[] = [];
+  readonly #lastDirectWrites = new Map<LocalPartitionLog, SegmentSection>();
+  /** True if a direct write has failed verification. */
+  #hasInvalidDirectWrite = false;
   /** Direct writes whose data is lost, with the reason. */
   readonly #lost = new Map<SegmentSection, string>();
   /** The max timestamps of directly written batches that have been verified but not yet applied. */
   readonly #timestamps = new Map<SegmentSection, number[]>();
 
+  /** @param removed the partitions to ignore. If undefined, all are ignored except `partitions`. */
   constructor(
     options: RecoveryOptions,
     partitions: readonly PartitionCheckpoint[],
-    removed: ReadonlySet<string>,
+    removed: ReadonlySet<string> | undefined,
   ) {
     this.#options = options;
     for (const partition of partitions) {
       const key = partitionKey(partition.id);
-      if (!removed.has(key)) this.partitions.set(key, partition);
+      if (removed?.has(key) !== true) this.partitions.set(key, partition);
     }
     this.#removed = removed;
     const { disk, clock, directory, config } = options;
@@ -413,16 +355,83 @@ class StoreRecovery {
       cleaner: () => DEFAULT_CLEANER_CONFIG,
       metrics: new StorageMetrics(),
       appendError: () => undefined,
+      isDiskFull: () => false,
       markDirty: () => {},
       awaitCheckpoint: () => Promise.resolve(),
       writeFailed: (error) => new LogError('FAILED', String(error)),
     };
   }
 
-  async replayFrame({ header, body, partitions }: ScannedFrame): Promise<void> {
+  /** Scans the WAL and replays its frames up to `toSequence`. */
+  replay(
+    from: Pick<WalScanOptions, 'fromSequence' | 'fromEpoch' | 'only'>,
+    toSequence = Infinity,
+  ): Promise<WalScanResult> {
+    const { disk, directory } = this.#options;
+    this.lastSequence = from.fromSequence - 1;
+    return scanWal({
+      ...from,
+      disk,
+      storeDirectory: directory,
+      walDirectory: `${directory}/${WAL_DIRECTORY}`,
+      checkSegment: (section, id) => this.#checkDirectWrite(section, id),
+      segmentLost: (section, reason) => this.#lost.set(section, reason),
+      onFrame: async (frame) => {
+        if (frame.header.sequence <= toSequence) await this.#replayFrame(frame);
+      },
+    });
+  }
+
+  /** Replays retained frames. If some are missing or corrupt, the partitions go offline until a repair. */
+  async replayRange({ fromSequence, toSequence, fromEpoch, files }: WalRange): Promise<void> {
+    try {
+      const scanned = await this.replay({ fromSequence, fromEpoch, only: files }, toSequence);
+      for (const { file } of scanned.files) await file.close();
+    } catch (error) {
+      if (!isCorruption(error)) throw error;
+    }
+    // The last frame can be torn in a direct write that could not be verified before.
+    if (this.lastSequence >= toSequence - Number(this.#hasInvalidDirectWrite)) return;
+    const message = `WAL frame ${this.lastSequence + 1} is missing or corrupt in ${files.join(', ')}.`;
+    for (const { id } of this.partitions.values())
+      this.#log(id).state.takeOffline(new LogError('CORRUPT', message));
+  }
+
+  isInaccessible(key: string): boolean {
+    return this.#logs.get(key)?.isInaccessible === true;
+  }
+
+  /** Records that the inaccessible partitions need `range`. Call after `finish`. */
+  deferInaccessible(range: WalRange): void {
+    for (const [key, log] of this.#logs) {
+      if (!log.isInaccessible) continue;
+      log.deferRecovery(range);
+      this.partitions.set(key, log.state.checkpoint);
+    }
+  }
+
+  #ignores(id: PartitionId): boolean {
+    const key = partitionKey(id);
+    return this.#removed?.has(key) ?? !this.partitions.has(key);
+  }
+
+  /** Runs file operations of one partition. If they fail, only that partition is affected. */
+  async #confine(log: LocalPartitionLog, work: () => Promise<void>): Promise<void> {
+    try {
+      await work();
+    } catch (error) {
+      if (!(error instanceof DiskError || (error instanceof LogError && error.code === 'IO'))) throw error;
+      log.state.markInaccessible(error);
+      await log.flush();
+    }
+  }
+
+  async #replayFrame({ header, body, partitions }: ScannedFrame): Promise<void> {
     let at = 0;
     this.frames += 1;
-    this.#lastDirectWrites = [];
+    this.lastSequence = header.sequence;
+    // A deferred recovery cannot tell which frame was the last before the crash.
+    if (this.#removed !== undefined) this.#lastDirectWrites.clear();
     for (const section of header.sections) {
       const id = partitions.get(section.walNumber);
       if (id === undefined) {
@@ -434,14 +443,16 @@ class StoreRecovery {
       }
       const end =
         section.kind === 'batches' ? section.batches.reduce((sum, batch) => sum + batch.length, at) : at;
-      if (!this.#removed.has(partitionKey(id))) {
+      if (!this.#ignores(id)) {
         await this.#apply(id, section, body.subarray(at, end), header.sequence);
       }
       at = end;
     }
     const { memory, config } = this.#context;
     if (memory.unwrittenBytes <= config.flushBytes) return;
-    await forEachConcurrent(this.#unwritten, FLUSH_CONCURRENCY, (log) => log.flush());
+    await forEachConcurrent(this.#unwritten, FLUSH_CONCURRENCY, (log) =>
+      this.#confine(log, () => log.flush()),
+    );
     this.#unwritten.clear();
   }
 
@@ -449,9 +460,19 @@ class StoreRecovery {
    * Verifies that directly written batches are in their segment. Returns a description of the problem, or
    * undefined if there is no problem.
    */
-  async checkSegment(section: SegmentSection, id: PartitionId | undefined): Promise<string | undefined> {
+  async #checkDirectWrite(section: SegmentSection, id: PartitionId | undefined): Promise<string | undefined> {
     if (id === undefined) return `partition ${section.walNumber} is not defined`;
-    if (this.#removed.has(partitionKey(id))) return undefined;
+    if (this.#ignores(id)) return undefined;
+    const log = this.#log(id);
+    let problem: string | undefined;
+    await this.#confine(log, async () => {
+      if (!log.isInaccessible) problem = await this.#checkSegment(section, id);
+    });
+    this.#hasInvalidDirectWrite ||= problem !== undefined;
+    return problem;
+  }
+
+  async #checkSegment(section: SegmentSection, id: PartitionId): Promise<string | undefined> {
     // Skip the check if a checkpoint covers these batches, because compaction may have replaced the segment
     // after that checkpoint.
     const covered = this.partitions.get(partitionKey(id))?.endOffset ?? 0;
@@ -480,25 +501,25 @@ class StoreRecovery {
     return undefined;
   }
 
-  /** Records that an acknowledged direct write is missing from its segment. */
-  segmentLost(section: SegmentSection, reason: string): void {
-    this.#lost.set(section, reason);
-  }
-
   /**
-   * Flushes the replayed batches to segments. Returns the logs whose batches must be carried over instead.
+   * Flushes the replayed batches to segments. If more than `maxFlushed` logs can be carried over instead,
+   * returns those logs.
    */
-  async finish(): Promise<ReadonlyMap<string, LocalPartitionLog>> {
-    for (const { log, section } of this.#lastDirectWrites)
-      if (log.offlineError === undefined) await rewriteDirectWrite(log.state, section);
+  async finish(maxFlushed: number): Promise<ReadonlyMap<string, LocalPartitionLog>> {
+    for (const [log, section] of this.#lastDirectWrites) {
+      if (log.offlineError === undefined)
+        await this.#confine(log, () => rewriteDirectWrite(log.state, section));
+    }
     const carried = new Map(this.#logs.entries().filter(([, log]) => this.#canBeCarriedOver(log)));
-    if (carried.size <= this.#context.config.maxFlushedAtStartup) carried.clear();
+    if (carried.size <= maxFlushed) carried.clear();
     for (const [key, log] of carried) this.partitions.set(key, log.state.checkpoint);
     const toSync = this.#logs.entries().filter(([key]) => !carried.has(key));
     await forEachConcurrent(toSync, FLUSH_CONCURRENCY, async ([key, log]) => {
-      await log.sync(false);
+      await this.#confine(log, async () => {
+        await log.sync(false);
+        await log.writeAllIndexes();
+      });
       this.partitions.set(key, log.state.checkpoint);
-      await log.writeAllIndexes();
       log.release();
     });
     await this.#context.files.close();
@@ -547,7 +568,7 @@ class StoreRecovery {
         log.committed(0, section.startOffset, sequence);
         return;
       case 'segment':
-        await this.#recoverDirectWrite(log, section, sequence);
+        await this.#confine(log, () => this.#recoverDirectWrite(log, section, sequence));
         return;
     }
   }
@@ -567,7 +588,7 @@ class StoreRecovery {
       log.state.takeOffline(error);
     }
     this.#timestamps.delete(section);
-    if (log.offlineError === undefined) this.#lastDirectWrites.push({ log, section });
+    if (log.offlineError === undefined) this.#lastDirectWrites.set(log, section);
     else resumeAt(log.state, (section.batches.at(-1)?.lastOffset ?? -1) + 1);
   }
 

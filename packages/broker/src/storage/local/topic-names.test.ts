@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { TopicNameIndex } from './local-log-store.ts';
+import { TopicNameIndex } from './topic-names.ts';
 
 const id = (topicId: string, partition = 0, topic = 't') => ({ topic, topicId, partition });
 

@@ -23,6 +23,8 @@ import { type FilterRules, ScratchBuffer } from '../../compaction/batch-filter.t
 import { KeyMap } from '../../compaction/key-map.ts';
 import { Throttler } from '../../compaction/throttler.ts';
 import { type AppendedBatch, type CompactionResult, type LogConfig, LogError } from '../../partition-log.ts';
+import { isAccessError } from '../partition/corruption.ts';
+import { isNoSpace } from '../space-reserve.ts';
 import type { LogState } from '../partition/log-state.ts';
 import { OFFSET_INDEX_ENTRY_BYTES } from '../segment/index-files.ts';
 import { SegmentProgress } from '../segment/segment-progress.ts';
@@ -191,14 +193,14 @@ class CleanedSegmentWriter {
   }
 
   /**
-   * Runs a write and classifies its error. A full disk aborts the compaction but does not stop the storage
-   * engine. Any other error stops the engine, unless the log has been closed or removed.
+   * Runs a write and classifies its error. A full disk or an inaccessible file only aborts the compaction.
+   * Any other error stops the storage engine, unless the log has been closed or removed.
    */
   async #runWrite(work: () => Promise<void>): Promise<void> {
     try {
       await work();
     } catch (error) {
-      if (error instanceof DiskError && error.code === 'NO_SPACE') throw error;
+      if (isNoSpace(error) || isAccessError(error)) throw error;
       if (this.#log.removed || this.#log.closed) throw error;
       throw this.#log.context.writeFailed(error);
     }

@@ -19,6 +19,7 @@ import {
 import {
   batchAt,
   createCompactedLog,
+  FILES_ONLY,
   KB,
   type LocalLogFixture,
   OTHER_TOPIC_ID,
@@ -518,7 +519,10 @@ describe('compaction on a failing disk', () => {
 
   it('fails the engine if a swap is interrupted, and finishes the swap at startup', async () => {
     for (let after = 0; after < 12; after++) {
-      const { fixture, log, writer } = await createCompactedLog();
+      const { fixture, log, writer } = await createCompactedLog(COMPACTED, 1, {
+        ...FILES_ONLY,
+        reserveBytes: 0,
+      });
       await fill(fixture, writer, 60, 5);
       let seen = false;
       fixture.onCall = () => {

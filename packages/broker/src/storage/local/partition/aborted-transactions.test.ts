@@ -110,7 +110,11 @@ test('deletes an index together with its segment', async () => {
 });
 
 test('drops the entries of a failed commit', async () => {
-  const fixture = await LocalLogFixture.start({ diskFullProbeMs: 50, diskFullReserveBytes: 1 });
+  const fixture = await LocalLogFixture.start({
+    diskFullProbeMs: 50,
+    diskFullResumeBytes: 1,
+    reserveBytes: 0,
+  });
   const log = await fixture.open();
   const kept = abort(log, 1);
   await fixture.runFor();

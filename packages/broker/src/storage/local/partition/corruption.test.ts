@@ -188,3 +188,63 @@ it('flushed but unsynced data of an offline partition survives a power failure',
   const newest = await fixture.content('topic-0/00000000000000000015.log');
   assert(Buffer.concat(range(15, 68).map((offset) => batchAt(offset).bytes)).equals(newest));
 });
+
+describe('a partition with inaccessible files', () => {
+  const SMALL_WAL = { walFileBytes: 64 * KB, walMaxBytes: 256 * KB, walCheckpointBytes: 64 * KB };
+
+  function deny({ disk }: LocalLogFixture): void {
+    for (const operation of ['open', 'metadata'] as const)
+      disk.faults.fail({ operation, path: '/topic-0/', code: 'DENIED', times: Infinity });
+  }
+
+  /** Writes twice the maximum size of the WAL to another partition. */
+  async function assertOthersWrite(fixture: LocalLogFixture): Promise<void> {
+    const other = await fixture.open(1);
+    const end = other.endOffset;
+    for (let commit = 0; commit < 32; commit++) {
+      appendMany(other, 2, { size: 8 * KB });
+      await fixture.runFor(20);
+    }
+    assert.equal(other.durableEndOffset, end + 64);
+    assert.deepEqual(fixture.fatal, []);
+  }
+
+  for (const [condition, maxFlushedAtStartup, restarts] of [
+    ['while the store is running', 100, 0],
+    ['during recovery', 100, 2],
+    ['while its batches are carried over', 0, 2],
+  ] as const) {
+    it(`does not block the others ${condition}, and loses nothing`, async () => {
+      const fixture = await LocalLogFixture.start({ ...SMALL_WAL, maxFlushedAtStartup });
+      appendMany(await fixture.open(), 20);
+      await fixture.runFor(20);
+      await fixture.reopen();
+      let log = await fixture.open();
+      appendMany(log, 5);
+      await fixture.runFor(20);
+      deny(fixture);
+      if (restarts === 0) await assertOthersWrite(fixture);
+      for (let start = 0; start < restarts; start++) {
+        await fixture.kill();
+        log = await fixture.open();
+        await assertOthersWrite(fixture);
+      }
+      assert.match(log.offlineError!.message, /^Partition topic-0 is offline: .*topic-0/);
+      fixture.disk.faults.clear();
+      await fixture.powerCut();
+      assert.deepEqual(await readAll(fixture, await fixture.open()), range(0, 25));
+    });
+  }
+
+  it('stays offline if its retained WAL files were deleted', async () => {
+    const fixture = await killed();
+    deny(fixture);
+    await fixture.openStore();
+    await fixture.run(fixture.store.close());
+    for (const name of await fixture.names('wal')) await remove(fixture, `wal/${name}`);
+    fixture.disk.faults.clear();
+    await fixture.kill();
+    assert.match((await fixture.open()).offlineError!.message, /WAL frame \d+ is missing or corrupt/);
+    await assertOthersServe(fixture);
+  });
+});

@@ -5,6 +5,9 @@
 // `<topic>-<partition>/<base offset>.kept`, in segment format, so that the WAL can be freed. `moldau doctor
 // --repair` rebuilds the log from these files and the intact parts of the segments.
 //
+// A partition whose files are inaccessible, for example because of their permissions, also goes offline. The
+// engine does not touch its files again. Its batches stay in the WAL, and the next startup recovers them.
+//
 // Invariants: every acknowledged batch is in a segment, in a `.kept` file or still in the WAL.
 import { DiskError, replaceFileAtomically } from '@moldau/runtime';
 
@@ -20,21 +23,45 @@ export function isCorruption(error: unknown): error is LogError | DiskError {
   );
 }
 
+/** Returns true if the error says that a file cannot be used, although the device works. */
+export function isAccessError(error: unknown): error is DiskError {
+  return error instanceof DiskError && (error.code === 'DENIED' || error.code === 'OTHER');
+}
+
 /**
- * Runs `work`, and takes the log offline if `work` finds corruption. Other errors propagate. If the log is or
- * goes offline, saves the unflushed batches to a `.kept` file and returns undefined.
+ * Runs `work`, and takes the log offline if `work` finds corruption or inaccessible files. Other errors
+ * propagate. If the log is or goes offline, removes its unflushed batches from memory and returns undefined.
  */
 export async function runUnlessOffline<T>(log: LogState, work: () => Promise<T>): Promise<T | undefined> {
   if (log.offlineError === undefined) {
     try {
       return await work();
     } catch (error) {
-      if (!isCorruption(error)) throw error;
-      log.takeOffline(error);
+      if (isAccessError(error)) log.markInaccessible(error);
+      else if (isCorruption(error)) log.takeOffline(error);
+      else throw error;
     }
   }
-  await writeKeptFile(log);
+  await runUnlessInaccessible(log, () => writeKeptFile(log));
+  if (log.isInaccessible) dropUnflushedBatches(log);
   return undefined;
+}
+
+/** Runs `work` unless the log's files are inaccessible, and records it if `work` finds that they are. */
+export async function runUnlessInaccessible(log: LogState, work: () => Promise<void>): Promise<void> {
+  try {
+    if (!log.isInaccessible) await work();
+  } catch (error) {
+    if (!isAccessError(error)) throw error;
+    log.markInaccessible(error);
+  }
+}
+
+/** Frees the memory of batches that stay in the WAL. */
+function dropUnflushedBatches({ tail, context }: LogState): void {
+  let bytes = 0;
+  for (; tail.written < tail.durable; tail.written++) bytes += tail.at(tail.written).bytes.length;
+  context.memory.written(bytes);
 }
 
 /**

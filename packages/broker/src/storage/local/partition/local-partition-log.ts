@@ -23,7 +23,7 @@ import {
   type ReadLimits,
 } from '../../partition-log.ts';
 import type { Tail } from '../../tail.ts';
-import type { PartitionCheckpoint } from '../checkpoint-file.ts';
+import type { PartitionCheckpoint, WalRange } from '../checkpoint-file.ts';
 import { compactLog, findCleanableRange } from '../compaction/compact-log.ts';
 import type { LogContext, LogMember } from '../log-context.ts';
 import { OFFSET_INDEX_ENTRY_BYTES } from '../segment/index-files.ts';
@@ -34,7 +34,7 @@ import { runUnlessOffline } from './corruption.ts';
 import { LogState } from './log-state.ts';
 import { findByTimestamp, findMaxTimestamp, readLog } from './partition-reader.ts';
 import { PartitionWriter, syncPartition } from './partition-writer.ts';
-import { dropSegments, findRetentionStart, hasSegmentBelowStart } from './retention.ts';
+import { dropSegments, findRetentionStart, hasSegmentBelowStart, rollIfAllDeleted } from './retention.ts';
 
 const MAX_RELATIVE_OFFSET = 0x7fffffff;
 
@@ -155,6 +155,10 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
 
   get dirtyFrom(): number {
     return this.state.dirtyFrom;
+  }
+
+  get isInaccessible(): boolean {
+    return this.state.isInaccessible;
   }
 
   get name(): string {
@@ -286,7 +290,8 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
   /** Makes the new start offset durable, then notifies the observer. */
   #moveStart(offset: number): Promise<void> {
     const { appendError: error, start, context } = this.state;
-    if (error !== undefined) return Promise.reject(error);
+    // A full disk must not prevent the deletion of records.
+    if (error !== undefined && error.code !== 'NO_SPACE') return Promise.reject(error);
     const moved = start.move(offset);
     context.commit.add(this);
     return moved;
@@ -298,6 +303,7 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
    */
   async #dropBelowStart(): Promise<number> {
     const { state } = this;
+    if (state.context.isDiskFull() && !state.closed) rollIfAllDeleted(state);
     if (!(await hasSegmentBelowStart(state))) return 0;
     // Capture the start offset now. It can advance while we wait for the checkpoint, and the checkpoint might
     // not include a later value.
@@ -342,6 +348,14 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
     return this.state.io.run(() => syncPartition(this.state, this.#writer));
   }
 
+  deferRecovery(range: WalRange): void {
+    const { state } = this;
+    const reason = (state.offlineError!.cause as Error).message;
+    const ranges = [...(state.checkpoint.deferred?.ranges ?? []), range];
+    state.checkpoint = { ...state.checkpoint, deferred: { reason, ranges } };
+    state.dirtyFrom = 0;
+  }
+
   onCheckpointed(): void {
     this.#writer.directoryDurable = this.#writer.directoryCreated;
     this.#checkpointed = this.state.checkpoint;
@@ -374,11 +388,12 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
     this.state.closed = true;
   }
 
-  /** Permanently stops all file I/O, before the directory is removed. */
+  /** Permanently stops all file I/O and closes the files, so that removing them frees their space. */
   async detach(): Promise<void> {
     this.close();
     await this.state.io.run(async () => {
       this.state.removed = true;
+      for (const segment of this.state.segments.known) await segment.close();
     });
   }
 

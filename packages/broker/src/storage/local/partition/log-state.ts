@@ -259,6 +259,8 @@ export class LogState {
   removed = false;
   /** The reason that the partition is offline, or undefined if it is online. */
   offlineError: LogError | undefined;
+  /** True if the partition is offline until the next startup, because its files cannot be used. */
+  isInaccessible = false;
 
   constructor(context: LogContext, member: LogMember, checkpoint: PartitionCheckpoint, config: LogConfig) {
     this.context = context;
@@ -278,6 +280,10 @@ export class LogState {
     this.sizeInBytes = checkpoint.sizeInBytes;
     this.checkpoint = checkpoint;
     if (checkpoint.damage !== undefined) this.#markOffline(new Error(checkpoint.damage));
+    if (checkpoint.deferred !== undefined) {
+      this.isInaccessible = true;
+      this.#markOffline(new Error(checkpoint.deferred.reason));
+    }
     // Recompute the size, because compaction may have replaced segments after the checkpoint.
     this.segments.onLoaded = () => {
       this.sizeInBytes = this.segments.known.reduce((sum, segment) => sum + segment.planned.size, 0);
@@ -302,7 +308,7 @@ export class LogState {
 
   /** The error with which appends are rejected, or undefined if they are accepted. */
   get appendError(): LogError | undefined {
-    if (!this.closed) return this.context.appendError();
+    if (!this.closed) return this.context.appendError(this.id.topic);
     return this.offlineError ?? new LogError('CLOSED', `The log ${this.directory} is closed.`);
   }
 
@@ -389,6 +395,12 @@ export class LogState {
       'partition is offline',
     );
     return offlineError;
+  }
+
+  /** Takes the partition offline until the next startup. Returns the same error as `takeOffline`. */
+  markInaccessible(cause: Error): LogError {
+    this.isInaccessible = true;
+    return this.takeOffline(cause);
   }
 
   #markOffline(cause: Error): LogError {

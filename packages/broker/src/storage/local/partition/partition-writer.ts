@@ -14,7 +14,7 @@ import type { AppendedBatch } from '../../partition-log.ts';
 import type { PartitionCheckpoint } from '../checkpoint-file.ts';
 import type { Segment } from '../segment/segment.ts';
 import type { DirectTarget, DirectWrite } from '../wal/group-commit.ts';
-import { isCorruption, runUnlessOffline } from './corruption.ts';
+import { isAccessError, isCorruption, runUnlessInaccessible, runUnlessOffline } from './corruption.ts';
 import type { LogState } from './log-state.ts';
 import { encodePartitionMetadata, EPOCHS_FILE, METADATA_FILE } from './partition-files.ts';
 
@@ -139,6 +139,7 @@ export class PartitionWriter {
       else await segment.writeUncommitted(batches);
     } catch (error) {
       abandon();
+      if (isAccessError(error)) throw this.#log.markInaccessible(error);
       throw isCorruption(error) ? this.#log.takeOffline(error) : error;
     }
     const commit = (): void => {
@@ -217,7 +218,9 @@ export async function syncPartition(log: LogState, writer: PartitionWriter): Pro
   log.dirtyAfter = 0;
   await runUnlessOffline(log, () => syncSegments(log, writer));
   if (log.offlineError !== undefined) {
-    if (writer.directoryCreated) await syncOfflineSegments(log);
+    if (writer.directoryCreated) await runUnlessInaccessible(log, () => syncOfflineSegments(log));
+    // The log stays dirty until the checkpointer has retained its WAL files.
+    if (log.isInaccessible) return;
     const damage = (log.offlineError.cause as Error).message;
     log.checkpoint = { ...log.checkpoint, endOffset: log.writtenEndOffset, damage };
   }

@@ -1,7 +1,7 @@
 // Applies Kafka's retention rules and deletes segments.
 //
 // The steps are: choose the new start offset, make it durable, notify the observer, checkpoint, rename the
-// files to `.deleted`, and remove them after `file.delete.delay.ms`.
+// files to `.deleted`, and remove them after `file.delete.delay.ms`. On a full disk, there is no delay.
 //
 // Invariants:
 // - Only entire segments are deleted, oldest first.
@@ -72,6 +72,11 @@ async function endOfDeletableSegments(
   return start;
 }
 
+/** Rolls the active segment if all of its records are deleted, so that its space can be freed. */
+export function rollIfAllDeleted(log: LogState): void {
+  if (log.startOffset === log.endOffset && (log.segments.active?.planned.size ?? 0) > 0) log.sealActive();
+}
+
 export async function hasSegmentBelowStart(log: LogState): Promise<boolean> {
   const segments = await log.segments.load();
   const second = segments[1];
@@ -106,7 +111,7 @@ export async function dropSegments(log: LogState, start: number): Promise<number
 /** Deletes the files of removed segments after a delay that lets in-flight reads finish. */
 export function scheduleDeletion({ context, config }: LogState, segments: readonly Segment[]): void {
   if (segments.length === 0) return;
-  context.clock.setTimer(config.fileDeleteDelayMs, () => {
+  context.clock.setTimer(context.isDiskFull() ? 0 : config.fileDeleteDelayMs, () => {
     for (const segment of segments) {
       // The next directory scan deletes any leftovers.
       segment.destroy().catch((error: unknown) => {

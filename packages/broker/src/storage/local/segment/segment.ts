@@ -264,10 +264,14 @@ export class Segment {
     this.#suffix = suffix;
   }
 
-  /** Deletes the files of a segment that is not in the log. */
-  async destroy(): Promise<void> {
+  async close(): Promise<void> {
     await this.log.close();
     await this.txnIndex.close();
+  }
+
+  /** Deletes the files of a segment that is not in the log. */
+  async destroy(): Promise<void> {
+    await this.close();
     for (const kind of SEGMENT_FILES) await this.#disk.remove(this.path(kind));
   }
 

@@ -38,7 +38,11 @@ describe('group commit', () => {
     for (let i = 0; i < 1000; i++) logs.push(await fixture.open(i));
     logs[0]!.append([batchAt(0)]);
     await fixture.runFor();
-    assert.deepEqual(await fixture.names(), ['wal'], 'partitions have no directory before their first flush');
+    assert.deepEqual(
+      await fixture.names(),
+      ['reserve', 'wal'],
+      'partitions have no directory before their first flush',
+    );
     const before = fixture.count('writeDurably');
     for (const log of logs) appendMany(log, 2);
     await fixture.runFor();
@@ -137,7 +141,11 @@ describe('a failed sync', () => {
 
 describe('a full disk', () => {
   it('fails the commit, rejects appends immediately, and resumes once there is space', async () => {
-    const fixture = await LocalLogFixture.start({ diskFullProbeMs: 100, diskFullReserveBytes: 512 * KB });
+    const fixture = await LocalLogFixture.start({
+      diskFullProbeMs: 100,
+      diskFullResumeBytes: 512 * KB,
+      reserveBytes: 0,
+    });
     const log = await fixture.open();
     fixture.disk.setCapacity(100 * KB);
     appendMany(log, 2);

@@ -103,6 +103,8 @@ export class GroupCommit {
   #waiters: (() => void)[] = [];
   /** Called when a commit fails, before any waiter is woken, so that the store can handle the error. */
   onFailure: (error: unknown) => void = () => {};
+  /** Called with the partitions that have batches in a commit. The commit waits for the result, or fails. */
+  beforeCommit: (members: () => readonly CommitMember[]) => Promise<void> | undefined = () => undefined;
   /** Called after each successful commit. */
   onCommitted: () => void = () => {};
 
@@ -207,6 +209,10 @@ export class GroupCommit {
     const startMs = this.#clock.monotonic();
     const { entries, bytes, maxFrameBytes } = this.#take();
     try {
+      const ready = this.beforeCommit(() =>
+        entries.filter(({ from, upTo }) => from < upTo).map(({ member }) => member),
+      );
+      if (ready !== undefined) await ready;
       const direct = await this.#write(entries, maxFrameBytes);
       if (this.#stopped) {
         // The store failed during the write and has discarded all non-durable batches.

@@ -54,7 +54,10 @@ describe('WAL files', () => {
 
   it('end before the frame of a failed commit if the next file reuses its sequence number', async () => {
     for (let seed = 1; seed <= 5; seed++) {
-      const fixture = await LocalLogFixture.start({ walFileBytes: 128 * KB, diskFullProbeMs: 10 }, seed);
+      const fixture = await LocalLogFixture.start(
+        { walFileBytes: 128 * KB, diskFullProbeMs: 10, reserveBytes: 0 },
+        seed,
+      );
       const log = await fixture.open();
       await commit(fixture, [log], 1, 60 * KB);
       // The write stops at a random byte. That byte is usually in the padding, which leaves a valid frame.

@@ -7,14 +7,17 @@
 //
 // A new file is filled with zeros, so that a commit changes no file system metadata. While commits are large,
 // a new file is sparse instead. A write to a sparse file can fail because the disk is full.
+// While the disk is full or nearly full, new files are small.
 //
 // Invariants:
 // - A reused file gets an epoch that no file has had before, so that its old frames are recognized as stale.
 // - A file's directory entry is durable before a frame is written to the file.
 // - A sealed file is unchanged until `release` declares all of its frames obsolete.
+// - A retained file is never reused or deleted.
 // - The sealed and current files total at most `walMaxBytes`. Beyond that, commits wait for a checkpoint.
 import { type Disk, type DiskFile, makeDurableDirectory } from '@moldau/runtime';
 
+import type { WalRange } from '../checkpoint-file.ts';
 import type { LocalLogConfig } from '../config.ts';
 import { alignUp } from './wal-frame.ts';
 
@@ -43,6 +46,10 @@ export function walFileName(fileNumber: number): string {
   return `${String(fileNumber).padStart(8, '0')}.wal`;
 }
 
+export function walFileNameOf({ path }: WalFile): string {
+  return path.slice(path.lastIndexOf('/') + 1);
+}
+
 export class WalFiles {
   readonly #disk: Disk;
   readonly #directory: string;
@@ -52,6 +59,8 @@ export class WalFiles {
   #nextFileNumber: number;
   readonly #free: WalFile[];
   #sealed: WalFile[];
+  /** Files that an inaccessible partition needs at the next startup. */
+  readonly #retained = new Set<WalFile>();
   #current: WalFile | undefined;
   #next: Promise<WalFile> | undefined;
   #waiting: (() => void)[] = [];
@@ -61,6 +70,7 @@ export class WalFiles {
   #averageFrameBytes = 0;
   /** Called when a file has been sealed, or when a commit is waiting for a file to be released. */
   onCheckpointMayBeDue: () => void = () => {};
+  isDiskFull: () => boolean = () => false;
 
   constructor(disk: Disk, storeDirectory: string, config: LocalLogConfig, state: WalFilesState) {
     this.#disk = disk;
@@ -98,10 +108,14 @@ export class WalFiles {
     return this.#waiting.length > 0;
   }
 
-  /** Returns the current file if it has space for `bytes`. */
+  /**
+   * Returns the current file if it has space for `bytes`. On a full disk, a large file is not continued, so
+   * that a checkpoint can free its space.
+   */
   current(bytes: number): WalFile | undefined {
     const file = this.#current;
-    return file !== undefined && file.end + bytes <= file.capacity ? file : undefined;
+    if (file === undefined || file.end + bytes > file.capacity) return undefined;
+    return file.capacity > this.#smallFileBytes && this.isDiskFull() ? undefined : file;
   }
 
   /**
@@ -109,19 +123,20 @@ export class WalFiles {
    * @throws DiskError, including `NO_SPACE`
    */
   async advance(bytes: number): Promise<WalFile> {
-    const needed = Math.max(alignUp(bytes), this.#config.walFileBytes);
+    const needed = alignUp(bytes);
     if (this.#current !== undefined) {
       this.#sealed.push(this.#current);
       this.#current = undefined;
       this.onCheckpointMayBeDue();
     }
-    while (this.#sealed.length > 0 && this.sealedBytes + needed > this.#config.walMaxBytes) {
+    const { walFileBytes, walMaxBytes } = this.#config;
+    while (this.#sealed.length > 0 && this.sealedBytes + Math.max(needed, walFileBytes) > walMaxBytes) {
       await new Promise<void>((resolve) => {
         this.#waiting.push(resolve);
         this.onCheckpointMayBeDue();
       });
     }
-    let file = await this.#takeNext();
+    let file = await this.#takeNext(needed);
     if (file.capacity < needed) {
       this.#free.push(file);
       file = await this.#prepare(needed);
@@ -145,7 +160,7 @@ export class WalFiles {
       file.end > file.capacity / 2 &&
       this.sealedBytes + file.capacity < this.#config.walMaxBytes
     ) {
-      const next = this.#prepare(this.#config.walFileBytes);
+      const next = this.#prepare(0);
       this.#next = next;
       // Ignore a failure here. The commit that needs the file prepares it again and reports the error.
       next.catch(() => {
@@ -166,11 +181,8 @@ export class WalFiles {
   release(sequence: number): void {
     const kept: WalFile[] = [];
     for (const file of this.#sealed) {
-      if (file.lastSequence < sequence) {
-        this.#free.push(file);
-      } else {
-        kept.push(file);
-      }
+      if (file.lastSequence >= sequence) kept.push(file);
+      else if (!this.#retained.has(file)) this.#free.push(file);
     }
     if (kept.length !== this.#sealed.length) {
       this.#sealed = kept;
@@ -180,15 +192,39 @@ export class WalFiles {
     }
   }
 
+  /** Excludes the files of the frames from `fromSequence` to `toSequence` from reuse. */
+  retain(fromSequence: number, toSequence: number): WalRange {
+    const files = [...this.#sealed, ...(this.#current === undefined ? [] : [this.#current])].filter(
+      (file) => file.lastSequence >= fromSequence,
+    );
+    for (const file of files) this.#retained.add(file);
+    const fromEpoch = this.epochFloor(fromSequence);
+    return { fromSequence, toSequence, fromEpoch, files: files.map(walFileNameOf) };
+  }
+
+  /**
+   * Deletes the large files that are not in use, to free disk space.
+   * @throws DiskError
+   */
+  async deleteUnusedFiles(): Promise<void> {
+    await this.#cancelNext();
+    const isLarge = (file: WalFile): boolean => file.capacity > this.#smallFileBytes;
+    if (!this.#free.some(isLarge)) return;
+    // The checkpoint that made the files obsolete must be durable.
+    await this.ensureDirectory();
+    for (let at = this.#free.findIndex(isLarge); at >= 0; at = this.#free.findIndex(isLarge)) {
+      const { file, path } = this.#free.splice(at, 1)[0]!;
+      await file.close();
+      await this.#disk.remove(path);
+    }
+  }
+
   /**
    * Closes all files. Keeps free files up to a total size of `walKeptBytes`, and deletes the other free
    * files.
    */
   async close(): Promise<void> {
-    await this.#next?.then(
-      (file) => this.#free.push(file),
-      () => {},
-    );
+    await this.#cancelNext();
     let kept = 0;
     for (const file of this.#free) {
       await file.file.close();
@@ -197,17 +233,27 @@ export class WalFiles {
         await this.#disk.remove(file.path);
       }
     }
-    for (const file of this.#sealed) await file.file.close();
+    for (const file of [...this.#sealed, ...this.#retained]) await file.file.close();
     await this.#current?.file.close();
   }
 
-  async #takeNext(): Promise<WalFile> {
+  get #smallFileBytes(): number {
+    return Math.min(this.#config.walSmallFileBytes, this.#config.walFileBytes);
+  }
+
+  async #cancelNext(): Promise<void> {
     const next = this.#next;
-    if (next === undefined) {
-      return this.#prepare(this.#config.walFileBytes);
-    }
     this.#next = undefined;
-    return next;
+    await next?.then(
+      (file) => this.#free.push(file),
+      () => {},
+    );
+  }
+
+  #takeNext(minBytes: number): Promise<WalFile> {
+    const next = this.#next;
+    this.#next = undefined;
+    return next?.catch(() => this.#prepare(minBytes)) ?? this.#prepare(minBytes);
   }
 
   /**
@@ -225,16 +271,32 @@ export class WalFiles {
     return this.#directoryCreated;
   }
 
-  async #prepare(capacity: number): Promise<WalFile> {
+  /** Returns a free or new file with space for `minBytes`. */
+  async #prepare(minBytes: number): Promise<WalFile> {
     await this.ensureDirectory();
-    const found = this.#free.findIndex((file) => file.capacity >= capacity);
-    if (found >= 0) {
-      return this.#free.splice(found, 1)[0]!;
+    const { walFileBytes } = this.#config;
+    const takeFree = (bytes: number): WalFile | undefined => {
+      const found = this.#free.findIndex((file) => file.capacity >= bytes);
+      return found < 0 ? undefined : this.#free.splice(found, 1)[0];
+    };
+    if (!this.isDiskFull()) {
+      const capacity = Math.max(minBytes, walFileBytes);
+      const file = takeFree(capacity);
+      if (file !== undefined) return file;
+      if ((await this.#disk.space(this.#directory)).free >= 2 * walFileBytes) return this.#create(capacity);
     }
+    const capacity = Math.max(minBytes, this.#smallFileBytes);
+    return takeFree(capacity) ?? this.#create(capacity, true);
+  }
+
+  async #create(
+    capacity: number,
+    zeroFill = this.#averageFrameBytes < this.#config.walZeroFillMaxCommitBytes,
+  ): Promise<WalFile> {
     const path = `${this.#directory}/${walFileName(this.#nextFileNumber++)}`;
     const file = await this.#disk.open(path, { mode: 'create' });
     try {
-      if (this.#averageFrameBytes < this.#config.walZeroFillMaxCommitBytes) await file.allocate(capacity);
+      if (zeroFill) await file.allocate(capacity);
       else await file.truncate(capacity);
       await this.#disk.syncDirectory(this.#directory);
     } catch (error) {

@@ -104,6 +104,8 @@ export interface WalScanOptions {
    * with an older epoch are obsolete.
    */
   readonly fromEpoch: number;
+  /** Restricts the scan to the files with these names. */
+  readonly only?: readonly string[];
   /**
    * Verifies a direct write (batches that bypassed the WAL) against its segment. Returns a description of the
    * problem, or undefined if there is no problem.
@@ -169,7 +171,7 @@ async function openFiles(options: WalScanOptions): Promise<{ files: ScannedFile[
   }
   for (const entry of await disk.list(walDirectory)) {
     const fileNumber = /^(\d+)\.wal$/.exec(entry.name)?.[1];
-    if (fileNumber === undefined) continue;
+    if (fileNumber === undefined || options.only?.includes(entry.name) === false) continue;
     nextFileNumber = Math.max(nextFileNumber, Number(fileNumber) + 1);
     const path = `${walDirectory}/${entry.name}`;
     const file = await disk.open(path, { mode: 'write' });
