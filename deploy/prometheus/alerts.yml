@@ -232,7 +232,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Records of a share group did not reach its dead-letter topic.
-          description: '{{ $labels.instance }} could not write dead letters, and does not retry them.'
+          description: '{{ $labels.instance }} could not write dead letters, and keeps retrying.'
           runbook_url: docs/operations/runbook.md#moldaudeadlettersfailing
 
       - alert: MoldauSchemaRegistryDown

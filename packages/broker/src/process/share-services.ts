@@ -188,10 +188,10 @@ function createSharePartitions(
     ...base,
     findTopic: (groupId, sourceTopic) => resolveDeadLetterTopic(getBroker(), groupId, sourceTopic),
     produce: (topic, partition, records) => produceToLeader(base, topic, partition, records),
-    onLost: (id, archived, reason) =>
+    onFailure: (id, archived, reason) =>
       logger.error(
         { event: 'share.dead_letter_failed', ...logFields(id, archived), reason },
-        'failed to write archived records to the dead-letter topic',
+        'failed to write archived records to the dead-letter topic, will retry',
       ),
   });
   const partitions = new SharePartitionManager({

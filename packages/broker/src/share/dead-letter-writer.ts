@@ -5,8 +5,8 @@
 // Invariants:
 // - The dead letter is written before the record is stored as archived. A crash in between causes a
 //   duplicate, never a loss.
-// - Retries are limited. If they all fail, `onLost` is called and the record is archived without a dead
-//   letter.
+// - A failure is reported through `onFailure`, and the caller retries the remaining records.
+// - A dead letter omits the record's content only if that is corrupt, or too large for the dead-letter topic.
 import { backoff, sleep } from '@moldau/primitives';
 import { CompressionError } from '@moldau/protocol/compression';
 import { ErrorCode, errorName } from '@moldau/protocol';
@@ -46,12 +46,13 @@ export interface DeadLetterWriterOptions {
    */
   findTopic(groupId: string, sourceTopic: string): Promise<DeadLetterTopic | string | undefined>;
   produce(topic: string, partition: number, records: Uint8Array): Promise<ErrorCode>;
-  readonly onLost: (id: SharePartitionId, archived: readonly ArchivedRange[], reason: string) => void;
+  readonly onFailure: (id: SharePartitionId, archived: readonly ArchivedRange[], reason: string) => void;
 }
 
 /** The approximate size of one batch of dead letters, and of one read from the source partition, in bytes. */
 const BATCH_BYTES = 512 * 1024;
-const MAX_ATTEMPTS = 5;
+/** The attempts per batch within one `write`. They cover a new topic or a leader change. */
+const MAX_ATTEMPTS = 3;
 const BACKOFF = { initial: 100 };
 
 /** The values of the `__dlq.errors.message` header, which match Kafka's. */
@@ -60,10 +61,19 @@ const REASONS = {
   exhausted: 'Offset delivery count exceeded the threshold.',
 } as const;
 
+export interface DeadLetterResult {
+  /** The records that need no further attempt. */
+  readonly written: readonly ArchivedRange[];
+  readonly isComplete: boolean;
+}
+
+/** What a batch of dead letters contains. Each step is the fallback if a batch of the previous one is too large. */
+const BATCH_KINDS = ['records', 'one record', 'one without content'] as const;
+
 export class DeadLetterWriter {
   /** The number of dead letters written since startup. */
   written = 0;
-  /** The number of calls to `onLost` since startup. */
+  /** The number of calls to `onFailure` since startup. */
   failures = 0;
   readonly #options: DeadLetterWriterOptions;
 
@@ -72,34 +82,61 @@ export class DeadLetterWriter {
   }
 
   /**
-   * Writes dead letters for the archived records. Resolves once they are written, or once the failure has
-   * been reported through `onLost`. Does nothing if the group has no dead-letter topic.
+   * Writes dead letters for the archived records, and stops at the first failure. Never rejects. If the group
+   * has no dead-letter topic, all records count as written.
    */
-  async write(id: SharePartitionId, source: Partition, archived: readonly ArchivedRange[]): Promise<void> {
-    const topic = await this.#options.findTopic(id.groupId, source.id.topic);
-    if (topic === undefined) return;
-    const failure = typeof topic === 'string' ? topic : await this.#writeTo(topic, id, source, archived);
-    if (failure === undefined) return;
+  async write(
+    id: SharePartitionId,
+    source: Partition,
+    archived: readonly ArchivedRange[],
+  ): Promise<DeadLetterResult> {
+    const written: ArchivedRange[] = [];
+    let failure: string | undefined;
+    try {
+      const topic = await this.#options.findTopic(id.groupId, source.id.topic);
+      if (topic === undefined) return { written: archived, isComplete: true };
+      failure = typeof topic === 'string' ? topic : await this.#writeTo(topic, id, source, archived, written);
+    } catch (error) {
+      failure = (error as Error).message;
+    }
+    if (failure === undefined) return { written, isComplete: true };
     this.failures += 1;
-    this.#options.onLost(id, archived, failure);
+    const writtenTo = written.at(-1)?.lastOffset ?? -1;
+    this.#options.onFailure(
+      id,
+      archived.filter(({ lastOffset }) => lastOffset > writtenTo),
+      failure,
+    );
+    return { written, isComplete: false };
   }
 
+  /** Adds the finished ranges to `written`. Returns the reason of a failure. */
   async #writeTo(
     topic: DeadLetterTopic,
     { groupId, partition }: SharePartitionId,
     source: Partition,
     archived: readonly ArchivedRange[],
+    written: ArchivedRange[],
   ): Promise<string | undefined> {
     for (const range of archived) {
       const headers = contextHeaders(groupId, source, range);
-      for (let next = range.firstOffset; next <= range.lastOffset;) {
-        const batch = new DeadLetterBatch(this.#options.clock.now(), headers);
-        next = topic.copiesRecords
-          ? await this.#copy(batch, source, range, next)
-          : batch.addWithoutContent(range, next);
-        const error = await this.#produce(topic.name, partition % topic.partitions, batch);
+      for (let from = range.firstOffset; from <= range.lastOffset;) {
+        let next = from;
+        let error: ErrorCode = ErrorCode.NONE;
+        for (const kind of BATCH_KINDS) {
+          const batch = new DeadLetterBatch(this.#options.clock.now(), headers);
+          const part = kind === 'records' ? range : { ...range, lastOffset: from };
+          next =
+            topic.copiesRecords && kind !== 'one without content'
+              ? Math.min(await this.#copy(batch, source, part, from), part.lastOffset + 1)
+              : batch.addWithoutContent(part, from);
+          error = await this.#produce(topic.name, partition % topic.partitions, batch);
+          if (!isTooLarge(error)) break;
+        }
         if (error !== ErrorCode.NONE)
           return `failed to produce to dead-letter topic ${topic.name}: ${errorName(error)}`;
+        written.push({ ...range, firstOffset: from, lastOffset: next - 1 });
+        from = next;
       }
     }
     return undefined;
@@ -135,7 +172,9 @@ export class DeadLetterWriter {
       }
     } catch (error) {
       const isUnreadable =
-        error instanceof LogError || error instanceof RecordError || error instanceof CompressionError;
+        (error instanceof LogError && (error.code === 'CORRUPT' || error.code === 'DAMAGED')) ||
+        error instanceof RecordError ||
+        error instanceof CompressionError;
       if (!isUnreadable) throw error;
       return batch.addWithoutContent(range, next);
     }
@@ -172,7 +211,11 @@ export class DeadLetterWriter {
     const records = batch.build();
     if (records === undefined) return ErrorCode.NONE;
     let error = await this.#options.produce(topic, partition, records);
-    for (let attempt = 1; attempt < MAX_ATTEMPTS && error !== ErrorCode.NONE; attempt++) {
+    for (
+      let attempt = 1;
+      attempt < MAX_ATTEMPTS && error !== ErrorCode.NONE && !isTooLarge(error);
+      attempt++
+    ) {
       await sleep(this.#options.clock, backoff(BACKOFF, attempt, this.#options.random));
       error = await this.#options.produce(topic, partition, batch.build() as Uint8Array);
     }
@@ -180,6 +223,9 @@ export class DeadLetterWriter {
     return error;
   }
 }
+
+const isTooLarge = (error: ErrorCode): boolean =>
+  error === ErrorCode.MESSAGE_TOO_LARGE || error === ErrorCode.RECORD_LIST_TOO_LARGE;
 
 type Content = Pick<RecordCursor, 'key' | 'value' | 'headers'>;
 const NO_CONTENT: Content = { key: null, value: null, headers: [] };

@@ -56,6 +56,8 @@ export interface DeliveryLimits {
   readonly maxRecordLocks: number;
   /** A record is archived if it has been delivered this many times without being accepted. */
   readonly deliveryCountLimit: number;
+  /** If not empty, a record is archived only after its dead letter has been written. */
+  readonly deadLetterTopic?: string;
 }
 
 /** Records that were archived without being accepted. */

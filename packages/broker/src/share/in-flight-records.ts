@@ -4,6 +4,9 @@
 //   acquired ------- release or lock expiry, below the delivery limit -------------------------> available
 //   acquired ------- release or lock expiry, at the delivery limit ----------------------------> done
 //
+// If the group has a dead-letter topic, a record that was not accepted is first `rejected` or `exhausted`. Both
+// are stored as ARCHIVING. The record is done once its dead letter has been written.
+//
 // An acknowledgement takes effect once it is persisted. Until then the record stays acquired with a pending
 // change, which is dropped if the write fails. Adjacent records in the same state form one span, so a million
 // in-flight records need only a few spans. Records before `start` are done, and records at or after `end`
@@ -31,33 +34,7 @@ import {
   type OffsetRange,
   type StateChange,
 } from './delivery.ts';
-
-// A span is a range of adjacent records with the same delivery state. A span list is sorted, has no gaps, and
-// merges equal neighbours.
-
-interface Span extends OffsetRange {
-  readonly state: 'available' | 'acquired' | 'done';
-  readonly deliveryCount: number;
-  /**
-   * The size, in records, of the range that these records were first delivered in. After several failed
-   * deliveries, only a fraction of this many records is delivered at a time (see `throttledSize`).
-   */
-  readonly firstDeliverySize: number;
-  /** The member that holds the records. Meaningful only while the span is acquired. */
-  readonly memberId: string;
-  readonly lockedUntilMs: number;
-  /**
-   * The pending state change, including the ID of the write that persists it. Undefined if no change is
-   * pending.
-   */
-  readonly change: SpanChange | undefined;
-}
-
-interface SpanChange {
-  readonly writeId: number;
-  readonly to: 'available' | 'done';
-  readonly deliveryCount: number;
-}
+import { rangeLength, type SettledState, type Span, SpanList } from './span-list.ts';
 
 const IDLE = { memberId: '', lockedUntilMs: 0, change: undefined } as const;
 
@@ -65,115 +42,16 @@ const available = (deliveryCount: number) => ({ ...IDLE, state: 'available', del
 /** The fields of a done span. The delivery count is reset to 0, so that adjacent done spans always merge. */
 const DONE = { ...IDLE, state: 'done', deliveryCount: 0, firstDeliverySize: 0 } as const;
 
+const settled = (state: SettledState, deliveryCount: number) =>
+  state === 'done' ? DONE : { ...IDLE, state, deliveryCount };
+
+/** Returns the state of a record that is not delivered again although it was not accepted. */
+const unaccepted = (reason: ArchivedRange['reason'], { deadLetterTopic = '' }: DeliveryLimits) =>
+  deadLetterTopic === ''
+    ? ({ to: 'done', deliveryState: StoredDeliveryState.ARCHIVED } as const)
+    : { to: reason, deliveryState: StoredDeliveryState.ARCHIVING };
+
 const isAvailable = ({ state, change }: Span): boolean => state === 'available' && change === undefined;
-
-const rangeLength = ({ firstOffset, lastOffset }: OffsetRange): number => lastOffset - firstOffset + 1;
-
-class SpanList {
-  #spans: Span[] = [];
-
-  get size(): number {
-    return this.#spans.length;
-  }
-
-  get first(): Span | undefined {
-    return this.#spans[0];
-  }
-
-  get last(): Span | undefined {
-    return this.#spans.at(-1);
-  }
-
-  /** Returns a snapshot, so the list can be modified during iteration. */
-  all(): readonly Span[] {
-    return [...this.#spans];
-  }
-
-  find(matches: (span: Span) => boolean): Span | undefined {
-    return this.#spans.find(matches);
-  }
-
-  /** Counts the records in the spans for which `matches` returns true. */
-  count(matches: (span: Span) => boolean): number {
-    let count = 0;
-    for (const span of this.#spans) if (matches(span)) count += rangeLength(span);
-    return count;
-  }
-
-  /** Appends a span that directly follows the last one. */
-  add(span: Span): void {
-    appendMerging(this.#spans, span);
-  }
-
-  removeFirst(): void {
-    this.#spans.shift();
-  }
-
-  removeBefore(offset: number): void {
-    this.#spans = this.within(offset, Infinity);
-  }
-
-  /** Returns the spans that overlap the range, trimmed to it. */
-  within(firstOffset: number, lastOffset: number): Span[] {
-    const found: Span[] = [];
-    for (let index = this.#indexOf(firstOffset); index < this.#spans.length; index++) {
-      const span = this.#spans[index] as Span;
-      if (span.firstOffset > lastOffset) break;
-      found.push(trim(span, firstOffset, lastOffset));
-    }
-    return found;
-  }
-
-  /** Applies `change` to the records in the range, splitting and merging spans as needed. */
-  update({ firstOffset, lastOffset }: OffsetRange, change: (span: Span) => Span): void {
-    const from = Math.max(0, this.#indexOf(firstOffset) - 1);
-    const changed: Span[] = [];
-    let index = from;
-    for (; index < this.#spans.length; index++) {
-      const span = this.#spans[index] as Span;
-      if (span.firstOffset > lastOffset + 1) break;
-      if (span.firstOffset < firstOffset)
-        appendMerging(changed, trim(span, span.firstOffset, firstOffset - 1));
-      if (span.lastOffset >= firstOffset && span.firstOffset <= lastOffset)
-        appendMerging(changed, change(trim(span, firstOffset, lastOffset)));
-      if (span.lastOffset > lastOffset) appendMerging(changed, trim(span, lastOffset + 1, span.lastOffset));
-    }
-    this.#spans.splice(from, index - from, ...changed);
-  }
-
-  /** Returns the index of the span that contains the offset, or of the first span after it. */
-  #indexOf(offset: number): number {
-    let low = 0;
-    let high = this.#spans.length;
-    while (low < high) {
-      const middle = (low + high) >> 1;
-      if ((this.#spans[middle] as Span).lastOffset < offset) low = middle + 1;
-      else high = middle;
-    }
-    return low;
-  }
-}
-
-const trim = (span: Span, firstOffset: number, lastOffset: number): Span => ({
-  ...span,
-  firstOffset: Math.max(span.firstOffset, firstOffset),
-  lastOffset: Math.min(span.lastOffset, lastOffset),
-});
-
-function appendMerging(spans: Span[], span: Span): void {
-  const last = spans.at(-1);
-  const canMerge =
-    last?.state === span.state &&
-    last.deliveryCount === span.deliveryCount &&
-    last.firstDeliverySize === span.firstDeliverySize &&
-    last.memberId === span.memberId &&
-    last.lockedUntilMs === span.lockedUntilMs &&
-    last.change?.writeId === span.change?.writeId &&
-    last.change?.to === span.change?.to &&
-    last.change?.deliveryCount === span.change?.deliveryCount;
-  if (canMerge) spans[spans.length - 1] = { ...last, lastOffset: span.lastOffset };
-  else spans.push(span);
-}
 
 /** Collects the state changes of acknowledgements and coalesces them into state batches for one write. */
 class StateChangeBuilder implements StateChange {
@@ -191,14 +69,9 @@ class StateChangeBuilder implements StateChange {
   acknowledge(span: Span, type: number, deliveryCount: number): Span {
     const { firstOffset, lastOffset } = span;
     const isExhausted = type === AcknowledgeType.RELEASE && deliveryCount >= this.#limits.deliveryCountLimit;
-    if (isExhausted || type === AcknowledgeType.REJECT)
-      this.archived.push({
-        firstOffset,
-        lastOffset,
-        deliveryCount,
-        reason: isExhausted ? 'exhausted' : 'rejected',
-      });
-    const deliveryState = isExhausted ? StoredDeliveryState.ARCHIVED : toDeliveryState(type);
+    const reason = isExhausted ? 'exhausted' : type === AcknowledgeType.REJECT ? 'rejected' : undefined;
+    if (reason !== undefined) this.archived.push({ firstOffset, lastOffset, deliveryCount, reason });
+    const { to, deliveryState } = reason === undefined ? outcomeOf(type) : unaccepted(reason, this.#limits);
     const last = this.stored.at(-1);
     if (
       last?.lastOffset === firstOffset - 1 &&
@@ -207,14 +80,22 @@ class StateChangeBuilder implements StateChange {
     )
       this.stored[this.stored.length - 1] = { ...last, lastOffset };
     else this.stored.push({ firstOffset, lastOffset, deliveryState, deliveryCount });
-    const to = deliveryState === StoredDeliveryState.AVAILABLE ? 'available' : 'done';
     return { ...span, change: { writeId: this.#writeId, to, deliveryCount } };
   }
 }
 
-function toDeliveryState(type: number): StoredDeliveryState {
-  if (type === AcknowledgeType.ACCEPT) return StoredDeliveryState.ACKNOWLEDGED;
-  return type === AcknowledgeType.RELEASE ? StoredDeliveryState.AVAILABLE : StoredDeliveryState.ARCHIVED;
+function outcomeOf(type: number): { readonly to: SettledState; readonly deliveryState: StoredDeliveryState } {
+  if (type === AcknowledgeType.RELEASE)
+    return { to: 'available', deliveryState: StoredDeliveryState.AVAILABLE };
+  const isAccepted = type === AcknowledgeType.ACCEPT;
+  return { to: 'done', deliveryState: StoredDeliveryState[isAccepted ? 'ACKNOWLEDGED' : 'ARCHIVED'] };
+}
+
+/** The reason for archiving is not stored, so it is inferred from the delivery count. */
+function loadedState({ deliveryState, deliveryCount }: StateBatch, deliveryCountLimit: number): SettledState {
+  if (deliveryState === StoredDeliveryState.AVAILABLE) return 'available';
+  if (deliveryState !== StoredDeliveryState.ARCHIVING) return 'done';
+  return deliveryCount >= deliveryCountLimit ? 'exhausted' : 'rejected';
 }
 
 /** Splits an acknowledgement batch into runs of offsets with the same type. */
@@ -242,12 +123,13 @@ export class InFlightRecords {
    * @param stored the persisted state batches, sorted by offset. Offsets between the batches become available
    *   with delivery count 0.
    */
-  constructor(startOffset: number, stored: readonly StateBatch[] = []) {
+  constructor(startOffset: number, stored: readonly StateBatch[] = [], deliveryCountLimit = Infinity) {
     this.#start = startOffset;
-    for (const { firstOffset, lastOffset, deliveryState, deliveryCount } of stored) {
+    for (const batch of stored) {
+      const { firstOffset, lastOffset, deliveryCount } = batch;
       if (lastOffset < this.endOffset) continue;
       this.#extendTo(firstOffset - 1);
-      const state = deliveryState === StoredDeliveryState.AVAILABLE ? available(deliveryCount) : DONE;
+      const state = settled(loadedState(batch, deliveryCountLimit), deliveryCount);
       const firstDeliverySize = lastOffset - firstOffset + 1;
       this.#spans.add({ firstDeliverySize, ...state, firstOffset: this.endOffset, lastOffset });
     }
@@ -405,12 +287,36 @@ export class InFlightRecords {
     return changes;
   }
 
+  /** Returns the records whose dead letters have not been written, in offset order. */
+  awaitingDeadLetters(): ArchivedRange[] {
+    return this.#spans
+      .all()
+      .flatMap(({ firstOffset, lastOffset, deliveryCount, state, change }) =>
+        (state === 'rejected' || state === 'exhausted') && change === undefined
+          ? [{ firstOffset, lastOffset, deliveryCount, reason: state }]
+          : [],
+      );
+  }
+
+  /**
+   * Archives records whose dead letters have been written. The caller must persist the result and then call
+   * `completeWrite`.
+   */
+  archive(ranges: readonly AcquiredRange[], writeId: number): StateChange {
+    const stored = ranges.map(({ firstOffset, lastOffset, deliveryCount }) => {
+      const change = { writeId, to: 'done', deliveryCount } as const;
+      this.#spans.update({ firstOffset, lastOffset }, (span) => ({ ...span, change }));
+      return { firstOffset, lastOffset, deliveryState: StoredDeliveryState.ARCHIVED, deliveryCount };
+    });
+    return { stored, archived: [] };
+  }
+
   /** Applies the pending changes of a write if the write succeeded, and drops them otherwise. */
   completeWrite(writeId: number, isStored: boolean): void {
     for (const span of this.#spans.all()) {
       const { change } = span;
       if (change?.writeId !== writeId) continue;
-      const state = change.to === 'done' ? DONE : available(change.deliveryCount);
+      const state = settled(change.to, change.deliveryCount);
       this.#spans.update(span, (part) => ({ ...part, ...(isStored ? state : { change: undefined }) }));
     }
     this.#dropDone();
@@ -421,17 +327,19 @@ export class InFlightRecords {
    * limit. Unlike an acknowledgement, this takes effect immediately, before the caller has persisted the
    * returned change.
    */
-  expire(nowMs: number, { deliveryCountLimit }: DeliveryLimits): StateChange {
+  expire(nowMs: number, limits: DeliveryLimits): StateChange {
     const stored: StateBatch[] = [];
     const archived: ArchivedRange[] = [];
     for (const span of this.#spans.all()) {
       const { firstOffset, lastOffset, deliveryCount, state, change, lockedUntilMs } = span;
       if (state !== 'acquired' || change !== undefined || lockedUntilMs > nowMs) continue;
-      const isExhausted = deliveryCount >= deliveryCountLimit;
+      const isExhausted = deliveryCount >= limits.deliveryCountLimit;
       if (isExhausted) archived.push({ firstOffset, lastOffset, deliveryCount, reason: 'exhausted' });
-      const deliveryState = isExhausted ? StoredDeliveryState.ARCHIVED : StoredDeliveryState.AVAILABLE;
+      const { to, deliveryState } = isExhausted
+        ? unaccepted('exhausted', limits)
+        : outcomeOf(AcknowledgeType.RELEASE);
       stored.push({ firstOffset, lastOffset, deliveryState, deliveryCount });
-      this.#spans.update(span, (part) => ({ ...part, ...(isExhausted ? DONE : available(deliveryCount)) }));
+      this.#spans.update(span, (part) => ({ ...part, ...settled(to, deliveryCount) }));
     }
     this.#dropDone();
     return { stored, archived };

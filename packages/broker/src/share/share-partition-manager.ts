@@ -50,8 +50,8 @@ export class SharePartitionManager {
   readonly #options: SharePartitionManagerOptions;
   readonly #open = new Map<string, SharePartition>();
   readonly #opening = new Map<string, Promise<SharePartition | ErrorCode>>();
-  /** One promise for each closed share partition that still has writes in flight. */
-  readonly #closing = new Map<string, Promise<void>>();
+  /** The closed share partitions that still have writes in flight, or dead letters to retry. */
+  readonly #closing = new Map<string, SharePartition>();
   readonly #groups = new Map<string, Set<string>>();
   #closed = false;
 
@@ -90,16 +90,15 @@ export class SharePartitionManager {
   close(): void {
     this.#closed = true;
     for (const groupId of this.#groups.keys()) this.closeGroup(groupId);
+    for (const closing of this.#closing.values()) closing.stopDeadLetters();
   }
 
   #drop(groupId: string, key: string): void {
     const open = this.#open.get(key);
     if (open !== undefined) {
       open.close();
-      const closing = open.flushed().then(() => {
-        if (this.#closing.get(key) === closing) this.#closing.delete(key);
-      });
-      this.#closing.set(key, closing);
+      this.#closing.set(key, open);
+      void open.flushed().then(() => this.#closing.get(key) === open && this.#closing.delete(key));
     }
     this.#open.delete(key);
     const keys = this.#groups.get(groupId);
@@ -113,7 +112,9 @@ export class SharePartitionManager {
   ): Promise<SharePartition | ErrorCode> {
     const { clock, store, getConfig, deadLetters, onExhausted } = this.#options;
     // If this share partition was open before, wait until its remaining writes have completed.
-    await this.#closing.get(shareKey(id));
+    const previous = this.#closing.get(shareKey(id));
+    previous?.stopDeadLetters();
+    await previous?.flushed();
     const state = await store.read(id, leaderEpoch);
     if (state.errorCode !== ErrorCode.NONE) return toMemberError(state.errorCode);
     const needsStartOffset = state.startOffset < 0;

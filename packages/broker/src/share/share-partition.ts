@@ -8,12 +8,13 @@
 //
 // Invariants:
 // - An acknowledgement succeeds only after it is persisted.
-// - After a leader change or an offset reset, `closed` becomes true and no new writes are queued. The next
-//   request reloads the state.
+// - A record is stored as archived only after its dead letter, which is retried until it succeeds.
+// - After a leader change or an offset reset, `closed` becomes true and no acknowledgement is accepted. The
+//   next request reloads the state.
 // - Only one waiting fetch is woken at a time. When that fetch is done, it wakes the next one. This avoids a
 //   thundering herd.
 import { ErrorCode } from '@moldau/protocol';
-import type { Clock } from '@moldau/runtime';
+import type { Clock, Timer } from '@moldau/runtime';
 import { EarliestTimer } from '../coordinator/runtime/earliest-timer.ts';
 import type { SharePartitionId } from '../coordinator/share/share-records.ts';
 import type { StateBatch } from '../coordinator/share/state-batches.ts';
@@ -26,8 +27,8 @@ import {
   type AcknowledgedBatch,
   type AcquiredRange,
   type Acquisition,
-  type DeliveryLimits,
   type ArchivedRange,
+  type DeliveryLimits,
   type OffsetRange,
   type AcknowledgeError,
   type StateChange,
@@ -50,7 +51,6 @@ export interface SharePartitionOptions {
 
 interface PendingWrite {
   readonly stored: StateBatch[];
-  readonly archived: ArchivedRange[];
   readonly done: ((error: ErrorCode) => void)[];
 }
 
@@ -64,6 +64,10 @@ const FATAL_WRITE_ERRORS: ReadonlySet<ErrorCode> = new Set([
   ErrorCode.INVALID_REQUEST,
   ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
 ]);
+
+/** The delay before a failed dead letter is retried. It grows by this much with each failure. */
+const DEAD_LETTER_RETRY_MS = 1000;
+const MAX_DEAD_LETTER_RETRY_MS = 10_000;
 
 export class SharePartition implements PartitionWaiter {
   readonly partition: Partition;
@@ -80,15 +84,23 @@ export class SharePartition implements PartitionWaiter {
   /** Resolves when all queued writes have completed. */
   #writes: Promise<void> = Promise.resolve();
   #closed = false;
+  /** Resolves when the queued attempts to write dead letters have finished. */
+  #deadLetterWrites: Promise<void> = Promise.resolve();
+  /** Set from a failed attempt to write dead letters until an attempt succeeds. */
+  #retry:
+    | { failures: number; timer?: Timer | undefined; readonly ended: PromiseWithResolvers<void> }
+    | undefined;
+  #writesDeadLetters = true;
 
   constructor(options: SharePartitionOptions, { stateEpoch, startOffset, stateBatches }: StateRead) {
     this.#options = options;
     this.partition = options.partition;
     this.leaderEpoch = options.leaderEpoch;
     this.#stateEpoch = stateEpoch;
-    this.#state = new InFlightRecords(startOffset, stateBatches);
+    this.#state = new InFlightRecords(startOffset, stateBatches, options.config().deliveryCountLimit);
     this.#lockExpiryTimer = new EarliestTimer(options.clock, () => this.#expire());
     this.partition.addWaiter(this);
+    void this.#queueDeadLetters();
   }
 
   /**
@@ -173,9 +185,21 @@ export class SharePartition implements PartitionWaiter {
     if (!this.closed) await this.#store(this.#state.release(memberId, this.#nextWriteId, this.#limits));
   }
 
-  /** Resolves when all queued writes have succeeded or failed, so that the stored state can be reloaded. */
-  flushed(): Promise<void> {
-    return this.#writes;
+  /**
+   * Resolves when all queued writes have succeeded or failed, so that the stored state can be reloaded. Also
+   * waits for failed dead letters, until they are written or `stopDeadLetters` is called.
+   */
+  async flushed(): Promise<void> {
+    await this.#writes;
+    await this.#deadLetterWrites;
+    await this.#retry?.ended.promise;
+    await this.#deadLetterWrites;
+  }
+
+  /** Leaves the remaining dead letters to the SharePartition that next loads the stored state. */
+  stopDeadLetters(): void {
+    this.#writesDeadLetters = false;
+    this.#endRetry();
   }
 
   /**
@@ -183,7 +207,7 @@ export class SharePartition implements PartitionWaiter {
    * a restart, and could skip the records between the old and the new start offset.
    */
   async storeStartOffset(): Promise<ErrorCode> {
-    return this.#store({ stored: [], archived: [] }, true);
+    return this.#persist([], true);
   }
 
   addWaiter(waiter: PartitionWaiter): void {
@@ -222,13 +246,54 @@ export class SharePartition implements PartitionWaiter {
     this.wake();
   }
 
-  #store({ stored, archived }: StateChange, evenIfEmpty = false): Promise<ErrorCode> {
+  async #store({ stored, archived }: StateChange): Promise<ErrorCode> {
     const exhausted = archived.filter(({ reason }) => reason === 'exhausted');
     if (exhausted.length > 0) this.#options.onExhausted(this.#options.id, exhausted);
+    const persisted = this.#persist(stored);
+    if (archived.length > 0) await this.#queueDeadLetters(persisted);
+    return persisted;
+  }
+
+  /** Queues an attempt to write the pending dead letters, which starts once `after` has resolved. The attempt is skipped if a retry is scheduled. */
+  #queueDeadLetters(after?: Promise<unknown>): Promise<void> {
+    this.#deadLetterWrites = Promise.all([this.#deadLetterWrites, after]).then(() =>
+      this.#retry?.timer === undefined ? this.#writeDeadLetters() : undefined,
+    );
+    return this.#deadLetterWrites;
+  }
+
+  async #writeDeadLetters(): Promise<void> {
+    const { id, deadLetters, clock } = this.#options;
+    const pending = (): ArchivedRange[] =>
+      this.#writesDeadLetters && !this.partition.closed ? this.#state.awaitingDeadLetters() : [];
+    for (let ranges = pending(); ranges.length > 0; ranges = pending()) {
+      const { written, isComplete } = await deadLetters.write(id, this.partition, ranges);
+      const error = await this.#persist(this.#state.archive(written, this.#nextWriteId).stored);
+      if ((isComplete && error === ErrorCode.NONE) || !this.#writesDeadLetters) continue;
+      const retry = (this.#retry ??= { failures: 0, ended: Promise.withResolvers() });
+      retry.failures += 1;
+      retry.timer = clock.setTimer(
+        Math.min(retry.failures * DEAD_LETTER_RETRY_MS, MAX_DEAD_LETTER_RETRY_MS),
+        () => {
+          retry.timer = undefined;
+          void this.#queueDeadLetters();
+        },
+      );
+      return;
+    }
+    this.#endRetry();
+  }
+
+  #endRetry(): void {
+    this.#retry?.timer?.cancel();
+    this.#retry?.ended.resolve();
+    this.#retry = undefined;
+  }
+
+  #persist(stored: readonly StateBatch[], evenIfEmpty = false): Promise<ErrorCode> {
     if (stored.length === 0 && !evenIfEmpty) return Promise.resolve(ErrorCode.NONE);
     const pending = this.#pending;
     for (const batch of stored) pending.stored.push(batch);
-    for (const range of archived) pending.archived.push(range);
     return new Promise((resolve) => {
       pending.done.push(resolve);
       if (!this.#writing) this.#writes = this.#write();
@@ -237,13 +302,11 @@ export class SharePartition implements PartitionWaiter {
 
   async #write(): Promise<void> {
     this.#writing = true;
-    const { id, store, deadLetters } = this.#options;
+    const { id, store } = this.#options;
     while (this.#pending.done.length > 0) {
-      const { stored, archived, done } = this.#pending;
+      const { stored, done } = this.#pending;
       const writeId = this.#nextWriteId++;
       this.#pending = emptyWrite();
-      // Capture the state before awaiting the dead letters. Records that are archived during that wait must
-      // be left to the next write, because their own dead letters have not been written yet.
       const state = {
         leaderEpoch: this.leaderEpoch,
         stateEpoch: this.#stateEpoch,
@@ -253,10 +316,12 @@ export class SharePartition implements PartitionWaiter {
         deliveryCompleteCount: stored.length === 0 ? -1 : this.#state.doneCount,
         stateBatches: stored,
       };
-      if (archived.length > 0) await deadLetters.write(id, this.partition, archived);
       const error = await store.write(id, state);
       this.#state.completeWrite(writeId, error === ErrorCode.NONE);
-      if (FATAL_WRITE_ERRORS.has(error)) this.close();
+      if (FATAL_WRITE_ERRORS.has(error)) {
+        this.close();
+        this.stopDeadLetters();
+      }
       for (const resolve of done) resolve(error);
       if (error !== ErrorCode.NONE) this.#lockExpiryTimer.setTo(this.#state.nextExpiryMs);
       this.wake();
@@ -265,7 +330,7 @@ export class SharePartition implements PartitionWaiter {
   }
 }
 
-const emptyWrite = (): PendingWrite => ({ stored: [], archived: [], done: [] });
+const emptyWrite = (): PendingWrite => ({ stored: [], done: [] });
 
 /** Translates a share coordinator error to the error that the member receives. */
 export function toMemberError(error: ErrorCode): ErrorCode {

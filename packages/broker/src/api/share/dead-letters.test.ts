@@ -73,6 +73,7 @@ test('a missing or disabled dead-letter topic is logged and does not block ackno
       const before = cluster.logged.length;
       const { responses } = await member.acknowledge(parseAcks(`${offset} ${offset} 3`));
       assert.equal(responses[0]?.partitions[0]?.errorCode, 0);
+      await cluster.sleep(6000);
       return cluster.logged.slice(before).join('\n');
     };
     assert.match(await reject(0), /topic dlq\.jobs does not exist/);
@@ -90,4 +91,60 @@ test('a missing dead-letter topic is created if auto-creation is enabled', () =>
     const { client, member } = await setUpJobs(cluster);
     await member.acknowledge(parseAcks('0 0 3'));
     assert.deepEqual(await readDeadLetters(client), ['- jobs-0 0 group x1: Offset rejected by client.']);
+  }));
+
+async function createDeadLetterTopic(client: SimulatedClient, configs = {}): Promise<void> {
+  await createTopic(client, DEAD_LETTER_TOPIC, 1, {
+    'errors.deadletterqueue.group.enable': 'true',
+    ...configs,
+  });
+  await setConfig(client, GROUP, 'errors.deadletterqueue.copy.record.enable', 'true');
+}
+
+const rejected = (value: string, offset: number): string =>
+  `${value} jobs-0 ${offset} group x1: Offset rejected by client.`;
+
+test('a record that is rejected on a full disk gets its dead letter later, although its member has left', () =>
+  simulate({}, async (cluster) => {
+    const { client, member } = await setUpJobs(cluster);
+    await createDeadLetterTopic(client);
+    await (await cluster.disk.open('/other', { mode: 'create' })).allocate(2 ** 30);
+    const { free, total } = await cluster.disk.space('/data');
+    cluster.disk.setCapacity(total - free);
+    while ((await produce(client, 'jobs', testBatch(['x'.repeat(500_000)]))).errorCode === 0);
+    await member.acknowledge(parseAcks('0 3 3 1 1 1'), true);
+    await cluster.sleep(60_000);
+    assert.deepEqual(await readDeadLetters(client), []);
+    cluster.disk.setCapacity(total);
+    await cluster.sleep(15_000);
+    assert.deepEqual(await readDeadLetters(client), [rejected('a', 0)]);
+  }));
+
+test('pending dead letters survive a power failure, also those of expired locks', () =>
+  simulate({}, async (cluster) => {
+    const { client, member } = await setUpJobs(cluster);
+    await setConfig(client, GROUP, 'share.delivery.count.limit', '2');
+    await member.acknowledge(parseAcks('0 3 3 1 1 2'));
+    assert.equal(await member.fetchSummary(), 'd x2');
+    await cluster.sleep(40_000);
+    cluster.powerCut();
+    await cluster.start();
+    const restarted = await cluster.connect();
+    await createDeadLetterTopic(restarted);
+    const next = await ShareMember.create(await cluster.connect(), 'jobs');
+    assert.equal(await next.fetchSummary(), '', 'the records are not redelivered');
+    await cluster.sleep(1000);
+    const exhausted = 'd jobs-0 3 group x2: Offset delivery count exceeded the threshold.';
+    assert.deepEqual(await readDeadLetters(restarted), [rejected('a', 0), exhausted]);
+  }));
+
+test('only a record that is too large for the dead-letter topic loses its content', () =>
+  simulate({}, async (cluster) => {
+    const { client, member } = await setUpJobs(cluster);
+    await createDeadLetterTopic(client, { 'max.message.bytes': '1000' });
+    await member.acknowledge(parseAcks('0 3 1'));
+    await produce(client, 'jobs', testBatch(['e', 'x'.repeat(2000), 'g']));
+    await member.fetch();
+    await member.acknowledge(parseAcks('4 6 3'));
+    assert.deepEqual(await readDeadLetters(client), [rejected('e', 4), rejected('-', 5), rejected('g', 6)]);
   }));

@@ -6,7 +6,7 @@
 //   result    [2-4 available x1][5-19 acknowledged         ]
 
 /** The delivery states that are stored, with their wire values. */
-export const StoredDeliveryState = { AVAILABLE: 0, ACKNOWLEDGED: 2, ARCHIVED: 4 } as const;
+export const StoredDeliveryState = { AVAILABLE: 0, ACKNOWLEDGED: 2, ARCHIVING: 3, ARCHIVED: 4 } as const;
 export type StoredDeliveryState = (typeof StoredDeliveryState)[keyof typeof StoredDeliveryState];
 
 export interface StateBatch {

@@ -54,7 +54,7 @@ const GROUP_METRICS = defineMetrics('Groups', {
   moldau_sharegroup_dead_letters_total: counter([], 'Records written to dead-letter topics.'),
   moldau_sharegroup_dead_letter_failures_total: counter(
     [],
-    'Failed writes to dead-letter topics. Each lost the dead letters of one or more records.',
+    'Failed writes to dead-letter topics. The broker retries them.',
   ),
 });
 
