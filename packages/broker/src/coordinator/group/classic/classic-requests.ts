@@ -138,9 +138,11 @@ export function decideJoin(
   }
   const group = existing ?? emptyGroup(groupId, context.nowMs);
   const transition = new ClassicGroupTransition(group, context, state.config);
-  // Convert an empty consumer or streams group to a classic group.
-  if (consumerOrStreamsGroup !== undefined) transition.records.push(...consumerOrStreamsGroup.tombstones());
   joinGroup(transition, request, existing === undefined);
+  // An empty consumer or streams group is replaced only if the join has stored the classic group. Otherwise
+  // its offsets would belong to no group.
+  if (consumerOrStreamsGroup !== undefined && transition.records.length > 0)
+    transition.records.unshift(...consumerOrStreamsGroup.tombstones());
   return fitsMemoryLimits(state, group, transition.group)
     ? toDecision(transition, group)
     : respondWith(context, { error: 'GROUP_MAX_SIZE_REACHED', memberId: '' } satisfies JoinGroupResult);

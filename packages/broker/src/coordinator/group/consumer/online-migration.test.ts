@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { newConsumerGroupHeartbeatRequest } from '@moldau/protocol/messages/consumer-group-heartbeat';
 import { errorName } from '@moldau/protocol';
+import { newListGroupsRequest } from '@moldau/protocol/messages/list-groups';
 import { newSyncGroupRequest } from '@moldau/protocol/messages/sync-group';
 import { GroupCoordinatorFixture } from '../../../../test-support/coordinator/group/group-coordinator-fixture.ts';
 import { readAssignment } from './online-migration.ts';
@@ -79,3 +80,19 @@ for (const [isReconciled, expected] of [
     assert.deepEqual(partitions, isReconciled ? [{ topic: 'orders', partitions: [0, 1, 2] }] : undefined);
   });
 }
+
+test('a rejected JoinGroup leaves an empty consumer group in place', async () => {
+  const fixture = await GroupCoordinatorFixture.start();
+  await joinConsumer(fixture, 'g', 'a');
+  await fixture.advance(60_000);
+  const listGroups = async (): Promise<string[]> => {
+    const listed = fixture.coordinator.listGroups(newListGroupsRequest({}), fixture.client(5));
+    const { groups } = await fixture.flushAndAwait(listed);
+    return groups.map(({ groupId, groupType, groupState }) => `${groupId} ${groupType} ${groupState}`);
+  };
+  const { errorCode } = await fixture.flushAndAwait(fixture.join({ groupId: 'g', protocols: [] }));
+  assert.equal(errorName(errorCode), 'INCONSISTENT_GROUP_PROTOCOL');
+  assert.deepEqual(await listGroups(), ['g consumer Empty']);
+  await fixture.flushAndAwait(fixture.join({ groupId: 'g' }));
+  assert.deepEqual(await listGroups(), ['g classic Empty']);
+});
