@@ -52,7 +52,7 @@ import {
   updateFeatures as decideUpdateFeatures,
   UpgradeType,
 } from '../../metadata/controller/update-features.ts';
-import { listBrokerNodes, type MetadataImage } from '../../metadata/image/image.ts';
+import { listEndpoints, listBrokerNodes, type MetadataImage } from '../../metadata/image/image.ts';
 import { defineApi, succeeded } from '../define-api.ts';
 import {
   authorizedClusterOperations,
@@ -174,13 +174,14 @@ function describeQuorumState({ metadata: { image }, clock }: BrokerContext, apiV
 
 /**
  * Returns a list with one node, the only voter, or an empty list if no broker is registered. The node has the
- * voter's broker address, because Moldau has no controller listener.
+ * voter's broker addresses, because Moldau has no controller listener.
  */
 function getVoterNodes(image: MetadataImage) {
   const leader = image.brokers.get(getControllerId(image));
   if (leader === undefined) return [];
-  const { id, host, port } = leader;
-  return [newNode({ nodeId: id, listeners: [newListener({ name: 'PLAINTEXT', host, port })] })];
+  return [
+    newNode({ nodeId: leader.id, listeners: listEndpoints(leader).map((endpoint) => newListener(endpoint)) }),
+  ];
 }
 
 // UpdateFeatures (KIP-584).

@@ -48,7 +48,7 @@ import {
   type DescribedResource,
 } from '../../config/describe-configs.ts';
 import { errorOutcome, type Outcome, SUCCESS } from '../../config/outcome.ts';
-import type { MetadataImage } from '../../metadata/image/image.ts';
+import { listEndpoints, type MetadataImage } from '../../metadata/image/image.ts';
 import { enumName } from '../../observability/audit-log.ts';
 import { encodeGrantor, findMissingDeadLetterPermission } from '../../security/acls/dead-letter-access.ts';
 import { type AuditExtractor, checkArrayLengths, defineApi, succeeded } from '../define-api.ts';
@@ -155,7 +155,9 @@ function getDerivedConfigs(broker: BrokerContext): ReadonlyMap<string, string> {
     ['log.dirs', broker.logDir],
   ]);
   if (registration !== undefined) {
-    const address = `PLAINTEXT://${registration.host}:${registration.port}`;
+    const address = listEndpoints(registration)
+      .map(({ name, host, port }) => `${name}://${host.includes(':') ? `[${host}]` : host}:${port}`)
+      .join(',');
     derived.set('advertised.listeners', address);
     derived.set('listeners', address);
   }

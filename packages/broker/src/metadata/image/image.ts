@@ -21,6 +21,18 @@ export interface BrokerImage {
   readonly endpoints?: Readonly<Record<string, { readonly host: string; readonly port: number }>>;
 }
 
+/** Returns the broker's advertised address on each of its listeners. */
+export function listEndpoints({
+  host,
+  port,
+  endpoints,
+}: BrokerImage): { name: string; host: string; port: number }[] {
+  return Object.entries(endpoints ?? { PLAINTEXT: { host, port } }).map(([name, address]) => ({
+    name,
+    ...address,
+  }));
+}
+
 export interface PartitionImage {
   /** The leader's broker id, or -1 if there is none. */
   readonly leader: number;
