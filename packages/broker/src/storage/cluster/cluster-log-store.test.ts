@@ -233,6 +233,34 @@ describe('ClusterLogStore', () => {
 });
 
 describe('ClusterPartitionLog', () => {
+  it('uses no expired object ID after it was idle for hours', async () => {
+    const fixture = new ClusterFixture({ mergeIntervalMs: 3_600_000, gcIntervalMs: 600_000 });
+    fixture.cleaner = { backoffMs: 3_600_000 };
+    const process = fixture.start({ inlineMaxBytes: KB });
+    const log = await process.lead(0);
+    for (const idleMs of [4 * 3_600_000, 0]) {
+      const puts = fixture.objects.requests.put;
+      appendMany(log, 10, { size: 30 * KB });
+      await fixture.runFor(1000);
+      assert.equal(fixture.objects.requests.put, puts + 1);
+      await fixture.runFor(idleMs);
+    }
+    assert.deepEqual(await readAll(fixture, await fixture.start().lead(0, 1)), range(0, 20));
+  });
+
+  it('closes its read streams when it is closed', async () => {
+    const fixture = new ClusterFixture();
+    appendMany(await fixture.start().lead(0), 40, { size: 30 * KB });
+    await fixture.runFor(500);
+    const process = fixture.start();
+    const log = await process.lead(0, 1);
+    log.prefetch!(0, {});
+    await fixture.runFor(500);
+    assert(process.store.memoryUsage().read.usedBytes > 0);
+    await fixture.run(process.store.close());
+    assert.equal(process.store.memoryUsage().read.usedBytes, 0);
+  });
+
   it('finds stored batches by timestamp', async () => {
     const fixture = new ClusterFixture();
     const first = await fixture.start().lead(0);

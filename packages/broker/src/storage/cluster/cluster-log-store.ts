@@ -421,6 +421,7 @@ export class ClusterLogStore implements SharedLogStore {
     if (this.#failure === undefined) await this.#snapshots.saveAll().catch(() => {});
     for (const log of this.#open.values()) log.terminate(new LogError('CLOSED', 'The log store is closed.'));
     await maintenance;
+    this.#stored.stop();
     this.#tables.close?.();
   }
 

@@ -150,6 +150,8 @@ export const READ_LIMITS = {
   lookups: 2,
   /** Open read streams. Above this limit, the readers with the most streams have one closed (LRU). */
   streams: 16_384,
+  /** The open streams of one connection in one partition. Every read of the partition searches them. */
+  streamsPerReaderAndLog: 8,
   /** A stream that has not been used for this long is closed. */
   abandonedMs: 30_000,
 } as const;

@@ -12,7 +12,7 @@ import { batchLastOffset } from '@moldau/protocol/records';
 import type { PooledBuffer } from '../buffer-pool.ts';
 import { ChunkCache, EMPTY_SLICE, sliceChunk } from '../chunk.ts';
 import { LogError, type LogSlice, type ReadLimits } from '../partition-log.ts';
-import type { ClusterLogConfig } from './config.ts';
+import { type ClusterLogConfig, READ_LIMITS } from './config.ts';
 import type { OpenStream, ReadScheduler } from './read/read-scheduler.ts';
 import type { StoredChunk, StreamSource } from './read/read-stream.ts';
 
@@ -80,13 +80,21 @@ export class ReadCache {
 
   /** See `PartitionLog.prefetch`. */
   prefetch(log: StoredLog, offset: number, reader: object): boolean {
-    if (offset < log.firstOffset || offset >= log.storedEnd) return false;
+    if (offset < log.firstOffset || offset >= log.storedEnd || this.#scheduler.isStopped) return false;
     const stream = this.#findStream(log, offset, true);
     if (stream !== undefined && (offset < stream.state.offset || this.#scheduler.isReady(stream)))
       return false;
     if (this.#findCached(log, offset) !== undefined) return false;
-    if (stream === undefined) this.#open(log, offset, reader);
+    if (stream === undefined) this.#limitStreams(log, this.#open(log, offset, reader));
     return true;
+  }
+
+  /** Closes the reader's least recently used stream of the log if the reader has too many. */
+  #limitStreams(log: StoredLog, { reader }: OpenStream): void {
+    const own = [...this.#streams.get(log)!].filter((stream) => stream.reader === reader);
+    if (own.length <= READ_LIMITS.streamsPerReaderAndLog) return;
+    const oldest = own.filter(({ isAwaited }) => !isAwaited).sort((a, b) => a.usedMs - b.usedMs)[0]!;
+    this.#scheduler.close(oldest);
   }
 
   /** Drops all data of the log. A read that is in progress starts again. */

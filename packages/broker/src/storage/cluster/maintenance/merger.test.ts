@@ -1,7 +1,14 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
-import { KB, appendMany, range, readAll } from '../../../../test-support/storage/log-fixture.ts';
+import {
+  KB,
+  TEST_CONFIG,
+  appendMany,
+  batchAt,
+  range,
+  readAll,
+} from '../../../../test-support/storage/log-fixture.ts';
 import { rowsToMerge } from './merger.ts';
 import { ClusterFixture } from '../../../../test-support/storage/cluster/cluster-fixture.ts';
 import { MAX_UNMERGED, type UnmergedRow } from './maintenance.ts';
@@ -68,6 +75,21 @@ describe('merging', () => {
       assert.deepEqual(await readAll(fixture, next, 777), range(777, 1000));
       assert.equal((await fixture.run(next.findByTimestamp(1500)))?.baseOffset, 500);
     }
+  });
+
+  it('keeps a record for at most retention.ms plus segment.ms', async () => {
+    const fixture = new ClusterFixture({
+      mergeMinRows: 4,
+      mergeIntervalMs: 500,
+      retentionCheckIntervalMs: 1000,
+    });
+    const log = await fixture.start().lead(0, 0, { ...TEST_CONFIG, retentionMs: 60_000, segmentMs: 10_000 });
+    for (let second = 0; second < 200; second++) {
+      log.append([batchAt(second, { timestamp: fixture.scheduler.clock.now() })]);
+      await fixture.runFor(1000);
+      assert(second - log.startOffset <= 71, `offset ${log.startOffset} remains after ${second} s`);
+    }
+    assert(fixture.sequencer.partitions[0]!.rows.length < 30, 'rows are still merged');
   });
 
   it('merges fewer rows than the minimum once a partition is idle', async () => {

@@ -19,7 +19,7 @@ import { forEachConcurrent } from '@moldau/primitives';
 import { batchSizeInBytes } from '@moldau/protocol/records';
 import { type Clock, type ObjectStore, ObjectStoreError, type Timer } from '@moldau/runtime';
 import { Throttler } from '../../compaction/throttler.ts';
-import { LogError, type StorageLogger } from '../../partition-log.ts';
+import { type LogConfig, LogError, type StorageLogger } from '../../partition-log.ts';
 import type { StorageMetrics } from '../../storage-metrics.ts';
 import type { PartitionBatches } from '../bound-checksum.ts';
 import { type ObjectIdAllocator, objectKey, writeObject } from '../object-ids.ts';
@@ -49,12 +49,48 @@ export interface MergeLimits {
 
 type Rows = readonly UnmergedRow[];
 
+/** Limits the rows that a small `segment.ms` keeps apart within one retention time. */
+const MAX_PERIODS = 1000;
+
+/**
+ * Returns a function that maps a timestamp to its period. Rows of different periods are not merged, because a
+ * row expires only with its newest record. A period lasts `segment.ms`, but at most `retention.ms`.
+ */
+function mergePeriods(
+  { deletes, retentionMs, segmentMs }: Pick<LogConfig, 'deletes' | 'retentionMs' | 'segmentMs'>,
+  nowMs: number,
+): (timestamp: number) => number {
+  if (!deletes || retentionMs < 0) return () => 0;
+  const periodMs = Math.max(Math.min(segmentMs, retentionMs), retentionMs / MAX_PERIODS, 1);
+  const clamp = (timestamp: number): number => Math.min(Math.max(timestamp, nowMs - retentionMs), nowMs);
+  return (timestamp) => Math.floor(clamp(timestamp) / periodMs);
+}
+
 /**
  * Returns the next rows of one partition to merge, or undefined if there are none.
  * @param rows the partition's rows in offset order, so merged rows come first
  * @param isIdle true if the partition is no longer being written, so waiting for more rows is pointless
+ * @param periodOf see `mergePeriods`
  */
-export function rowsToMerge(rows: Rows, limits: MergeLimits, isIdle = false): Rows | undefined {
+export function rowsToMerge(
+  rows: Rows,
+  limits: MergeLimits,
+  isIdle = false,
+  periodOf: (timestamp: number) => number = () => 0,
+): Rows | undefined {
+  // A row cannot expire before the rows that precede it, so periods never decrease.
+  let latest = -Infinity;
+  const periods = Map.groupBy(rows, (row) => (latest = Math.max(latest, periodOf(row.maxTimestamp))));
+  const lastMergedOffset = rows.findLast(({ level }) => level > 0)?.baseOffset ?? -1;
+  for (const [period, periodRows] of periods) {
+    if (periodRows.at(-1)!.baseOffset <= lastMergedOffset) continue;
+    const chosen = chooseRows(periodRows, limits, isIdle || period < latest);
+    if (chosen !== undefined) return chosen;
+  }
+  return undefined;
+}
+
+function chooseRows(rows: Rows, limits: MergeLimits, isIdle: boolean): Rows | undefined {
   const firstUnmerged = rows.findLastIndex(({ level }) => level > 0) + 1;
   for (let from = firstUnmerged; from < rows.length; from++) {
     const fitting = fittingFrom(rows, from, limits);
@@ -170,6 +206,7 @@ export interface MergeMember {
   readonly name: string;
   readonly firstOffset: number;
   readonly inactive: boolean;
+  readonly config: LogConfig;
   /** An estimate of the number of rows committed since the last merge. */
   unmergedRows: number;
   /**
@@ -315,7 +352,12 @@ export class Merger {
     const revisit: MergeMember[] = [];
     for (const member of members.filter(({ inactive }) => !inactive)) {
       const partitionRows = found.get(member.logId) ?? [];
-      const rows = rowsToMerge(partitionRows, config, areIdle);
+      const rows = rowsToMerge(
+        partitionRows,
+        config,
+        areIdle,
+        mergePeriods(member.config, this.#deps.clock.now()),
+      );
       const isComplete = partitionRows.length < MAX_UNMERGED;
       if (rows !== undefined) runs.push({ member, rows, length: totalRowBytes(rows) });
       else if (isComplete) member.unmergedRows = 0;

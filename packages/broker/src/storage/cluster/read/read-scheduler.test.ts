@@ -104,6 +104,15 @@ describe('several readers', () => {
     assert.equal(stored.isOpen(others[0]!), false);
   });
 
+  it('are limited to a few streams in each partition', async (t) => {
+    const { stored, cache, logs } = await withLogs(1, 2);
+    const open = t.mock.method(stored, 'open');
+    const reader = {};
+    for (const offset of range(0, 34)) cache.prefetch(logs[0]!, offset, reader);
+    const remaining = open.mock.calls.filter(({ result }) => stored.isOpen(result!));
+    assert.deepEqual([open.mock.callCount(), remaining.length], [34, READ_LIMITS.streamsPerReaderAndLog]);
+  });
+
   it('all finish if their first reads alone exceed the memory limit', async () => {
     const fixture = new ReadFixture({ ...SCALED, readCacheBytes: MB });
     for (const logId of range(0, 60)) await fixture.write([logId], { batches: 2, batchBytes: 20 * KB });

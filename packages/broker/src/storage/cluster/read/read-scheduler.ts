@@ -64,6 +64,7 @@ export class ReadScheduler {
   /** The open streams, least recently used first. */
   readonly #streams = new Set<OpenStream>();
   #lookups = 0;
+  #isStopped = false;
   #isScheduled = false;
   #planTimer: Timer | undefined;
   #plannedMs = -Infinity;
@@ -86,8 +87,10 @@ export class ReadScheduler {
    * Starts reading at `offset`. The scheduler may close the stream at any time between two turns of the event
    * loop.
    * @param readerKey identifies the reader. By default, the stream belongs to the broker itself.
+   * @throws LogError `CLOSED` after `stop`
    */
   open(source: StreamSource, offset: number, readerKey: object = this, onClosed?: () => void): OpenStream {
+    if (this.#isStopped) throw new LogError('CLOSED', 'The log store is closed.');
     let reader = this.#readersByKey.get(readerKey);
     if (reader === undefined) {
       reader = { streams: new Set(), window: new ReadWindow(), downloads: 0 };
@@ -109,6 +112,16 @@ export class ReadScheduler {
     this.use(stream);
     this.#expiry ??= this.#deps.clock.setTimer(READ_LIMITS.abandonedMs, () => this.#expire());
     return stream;
+  }
+
+  get isStopped(): boolean {
+    return this.#isStopped;
+  }
+
+  /** Closes all streams, so that no further lookup or download starts. */
+  stop(): void {
+    this.#isStopped = true;
+    for (const stream of this.#streams) this.close(stream);
   }
 
   /** Records that the reader still uses the open stream. */
