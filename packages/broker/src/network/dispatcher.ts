@@ -31,6 +31,7 @@ import { INCREMENTAL_CODECS } from '@moldau/protocol/messages/incremental-codecs
 import { requestHeader } from '@moldau/protocol/messages/request-header';
 import { MAX_SYNC_ELEMENTS } from '@moldau/protocol/incremental';
 import type { Clock } from '@moldau/runtime';
+import { MAX_INT32 } from '../resources/int32-counter.ts';
 import { buildApiVersionsResponse } from '../api/api-versions.ts';
 import type { AnyApi, ClientConnection, RequestContext, BrokerContext } from '../api/context.ts';
 import { type ApiMetrics, ErrorCountingWriter } from '../observability/metrics/request-metrics.ts';
@@ -220,7 +221,8 @@ export class RunningRequest implements RequestContext {
   }
 
   throttle(ms: number): void {
-    this.throttleMs = Math.max(this.throttleMs, ms);
+    // A tiny quota can yield a time that the response cannot encode.
+    this.throttleMs = Math.min(Math.max(this.throttleMs, ms), MAX_INT32);
   }
 
   applyRequestQuota(): number {

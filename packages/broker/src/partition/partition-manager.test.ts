@@ -1,16 +1,19 @@
 // Tests which partitions a cluster process opens as leadership moves. A fake log store records the calls.
 import assert from 'node:assert/strict';
 import { beforeEach, test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
 import { CooperativeScheduler } from '@moldau/primitives';
 import { SimulatedClock } from '@moldau/runtime/simulated';
 import { applyChanges, emptyImage } from '../metadata/image/apply-change.ts';
 import type { MetadataChange } from '../metadata/image/change.ts';
+import { getTopicConfig } from '../config/topic-config.ts';
+import type { TopicImage } from '../metadata/image/image.ts';
 import { LogError, type PartitionLog, type SharedLogStore } from '../storage/partition-log.ts';
 import type { MetadataListener, MetadataStore } from '../metadata/metadata-store.ts';
 import { parseBrokerConfig } from '../config/broker-config.ts';
 import { recordingLogger } from '../../test-support/recording-logger.ts';
 import { BatchPreparer } from './batch-preparer.ts';
-import { PartitionManager } from './partition-manager.ts';
+import { FollowerPartitions, PartitionManager } from './partition-manager.ts';
 import { ProducerMemory } from './producer-state-manager.ts';
 
 const LOCAL = 1;
@@ -177,4 +180,28 @@ test('removes and reopens a topic that is recreated with the same name', async (
     { ...created(LOCAL), id: `${ID.slice(1)}B` } as MetadataChange,
   ]);
   assert.deepEqual(calls, ['open 0 in epoch 0', 'remove 0', 'open 0 in epoch 0']);
+});
+
+test('closes a follower partition after ten idle seconds, and reopens it for the next fetch', async () => {
+  const followers = new FollowerPartitions({
+    logs: {
+      open: async () => {
+        calls.push('open');
+        return { durableEndOffset: 0, recordAborted: () => {} } as unknown as PartitionLog;
+      },
+      catchUp: async () => [],
+      close: () => void calls.push('close'),
+    },
+    clock,
+    logger: recordingLogger([]),
+    getConfig: (topic) => getTopicConfig(image, parseBrokerConfig('', []).config, topic),
+  });
+  for (const idleMs of [9000, 11_000, 0]) {
+    followers.get({ id: ID, name: TOPIC } as TopicImage, 0);
+    for (let ms = 0; ms < idleMs; ms += 1000) {
+      await setImmediate();
+      clock.advance(1000);
+    }
+  }
+  assert.deepEqual(calls, ['open', 'close', 'open']);
 });

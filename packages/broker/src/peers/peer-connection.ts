@@ -22,6 +22,7 @@ import {
 } from '@moldau/protocol/messages/sasl-handshake';
 import { encodeRequestFrame } from '@moldau/protocol/request-frame';
 import type { Address, Clock, Connection, ConnectionHandler, Dialer, Random, Timer } from '@moldau/runtime';
+import { nextInt32 } from '../resources/int32-counter.ts';
 import {
   computePeerProof,
   type Membership,
@@ -111,7 +112,7 @@ export class PeerConnection {
   #connection: Connection | undefined;
   #authenticating: Connection | undefined;
   #connecting = false;
-  #nextCorrelationId = 1;
+  #correlationId = 0;
   #failures = 0;
   #backoffUntilMs = -Infinity;
   #closed = false;
@@ -184,7 +185,8 @@ export class PeerConnection {
     connection: Connection | undefined,
   ): Promise<Uint8Array> {
     const { clock, requestTimeoutMs } = this.#options;
-    const correlationId = this.#nextCorrelationId++;
+    this.#correlationId = nextInt32(this.#correlationId);
+    const correlationId = this.#correlationId;
     const frame = buildFrame(correlationId);
     return new Promise((resolve, reject) => {
       const timer = clock.setTimer(requestTimeoutMs, () => this.#onTimeout(correlationId));

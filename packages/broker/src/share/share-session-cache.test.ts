@@ -68,3 +68,12 @@ test('a principal cannot take all partitions with many small sessions', () => {
   for (let member = 0; member < 10; member++) read('eve', `${member}`);
   assert.deepEqual([read('eve', 'more'), read('bob', 'first')], [false, true]);
 });
+
+test('the session epoch continues at 1 after 2^31 - 1', () => {
+  const sessions = new ShareSessionCache({ maxSessions: 10, maxPartitions: 1 }, () => {});
+  const session = sessions.create('group', 'a', connection);
+  assert(session instanceof ShareSession);
+  session.epoch = 2 ** 31 - 1;
+  assert.equal(sessions.advance('group', 'a', 2 ** 31 - 1), session);
+  assert.equal(sessions.advance('group', 'a', 1), session);
+});

@@ -9,11 +9,11 @@
 // - There are at most `maxSessions` sessions with `maxPartitions` partitions in total. At either limit, a
 //   session is evicted from the client with the highest usage (resources/fair-pool.ts).
 import { ErrorCode } from '@moldau/protocol';
+import { nextInt32 } from '../resources/int32-counter.ts';
 import { FairPool, toHolderPath, type HolderPath, type PoolClient } from '../resources/fair-pool.ts';
 
 export const FINAL_EPOCH = -1;
 export const INITIAL_EPOCH = 0;
-const LAST_EPOCH = 2_147_483_647;
 
 export interface SessionPartition {
   readonly topicId: string;
@@ -123,7 +123,7 @@ export class ShareSessionCache {
     if (session === undefined) return ErrorCode.SHARE_SESSION_NOT_FOUND;
     if (epoch === FINAL_EPOCH) return session;
     if (epoch !== session.epoch) return ErrorCode.INVALID_SHARE_SESSION_EPOCH;
-    session.epoch = session.epoch === LAST_EPOCH ? 1 : session.epoch + 1;
+    session.epoch = nextInt32(session.epoch);
     return session;
   }
 

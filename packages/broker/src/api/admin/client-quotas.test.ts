@@ -282,3 +282,11 @@ test('a connection above connection_creation_rate is not served', () =>
     await versions(await cluster.connect());
     assert.deepEqual(cluster.logged, []);
   }));
+
+test('a throttle time above 2^31 ms is capped, and the produce request gets its response', () =>
+  simulate({}, async (cluster) => {
+    const client = await cluster.connect();
+    await createTopic(client, 'topic', 1, { 'max.message.bytes': '4000000' });
+    await setQuota(cluster, 'producer_byte_rate', 1);
+    assert.equal((await produceValue(client, 'x'.repeat(3_000_000))).throttleTimeMs, 2 ** 31 - 1);
+  }));

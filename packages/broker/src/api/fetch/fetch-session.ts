@@ -13,12 +13,12 @@
 import { ErrorCode } from '@moldau/protocol';
 import type { FetchRequest } from '@moldau/protocol/messages/fetch';
 import type { Random } from '@moldau/runtime';
+import { nextInt32 } from '../../resources/int32-counter.ts';
 import { FairPool, type PoolClient, toHolderPath } from '../../resources/fair-pool.ts';
 import { type FetchTargets, TOPIC_IDS_VERSION } from './fetch-targets.ts';
 
 export const INITIAL_EPOCH = 0;
 export const FINAL_EPOCH = -1;
-const MAX_EPOCH = 0x7fff_ffff;
 
 export class FetchSession {
   readonly id: number;
@@ -43,7 +43,7 @@ export class FetchSession {
   accept(request: FetchRequest, version: number, nowMs: number): ErrorCode {
     if (request.sessionEpoch !== this.#epoch) return ErrorCode.INVALID_FETCH_SESSION_EPOCH;
     if (this.usesTopicIds !== version >= TOPIC_IDS_VERSION) return ErrorCode.FETCH_SESSION_TOPIC_ID_ERROR;
-    this.#epoch = this.#epoch === MAX_EPOCH ? 1 : this.#epoch + 1;
+    this.#epoch = nextInt32(this.#epoch);
     this.lastUsedMs = nowMs;
     return ErrorCode.NONE;
   }

@@ -4,6 +4,7 @@
 //   completeJoin       ends the join phase, removes missing members and announces the new generation
 //   expireDeadlines    handles session, join and sync timeouts
 import assert from 'node:assert/strict';
+import { nextInt32 } from '../../../resources/int32-counter.ts';
 import type { ClassicGroupTransition, JoinedMember, JoinGroupResult } from './classic-group-transition.ts';
 import {
   allMembersJoined,
@@ -89,7 +90,7 @@ function completeJoin(transition: ClassicGroupTransition): void {
     return;
   }
   transition.update({
-    generationId: transition.group.generationId + 1,
+    generationId: nextInt32(transition.group.generationId),
     pendingSync: new Set([...transition.group.members.values()].map(({ memberId }) => memberId)),
     initialRebalance: false,
     newMemberAdded: false,

@@ -103,3 +103,15 @@ test('does not bump the epoch for a pattern until it matches a topic', async () 
   const response = await heartbeat(fixture, { memberEpoch: 1, topicPartitions: [] });
   assert.deepEqual([response.memberEpoch, assignedTopics(fixture, response)], [2, ['later']]);
 });
+
+test('resolves a regex again after ten minutes, and so notices a changed ACL', async () => {
+  const fixture = await GroupCoordinatorFixture.start();
+  let response = await heartbeat(fixture, joining('ord.*'), () => false);
+  let elapsedMs = 0;
+  while (assignedTopics(fixture, response).length === 0 && elapsedMs < 700_000) {
+    await fixture.advance(30_000);
+    elapsedMs += 30_000;
+    response = await heartbeat(fixture, { memberEpoch: response.memberEpoch, topicPartitions: [] });
+  }
+  assert.equal(elapsedMs, 630_000);
+});

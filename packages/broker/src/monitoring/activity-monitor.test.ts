@@ -1,0 +1,25 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { testBatch } from '../../test-support/batches.ts';
+import { createTopic, produce } from '../../test-support/requests/topics.ts';
+import { SimulatedCluster } from '../../test-support/simulation/simulated-cluster.ts';
+
+test('stops counting producers an hour after the last request for activity', async () => {
+  const cluster = new SimulatedCluster();
+  const { scheduler } = cluster;
+  await scheduler.run(cluster.start());
+  const activity = cluster.running.brokers[0]!.context.activity.source!;
+  const countProducers = async (): Promise<number> => {
+    const client = await cluster.connect();
+    await createTopic(client, 'topic');
+    await produce(client, 'topic', testBatch(['a']));
+    await cluster.sleep(10_000);
+    return activity.producers().length;
+  };
+  activity.markWatched();
+  assert.equal(await scheduler.run(countProducers()), 1);
+  await scheduler.runFor(3_600_000);
+  assert.equal(await scheduler.run(countProducers()), 0);
+  activity.markWatched();
+  assert.equal(await scheduler.run(countProducers()), 1);
+});
