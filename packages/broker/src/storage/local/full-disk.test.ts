@@ -81,3 +81,20 @@ it('stops the engine if an fsync reports a full disk', async () => {
   }
   assert.equal(fixture.fatal.length, 1);
 });
+
+it('restarts repeatedly on a full disk although it carries over more than the margin of the reserve', async () => {
+  const fixture = await LocalLogFixture.start({
+    ...CONFIG,
+    walFileBytes: 1024 * KB,
+    flushBytes: 1024 * KB,
+    directMaxPartitions: 0,
+    maxFlushedAtStartup: 0,
+  });
+  appendMany(await fixture.open(), 400, { size: KB });
+  await fixture.runFor(20);
+  for (let start = 0; start < 4; start++) {
+    await leaveFree(fixture, 0);
+    await fixture.kill();
+    assert.deepEqual(await readAll(fixture, await fixture.open()), range(0, 400));
+  }
+});

@@ -104,16 +104,20 @@ export async function openLocalLogStore(options: LocalLogOptions): Promise<Local
     const reserve =
       options.reserve ?? (await SpaceReserve.open(options.disk, options.directory, config.reserveBytes));
     const recovered = await recoverStore({ ...options, disk: reserve.dataDisk, config }, reserve.controlDisk);
-    return { recovered, reserve, isFull: !(await reserve.refill(recovered.carried?.bytes ?? 0)) };
+    const store = new LocalLogStore(options, config, recovered, reserve);
+    await store.prepareReserve().catch(async (error: unknown) => {
+      await store.close().catch(() => {});
+      throw error;
+    });
+    return store;
   };
-  const { recovered, reserve, isFull } = await recover().catch((error: unknown) => {
+  return recover().catch((error: unknown) => {
     throw error instanceof LogError
       ? error
       : new LogError('IO', `Cannot recover the log in ${options.directory}: ${(error as Error).message}`, {
           cause: error,
         });
   });
-  return new LocalLogStore(options, config, recovered, reserve, isFull);
 }
 
 export class LocalLogStore implements LogStore {
@@ -146,7 +150,6 @@ export class LocalLogStore implements LogStore {
     config: LocalLogConfig,
     recovered: RecoveredStore,
     reserve: SpaceReserve,
-    isFull: boolean,
   ) {
     const { clock, directory } = options;
     const disk = reserve.dataDisk;
@@ -210,7 +213,6 @@ export class LocalLogStore implements LogStore {
     this.#connectCallbacks();
     if (this.#carried !== undefined) this.#checkpointer.markDirty(this.#carried);
     this.#scheduleRetention();
-    if (isFull) this.#diskState.markFull();
     this.#scheduleFileCheck();
     this.#compactor = new Compactor({
       clock,
@@ -219,6 +221,18 @@ export class LocalLogStore implements LogStore {
       logs: () => [...this.#open.values()],
       cleaner: () => this.#context.cleaner(),
     });
+  }
+
+  /**
+   * Completes the space reserve at startup, so that the next startup has room for its recovery too.
+   * @throws DiskError
+   */
+  async prepareReserve(): Promise<void> {
+    const unflushedBytes = this.#carried?.bytes ?? 0;
+    if (await this.#reserve.refill(unflushedBytes)) return;
+    this.#diskState.markFull();
+    await this.#wal.deleteUnusedFiles();
+    await this.#reserve.refill(unflushedBytes);
   }
 
   collectMetrics(out: BrokerCollection): void {

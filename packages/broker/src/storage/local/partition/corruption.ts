@@ -23,9 +23,17 @@ export function isCorruption(error: unknown): error is LogError | DiskError {
   );
 }
 
+/** Errors that concern the whole process, and that its restart resolves. */
+const PROCESS_ERRORS: ReadonlySet<unknown> = new Set(['EMFILE', 'ENFILE', 'ENOMEM']);
+
 /** Returns true if the error says that a file cannot be used, although the device works. */
 export function isAccessError(error: unknown): error is DiskError {
-  return error instanceof DiskError && (error.code === 'DENIED' || error.code === 'OTHER');
+  if (
+    !(error instanceof DiskError) ||
+    PROCESS_ERRORS.has((error.cause as { code?: unknown } | undefined)?.code)
+  )
+    return false;
+  return error.code === 'DENIED' || error.code === 'OTHER';
 }
 
 /**
