@@ -2,7 +2,9 @@
 
 export const MAX_INT32 = 0x7fff_ffff;
 
-/** Returns the next value. After 2^31 - 1 it returns 1, because 0 and negative values have special meanings. */
+/**
+ * Returns the next value. After 2^31 - 1 it returns 1, because 0 and negative values have special meanings.
+ */
 export function nextInt32(value: number): number {
   return value >= MAX_INT32 ? 1 : value + 1;
 }

@@ -67,7 +67,7 @@ export interface DeadLetterResult {
   readonly isComplete: boolean;
 }
 
-/** What a batch of dead letters contains. Each step is the fallback if a batch of the previous one is too large. */
+/** The contents of a batch of dead letters. If a batch is too large, the next kind is used. */
 const BATCH_KINDS = ['records', 'one record', 'one without content'] as const;
 
 export class DeadLetterWriter {

@@ -4,8 +4,8 @@
 //   acquired ------- release or lock expiry, below the delivery limit -------------------------> available
 //   acquired ------- release or lock expiry, at the delivery limit ----------------------------> done
 //
-// If the group has a dead-letter topic, a record that was not accepted is first `rejected` or `exhausted`. Both
-// are stored as ARCHIVING. The record is done once its dead letter has been written.
+// If the group has a dead-letter topic, a record that was not accepted is first `rejected` or `exhausted`.
+// Both are stored as ARCHIVING. The record is done once its dead letter has been written.
 //
 // An acknowledgement takes effect once it is persisted. Until then the record stays acquired with a pending
 // change, which is dropped if the write fails. Adjacent records in the same state form one span, so a million

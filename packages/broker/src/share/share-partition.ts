@@ -254,7 +254,10 @@ export class SharePartition implements PartitionWaiter {
     return persisted;
   }
 
-  /** Queues an attempt to write the pending dead letters, which starts once `after` has resolved. The attempt is skipped if a retry is scheduled. */
+  /**
+   * Queues an attempt to write the pending dead letters, which starts once `after` has resolved. The attempt
+   * is skipped if a retry is scheduled.
+   */
   #queueDeadLetters(after?: Promise<unknown>): Promise<void> {
     this.#deadLetterWrites = Promise.all([this.#deadLetterWrites, after]).then(() =>
       this.#retry?.timer === undefined ? this.#writeDeadLetters() : undefined,

@@ -56,6 +56,8 @@ async function setUp(cluster: SimulatedCluster) {
   /** Rejects the next record and returns the values in the dead-letter topic. */
   const reject = async (): Promise<unknown> => {
     await member.acknowledge(parseAcks(`${offset} ${offset++} 3`));
+    // Let the broker retry the dead letters that were denied.
+    await cluster.sleep(5000);
     return metadata().image.topics.has(DLQ)
       ? (await readAll(admin, DLQ)).map(({ value }) => value)
       : 'no topic';
@@ -87,7 +89,7 @@ test('dead letters stop when the grantor loses WRITE, until another principal ta
     assert.deepEqual(await reject(), ['a']);
     assert.match(cluster.logged.join(), /User:alice has no WRITE permission on topic dlq\.pay/);
     await setConfig(admin, GROUP, TOPIC_NAME, DLQ);
-    assert.deepEqual(await reject(), ['a', 'c']);
+    assert.deepEqual(await reject(), ['a', 'b', 'c']);
   }));
 
 test('records are not copied out of a topic that the grantor cannot read', () =>
@@ -107,7 +109,7 @@ test('a dead-letter topic is created only if the grantor may create it', () =>
     await deleteTopic(admin, DLQ);
     assert.equal(await reject(), 'no topic');
     await grant({ ...WRITE_DLQ, operation: AclOperation.CREATE });
-    assert.deepEqual(await reject(), ['']);
+    assert.deepEqual(await reject(), ['', '']);
   }));
 
 test('a config from an earlier release works only if every principal that could have set it has WRITE', () =>
@@ -121,7 +123,7 @@ test('a config from an earlier release works only if every principal that could 
     });
     assert.deepEqual(await reject(), []);
     await grant(WRITE_DLQ);
-    assert.deepEqual(await reject(), ['']);
+    assert.deepEqual(await reject(), ['', '']);
     await revoke(WRITE_DLQ, ALTER_GROUP);
-    assert.deepEqual(await reject(), ['', ''], 'only a super user can have set it');
+    assert.deepEqual(await reject(), ['', '', ''], 'only a super user can have set it');
   }));
