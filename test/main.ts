@@ -25,6 +25,12 @@ const SUITES: Readonly<Record<string, Suite>> = {
     description: 'The client while connections break and brokers restart',
     short: '--seconds 30',
   },
+  'client-long-run': {
+    program: 'client/long-run/main.ts',
+    description: 'Each kind of consumer for 30 minutes with default configs, on Moldau and Apache Kafka',
+    needs: JAVA,
+    short: '--minutes 1 --on moldau',
+  },
   interop: {
     program: 'interop/main.ts',
     description: 'Third-party clients against Moldau',

@@ -5,6 +5,7 @@ import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import {
   copyFileSync,
+  existsSync,
   globSync,
   lstatSync,
   mkdirSync,
@@ -36,6 +37,16 @@ const npm = process.platform === 'win32' ? 'npm.cmd' : 'npm';
 
 const tool = (name: string): string => join(toolsDirectory, 'node_modules', '.bin', name);
 
+const RUNTIMES = [
+  { name: 'Node.js 22.15.0', command: tool('node'), args: [] },
+  { name: 'Bun 1.5.0', command: join(toolsDirectory, 'node_modules/@oven/bun-linux-x64/bin/bun'), args: [] },
+  {
+    name: 'Deno 2.9.6',
+    command: join(toolsDirectory, 'node_modules/@deno/linux-x64-glibc/deno'),
+    args: ['run', '--allow-net', '--allow-env', '--allow-read', '--allow-sys'],
+  },
+];
+
 const install = (...packages: readonly string[]): Promise<string> =>
   runCommand(npm, ['install', '--prefer-offline', '--no-audit', '--no-fund', '--silent', ...packages], {
     cwd: project,
@@ -48,6 +59,8 @@ before(async () => {
   await install(...PUBLISHED.map(tarballFile));
   // A later install must not modify the packages.
   await install(...BUNDLER);
+  const program = readFileSync(join(import.meta.dirname, 'runtime-program.ts'), 'utf8');
+  writeFileSync(join(project, 'runtime-program.js'), stripTypeScriptTypes(program));
 });
 
 after(() => rmSync(directory, { recursive: true, force: true }));
@@ -73,19 +86,20 @@ async function findImportedPackages(files: readonly string[], directory: string)
 
 // Each test runs its own process on the shared installation, so they can run concurrently.
 void describe('the packages', { concurrency: 4 }, () => {
-  void test('the client, the KafkaJS API and the instrumentation run on Node.js 22', async (t) => {
-    const broker = await startSecuredMoldau();
-    t.after(() => broker.close());
-    await produceTwoZstdFrames(broker.plain);
-    const program = readFileSync(join(import.meta.dirname, 'node-22-program.ts'), 'utf8');
-    writeFileSync(join(project, 'node-22.js'), stripTypeScriptTypes(program));
-    const target = JSON.stringify({ address: broker.saslTls, ca: broker.certificates.ca });
-    const output = await runCommand(tool('node'), ['node-22.js', target], {
-      cwd: project,
-      deadlineMs: TIMEOUT_MS,
+  for (const { name, command, args } of RUNTIMES)
+    void test(`the client, the KafkaJS API and the instrumentation run on ${name}`, async (t) => {
+      // Only the Linux x64 builds of Bun and Deno are installed.
+      if (!existsSync(command) && process.env.CI !== 'true') return t.skip(`${name} is not installed`);
+      const broker = await startSecuredMoldau();
+      t.after(() => broker.close());
+      await produceTwoZstdFrames(broker.plain);
+      const target = JSON.stringify({ address: broker.saslTls, ca: broker.certificates.ca });
+      const output = await runCommand(command, [...args, 'runtime-program.js', target], {
+        cwd: project,
+        deadlineMs: TIMEOUT_MS,
+      });
+      assert.ok(output.startsWith(`${name}\n`) && output.endsWith('\nKafkaJS API\n'), output);
     });
-    assert.match(output, /^Node\.js 22\.15\.0\n[^]*\nKafkaJS API\n$/);
-  });
 
   for (const name of PUBLISHED)
     void test(`publint and arethetypeswrong accept @moldau/${name}`, async () => {

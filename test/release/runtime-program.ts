@@ -1,5 +1,5 @@
 // Uses the installed client, KafkaJS API and OpenTelemetry instrumentation against a secured broker. It runs
-// on the oldest supported Node.js, so it must not use `await using`. It prints the name of each passed step.
+// on Bun, Deno and the oldest supported Node.js, which lacks `await using`. It prints each passed step.
 import assert from 'node:assert/strict';
 import { connect, string, topic } from '@moldau/client';
 import kafkajs from '@moldau/kafkajs';
@@ -13,7 +13,8 @@ const options = { brokers: [address], tls: { ca } };
 const passed = (step: string): void => void process.stdout.write(`${step}\n`);
 const textTopic = (name: string) => topic(name, { value: string() });
 
-passed(`Node.js ${process.versions.node}`);
+const { bun, deno, node } = process.versions;
+passed(bun === undefined ? (deno === undefined ? `Node.js ${node}` : `Deno ${deno}`) : `Bun ${bun}`);
 
 const plain = connect({ ...options, sasl: { mechanism: 'PLAIN', ...credentials } });
 await plain.admin.users.set({ user: 'alice', password: credentials.password, mechanism: 'SCRAM-SHA-512' });
@@ -49,6 +50,17 @@ passed('compression and groups');
 // The test has written this topic's batch as two zstd frames.
 assert.deepEqual(await consume('zstd-frames', 2, 'classic'), ['first', 'second']);
 passed('several zstd frames');
+
+await kafka.admin.configs.alter({
+  type: 'group',
+  name: 'workers',
+  set: { 'share.auto.offset.reset': 'earliest' },
+});
+for await (const job of kafka.shareConsumer({ group: 'workers', topics: [textTopic('zstd-frames')] })) {
+  job.accept();
+  if (job.value === 'second') break;
+}
+passed('share groups');
 
 const spans: string[] = [];
 const noopTracer = trace.getTracer('test');
