@@ -20,6 +20,7 @@ import {
   toConfigString,
   type ValidationOptions,
 } from './config/parse-config.ts';
+import { createValueMask } from './config/resolved-values.ts';
 import { type ConnectorAccess, validatePaths } from './connector-access.ts';
 import { findConnector, hasAlias } from './connector-registry.ts';
 import type { ConnectorDefinition, SinkDefinition, SourceDefinition } from './connector.ts';
@@ -146,6 +147,8 @@ interface PlannedConnector {
   readonly conversion: PlannedConversion;
   /** The local paths that the connector is allowed to use. Undefined allows every path. */
   readonly allowedPaths: readonly string[] | undefined;
+  /** Hides the values of placeholders in an error message, if the author of the config must not see them. */
+  readonly maskValues: (message: string) => string;
 }
 
 export interface PlannedSink extends PlannedConnector {
@@ -257,9 +260,11 @@ function planConnector(
   const warnUnknown = hasAlias(definition, raw['connector.class']) ? warn : undefined;
   const checkPaths = (config: ConfigDef, values: ParsedConfig<ConfigDef>): readonly string[] =>
     validatePaths({ configDef: config }, values, values, access);
+  const resolvedValues = new Set<string>();
   const options = {
     connector: name,
     providers: access.providers,
+    onResolved: (value: string): void => void resolvedValues.add(value),
     ignoredConfigs,
     warnUnknown,
     warn,
@@ -288,5 +293,6 @@ function planConnector(
     conversion,
     warnings,
     allowedPaths,
+    maskValues: access.hidesResolvedValues ? createValueMask(resolvedValues) : (message) => message,
   } as PlannedSink | PlannedSource;
 }

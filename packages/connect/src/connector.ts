@@ -19,6 +19,8 @@
 //     destination down   throw RetriableError                           retried with backoff
 //     misconfiguration   throw ConnectorFailure                         the task fails with this message
 //     bug                any other error                                the task fails with a stack trace
+//
+// An unhandled rejection or exception in a connector's background work also fails only its task.
 
 import type { Headers, HeadersToSend, StoredRecord, TopicPartition } from '@moldau/client';
 import type { Clock, Random } from '@moldau/runtime';
@@ -237,6 +239,9 @@ export interface SourceContext<S extends ConfigDef> extends ConnectorContext<S> 
   /**
    * Produces a record. Resolves once the brokers have acknowledged it. Resolves to undefined if a transform
    * dropped the record.
+   *
+   * @throws RetriableError if the cluster is unavailable. The record might have been stored. Any other error
+   *   is permanent.
    */
   readonly send: (record: SourceRecord) => Promise<StoredRecord | undefined>;
 }
@@ -261,6 +266,12 @@ export interface RunningSource {
    * source failed. Omit it if the source cannot stop on its own.
    */
   readonly ended?: Promise<void>;
+  /** The error that the source is currently retrying, if any. The task is then reported as `retrying`. */
+  readonly lastError?: string | undefined;
+  /**
+   * Stops the source. It is also called after a failure. Once it has resolved, or 30 s after the stop began,
+   * `send` and `offsets.set` reject.
+   */
   close(): Promise<void>;
 }
 

@@ -93,7 +93,7 @@ void test('reports a missing topic, and resumes once it is created', async () =>
   const { running, logEvents } = await startSink(broker, {
     write: (records) => Promise.resolve(void received.push(...numbers(records))),
   });
-  await waitUntil(() => running.status[0]!.state === 'retrying');
+  await waitUntil(() => running.status[0]!.state === 'stalled');
   assert.match(running.status[0]!.lastError!, /clicks/);
   assert.equal(logEvents[0]!.event, 'sink.consumer_stalled');
   assert.match(String(logEvents[0]!.fields.reason), /clicks/);

@@ -20,6 +20,7 @@ import type { RawConfig } from './config/parse-config.ts';
 import { OffsetKeeper } from './sink/offset-keeper.ts';
 import { sinkGroupId } from './sink/sink-config.ts';
 import { SourceOffsetStore } from './source/source-offsets.ts';
+import { TaskScope } from './task-scope.ts';
 import { CompactedTopic, OFFSETS_TOPIC } from './worker/compacted-topic.ts';
 import { type ConnectorLogEvent, createConnectorLogger } from './connector-log.ts';
 
@@ -135,7 +136,7 @@ export class RunningConnectors {
           const [offsetStore, topic] = await (this.#offsets ??= this.#openOffsets());
           return offsetStore.forConnector(connector, (record) => topic.write(record));
         },
-        logger: createConnectorLogger(connector, this.#log),
+        scope: new TaskScope(this.#kafka.cluster.clock, createConnectorLogger(connector, this.#log)),
       }),
     );
   }

@@ -1,33 +1,36 @@
 // Runs one connector in this process: either the tasks of a sink, or a source.
 //
 // Invariants:
-// - A connector that fails does not stop other connectors.
+// - A connector that fails does not stop other connectors. Its code runs only in its TaskScope.
 // - close() flushes buffered records to the destination, within a time limit.
 
 import { type Kafka, KafkaError, type Producer } from '@moldau/client';
 import {
-  ConnectorFailure,
   type BufferingSinkWriter,
+  ConnectorFailure,
+  type PartitionWriter,
   RetriableError,
-  type RunningSource,
 } from './connector.ts';
 import type { PlannedSink, PlannedSource } from './connector-plan.ts';
+import { whenAborted } from './sink/partition-pipeline.ts';
 import { toBufferingWriter } from './sink/direct-writer.ts';
 import { isRetriableKafkaError, errorMessage, asSentence } from './sink/retry.ts';
 import { SinkTask } from './sink/sink-task.ts';
 import { serializeRecord } from './source/source-record.ts';
 import type { SourceOffsets } from './source/source-offsets.ts';
+import { SourceWrites } from './source/source-writes.ts';
 import type { ConnectorLogger } from './connector-log.ts';
+import type { TaskScope } from './task-scope.ts';
 
 export interface ConnectorStatus {
   readonly name: string;
   readonly kind: 'sink' | 'source';
   /**
    * The connector's state. `retrying` means that the destination is failing and the connector is retrying
-   * with backoff.
+   * with backoff. `stalled` means that the connector waits for Kafka or for a call that does not return.
    */
-  readonly state: 'running' | 'retrying' | 'failed' | 'stopped';
-  /** The error that caused the `retrying` or `failed` state. */
+  readonly state: 'running' | 'retrying' | 'stalled' | 'failed' | 'stopped';
+  /** The reason for the `retrying`, `stalled` or `failed` state. */
   readonly lastError?: string;
   /** Number of records written (sink) or produced (source) since the connector started. */
   readonly records: number;
@@ -56,7 +59,7 @@ export interface ConnectorDeps {
   readonly producer: () => Producer;
   /** Returns the store for a source connector's offsets. */
   readonly offsets: () => Promise<SourceOffsets>;
-  readonly logger: ConnectorLogger;
+  readonly scope: TaskScope;
   /** The id of the connector's first task. Default: 0. */
   readonly firstTask?: number;
   /** The session timeout of a sink's consumers. See SinkTaskOptions. */
@@ -66,34 +69,68 @@ export interface ConnectorDeps {
 /**
  * Starts a connector. If the connector throws while it is being opened, the promise rejects with that error.
  */
-export function openConnector(
+export async function openConnector(
   planned: PlannedSink | PlannedSource,
   deps: ConnectorDeps,
 ): Promise<RunningConnector> {
-  logConfigWarnings(planned.warnings, deps.logger);
-  return planned.kind === 'sink' ? openSink(planned, deps) : openSource(planned, deps);
+  const { scope } = deps;
+  logConfigWarnings(planned.warnings, scope.logger);
+  try {
+    return await (planned.kind === 'sink' ? openSink(planned, deps) : openSource(planned, deps));
+  } catch (error) {
+    scope.end();
+    throw error;
+  }
 }
 
 export function logConfigWarnings(warnings: readonly string[], logger: ConnectorLogger): void {
   for (const reason of warnings) logger.warn({ event: 'connector.config_warning', reason }, 'config warning');
 }
 
+/** Calls a connector's open(). If the call is abandoned and completes later, closes its result. */
+function openInScope<T extends { close?(): unknown }>(
+  scope: TaskScope,
+  open: () => T | Promise<T>,
+): Promise<T> {
+  return scope.call('Opening the connector', async () => {
+    const opened = await open();
+    if (scope.isOver) await opened.close?.();
+    return opened;
+  });
+}
+
+/** Returns the state of a connector. Of several reasons, the most severe one is reported. */
+function describeState(
+  scope: TaskScope,
+  maskValues: (message: string) => string,
+  { retrying, stalled }: { readonly retrying: string | undefined; readonly stalled: string | undefined },
+): Pick<ConnectorStatus, 'state' | 'lastError'> {
+  if (scope.failure !== undefined) return { state: 'failed', lastError: maskValues(scope.failure) };
+  if (scope.isOver) return { state: 'stopped' };
+  if (retrying !== undefined) return { state: 'retrying', lastError: maskValues(retrying) };
+  const reason = stalled ?? scope.stallReason;
+  return reason === undefined ? { state: 'running' } : { state: 'stalled', lastError: maskValues(reason) };
+}
+
 async function openSink(
-  { name, definition, common, config, conversion }: PlannedSink,
-  { kafka, producer, logger, firstTask = 0, sessionTimeout }: ConnectorDeps,
+  { name, definition, common, config, conversion, maskValues }: PlannedSink,
+  { kafka, producer, scope, firstTask = 0, sessionTimeout }: ConnectorDeps,
 ): Promise<RunningConnector> {
   const { clock, random } = kafka.cluster;
+  const { logger } = scope;
   const pipeline = conversion(clock);
-  const writer: BufferingSinkWriter = toBufferingWriter(
-    await definition.open({
+  const batchSize = definition.batchSize?.(config) ?? 1000;
+  const retryPolicy = definition.retryPolicy?.(config);
+  const opened = await openInScope(scope, () =>
+    definition.open({
       name,
       config,
-      clock,
+      clock: scope.clock,
       random,
       logger,
       async produce(topic, record) {
         try {
-          await producer().send(topic, { key: null, ...record });
+          await scope.callRuntime(() => producer().send(topic, { key: null, ...record }));
         } catch (cause) {
           const Failure = isRetriableKafkaError(cause) ? RetriableError : ConnectorFailure;
           throw new Failure(`Cannot produce to the topic ${topic}: ${errorMessage(cause)}`, { cause });
@@ -101,6 +138,7 @@ async function openSink(
       },
     }),
   );
+  const writer = confineWriter(toBufferingWriter(opened), scope);
   const tasks = Array.from(
     { length: common['tasks.max'] },
     (_, index) =>
@@ -110,56 +148,59 @@ async function openSink(
         kafka,
         config: common,
         conversion: pipeline,
-        batchSize: definition.batchSize?.(config) ?? 1000,
-        retryPolicy: definition.retryPolicy?.(config),
+        batchSize,
+        retryPolicy,
         writer,
         storesOffsets: definition.storesOffsets,
         sessionTimeout,
+        maskValues,
         logger,
       }),
   );
-  let failure: string | undefined;
-  let stopped = false;
-  const ended = Promise.all(
-    tasks.map((task) =>
-      task.run().catch((error: unknown) => {
-        failure ??= describeFailure(error);
-        logger.error({ event: 'connector.failed', reason: describeFailure(error) }, 'connector failed');
-        for (const item of tasks) item.close();
-      }),
-    ),
-  ).then(async () => {
-    stopped = true;
-    await writer.close?.();
+  const runs = tasks.map((task) => task.run().catch((error: unknown) => scope.fail(describeFailure(error))));
+  void whenAborted(scope.signal).then(() => tasks.forEach((task) => task.close()));
+  const ended = Promise.all(runs).then(async () => {
+    scope.stop();
+    await scope.close(() => opened.close?.());
+    scope.end();
   });
   const sum = (getValue: (task: SinkTask) => number): number =>
     tasks.reduce((total, task) => total + getValue(task), 0);
   return {
     ended,
-    close: async () => {
-      for (const task of tasks) task.close();
-      await ended;
-    },
+    close: () => (scope.stop(), ended),
     drainActiveTopics: () => tasks.flatMap((task) => task.drainActiveTopics()),
-    status: () => {
-      const lastError = failure ?? tasks.find((task) => task.lastError !== undefined)?.lastError;
-      const state =
-        failure !== undefined
-          ? 'failed'
-          : stopped
-            ? 'stopped'
-            : lastError === undefined
-              ? 'running'
-              : 'retrying';
+    status: () => ({
+      name,
+      kind: 'sink',
+      ...describeState(scope, maskValues, {
+        retrying: tasks.find((task) => task.lastError !== undefined)?.lastError,
+        stalled: tasks.find((task) => task.stallReason !== undefined)?.stallReason,
+      }),
+      records: sum((task) => task.counts.records),
+      skipped: sum((task) => task.counts.skipped),
+      deadLetters: sum((task) => task.counts.deadLetters),
+      lag: sum((task) => task.lag),
+    }),
+  };
+}
+
+/** Makes each call of a sink's writers run in `scope`. */
+function confineWriter(writer: BufferingSinkWriter, scope: TaskScope): BufferingSinkWriter {
+  return {
+    async openPartition(partition, signal): Promise<PartitionWriter> {
+      const writing = `Writing ${partition.topic}-${partition.partition} to the destination`;
+      const opened = await scope.call(writing, () => writer.openPartition(partition, scope.bind(signal)));
       return {
-        name,
-        kind: 'sink',
-        state,
-        ...(lastError === undefined ? {} : { lastError }),
-        records: sum((task) => task.counts.records),
-        skipped: sum((task) => task.counts.skipped),
-        deadLetters: sum((task) => task.counts.deadLetters),
-        lag: sum((task) => task.lag),
+        get position() {
+          return opened.position;
+        },
+        put: (records, nextOffset, reject, flushDeadLetters) =>
+          scope.call(writing, () =>
+            opened.put(records, nextOffset, reject, () => scope.callRuntime(flushDeadLetters)),
+          ),
+        flush: (force) => scope.call(writing, () => opened.flush(force)),
+        discard: () => scope.call(writing, () => opened.discard()),
       };
     },
   };
@@ -176,49 +217,53 @@ function describeFailure(error: unknown): string {
 }
 
 async function openSource(
-  { name, definition, common, config, conversion, allowedPaths }: PlannedSource,
-  { kafka, producer, offsets, logger }: ConnectorDeps,
+  { name, definition, common, config, conversion, allowedPaths, maskValues }: PlannedSource,
+  { kafka, producer, offsets, scope }: ConnectorDeps,
 ): Promise<RunningConnector> {
   const { clock, random } = kafka.cluster;
   const pipeline = conversion(clock);
-  const abortController = new AbortController();
+  const writes = new SourceWrites(scope);
   const topics = new Set<string>();
   let records = 0;
-  const source: RunningSource = await definition.open({
-    name,
-    config,
-    clock,
-    random,
-    allowedPaths,
-    signal: abortController.signal,
-    offsets,
-    logger,
-    send: async (record) => {
-      const topic = record.topic ?? common.topic;
-      if (topic === undefined)
-        throw new TypeError('The record has no topic. Set one on the record, or set the "topic" config.');
-      const serialized = await serializeRecord(record, topic, pipeline);
-      if (serialized === undefined) return undefined;
-      const stored = await producer().send(serialized.topic, serialized.record);
-      records++;
-      topics.add(serialized.topic);
-      return stored;
-    },
-  });
-  const { promise: ended, resolve } = Promise.withResolvers<void>();
-  let failure: string | undefined;
-  source.ended?.then(resolve, (error: unknown) => {
-    failure = errorMessage(error);
-    logger.error({ event: 'connector.failed', reason: failure }, 'connector failed');
-    resolve();
+  const source = await openInScope(scope, () =>
+    definition.open({
+      name,
+      config,
+      clock: scope.clock,
+      random,
+      allowedPaths,
+      signal: scope.signal,
+      logger: scope.logger,
+      offsets: async () => {
+        const stored = await scope.callRuntime(offsets);
+        return { get: (key) => stored.get(key), set: (key, offset) => writes.run(() => stored.set(key, offset)) };
+      },
+      send: (record) =>
+        writes.run(async () => {
+          const topic = record.topic ?? common.topic;
+          if (topic === undefined)
+            throw new TypeError('The record has no topic. Set one on the record, or set the "topic" config.');
+          const serialized = await serializeRecord(record, topic, pipeline);
+          if (serialized === undefined) return undefined;
+          const stored = await producer().send(serialized.topic, serialized.record);
+          records++;
+          topics.add(serialized.topic);
+          return stored;
+        }),
+    }),
+  );
+  source.ended?.then(
+    () => scope.stop(),
+    (error: unknown) => scope.fail(errorMessage(error)),
+  );
+  const ended = whenAborted(scope.signal).then(async () => {
+    await scope.close(() => source.close());
+    await scope.close(() => writes.close());
+    scope.end();
   });
   return {
     ended,
-    close: async () => {
-      abortController.abort(new Error('the connector is closed'));
-      await source.close();
-      resolve();
-    },
+    close: () => (scope.stop(), ended),
     drainActiveTopics: () => {
       const drained = [...topics];
       topics.clear();
@@ -227,8 +272,7 @@ async function openSource(
     status: () => ({
       name,
       kind: 'source',
-      state: failure !== undefined ? 'failed' : abortController.signal.aborted ? 'stopped' : 'running',
-      ...(failure === undefined ? {} : { lastError: failure }),
+      ...describeState(scope, maskValues, { retrying: source.lastError, stalled: writes.stallReason }),
       records,
       skipped: 0,
       deadLetters: 0,

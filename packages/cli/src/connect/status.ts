@@ -8,6 +8,8 @@ interface State {
   readonly state: string;
   readonly worker_id: string;
   readonly trace?: string;
+  /** Why a task that has not failed makes no progress: `retrying` or `stalled`. */
+  readonly condition?: string;
 }
 
 interface Status {
@@ -38,7 +40,7 @@ export function addConnectStatus(parent: Command): void {
               columns: [{ head: 'connector', shrinkTo: 20 }, 'type', 'task', 'state', 'worker', 'error'],
               rows: all.flatMap(({ name, type, connector, tasks }) => [
                 [name, type, '', connector.state, connector.worker_id, firstLine(connector)],
-                ...tasks.map((task) => ['', '', task.id, task.state, task.worker_id, firstLine(task)]),
+                ...tasks.map((task) => ['', '', task.id, stateText(task), task.worker_id, firstLine(task)]),
               ]),
               empty: 'There are no connectors.',
             },
@@ -47,5 +49,8 @@ export function addConnectStatus(parent: Command): void {
       }),
     );
 }
+
+const stateText = ({ state, condition }: State): string =>
+  condition === undefined ? state : `${state} (${condition})`;
 
 const firstLine = ({ trace = '' }: State): string => trace.split('\n', 1)[0]!;

@@ -61,6 +61,8 @@ export interface ValidationOptions {
   /** The connector name, which prefixes each error message. */
   readonly connector: string;
   readonly providers: ConfigProviders;
+  /** Receives the value of each placeholder. */
+  readonly onResolved?: (value: string) => void;
   /** Configs that are accepted but have no effect, each with the reason. */
   readonly ignoredConfigs?: Readonly<Record<string, string>>;
   /**
@@ -112,7 +114,7 @@ export function parseConfig<S extends ConfigDef>(
       if (definition.default === undefined && !definition.optional)
         addError(`"${name}" is missing (${definition.doc}). It must be ${definition.kind}.`);
       values[name] = definition.default;
-    } else values[name] = parseValue(name, definition, value, options.providers, addError);
+    } else values[name] = parseValue(name, definition, value, options, addError);
   }
   return values as ParsedConfig<S>;
 }
@@ -121,7 +123,7 @@ function parseValue(
   name: string,
   definition: ConfigKey,
   value: unknown,
-  providers: ConfigProviders,
+  { providers, onResolved }: ValidationOptions,
   addError: (text: string) => void,
 ): unknown {
   const rawText = toConfigString(value);
@@ -131,7 +133,7 @@ function parseValue(
   }
   let text: string;
   try {
-    text = resolvePlaceholders(rawText, providers);
+    text = resolvePlaceholders(rawText, providers, onResolved);
   } catch (error) {
     addError(`"${name}": ${(error as Error).message}`);
     return undefined;

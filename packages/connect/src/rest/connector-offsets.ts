@@ -8,7 +8,9 @@ import { KafkaError, type TopicPartition } from '@moldau/client';
 import { isObject, toDisplayText } from '@moldau/schemas/data/json';
 import type { SinkDefinition } from '../connector.ts';
 import { findRegisteredConnector } from '../connector-registry.ts';
+import { errorMessage } from '../sink/retry.ts';
 import type { StoredOffset } from '../source/source-offsets.ts';
+import { TaskScope } from '../task-scope.ts';
 import type { TopicEntry } from '../worker/compacted-topic.ts';
 import type { StoredConnector } from '../worker/config-store.ts';
 import type { ConnectWorker } from '../worker/worker.ts';
@@ -120,12 +122,17 @@ export class ConnectorOffsets {
     const { name, config } = connector;
     const sinkDefinition = this.#sinkDefinition(connector);
     if (sinkDefinition?.resetOffsets === undefined) return;
-    const { config: parsedConfig } = await this.#worker.plan(name, config);
+    const { config: parsedConfig, maskValues } = await this.#worker.plan(name, config);
     const { clock, random } = this.#worker.options.kafka.cluster;
-    await sinkDefinition.resetOffsets(
-      { name, config: parsedConfig, clock, random, logger: createConnectorLogger(name) },
-      partitions,
-    );
+    const scope = new TaskScope(clock, createConnectorLogger(name, this.#worker.options.log));
+    const context = { name, config: parsedConfig, clock: scope.clock, random, logger: scope.logger };
+    try {
+      await scope.call('Resetting the offsets', () => sinkDefinition.resetOffsets?.(context, partitions));
+    } catch (error) {
+      throw new RestError(500, maskValues(errorMessage(error)));
+    } finally {
+      scope.end();
+    }
   }
 
   #sinkDefinition({ config }: StoredConnector): SinkDefinition | undefined {

@@ -69,7 +69,7 @@ export class ConnectorViews {
       return stateView(isRestarting ? { ...stored, state: 'RESTARTING' } : stored);
     };
     const tasks = [...connector.slots.keys()].flatMap((id) => {
-      const task = states.task(name, id);
+      const task = this.#worker.taskState(name, id);
       return task === undefined ? [] : [{ id, ...toView(task, restart?.includeTasks === true) }];
     });
     return {
@@ -86,7 +86,7 @@ export class ConnectorViews {
    * @throws RestError 404 if there is no status
    */
   task(name: string, task: number): object {
-    const stored = this.#worker.states.task(name, task);
+    const stored = this.#worker.taskState(name, task);
     if (stored === undefined) throw new RestError(404, `No status found for task ${name}-${task}`);
     return { id: task, ...stateView(stored) };
   }
@@ -96,6 +96,6 @@ export class ConnectorViews {
   }
 }
 
-function stateView({ state, worker_id, trace }: StoredState): object {
-  return { state, worker_id, version: KAFKA_VERSION, ...(trace === null ? {} : { trace }) };
+function stateView({ state, worker_id, trace, condition }: StoredState): object {
+  return { state, worker_id, version: KAFKA_VERSION, ...(trace === null ? {} : { trace }), condition };
 }

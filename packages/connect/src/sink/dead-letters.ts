@@ -30,6 +30,8 @@ export interface DeadLettersOptions {
   readonly task: number;
   readonly config: SinkConfig;
   readonly kafka: Kafka;
+  /** Hides the values of the config's placeholders in an error message. */
+  readonly maskValues: (message: string) => string;
   readonly logger: ConnectorLogger;
 }
 
@@ -139,6 +141,10 @@ export class DeadLetters {
     );
   }
 
+  close(): Promise<void> {
+    return this.#producer.close();
+  }
+
   /**
    * Creates the dead-letter topic with one partition, as Kafka Connect does, so that the sink does not depend
    * on automatic topic creation.
@@ -177,7 +183,7 @@ export class DeadLetters {
     { record, reason, stage }: RejectedRecord,
     { maxBytes, dropTimestamp, addKey }: Alterations,
   ) {
-    const { name, task, config } = this.#options;
+    const { name, task, config, maskValues } = this.#options;
     const changes: string[] = [];
     const truncate = (part: 'key' | 'value'): Uint8Array | null => {
       const bytes = record[part];
@@ -197,7 +203,7 @@ export class DeadLetters {
     if (headers.length < record.headers.size)
       changes.push(`headers: kept ${headers.length} of ${record.headers.size}`);
     if (config['errors.deadletterqueue.context.headers.enable']) {
-      const stack = reason instanceof Error ? (reason.stack ?? '') : '';
+      const stack = maskValues(reason instanceof Error ? (reason.stack ?? '') : '');
       const context = {
         topic: record.topic,
         partition: String(record.partition),
@@ -207,7 +213,7 @@ export class DeadLetters {
         stage,
         'class.name': config['connector.class'],
         'exception.class.name': reason instanceof Error ? reason.name : typeof reason,
-        'exception.message': errorMessage(reason).slice(0, Math.min(maxBytes, MAX_MESSAGE_LENGTH)),
+        'exception.message': maskValues(errorMessage(reason)).slice(0, Math.min(maxBytes, MAX_MESSAGE_LENGTH)),
         'exception.stacktrace': stack.slice(0, Math.min(maxBytes, MAX_STACK_LENGTH)),
       };
       for (const [header, text] of Object.entries(context))

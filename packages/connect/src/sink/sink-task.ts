@@ -12,7 +12,7 @@
 //   writers' buffers.
 // - A slow partition does not block the others.
 // - A delivery failure is either retried and shown in the status, or fails the task. A failed periodic offset
-//   commit is not reported, and is retried at the next interval.
+//   commit is retried at the next interval, and stalls the task if the failure persists.
 
 import type { Consumer, Kafka, OwnedPartition, FetchedRecords, TopicPartition } from '@moldau/client';
 import { EXTERNAL_OFFSETS_METADATA } from '@moldau/client/internal';
@@ -27,12 +27,13 @@ import {
   type RetryPolicy,
 } from '../connector.ts';
 import type { Conversion } from '../conversion.ts';
-import { DeadLetters, type RejectedRecord } from './dead-letters.ts';
+import { DeadLetters, type DeadLettersOptions, type RejectedRecord } from './dead-letters.ts';
 import { PartitionPipeline } from './partition-pipeline.ts';
 import { Backoff, isRetriableKafkaError, errorMessage, type RetryOptions } from './retry.ts';
 import { type RawConsumerRecord, convertRecords } from './convert-records.ts';
 import { type SinkConfig, sinkGroupId } from './sink-config.ts';
 import type { ConnectorLogger } from '../connector-log.ts';
+import { STALL_AFTER_MS } from '../task-scope.ts';
 
 type RawConsumer = Consumer<RawConsumerRecord>;
 type FetchedBatch = FetchedRecords<RawConsumerRecord>;
@@ -53,6 +54,7 @@ export interface SinkTaskOptions {
    * Default: 10,000.
    */
   readonly sessionTimeout?: number | undefined;
+  readonly maskValues: DeadLettersOptions['maskValues'];
   readonly logger: ConnectorLogger;
 }
 
@@ -96,6 +98,9 @@ export class SinkTask {
   #recordCount = 0;
   readonly #topics = new Set<string>();
   #committedAt = 0;
+  #isCommitting = false;
+  /** The start and the last error of a series of periodic commits of which none has succeeded. */
+  #failingCommits: { readonly since: number; error?: string } | undefined;
   /**
    * The partitions that have delivered a batch to this task, or whose start position it has committed. The
    * position of any other partition is not ahead of the destination.
@@ -125,6 +130,7 @@ export class SinkTask {
       task,
       config,
       kafka,
+      maskValues: options.maskValues,
       logger,
     });
   }
@@ -135,10 +141,15 @@ export class SinkTask {
     return { records: this.#recordCount, skipped: count, deadLetters: writtenCount };
   }
 
-  /** The error that currently blocks progress, if any. */
+  /** The delivery error that is being retried, if any. */
   get lastError(): string | undefined {
     const rewind = this.#rewinds.values().find(({ error }) => error !== undefined);
-    return this.#errors.values().next().value ?? rewind?.error ?? this.#stallReason;
+    return this.#errors.values().next().value ?? rewind?.error;
+  }
+
+  /** Why the task is waiting for Kafka, if it is. */
+  get stallReason(): string | undefined {
+    return this.#stallReason;
   }
 
   /** Returns the topics that were consumed since the previous call. */
@@ -181,7 +192,7 @@ export class SinkTask {
     } finally {
       unsubscribe();
       this.#timer?.cancel();
-      await this.#consumer.close().catch(() => {});
+      await Promise.allSettled([this.#consumer.close(), this.#deadLetters.close()]);
     }
     if (this.#failure !== undefined) throw this.#failure;
   }
@@ -366,13 +377,33 @@ export class SinkTask {
 
   #updateStallReason(): void {
     const { status } = this.#consumer;
-    const reason = status.state === 'stalled' ? status.reason : undefined;
+    const reason = status.state === 'stalled' ? status.reason : this.#commitStallReason();
     if (reason !== undefined && this.#tryAcquireWarning(this.#stallReason === undefined))
       this.#options.logger.warn(
         { event: 'sink.consumer_stalled', reason },
         'consumer stalled, waiting for Kafka',
       );
     this.#stallReason = reason;
+  }
+
+  #commitStallReason(): string | undefined {
+    const now = this.#options.kafka.cluster.clock.monotonic();
+    const { since = now, error = 'the coordinator does not respond' } = this.#failingCommits ?? {};
+    return now - since < STALL_AFTER_MS ? undefined : `offset commits are failing: ${error}`;
+  }
+
+  async #commitPeriodically(now: number): Promise<void> {
+    this.#committedAt = now;
+    this.#isCommitting = true;
+    const failing = (this.#failingCommits ??= { since: now });
+    try {
+      await this.#commit([...this.#pipelines.values()]);
+      this.#failingCommits = undefined;
+    } catch (error) {
+      failing.error = errorMessage(error);
+    } finally {
+      this.#isCommitting = false;
+    }
   }
 
   #scheduleTick(): void {
@@ -384,12 +415,8 @@ export class SinkTask {
           (error: unknown) => this.#onError(pipeline, error),
         );
       const now = this.#options.kafka.cluster.clock.monotonic();
-      if (now - this.#committedAt >= this.#options.config['offset.flush.interval.ms']) {
-        this.#committedAt = now;
-        // A failed commit, for example after the coordinator has moved, is ignored. The next interval commits
-        // again.
-        void this.#commit([...this.#pipelines.values()]).catch(() => {});
-      }
+      const isDue = now - this.#committedAt >= this.#options.config['offset.flush.interval.ms'];
+      if (isDue && !this.#isCommitting) void this.#commitPeriodically(now);
       if (!this.#abortController.signal.aborted) this.#scheduleTick();
     });
   }

@@ -22,7 +22,7 @@ export interface SourceOffsets {
   /**
    * Stores an offset, or deletes it if `offset` is null. Resolves when the change is durable.
    *
-   * @throws KafkaError if the offsets topic cannot be written
+   * @throws RetriableError if the cluster is unavailable, or KafkaError if it rejects the write
    */
   set(sourcePartition: SourcePartition, offset: SourceOffset | null): Promise<void>;
 }

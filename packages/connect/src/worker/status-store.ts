@@ -9,13 +9,17 @@ import type { TopicEntry } from './compacted-topic.ts';
 
 export type State = 'RUNNING' | 'PAUSED' | 'STOPPED' | 'FAILED' | 'UNASSIGNED' | 'RESTARTING';
 
+/** Why a task that has not failed makes no progress. See ConnectorStatus.state. */
+export type TaskCondition = 'retrying' | 'stalled';
+
 export interface StoredState {
   readonly state: State;
   /**
-   * The error of a failed connector or task, or the error that a running task is retrying. Null if there is
-   * none.
+   * The error of a failed connector or task, or the reason for a task's condition. Null if there is none.
    */
   readonly trace: string | null;
+  /** Moldau only. Kafka Connect's workers ignore it. */
+  readonly condition?: TaskCondition | undefined;
   /** The worker's address, as host:port. */
   readonly worker_id: string;
   /** The group generation. Moldau does not use it, but Kafka Connect's workers require a number. */

@@ -65,6 +65,13 @@ export class WorkerGroup {
     return this.#membership.state.state === 'running';
   }
 
+  /** Why the worker cannot join its group, if it keeps failing to. */
+  get stallReason(): string | undefined {
+    const { state } = this.#membership;
+    if (state.state === 'running') return undefined;
+    return state.state === 'stalled' ? state.reason : this.#options.kafka.cluster.unreachable?.message;
+  }
+
   get slots(): ReadonlySet<number> {
     return this.#slots;
   }

@@ -43,6 +43,10 @@ export const CONNECT_METRICS = {
       TASK,
       '1 while a running task is retrying after an error, otherwise 0.',
     ),
+    moldau_connect_task_stalled: gauge(
+      TASK,
+      '1 while a task waits for Kafka or for a call of its connector that does not return, otherwise 0.',
+    ),
   }),
 };
 
@@ -61,8 +65,9 @@ export function collectWorkerMetrics(
       out.set(`kafka_connect_worker_connector_${name}_task_count`, count, connector);
     }
   }
-  for (const { connector, task, state, status } of tasks) {
+  for (const { connector, task, state, condition, status } of tasks) {
     out.set('kafka_connect_connector_status', 1, connector, task, state.toLowerCase());
+    out.set('moldau_connect_task_stalled', Number(condition === 'stalled'), connector, task);
     if (status === undefined) continue;
     out.set('moldau_connect_task_retrying', Number(status.state === 'retrying'), connector, task);
     if (status.kind === 'source') {

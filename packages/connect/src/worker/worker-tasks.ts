@@ -7,19 +7,25 @@
 
 import type { ConnectorStatus, RunningConnector } from '../running-connector.ts';
 import { errorMessage } from '../sink/retry.ts';
+import type { TaskScope } from '../task-scope.ts';
 import type { ConnectorConfig, RestartRequest } from './config-store.ts';
+import type { TaskCondition } from './status-store.ts';
 
-export interface TaskSpec {
+interface TaskId {
   readonly connector: string;
   readonly task: number;
+}
+
+export interface TaskSpec extends TaskId {
   readonly config: ConnectorConfig;
 }
 
 export type TaskState = 'UNASSIGNED' | 'RUNNING' | 'FAILED';
 
 export interface WorkerTasksOptions {
+  readonly createScope: (spec: TaskSpec) => TaskScope;
   /** Starts a task. Rejects if the task cannot run. */
-  readonly open: (spec: TaskSpec) => Promise<RunningConnector>;
+  readonly open: (spec: TaskSpec, scope: TaskScope) => Promise<RunningConnector>;
   /** Called when the state of a task has changed. */
   readonly onStateChange: () => void;
 }
@@ -27,11 +33,8 @@ export interface WorkerTasksOptions {
 export class WorkerTasks {
   readonly #options: WorkerTasksOptions;
   readonly #tasks = new Map<string, WorkerTask>();
-  /**
-   * A promise for each task that was closed but has not stopped yet, by task id. It resolves when the task
-   * has stopped.
-   */
-  readonly #stopping = new Map<string, Promise<void>>();
+  /** The tasks that were closed but have not stopped yet. */
+  readonly #stopping = new Set<WorkerTask>();
 
   constructor(options: WorkerTasksOptions) {
     this.#options = options;
@@ -41,11 +44,15 @@ export class WorkerTasks {
     return [...this.#tasks.values()];
   }
 
+  get(id: TaskId): WorkerTask | undefined {
+    return this.#tasks.get(taskId(id));
+  }
+
   reconcile(specs: readonly TaskSpec[]): void {
     const specsById = new Map(specs.map((task) => [taskId(task), task]));
     for (const [name, { spec: current }] of this.#tasks)
       if (JSON.stringify(specsById.get(name)?.config) !== JSON.stringify(current.config))
-        void this.#stopTask(name);
+        this.#stopTask(name);
     for (const [name, task] of specsById) if (!this.#tasks.has(name)) this.#startTask(name, task);
   }
 
@@ -59,72 +66,67 @@ export class WorkerTasks {
         workerTask.spec.connector === connector && (task ?? workerTask.spec.task) === workerTask.spec.task;
       if (!isSelected || (onlyFailed && workerTask.state !== 'FAILED')) continue;
       const name = taskId(workerTask.spec);
-      void this.#stopTask(name);
+      this.#stopTask(name);
       this.#startTask(name, workerTask.spec);
     }
   }
 
-  /** Stops the tasks that match the predicate, and resolves when they have stopped. */
+  /**
+   * Stops the tasks that match the predicate. Resolves when they have stopped, including those that were
+   * already stopping.
+   */
   async stop(predicate: (task: WorkerTask) => boolean): Promise<void> {
-    await Promise.all(
-      [...this.#tasks].filter(([, task]) => predicate(task)).map(([name]) => this.#stopTask(name)),
-    );
+    for (const [name, task] of this.#tasks) if (predicate(task)) this.#stopTask(name);
+    await Promise.all([...this.#stopping].filter(predicate).map((task) => task.close()));
   }
 
-  async close(): Promise<void> {
-    await this.stop(() => true);
-    await Promise.all(this.#stopping.values());
+  close(): Promise<void> {
+    return this.stop(() => true);
   }
 
   #startTask(name: string, spec: TaskSpec): void {
-    const { open, onStateChange } = this.#options;
-    const previousStopped = this.#stopping.get(name);
-    this.#tasks.set(
-      name,
-      new WorkerTask(spec, onStateChange, async () => {
-        await previousStopped;
-        return open(spec);
-      }),
-    );
+    const previous = [...this.#stopping].filter((task) => taskId(task.spec) === name);
+    const previousStopped = Promise.all(previous.map((task) => task.close()));
+    this.#tasks.set(name, new WorkerTask(spec, this.#options, previousStopped));
   }
 
-  #stopTask(name: string): Promise<void> {
-    const task = this.#tasks.get(name);
+  #stopTask(name: string): void {
+    const task = this.#tasks.get(name)!;
     this.#tasks.delete(name);
-    const stopping = Promise.all([this.#stopping.get(name), task?.close()]).then(() => {
-      if (this.#stopping.get(name) === stopping) this.#stopping.delete(name);
-    });
-    this.#stopping.set(name, stopping);
-    return stopping;
+    this.#stopping.add(task);
+    void task.close().then(() => this.#stopping.delete(task));
   }
 }
 
 export class WorkerTask {
   readonly spec: TaskSpec;
-  #opening: Promise<RunningConnector | undefined>;
+  readonly #scope: TaskScope;
+  /** Resolves when the task has stopped. It never rejects. */
+  readonly #ended: Promise<void>;
   #running: RunningConnector | undefined;
-  #failure: string | undefined;
-  #closed = false;
+  #openError: string | undefined;
 
-  constructor(spec: TaskSpec, onStateChange: () => void, open: () => Promise<RunningConnector>) {
+  /** @param previousStopped resolves when the task's earlier instances have stopped */
+  constructor(spec: TaskSpec, options: WorkerTasksOptions, previousStopped: Promise<unknown>) {
     this.spec = spec;
-    this.#opening = this.#open(open)
-      .catch((error: unknown) => {
-        this.#failure = errorMessage(error);
-        return undefined;
-      })
-      .finally(onStateChange);
-    void this.#opening.then((running) => running?.ended).finally(onStateChange);
+    this.#scope = options.createScope(spec);
+    this.#ended = previousStopped.then(() => this.#run(options));
   }
 
   get state(): TaskState {
-    if (this.#failure !== undefined || this.#running?.status().state === 'failed') return 'FAILED';
+    if (this.#openError !== undefined || this.status?.state === 'failed') return 'FAILED';
     return this.#running === undefined ? 'UNASSIGNED' : 'RUNNING';
   }
 
-  /** The error of a failed task, or the error that a running task is retrying. */
+  /** Why the task makes no progress, although it has not failed. */
+  get condition(): TaskCondition | undefined {
+    const state = this.status?.state ?? (this.#scope.stallReason === undefined ? undefined : 'stalled');
+    return state === 'retrying' || state === 'stalled' ? state : undefined;
+  }
+
+  /** The error of a failed task, or the reason for its condition. */
   get lastError(): string | undefined {
-    return this.#failure ?? this.#running?.status().lastError;
+    return this.#openError ?? this.status?.lastError ?? this.#scope.stallReason;
   }
 
   /** Undefined until the task has been opened. */
@@ -133,23 +135,31 @@ export class WorkerTask {
   }
 
   get kind(): 'sink' | 'source' | undefined {
-    return this.#running?.status().kind;
+    return this.status?.kind;
   }
 
   drainActiveTopics(): readonly string[] {
     return this.#running?.drainActiveTopics() ?? [];
   }
 
-  async close(): Promise<void> {
-    this.#closed = true;
-    await (await this.#opening)?.close();
+  close(): Promise<void> {
+    this.#scope.stop();
+    return this.#ended;
   }
 
-  async #open(open: () => Promise<RunningConnector>): Promise<RunningConnector | undefined> {
-    if (this.#closed) return undefined;
-    this.#running = await open();
-    return this.#running;
+  async #run({ open, onStateChange }: WorkerTasksOptions): Promise<void> {
+    const scope = this.#scope;
+    try {
+      if (!scope.signal.aborted) this.#running = await open(this.spec, scope);
+    } catch (error) {
+      this.#openError = errorMessage(error);
+      scope.fail(this.#openError);
+    }
+    onStateChange();
+    await this.#running?.ended;
+    scope.end();
+    onStateChange();
   }
 }
 
-const taskId = ({ connector, task }: TaskSpec): string => `${connector}-${task}`;
+const taskId = ({ connector, task }: TaskId): string => `${connector}-${task}`;

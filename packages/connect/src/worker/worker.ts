@@ -26,9 +26,10 @@ import { OffsetKeeper } from '../sink/offset-keeper.ts';
 import { errorMessage } from '../sink/retry.ts';
 import { resolveConfigAliases, sinkGroupId } from '../sink/sink-config.ts';
 import { SourceOffsetStore } from '../source/source-offsets.ts';
+import { TaskScope } from '../task-scope.ts';
 import { CompactedTopic, OFFSETS_TOPIC, type RecordHandler, type TopicEntry } from './compacted-topic.ts';
 import { type StoredConnector, StoredConnectors } from './config-store.ts';
-import { type State, type StoredState, StoredStates, taskKey, topicRecord } from './status-store.ts';
+import { type State, type StoredState, StoredStates, type TaskCondition, taskKey, topicRecord } from './status-store.ts';
 import { type Leader, missingConfigRecords, missingStatusRecords, slotLoads } from './task-assignment.ts';
 import { WorkerGroup } from './worker-group.ts';
 import { type TaskSpec, type WorkerTask, WorkerTasks } from './worker-tasks.ts';
@@ -60,6 +61,7 @@ export interface AssignedTask {
   readonly connector: string;
   readonly task: number;
   readonly state: State;
+  readonly condition?: TaskCondition | undefined;
   /** Undefined if the task is paused or has not been opened. */
   readonly status: ConnectorStatus | undefined;
 }
@@ -105,7 +107,8 @@ export class ConnectWorker {
     this.ended = promise;
     this.#fail = reject;
     this.#tasks = new WorkerTasks({
-      open: (spec) => this.#open(spec),
+      createScope: ({ connector }) => new TaskScope(this.clock, createConnectorLogger(connector, options.log)),
+      open: (spec, scope) => this.#open(spec, scope),
       onStateChange: () => this.#reconcile(),
     });
     this.connectors = new StoredConnectors({
@@ -142,8 +145,14 @@ export class ConnectWorker {
       );
     const started = this.#tasks.all
       .filter(({ spec }) => this.connectors.get(spec.connector)?.targetState !== 'PAUSED')
-      .map(({ spec: { connector, task }, state, status }) => ({ connector, task, state, status }));
-    return [...started, ...paused];
+      .map(({ spec: { connector, task }, state, condition, status }) => ({ connector, task, state, condition, status }));
+    const lost = this.connectors.all.flatMap(({ name, slots }) =>
+      [...slots.keys()].flatMap((task) => {
+        const { state, condition } = this.#lostState(name, task) ?? {};
+        return state === undefined ? [] : { connector: name, task, state, condition, status: undefined };
+      }),
+    );
+    return [...started, ...paused, ...lost];
   }
 
   /**
@@ -153,6 +162,26 @@ export class ConnectWorker {
   async isLeader(): Promise<boolean> {
     if (!this.#group.running) await this.#waitAtMost(REBALANCE_WAIT_MS, this.#group.waitUntilStable());
     return this.#group.isLeader;
+  }
+
+  /**
+   * Returns the stored status of a task. While Kafka is unreachable, the status topic cannot record that a
+   * task is stalled, so a stalled task of this worker reports its own status.
+   */
+  taskState(connector: string, task: number): StoredState | undefined {
+    const local = this.#tasks.get({ connector, task });
+    if (local?.condition === 'stalled') return this.#liveState(local);
+    return this.#lostState(connector, task) ?? this.states.task(connector, task);
+  }
+
+  /** Returns the status of a task that this worker had to stop because it lost contact with its group. */
+  #lostState(connector: string, task: number): StoredState | undefined {
+    const reason = this.#group.stallReason;
+    if (reason === undefined || this.#tasks.get({ connector, task }) !== undefined) return undefined;
+    const stored = this.states.task(connector, task);
+    if (stored?.state !== 'RUNNING' || stored.worker_id !== this.options.worker) return undefined;
+    const trace = `The worker cannot rejoin its group: ${reason}`;
+    return { ...stored, state: 'UNASSIGNED', condition: 'stalled', trace };
   }
 
   /** Returns the id of a sink's consumer group. */
@@ -185,7 +214,7 @@ export class ConnectWorker {
   async close(): Promise<void> {
     this.#closing = true;
     this.#timer?.cancel();
-    const unassignedRecords = this.#tasks.all.map(({ spec }) => this.#stateRecord(spec, 'UNASSIGNED', null));
+    const unassignedRecords = this.#tasks.all.map(({ spec }) => this.#stateRecord(spec, 'UNASSIGNED'));
     await Promise.all([this.#tasks.close(), this.#offsetKeeper.close()]);
     await this.#waitAtMost(
       this.options.kafka.cluster.closeTimeout,
@@ -299,7 +328,7 @@ export class ConnectWorker {
     );
     for (const task of this.#tasks.all) this.#reportTaskStatus(task);
     for (const { connector, spec } of assigned)
-      if (connector.targetState === 'PAUSED') this.#reportStatus(this.#stateRecord(spec, 'PAUSED', null));
+      if (connector.targetState === 'PAUSED') this.#reportStatus(this.#stateRecord(spec, 'PAUSED'));
     if (this.#group.isLeader) this.#performLeaderDuties();
   }
 
@@ -318,15 +347,19 @@ export class ConnectWorker {
 
   #reportTaskStatus(task: WorkerTask): void {
     const { connector, task: number } = task.spec;
-    this.#reportStatus(this.#stateRecord(task.spec, task.state, task.lastError ?? null));
+    this.#reportStatus([taskKey(connector, number), this.#liveState(task)]);
     const knownTopics = this.states.topics(connector);
     for (const topic of task.drainActiveTopics())
       if (!knownTopics.has(topic))
         this.#reportStatus(topicRecord(topic, connector, number, this.clock.now()));
   }
 
-  #stateRecord({ connector, task }: TaskSpec, state: State, trace: string | null): TopicEntry {
-    const value: StoredState = { state, trace, worker_id: this.options.worker, generation: 0 };
+  #liveState({ state, lastError, condition }: WorkerTask): StoredState {
+    return { state, trace: lastError ?? null, worker_id: this.options.worker, generation: 0, condition };
+  }
+
+  #stateRecord({ connector, task }: TaskSpec, state: State): TopicEntry {
+    const value: StoredState = { state, trace: null, worker_id: this.options.worker, generation: 0 };
     return [taskKey(connector, task), value];
   }
 
@@ -364,8 +397,8 @@ export class ConnectWorker {
     return found.kind === 'source' || !(tasksMax >= 1) ? 1 : Math.min(tasksMax, MAX_TASKS);
   }
 
-  async #open({ connector, task, config }: TaskSpec): Promise<RunningConnector> {
-    const { kafka, log, sessionTimeout } = this.options;
+  async #open({ connector, task, config }: TaskSpec, scope: TaskScope): Promise<RunningConnector> {
+    const { kafka, sessionTimeout } = this.options;
     const planned = await this.plan(connector, { ...config, 'tasks.max': '1' });
     return openConnector(planned, {
       kafka,
@@ -375,9 +408,11 @@ export class ConnectWorker {
         await this.#topics.offsets.readToEnd();
         return this.offsets.forConnector(connector, (record) => this.writeOffsets(record));
       },
-      logger: createConnectorLogger(connector, log),
+      scope,
       firstTask: task,
       sessionTimeout,
+    }).catch((error: unknown) => {
+      throw new Error(planned.maskValues(scope.failure ?? errorMessage(error)));
     });
   }
 

@@ -300,6 +300,12 @@ export class LogFollower {
     this.#options = options;
   }
 
+  /** An error of the previous poll, if any. */
+  get lastError(): string | undefined {
+    const [first] = this.#errors;
+    return first && `Cannot follow ${first[0]}: ${first[1]}`;
+  }
+
   /**
    * Polls until the signal is aborted.
    *

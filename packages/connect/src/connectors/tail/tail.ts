@@ -68,7 +68,13 @@ export const tail = defineSource({
       fromEnd: config['start.at'] === 'end',
     });
     const ended = follower.follow(config['poll.interval.ms'], clock, signal);
-    return { ended, close: () => ended.catch(() => {}) };
+    return {
+      ended,
+      get lastError() {
+        return follower.lastError;
+      },
+      close: () => ended.catch(() => {}),
+    };
   },
 });
 

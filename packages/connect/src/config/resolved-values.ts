@@ -1,0 +1,38 @@
+// Hides the values of a connector's placeholders in the errors of its tasks. A worker shows these errors to
+// every reader of the REST API, the status topic and the dead-letter topic.
+//
+// A message often quotes only a part of a value, such as the host of a URL, or quotes it escaped. So each
+// word of a value is hidden too, in any case.
+//
+// Invariant: a masked text contains no word of a value that has at least MIN_WORD_LENGTH characters.
+
+import { unescape } from 'node:querystring';
+import { SECRET_MASK } from './parse-config.ts';
+
+/** Hiding shorter words would make a message unreadable. */
+const MIN_WORD_LENGTH = 3;
+/** A shorter word is hidden only where it is not a part of another word. */
+const MIN_SUBSTRING_LENGTH = 6;
+const WORD = /[\p{L}\p{N}]+/gu;
+
+/** Returns a function that replaces the `values` in a text with a mask. */
+export function createValueMask(values: Iterable<string>): (text: string) => string {
+  const forms = [...values]
+    .flatMap((value) => [
+      value.trim(),
+      unescape(value),
+      encodeURIComponent(value.toWellFormed()),
+      JSON.stringify(value).slice(1, -1),
+    ])
+    .sort((a, b) => b.length - a.length);
+  const words = new Set(
+    forms
+      .flatMap((form) => form.toLowerCase().match(WORD) ?? [])
+      .filter((word) => word.length >= MIN_WORD_LENGTH),
+  );
+  const substrings = [...forms, ...words].filter((part) => part.length >= MIN_SUBSTRING_LENGTH);
+  return (text) =>
+    substrings
+      .reduce((masked, part) => masked.replaceAll(part, SECRET_MASK), text)
+      .replaceAll(WORD, (word) => (words.has(word.toLowerCase()) ? SECRET_MASK : word));
+}
