@@ -1,5 +1,5 @@
 // Limits what a connector's config is allowed to access on the machine that runs the connector: environment
-// variables, files with secrets, and local paths.
+// variables, files with secrets, local paths and the machine's cloud credentials.
 //
 // `connect run` trusts its config file, so it has no allowlists. A worker receives configs over REST, so it
 // allows nothing that its operator has not listed.
@@ -23,6 +23,7 @@ import {
 } from '@moldau/primitives/config';
 import { type RawConfig, ConfigError } from './config/parse-config.ts';
 import type { ConfigDef, ParsedConfig } from './config/config-def.ts';
+import type { SinkDefinition } from './connector.ts';
 
 /** The resources that the connectors of a worker are allowed to use. Each list is empty by default. */
 export interface Allowlists {
@@ -37,12 +38,19 @@ export interface Allowlists {
   readonly env?: readonly string[];
   /** Directories and files that `${file:...}` and `${directory:...}` are allowed to read. */
   readonly secretPaths?: readonly string[];
+  /**
+   * Endpoints, as `https://host:port`, to which a connector may send the worker's own cloud credentials. The
+   * provider's own endpoints, and those in `AWS_ENDPOINT_URL` and `AWS_ENDPOINT_URL_S3`, are always allowed.
+   */
+  readonly credentialEndpoints?: readonly string[];
 }
 
 export interface ConnectorAccess {
   readonly providers: ConfigProviders;
   /** The local paths that connectors are allowed to use. Undefined allows every path. */
   readonly allowedPaths: readonly string[] | undefined;
+  /** The origins that may receive the process's cloud credentials. Undefined allows every origin. */
+  readonly credentialOrigins: readonly string[] | undefined;
   /** Files that sinks are not allowed to overwrite. */
   readonly protectedPaths: readonly string[];
   /** True if the author of the config must not learn the values of its placeholders. */
@@ -62,7 +70,13 @@ export function trustedAccess(
     ['file', fileProvider()],
     ['directory', directoryProvider()],
   ]);
-  return { providers, allowedPaths: undefined, protectedPaths, hidesResolvedValues: false };
+  return {
+    providers,
+    allowedPaths: undefined,
+    credentialOrigins: undefined,
+    protectedPaths,
+    hidesResolvedValues: false,
+  };
 }
 
 /**
@@ -72,7 +86,7 @@ export function trustedAccess(
  */
 export function workerAccess(
   environment: Environment,
-  { paths = [], env = [], secretPaths = [] }: Allowlists,
+  { paths = [], env = [], secretPaths = [], credentialEndpoints = [] }: Allowlists,
   protectedPaths: readonly string[],
 ): ConnectorAccess {
   const errors = paths.flatMap((path) =>
@@ -84,6 +98,9 @@ export function workerAccess(
         `The allowed path ${path} overlaps ${other}, which holds code or secrets. Allow a separate directory.`,
     ),
   );
+  for (const endpoint of credentialEndpoints)
+    if (!/^https?:\/\/[^/@?#*]+\/?$/i.test(endpoint) || !URL.canParse(endpoint))
+      errors.push(`The endpoint ${endpoint} (--allow-credentials-for) must have the form https://host:port.`);
   if (errors.length > 0) throw new ConfigError([...new Set(errors)]);
   let names: RegExp;
   try {
@@ -96,7 +113,12 @@ export function workerAccess(
     ['file', withFlagHint('--allow-secret-path', fileProvider(secretPaths))],
     ['directory', withFlagHint('--allow-secret-path', directoryProvider(secretPaths))],
   ]);
-  return { providers, allowedPaths: paths, protectedPaths, hidesResolvedValues: true };
+  const credentialOrigins = [
+    environment.AWS_ENDPOINT_URL,
+    environment.AWS_ENDPOINT_URL_S3,
+    ...credentialEndpoints,
+  ].flatMap((endpoint) => URL.parse(endpoint ?? '')?.origin ?? []);
+  return { providers, allowedPaths: paths, credentialOrigins, protectedPaths, hidesResolvedValues: true };
 }
 
 function withFlagHint(flag: string, provider: ConfigProvider): ConfigProvider {
@@ -110,9 +132,25 @@ function withFlagHint(flag: string, provider: ConfigProvider): ConfigProvider {
   };
 }
 
+/** Returns an error if a sink would send the worker's credentials to an endpoint that is not allowed. */
+export function validateCredentialsEndpoint(
+  sink: SinkDefinition,
+  config: ParsedConfig<ConfigDef>,
+  { credentialOrigins }: ConnectorAccess,
+): readonly string[] {
+  const name = sink.workerCredentialsEndpoint?.(config);
+  const endpoint = name === undefined ? undefined : config[name];
+  if (typeof endpoint !== 'string' || credentialOrigins === undefined) return [];
+  if (credentialOrigins.includes(URL.parse(endpoint)?.origin ?? '')) return [];
+  return [
+    `"${name}" would receive the worker's own credentials, and this worker does not allow that endpoint. ` +
+      'Give the connector its own credentials, or start the worker with --allow-credentials-for.',
+  ];
+}
+
 /**
  * Checks the local paths in a parsed config, and returns one message per error. Default values are exempt,
- * because the author of the config did not choose them.
+ * because the author of the config did not choose them. allowed-files.ts checks each later access again.
  */
 export function validatePaths(
   definition: { readonly configDef: ConfigDef },

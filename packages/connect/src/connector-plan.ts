@@ -21,7 +21,7 @@ import {
   type ValidationOptions,
 } from './config/parse-config.ts';
 import { createValueMask } from './config/resolved-values.ts';
-import { type ConnectorAccess, validatePaths } from './connector-access.ts';
+import { type ConnectorAccess, validateCredentialsEndpoint, validatePaths } from './connector-access.ts';
 import { findConnector, hasAlias } from './connector-registry.ts';
 import type { ConnectorDefinition, SinkDefinition, SourceDefinition } from './connector.ts';
 import { omitConversionConfigs, planConversion, type PlannedConversion } from './conversion.ts';
@@ -269,6 +269,7 @@ function planConnector(
     warnUnknown,
     warn,
     checkPaths,
+    allowedPaths: access.allowedPaths,
   };
   warnings.push(...checkRuntimeConfigs(definition.kind, raw, options, errors));
   const parsed = parseConfig(getConfigDef(definition), omitConversionConfigs(raw), options, errors);
@@ -279,6 +280,7 @@ function planConnector(
       ...(isSink ? validateSinkConfig(parsed as SinkConfig) : []),
       ...(definition.check?.(parsed, raw) ?? []),
       ...validatePaths(definition, parsed, raw, access),
+      ...(isSink ? validateCredentialsEndpoint(definition, parsed, access) : []),
     ];
     errors.push(...crossFieldErrors.map((error) => `${name}: ${error}`));
     if (isSink && crossFieldErrors.length === 0) warnings.push(...(definition.warnings?.(parsed) ?? []));

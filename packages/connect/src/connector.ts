@@ -114,6 +114,11 @@ export interface ConnectorContext<S extends ConfigDef> {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: ConnectorLogger;
+  /**
+   * The local paths that a worker lets its connectors use. Undefined allows every path. Pass it to
+   * `openAllowedFile` or `readAllowedFile`.
+   */
+  readonly allowedPaths: readonly string[] | undefined;
 }
 
 export interface SinkContext<S extends ConfigDef> extends ConnectorContext<S> {
@@ -203,6 +208,11 @@ export interface SinkDefinition<S extends ConfigDef = ConfigDef> {
    * closes the sink to validate a config, and reports any error that `open` throws.
    */
   readonly supportsDryRun?: boolean;
+  /**
+   * If the sink will authenticate with the worker's own credentials, such as its AWS role, returns the name
+   * of the config that holds the endpoint's URL. A worker rejects a URL that its operator has not allowed.
+   */
+  workerCredentialsEndpoint?(config: ParsedConfig<S>): string | undefined;
   /** Connects to the destination and verifies that it is usable. */
   open(context: SinkContext<S>): SinkWriter | BufferingSinkWriter | Promise<SinkWriter | BufferingSinkWriter>;
 }
@@ -227,8 +237,6 @@ export interface SourceRecord {
 }
 
 export interface SourceContext<S extends ConfigDef> extends ConnectorContext<S> {
-  /** The local paths that a worker lets its connectors use. Undefined allows every path. */
-  readonly allowedPaths: readonly string[] | undefined;
   /** Aborted when the connector is stopping. */
   readonly signal: AbortSignal;
   /**

@@ -98,7 +98,8 @@ function planConverter(
     return () => undefined;
   }
   const config = parseConfigSection(prefix, found, raw, options, errors);
-  return (clock) => found.open(config, { part, selectedByClassName: name !== found.name, clock });
+  const context = { part, selectedByClassName: name !== found.name, allowedPaths: options.allowedPaths };
+  return (clock) => found.open(config, { ...context, clock });
 }
 
 /** Whether `name` is the qualified or the simple name of a Java class. Kafka Connect accepts both. */

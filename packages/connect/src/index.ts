@@ -64,6 +64,7 @@ export {
   type FieldSchema,
 } from '@moldau/schemas/data/schema';
 export { valueKey } from '@moldau/schemas/data/value-key';
+export { openAllowedFile, readAllowedFile } from './allowed-files.ts';
 export type { Allowlists } from './connector-access.ts';
 export { loadConnector } from './connector-registry.ts';
 export { serveConnectors, type ServedConnectors, type ServeOptions } from './serve-connectors.ts';

@@ -113,7 +113,7 @@ function describeState(
 }
 
 async function openSink(
-  { name, definition, common, config, conversion, maskValues }: PlannedSink,
+  { name, definition, common, config, conversion, allowedPaths, maskValues }: PlannedSink,
   { kafka, producer, scope, firstTask = 0, sessionTimeout }: ConnectorDeps,
 ): Promise<RunningConnector> {
   const { clock, random } = kafka.cluster;
@@ -128,6 +128,7 @@ async function openSink(
       clock: scope.clock,
       random,
       logger,
+      allowedPaths,
       async produce(topic, record) {
         try {
           await scope.callRuntime(() => producer().send(topic, { key: null, ...record }));
@@ -236,7 +237,10 @@ async function openSource(
       logger: scope.logger,
       offsets: async () => {
         const stored = await scope.callRuntime(offsets);
-        return { get: (key) => stored.get(key), set: (key, offset) => writes.run(() => stored.set(key, offset)) };
+        return {
+          get: (key) => stored.get(key),
+          set: (key, offset) => writes.run(() => stored.set(key, offset)),
+        };
       },
       send: (record) =>
         writes.run(async () => {

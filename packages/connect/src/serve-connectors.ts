@@ -53,7 +53,7 @@ export interface ServeOptions {
    * and `advertised` are always accepted.
    */
   readonly allowedHosts?: readonly string[];
-  /** The local paths, environment variables and secret files that connectors may use. Default: none. */
+  /** The local paths, variables, secret files and credential endpoints for connectors. Default: none. */
   readonly allow?: Allowlists;
   /**
    * Files that connectors cannot access even if `allow.paths` covers them, such as plugins and private keys.

@@ -3,13 +3,20 @@ import { execFile } from 'node:child_process';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
 import { MINUTE, SECOND, SimulatedConnect } from '../test-support/simulated-connect.ts';
-import { defineSink, defineSource, RetriableError, type SinkDefinition, type SourceDefinition } from './connector.ts';
+import {
+  defineSink,
+  defineSource,
+  RetriableError,
+  type SinkDefinition,
+  type SourceDefinition,
+} from './connector.ts';
 import { ConnectorViews } from './rest/connector-views.ts';
 import { configRecord, restartRecord, targetRecord } from './worker/config-store.ts';
 import type { ConnectWorker } from './worker/worker.ts';
 
 const sink = (open: SinkDefinition['open']) => defineSink({ name: 'own', doc: '', configDef: {}, open });
-const source = (open: SourceDefinition['open']) => defineSource({ name: 'own', doc: '', configDef: {}, open });
+const source = (open: SourceDefinition['open']) =>
+  defineSource({ name: 'own', doc: '', configDef: {}, open });
 const SINK = configRecord('shop', { 'connector.class': 'own', topics: 'clicks' });
 const SOURCE = configRecord('shop', { 'connector.class': 'own', topic: 'clicks' });
 const RESTART = restartRecord({ connector: 'shop', includeTasks: true, onlyFailed: false });

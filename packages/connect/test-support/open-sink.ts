@@ -30,9 +30,13 @@ export interface TestSink extends BufferingSinkWriter {
  *
  * @throws ConfigError, or the error that the connector throws
  */
-export async function openSink(config: RawConfig, dryRun?: DryRun): Promise<TestSink> {
+export async function openSink(
+  config: RawConfig,
+  dryRun?: DryRun,
+  access = trustedAccess({}),
+): Promise<TestSink> {
   const connectors = { sink: { topics: 'clicks', ...config } };
-  const [planned] = await planConnectors(connectors, { directory: '.', access: trustedAccess({}) });
+  const [planned] = await planConnectors(connectors, { directory: '.', access });
   if (planned?.kind !== 'sink') throw new TypeError('The connector is not a sink.');
   const logged: string[] = [];
   const { definition, config: parsed } = planned;
@@ -41,6 +45,7 @@ export async function openSink(config: RawConfig, dryRun?: DryRun): Promise<Test
     name: 'sink',
     config: parsed,
     dryRun,
+    allowedPaths: planned.allowedPaths,
     clock: new NodeClock(),
     random: new NodeRandom(),
     logger: createConnectorLogger('', (event) => logged.push(formatLogEvent(event))),

@@ -31,14 +31,17 @@ const plugins = [
   }),
 ];
 const connectors = {
-  ...Object.fromEntries(Object.keys(bugs).map((name) => [name, { 'connector.class': 'source', topic: 'clicks' }])),
+  ...Object.fromEntries(
+    Object.keys(bugs).map((name) => [name, { 'connector.class': 'source', topic: 'clicks' }]),
+  ),
   sink: { 'connector.class': 'sink', topics: 'clicks' },
 };
 
 await SimulatedConnect.run(async (simulation) => {
   await simulation.createTopic('clicks');
   const worker = await simulation.startWorker(plugins);
-  for (const [name, config] of Object.entries(connectors)) await worker.writeConfigs(configRecord(name, config));
+  for (const [name, config] of Object.entries(connectors))
+    await worker.writeConfigs(configRecord(name, config));
   const running = await runConnectors({
     kafka: simulation.connect('standalone'),
     plugins,
@@ -48,7 +51,9 @@ await SimulatedConnect.run(async (simulation) => {
   await Promise.all(socketsClosed);
   await simulation.sleep(SECOND);
   const summarize = (statuses: typeof running.status): object =>
-    Object.fromEntries(statuses.map(({ name, state, lastError }) => [name, lastError?.split(':')[0] ?? state]));
+    Object.fromEntries(
+      statuses.map(({ name, state, lastError }) => [name, lastError?.split(':')[0] ?? state]),
+    );
   const result = {
     worker: summarize(worker.assignedTasks.map(({ status }) => status!)),
     standalone: summarize(running.status),

@@ -2,7 +2,14 @@
 // implementations are in `@moldau/runtime/node` and the simulated ones in `@moldau/runtime/simulated`.
 export { expiryNow, type Clock, type Timer } from './clock.ts';
 export type { Random } from './random.ts';
-export { type Disk, DiskError, type DiskFile, type DiskLock } from './disk.ts';
+export {
+  type Disk,
+  DiskError,
+  type DiskEntry,
+  type DiskFile,
+  type OpenOptions,
+  type DiskLock,
+} from './disk.ts';
 export type {
   Address,
   Connection,

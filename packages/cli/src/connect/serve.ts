@@ -33,6 +33,7 @@ interface ServeOptions {
   readonly allowPath?: readonly string[];
   readonly allowEnv?: readonly string[];
   readonly allowSecretPath?: readonly string[];
+  readonly allowCredentialsFor?: readonly string[];
 }
 
 export function addConnectServe(parent: Command): void {
@@ -72,6 +73,11 @@ export function addConnectServe(parent: Command): void {
     .option(
       '--allow-secret-path <path>',
       'a directory or file that ${file:...} and ${directory:...} may read; may be repeated',
+      collect,
+    )
+    .option(
+      '--allow-credentials-for <url>',
+      "an S3 endpoint to which connectors may send the worker's own AWS credentials; may be repeated",
       collect,
     )
     .option(
@@ -130,6 +136,7 @@ export function addConnectServe(parent: Command): void {
             paths: options.allowPath ?? [],
             env: options.allowEnv ?? [],
             secretPaths: options.allowSecretPath ?? [],
+            credentialEndpoints: options.allowCredentialsFor ?? [],
           },
           protectedPaths: [...(options.plugin ?? []), restKey, restCredentialsFile].filter(
             (path) => path !== undefined,

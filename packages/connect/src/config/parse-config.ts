@@ -74,6 +74,8 @@ export interface ValidationOptions {
   readonly warn?: (warning: string) => void;
   /** Returns errors for the local paths in a converter's or transform's configs. */
   readonly checkPaths?: (configDef: ConfigDef, values: ParsedConfig<ConfigDef>) => readonly string[];
+  /** The paths that a converter may read when it runs. Default: all. */
+  readonly allowedPaths?: readonly string[] | undefined;
 }
 
 /**

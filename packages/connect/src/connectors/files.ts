@@ -1,9 +1,9 @@
 // Sink `files`: writes records to files in a local or mounted directory.
 
-import { NodeDisk } from '@moldau/runtime/node/files';
 import { access, constants } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { randomUUID } from 'node:crypto';
+import { createArchiveDisk } from '../allowed-files.ts';
 import { Archive } from '../archive/archive.ts';
 import { createArchivePlan } from '../archive/archive-plan.ts';
 import { ARCHIVE_CONFIG_DEF, ARCHIVE_SINK } from '../archive/archive-config.ts';
@@ -20,8 +20,8 @@ export const files = defineSink({
     ...ARCHIVE_CONFIG_DEF,
   },
   supportsDryRun: true,
-  async open({ config, clock, random, dryRun }) {
-    const disk = new NodeDisk();
+  async open({ config, clock, random, dryRun, allowedPaths }) {
+    const disk = createArchiveDisk(allowedPaths);
     const directory = resolve(config.directory);
     if (dryRun !== undefined) await requireWritable(directory);
     const store = new DirectoryStore(disk, directory);

@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { buffer } from 'node:stream/consumers';
 import { freePort } from '@moldau/runtime/test-support';
+import { createArchiveDisk } from '../allowed-files.ts';
 import { WebHdfsStore } from './hdfs.ts';
 
 /** Starts a fake WebHDFS server, and returns its files by absolute path. */
@@ -70,7 +71,13 @@ async function startFakeHadoop(
 
 function createStore(url: string): WebHdfsStore {
   const endpoint = { displayName: 'HDFS', configKey: 'hdfs.url', timeoutMs: 5000, headers: {} };
-  return new WebHdfsStore({ url: `${url}/webhdfs/v1`, directory: '/topics', authParams: {}, endpoint });
+  return new WebHdfsStore({
+    url: `${url}/webhdfs/v1`,
+    directory: '/topics',
+    authParams: {},
+    endpoint,
+    disk: createArchiveDisk([tmpdir()]),
+  });
 }
 
 void test('uploads files, renames them idempotently, and lets only one caller claim a name', async (t) => {

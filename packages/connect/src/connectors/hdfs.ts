@@ -1,15 +1,13 @@
 // Sink `hdfs`: writes records to files in HDFS. The directory tree of these files is called the archive.
 
 import { randomUUID } from 'node:crypto';
-import { openAsBlob } from 'node:fs';
 import { request as plainRequest } from 'node:http';
 import { request as secureRequest } from 'node:https';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
-import { NodeDisk } from '@moldau/runtime/node/files';
+import { DiskError } from '@moldau/runtime';
+import { type ArchiveDisk, createArchiveDisk, DEFAULT_STAGING_DIRECTORY } from '../allowed-files.ts';
 import { ARCHIVE_CONFIG_DEF, ARCHIVE_SINK } from '../archive/archive-config.ts';
 import { createArchivePlan } from '../archive/archive-plan.ts';
 import { Archive } from '../archive/archive.ts';
@@ -77,6 +75,8 @@ export interface WebHdfsOptions {
   /** Query parameters of every request: `user.name` and `delegation`. */
   readonly authParams: Readonly<Record<string, string>>;
   readonly endpoint: HttpEndpoint;
+  /** The disk with the staged files. */
+  readonly disk: ArchiveDisk;
 }
 
 interface Operation {
@@ -107,11 +107,15 @@ export class WebHdfsStore implements FileStore {
   }
 
   async upload(staged: string, to: string, bytes: number): Promise<void> {
-    const content = await openAsBlob(staged).catch((cause: unknown) => {
+    try {
+      await this.#options.disk.withBlob(staged, async (content) => {
+        checkSize(staged, content.size, bytes);
+        await this.#create(to, content);
+      });
+    } catch (cause) {
+      if (!(cause instanceof DiskError)) throw cause;
       throw new IncompleteFile(`The staging file ${staged} cannot be read.`, { cause });
-    });
-    checkSize(staged, content.size, bytes);
-    await this.#create(to, content);
+    }
   }
 
   async move(from: string, to: string): Promise<void> {
@@ -254,7 +258,7 @@ export const hdfs = defineSink({
     'topics.dir': nonEmptyString('the directory of the archive', { default: '/topics' }),
     'staging.dir': writablePath(
       nonEmptyString('the local directory for files that are still being written', {
-        default: join(tmpdir(), 'moldau-connect'),
+        default: DEFAULT_STAGING_DIRECTORY,
       }),
     ),
     'read.timeout.ms': integer('the timeout of a request, including the upload of one file', {
@@ -301,11 +305,13 @@ export const hdfs = defineSink({
     ];
   },
   supportsDryRun: true,
-  async open({ config, clock, random, logger, dryRun }) {
+  async open({ config, clock, random, logger, dryRun, allowedPaths }) {
     const user = config['hadoop.user'];
     const token = config['delegation.token'];
     const baseUrl = webHdfsUrl(config['hdfs.url']);
+    const disk = createArchiveDisk(allowedPaths);
     const store = new WebHdfsStore({
+      disk,
       url: /\/webhdfs\/v\d+$/.test(baseUrl) ? baseUrl : `${baseUrl}/webhdfs/v1`,
       directory: `/${config['topics.dir'].replaceAll(/^\/+|\/+$/g, '')}`,
       authParams: {
@@ -323,7 +329,7 @@ export const hdfs = defineSink({
     return new Archive({
       store: () => store,
       stagingParent: config['staging.dir'],
-      disk: new NodeDisk(),
+      disk,
       clock,
       newId: randomUUID,
       ...(await createArchivePlan(config, { clock, random })),

@@ -1,10 +1,10 @@
 // Sends HTTP requests to a destination, and reports failures with the destination's name and config key.
 
-import { readFile } from 'node:fs/promises';
 import type { ProxyEnv } from 'node:http';
 import { createSecureContext, type SecureContext } from 'node:tls';
 import { agentFetch } from '@moldau/runtime/node/agent-fetch';
 import { loadKeystore, loadTruststore } from '@moldau/runtime/node/key-stores';
+import { type AllowedPaths, readAllowedFile } from '../allowed-files.ts';
 import {
   integer,
   nonEmptyString,
@@ -109,6 +109,7 @@ export function validateTransportConfig(
 export function createTransport(
   prefixes: TransportPrefixes,
   values: Readonly<Record<string, unknown>>,
+  allowedPaths: AllowedPaths,
 ): Transport | undefined {
   const tls = configsWithPrefix(prefixes.tls, TLS_CONFIG_DEF, values) as TlsConfig;
   const proxy = configsWithPrefix(prefixes.proxy, PROXY_CONFIG_DEF, values) as ProxyConfig;
@@ -119,7 +120,7 @@ export function createTransport(
   let secure: Promise<Transport> | undefined;
   return async (url, init) => {
     if (new URL(url).protocol === 'http:') return plain(url, init);
-    secure ??= loadContext(prefixes.tls, tls).then((secureContext) =>
+    secure ??= loadContext(prefixes.tls, tls, allowedPaths).then((secureContext) =>
       agentFetch({ proxyEnv, secureContext }),
     );
     return (await secure)(url, init);
@@ -136,7 +137,12 @@ function proxyEnvironment({ host, port, user, password }: ProxyConfig): ProxyEnv
 
 const loadJks = () => import('jks-js');
 
-async function loadContext(prefix: string, tls: TlsConfig): Promise<SecureContext> {
+async function loadContext(
+  prefix: string,
+  tls: TlsConfig,
+  allowedPaths: AllowedPaths,
+): Promise<SecureContext> {
+  const readFile = (path: string): Promise<Buffer> => readAllowedFile(path, allowedPaths);
   const truststore = { location: tls['truststore.location'], password: tls['truststore.password'] };
   const keystore = {
     location: tls['keystore.location'],

@@ -2,9 +2,10 @@
 //
 // Invariants: lines are synced before their offsets are committed. A failed append leaves no partial line.
 
-import { open } from 'node:fs/promises';
+import { constants } from 'node:fs';
 import { Mutex } from '@moldau/primitives';
 import { DataError } from '@moldau/schemas/data/data-error';
+import { type AllowedPaths, openAllowedFile } from '../allowed-files.ts';
 import { textLine } from '../archive/line-format.ts';
 import { ConnectorFailure, defineSink, RetriableError } from '../connector.ts';
 import { nonEmptyString, writablePath } from '../config/config-def.ts';
@@ -14,7 +15,7 @@ export const lines = defineSink({
   doc: 'appends each value as a line to one file, at least once; use `files` to avoid duplicates after a crash',
   aliases: ['org.apache.kafka.connect.file.FileStreamSinkConnector'],
   configDef: { file: writablePath(nonEmptyString('the file, which is created if it is missing')) },
-  open({ config }) {
+  open({ config, allowedPaths }) {
     const appends = new Mutex();
     return {
       async write(records, { reject }) {
@@ -28,11 +29,13 @@ export const lines = defineSink({
           }
         // Serialize the appends. Partitions write concurrently, and the cleanup after a failed append must
         // not truncate another partition's lines.
-        await appends.run(() => appendLines(config.file, Buffer.from(text)));
+        await appends.run(() => appendLines(config.file, Buffer.from(text), allowedPaths));
       },
     };
   },
 });
+
+const APPEND = constants.O_WRONLY | constants.O_APPEND | constants.O_CREAT;
 
 /** System errors that can go away without a config change. */
 const TEMPORARY_ERROR_CODES: ReadonlySet<unknown> = new Set([
@@ -45,9 +48,9 @@ const TEMPORARY_ERROR_CODES: ReadonlySet<unknown> = new Set([
   'EROFS',
 ]);
 
-async function appendLines(path: string, bytes: Uint8Array): Promise<void> {
+async function appendLines(path: string, bytes: Uint8Array, allowedPaths: AllowedPaths): Promise<void> {
   try {
-    await using file = await open(path, 'a');
+    await using file = await openAllowedFile(path, APPEND, allowedPaths);
     const before = await file.stat();
     try {
       await file.appendFile(bytes);

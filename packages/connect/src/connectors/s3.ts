@@ -2,10 +2,8 @@
 // compatible object store.
 
 import { randomUUID } from 'node:crypto';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { type Disk, type ObjectStore, ObjectStoreError } from '@moldau/runtime';
-import { NodeDisk } from '@moldau/runtime/node/files';
+import { createArchiveDisk, DEFAULT_STAGING_DIRECTORY } from '../allowed-files.ts';
 import { ARCHIVE_CONFIG_DEF, ARCHIVE_SINK } from '../archive/archive-config.ts';
 import { createArchivePlan } from '../archive/archive-plan.ts';
 import { Archive } from '../archive/archive.ts';
@@ -132,7 +130,7 @@ export const s3 = defineSink({
     'aws.secret.access.key': important(optional(secret(nonEmptyString('the secret access key')))),
     'staging.dir': writablePath(
       nonEmptyString('the local directory for files that are still being written', {
-        default: join(tmpdir(), 'moldau-connect'),
+        default: DEFAULT_STAGING_DIRECTORY,
       }),
     ),
     ...ARCHIVE_CONFIG_DEF,
@@ -184,10 +182,15 @@ export const s3 = defineSink({
     const errors = [...ARCHIVE_SINK.check(config, raw)];
     if ((config['aws.access.key.id'] === undefined) !== (config['aws.secret.access.key'] === undefined))
       errors.push('Set both "aws.access.key.id" and "aws.secret.access.key", or neither.');
+    // The region becomes a part of the host name, so it could redirect the worker's credentials.
+    if (!/^[\w-]*$/.test(config['s3.region'] ?? ''))
+      errors.push('"s3.region" may contain only letters, digits, hyphens and underscores, as in eu-west-1.');
     return errors;
   },
+  workerCredentialsEndpoint: (config) =>
+    config['aws.access.key.id'] === undefined ? 'store.url' : undefined,
   supportsDryRun: true,
-  async open({ config, clock, random, logger, dryRun }) {
+  async open({ config, clock, random, logger, dryRun, allowedPaths }) {
     const { openBucket } = await import('@moldau/runtime/node/s3');
     const [accessKeyId, secretAccessKey] = [config['aws.access.key.id'], config['aws.secret.access.key']];
     const prefix = config['topics.dir'].replaceAll(/^\/+|\/+$/g, '');
@@ -216,7 +219,7 @@ export const s3 = defineSink({
       if (mustExist || dryRun === undefined || !error.message.includes('there is no such bucket'))
         throw error;
     });
-    const disk = new NodeDisk();
+    const disk = createArchiveDisk(allowedPaths);
     const gzip = config.gzip || config['s3.compression.type'] === 'gzip';
     return new Archive({
       store: async () => new BucketStore(disk, await (bucket ??= connectToBucket())),

@@ -31,6 +31,8 @@ export interface ConverterContext {
   /** Whether the config selects the converter by its Java class name. If so, that class's defaults apply. */
   readonly selectedByClassName: boolean;
   readonly clock: Clock;
+  /** The paths from which the converter may read keystores. Default: all. */
+  readonly allowedPaths?: readonly string[] | undefined;
 }
 
 export interface ConverterDefinition<S extends ConfigDef = ConfigDef> extends ConfigSection<S> {

@@ -122,10 +122,17 @@ export class ConnectorOffsets {
     const { name, config } = connector;
     const sinkDefinition = this.#sinkDefinition(connector);
     if (sinkDefinition?.resetOffsets === undefined) return;
-    const { config: parsedConfig, maskValues } = await this.#worker.plan(name, config);
+    const { config: parsedConfig, allowedPaths, maskValues } = await this.#worker.plan(name, config);
     const { clock, random } = this.#worker.options.kafka.cluster;
     const scope = new TaskScope(clock, createConnectorLogger(name, this.#worker.options.log));
-    const context = { name, config: parsedConfig, clock: scope.clock, random, logger: scope.logger };
+    const context = {
+      name,
+      config: parsedConfig,
+      clock: scope.clock,
+      random,
+      logger: scope.logger,
+      allowedPaths,
+    };
     try {
       await scope.call('Resetting the offsets', () => sinkDefinition.resetOffsets?.(context, partitions));
     } catch (error) {

@@ -145,11 +145,12 @@ export class ConnectorPlugins {
       const quoted = Array.from(problem.matchAll(/"([^"]+)"/g), ([, key]) => key!);
       return quoted.find((key) => Object.hasOwn(configDef, key)) ?? 'connector.class';
     });
-    // A message can quote a host or a user, but never quotes a secret.
+    // A message can quote a host or a user, also from a secret URL.
     const revealing = Object.keys(config).find(
       (key) => configDef[key]?.secret !== true && hasPlaceholder(toConfigString(config[key]) ?? ''),
     );
-    if (revealing === undefined || !access.hidesResolvedValues) return problems;
+    if (revealing === undefined || !access.hidesResolvedValues)
+      return new Map(Array.from(problems, ([key, messages]) => [key, messages.map(planned.maskValues)]));
     const hidden = `The task would fail or wait. The reason is hidden because it could reveal the value of "${revealing}".`;
     return new Map(Array.from(problems.keys(), (key) => [key, [hidden]]));
   }

@@ -213,7 +213,10 @@ export class DeadLetters {
         stage,
         'class.name': config['connector.class'],
         'exception.class.name': reason instanceof Error ? reason.name : typeof reason,
-        'exception.message': maskValues(errorMessage(reason)).slice(0, Math.min(maxBytes, MAX_MESSAGE_LENGTH)),
+        'exception.message': maskValues(errorMessage(reason)).slice(
+          0,
+          Math.min(maxBytes, MAX_MESSAGE_LENGTH),
+        ),
         'exception.stacktrace': stack.slice(0, Math.min(maxBytes, MAX_STACK_LENGTH)),
       };
       for (const [header, text] of Object.entries(context))

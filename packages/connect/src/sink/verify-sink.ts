@@ -11,6 +11,7 @@ import type { RawRecord } from '@moldau/client/internal';
 import { ConnectorFailure, RetriableError, type SinkRecord } from '../connector.ts';
 import { createConnectorLogger } from '../connector-log.ts';
 import type { PlannedSink } from '../connector-plan.ts';
+import { TaskScope } from '../task-scope.ts';
 import { convertRecords, type RawConsumerRecord } from './convert-records.ts';
 import { asSentence, errorMessage } from './retry.ts';
 
@@ -33,18 +34,26 @@ export async function verifySink(planned: PlannedSink, kafka: Kafka): Promise<re
   const timer = kafka.cluster.clock.setTimer(VERIFY_TIMEOUT_MS, () =>
     reject(new RetriableError(`The destination did not respond within ${VERIFY_TIMEOUT_MS} ms.`)),
   );
+  const scope = new TaskScope(kafka.cluster.clock, createConnectorLogger(planned.name));
   try {
-    await Promise.race([findProblems(planned, kafka, problems), timedOut]);
+    await Promise.race([findProblems(planned, kafka, scope, problems), timedOut]);
   } catch (error) {
     problems.push(errorMessage(error));
   } finally {
     timer.cancel();
+    scope.end();
   }
+  if (scope.failure !== undefined) problems.push(scope.failure);
   return [...new Set(problems)];
 }
 
-async function findProblems(planned: PlannedSink, kafka: Kafka, problems: string[]): Promise<void> {
-  const { name, definition, common, config } = planned;
+async function findProblems(
+  planned: PlannedSink,
+  kafka: Kafka,
+  scope: TaskScope,
+  problems: string[],
+): Promise<void> {
+  const { name, definition, common, config, allowedPaths } = planned;
   const { clock, random } = kafka.cluster;
   const described = await kafka.admin.topics.describe([...(common.topics ?? [])]);
   for (const { item, error } of described)
@@ -75,16 +84,17 @@ async function findProblems(planned: PlannedSink, kafka: Kafka, problems: string
   if (definition.supportsDryRun !== true) return;
   const topics =
     conversion.transform === undefined ? (common.topics ?? []) : records.map(({ topic }) => topic);
-  const writer = await definition.open({
+  const context = {
     name,
     config,
-    clock,
+    clock: scope.clock,
     random,
-    logger: createConnectorLogger(name, () => {}),
+    logger: scope.logger,
+    allowedPaths,
     produce: () => Promise.reject(new ConnectorFailure('A dry run cannot produce records.')),
     dryRun: { topics, records, reject: report },
-  });
-  await writer.close?.();
+  };
+  await scope.call('The dry run', async () => (await definition.open(context)).close?.());
 }
 
 /** Calls `use` with the last record of the first partition that has one, if it arrives in time. */

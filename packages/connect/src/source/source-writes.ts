@@ -60,7 +60,6 @@ export class SourceWrites {
     const now = this.#scope.clock.monotonic();
     this.#unavailable = unavailable === undefined ? undefined : { reason: unavailable, at: now };
     if (--this.#pending === 0) this.#drained?.resolve();
-    if (unavailable === undefined)
-      this.#waitingSince = this.#pending === 0 ? undefined : now;
+    if (unavailable === undefined) this.#waitingSince = this.#pending === 0 ? undefined : now;
   }
 }

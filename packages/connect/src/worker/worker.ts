@@ -29,7 +29,14 @@ import { SourceOffsetStore } from '../source/source-offsets.ts';
 import { TaskScope } from '../task-scope.ts';
 import { CompactedTopic, OFFSETS_TOPIC, type RecordHandler, type TopicEntry } from './compacted-topic.ts';
 import { type StoredConnector, StoredConnectors } from './config-store.ts';
-import { type State, type StoredState, StoredStates, type TaskCondition, taskKey, topicRecord } from './status-store.ts';
+import {
+  type State,
+  type StoredState,
+  StoredStates,
+  type TaskCondition,
+  taskKey,
+  topicRecord,
+} from './status-store.ts';
 import { type Leader, missingConfigRecords, missingStatusRecords, slotLoads } from './task-assignment.ts';
 import { WorkerGroup } from './worker-group.ts';
 import { type TaskSpec, type WorkerTask, WorkerTasks } from './worker-tasks.ts';
@@ -107,7 +114,8 @@ export class ConnectWorker {
     this.ended = promise;
     this.#fail = reject;
     this.#tasks = new WorkerTasks({
-      createScope: ({ connector }) => new TaskScope(this.clock, createConnectorLogger(connector, options.log)),
+      createScope: ({ connector }) =>
+        new TaskScope(this.clock, createConnectorLogger(connector, options.log)),
       open: (spec, scope) => this.#open(spec, scope),
       onStateChange: () => this.#reconcile(),
     });
@@ -145,7 +153,13 @@ export class ConnectWorker {
       );
     const started = this.#tasks.all
       .filter(({ spec }) => this.connectors.get(spec.connector)?.targetState !== 'PAUSED')
-      .map(({ spec: { connector, task }, state, condition, status }) => ({ connector, task, state, condition, status }));
+      .map(({ spec: { connector, task }, state, condition, status }) => ({
+        connector,
+        task,
+        state,
+        condition,
+        status,
+      }));
     const lost = this.connectors.all.flatMap(({ name, slots }) =>
       [...slots.keys()].flatMap((task) => {
         const { state, condition } = this.#lostState(name, task) ?? {};

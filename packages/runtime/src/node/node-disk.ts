@@ -131,8 +131,10 @@ async function writeOwner(path: string): Promise<string | undefined> {
   const ownerPath = `${path}.owner`;
   const text = `process ${process.pid}, started ${new Date(performance.timeOrigin).toISOString()}\n`;
   try {
+    // Replace a leftover file instead of opening it, because it could be a link to another file.
+    await fs.promises.rm(ownerPath, { force: true });
     await diskCall(ownerPath, 'write', (done) =>
-      fs.writeFile(ownerPath, text, (error) => done(error, undefined)),
+      fs.writeFile(ownerPath, text, { flag: 'wx' }, (error) => done(error, undefined)),
     );
     return ownerPath;
   } catch {

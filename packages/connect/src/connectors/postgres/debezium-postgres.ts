@@ -4,6 +4,7 @@
 // Unlike the `postgres` sink, it reads Debezium's change event envelope without a transform.
 
 import { getField, isPlainObject } from '@moldau/schemas/data/schema';
+import type { AllowedPaths } from '../../allowed-files.ts';
 import {
   boolean,
   important,
@@ -145,8 +146,8 @@ export const debeziumPostgres = defineSink({
       ? [`"primary.key.fields" has no effect: "primary.key.mode" is ${config['primary.key.mode']}.`]
       : []),
   ],
-  async resetOffsets({ name, config }, partitions) {
-    const database = await openDatabase(config);
+  async resetOffsets({ name, config, allowedPaths }, partitions) {
+    const database = await openDatabase(config, allowedPaths);
     try {
       await deleteOffsets(database, config['offsets.table'], name, partitions);
     } finally {
@@ -154,14 +155,14 @@ export const debeziumPostgres = defineSink({
     }
   },
   supportsDryRun: true,
-  async open({ name, config, logger, dryRun }) {
+  async open({ name, config, logger, dryRun, allowedPaths }) {
     const rules = changeRules(config);
     const evolves = config['schema.evolution'] === 'basic';
     const hint = evolves ? undefined : 'Create it, or set "schema.evolution" to basic.';
     return openPostgresSink(
       {
         connector: name,
-        database: await openDatabase(config),
+        database: await openDatabase(config, allowedPaths),
         offsetsTable: config['offsets.table'],
         mode: config['insert.mode'],
         toChange: (record) => eventToChange(record, rules, config),
@@ -175,8 +176,9 @@ export const debeziumPostgres = defineSink({
   },
 });
 
-function openDatabase(config: DebeziumConfig): Promise<PostgresDatabase> {
+function openDatabase(config: DebeziumConfig, allowedPaths: AllowedPaths): Promise<PostgresDatabase> {
   return PostgresDatabase.open({
+    allowedPaths,
     url: parseConnectionUrl(config['connection.url']),
     user: config['connection.username'],
     password: config['connection.password'],

@@ -6,9 +6,9 @@
 // - If the callback of use() fails, its connection is closed, so no transaction stays open.
 
 import { createPrivateKey } from 'node:crypto';
-import { readFile } from 'node:fs/promises';
 import type { ConnectionOptions } from 'node:tls';
 import type { Pool, PoolClient, QueryResult, QueryResultRow } from 'pg';
+import { type AllowedPaths, readAllowedFile } from '../../allowed-files.ts';
 import { ConnectorFailure, RecordError, RetriableError } from '../../connector.ts';
 import { errorMessage } from '../../sink/retry.ts';
 import type { ConnectionUrl } from './connection-url.ts';
@@ -91,6 +91,8 @@ function classifyError(error: unknown, address: string, phase: 'connect' | 'quer
 
 export interface DatabaseOptions {
   readonly url: ConnectionUrl;
+  /** The paths from which certificates and keys may be read. Default: all. */
+  readonly allowedPaths?: AllowedPaths;
   /**
    * The user name. As in the JDBC driver, the URL's `user` parameter overrides this option, and its
    * `password` parameter overrides the `password` option.
@@ -137,7 +139,7 @@ export class PostgresDatabase {
   static async open(options: DatabaseOptions): Promise<PostgresDatabase> {
     const { Pool } = await import('pg');
     const { url } = options;
-    const tls = await loadTlsOptions(url.ssl);
+    const tls = await loadTlsOptions(url.ssl, options.allowedPaths);
     const sslOptionsByMode: Partial<Record<string, readonly (ConnectionOptions | false)[]>> = {
       disable: [false],
       allow: [false, tls],
@@ -269,7 +271,11 @@ export function rethrowAsConnectorFailure(error: unknown): never {
   throw error;
 }
 
-async function loadTlsOptions(ssl: ConnectionUrl['ssl']): Promise<ConnectionOptions> {
+async function loadTlsOptions(
+  ssl: ConnectionUrl['ssl'],
+  allowedPaths: AllowedPaths,
+): Promise<ConnectionOptions> {
+  const readFile = (path: string): Promise<Buffer> => readAllowedFile(path, allowedPaths);
   const options: ConnectionOptions = { rejectUnauthorized: ssl.mode.startsWith('verify') };
   if (ssl.mode === 'disable') return options;
   if (ssl.mode === 'verify-ca') options.checkServerIdentity = () => undefined;

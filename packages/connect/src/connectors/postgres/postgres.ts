@@ -4,6 +4,7 @@
 import { fromBigInt, isNumeric, toBigInt } from '@moldau/schemas/data/exact-number';
 import { getTemporalType } from '@moldau/schemas/data/logical-type';
 import { type Data, TIMESTAMP } from '@moldau/schemas/data/schema';
+import type { AllowedPaths } from '../../allowed-files.ts';
 import {
   boolean,
   important,
@@ -162,8 +163,8 @@ export const postgres = defineSink({
       ? ['"pk.fields" has no effect: "pk.mode" is none.']
       : []),
   ],
-  async resetOffsets({ name, config }, partitions) {
-    const database = await openDatabase(config);
+  async resetOffsets({ name, config, allowedPaths }, partitions) {
+    const database = await openDatabase(config, allowedPaths);
     try {
       await deleteOffsets(database, offsetsTable(config), name, partitions);
     } finally {
@@ -171,12 +172,12 @@ export const postgres = defineSink({
     }
   },
   supportsDryRun: true,
-  async open({ name, config, logger, dryRun }) {
+  async open({ name, config, logger, dryRun, allowedPaths }) {
     const rules = changeRules(config);
     return openPostgresSink(
       {
         connector: name,
-        database: await openDatabase(config),
+        database: await openDatabase(config, allowedPaths),
         offsetsTable: offsetsTable(config),
         mode: config['insert.mode'],
         toChange: (record) => toChange(record, rules),
@@ -193,8 +194,9 @@ export const postgres = defineSink({
   },
 });
 
-function openDatabase(config: PostgresConfig): Promise<PostgresDatabase> {
+function openDatabase(config: PostgresConfig, allowedPaths: AllowedPaths): Promise<PostgresDatabase> {
   return PostgresDatabase.open({
+    allowedPaths,
     url: parseConnectionUrl(config['connection.url']),
     user: config['connection.user'],
     password: config['connection.password'],

@@ -1,7 +1,7 @@
 // The `search` sink: writes records as documents to Elasticsearch 7 to 9 or OpenSearch. Its configs and their
 // semantics are those of Confluent's Elasticsearch sink and Aiven's OpenSearch sink.
 
-import { readFile } from 'node:fs/promises';
+import { type AllowedPaths, readAllowedFile } from '../../allowed-files.ts';
 import {
   boolean,
   important,
@@ -215,8 +215,8 @@ export const search = defineSink({
   batchSize: (config) => config['batch.size'],
   retryPolicy,
   supportsDryRun: true,
-  async open({ name, config, logger, dryRun }) {
-    const template = await readTemplate(config['template.file']);
+  async open({ name, config, logger, dryRun, allowedPaths }) {
+    const template = await readTemplate(config['template.file'], allowedPaths);
     const endpoint = {
       displayName: 'The search engine',
       configKey: 'connection.url',
@@ -309,10 +309,13 @@ function rejectionPolicy(config: SearchConfig, logger: ConnectorLogger): SearchW
   };
 }
 
-async function readTemplate(file: string | undefined): Promise<string | undefined> {
+async function readTemplate(
+  file: string | undefined,
+  allowedPaths: AllowedPaths,
+): Promise<string | undefined> {
   if (file === undefined) return undefined;
   try {
-    const template = await readFile(file, 'utf8');
+    const template = (await readAllowedFile(file, allowedPaths)).toString();
     JSON.parse(template);
     return template;
   } catch (error) {

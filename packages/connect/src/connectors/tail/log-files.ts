@@ -50,18 +50,25 @@ export interface LogLocations {
   readonly allowedPaths: readonly string[] | undefined;
 }
 
+const outsideError = (path: string): Error =>
+  new Error(`${path} is outside the paths that this worker allows (--allow-path).`);
+
 export function nodeLogFiles({ roots, allowedPaths }: LogLocations): LogFiles {
   const disk = new NodeDisk();
   const assertAllowed = (path: string, real: string): void => {
-    if (allowedPaths !== undefined && !isAllowedPath(real, allowedPaths))
-      throw new Error(`${path} is outside the paths that this worker allows (--allow-path).`);
+    if (allowedPaths !== undefined && !isAllowedPath(real, allowedPaths)) throw outsideError(path);
     if (roots !== undefined && !isAllowedPath(real, roots))
       throw new Error(
         `${path} is a link to a file outside the configured directories. To read it, set follow.symlinks=true.`,
       );
   };
   return {
-    list: (path) => disk.list(path),
+    async list(path) {
+      // The directory of an allowed file is listed to find the file's rotated copies.
+      const isParent = allowedPaths?.some((allowed) => isAllowedPath(allowed, [path]));
+      if (isParent === false && !isAllowedPath(path, allowedPaths!)) throw outsideError(path);
+      return disk.list(path);
+    },
     exists: (path) => disk.exists(path),
     realPath: (path) => realpath(path).catch(() => path),
     async open(path) {

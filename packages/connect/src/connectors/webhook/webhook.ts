@@ -65,14 +65,14 @@ export const webhook = defineSink({
   // decides what happens after the last retry.
   retryPolicy: (config) => ({ initialBackoffMs: config['retry.backoff.ms'] }),
   supportsDryRun: true,
-  async open({ name, config, clock, logger, produce, dryRun }) {
+  async open({ name, config, clock, logger, produce, dryRun, allowedPaths }) {
     const requests = new WebhookRequests(config);
     const endpoint = {
       displayName: 'The receiver',
       configKey: config['http.url'] === undefined ? 'http.api.url' : 'http.url',
       timeoutMs: config['http.request.timeout.ms'] ?? config['http.timeout'] * 1000,
       headers: requestHeaders(config),
-      transport: createTransport(WEBHOOK_TRANSPORT, config),
+      transport: createTransport(WEBHOOK_TRANSPORT, config, allowedPaths),
     };
     // Any response shows that the receiver is reachable.
     const probeUrl = requests.isTemplate ? new URL(requests.url).origin : requests.url;

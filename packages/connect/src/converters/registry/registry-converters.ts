@@ -124,7 +124,7 @@ const IGNORE_DEFAULT = {
 function open(
   type: SchemaType,
   config: ParsedConfig<typeof REGISTRY_CONFIG_DEF>,
-  { part }: ConverterContext,
+  { part, allowedPaths }: ConverterContext,
   loadFormat: () => Promise<SchemaFormat>,
 ): Converter {
   const {
@@ -142,7 +142,7 @@ function open(
           ? undefined
           : { username, password: password.join(':') },
     requestTimeoutMs: Math.min(config['request.timeout.ms'], 2 ** 31 - 1),
-    transport: createTransport(TRANSPORT, config),
+    transport: createTransport(TRANSPORT, config, allowedPaths),
   });
   return new RegistryConverter(registry, loadFormat, {
     type,
