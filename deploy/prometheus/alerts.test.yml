@@ -336,6 +336,87 @@ tests:
             value: 1
       - { eval_time: 9m, expr: *firing, exp_samples: [] }
 
+  - name: a group has members and never commits
+    interval: 1m
+    input_series:
+      - series: 'moldau_consumergroup_uncommitted_lag_records{job="m",instance="a",consumergroup="g",topic="t"}'
+        values: 0 50x16 stale
+    promql_expr_test:
+      - { eval_time: 15m, expr: *firing, exp_samples: [] }
+      - eval_time: 16m
+        expr: *firing
+        exp_samples:
+          - labels: '{alertname="MoldauConsumerGroupNeverCommitted",severity="warning",job="m",consumergroup="g",topic="t"}'
+            value: 1
+      - { eval_time: 18m, expr: *firing, exp_samples: [] }
+
+  - name: a share group has members and stops
+    interval: 1m
+    input_series:
+      - series: 'moldau_sharegroup_lag_seconds{job="m",instance="a",group="g",topic="t"}'
+        values: 0+60x11 0x5
+      - series: 'moldau_sharegroup_position_sum{job="m",instance="a",group="g",topic="t"}'
+        values: 7x11 8+1x5
+      - series: 'moldau_sharegroup_members{job="m",instance="a",group="g"}'
+        values: 1x17
+    promql_expr_test:
+      - { eval_time: 7m, expr: *firing, exp_samples: [] }
+      - eval_time: 8m
+        expr: *firing
+        exp_samples:
+          - labels: '{alertname="MoldauShareGroupStuck",severity="warning",job="m",group="g",topic="t"}'
+            value: 1
+      - eval_time: 11m
+        expr: *firing
+        exp_samples:
+          - labels: '{alertname="MoldauShareGroupStuck",severity="warning",job="m",group="g",topic="t"}'
+            value: 1
+          - labels: '{alertname="MoldauShareGroupLagging",severity="warning",job="m",group="g",topic="t"}'
+            value: 1
+      - { eval_time: 12m, expr: *firing, exp_samples: [] }
+
+  - name: a share group loses its members, and an abandoned one never had any
+    interval: 1m
+    input_series:
+      - series: 'moldau_sharegroup_lag_seconds{job="m",instance="a",group="g",topic="t"}'
+        values: 0+60x11 0x5
+      - series: 'moldau_sharegroup_position_sum{job="m",instance="a",group="g",topic="t"}'
+        values: 7x11 8+1x5
+      - series: 'moldau_sharegroup_members{job="m",instance="a",group="g"}'
+        values: 1 0x10 1x5
+      - series: 'moldau_sharegroup_lag_seconds{job="m",instance="a",group="abandoned",topic="t"}'
+        values: 9000+60x17
+      - series: 'moldau_sharegroup_position_sum{job="m",instance="a",group="abandoned",topic="t"}'
+        values: 7x17
+      - series: 'moldau_sharegroup_members{job="m",instance="a",group="abandoned"}'
+        values: 0x17
+    promql_expr_test:
+      - { eval_time: 7m, expr: *firing, exp_samples: [] }
+      - eval_time: 11m
+        expr: *firing
+        exp_samples:
+          - labels: '{alertname="MoldauShareGroupStuck",severity="warning",job="m",group="g",topic="t"}'
+            value: 1
+      - { eval_time: 12m, expr: *firing, exp_samples: [] }
+
+  - name: a share group makes progress but is behind
+    interval: 1m
+    input_series:
+      - series: 'moldau_sharegroup_lag_seconds{job="m",instance="a",group="g",topic="t"}'
+        values: 400x8 200x5
+      - series: 'moldau_sharegroup_position_sum{job="m",instance="a",group="g",topic="t"}'
+        values: 0+1x14
+      - series: 'moldau_sharegroup_members{job="m",instance="a",group="g"}'
+        values: 1x14
+    promql_expr_test:
+      - { eval_time: 4m, expr: *firing, exp_samples: [] }
+      - eval_time: 5m
+        expr: *firing
+        exp_samples:
+          - labels: '{alertname="MoldauShareGroupLagging",severity="warning",job="m",group="g",topic="t"}'
+            value: 1
+      - { eval_time: 9m, expr: *firing, exp_samples: [] }
+
   - name: a group loses its members, and an abandoned group never had any
     interval: 1m
     input_series:
@@ -513,6 +594,20 @@ tests:
           - labels: '{alertname="MoldauConnectorFailed",severity="critical",job="connect",connector="c"}'
             value: 1
       - { eval_time: 11m, expr: *firing, exp_samples: [] }
+
+  - name: a connector task is stalled
+    interval: 1m
+    input_series:
+      - series: 'moldau_connect_task_stalled{job="connect",instance="w",connector="c",task="0"}'
+        values: 0 1x14 0x5
+    promql_expr_test:
+      - { eval_time: 10m, expr: *firing, exp_samples: [] }
+      - eval_time: 11m
+        expr: *firing
+        exp_samples:
+          - labels: '{alertname="MoldauConnectorStalled",severity="warning",job="connect",connector="c"}'
+            value: 1
+      - { eval_time: 16m, expr: *firing, exp_samples: [] }
 
   - name: a connector task keeps retrying
     interval: 1m

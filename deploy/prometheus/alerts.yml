@@ -213,6 +213,45 @@ groups:
             on {{ $labels.topic }}.
           runbook_url: docs/operations/runbook.md#moldauconsumergroupstopped
 
+      # Some applications never commit by design. Exclude their groups.
+      - alert: MoldauConsumerGroupNeverCommitted
+        expr: max by (namespace, job, consumergroup, topic) (moldau_consumergroup_uncommitted_lag_records) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: A consumer group has members but has never committed an offset.
+          description: >-
+            Group {{ $labels.consumergroup }} has no committed offset in {{ $labels.topic }}, which has
+            {{ $value }} records.
+          runbook_url: docs/operations/runbook.md#moldauconsumergroupnevercommitted
+
+      # A share group never expires, so only recently active groups count.
+      - alert: MoldauShareGroupStuck
+        expr: |
+          max by (namespace, job, group, topic) (moldau_sharegroup_lag_seconds) > 2 * 60
+          and sum by (namespace, job, group, topic) (changes(moldau_sharegroup_position_sum[2m])) == 0
+          and on (namespace, job, group) max_over_time(moldau_sharegroup_members[6h]) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A share group makes no progress.
+          description: >-
+            Share group {{ $labels.group }} finishes no records of {{ $labels.topic }}. Its oldest record is
+            {{ $value | humanizeDuration }} old.
+          runbook_url: docs/operations/runbook.md#moldausharegroupstuck
+
+      - alert: MoldauShareGroupLagging
+        expr: |
+          max by (namespace, job, group, topic) (moldau_sharegroup_lag_seconds) > 5 * 60
+          and on (namespace, job, group) moldau_sharegroup_members > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A share group is more than five minutes behind.
+          description: >-
+            Share group {{ $labels.group }} is {{ $value | humanizeDuration }} behind on {{ $labels.topic }}.
+          runbook_url: docs/operations/runbook.md#moldausharegrouplagging
+
       # The threshold is the default of transaction.max.timeout.ms. If you raise one, raise the other.
       - alert: MoldauTransactionHanging
         expr: |
@@ -328,3 +367,14 @@ groups:
           summary: A connector keeps retrying.
           description: '{{ $value }} tasks of connector {{ $labels.connector }} make no progress.'
           runbook_url: docs/operations/runbook.md#moldauconnectorretrying
+
+      - alert: MoldauConnectorStalled
+        expr: count by (namespace, job, connector) (moldau_connect_task_stalled == 1)
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: A connector is stalled.
+          description: >-
+            {{ $value }} tasks of connector {{ $labels.connector }} wait for Kafka or for a call that does not
+            return.
+          runbook_url: docs/operations/runbook.md#moldauconnectorstalled

@@ -350,6 +350,26 @@ export const ROWS: readonly Row[] = [
         noValue: 'No share groups',
       },
       {
+        title: 'Share group lag in seconds',
+        description: "The age of the oldest record in a share group's backlog.",
+        unit: 's',
+        queries: {
+          '{{group}} / {{topic}}': top(sum('moldau_sharegroup_lag_seconds', 'group, topic', TOPICS)),
+        },
+        noValue: 'No share groups',
+      },
+      {
+        title: 'Groups that have never committed',
+        description: 'Records in topics that a group subscribes to, but in which it has no committed offset.',
+        unit: 'short',
+        queries: {
+          '{{consumergroup}} / {{topic}}': top(
+            sum('moldau_consumergroup_uncommitted_lag_records', 'consumergroup, topic', TOPICS),
+          ),
+        },
+        noValue: 'None',
+      },
+      {
         title: 'Dead letters',
         description: 'Records of share groups that were copied to a dead-letter topic, or could not be.',
         unit: 'cps',
@@ -576,10 +596,13 @@ export const ROWS: readonly Row[] = [
         queries: { '{{status}}': sum('kafka_connect_connector_status', 'status', `${WORKERS}, task!=""`) },
       },
       {
-        title: 'Retrying tasks',
-        description: 'Tasks that retry after an error, for example because their destination is unavailable.',
+        title: 'Retrying and stalled tasks',
+        description: 'Tasks that retry after an error, or that wait for Kafka or for a call that does not return.',
         unit: 'none',
-        queries: { '{{connector}}': top(sum('moldau_connect_task_retrying', 'connector', WORKERS)) },
+        queries: {
+          '{{connector}} retrying': top(sum('moldau_connect_task_retrying', 'connector', WORKERS)),
+          '{{connector}} stalled': top(sum('moldau_connect_task_stalled', 'connector', WORKERS)),
+        },
       },
       {
         title: 'Sink lag',

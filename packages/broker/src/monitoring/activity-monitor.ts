@@ -272,7 +272,7 @@ export class ActivityMonitor implements ActivitySource {
   async #measureGroups(): Promise<ReadonlyMap<string, ActivityGroup>> {
     const { clock, scheduler } = this.#process;
     const { state } = this.#options;
-    const [measured, backlogs] = await Promise.all([state.lag.measure(), state.measureShareBacklogs()]);
+    const measured = await state.lag.measure();
     const current: CommittedSums = { atMs: clock.monotonic(), sums: new Map() };
     const [older, newer] = this.#committed;
     if (newer === undefined || current.atMs - newer.atMs >= GROUP_RATE_WINDOW_MS)
@@ -281,11 +281,11 @@ export class ActivityMonitor implements ActivitySource {
     const seconds = (current.atMs - (start?.atMs ?? 0)) / 1000;
     const groups = new Map<string, ActivityGroup>();
     await scheduler.forEach(this, measured, ({ groupId, type, state, members, topics }) => {
-      const lags = topics.map(({ topic, partitions }) => {
+      const lags = topics.map(({ topic, partitions, stalledMs, neverCommitted }) => {
         const key = `${topic}/${groupId}`;
         const committed = partitions.reduce((sum, { committedOffset }) => sum + committedOffset, 0);
         const before = start?.sums.get(key);
-        current.sums.set(key, committed);
+        if (!neverCommitted) current.sums.set(key, committed);
         return {
           name: topic,
           lag: partitions.reduce((sum, { lag }) => sum + lag, 0),
@@ -295,22 +295,12 @@ export class ActivityMonitor implements ActivitySource {
             before === undefined || committed < before || seconds < 1
               ? UNKNOWN
               : (committed - before) / seconds,
-          stalledMs: 0,
-          neverCommitted: false,
+          stalledMs,
+          neverCommitted,
         };
       });
       groups.set(groupId, { name: groupId, type, state, members, topics: lags });
     });
-    await scheduler.forEach(this, backlogs, ({ groupId, topic, records }) =>
-      groups.get(groupId)?.topics.push({
-        name: topic,
-        lag: records,
-        lagMs: records === 0 ? 0 : UNKNOWN,
-        recordsPerSecond: UNKNOWN,
-        stalledMs: 0,
-        neverCommitted: false,
-      }),
-    );
     return groups;
   }
 }

@@ -106,7 +106,8 @@ export class AppendHistory {
   /**
    * Estimates the age of the first record at or after `committedOffset`. The age is 0 if there is none.
    *
-   * @param commitMs when the group committed the offset, on the broker's clock
+   * @param commitMs when the group committed the offset, on the broker's clock. With -Infinity, the
+   *   records' timestamps are trusted even if they are all old.
    */
   estimate(committedOffset: number, commitMs: number, nowMs: number): AgeEstimate {
     this.#lowestUsedOffset = Math.min(this.#lowestUsedOffset, committedOffset);

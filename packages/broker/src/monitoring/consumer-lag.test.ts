@@ -32,16 +32,18 @@ function createTracker(committed: readonly Partial<OffsetAndMetadata>[]) {
       ['t', offsets],
       ['deleted', offsets],
     ],
+    uncommittedTopics: () => [],
   };
   const calls = { lookups: 0 };
   const tracker = new ConsumerLagTracker({
     clock,
     image: () => image,
     groups: () => [group, group],
+    refreshPositions: async () => {},
     onError: (error) => assert.ifError(error),
     leaders: {
-      localEndOffset: () => 10,
-      endOffsets: async () => undefined,
+      localPartition: () => ({ logStartOffset: 0, highWatermark: 10 }),
+      offsets: async () => undefined,
       maxTimestamp: async () => timestamp,
       async nextRecord(_leader, _id, offset) {
         calls.lookups += 1;
@@ -59,7 +61,7 @@ it('lists a group once, and omits offsets that are negative or belong to a delet
     { partition: 3, committedOffset: 99, endOffset: 10, lag: 0, lagMs: 0, isStale: false },
   ];
   assert.deepEqual(await measure(), [
-    { groupId: 'g', type: 'classic', state: 'Empty', members: 0, topics: [{ topic: 't', partitions }] },
+    { groupId: 'g', type: 'classic', state: 'Empty', members: 0, topics: [{ topic: 't', partitions, neverCommitted: false, stalledMs: 0 }] },
   ]);
 });
 

@@ -1,8 +1,8 @@
 // Measures the lag of the groups that this process coordinates, in offsets and in time. The result is plain
 // data.
 //
-//   1. find the consumed partitions   from the groups' committed offsets
-//   2. sample their end offsets       local partitions directly; others from their leaders, all in parallel
+//   1. find the consumed partitions   from the groups' committed offsets, or their subscriptions
+//   2. sample their offsets           local partitions directly; others from their leaders, all in parallel
 //   3. estimate each group's lag      from the AppendHistory of its partitions
 //   4. look up record timestamps      only where a history requests it, and estimate those groups again
 //
@@ -11,7 +11,7 @@
 //
 // Invariants:
 // - A measurement completes even if no other broker responds. It then uses the last known end offsets.
-// - A history exists only for a partition in which some group has a committed offset.
+// - A history exists only for a partition in which some group has a position.
 import { TimeSlicer } from '@moldau/metrics';
 import { Mutex } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
@@ -26,8 +26,37 @@ const PARTITIONS_PER_REQUEST = 500;
 /** The maximum number of lookups per leader and measurement. Each can cost a read from object storage. */
 export const MAX_LOOKUPS_PER_LEADER = 200;
 
+/** How long a group must make no progress on its unread records before it counts as stalled. */
+const STALLED_AFTER_MS = 120_000;
+
+/** How far a group has come in a partition. */
+export interface GroupPosition {
+  /** The committed offset, or the start offset of a share partition. Negative if it is unknown. */
+  readonly offset: number;
+  readonly topicId: string | undefined;
+  /** When the offset was committed, or -Infinity. See AppendHistory.estimate. */
+  readonly commitTimestampMs: number;
+  /** The records after `offset` that a share group has finished. */
+  readonly completed?: number;
+  /** Where the group is taken to start, if it has no offset yet. `offset` is then 0. */
+  readonly startsAt?: 'earliest' | 'latest';
+}
+
+export interface TrackedGroup extends Omit<GroupSummary, 'offsets'> {
+  readonly offsets: Iterable<[topic: string, Iterable<[partition: number, GroupPosition]>]>;
+}
+
+/** The broker does not know a consumer's auto.offset.reset, so it assumes the larger lag. */
+const NEVER_COMMITTED: GroupPosition = {
+  offset: 0,
+  topicId: undefined,
+  commitTimestampMs: -Infinity,
+  startsAt: 'earliest',
+};
+
 interface PartitionLag {
   readonly partition: number;
+  /** For a share group, the start offset plus the records after it that the group has finished. */
   readonly committedOffset: number;
   /** The high watermark. Undefined if the leader has never responded. `lag` and `lagMs` are then 0. */
   readonly endOffset: number | undefined;
@@ -41,8 +70,12 @@ interface PartitionLag {
 
 export interface TopicLag {
   readonly topic: string;
-  /** The partitions that have a committed offset. */
+  /** The partitions that have a committed offset, or all partitions if `neverCommitted` is true. */
   readonly partitions: readonly PartitionLag[];
+  /** True if members subscribe to the topic, but none has committed. Lag then counts from the log start. */
+  readonly neverCommitted: boolean;
+  /** How long the group has had unread records and made no progress, or 0 if below STALLED_AFTER_MS. */
+  stalledMs: number;
 }
 
 export interface GroupLag {
@@ -51,7 +84,6 @@ export interface GroupLag {
   /** The state as ListGroups reports it, such as `Stable`. */
   readonly state: string;
   readonly members: number;
-  /** Empty for a share group, which commits no offsets. */
   readonly topics: readonly TopicLag[];
 }
 
@@ -62,10 +94,14 @@ export interface TopicPartition {
 
 /** Queries partition leaders. A result is undefined if the leader is unreachable or returns an error. */
 export interface LeaderQueries {
-  /** Returns the high watermark if this process leads the partition. */
-  localEndOffset(id: TopicPartition): number | undefined;
-  /** Returns one high watermark for each of `ids`, or undefined if the request as a whole failed. */
-  endOffsets(leader: number, ids: readonly TopicPartition[]): Promise<(number | undefined)[] | undefined>;
+  /** Returns the partition if this process leads it. */
+  localPartition(id: TopicPartition): { logStartOffset: number; highWatermark: number } | undefined;
+  /** Returns one offset for each of `ids`, or undefined if the request as a whole failed. */
+  offsets(
+    leader: number,
+    ids: readonly TopicPartition[],
+    at: 'start' | 'end',
+  ): Promise<(number | undefined)[] | undefined>;
   nextRecord(leader: number, id: TopicPartition, offset: number): Promise<NextRecord | undefined>;
   maxTimestamp(leader: number, id: TopicPartition): Promise<number | undefined>;
 }
@@ -75,7 +111,9 @@ export interface ConsumerLagOptions {
   readonly leaders: LeaderQueries;
   image(): MetadataImage;
   /** Lists the groups that this process coordinates. The tracker yields to the event loop between groups. */
-  groups(): Iterable<GroupSummary>;
+  groups(): Iterable<TrackedGroup>;
+  /** Updates the positions that `groups` lists. It must wait only briefly. */
+  refreshPositions(): Promise<void>;
   /** Called for a bug in a background task. */
   readonly onError: (error: unknown) => void;
 }
@@ -83,6 +121,10 @@ export interface ConsumerLagOptions {
 interface TrackedPartition extends TopicPartition {
   topic: TopicImage;
   readonly history: AppendHistory;
+  /** The last known log start offset. */
+  startOffset: number;
+  /** The lowest position of any group, in the current measurement. */
+  lowestOffset: number;
   /** The numbers of the last measurement that used the partition, and of the last one with a new sample. */
   usedIn: number;
   sampledIn: number;
@@ -91,11 +133,14 @@ interface TrackedPartition extends TopicPartition {
 type MutablePartitionLag = { -readonly [Field in keyof PartitionLag]: PartitionLag[Field] };
 
 /** A committed offset whose age a lookup would improve. */
-interface Position {
+interface Estimate {
   readonly tracked: TrackedPartition;
-  readonly commitMs: number;
+  readonly position: GroupPosition;
   readonly result: MutablePartitionLag;
 }
+
+/** For each lagging topic of each group: the sum of its positions, and since when that has not changed. */
+type ProgressByTopic = Map<string, { readonly sum: number; readonly sinceMs: number }>;
 
 export class ConsumerLagTracker {
   readonly #options: ConsumerLagOptions;
@@ -106,6 +151,7 @@ export class ConsumerLagTracker {
   readonly #slicer: TimeSlicer;
   readonly #mutex = new Mutex();
   #measurement = 0;
+  #progress: ProgressByTopic = new Map();
 
   constructor(options: ConsumerLagOptions) {
     this.#options = options;
@@ -129,26 +175,42 @@ export class ConsumerLagTracker {
     return this.#mutex.run(async () => {
       this.#measurement += 1;
       await this.#slicer.forEach(this.#options.groups(), (group) => this.#trackPartitions(group));
-      await this.#sampleEndOffsets();
-      await this.#estimateGroups(visit);
+      await Promise.all([this.#sampleEndOffsets(), this.#options.refreshPositions()]);
+      const previous = this.#progress;
+      this.#progress = new Map();
+      await this.#estimateGroups((group) => {
+        for (const topic of group.topics) this.#detectStall(group.groupId, topic, previous);
+        visit(group);
+      });
     });
   }
 
-  #trackPartitions({ offsets }: GroupSummary): void {
+  /** Lists a group's positions by topic, and whether the group has never committed in that topic. */
+  *#positions(group: TrackedGroup): Generator<[string, Iterable<[number, GroupPosition]>, boolean]> {
+    for (const [name, committed] of group.offsets) yield [name, committed, false];
+    if (group.members === 0) return;
+    for (const name of group.uncommittedTopics()) {
+      const partitions = this.#options.image().topics.get(name)?.partitions ?? [];
+      yield [name, partitions.map((_, partition) => [partition, NEVER_COMMITTED]), true];
+    }
+  }
+
+  #trackPartitions(group: TrackedGroup): void {
     const image = this.#options.image();
-    for (const [name, committed] of offsets) {
+    for (const [name, committed] of this.#positions(group)) {
       const topic = image.topics.get(name);
       if (topic === undefined) continue;
       let partitions = this.#tracked.get(topic.id);
       if (partitions === undefined) this.#tracked.set(topic.id, (partitions = new Map()));
-      for (const [partition] of committed) {
+      for (const [partition, { offset }] of committed) {
         let tracked = partitions.get(partition);
         if (tracked === undefined) {
           if (partition >= topic.partitions.length) continue;
-          tracked = { topic, partition, history: new AppendHistory(), usedIn: 0, sampledIn: 0 };
+          tracked = { topic, partition, history: new AppendHistory(), startOffset: 0, lowestOffset: offset, usedIn: 0, sampledIn: 0 };
           partitions.set(partition, tracked);
         }
         tracked.topic = topic;
+        if (tracked.usedIn !== this.#measurement || offset < tracked.lowestOffset) tracked.lowestOffset = offset;
         tracked.usedIn = this.#measurement;
       }
     }
@@ -171,9 +233,10 @@ export class ConsumerLagTracker {
     const nowMs = clock.now();
     await this.#slicer.forEach(this.#allTracked(), (tracked) => {
       tracked.history.prune();
-      const endOffset = leaders.localEndOffset(tracked);
-      if (endOffset === undefined) addForLeader(remote, tracked, tracked);
-      else this.#addSample(tracked, endOffset, nowMs);
+      const local = leaders.localPartition(tracked);
+      if (local === undefined) return addForLeader(remote, tracked, tracked);
+      tracked.startOffset = local.logStartOffset;
+      this.#addSample(tracked, local.highWatermark, nowMs);
     });
     await this.#samplers.run(
       [...remote].map(([leader, partitions]) => [leader, () => this.#sampleLeader(leader, partitions)]),
@@ -184,11 +247,15 @@ export class ConsumerLagTracker {
     const { leaders, clock } = this.#options;
     for (let from = 0; from < partitions.length; from += PARTITIONS_PER_REQUEST) {
       const page = partitions.slice(from, from + PARTITIONS_PER_REQUEST);
-      const endOffsets = await leaders.endOffsets(leader, page);
+      const endOffsets = await leaders.offsets(leader, page, 'end');
       if (endOffsets === undefined) return;
       const nowMs = clock.now();
       for (const [index, endOffset] of endOffsets.entries())
         if (endOffset !== undefined) this.#addSample(page[index] as TrackedPartition, endOffset, nowMs);
+      const lagging = page.filter(({ lowestOffset, history }) => lowestOffset < (history.endOffset ?? 0));
+      const startOffsets = lagging.length === 0 ? [] : await leaders.offsets(leader, lagging, 'start');
+      for (const [index, tracked] of lagging.entries())
+        tracked.startOffset = startOffsets?.[index] ?? tracked.startOffset;
     }
   }
 
@@ -199,7 +266,7 @@ export class ConsumerLagTracker {
 
   async #estimateGroups(visit: (group: GroupLag) => void): Promise<void> {
     const nowMs = this.#options.clock.now();
-    const imprecise: Position[] = [];
+    const imprecise: Estimate[] = [];
     const deferred: GroupLag[] = [];
     // A group is listed twice if it changes its type or its coordinator while this loop yields.
     const seen = new Set<string>();
@@ -210,42 +277,43 @@ export class ConsumerLagTracker {
       if (imprecise.length === before) visit(group);
       else deferred.push(group);
     });
-    const byLeader = new Map<number, Position[]>();
-    await this.#slicer.forEach(imprecise, (position) => addForLeader(byLeader, position.tracked, position));
+    const byLeader = new Map<number, Estimate[]>();
+    await this.#slicer.forEach(imprecise, (estimate) => addForLeader(byLeader, estimate.tracked, estimate));
     await this.#lookups.run(
       [...byLeader].map(([leader, all]) => [leader, () => this.#lookUp(leader, this.#nextLookups(all))]),
     );
     // A lookup also serves the other groups that are at the same offset.
-    await this.#slicer.forEach(imprecise, ({ tracked, commitMs, result }) =>
-      this.#estimate(tracked, commitMs, result, nowMs),
+    await this.#slicer.forEach(imprecise, ({ tracked, position, result }) =>
+      this.#estimate(tracked, position, result, nowMs),
     );
     await this.#slicer.forEach(deferred, visit);
   }
 
   /** Adds the positions that need a lookup to `imprecise`. */
-  #estimateGroup(summary: GroupSummary, nowMs: number, imprecise: Position[]): GroupLag {
+  #estimateGroup(summary: TrackedGroup, nowMs: number, imprecise: Estimate[]): GroupLag {
     const image = this.#options.image();
     const topics: TopicLag[] = [];
-    for (const [name, committed] of summary.offsets) {
+    for (const [name, committed, neverCommitted] of this.#positions(summary)) {
       const id = image.topics.get(name)?.id ?? '';
       const trackedPartitions = this.#tracked.get(id);
       const partitions: PartitionLag[] = [];
-      for (const [partition, { offset, topicId = id, commitTimestampMs: commitMs }] of committed) {
+      for (const [partition, position] of committed) {
+        const { offset, topicId = id, completed = 0 } = position;
         // An offset that was first committed during this measurement has no sample yet.
         const tracked = trackedPartitions?.get(partition);
         if (tracked === undefined || offset < 0 || topicId !== id) continue;
         const result = {
           partition,
-          committedOffset: offset,
+          committedOffset: offset + completed,
           endOffset: undefined,
           lag: 0,
           lagMs: 0,
           isStale: true,
         };
         partitions.push(result);
-        if (!this.#estimate(tracked, commitMs, result, nowMs)) imprecise.push({ tracked, commitMs, result });
+        if (!this.#estimate(tracked, position, result, nowMs)) imprecise.push({ tracked, position, result });
       }
-      if (partitions.length > 0) topics.push({ topic: name, partitions });
+      if (partitions.length > 0) topics.push({ topic: name, partitions, neverCommitted, stalledMs: 0 });
     }
     const { groupId, type, state, members } = summary;
     return { groupId, type, state, members, topics };
@@ -253,47 +321,55 @@ export class ConsumerLagTracker {
 
   /** Fills in `result`. Returns false if a lookup would improve it. */
   #estimate(
-    { history, sampledIn }: TrackedPartition,
-    commitMs: number,
+    tracked: TrackedPartition,
+    position: GroupPosition,
     result: MutablePartitionLag,
     nowMs: number,
   ): boolean {
+    const { history, sampledIn } = tracked;
     const { endOffset } = history;
     if (endOffset === undefined) return true;
-    const { ageMs, lookUpFrom, needsMaxTimestamp } = history.estimate(
-      result.committedOffset,
-      commitMs,
-      nowMs,
-    );
+    const next = nextOffset(tracked, position);
+    const { ageMs, lookUpFrom, needsMaxTimestamp } = history.estimate(next, position.commitTimestampMs, nowMs);
     result.endOffset = endOffset;
-    result.lag = Math.max(0, endOffset - result.committedOffset);
-    result.lagMs = Math.round(ageMs);
+    result.lag = Math.max(0, endOffset - (position.startsAt === undefined ? result.committedOffset : next));
+    result.lagMs = result.lag === 0 ? 0 : Math.round(ageMs);
     result.isStale = sampledIn !== this.#measurement;
     return result.isStale || (lookUpFrom === undefined && needsMaxTimestamp !== true);
   }
 
+  #detectStall(groupId: string, lag: TopicLag, previous: ProgressByTopic): void {
+    const lagMs = lag.partitions.reduce((max, partition) => Math.max(max, partition.lagMs), 0);
+    if (lagMs === 0 || lag.neverCommitted) return;
+    const nowMs = this.#options.clock.monotonic();
+    const key = `${lag.topic}/${groupId}`;
+    const sum = lag.partitions.reduce((total, { committedOffset }) => total + committedOffset, 0);
+    const before = previous.get(key);
+    const progress = before?.sum === sum ? before : { sum, sinceMs: nowMs };
+    this.#progress.set(key, progress);
+    const stalledMs = Math.round(Math.min(lagMs, nowMs - progress.sinceMs));
+    if (stalledMs >= STALLED_AFTER_MS) lag.stalledMs = stalledMs;
+  }
+
   /** Selects the positions to look up. The selection rotates, so that failing lookups starve no others. */
-  #nextLookups(all: readonly Position[]): readonly Position[] {
+  #nextLookups(all: readonly Estimate[]): readonly Estimate[] {
     if (all.length <= MAX_LOOKUPS_PER_LEADER) return all;
     const page = this.#measurement % Math.ceil(all.length / MAX_LOOKUPS_PER_LEADER);
     const from = Math.min(page * MAX_LOOKUPS_PER_LEADER, all.length - MAX_LOOKUPS_PER_LEADER);
     return all.slice(from, from + MAX_LOOKUPS_PER_LEADER);
   }
 
-  async #lookUp(leader: number, positions: readonly Position[]): Promise<void> {
+  async #lookUp(leader: number, estimates: readonly Estimate[]): Promise<void> {
     const { leaders, clock } = this.#options;
-    for (const { tracked, commitMs, result } of positions) {
+    for (const { tracked, position } of estimates) {
       await this.#slicer.yieldIfNeeded();
       const { history } = tracked;
-      const { lookUpFrom, needsMaxTimestamp } = history.estimate(
-        result.committedOffset,
-        commitMs,
-        clock.now(),
-      );
+      const next = nextOffset(tracked, position);
+      const { lookUpFrom, needsMaxTimestamp } = history.estimate(next, position.commitTimestampMs, clock.now());
       if (lookUpFrom !== undefined) {
         const found = await leaders.nextRecord(leader, tracked, lookUpFrom);
         if (found === undefined) continue;
-        history.addLookup(result.committedOffset, found);
+        history.addLookup(next, found);
       }
       if (needsMaxTimestamp === true) {
         const timestamp = await leaders.maxTimestamp(leader, tracked);
@@ -301,6 +377,11 @@ export class ConsumerLagTracker {
       }
     }
   }
+}
+
+/** Returns the lowest offset that a group can still read. Retention may have deleted its position. */
+function nextOffset({ history, startOffset }: TrackedPartition, { offset, startsAt }: GroupPosition): number {
+  return startsAt === 'latest' ? (history.endOffset ?? 0) : Math.max(offset, startOffset);
 }
 
 /** Adds `item` to the list of the partition's leader. Does nothing if the partition has no leader. */

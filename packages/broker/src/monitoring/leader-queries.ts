@@ -11,6 +11,7 @@ import {
 } from '@moldau/protocol/messages/list-offsets';
 import type { ProcessContext } from '../api/context.ts';
 import {
+  EARLIEST_TIMESTAMP,
   findOffset,
   type FoundOffset,
   LATEST_TIMESTAMP,
@@ -61,10 +62,11 @@ export function createLeaderQueries(
     }
   };
   return {
-    localEndOffset: (id) => findLocalPartition(context, brokerIds, id)?.highWatermark,
-    async endOffsets(leader, ids) {
+    localPartition: (id) => findLocalPartition(context, brokerIds, id),
+    async offsets(leader, ids, at) {
       if (brokerIds.has(leader)) return undefined;
-      return (await listOffsets(peers, leader, ids, LATEST_TIMESTAMP))?.map((found) => found?.offset);
+      const timestamp = at === 'end' ? LATEST_TIMESTAMP : EARLIEST_TIMESTAMP;
+      return (await listOffsets(peers, leader, ids, timestamp))?.map((found) => found?.offset);
     },
     nextRecord: (leader, id, offset) => query(leader, id, nextRecordTimestamp(offset)),
     maxTimestamp: async (leader, id) => (await query(leader, id, MAX_TIMESTAMP))?.timestamp,

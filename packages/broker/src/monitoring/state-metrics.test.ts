@@ -5,6 +5,7 @@ import {
   consumerGroupHeartbeatRequest,
   consumerGroupHeartbeatResponse,
 } from '@moldau/protocol/messages/consumer-group-heartbeat';
+import { deleteRecordsRequest, deleteRecordsResponse } from '@moldau/protocol/messages/delete-records';
 import { listOffsetsRequest, listOffsetsResponse } from '@moldau/protocol/messages/list-offsets';
 import {
   shareGroupHeartbeatRequest,
@@ -66,6 +67,15 @@ const withTopic = (body: (cluster: SimulatedCluster, client: SimulatedClient) =>
     await body(cluster, client);
   });
 
+/** Deletes the records of a partition of `t` before `offset`. */
+async function deleteRecords(client: SimulatedClient, offset: number, partitionIndex = 0): Promise<void> {
+  const { topics } = await sendRequest(client, deleteRecordsRequest, deleteRecordsResponse, {
+    topics: [{ name: 't', partitions: [{ partitionIndex, offset }] }],
+    timeoutMs: 10_000,
+  });
+  assert.equal(topics[0]?.partitions[0]?.errorCode, ErrorCode.NONE);
+}
+
 async function restart(cluster: SimulatedCluster): Promise<void> {
   await cluster.stop();
   await cluster.start();
@@ -112,6 +122,46 @@ describe('consumer lag', () => {
       await commit(cluster, 1);
       await restart(cluster);
       assert.deepEqual(await read(cluster, LAG, LAG_SECONDS), [2, 180]);
+    }),
+  );
+
+  it(
+    'in seconds counts only the records that have not been deleted',
+    withTopic(async (cluster, client) => {
+      await produce(client, 't', batchAt(cluster.now(), 5));
+      await commit(cluster, 3);
+      await cluster.sleep(MINUTE);
+      await produce(client, 't', batchAt(cluster.now(), 5));
+      assert.deepEqual(await read(cluster, LAG, LAG_SECONDS), [7, 60]);
+      await deleteRecords(client, 5);
+      await cluster.sleep(MINUTE);
+      assert.deepEqual(await read(cluster, LAG, LAG_SECONDS), [7, 60]);
+      await deleteRecords(client, 10);
+      assert.deepEqual(await read(cluster, LAG, LAG_SECONDS), [7, 0]);
+    }),
+  );
+
+  it(
+    'of a group that has members and has never committed counts from the log start',
+    withTopic(async (cluster, client) => {
+      await produce(client, 't', batchAt(cluster.now() - 20 * MINUTE, 60));
+      await deleteRecords(client, 10);
+      await findCoordinator(client, 'g');
+      await cluster.sleep(1000);
+      await sendRequest(client, consumerGroupHeartbeatRequest, consumerGroupHeartbeatResponse, {
+        groupId: 'g',
+        memberId: 'AAAAAAAAAAAAAAAAAAAABA',
+        rebalanceTimeoutMs: 10_000,
+        subscribedTopicNames: ['t'],
+        topicPartitions: [],
+      });
+      const keys = ['moldau_consumergroup_uncommitted_lag_records g t', LAG];
+      assert.deepEqual(await read(cluster, ...keys), [50, undefined]);
+      const [group] = await cluster.running.consumerLag.measure();
+      assert.equal(group?.topics[0]?.neverCommitted, true);
+      assert.equal(Math.round(group.topics[0].partitions[0]!.lagMs / MINUTE), 20);
+      await cluster.sleep(MINUTE);
+      assert.deepEqual(await read(cluster, ...keys), [undefined, undefined], 'the member has left');
     }),
   );
 
@@ -202,7 +252,7 @@ describe('transactions', () => {
 });
 
 it(
-  "reports a share group's backlog, also without members, and its dead letters",
+  "reports a share group's backlog and stall, also without members, and its dead letters",
   withTopic(async (cluster, client) => {
     const group = { resourceType: ConfigResourceType.GROUP, resourceName: 'group' };
     await createTopic(client, 'dlq.t', 1, { 'errors.deadletterqueue.group.enable': 'true' });
@@ -217,11 +267,23 @@ it(
       subscribedTopicNames: ['t'],
     });
     await cluster.sleep(1000);
+    assert.deepEqual(await read(cluster, 'moldau_sharegroup_backlog_records group t'), [5], 'before a fetch');
     await member.fetch();
     await member.acknowledge(parseAcks('0 0 1', '1 2 3'), true);
     await cluster.sleep(2 * MINUTE);
     const keys = ['moldau_groups share Empty', 'moldau_sharegroup_dead_letters_total'];
     assert.deepEqual(await read(cluster, 'moldau_sharegroup_backlog_records group t', ...keys), [2, 1, 2]);
+
+    const progress = ['lag_seconds group t', 'position_sum group t', 'members group'].map(
+      (key) => `moldau_sharegroup_${key}`,
+    );
+    const stalledMinutes = async (): Promise<number> =>
+      Math.round((await cluster.running.consumerLag.measure())[0]!.topics[0]!.stalledMs / MINUTE);
+    assert.deepEqual([await read(cluster, ...progress), await stalledMinutes()], [[121, 3, 0], 0]);
+    await cluster.sleep(3 * MINUTE);
+    assert.deepEqual([await read(cluster, ...progress), await stalledMinutes()], [[301, 3, 0], 3]);
+    await deleteRecords(client, 5);
+    assert.deepEqual([await read(cluster, progress[0]!), await stalledMinutes()], [[0], 0]);
   }),
 );
 
@@ -286,6 +348,17 @@ describe('in a cluster', () => {
         group?.topics[0]?.partitions.map(({ lagMs }) => Math.floor(lagMs / 10_000)),
         [6, 6, 6],
       );
+    }));
+
+  it('reports no lag in seconds once other processes have deleted the unread records', () =>
+    withCluster(async (cluster, coordinator) => {
+      assert((await scrapeMachine(cluster, coordinator)).get(LAG_SECONDS)! >= 60);
+      const client = await cluster.connect();
+      for (const partition of [0, 1, 2]) {
+        const leader = await cluster.connect(await findLeaderIndex(cluster, client, 't', partition));
+        await deleteRecords(leader, 10, partition);
+      }
+      assert.equal((await scrapeMachine(cluster, coordinator)).get(LAG_SECONDS), 0);
     }));
 
   it('uses the last known offsets of an unresponsive leader, and waits for it only once', () =>

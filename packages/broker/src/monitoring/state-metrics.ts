@@ -20,7 +20,7 @@ import type { Peers } from '../peers/peers.ts';
 import { BackgroundTasks } from './background-tasks.ts';
 import { ConsumerLagTracker, type GroupLag, type TopicLag, type TopicPartition } from './consumer-lag.ts';
 import { createLeaderQueries, findLocalPartition } from './leader-queries.ts';
-import { ShareBacklog, type TopicBacklog } from './share-backlog.ts';
+import { SharePositions } from './share-positions.ts';
 
 /** The time that Kafka adds to `transaction.max.timeout.ms` before it considers a transaction late. */
 const LATE_TRANSACTION_PADDING_MS = 5 * 60_000;
@@ -35,8 +35,7 @@ export class StateMetrics {
   /** Any of the brokers, for the state that they share. */
   readonly #process: BrokerContext;
   readonly #brokerIds: ReadonlySet<number>;
-  readonly #backlogs: readonly ShareBacklog[];
-  readonly #tasks: BackgroundTasks<ShareBacklog | 'disk'>;
+  readonly #tasks: BackgroundTasks<SharePositions | 'disk'>;
   readonly #unsubscribe: () => void;
   #diskSpace: { readonly free: number; readonly total: number } | undefined;
   #leaderChanges = 0;
@@ -50,13 +49,22 @@ export class StateMetrics {
     const onError = (err: unknown): void =>
       logger.error({ event: 'metrics.refresh_failed', err }, 'metrics refresh failed');
     this.#tasks = new BackgroundTasks(clock, onError);
-    this.#backlogs = brokers.map(({ groups }) => new ShareBacklog(groups));
+    const sharePositions = brokers.map(({ groups, shares }) => new SharePositions(groups, shares));
     this.lag = new ConsumerLagTracker({
       clock,
       onError,
       leaders: createLeaderQueries(this.#process, this.#brokerIds, peers),
       image: () => metadata.image,
-      groups: () => brokers.values().flatMap(({ groups }) => groups.summaries()),
+      groups: () =>
+        brokers.values().flatMap(({ groups }, index) =>
+          groups.summaries().map((group) =>
+            group.type === 'share' ? { ...group, offsets: sharePositions[index]!.forGroup(group.groupId) } : group,
+          ),
+        ),
+      refreshPositions: () =>
+        this.#tasks.run(
+          this.#process.holdsLease() ? sharePositions.map((item) => [item, () => item.refresh()]) : [],
+        ),
     });
     this.#unsubscribe = metadata.subscribe((...change) => this.#countLeaderChanges(...change));
   }
@@ -68,31 +76,17 @@ export class StateMetrics {
   async collect(out: BrokerCollection): Promise<void> {
     const holdsLease = this.#process.holdsLease();
     // These run concurrently, so that their waits do not add up.
-    await Promise.all([this.#reportGroups(out, holdsLease), this.#refresh(holdsLease)]);
+    await Promise.all([this.#reportGroups(out, holdsLease), this.#refreshDiskSpace()]);
     this.#reportCounters(out);
     await this.#reportTransactions(out, holdsLease ? this.#brokers : []);
     await this.#reportPartitions(out, holdsLease ? this.#brokerIds : new Set());
-    if (!holdsLease) return;
-    for (const backlog of this.#backlogs)
-      await out.forEach(backlog.topics(), ({ groupId, topic, records }) =>
-        out.add('moldau_sharegroup_backlog_records', records, toGroupLabel(groupId), topic),
-      );
   }
 
-  /** Returns the backlog of the share groups that this process coordinates. */
-  async measureShareBacklogs(): Promise<Iterable<TopicBacklog>> {
-    await this.#refresh(this.#process.holdsLease());
-    return this.#backlogs.values().flatMap((backlog) => backlog.topics());
-  }
-
-  #refresh(holdsLease: boolean): Promise<void> {
-    const readDiskSpace = async (): Promise<void> => {
+  #refreshDiskSpace(): Promise<void> {
+    const read = async (): Promise<void> => {
       this.#diskSpace = await this.#process.logs.space();
     };
-    const backlogs = this.#backlogs.map(
-      (backlog, i) => [backlog, () => backlog.refresh(this.#brokers[i]!.groups.shareGroupIds())] as const,
-    );
-    return this.#tasks.run([['disk', readDiskSpace], ...(holdsLease ? backlogs : [])]);
+    return this.#tasks.run([['disk', read]]);
   }
 
   #reportCounters(out: BrokerCollection): void {
@@ -122,8 +116,12 @@ export class StateMetrics {
       const byState = counts.get(type)!;
       byState.set(state, (byState.get(state) ?? 0) + 1);
       const label = toGroupLabel(groupId);
-      if (type !== 'share') out.set('kafka_consumergroup_members', members, label);
-      for (const topic of topics) stale += reportTopicLag(out, label, topic);
+      out.set(type === 'share' ? 'moldau_sharegroup_members' : 'kafka_consumergroup_members', members, label);
+      for (const topic of topics)
+        if (type === 'share') reportShareLag(out, label, topic);
+        else if (topic.neverCommitted)
+          out.set('moldau_consumergroup_uncommitted_lag_records', sumOf(topic, 'lag'), label, topic.topic);
+        else stale += reportTopicLag(out, label, topic);
     };
     if (holdsLease) await this.lag.forEachGroup(report);
     out.set('moldau_consumergroup_lag_stale_partitions', stale);
@@ -211,6 +209,16 @@ function reportReplicas(out: BrokerCollection, topic: string, index: number, sta
     topic,
     index,
   );
+}
+
+const sumOf = ({ partitions }: TopicLag, field: 'lag' | 'committedOffset'): number =>
+  partitions.reduce((sum, partition) => sum + partition[field], 0);
+
+function reportShareLag(out: BrokerCollection, groupId: string, lag: TopicLag): void {
+  const lagMs = lag.partitions.reduce((max, partition) => Math.max(max, partition.lagMs), 0);
+  out.set('moldau_sharegroup_backlog_records', sumOf(lag, 'lag'), groupId, lag.topic);
+  out.set('moldau_sharegroup_lag_seconds', lagMs / 1000, groupId, lag.topic);
+  out.set('moldau_sharegroup_position_sum', sumOf(lag, 'committedOffset'), groupId, lag.topic);
 }
 
 /** Returns the number of stale partitions. */

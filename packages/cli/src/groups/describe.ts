@@ -5,6 +5,7 @@ import type { TopicPartition } from '@moldau/client';
 import { clientCommand, commandAction } from '../command/client-command.ts';
 import { noSuchGroup } from '../command/command-failure.ts';
 import { collectResults } from '../command/batch-results.ts';
+import { fetchGroupHealth, formatProgress } from './health.ts';
 
 export function addGroupsDescribe(parent: Command): void {
   clientCommand(parent, 'describe <groups...>').action(
@@ -17,8 +18,9 @@ export function addGroupsDescribe(parent: Command): void {
       for (const { group } of dead) context.reportError(noSuchGroup(group));
       const existing = groups.filter(({ state }) => state !== 'Dead');
       if (existing.length > 0) {
+        const health = await fetchGroupHealth(context);
         await context.output.show({
-          data: existing,
+          data: existing.map((group) => ({ ...group, health: health?.get(group.group) })),
           tables: existing.flatMap((group) => [
             {
               fields: [
@@ -28,6 +30,9 @@ export function addGroupsDescribe(parent: Command): void {
                 ['assignor', group.assignor],
                 ...(group.epoch === undefined ? [] : ([['epoch', group.epoch]] as const)),
                 ['members', group.members.length],
+                ...(health?.get(group.group) ?? []).map(
+                  (topic) => ['progress', `${topic.topic}: ${formatProgress([topic])}`] as const,
+                ),
               ],
             },
             {

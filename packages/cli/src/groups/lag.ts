@@ -13,6 +13,7 @@ import { EXIT, type ExitCode } from '../command/exit-code.ts';
 import { collectList, integerInRange, parseDuration } from '../command/option-values.ts';
 import { formatCount, formatNames } from '../output/format.ts';
 import { renderView, type View } from '../output/output.ts';
+import { fetchGroupHealth, formatProgress, type TopicHealth } from './health.ts';
 
 /**
  * Converts a share group's offsets to the structure that is used for a consumer group's lag. The
@@ -73,6 +74,25 @@ async function fetchShareGroupLags(
   );
 }
 
+/** `health` is undefined if the brokers do not report it. */
+type ReportedLag = GroupLag & { readonly health: readonly TopicHealth[] | undefined };
+
+/** Adds the topics in which a group has never committed. Their lag counts from the log start. */
+async function addUncommittedTopics(
+  admin: Admin,
+  lag: GroupLag,
+  topics: readonly string[],
+  call: CallOptions,
+): Promise<GroupLag> {
+  if (topics.length === 0) return lag;
+  const added = (await admin.groups.lag(lag.group, { ...call, topics })).partitions.map((partition) => {
+    const { start, end } = partition;
+    return { ...partition, lag: partition.lag ?? (start === undefined || end === undefined ? undefined : end - start) };
+  });
+  const partitions = [...lag.partitions.filter(({ topic }) => !topics.includes(topic)), ...added];
+  return { ...lag, partitions, total: partitions.reduce((sum, partition) => sum + (partition.lag ?? 0), 0) };
+}
+
 interface LagOptions {
   readonly watch?: boolean;
   readonly interval?: number;
@@ -87,7 +107,7 @@ const CLEAR = '\u001b[2J\u001b[H';
 
 export function addGroupsLag(parent: Command): void {
   clientCommand(parent, 'lag [groups...]')
-    .description('Show the lag of the named groups (default: all groups with committed offsets).')
+    .description('Show the lag of the named groups (default: all groups that consume a topic).')
     .option('-w, --watch', 'keep refreshing until Ctrl-C')
     .option(
       '--interval <duration>',
@@ -129,7 +149,7 @@ function checkMaxLag(context: CommandContext, lags: readonly GroupLag[], max: nu
 
 interface LagSample {
   readonly at: number;
-  readonly lags: readonly GroupLag[];
+  readonly lags: readonly ReportedLag[];
   readonly exitCode: ExitCode;
 }
 
@@ -154,10 +174,18 @@ async function sampleLag(
     listed === undefined
       ? maybeShareGroups.filter(isShare)
       : listed.map(({ group }) => group).filter(isShare);
-  const lags = [
+  const health = await fetchGroupHealth(context);
+  const committed = [
     ...found.filter(({ group }) => !shareGroups.includes(group)),
     ...(await fetchShareGroupLags(admin, shareGroups, options.topic, context.call)),
-  ].filter(({ partitions }) => partitions.length > 0 || names.length > 0);
+  ];
+  const lags: ReportedLag[] = [];
+  for (const lag of committed) {
+    const own = health && (health.get(lag.group) ?? []).filter(({ topic }) => options.topic?.includes(topic) ?? true);
+    const uncommitted = (own ?? []).flatMap(({ topic, neverCommitted }) => (neverCommitted ? topic : []));
+    const complete = await addUncommittedTopics(admin, lag, uncommitted, context.call);
+    if (complete.partitions.length > 0 || names.length > 0) lags.push({ ...complete, health: own });
+  }
   return {
     at: Date.now(),
     lags: lags.toSorted((a, b) => (a.group < b.group ? -1 : 1)),
@@ -221,7 +249,7 @@ function fitToScreen(text: string): string {
   );
 }
 
-function toView(lags: readonly GroupLag[], previous: LagSample | undefined, at = 0): View {
+function toView(lags: readonly ReportedLag[], previous: LagSample | undefined, at = 0): View {
   const previousOffsets = new Map<string, number>();
   for (const { group, partitions } of previous?.lags ?? []) {
     for (const { topic, partition, committed } of partitions) {
@@ -252,6 +280,10 @@ function toView(lags: readonly GroupLag[], previous: LagSample | undefined, at =
     ]),
   );
   const total = lags.reduce((sum, each) => sum + each.total, 0);
+  // A line for each topic that needs attention keeps the table narrow.
+  const notes = lags.flatMap(({ group, health = [] }) =>
+    health.flatMap((topic) => (topic.lagMs > 0 ? `${group} on ${topic.topic}: ${formatProgress([topic])}` : [])),
+  );
   return {
     data: lags,
     tables: [
@@ -269,6 +301,7 @@ function toView(lags: readonly GroupLag[], previous: LagSample | undefined, at =
         empty: 'No group has committed offsets.',
       },
       ...(rows.length > 1 ? [`Total lag: ${formatCount(total)}`] : []),
+      ...(notes.length > 0 ? [notes.join('\n')] : []),
     ],
   };
 }

@@ -3,6 +3,7 @@
 import type { Command } from 'commander';
 import { clientCommand, commandAction } from '../command/client-command.ts';
 import { collectList } from '../command/option-values.ts';
+import { fetchGroupHealth, formatProgress } from './health.ts';
 
 export function addGroupsList(parent: Command): void {
   clientCommand(parent, 'list')
@@ -23,8 +24,9 @@ export function addGroupsList(parent: Command): void {
           void context.output.write(groups.map(({ group }) => `${group}\n`).join(''));
           return;
         }
+        const health = await fetchGroupHealth(context);
         await context.output.show({
-          data: groups,
+          data: groups.map((group) => ({ ...group, health: health?.get(group.group) })),
           tables: [
             {
               columns: [
@@ -33,6 +35,7 @@ export function addGroupsList(parent: Command): void {
                 'type',
                 'protocol',
                 { head: 'coordinator', align: 'right' },
+                ...(health === undefined ? [] : ['progress']),
               ],
               rows: groups.map(({ group, state, type, protocolType, coordinator }) => [
                 group,
@@ -40,6 +43,7 @@ export function addGroupsList(parent: Command): void {
                 type,
                 protocolType,
                 coordinator,
+                ...(health === undefined ? [] : [formatProgress(health.get(group))]),
               ]),
               empty: 'There are no groups.',
             },

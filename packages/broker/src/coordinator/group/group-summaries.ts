@@ -22,7 +22,12 @@ export interface GroupSummary {
   readonly members: number;
   /** A live view of the group's committed offsets. Read it before yielding to the event loop. */
   readonly offsets: ReturnType<CommittedOffsets['forGroup']>;
+  /** The topics that members subscribe to, but in which the group has no committed offset. */
+  uncommittedTopics(): Iterable<string>;
 }
+
+/** The assignor of Moldau's Connect workers. They subscribe to topics only to divide their tasks. */
+const CONNECT_ASSIGNOR = 'moldau-connect';
 
 /** Lists the groups of one shard. */
 export function* summarizeGroups(shard: GroupMetadataManager): Generator<GroupSummary> {
@@ -31,6 +36,7 @@ export function* summarizeGroups(shard: GroupMetadataManager): Generator<GroupSu
     type: GroupType,
     protocolType: string,
     state: string,
+    subscribed: () => Iterable<string> = () => [],
   ): GroupSummary => {
     return {
       groupId,
@@ -39,12 +45,16 @@ export function* summarizeGroups(shard: GroupMetadataManager): Generator<GroupSu
       state,
       members: members.size,
       offsets: shard.offsets.forGroup(groupId),
+      uncommittedTopics: () =>
+        new Set(Iterator.from(subscribed()).filter((topic) => !shard.offsets.hasTopic(groupId, topic))),
     };
   };
   for (const group of shard.classicGroups())
-    yield summarize(group, 'classic', group.protocolType ?? '', group.state);
+    yield summarize(group, 'classic', group.protocolType ?? '', group.state, () =>
+      group.protocolName === CONNECT_ASSIGNOR ? [] : (group.subscribedTopics ?? []),
+    );
   for (const group of shard.consumerGroups.values())
-    yield summarize(group, 'consumer', CONSUMER_PROTOCOL_TYPE, group.state);
+    yield summarize(group, 'consumer', CONSUMER_PROTOCOL_TYPE, group.state, () => group.subscribedTopics());
   for (const group of shard.shareGroups.values())
     yield summarize(group, 'share', 'share', getShareGroupState(group));
   for (const group of shard.streamsGroups.values())

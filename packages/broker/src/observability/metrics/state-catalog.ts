@@ -38,6 +38,10 @@ const GROUP_METRICS = defineMetrics('Groups', {
     GROUP_TOPIC,
     'Time since the oldest unconsumed record was appended, or 0 if the group has consumed all records.',
   ),
+  moldau_consumergroup_uncommitted_lag_records: gauge(
+    GROUP_TOPIC,
+    'Records in a topic that the members subscribe to, if the group has no committed offset in that topic.',
+  ),
   moldau_consumergroup_lag_stale_partitions: gauge(
     [],
     'Committed offsets whose partition leader did not respond in time. Their lag uses the last known high watermark.',
@@ -51,6 +55,15 @@ const GROUP_METRICS = defineMetrics('Groups', {
     ['group', 'topic'],
     'Records that a share group has neither acknowledged nor archived.',
   ),
+  moldau_sharegroup_lag_seconds: gauge(
+    ['group', 'topic'],
+    'Time since the oldest record of the backlog was appended, or 0 if there is none.',
+  ),
+  moldau_sharegroup_position_sum: gauge(
+    ['group', 'topic'],
+    'The sum of the start offsets and of the finished records after them. It rises as the group makes progress.',
+  ),
+  moldau_sharegroup_members: gauge(['group'], 'Members of the share group.'),
   moldau_sharegroup_dead_letters_total: counter([], 'Records written to dead-letter topics.'),
   moldau_sharegroup_dead_letter_failures_total: counter(
     [],

@@ -127,6 +127,12 @@ export class ConsumerGroup {
     return memberId === undefined ? undefined : this.members.get(memberId);
   }
 
+  /** Lists the topics that the members subscribe to, by name or by regular expression. Names can repeat. */
+  *subscribedTopics(): Generator<string> {
+    for (const { topics } of this.patterns.values()) yield* topics;
+    for (const { subscribedTopics } of this.members.values()) yield* subscribedTopics;
+  }
+
   /** Whether any member subscribes to the topic, by name or by regular expression. */
   isSubscribedTo(topic: string): boolean {
     for (const { topics } of this.patterns.values()) if (topics.includes(topic)) return true;

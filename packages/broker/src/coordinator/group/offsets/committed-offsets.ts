@@ -90,6 +90,10 @@ export class CommittedOffsets {
     return this.#groups.has(groupId);
   }
 
+  hasTopic(groupId: string, topic: string): boolean {
+    return this.#groups.get(groupId)?.has(topic) === true;
+  }
+
   /** The group's offsets by topic and partition. */
   forGroup(
     groupId: string,
