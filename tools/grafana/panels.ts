@@ -597,7 +597,8 @@ export const ROWS: readonly Row[] = [
       },
       {
         title: 'Retrying and stalled tasks',
-        description: 'Tasks that retry after an error, or that wait for Kafka or for a call that does not return.',
+        description:
+          'Tasks that retry after an error, or that wait for Kafka or for a call that does not return.',
         unit: 'none',
         queries: {
           '{{connector}} retrying': top(sum('moldau_connect_task_retrying', 'connector', WORKERS)),

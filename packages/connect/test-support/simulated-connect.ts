@@ -29,8 +29,11 @@ export class SimulatedConnect {
   }
 
   /** Starts the broker and runs `body`, which may await only responses and simulated time. */
-  static async run(body: (simulation: SimulatedConnect) => Promise<void>): Promise<void> {
-    const cluster = new SimulatedCluster({ config: BROKER_CONFIG });
+  static async run(
+    body: (simulation: SimulatedConnect) => Promise<void>,
+    brokerConfig: readonly string[] = [],
+  ): Promise<void> {
+    const cluster = new SimulatedCluster({ config: [...BROKER_CONFIG, ...brokerConfig] });
     const work = cluster.start().then(() => body(new SimulatedConnect(cluster)));
     await cluster.scheduler.run(work, { limitMs: DAY });
   }

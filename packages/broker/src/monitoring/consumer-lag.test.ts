@@ -61,7 +61,13 @@ it('lists a group once, and omits offsets that are negative or belong to a delet
     { partition: 3, committedOffset: 99, endOffset: 10, lag: 0, lagMs: 0, isStale: false },
   ];
   assert.deepEqual(await measure(), [
-    { groupId: 'g', type: 'classic', state: 'Empty', members: 0, topics: [{ topic: 't', partitions, neverCommitted: false, stalledMs: 0 }] },
+    {
+      groupId: 'g',
+      type: 'classic',
+      state: 'Empty',
+      members: 0,
+      topics: [{ topic: 't', partitions, neverCommitted: false, stalledMs: 0 }],
+    },
   ]);
 });
 

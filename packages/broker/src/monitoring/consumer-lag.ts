@@ -206,11 +206,20 @@ export class ConsumerLagTracker {
         let tracked = partitions.get(partition);
         if (tracked === undefined) {
           if (partition >= topic.partitions.length) continue;
-          tracked = { topic, partition, history: new AppendHistory(), startOffset: 0, lowestOffset: offset, usedIn: 0, sampledIn: 0 };
+          tracked = {
+            topic,
+            partition,
+            history: new AppendHistory(),
+            startOffset: 0,
+            lowestOffset: offset,
+            usedIn: 0,
+            sampledIn: 0,
+          };
           partitions.set(partition, tracked);
         }
         tracked.topic = topic;
-        if (tracked.usedIn !== this.#measurement || offset < tracked.lowestOffset) tracked.lowestOffset = offset;
+        if (tracked.usedIn !== this.#measurement || offset < tracked.lowestOffset)
+          tracked.lowestOffset = offset;
         tracked.usedIn = this.#measurement;
       }
     }
@@ -330,7 +339,11 @@ export class ConsumerLagTracker {
     const { endOffset } = history;
     if (endOffset === undefined) return true;
     const next = nextOffset(tracked, position);
-    const { ageMs, lookUpFrom, needsMaxTimestamp } = history.estimate(next, position.commitTimestampMs, nowMs);
+    const { ageMs, lookUpFrom, needsMaxTimestamp } = history.estimate(
+      next,
+      position.commitTimestampMs,
+      nowMs,
+    );
     result.endOffset = endOffset;
     result.lag = Math.max(0, endOffset - (position.startsAt === undefined ? result.committedOffset : next));
     result.lagMs = result.lag === 0 ? 0 : Math.round(ageMs);
@@ -365,7 +378,11 @@ export class ConsumerLagTracker {
       await this.#slicer.yieldIfNeeded();
       const { history } = tracked;
       const next = nextOffset(tracked, position);
-      const { lookUpFrom, needsMaxTimestamp } = history.estimate(next, position.commitTimestampMs, clock.now());
+      const { lookUpFrom, needsMaxTimestamp } = history.estimate(
+        next,
+        position.commitTimestampMs,
+        clock.now(),
+      );
       if (lookUpFrom !== undefined) {
         const found = await leaders.nextRecord(leader, tracked, lookUpFrom);
         if (found === undefined) continue;

@@ -56,11 +56,17 @@ export class StateMetrics {
       leaders: createLeaderQueries(this.#process, this.#brokerIds, peers),
       image: () => metadata.image,
       groups: () =>
-        brokers.values().flatMap(({ groups }, index) =>
-          groups.summaries().map((group) =>
-            group.type === 'share' ? { ...group, offsets: sharePositions[index]!.forGroup(group.groupId) } : group,
+        brokers
+          .values()
+          .flatMap(({ groups }, index) =>
+            groups
+              .summaries()
+              .map((group) =>
+                group.type === 'share'
+                  ? { ...group, offsets: sharePositions[index]!.forGroup(group.groupId) }
+                  : group,
+              ),
           ),
-        ),
       refreshPositions: () =>
         this.#tasks.run(
           this.#process.holdsLease() ? sharePositions.map((item) => [item, () => item.refresh()]) : [],

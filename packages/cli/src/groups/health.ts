@@ -22,7 +22,10 @@ export interface TopicHealth {
 export async function fetchGroupHealth(
   context: CommandContext,
 ): Promise<ReadonlyMap<string, readonly TopicHealth[]> | undefined> {
-  const [{ describeActivity }, cluster] = await Promise.all([import('@moldau/client/admin'), context.cluster()]);
+  const [{ describeActivity }, cluster] = await Promise.all([
+    import('@moldau/client/admin'),
+    context.cluster(),
+  ]);
   const call = { ...context.call, timeout: Math.min(context.call.timeout, TIMEOUT_MS) };
   const results = await describeActivity(cluster, { includeGroups: true }, call);
   const responses = [...results].flatMap(({ value }): DescribeActivityResponse[] => (value ? [value] : []));
@@ -32,7 +35,12 @@ export async function fetchGroupHealth(
       .flatMap(({ groups }) => groups)
       .map(({ name, topics }) => [
         name,
-        topics.map(({ name: topic, lagMs, stalledMs, neverCommitted }) => ({ topic, lagMs, stalledMs, neverCommitted })),
+        topics.map(({ name: topic, lagMs, stalledMs, neverCommitted }) => ({
+          topic,
+          lagMs,
+          stalledMs,
+          neverCommitted,
+        })),
       ]),
   );
 }

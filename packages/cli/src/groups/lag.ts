@@ -87,7 +87,10 @@ async function addUncommittedTopics(
   if (topics.length === 0) return lag;
   const added = (await admin.groups.lag(lag.group, { ...call, topics })).partitions.map((partition) => {
     const { start, end } = partition;
-    return { ...partition, lag: partition.lag ?? (start === undefined || end === undefined ? undefined : end - start) };
+    return {
+      ...partition,
+      lag: partition.lag ?? (start === undefined || end === undefined ? undefined : end - start),
+    };
   });
   const partitions = [...lag.partitions.filter(({ topic }) => !topics.includes(topic)), ...added];
   return { ...lag, partitions, total: partitions.reduce((sum, partition) => sum + (partition.lag ?? 0), 0) };
@@ -181,7 +184,8 @@ async function sampleLag(
   ];
   const lags: ReportedLag[] = [];
   for (const lag of committed) {
-    const own = health && (health.get(lag.group) ?? []).filter(({ topic }) => options.topic?.includes(topic) ?? true);
+    const own =
+      health && (health.get(lag.group) ?? []).filter(({ topic }) => options.topic?.includes(topic) ?? true);
     const uncommitted = (own ?? []).flatMap(({ topic, neverCommitted }) => (neverCommitted ? topic : []));
     const complete = await addUncommittedTopics(admin, lag, uncommitted, context.call);
     if (complete.partitions.length > 0 || names.length > 0) lags.push({ ...complete, health: own });
@@ -282,7 +286,9 @@ function toView(lags: readonly ReportedLag[], previous: LagSample | undefined, a
   const total = lags.reduce((sum, each) => sum + each.total, 0);
   // A line for each topic that needs attention keeps the table narrow.
   const notes = lags.flatMap(({ group, health = [] }) =>
-    health.flatMap((topic) => (topic.lagMs > 0 ? `${group} on ${topic.topic}: ${formatProgress([topic])}` : [])),
+    health.flatMap((topic) =>
+      topic.lagMs > 0 ? `${group} on ${topic.topic}: ${formatProgress([topic])}` : [],
+    ),
   );
   return {
     data: lags,

@@ -234,6 +234,14 @@ void test('writes exactly flush.size records per file, regardless of batch sizes
   assert.deepEqual(await readPublished(disk), FIRST_TEN);
 });
 
+void test('publishes the records of a quiet partition when they reach the maximum age', async () => {
+  const writer = await openWriter(new SimulatedDisk());
+  await writer.put(records(0, 3), 3, failOnReject);
+  assert.equal(await writer.flush(false), 0);
+  clock.advance(60_000);
+  assert.equal(await writer.flush(false), 3);
+});
+
 void test('rotates by record time, and at the scheduled wall-clock time', async () => {
   const disk = new SimulatedDisk();
   const span = { ms: 3000, extract: ({ offset }: SinkRecord) => offset * 1000 };

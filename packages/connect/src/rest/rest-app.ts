@@ -120,7 +120,12 @@ class RestDispatcher {
         'Cannot complete request momentarily due to no known leader URL, likely because a rebalance was underway.',
       );
     url.searchParams.set('forward', String(forwardParam === null));
+    const timeout = new AbortController();
+    const timer = this.#worker.clock.setTimer(FORWARD_TIMEOUT_MS, () =>
+      timeout.abort(new Error(`The leader ${leader} did not respond within ${FORWARD_TIMEOUT_MS} ms.`)),
+    );
     let response: Response;
+    let text: string;
     try {
       const { scheme, credentials } = this.#options;
       response = await fetch(`${scheme}://${leader}${url.pathname}${url.search}`, {
@@ -130,12 +135,14 @@ class RestDispatcher {
           ...(body === '' ? {} : { 'content-type': 'application/json' }),
         },
         ...(body === '' ? {} : { body }),
-        signal: AbortSignal.timeout(FORWARD_TIMEOUT_MS),
+        signal: timeout.signal,
       });
+      text = await response.text();
     } catch (error) {
       throw new RestError(500, `IO Error trying to forward REST request: ${errorMessage(error)}`);
+    } finally {
+      timer.cancel();
     }
-    const text = await response.text();
     const location = response.headers.get('location');
     return {
       status: response.status,
