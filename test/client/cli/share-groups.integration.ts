@@ -43,6 +43,8 @@ describe('moldau groups with share groups', () => {
 
     const lag = await moldau(['groups', 'lag', group, '--max', '1']);
     assert.equal(lag.status, 6, `two jobs are left: ${lag.out}${lag.err}`);
+    if (cluster.kind === 'moldau')
+      assert.match((await moldau(['groups', 'list'])).out, new RegExp(`${group} .* behind`));
     const moved = await moldau(['groups', 'seek', group, '--to', 'latest', '--yes', '-o', 'json']);
     assert.equal(moved.status, 0, moved.err);
     assert.deepEqual(
@@ -52,5 +54,17 @@ describe('moldau groups with share groups', () => {
     assert.equal((await moldau(['groups', 'lag', group, '--max', '0'])).status, 0);
     const deleted = await moldau(['groups', 'delete', group, '--yes']);
     assert.equal(deleted.status, 0, deleted.err);
+  });
+
+  it('counts the lag of a consumer group that has never committed from the log start', async (t) => {
+    if (cluster.kind !== 'moldau') return t.skip('only Moldau reports such a group');
+    const [topic, group] = [cluster.uniqueName('cli-stuck'), cluster.uniqueName('cli-sink')];
+    await using kafka = connect({ brokers: cluster.brokers });
+    await kafka.admin.topics.create({ topic, partitions: 1 });
+    for (const value of ['a', 'b', 'c']) await kafka.producer().send(topic, { value });
+    await kafka.consumer({ group, topics: [topic], from: 'earliest', autoCommit: false }).source.poll(1);
+    const lag = await moldau(['groups', 'lag', group, '--max', '2']);
+    assert.equal(lag.status, 6, `${lag.out}${lag.err}`);
+    assert.match(lag.out, /never committed/);
   });
 });

@@ -105,6 +105,8 @@ interface LagOptions {
 }
 
 const DEFAULT_INTERVAL_MS = 2000;
+/** A group that keeps up is less than this far behind. */
+const NOTABLE_LAG_MS = 60_000;
 const HOME_AND_CLEAR_BELOW = '\u001b[H\u001b[J';
 const CLEAR = '\u001b[2J\u001b[H';
 
@@ -286,9 +288,9 @@ function toView(lags: readonly ReportedLag[], previous: LagSample | undefined, a
   const total = lags.reduce((sum, each) => sum + each.total, 0);
   // A line for each topic that needs attention keeps the table narrow.
   const notes = lags.flatMap(({ group, health = [] }) =>
-    health.flatMap((topic) =>
-      topic.lagMs > 0 ? `${group} on ${topic.topic}: ${formatProgress([topic])}` : [],
-    ),
+    health
+      .filter(({ lagMs, neverCommitted }) => lagMs > (neverCommitted ? 0 : NOTABLE_LAG_MS))
+      .map((topic) => `${group} on ${topic.topic}: ${formatProgress([topic])}`),
   );
   return {
     data: lags,
