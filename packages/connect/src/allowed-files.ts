@@ -150,7 +150,15 @@ class ConfinedDisk implements ArchiveDisk {
     const parent = await asDiskErrors(real, 'lock', () => pinParent(real));
     try {
       const lock = await this.#disk.lock(parent.path, options);
-      return { release: () => lock.release().finally(parent.close) };
+      return {
+        async release() {
+          try {
+            await lock.release();
+          } finally {
+            await parent.close();
+          }
+        },
+      };
     } catch (error) {
       await parent.close();
       throw error;

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
-import { test, type TestContext } from 'node:test';
+import { after, test, type TestContext } from 'node:test';
 import { testDatabase } from '@moldau/broker/test-support/database';
 import { SimulatedClock } from '@moldau/runtime/simulated';
 import { openSink, sinkRecord, writeAndFlush } from '../test-support/open-sink.ts';
@@ -20,6 +20,7 @@ import { runConnectors } from './run-connectors.ts';
 import { configRecord } from './worker/config-store.ts';
 
 const testDb = await testDatabase('sink_timers');
+after(() => testDb.drop());
 
 /** Starts a worker with one sink, whose topic has one record. */
 async function startSink(
@@ -145,7 +146,10 @@ test('a request that is forwarded to an unresponsive leader fails', async (t) =>
       scheme: 'http',
       credentials: undefined,
     });
-    const response = app.request('/connectors/shop', { method: 'DELETE' });
+    const response = app.fetch(
+      new Request('http://follower/connectors/shop', { method: 'DELETE' }),
+      {} as never,
+    );
     await simulation.sleep(91 * SECOND);
     assert.match(await (await response).text(), /forward.*did not respond within 90000 ms/);
   });
@@ -206,7 +210,7 @@ test(
       PostgresDatabase.open({ url: { ...url, socketTimeoutMs: 50 } }),
       PostgresDatabase.open({ url, idleTimeoutMs: 1 }),
     ]);
-    t.after(() => Promise.all([impatient.close(), idle.close()]).then(() => testDb.drop()));
+    t.after(() => Promise.all([impatient.close(), idle.close()]));
     const backend = async (): Promise<unknown> =>
       (await idle.use((query) => query('select pg_backend_pid()'))).rows;
     const before = await backend();
