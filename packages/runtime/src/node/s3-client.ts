@@ -313,7 +313,13 @@ export class S3Client {
     };
     return withRetries(retryOptions, async (signal) => {
       try {
-        return await work(action, signal);
+        return await work(action, signal).catch((error: unknown) => {
+          // The credentials may have been rotated, and are reloaded by now. The server has executed nothing.
+          const isRevoked =
+            error instanceof S3Error && error.code === 'REFUSED' && CREDENTIAL_ERRORS.has(error.s3Code);
+          if (!isRevoked || this.#options.credentials !== undefined) throw error;
+          return work(action, signal);
+        });
       } catch (error) {
         if (error instanceof S3Error) throw error;
         if (error instanceof ObjectStoreError)

@@ -112,6 +112,8 @@ function errorText(error: unknown): string {
 }
 
 export interface ConnectionConfig {
+  /** The last password from the password file that the server accepted. Connecting updates it. */
+  acceptedPassword?: string | undefined;
   readonly schema: string;
   readonly clock: Clock;
   /** The connect timeout. */
@@ -161,6 +163,7 @@ const SYNC_REP_WAIT_ROUTINE = 'SyncRepWaitForLSN';
  * the new primary.
  */
 const READ_ONLY = '25006';
+const INVALID_PASSWORD = '28P01';
 
 /** @throws DatabaseError */
 export async function connectPostgres(
@@ -171,7 +174,7 @@ export async function connectPostgres(
   const failures: DatabaseError[] = [];
   for (const address of addresses) {
     try {
-      return await connectTo(address, config, ordered);
+      return await connectWithPasswordFile(address, config, ordered);
     } catch (error) {
       failures.push(connectionError(address.name, error));
     }
@@ -179,6 +182,31 @@ export async function connectPostgres(
   const [first] = failures;
   if (first !== undefined && failures.length === 1) throw first;
   throw new DatabaseError('UNAVAILABLE', failures.map(({ message }) => message).join('; '), { cause: first });
+}
+
+/**
+ * Falls back to the last accepted password if the server rejects the one in the password file. An operator
+ * can then update the file before the server, so that no connection fails during a rotation.
+ */
+async function connectWithPasswordFile(
+  address: PostgresAddress,
+  config: ConnectionConfig,
+  ordered: boolean,
+): Promise<Connection> {
+  const readFile = address.config.password as string | ((connection?: object) => Promise<string>) | undefined;
+  if (typeof readFile !== 'function') return await connectTo(address, config, ordered);
+  const connectWith = (password: string | typeof readFile): Promise<Connection> =>
+    connectTo({ ...address, config: { ...address.config, password } }, config, ordered);
+  let current: string | undefined;
+  try {
+    const connection = await connectWith(async (parameters) => (current = await readFile(parameters)));
+    config.acceptedPassword = current;
+    return connection;
+  } catch (error) {
+    const { acceptedPassword = current } = config;
+    if (getSqlState(error) !== INVALID_PASSWORD || acceptedPassword === current) throw error;
+    return await connectWith(acceptedPassword!);
+  }
 }
 
 async function connectTo(
