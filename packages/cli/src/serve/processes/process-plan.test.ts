@@ -39,6 +39,11 @@ test('auto runs one process per core, but at most one per 1.5 GB of memory', () 
   assert.deepEqual(counts, [4, 4, 2, 1, 1]);
 });
 
+test('rejects a number of processes that does not fit in memory', () => {
+  assert.throws(() => plan(8, [], { memoryBytes: 4 * GB }), /each would get 512 MB.*auto, which runs 2 here/);
+  assert.equal(plan(4, [], { memoryBytes: 3.7 * GB }).length, 4);
+});
+
 test('gives process 0 the data directory, and each process the ports after those of the previous one', () => {
   const layout = plan(2, TWO_LISTENERS(9092, 9093), { brokers: 2 }).map(({ spec, config }) => [
     spec.data,

@@ -27,7 +27,12 @@ const MB = 2 ** 20;
  * the recommended 2 GB because a machine reports less than its nominal memory.
  */
 const MIN_AUTO_BYTES = 1536 * MB;
-const MIN_HEAP_BYTES = 128 * MB;
+/**
+ * An explicit number is rejected if a process would get less memory than this. A cluster broker's buffers
+ * alone need about 430 MB while object storage is unavailable. The value allows for a nominal 1 GB per
+ * process.
+ */
+const MIN_PROCESS_BYTES = 768 * MB;
 /** The lowest valid value of `moldau.metrics.max.series`. */
 const MIN_METRIC_SERIES = 2000;
 const MAX_PORT = 65_535;
@@ -70,7 +75,7 @@ export function describeMachine(): Machine {
   };
 }
 
-/** @throws Error if the configs do not allow several processes */
+/** @throws Error if the configs or the memory do not allow several processes */
 export function planProcesses(request: ProcessRequest, machine: Machine): ProcessPlan[] {
   const { processes, spec, config, source, logLevel } = request;
   // This applies even if `auto` means one process, so that the same flags also work on a larger machine.
@@ -83,8 +88,13 @@ export function planProcesses(request: ProcessRequest, machine: Machine): Proces
   const count = processes === 'auto' ? autoCount : processes;
   checkPorts(request, count);
   const memoryBytes = machine.memoryBytes / count;
+  if (count > 1 && memoryBytes < MIN_PROCESS_BYTES)
+    throw new Error(
+      `With ${count} processes, each would get ${Math.floor(memoryBytes / MB)} MB of memory, but needs at least ` +
+        `${MIN_PROCESS_BYTES / MB} MB. Add memory, or use --processes auto, which runs ${autoCount} here.`,
+    );
   // Node.js also gives a single process half of the memory.
-  const heapBytes = Math.min(machine.heapBytes, Math.max(MIN_HEAP_BYTES, memoryBytes / 2));
+  const heapBytes = Math.min(machine.heapBytes, memoryBytes / 2);
   const divide = (total: number): number => Math.ceil(total / count);
   const budget =
     config.memoryMaxBytes > 0 ? divide(config.memoryMaxBytes) : defaultMemoryLimit(memoryBytes, heapBytes);
