@@ -4,7 +4,7 @@
 //   primary == every commit waits for ==> standby
 //   kill primary, promote standby         at most once per instance: the old primary must not restart
 import { execFile, execFileSync } from 'node:child_process';
-import { existsSync, readFileSync, rmSync } from 'node:fs';
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { chmod, mkdir, mkdtemp, readFile, rm, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -119,6 +119,13 @@ export class Services {
   /** Kills the S3 store with SIGKILL. */
   killStore(): Promise<void> {
     return this.#runScript('s3', 'stop');
+  }
+
+  /** Makes the running S3 store accept only this key, as soon as it has reloaded its config. */
+  replaceStoreKey(accessKey: string, secretKey: string): void {
+    const identities = [{ name: 'test', credentials: [{ accessKey, secretKey }], actions: ['Admin'] }];
+    writeFileSync(join(this.#directory, 's3', 'keys.json'), JSON.stringify({ identities }));
+    process.kill(this.readPid('store'), 'SIGHUP');
   }
 
   startStore(): Promise<void> {

@@ -4,12 +4,41 @@
 // Invariants:
 // - Secrets reach a child through IPC, never through its command line.
 // - Sending to a process that has exited is not an error. The `close` or `disconnect` event reports the exit.
-import type { ChildProcess, Serializable } from 'node:child_process';
+import { type ChildProcess, type Serializable, spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
+
+/** How long a child may outlive a parent that was killed. It is longer than a graceful exit takes. */
+const ORPHAN_TIMEOUT_SECONDS = 8;
+/**
+ * Waits until its stdin closes, and then kills process $1 unless it exits within $2 seconds. It checks every
+ * second, so that it does not kill another process that has since got the same PID.
+ */
+const WATCHDOG = `trap '' HUP INT TERM; read -r _; i=0
+while kill -0 "$1"; do [ $((i += 1)) -gt "$2" ] && { kill -KILL "$1"; exit; }; sleep 1; done`;
 
 /** Returns the file to fork. It is in the directory of this module, both in a checkout and in the bundle. */
 export function programPath(name: 'broker-process' | 'console-process'): string {
   return fileURLToPath(new URL(`${name}.${import.meta.url.endsWith('.ts') ? 'ts' : 'js'}`, import.meta.url));
+}
+
+/**
+ * Kills the child if it is still there some seconds after this process has died. A child exits by itself when
+ * the IPC channel closes, but not if it hangs or is stopped. It would then keep its ports and its locks.
+ */
+export function killIfOrphaned(child: ChildProcess, timeoutSeconds = ORPHAN_TIMEOUT_SECONDS): void {
+  if (child.pid === undefined) return;
+  // A shell needs about 1 MB. A thread in the child would need ten times that, and stops with the child.
+  const watchdog = spawn(
+    '/bin/sh',
+    ['-c', WATCHDOG, 'moldau-watchdog', `${child.pid}`, `${timeoutSeconds}`],
+    {
+      stdio: ['pipe', 'ignore', 'ignore'],
+      env: { PATH: process.env['PATH'] },
+    },
+  );
+  // Without a shell, the child only has its own timeout.
+  watchdog.on('error', () => {}).unref();
+  child.once('exit', () => watchdog.kill('SIGKILL'));
 }
 
 export function sendToChild(child: ChildProcess, message: Serializable): void {

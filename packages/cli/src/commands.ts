@@ -207,6 +207,10 @@ export const COMMANDS: CommandTable = {
         summary: 'check that the bucket has every referenced object',
         add: async (parent) => (await import('./cluster/verify.ts')).addClusterVerify(parent),
       },
+      identity: {
+        summary: "show or reset the cluster's CA and keys",
+        add: async (parent) => (await import('./cluster/identity.ts')).addClusterIdentity(parent),
+      },
       takeover: {
         summary: 'make a restored or stale database the owner of the bucket',
         add: async (parent) => (await import('./cluster/takeover.ts')).addClusterTakeover(parent),
@@ -391,6 +395,10 @@ export const COMMANDS: CommandTable = {
       client: {
         summary: 'issue a client certificate',
         add: async (parent) => (await import('./certificates/certificates.ts')).addCertificatesClient(parent),
+      },
+      'rotate-ca': {
+        summary: 'replace the CA without an outage',
+        add: async (parent) => (await import('./certificates/rotate-ca.ts')).addCertificatesRotateCa(parent),
       },
     },
   },

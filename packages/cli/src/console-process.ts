@@ -7,9 +7,10 @@ import { timingSafeEqual } from 'node:crypto';
 import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
 import type { AddressInfo } from 'node:net';
+import { isDeepStrictEqual } from 'node:util';
 import { getRequestListener } from '@hono/node-server';
 import { createConsole, type SessionStore } from '@moldau/console';
-import { formatAddress } from '@moldau/runtime';
+import { type Dialer, formatAddress } from '@moldau/runtime';
 import { ignoreStopSignals, sendToParent } from './child-program.ts';
 import { VERSION } from './version.ts';
 import { createDialer } from './console/console-dialer.ts';
@@ -29,6 +30,12 @@ const send: (message: ChildMessage, onSent?: () => void) => void = sendToParent;
 
 let hostRestrictedUsers: ReadonlySet<string> = new Set();
 let exemptUsers: ReadonlySet<string> = new Set();
+let current: { readonly access: ConsoleSetup['access']; readonly dialer: Dialer } | undefined;
+
+/** New connections use the new certificates. */
+function applyAccess(access: ConsoleSetup['access']): void {
+  if (!isDeepStrictEqual(access, current?.access)) current = { access, dialer: createDialer(access) };
+}
 
 /** The calls that wait for the supervisor. Each belongs to a request in progress. */
 const calls = new Map<number, PromiseWithResolvers<unknown>>();
@@ -58,11 +65,14 @@ function checkHostAcls(user = 'ANONYMOUS', clientAddress: string): string | unde
 
 async function serve({ access, options }: ConsoleSetup, token: Buffer): Promise<void> {
   exemptUsers = new Set(access.superUsers);
+  applyAccess(access);
   const running = createConsole({
     ...options,
     connection: {
       brokers: access.localBrokers.map(({ bound }) => formatAddress(bound)),
-      runtime: { network: createDialer(access) },
+      runtime: {
+        network: { connect: (...args: Parameters<Dialer['connect']>) => current!.dialer.connect(...args) },
+      },
     },
     login: access.login && { ...access.login, sessions },
     authorize: checkHostAcls,
@@ -95,6 +105,7 @@ ignoreStopSignals();
 process.once('disconnect', () => setTimeout(() => process.exit(0), EXIT_TIMEOUT_MS).unref());
 process.on('message', (message: SupervisorMessage) => {
   if (message.type === 'start') void serve(message.setup, Buffer.from(message.token));
+  else if (message.type === 'access') applyAccess(message.access);
   else if (message.type === 'host-restricted') hostRestrictedUsers = new Set(message.users);
   else if (message.error === undefined) calls.get(message.id)?.resolve(message.value);
   else calls.get(message.id)?.reject(new Error(message.error));

@@ -5,6 +5,7 @@ import { Option, type Command } from 'commander';
 import type { MigrateProgress, MigrateReport, MigrationEndpoint } from '@moldau/storage-tools/migrate';
 import { NodeClock, NodeRandom } from '@moldau/runtime/node';
 import { NodeDisk } from '@moldau/runtime/node/files';
+import { copyIdentity, withNotice } from './cluster/identity.ts';
 import { localCommand, commandAction } from './command/client-command.ts';
 import { usageFailure } from './command/command-failure.ts';
 import { formatByteSize, pluralize, formatCount } from './output/format.ts';
@@ -50,7 +51,10 @@ export function addMigrate(program: Command): void {
           await createEndpointOpener(options.from, options),
           await createEndpointOpener(options.to, options),
         ];
-        await output.show(toView(await run(from, to, terminal), options));
+        const report = await run(from, to, terminal);
+        const location = (text: string) => (POSTGRES.test(text) ? { url: text } : { data: text });
+        const notice = await copyIdentity(location(options.from), location(options.to));
+        await output.show(withNotice(toView(report, options), notice));
       }),
     );
 }
@@ -138,7 +142,7 @@ function toView(report: MigrateReport, { to }: MigrateCommandOptions): View {
       `${pluralize(report.groups, 'group')} with committed offsets. Verified ` +
         `${pluralize(report.partitions.length, 'partition')}: each has the same SHA-256 on both sides ` +
         `(shown by -o json). You can now start brokers on ${POSTGRES.test(to) ? 'the cluster' : to}. ` +
-        'The source is unchanged.',
+        'The source is unchanged. The configs in its config file and flags were not copied.',
     ],
   };
 }

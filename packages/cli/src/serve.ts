@@ -28,7 +28,6 @@ import {
   startHttpService,
 } from './serve/http-service.ts';
 import { registryAddress, toRegistryConfigs } from './serve/registry-service.ts';
-import { VERSION } from './version.ts';
 
 const DEFAULT_LEASE = '6s';
 const MIN_LEASE_MS = 1000;
@@ -128,7 +127,7 @@ function toClusterOptions(options: DeploymentOptions): BrokerSpec['cluster'] {
     throw new Error('--bucket and --s3-endpoint require --cluster');
   }
   if (bucket === undefined) throw new Error('--cluster requires --bucket, for example --bucket s3://name');
-  return { postgres: cluster, bucket, endpoint: s3Endpoint, leaseMs: lease, program: VERSION, readOnly };
+  return { postgres: cluster, bucket, endpoint: s3Endpoint, leaseMs: lease, readOnly };
 }
 
 /**
@@ -260,7 +259,8 @@ async function serve(commandLine: ServeOptions): Promise<void> {
   }
   let start: () => Promise<BrokerHost>;
   try {
-    start = await prepareBrokers(options, location, loaded, { clock, logger });
+    const securityDirectory = secureMode ? secureMode.directory : undefined;
+    start = await prepareBrokers(options, { ...location, securityDirectory }, loaded, { clock, logger });
   } catch (error) {
     process.stderr.write(`moldau: ${(error as Error).message}\n`);
     process.exitCode = 2;
@@ -272,12 +272,14 @@ async function serve(commandLine: ServeOptions): Promise<void> {
     http = await startHttpService(options, loaded.config, { clock, logger });
     running = await start();
     if (secureMode) await secureMode.onStarted(running);
+    else await running.recordIdentity();
     if (options.adminPasswordFile !== undefined) await running.ensureUser('admin', options.adminPasswordFile);
     await containerMode?.onStarted(running);
     await http?.onStarted(running);
     if (secureMode && http?.registryUrl !== undefined) secureMode.onRegistryStarted(http.registryUrl);
   } catch (error) {
     logger.debug({ event: 'broker.startup_failed', err: error }, 'broker startup failed');
+    if (secureMode) secureMode.onStartupFailed();
     process.stderr.write(
       `moldau: the broker could not start: ${describeStartupError(error as NodeJS.ErrnoException)}\n`,
     );
@@ -300,7 +302,7 @@ async function serve(commandLine: ServeOptions): Promise<void> {
  */
 async function prepareBrokers(
   options: ServeOptions,
-  location: BrokerLocation,
+  location: BrokerLocation & Pick<BrokerSpec, 'securityDirectory'>,
   { config, source }: LoadedConfig,
   deps: HostDeps,
 ): Promise<() => Promise<BrokerHost>> {
@@ -319,7 +321,10 @@ async function prepareBrokers(
   return await prepareLocalBrokers(spec, config, deps);
 }
 
-/** Prepares --secure mode. Prints the reason and returns undefined if the configs conflict with it. */
+/**
+ * Prepares --secure mode. Prints the reason and returns undefined if the configs conflict with it, or if the
+ * security directory is unusable.
+ */
 async function prepareSecureMode(
   options: ServeOptions,
   location: BrokerLocation,
@@ -329,10 +334,13 @@ async function prepareSecureMode(
 ): Promise<SecureMode | undefined> {
   const { findSecureModeConflict, createSecureMode } = await import('./secure/secure-mode.ts');
   const problem = findSecureModeConflict(userConfig);
-  if (problem === undefined)
+  try {
+    if (problem !== undefined) throw new Error(problem);
     return createSecureMode({ ...location, advertise: options.advertise, clock, logger });
-  process.stderr.write(`moldau: ${problem}\n`);
-  return undefined;
+  } catch (error) {
+    process.stderr.write(`moldau: ${(error as Error).message}\n`);
+    return undefined;
+  }
 }
 
 interface LoadedConfig {

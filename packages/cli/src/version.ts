@@ -1,6 +1,6 @@
 // The CLI's version and commit.
 //
-// Invariant: loading this module reads only package.json. git runs only for --version, in a checkout.
+// Invariant: loading this module reads only package.json. git runs only for `describeVersion`, in a checkout.
 
 import { existsSync, readFileSync } from 'node:fs';
 
@@ -12,7 +12,7 @@ const manifest = JSON.parse(readFileSync(new URL('../package.json', import.meta.
 
 const GIT_TIMEOUT_MS = 10_000;
 
-/** The semantic version, such as `0.1.0`. A cluster stores it in each broker's session. */
+/** The semantic version, such as `0.1.0`. */
 export const VERSION: string = manifest.version;
 
 /**
@@ -34,7 +34,10 @@ function readCommit(): string | undefined {
   return status === 0 ? stdout.trim() : undefined;
 }
 
-/** Returns the output of --version, such as `0.1.0 (commit d9b2359e41c7)`. */
+/**
+ * Returns the output of --version, such as `0.1.0 (commit d9b2359e41c7)`. A cluster stores it in each
+ * broker's session.
+ */
 export function describeVersion(): string {
   return `${VERSION} (commit ${readCommit()?.replace(/(?<=^[0-9a-f]{12})[0-9a-f]+/, '') ?? 'unknown'})`;
 }

@@ -6,7 +6,9 @@ import { Services } from '../../harness/services.ts';
 import { ACCESS_CASES } from './access-cases.ts';
 import { CLOCK_CASES } from './clock-cases.ts';
 import { Deployment, type OperationsCase } from './deployment.ts';
+import { CREDENTIAL_CASES } from './credential-cases.ts';
 import { HEALTH_CASES } from './health-cases.ts';
+import { IDENTITY_CASES } from './identity-cases.ts';
 import { OWNERSHIP_CASES } from './ownership-cases.ts';
 import { POSTGRES_CASES } from './postgres-cases.ts';
 import { PROCESS_CASES } from './process-cases.ts';
@@ -27,6 +29,8 @@ const CASES: readonly OperationsCase[] = [
   ...UPGRADE_CASES,
   ...OWNERSHIP_CASES,
   ...HEALTH_CASES,
+  ...IDENTITY_CASES,
+  ...CREDENTIAL_CASES,
   ...PROCESS_CASES,
 ];
 

@@ -1,7 +1,7 @@
 // Cases for bucket ownership, backup and restore, and PostgreSQL failovers. restore-drill follows the steps
 // in docs/operations/backup-and-restore.md.
 import assert from 'node:assert/strict';
-import { execFile } from 'node:child_process';
+import { execFile, spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { TakeoverReport, VerifyReport } from '@moldau/storage-tools/recovery';
@@ -19,6 +19,8 @@ export const OWNERSHIP_CASES: readonly OperationsCase[] = [
   { name: 'standby-beside-primary', short: false, dedicatedPostgres: true, run: standbyBesidePrimary },
   { name: 'failover-without-witness', short: false, dedicatedPostgres: true, run: failoverWithoutWitness },
   { name: 'failover-synchronous', short: false, dedicatedPostgres: true, run: failoverSynchronous },
+  { name: 'logical-reader', short: false, dedicatedPostgres: true, run: logicalReader },
+  { name: 'read-only-old-schema', short: false, run: readOnlyOldSchema },
   { name: 'planned-move', short: false, run: plannedMove },
 ];
 
@@ -175,6 +177,78 @@ async function failoverSynchronous(deployment: Deployment): Promise<void> {
   assert(survivor.running);
 }
 
+/** A replication client that is not a standby does not count as one, even for a role without privileges. */
+async function logicalReader(deployment: Deployment): Promise<void> {
+  const { postgres, database } = deployment;
+  const configure = async (name: string, value: string): Promise<void> => {
+    await deployment.sql(`alter system set ${name} = '${value}'`);
+    await deployment.sql('select pg_reload_conf()');
+  };
+  await configure('wal_level', 'logical');
+  await postgres.postgres('stop');
+  await postgres.postgres('start');
+  await postgres.postgres('start-replica');
+  await deployment.sql(`create role moldau login; alter database ${database} owner to moldau`);
+  const url = deployment.url.replace('postgres@', 'moldau@');
+  await (await deployment.startBroker('a', { url })).stop();
+  assert.doesNotMatch(await deployment.log('a'), /no_synchronous_standby/);
+  const countsWith = async (names: string): Promise<boolean> => {
+    await configure('synchronous_standby_names', names);
+    await until(
+      'the config is loaded',
+      async () => (await deployment.sql('show synchronous_standby_names')) === names,
+    );
+    const { stdout } = await deployment.cli(
+      'cluster',
+      'status',
+      '--cluster',
+      url,
+      '--no-probe',
+      '-o',
+      'json',
+    );
+    return (JSON.parse(stdout) as { synchronousStandby: boolean }).synchronousStandby;
+  };
+  assert.equal(await countsWith('*'), true);
+  await deployment.sql(`select from pg_create_logical_replication_slot('cdc', 'test_decoding')`);
+  assert.equal(await countsWith('*'), false, 'the reader of the slot can connect at any time');
+  const args = ['-d', `${deployment.url}?application_name=Debezium`, '-S', 'cdc', '--start', '-f', '-'];
+  const reader = spawn('pg_recvlogical', args, { stdio: 'ignore' });
+  try {
+    await until(
+      'the reader streams',
+      async () => (await deployment.sql('select active from pg_replication_slots')) === 't',
+    );
+    assert.equal(await countsWith('FIRST 1 (standby1)'), true);
+    assert.equal(await countsWith('ANY 1 (standby1, "debezium")'), false);
+    await deployment.startBroker('a', { url });
+    assert.match(await deployment.log('a'), /no_synchronous_standby/);
+  } finally {
+    reader.kill('SIGKILL');
+  }
+}
+
+/** A broker with --read-only changes no database but a copy, even if the schema is older than its own. */
+async function readOnlyOldSchema(deployment: Deployment): Promise<void> {
+  const original = await deployment.startBroker('a');
+  await writeOrders(deployment, original);
+  await original.stop();
+  await deployment.sql(`
+    drop table identity, rejected_brokers; alter table sessions drop loaded_cas;
+    delete from migrations where version = 13`);
+  const flags = ['--read-only'];
+  const url = await restore(deployment, await dump(deployment), 'copy');
+  assert.match(await deployment.failedStart('mistake', { flags }), /owns the bucket/);
+  assert.equal(await deployment.sql(`select to_regclass('identity')`), '');
+  const empty = await deployment.createDatabase(`${deployment.database}_empty`);
+  await deployment.failedStart('empty', { url: empty, flags });
+  assert.equal(await deployment.sql(`select to_regnamespace('moldau')`, empty), '');
+  assert.deepEqual(
+    await deployment.consume(await deployment.startBroker('drill', { url, flags }), 'orders'),
+    ORDERS,
+  );
+}
+
 /** A cluster that was shut down moves to another database without loss, as a role without privileges. */
 async function plannedMove(deployment: Deployment): Promise<void> {
   const original = await deployment.startBroker('a');
@@ -254,14 +328,14 @@ async function awaitGarbageCollection(deployment: Deployment, url: string): Prom
   await until('the garbage collector has run', async () => (await state()) === 'removed');
 }
 
-async function dump(deployment: Deployment): Promise<string> {
+export async function dump(deployment: Deployment): Promise<string> {
   const file = join(deployment.directory, 'moldau.dump');
   await run('pg_dump', ['--format=custom', '--file', file, deployment.url]);
   return file;
 }
 
 /** Returns the URL of the new database. */
-async function restore(deployment: Deployment, file: string, suffix: string): Promise<string> {
+export async function restore(deployment: Deployment, file: string, suffix: string): Promise<string> {
   const url = await deployment.createDatabase(`${deployment.database}_${suffix}`);
   await run('pg_restore', ['--no-owner', '--exit-on-error', '--dbname', url, file]);
   return url;

@@ -127,7 +127,19 @@ async function changesProcessCount(deployment: Deployment): Promise<void> {
   assert.match(log, /could not start: process 1: .*Another process is using this port/);
 }
 
+async function killsHungOrphan(deployment: Deployment): Promise<void> {
+  const port = await freePorts(2);
+  const flags = ['--processes=2', `--listen=127.0.0.1:${port}`, '--http=off'];
+  const host = await deployment.startBroker('host', { flags });
+  const pids = await readPids(deployment);
+  process.kill(pids[1]!, 'SIGSTOP');
+  process.kill(host.pid, 'SIGKILL');
+  await until('the orphaned processes exit', () => pids.every(hasExited));
+  await deployment.startBroker('host', { flags });
+}
+
 export const PROCESS_CASES: readonly OperationsCase[] = [
+  { name: 'processes-hung-orphan', short: false, run: killsHungOrphan },
   { name: 'processes', short: true, run: supervisesUnderLoad },
   { name: 'processes-change-count', short: false, run: changesProcessCount },
 ];

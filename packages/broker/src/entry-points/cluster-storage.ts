@@ -1,5 +1,12 @@
 // Exports what the storage tools need to access a cluster's state in PostgreSQL and object storage.
 
+export {
+  type ClusterIdentity,
+  describeRejection,
+  fingerprintKey,
+  IdentityTables,
+  type LoadedCas,
+} from '../metadata/postgres/cluster-identity.ts';
 export { decryptionProblems, mapImage, openConfigCipher } from '../metadata/postgres/config-cipher.ts';
 export { requestHealth } from '../metadata/postgres/health-requests.ts';
 export { classifySessions, endSessions } from '../metadata/postgres/inherited-sessions.ts';
@@ -37,9 +44,11 @@ export {
   checkStoreIdentity,
   hasMarker,
   hasStore,
+  hasTable,
   otherClusters,
   readStoreId,
 } from '../storage/cluster/store-identity.ts';
 export { fetchVerifiedRow, verifyRow } from '../storage/cluster/read/row-verification.ts';
 export { type Database, DatabaseError, type Queries, type Statement } from '../storage/postgres/database.ts';
 export { migrate } from '../storage/postgres/migrate.ts';
+export { HAS_SYNCHRONOUS_STANDBY } from '../storage/postgres/synchronous-standby.ts';

@@ -5,6 +5,7 @@ export { findBrokerDefinition } from '../config/config-lookup.ts';
 export { chooseConsoleListener } from '../config/console-listener.ts';
 export { isProviderConfig } from '../config/config-placeholders.ts';
 export { parseListener } from '../config/listeners.ts';
+export { parseJaasOptions } from '../config/sasl-config.ts';
 export { BROKER_CONFIG_DEFS } from '../config/definitions/all-configs.ts';
 export { GROUP_METADATA_TOPIC, INTERNAL_TOPICS } from '../config/internal-topics.ts';
 export { getTopicConfig, validateTopicConfigs } from '../config/topic-config.ts';

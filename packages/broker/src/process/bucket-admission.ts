@@ -3,12 +3,13 @@
 // changing the bucket. The ownership protocol is in storage/cluster/ownership/.
 import type { Clock, ObjectStore, Random } from '@moldau/runtime';
 import type { Database } from '../storage/postgres/database.ts';
+import { migrate } from '../storage/postgres/migrate.ts';
 import { probeObjectStore } from '../storage/cluster/object-store-probe.ts';
 import { BucketOwnership } from '../storage/cluster/ownership/bucket-ownership.ts';
 import { Generations } from '../storage/cluster/ownership/generations.ts';
 import { OwnershipError } from '../storage/cluster/ownership/ownership-error.ts';
 import { PostgresOwnership } from '../storage/cluster/ownership/postgres-ownership.ts';
-import { checkStoreIdentity, hasStore } from '../storage/cluster/store-identity.ts';
+import { checkStoreIdentity, hasStore, hasTable } from '../storage/cluster/store-identity.ts';
 import { LogError } from '../storage/partition-log.ts';
 import { ClusterError } from '../metadata/postgres/cluster.ts';
 import type { Logger } from '../observability/logger.ts';
@@ -31,7 +32,7 @@ export interface AdmissionOptions {
 /**
  * Resolves once the database is confirmed as the owner of the bucket. In read-only mode, resolves once the
  * database is known to be a copy. In that mode nothing is written to the bucket, not even the test object of
- * `probeObjectStore`.
+ * `probeObjectStore`, and the schema is migrated here, so that a database that is not a copy stays unchanged.
  *
  * @throws OwnershipError, DatabaseError, ObjectStoreError
  */
@@ -45,11 +46,19 @@ export async function admitToBucket(options: AdmissionOptions): Promise<BucketOw
   const tables = new PostgresOwnership(database);
   const generations = new Generations(objects, storeId);
   const ownership = new BucketOwnership({ ...options, tables, generations, databaseName: database.name });
-  await waitForService(options, () => (readOnly ? ownership.admitReadOnly() : ownership.admit()));
   if (readOnly) {
+    // A schema from before bucket ownership is a copy only if a newer database has since claimed the bucket.
+    if (!(await hasTable(database, 'ownership'))) {
+      if ((await waitForService(options, () => generations.head())) === undefined)
+        throw new OwnershipError('owner', database.name, objects.name);
+      await migrate(database);
+    }
+    await waitForService(options, () => ownership.admitReadOnly());
+    await migrate(database);
     logger.warn({ event: 'cluster.read_only' }, 'broker runs in read-only mode on a copy of the database');
     return ownership;
   }
+  await waitForService(options, () => ownership.admit());
   if (!isNewDatabase) await probe();
   if (!(await tables.read()).server.synchronous)
     logger.warn(

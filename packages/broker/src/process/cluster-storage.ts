@@ -14,10 +14,13 @@ import { MeasuredObjectStore } from '../storage/cluster/measured-object-store.ts
 import { hasStore, readOnlyStore } from '../storage/cluster/store-identity.ts';
 import { serveHealthRequests } from '../metadata/postgres/health-requests.ts';
 import { decryptionProblems, openConfigCipher } from '../metadata/postgres/config-cipher.ts';
+import { MetadataError } from '../metadata/metadata-store.ts';
+import { IdentityTables } from '../metadata/postgres/cluster-identity.ts';
 import { openCluster } from '../metadata/postgres/open-cluster.ts';
 import { startServerMonitor, warnOfConnectionLimit } from '../metadata/postgres/server-monitor.ts';
 import type { OpenStorage, Storage, StorageOptions } from './storage.ts';
 import { CleanupStack } from './cleanup-stack.ts';
+import { IdentityGuard } from './identity-guard.ts';
 import { waitForService } from './wait-for-service.ts';
 
 export interface ClusterStorageOptions {
@@ -29,7 +32,7 @@ export interface ClusterStorageOptions {
   readonly endpoint: string | undefined;
   /** How long a process may be unresponsive before its partitions fail over. */
   readonly leaseMs: number;
-  /** The software version, shown in the cluster status. */
+  /** The software version and its commit, shown in the cluster status. */
   readonly program: string;
   /** If true, the broker runs on a copy of the database and never changes the bucket. Default: false. */
   readonly readOnly?: boolean | undefined;
@@ -63,8 +66,9 @@ async function openClusterStorage(
     const monitor = await startServerMonitor({ ...options, database, limits: config.clockJump });
     cleanup.push(async () => monitor.close());
     const { clock } = monitor;
-    await migrate(database);
     const { bucket, endpoint, leaseMs, readOnly = false } = clusterOptions;
+    // In read-only mode, `admitToBucket` migrates the schema once it knows that the database is a copy.
+    if (!readOnly) await migrate(database);
     const mustExist = await hasStore(database);
     const bucketStore = await waitForService(options, () =>
       openBucket({ bucket, endpoint, clock, random, mustExist }),
@@ -158,6 +162,10 @@ async function openClusterStorage(
       check: async () => [
         ...((await logs.checkHealth?.()) ?? []).map(({ message }) => message),
         ...decryptionProblems(cluster.metadata.image),
+        ...(await openConfigCipher({ database, objects, random, readOnly: true }).then(
+          () => [],
+          (error: Error) => (error instanceof MetadataError ? [error.message] : []),
+        )),
       ],
     });
     cleanup.push(async () => stopHealthRequests());
@@ -170,6 +178,18 @@ async function openClusterStorage(
       clusterSecret: cipher.derivedSecret,
       brokerIds: cluster.brokerIds,
       logDir: clusterOptions.bucket,
+      checkIdentity: (sources) =>
+        IdentityGuard.start(
+          {
+            tables: new IdentityTables(database),
+            clock,
+            dir: options.dir,
+            readOnly,
+            session: () => cluster.members.id,
+            onFatal: options.onFatal,
+          },
+          sources,
+        ),
       join: (brokers) => cluster.join(brokers),
       ready: () => cluster.ready(),
       onClusterUnreachable: (callback) => cluster.onClusterUnreachable(callback),

@@ -5,7 +5,7 @@ import { HttpAuthenticator } from '../security/sasl/http-authenticator.ts';
 import type { ReadUrl } from '../security/sasl/jwt-validator.ts';
 import type { Broker } from './broker.ts';
 
-export { ListenerCertificates } from '../security/tls/listener-certificates.ts';
+export { ListenerCertificates, readStoresAsPem } from '../security/tls/listener-certificates.ts';
 export { createCertificateMapper } from '../security/tls/principal-mapping.ts';
 
 type HttpSecurity = Pick<HttpAuthenticator, 'authenticate'>;

@@ -11,6 +11,7 @@ import {
   HEALTH_CHECKS,
   type HealthFacts,
   type HealthReport,
+  type IdentityProblem,
 } from '../observability/health/health-report.ts';
 import type { BrokerCollection } from '../observability/metrics/catalog.ts';
 import type { StorageService } from '../storage/partition-log.ts';
@@ -32,6 +33,7 @@ export class ProcessHealth {
   readonly #objectStorage: CachedProbe<string | undefined>;
   readonly #disk: CachedProbe<HealthFacts['disk']>;
   readonly #certificates = new Map<string, () => number>();
+  #identityProblems = (): readonly IdentityProblem[] => [];
   /** When each unopened partition was first seen, in monotonic time. */
   #unopenedSince = new Map<string, number>();
 
@@ -50,6 +52,8 @@ export class ProcessHealth {
 
   /** Why clients should not be sent to this process, or undefined if it is ready. */
   get notReadyReason(): string | undefined {
+    if (this.#identityProblems().some(({ severity }) => severity === 'critical'))
+      return "the CA differs from the cluster's";
     return this.#isRemoved() ? 'removed from the cluster' : undefined;
   }
 
@@ -63,6 +67,11 @@ export class ProcessHealth {
   /** Includes a listener's certificate in the report. */
   watchCertificate(listener: string, validUntilMs: () => number): void {
     this.#certificates.set(listener, validUntilMs);
+  }
+
+  /** Includes the differences from the cluster's CA and keys in the report. */
+  watchIdentity(problems: () => readonly IdentityProblem[]): void {
+    this.#identityProblems = problems;
   }
 
   /**
@@ -88,6 +97,7 @@ export class ProcessHealth {
       isDiskFull: logs.isDiskFull === true,
       offlinePartitions: this.#findOfflinePartitions(),
       certificates: this.#expiries,
+      identity: this.#identityProblems(),
     });
   }
 

@@ -121,6 +121,8 @@ export interface StartOptions {
   };
   /** The data directory, which is created if it is missing. It holds all data unless `storage` is set. */
   readonly dir: string;
+  /** The security directory, if the process runs with `--secure`. */
+  readonly securityDirectory?: string | undefined;
   /** The storage engine. Default: the local engine. */
   readonly storage?: OpenStorage | undefined;
   /**
@@ -174,6 +176,8 @@ export interface RunningBrokers {
   readonly consumerLag: ConsumerLagTracker;
   /** The readiness and the health report of the process. */
   readonly health: ProcessHealth;
+  /** Makes the CA and the token key of this process the cluster's, if the cluster has none yet. */
+  recordIdentity(): Promise<void>;
   /** Starts recording the history for the console's charts, which otherwise starts at its first request. */
   recordHistory(): void;
   /**
@@ -237,6 +241,12 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
       ? await openTls(config, () => dynamicConfig.current, { ...options.runtime, clock, logger })
       : undefined;
     cleanup.push(async () => tls?.close());
+    const identity = await storage.checkIdentity?.({
+      securityDirectory: options.securityDirectory,
+      config: () => dynamicConfig.current,
+      certificates: () => tls?.certificates.get(config.peerListener.name)?.current,
+    });
+    cleanup.push(async () => identity?.close());
     const network = createNetworkContext(
       options,
       clock,
@@ -275,6 +285,7 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
     cleanup.push(async () => stepDown.close());
     storage.onClusterUnreachable((unreachable) => stepDown.setUnreachable(unreachable));
     const health = new ProcessHealth(shared, () => stepDown.isSuspended);
+    if (identity !== undefined) health.watchIdentity(() => identity.problems);
     tls?.certificates.forEach((loaded, name) => health.watchCertificate(name, () => loaded.validUntilMs));
     metrics.register((out) => health.collect(out));
     const activity = new ActivityMonitor({
@@ -307,6 +318,7 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
       metrics,
       consumerLag: stateMetrics.lag,
       health,
+      recordIdentity: async () => identity?.record(),
       recordHistory: () => activity.start(),
       stop: () => cleanup.run(),
     };

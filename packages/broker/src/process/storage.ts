@@ -7,12 +7,39 @@ import type { SharedLogStore } from '../storage/partition-log.ts';
 import type { BrokerConfig } from '../config/broker-config.ts';
 import type { Logger } from '../observability/logger.ts';
 import type { BrokerMetrics } from '../observability/metrics/catalog.ts';
+import type { IdentityProblem } from '../observability/health/health-report.ts';
+import type { Certificates } from '../security/tls/certificate-store.ts';
+
+/** The CA and the keys of a process. */
+export interface IdentitySources {
+  /** The security directory. Undefined without `--secure`. */
+  readonly securityDirectory: string | undefined;
+  readonly config: () => BrokerConfig;
+  /** Returns what the inter-broker listener has loaded, or undefined if it does not use TLS. */
+  readonly certificates: () => Certificates | undefined;
+}
+
+export interface IdentityCheck {
+  /** How this process, or one that was rejected, differs from the cluster. */
+  readonly problems: readonly IdentityProblem[];
+  /**
+   * Makes the CA and the token key of this process the cluster's, if the cluster has none yet.
+   * @throws Error if another process has just recorded different ones
+   */
+  record(): Promise<void>;
+  close(): void;
+}
 
 export interface Storage extends StorageContext {
   /** The same object as `logs`, typed with its cluster-only operations. Undefined for the local engine. */
   readonly shared: SharedLogStore | undefined;
   /** The IDs of this process's brokers. */
   readonly brokerIds: readonly number[];
+  /**
+   * Checks that the process has the cluster's CA and keys, and keeps checking. Absent for the local engine.
+   * @throws Error if they differ
+   */
+  checkIdentity?(sources: IdentitySources): Promise<IdentityCheck>;
   /**
    * Registers the brokers in the metadata. Called once they are listening. The brokers take over any
    * leaderless partitions.

@@ -2,7 +2,6 @@
 // data directory, so it must run on the broker's machine. A running broker reloads changed certificates.
 
 import { X509Certificate } from 'node:crypto';
-import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Command } from 'commander';
 import { getCommonName, issueCertificate } from '@moldau/broker/certificates';
@@ -12,19 +11,19 @@ import { getCertificateHosts, normalizeHost, SecurityDirectory } from '../secure
 import { integerInRange, collectList } from '../command/option-values.ts';
 import { writePrivateFile } from '../command/private-file.ts';
 
-interface DirectoryOptions {
+export interface DirectoryOptions {
   readonly data: string;
 }
 
 const DEFAULT_CLIENT_DAYS = 365;
 const MAX_DAYS = 3650;
 
-function certificatesCommand(parent: Command, name: string): Command {
+export function certificatesCommand(parent: Command, name: string): Command {
   return localCommand(parent, name).option('--data <dir>', "the broker's data directory", './data');
 }
 
 /** @throws CommandFailure if the broker was never started with --secure */
-function openSecurityDirectory({ data }: DirectoryOptions): SecurityDirectory {
+export function openSecurityDirectory({ data }: DirectoryOptions): SecurityDirectory {
   const directory = new SecurityDirectory(data);
   if (!directory.hasCa)
     throw notFound(
@@ -38,8 +37,9 @@ export function addCertificatesShow(parent: Command): void {
   certificatesCommand(parent, 'show').action(
     commandAction<DirectoryOptions>(async (context, options) => {
       const directory = openSecurityDirectory(options);
-      const data = ['ca.pem', 'broker.pem'].map((file) => {
-        const certificate = new X509Certificate(readFileSync(directory.file(file)));
+      const signing = new X509Certificate(directory.ca.certificate).fingerprint256;
+      const cas = directory.trustedCas.map((ca) => ['ca.pem', ca] as const);
+      const data = [...cas, ['broker.pem', directory.certificate] as const].map(([file, certificate]) => {
         return {
           name: getCommonName(certificate),
           hosts: getCertificateHosts(certificate),
@@ -53,7 +53,7 @@ export function addCertificatesShow(parent: Command): void {
         tables: data.map(({ name, hosts, validUntil, fingerprint, file }) => ({
           fields: [
             ['name', name],
-            ['for', hosts.length === 0 ? 'signing' : hosts.join(', ')],
+            ['for', hosts.join(', ') || (fingerprint === signing ? 'signing' : 'verifying only')],
             ['valid until', validUntil],
             ['SHA-256', fingerprint],
             ['file', file],

@@ -13,7 +13,8 @@ import { clusterOption, withClusterDatabase } from './connection.ts';
 const PRICE = { per1000Puts: 0.005, gigabyteMonth: 0.023 };
 
 const NO_STANDBY =
-  'Warning: PostgreSQL has no synchronous standby. A failover can lose acknowledged records.';
+  'Warning: PostgreSQL has no synchronous standby. A failover can lose acknowledged records. ' +
+  'synchronous_standby_names must name a physical standby, and must match no logical reader.';
 
 interface StatusOptions {
   readonly cluster?: string;
@@ -66,14 +67,16 @@ function toView(status: ClusterStatus, problems: readonly string[]): View {
           { head: 'process', shrinkTo: 15 },
           'brokers',
           { head: 'program', shrinkTo: 10 },
+          'commit',
           { head: 'lease', ...right },
           { head: 'metadata lag', ...right },
           { head: 'unopened partitions', shrinkTo: 23 },
         ],
-        rows: processes.map(({ host, brokerIds, program, leaseMs, behind, ...process }) => [
+        rows: processes.map(({ host, brokerIds, program, commit, leaseMs, behind, ...process }) => [
           host,
           brokerIds.join(', '),
           program,
+          commit ?? 'unknown',
           leaseMs < 0 ? `expired ${formatDuration(-leaseMs)} ago` : formatDuration(leaseMs),
           behind,
           formatUnopened(process),

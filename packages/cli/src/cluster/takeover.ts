@@ -8,6 +8,7 @@ import { EXIT } from '../command/exit-code.ts';
 import { formatCount } from '../output/format.ts';
 import type { View } from '../output/output.ts';
 import { addBucketOptions, withClusterAndBucket, type BucketOptions } from './connection.ts';
+import { describeMissingSecrets, readIdentity, withNotice } from './identity.ts';
 
 interface TakeoverOptions extends BucketOptions {
   readonly acceptDataLoss?: boolean;
@@ -25,8 +26,15 @@ export function addClusterTakeover(parent: Command): void {
       commandAction<TakeoverOptions>(async ({ output }, options) => {
         const { takeOver } = await import('@moldau/storage-tools/recovery');
         const acceptDataLoss = options.acceptDataLoss === true;
-        const report = await withClusterAndBucket(options, (context) => takeOver(context, acceptDataLoss));
-        await output.show(toView(report));
+        const [report, notice] = await withClusterAndBucket(
+          options,
+          async (context) =>
+            [
+              await takeOver(context, acceptDataLoss),
+              describeMissingSecrets(await readIdentity(context.database)),
+            ] as const,
+        );
+        await output.show(withNotice(toView(report), notice));
         if (report.outcome === 'in-use')
           throw new CommandFailure(
             EXIT.failed,

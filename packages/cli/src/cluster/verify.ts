@@ -7,8 +7,10 @@ import { EXIT } from '../command/exit-code.ts';
 import { formatByteSize, formatCount } from '../output/format.ts';
 import type { View } from '../output/output.ts';
 import { addBucketOptions, withClusterAndBucket, type BucketOptions } from './connection.ts';
+import { checkSecurityDirectory, describeMissingSecrets, readIdentity, withNotice } from './identity.ts';
 
 interface VerifyOptions extends BucketOptions {
+  readonly data?: string;
   readonly checksums?: boolean;
 }
 
@@ -19,14 +21,26 @@ export function addClusterVerify(parent: Command): void {
         'partition. It changes nothing, and works on a running cluster and on a restored backup.',
     )
     .option('--checksums', 'also download all records and check their checksums')
+    .option(
+      '--data <dir>',
+      "also check that the security directory in this directory has the cluster's CA and keys",
+    )
     .action(
       commandAction<VerifyOptions>(async ({ output }, options) => {
         const { verifyCluster } = await import('@moldau/storage-tools/recovery');
         const checksums = options.checksums === true;
-        const report = await withClusterAndBucket(options, (context) =>
-          verifyCluster(context, { checksums }),
+        const { data } = options;
+        const [verified, identity] = await withClusterAndBucket(
+          options,
+          async (context) =>
+            [await verifyCluster(context, { checksums }), await readIdentity(context.database)] as const,
         );
-        await output.show(toView(report));
+        const fileProblems = data === undefined ? [] : await checkSecurityDirectory(data, identity);
+        const report = { ...verified, problems: [...verified.problems, ...fileProblems] };
+        const isChecked = data !== undefined && identity.ca !== undefined;
+        await output.show(
+          withNotice(toView(report), isChecked ? undefined : describeMissingSecrets(identity)),
+        );
         if (report.unreadable.length > 0)
           throw new CommandFailure(
             EXIT.failed,

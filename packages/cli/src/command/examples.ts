@@ -98,6 +98,7 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   'cluster decommission': ['moldau cluster decommission 3 --cluster postgres://moldau@db.example/moldau'],
   'cluster repair': ['moldau cluster repair orders 3', 'moldau cluster repair orders 3 --accept-data-loss'],
   'cluster verify': ['moldau cluster verify --cluster postgres://db/restored --bucket s3://records'],
+  'cluster identity': ['moldau cluster identity --cluster postgres://db/moldau'],
   'cluster takeover': ['moldau cluster takeover --cluster postgres://db/restored --bucket s3://records'],
   'transactions list': ['moldau transactions list --hanging'],
   'transactions describe': ['moldau transactions describe payments-1'],
@@ -125,6 +126,7 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   'tokens expire': ['moldau tokens expire 3qA1xkSTRoOd0kQ1vUfWZA'],
   'certificates show': ['moldau certificates show --data /var/lib/moldau'],
   'certificates renew': ['moldau certificates renew --host kafka.example'],
+  'certificates rotate-ca': ['moldau certificates rotate-ca prepare --data /var/lib/moldau'],
   'certificates client': ['moldau certificates client billing'],
   doctor: [
     'moldau doctor --brokers kafka.example:9093 --tls',

@@ -18,7 +18,7 @@ import type { Logger } from '@moldau/broker/logger';
 import type { ConsoleOptions, SessionStore } from '@moldau/console';
 import { HttpError } from '@moldau/http';
 import type { Clock, Timer } from '@moldau/runtime';
-import { programPath, sendToChild } from '../child-program.ts';
+import { killIfOrphaned, programPath, sendToChild } from '../child-program.ts';
 
 export const TOKEN_HEADER = 'x-moldau-token';
 export const ADDRESS_HEADER = 'x-moldau-client-address';
@@ -35,6 +35,8 @@ const MAX_IDLE_SOCKETS = 16;
  * These variables can hold the broker's storage credentials, or options that are meant only for the broker.
  */
 const PRIVATE_VARIABLE = /^(?:AWS_|PG|KAFKA_|MOLDAU_|NODE_OPTIONS$)/;
+/** Half the interval at which brokers reload their certificates. */
+const RELOAD_ACCESS_MS = 5000;
 const HOP_BY_HOP_HEADER = /^(?:connection|keep-alive|transfer-encoding|te|trailer|upgrade|expect)$/;
 
 export interface ConsoleSetup {
@@ -44,6 +46,7 @@ export interface ConsoleSetup {
 
 export type SupervisorMessage =
   | { readonly type: 'start'; readonly setup: ConsoleSetup; readonly token: string }
+  | { readonly type: 'access'; readonly access: BrokerAccess }
   | { readonly type: 'host-restricted'; readonly users: readonly string[] }
   | { readonly type: 'result'; readonly id: number; readonly value?: unknown; readonly error?: string };
 
@@ -65,6 +68,10 @@ export type ChildMessage =
 export interface SupervisorOptions {
   /** Called each time the child starts. */
   readonly setup: () => Promise<ConsoleSetup>;
+  /**
+   * Called regularly while the child runs, so that it learns of new CAs. Absent if the brokers use no TLS.
+   */
+  readonly reloadAccess?: (() => Promise<BrokerAccess>) | undefined;
   /** The child gets the users again whenever the result is a different array. */
   readonly hostRestrictedUsers: () => readonly string[] | Promise<readonly string[]>;
   readonly sessions: SessionStore;
@@ -83,6 +90,7 @@ interface Child {
   readonly port: Promise<number>;
   hostRestrictedUsers?: readonly string[];
   hangTimer?: Timer;
+  reloadTimer?: Timer;
 }
 
 const http = process.getBuiltinModule('node:http');
@@ -155,6 +163,7 @@ export class ConsoleSupervisor {
       stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
     });
     lowerPriority(forked, niceness);
+    killIfOrphaned(forked);
     const port = Promise.withResolvers<number>();
     const child: Child = {
       process: forked,
@@ -166,6 +175,7 @@ export class ConsoleSupervisor {
     const onExit = (reason: string): void => {
       port.reject(unavailable());
       child.hangTimer?.cancel();
+      child.reloadTimer?.cancel();
       child.agent.destroy();
       if (this.#child !== child) return;
       this.#stop();
@@ -185,6 +195,7 @@ export class ConsoleSupervisor {
       (error: Error) => onExit(error.message),
     );
     this.#watchForHang(child);
+    this.#reloadAccess(child);
     logger.info({ event: 'console.started', consolePid: forked.pid }, 'console process started');
     return child;
   }
@@ -195,6 +206,19 @@ export class ConsoleSupervisor {
       (value) => send(child, { type: 'result', id, value }),
       (error: Error) => send(child, { type: 'result', id, error: error.message }),
     );
+  }
+
+  #reloadAccess(child: Child): void {
+    const { clock, reloadAccess } = this.#options;
+    if (reloadAccess === undefined) return;
+    child.reloadTimer = clock.setTimer(RELOAD_ACCESS_MS, () => {
+      this.#reloadAccess(child);
+      // The broker logs files that cannot be loaded. The child keeps the certificates that it has.
+      reloadAccess().then(
+        (access) => send(child.process, { type: 'access', access }),
+        () => {},
+      );
+    });
   }
 
   /**

@@ -6,13 +6,12 @@
 //
 // Invariant: configs that the user sets override these defaults. The exceptions are `listeners` and
 // `advertised.listeners`, which the user must not set with --secure.
-import { createHmac } from 'node:crypto';
 import type { BrokerConfig } from '@moldau/broker/config';
 import type { Logger } from '@moldau/broker/logger';
 import { type Address, type Clock, formatAddress } from '@moldau/runtime';
 import { type Profile, type ProfileFile, readProfiles, writeProfiles } from '../profile/profile-store.ts';
 import type { BrokerHost } from '../serve/broker-host.ts';
-import { ADMIN, getLocalHosts, SecurityDirectory } from './security-directory.ts';
+import { ADMIN, getLocalHosts, SecurityDirectory, SHARED_FILES } from './security-directory.ts';
 
 const MECHANISM = 'SCRAM-SHA-512';
 
@@ -106,7 +105,8 @@ To create a user and ACLs for an application:
   moldau acls add billing may read,write topic 'invoices*'
   moldau acls add billing may read group billing
 
-Other machines need only ca.pem from that directory. See docs/operations/security.md. This message is shown once.
+Back up ${SHARED_FILES}. No backup of a cluster's database or bucket has them.
+Clients on other machines need only ca.pem. See docs/operations/security.md. This message is shown once.
 `;
 }
 
@@ -115,15 +115,19 @@ const PROTOCOL = 'SASL_SSL';
 const RENEWAL_CHECK_INTERVAL_MS = 12 * 3_600_000;
 
 export interface SecureMode {
+  /** The path of the security directory. */
+  readonly directory: string;
   /** `key=value` defaults that the user's configs override. */
   readonly config: readonly string[];
   /**
    * Creates the admin user if it does not exist, writes the client configs and schedules certificate renewal.
    * Call it once the brokers are running.
    * @throws Error if the admin user already exists and its password was not in the security directory at
-   *   startup
+   *   startup, or if the cluster has another CA
    */
   onStarted(running: BrokerHost): Promise<void>;
+  /** Removes a CA and a password that were created for this startup and never used. */
+  onStartupFailed(): void;
   /** Adds the URL of the schema registry to the admin's profile. Call it after onStarted(). */
   onRegistryStarted(url: string): void;
 }
@@ -148,7 +152,9 @@ export function createSecureMode(options: {
   const hosts = getLocalHosts(listen.host, advertise?.host);
   const hadPassword = directory.hasPassword;
   const isNewCa = directory.prepare(hosts, clock.now());
+  let isInUse = false;
   return {
+    directory: directory.path,
     config: [
       `listeners=${PROTOCOL}://${formatAddress(listen)}`,
       ...(advertise === undefined ? [] : [`advertised.listeners=${PROTOCOL}://${formatAddress(advertise)}`]),
@@ -159,18 +165,25 @@ export function createSecureMode(options: {
       'sasl.enabled.mechanisms=SCRAM-SHA-512,SCRAM-SHA-256',
       'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
       `super.users=User:${ADMIN}`,
-      `delegation.token.secret.key=${deriveTokenKey(directory)}`,
+      `delegation.token.secret.key=${directory.tokenKey}`,
     ],
     async onStarted(running) {
+      // If the call fails, it may still have stored the password.
+      isInUse = true;
       const created = await running.ensureUser(ADMIN, directory.password);
-      if (!created && !hadPassword) {
-        directory.rollBack(isNewCa);
-        throw new Error(missingAdminPasswordMessage(directory));
-      }
+      isInUse = created || hadPassword;
+      if (!isInUse) throw new Error(missingAdminPasswordMessage(directory));
+      await running.recordIdentity();
+      directory.saveTokenKey();
       const brokerAddress = formatAddress(advertise ?? toConnectableAddress(running.addresses[0] ?? listen));
       writeClientConfigs(directory, brokerAddress);
       if (isNewCa) process.stderr.write(formatConnectInstructions(directory, brokerAddress));
       scheduleRenewal(directory, hosts, clock, logger);
+    },
+    onStartupFailed() {
+      if (isInUse) return;
+      if (!hadPassword) directory.remove('admin.password');
+      if (isNewCa) directory.remove('broker.pem', 'ca.pem', 'ca.key');
     },
     onRegistryStarted(address) {
       const url = new URL(address.replace(/\/\/(?:0\.0\.0\.0|\[::\]):/, '//localhost:'));
@@ -183,13 +196,9 @@ export function createSecureMode(options: {
   };
 }
 
-/** Derives the delegation token key from the CA key, so that all brokers with the same CA agree on it. */
-const deriveTokenKey = ({ ca }: SecurityDirectory): string =>
-  createHmac('sha256', ca.key).update('delegation tokens').digest('base64url');
-
 const missingAdminPasswordMessage = ({ path }: SecurityDirectory): string =>
   `the user "${ADMIN}" already exists, but its password is not in ${path}. ` +
-  `In a cluster, copy ca.pem, ca.key and admin.password there from the security directory of another broker, so that all brokers share one CA. ` +
+  `After a restore or a migration, or in a cluster, copy ${SHARED_FILES} there from your backup or from another broker. ` +
   `Otherwise, write the password to ${path}/admin.password. Then restart the broker.`;
 
 /**

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { chownSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
@@ -60,6 +60,40 @@ test('reissues the certificate for a new host name and keeps the existing names'
   assert.equal(directory.renew(['localhost'], NOW), false);
   assert.equal(directory.renew(['kafka.example'], NOW), true);
   assert.deepEqual(getCertificateHosts(directory.certificate), [...HOSTS, 'kafka.example']);
+});
+
+test('keeps the token key when the CA is replaced', (t) => {
+  const directory = prepareDirectory(t);
+  const { ca, tokenKey } = directory;
+  const next = directory.prepareNextCa(NOW);
+  directory.activateNextCa(NOW);
+  directory.removePreviousCa();
+  assert.notEqual(directory.ca.key, ca.key);
+  assert.deepEqual(directory.trustedCas.map(String), [String(next)]);
+  assert.ok(directory.certificate.verify(next.publicKey));
+  assert.equal(directory.tokenKey, tokenKey);
+});
+
+test("reissues the certificate after another broker's CA was copied in", (t) => {
+  const [directory, other] = [prepareDirectory(t), prepareDirectory(t)];
+  for (const name of ['ca.pem', 'ca.key']) directory.write(name, readFileSync(other.file(name), 'utf8'));
+  directory.prepare(HOSTS, NOW);
+  assert.ok(directory.certificate.verify(other.trustedCas[0]!.publicKey));
+});
+
+test('creates no CA if only the certificate or the key of the existing one is missing', (t) => {
+  for (const name of ['ca.pem', 'ca.key']) {
+    const directory = prepareDirectory(t);
+    directory.remove(name);
+    assert.throws(() => directory.prepare(HOSTS, NOW), /does not have both a CA in ca\.pem and its key/);
+  }
+});
+
+test("gives a file that root writes to the directory's owner", { skip: process.getuid?.() !== 0 }, (t) => {
+  const directory = prepareDirectory(t);
+  chownSync(directory.path, 1234, 1234);
+  directory.renew([], NOW, true);
+  assert.equal(statSync(directory.file('broker.pem')).uid, 1234);
 });
 
 test('lists local hosts without duplicates or wildcard addresses', () => {

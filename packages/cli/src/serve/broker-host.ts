@@ -30,7 +30,9 @@ export interface BrokerSpec {
   readonly precedingBrokers?: number;
   readonly durability: 'fsync' | 'os';
   /** Undefined for the local engine. */
-  readonly cluster: ClusterStorageOptions | undefined;
+  readonly cluster: Omit<ClusterStorageOptions, 'program'> | undefined;
+  /** Undefined without --secure. */
+  readonly securityDirectory?: string | undefined;
 }
 
 export interface HostDeps {
@@ -64,6 +66,8 @@ export interface BrokerOperations {
    * @param replace if true, an existing user that has another password gets this one
    */
   ensureUser(name: string, password: string, replace?: boolean): Promise<boolean>;
+  /** Makes the brokers' CA and token key the cluster's, if the cluster has none yet. */
+  recordIdentity(): Promise<void>;
   /** Resolves to the user of an HTTP request, or to undefined if the credentials are wrong. */
   authenticate(credentials: Credentials, clientAddress: string): Promise<string | undefined>;
   canDescribeCluster(user: string, clientAddress: string): Promise<boolean>;

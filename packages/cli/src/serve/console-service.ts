@@ -96,6 +96,7 @@ export function mountConsole(
           connectUrl: flags.connectUrl,
         },
       }),
+      reloadAccess: consoleListener?.tls && (() => running.describeConsoleAccess()),
       hostRestrictedUsers: () => (checksHosts ? running.hostRestrictedUsers() : noUsers),
       sessions: {
         describe: (user) => running.describeConsoleUser(user),

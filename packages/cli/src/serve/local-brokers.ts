@@ -9,7 +9,7 @@ import type { BrokerConfig } from '@moldau/broker/config';
 import type { ConsoleAccess } from '@moldau/broker/console-access';
 import { NodeNetwork, NodeRandom } from '@moldau/runtime/node';
 import { NodeDisk, openFileLimit, readUrl } from '@moldau/runtime/node/files';
-import { VERSION } from '../version.ts';
+import { describeVersion, VERSION } from '../version.ts';
 import type { AclSnapshot, BrokerHost, BrokerSpec, HostDeps } from './broker-host.ts';
 import { startMetrics } from './metrics-service.ts';
 
@@ -38,7 +38,12 @@ export async function prepareLocalBrokers(
   { clock, logger }: HostDeps,
 ): Promise<() => Promise<LocalBrokers>> {
   const { cluster, data, ...options } = spec;
-  const storage = cluster && (await import('@moldau/broker/cluster-engine')).clusterStorageEngine(cluster);
+  const storage =
+    cluster &&
+    (await import('@moldau/broker/cluster-engine')).clusterStorageEngine({
+      ...cluster,
+      program: describeVersion(),
+    });
   return async () => {
     let started: RunningBrokers | undefined = undefined;
     const running = await startBrokers({
@@ -111,6 +116,7 @@ async function createHost(running: RunningBrokers): Promise<LocalBrokers> {
     },
     watchHttpCertificate: (validUntilMs) => running.health.watchCertificate('HTTP', validUntilMs),
     ensureUser: (name, password, replace) => ensureUser(first, name, password, replace),
+    recordIdentity: () => running.recordIdentity(),
     authenticate: async (credentials, address) => security?.authenticate(credentials, address),
     canDescribeCluster: async (user, address) =>
       (await loadSecurity()).canDescribeCluster(first, user, address),

@@ -6,6 +6,7 @@ import {
   checkStoreIdentity,
   Generations,
   migrate,
+  IdentityTables,
   newObjectId,
   objectKey,
   openConfigCipher,
@@ -113,8 +114,15 @@ describe('recovery commands', { skip: server.missing }, () => {
       return (await verifyReadOnly()).problems.join();
     };
     const key = await bucket.get(CONFIG_KEY_OBJECT);
+    assert.match(await problemsWith(undefined), /keys\/broker-configs in .* is missing/);
+    assert.match(await problemsWith(context.random.bytes(32)), /keys\/broker-configs in .* was replaced/);
+    // After an operator has accepted the loss, the report names the configs to set again.
+    const tables = new IdentityTables(context.database);
+    const { configKey } = await tables.read();
+    await tables.update(() => ({ configKey: null }));
     assert.match(await problemsWith(undefined), /default\/plugin\.secret.*keys\/broker-configs/);
     assert.match(await problemsWith(context.random.bytes(32)), /default\/plugin\.secret/);
+    await tables.update(() => ({ configKey }));
     assert.match(await problemsWith(key.subarray(1)), /has 31 bytes/);
     assert.equal(await problemsWith(key), '');
   });

@@ -32,7 +32,7 @@ describe('clusterStatus', { skip: real.missing }, () => {
       directory: '/m',
       leaseMs: 3000,
       brokers: 2,
-      program: 'p',
+      program: '1.2.3 (commit 0123456789ab-dirty)',
     });
     cluster.reportUnopened(() => [0, 1, 2, 3, 4, 5, 6].map((index) => `u-${index}`));
     await cluster.join([0, 1].map((id) => ({ id, host: 'here', port: 9092 + id, rack: 'a' })));
@@ -66,7 +66,10 @@ describe('clusterStatus', { skip: real.missing }, () => {
     ]);
     const [{ leaseMs, ...process } = assert.fail()] = status.processes;
     assert.ok(leaseMs > 0 && leaseMs <= 3000);
-    assert.deepEqual([process.brokerIds, process.program], [[0, 1], 'p']);
+    assert.deepEqual(
+      [process.brokerIds, process.program, process.commit],
+      [[0, 1], '1.2.3', '0123456789ab-dirty'],
+    );
     assert.deepEqual([process.unopened, process.unopenedNames], [7, ['u-0', 'u-1', 'u-2', 'u-3', 'u-4']]);
     assert.deepEqual([status.topics, status.partitions, status.leaderless], [1, 3, 1]);
     const { bytes, inlineBytes, rows, objects, databaseBytes } = status.storage;

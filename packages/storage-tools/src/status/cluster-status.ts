@@ -7,7 +7,10 @@ import {
   type BlockReason,
   type Database,
   DatabaseError,
+  describeRejection,
   explainOwnership,
+  HAS_SYNCHRONOUS_STANDBY,
+  IdentityTables,
   openPostgresMetadataStore,
   requestHealth,
   type Statement,
@@ -17,7 +20,10 @@ import type { Clock, Random } from '@moldau/runtime';
 
 export interface ProcessStatus {
   readonly host: string;
+  /** The version of Moldau. */
   readonly program: string;
+  /** The abbreviated commit. Null if the process runs a release that does not report it. */
+  readonly commit: string | null;
   readonly brokerIds: readonly number[];
   /** The time until the lease expires. Negative if it has expired. */
   readonly leaseMs: number;
@@ -55,8 +61,8 @@ export interface ClusterStatus {
   readonly leaderless: number;
   readonly storage: StorageStatus;
   /**
-   * Whether PostgreSQL commits wait for a standby. If they do not, a database failover can lose acknowledged
-   * records.
+   * Whether PostgreSQL commits wait for a physical standby. If they do not, a database failover can lose
+   * acknowledged records.
    */
   readonly synchronousStandby: boolean;
   /**
@@ -64,6 +70,8 @@ export interface ClusterStatus {
    * start.
    */
   readonly blocked: string | null;
+  /** One message for each broker that does not serve because its CA or keys differ from the cluster's. */
+  readonly rejected: readonly string[];
 }
 
 interface StorageStatus {
@@ -97,7 +105,7 @@ const HAS_CLUSTER: Statement = {
 
 const DURABILITY: Statement = {
   name: '',
-  text: `select current_setting('synchronous_standby_names') <> '' as "synchronousStandby",
+  text: `select ${HAS_SYNCHRONOUS_STANDBY} as "synchronousStandby",
     to_regclass('ownership') is not null as "hasOwnership"`,
 };
 const BLOCKED: Statement = { name: '', text: 'select blocked from ownership' };
@@ -105,7 +113,8 @@ const BLOCKED: Statement = { name: '', text: 'select blocked from ownership' };
 const PROCESSES: Statement = {
   name: '',
   text: `
-    select host, program, broker_ids as "brokerIds",
+    select host, split_part(program, ' ', 1) as program, substring(program from '[(]commit (.*)[)]') as commit,
+      broker_ids as "brokerIds",
       (extract(epoch from lease_end - clock_timestamp()) * 1000)::bigint as "leaseMs",
       (select version from metadata) - seen_version as behind,
       -- An older schema may lack these columns.
@@ -165,6 +174,7 @@ export async function clusterStatus(
     ...summarizeImage(metadata.image),
     processes,
     storage: storage!,
+    rejected: (await new IdentityTables(database).listRejected()).map(describeRejection),
     ...(await readDurability(database)),
   };
 }
@@ -184,7 +194,7 @@ async function readDurability(database: Database): Promise<Durability> {
 
 function summarizeImage(
   image: MetadataImage,
-): Omit<ClusterStatus, 'processes' | 'storage' | keyof Durability> {
+): Omit<ClusterStatus, 'processes' | 'storage' | 'rejected' | keyof Durability> {
   const leads = new Map<number, number>();
   let partitions = 0;
   for (const topic of image.topics.values())
@@ -216,8 +226,9 @@ export function statusProblems({
   processes,
   leaderless,
   blocked,
-}: Pick<ClusterStatus, 'processes' | 'leaderless' | 'blocked'>): string[] {
-  const problems: string[] = [];
+  rejected,
+}: Pick<ClusterStatus, 'processes' | 'leaderless' | 'blocked' | 'rejected'>): string[] {
+  const problems = [...rejected];
   if (blocked !== null) problems.push(`This database does not own its bucket. ${blocked}`);
   if (processes.every(({ leaseMs }) => leaseMs < 0)) problems.push('No broker is running.');
   else if (leaderless > 0) problems.push(`Partitions without a leader: ${leaderless}.`);

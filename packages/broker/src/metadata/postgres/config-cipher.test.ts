@@ -6,6 +6,7 @@ import { migrate } from '../../storage/postgres/migrate.ts';
 import { openPostgres } from '../../storage/postgres/postgres-database.ts';
 import { recordingLogger } from '../../../test-support/recording-logger.ts';
 import { testDatabase } from '../../../test-support/test-database.ts';
+import { IdentityTables } from './cluster-identity.ts';
 import { configCipher, openConfigCipher, type ConfigCipher } from './config-cipher.ts';
 import { openPostgresMetadataStore } from './postgres-metadata-store.ts';
 
@@ -80,5 +81,15 @@ describe('password configs in PostgreSQL', { skip: real.missing }, () => {
     assert.deepEqual(logged, []);
     assert.match((await session(configCipher(random.bytes(32), random), 1e9)) ?? '', /^moldau-encrypted/);
     assert.match(logged.join(), /config\.decryption_failed/);
+
+    const open = (objects: ObjectStore) => openConfigCipher({ database, objects, random });
+    const emptyBucket = {
+      get: () => Promise.reject(new ObjectStoreError('NOT_FOUND', '')),
+      put: () => assert.fail('a lost key must not be replaced'),
+    } as unknown as ObjectStore;
+    await assert.rejects(open(emptyBucket), /is missing/);
+    await assert.rejects(open(bucketWith(random.bytes(32))), /was replaced/);
+    await new IdentityTables(database).update(() => ({}));
+    await assert.rejects(open(emptyBucket), /is missing/, 'an earlier release recorded no fingerprint');
   });
 });

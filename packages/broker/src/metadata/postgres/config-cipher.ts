@@ -9,15 +9,17 @@
 //   shows.
 // - A value that cannot be decrypted stays encrypted and is written back unchanged. Tools that open the
 //   metadata without the bucket rely on this.
+// - A lost key is never replaced unless an operator has accepted the loss.
 import { createCipheriv, createDecipheriv, createHmac } from 'node:crypto';
 import { ObjectStoreError, type ObjectStore, type Random } from '@moldau/runtime';
-import type { Queries, Statement } from '../../storage/postgres/database.ts';
+import type { Database, Queries, Statement } from '../../storage/postgres/database.ts';
 import type { MetadataChange } from '../image/change.ts';
 import type { MetadataImage } from '../image/image.ts';
 import { findBrokerDefinition } from '../../config/config-lookup.ts';
 import { isSensitive } from '../../config/config-definition.ts';
 import { decodeSnapshot, encodeSnapshot } from '../image/snapshot.ts';
 import { MetadataError } from '../metadata-store.ts';
+import { fingerprintKey, IdentityTables } from './cluster-identity.ts';
 import { readSnapshot } from './metadata-tables.ts';
 
 /** The name of the object in the bucket that holds the encryption key. */
@@ -73,22 +75,43 @@ export function configCipher(key: Uint8Array, random: Random): ConfigCipher {
 }
 
 export interface ConfigCipherOptions {
-  readonly database: Queries;
+  readonly database: Database;
   readonly objects: ObjectStore;
   readonly random: Random;
   /** If true, nothing is written to the bucket or the database. */
   readonly readOnly?: boolean;
 }
 
+const HAS_ENCRYPTED_VALUES: Statement = {
+  name: '',
+  text: `
+    select from changes where changes like '%${PREFIX}%'
+    union all select from metadata_snapshot where image like '%${PREFIX}%' limit 1`,
+};
+
 /**
- * Reads the key from the bucket, or creates the key if it is missing. Also encrypts the sensitive configs
+ * Reads the key from the bucket, or creates the key of a new cluster. Also encrypts the sensitive configs
  * that an earlier release stored in plain text.
- * @throws ObjectStoreError, DatabaseError or MetadataError
+ * @throws MetadataError if the key is lost or was replaced, ObjectStoreError or DatabaseError
  */
 export async function openConfigCipher(options: ConfigCipherOptions): Promise<ConfigCipher> {
   const { database, objects, random, readOnly = false } = options;
+  const tables = new IdentityTables(database);
+  const lostKeyError = (problem: string): MetadataError =>
+    new MetadataError(
+      'CORRUPT',
+      `The object ${CONFIG_KEY_OBJECT} in ${objects.name} ${problem}. It holds the key that encrypts the ` +
+        "cluster's password configs. Restore it from your copy. Without a copy, stop all brokers, run " +
+        '"moldau cluster identity --reset config-key", start them, and set those configs again.',
+    );
+  // The fingerprint is read first, because it is written after the key.
+  const { configKey } = await tables.read();
+  // An earlier release recorded no fingerprint.
+  const hadKey =
+    configKey === undefined ? (await database.query(HAS_ENCRYPTED_VALUES)).length > 0 : configKey !== null;
   let key = await objects.get(CONFIG_KEY_OBJECT).catch(ignore('NOT_FOUND'));
   if (key === undefined) {
+    if (hadKey) throw lostKeyError('is missing');
     if (readOnly) return NO_CIPHER;
     await objects
       .put(CONFIG_KEY_OBJECT, [random.bytes(KEY_BYTES)], { ifAbsent: true })
@@ -100,8 +123,12 @@ export async function openConfigCipher(options: ConfigCipherOptions): Promise<Co
       'CORRUPT',
       `The object ${CONFIG_KEY_OBJECT} in ${objects.name} has ${key.length} bytes instead of ${KEY_BYTES}. Restore it from a backup of the bucket.`,
     );
+  const fingerprint = fingerprintKey(key);
+  if (configKey && configKey !== fingerprint) throw lostKeyError('was replaced');
   const cipher = configCipher(key, random);
-  if (!readOnly) await encryptStoredConfigs(database, cipher);
+  if (readOnly) return cipher;
+  if (!configKey) await tables.update((identity) => ({ ...identity, configKey: fingerprint }));
+  await encryptStoredConfigs(database, cipher);
   return cipher;
 }
 

@@ -30,7 +30,7 @@ import { type KnownSession, wasRolledBack } from './sessions.ts';
 //
 // Invariant: the directory ID is durable before it is sent to the cluster.
 
-interface ClusterIdentity {
+interface DirectoryIdentity {
   /** The cluster id, or '' before the directory has joined a cluster. */
   readonly cluster: string;
   /** The data directory's ID (not its path). */
@@ -61,16 +61,16 @@ class IdentityFile {
    * Reads the identity, or creates a new one.
    * @throws DiskError, SyntaxError (rejects)
    */
-  async read(random: Random): Promise<ClusterIdentity> {
+  async read(random: Random): Promise<DirectoryIdentity> {
     await makeDurableDirectory(this.#disk, this.#directory);
     const bytes = await readFileIfExists(this.#disk, this.path);
-    if (bytes !== undefined) return JSON.parse(Buffer.from(bytes).toString()) as ClusterIdentity;
+    if (bytes !== undefined) return JSON.parse(Buffer.from(bytes).toString()) as DirectoryIdentity;
     const identity = { cluster: '', folder: newUuid(random), seen: { version: 0, id: '' } };
     await this.write(identity);
     return identity;
   }
 
-  async write(identity: ClusterIdentity): Promise<void> {
+  async write(identity: DirectoryIdentity): Promise<void> {
     await replaceFileAtomically(this.#disk, this.path, Buffer.from(`${JSON.stringify(identity)}\n`));
     await this.#disk.syncDirectory(this.#directory);
   }
@@ -127,7 +127,7 @@ export async function openCluster(options: ClusterOptions): Promise<Cluster> {
  * Checks that the database has not lost committed data.
  * @throws ClusterError `LOST` if the database is older than the state that the data directory has recorded
  */
-async function checkHistory(database: Database, { seen, session }: ClusterIdentity): Promise<void> {
+async function checkHistory(database: Database, { seen, session }: DirectoryIdentity): Promise<void> {
   if (!(await containsPosition(database, seen)))
     throw lostHistoryError(database.name, `version ${seen.version} of the metadata`);
   // Check the lease renewal count too. A restored backup can lack produced records even if its metadata is
@@ -137,7 +137,7 @@ async function checkHistory(database: Database, { seen, session }: ClusterIdenti
 
 function foreignClusterError(
   file: IdentityFile,
-  { cluster }: ClusterIdentity,
+  { cluster }: DirectoryIdentity,
   { name }: Database,
   databaseClusterId: string,
 ): ClusterError {
@@ -166,7 +166,7 @@ function getOrCreateClusterId(
  */
 function createIdentitySaver(
   file: IdentityFile,
-  identity: ClusterIdentity,
+  identity: DirectoryIdentity,
   metadata: PostgresMetadataStore,
   { clock, logger }: ClusterOptions,
 ): (session: KnownSession | undefined) => Promise<void> {

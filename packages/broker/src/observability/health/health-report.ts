@@ -12,6 +12,7 @@ export const HEALTH_CHECKS = [
   'disk_space',
   'offline_partitions',
   'certificate',
+  'identity',
 ] as const;
 
 const DAY_MS = 86_400_000;
@@ -30,6 +31,9 @@ export interface CertificateExpiry {
   readonly validUntilMs: number;
 }
 
+/** A difference between a broker's CA or keys and the cluster's. The message includes the remedy. */
+export type IdentityProblem = Pick<HealthProblem, 'severity' | 'message'>;
+
 export interface HealthFacts {
   readonly nowMs: number;
   /** Why the last probe of PostgreSQL failed. Undefined if it succeeded, and for the local engine. */
@@ -45,6 +49,8 @@ export interface HealthFacts {
   /** The partitions that cannot be read or written, as `topic-index`. */
   readonly offlinePartitions: readonly string[];
   readonly certificates: readonly CertificateExpiry[];
+  /** Empty or absent for the local engine. */
+  readonly identity?: readonly IdentityProblem[];
 }
 
 interface HealthProblem {
@@ -74,6 +80,7 @@ export function assessHealth(facts: HealthFacts): HealthReport {
     checkDisk(facts),
     checkPartitions(facts),
     ...facts.certificates.map((certificate) => checkCertificate(certificate, facts.nowMs)),
+    ...(facts.identity ?? []).map(toIdentityProblem),
   ]
     .filter((problem) => problem !== undefined)
     .toSorted((a, b) => Number(a.severity === 'warning') - Number(b.severity === 'warning'));
@@ -163,5 +170,13 @@ function checkCertificate(
     action:
       'Replace the certificate file, which is reloaded without a restart. With --secure, run ' +
       '"moldau certificates renew".',
+  };
+}
+
+function toIdentityProblem(problem: IdentityProblem): HealthProblem {
+  return {
+    id: 'identity',
+    ...problem,
+    action: 'Give every broker the same CA and keys. "moldau cluster identity" shows those of the cluster.',
   };
 }

@@ -8,6 +8,7 @@ import { constants, X509Certificate } from 'node:crypto';
 import { createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls';
 import { loadKeystore, loadTruststore, toCertificateError } from '@moldau/runtime/node/key-stores';
 import type { TlsConfig } from '../../config/tls-config.ts';
+import { splitCertificates } from './certificate-authority.ts';
 
 export { CertificateError } from '@moldau/runtime/node/key-stores';
 
@@ -24,6 +25,8 @@ export interface Certificates {
   readonly context: SecureContext;
   /** The certificate that the listener presents. */
   readonly own: X509Certificate | undefined;
+  /** The certificates of the truststore. Empty if the system's CAs are used. */
+  readonly trusted: readonly X509Certificate[];
   /** When the listener's own certificate expires, in ms since the Unix epoch. */
   readonly validUntilMs: number;
 }
@@ -64,7 +67,8 @@ export async function loadCertificates(config: TlsConfig, files: StoreFiles): Pr
       secureOptions: constants.SSL_OP_NO_RENEGOTIATION | constants.SSL_OP_CIPHER_SERVER_PREFERENCE,
     });
     const own = findOwnCertificate(context, keys.cert);
-    return { context, own, validUntilMs: own === undefined ? Infinity : Date.parse(own.validTo) };
+    const trusted = splitCertificates(ca ?? '').map((pem) => new X509Certificate(pem));
+    return { context, own, trusted, validUntilMs: own === undefined ? Infinity : Date.parse(own.validTo) };
   } catch (error) {
     throw toCertificateError(config.keys, error);
   }
@@ -74,8 +78,17 @@ export async function loadCertificates(config: TlsConfig, files: StoreFiles): Pr
 export async function listCertificates(config: TlsConfig, files: StoreFiles): Promise<string[]> {
   const { cert } = await loadKeystore(config.keys, files.keys, loadJks);
   const ca = await loadTruststore(config.trusted, files.trusted, loadJks);
-  const text = `${typeof cert === 'string' ? cert : ''}\n${ca ?? ''}`;
-  return text.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];
+  return splitCertificates(`${typeof cert === 'string' ? cert : ''}\n${ca ?? ''}`);
+}
+
+/**
+ * Returns the CAs, the key and its certificates in PEM format. A part is undefined if it is not configured.
+ */
+export async function convertToPem({ keys, trusted }: TlsConfig, files: StoreFiles) {
+  const { key, cert } =
+    (files.keys ?? keys.key) === undefined ? {} : await loadKeystore(keys, files.keys, loadJks);
+  const ca = await loadTruststore(trusted, files.trusted, loadJks);
+  return { ca, key: key as string | undefined, cert: cert as string | undefined };
 }
 
 /**

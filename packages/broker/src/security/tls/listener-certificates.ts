@@ -12,6 +12,7 @@ import type { TlsConfig } from '../../config/tls-config.ts';
 import type { Logger } from '../../observability/logger.ts';
 import {
   CertificateError,
+  convertToPem,
   loadCertificates,
   type Certificates,
   type StoreFiles,
@@ -72,6 +73,10 @@ export class ListenerCertificates {
     const files = await readStoreFiles(initialConfig, deps.disk);
     const current = await loadCertificates(initialConfig, files);
     return new ListenerCertificates(listener, config, deps, { config: initialConfig, files }, current);
+  }
+
+  get current(): Certificates {
+    return this.#current;
   }
 
   get context(): SecureContext {
@@ -156,4 +161,9 @@ export async function readStoreFiles({ keys, trusted }: TlsConfig, disk: Disk): 
     keys: keystore && key ? Buffer.concat([key, Buffer.from('\n'), keystore]) : keystore,
     trusted: await read(trusted.location),
   };
+}
+
+/** @throws CertificateError if a store is missing or unusable */
+export async function readStoresAsPem(config: TlsConfig, disk: Disk): ReturnType<typeof convertToPem> {
+  return await convertToPem(config, await readStoreFiles(config, disk));
 }

@@ -14,6 +14,7 @@ const MARKER_PREFIX = 'cluster/';
 const MARKER_TEXT =
   'A cluster of Moldau keeps its records here. Without this object its processes do not start.\n';
 
+const HAS_TABLE: Statement = { name: '', text: 'select to_regclass($1) is not null as there' };
 const STORE_ID: Statement = { name: '', text: 'select id from store' };
 const NEW_STORE_ID: Statement = { name: '', text: 'select store_id as id from ownership' };
 const REGISTER: Statement = {
@@ -26,10 +27,19 @@ const RECENT_OBJECTS: Statement = {
 };
 
 /**
+ * Returns false if the table is missing, as in an empty database or an older schema.
+ * @throws DatabaseError
+ */
+export async function hasTable(database: Queries, name: string): Promise<boolean> {
+  return (await database.query<{ there: boolean }>(HAS_TABLE, [name]))[0]!.there;
+}
+
+/**
  * Returns the store ID, or undefined if the cluster has never used a bucket.
  * @throws DatabaseError
  */
 export async function readStoreId(database: Queries): Promise<string | undefined> {
+  if (!(await hasTable(database, 'store'))) return undefined;
   const [row] = await database.query<{ id: string }>(STORE_ID, []);
   return row?.id;
 }

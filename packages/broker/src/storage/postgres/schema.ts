@@ -355,4 +355,30 @@ export const MIGRATIONS: readonly Migration[] = [
       alter table partitions add column opened_by uuid;
     `,
   },
+  {
+    version: 13,
+    name: "the cluster's CA and keys",
+    // Older processes do not check their CA and keys. A CA rotation waits until they have been upgraded.
+    needs: 6,
+    sql: `
+      -- One row with certificates and fingerprints. See metadata/postgres/cluster-identity.ts.
+      create table identity (
+        only_row  boolean primary key default true check (only_row),
+        value     jsonb not null default '{}'
+      );
+      insert into identity default values;
+
+      -- The processes that do not serve because they differ from it, by host and data directory.
+      create table rejected_brokers (
+        host    text not null,
+        path    text not null,
+        reason  text not null,
+        at      timestamptz not null default now(),
+        primary key (host, path)
+      );
+
+      -- The CA of the process's certificate, and the CAs that the process trusts.
+      alter table sessions add column loaded_cas jsonb;
+    `,
+  },
 ];

@@ -11,7 +11,7 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import type { withDynamicConfigs } from '@moldau/broker/config';
 import type { Address, Timer } from '@moldau/runtime';
-import { programPath, sendToChild } from '../../child-program.ts';
+import { killIfOrphaned, programPath, sendToChild } from '../../child-program.ts';
 import { VERSION } from '../../version.ts';
 import type { BrokerOperations, HostDeps } from '../broker-host.ts';
 import type { ProcessPlan } from './process-plan.ts';
@@ -108,6 +108,7 @@ export class BrokerChild implements SupervisedProcess {
       serialization: 'advanced',
     }));
     running.add(child);
+    killIfOrphaned(child);
     const readLog = splitLog(
       (line) => log.write(line),
       (output) =>

@@ -131,6 +131,7 @@ export class SupervisedBrokers implements BrokerHost {
   }
 
   readonly ensureUser = this.#forward('ensureUser');
+  readonly recordIdentity = this.#forward('recordIdentity');
   readonly authenticate = this.#forward('authenticate');
   readonly canDescribeCluster = this.#forward('canDescribeCluster');
   readonly describeConsoleUser = this.#forward('describeConsoleUser');

@@ -21,7 +21,7 @@ export interface ServerIdentity {
   readonly instance: string;
   /** PostgreSQL's timeline. It changes when a standby is promoted, and with point-in-time recovery. */
   readonly timeline: number;
-  /** Whether commits wait for a standby. */
+  /** Whether commits wait for a physical standby, and no other replication client can confirm them. */
   readonly synchronous: boolean;
 }
 

@@ -4,6 +4,7 @@
 // Invariant: a statement that acts on an earlier read also checks that it runs on the same server instance.
 // With several hosts in the URL, two statements of one process can reach different servers.
 import type { Queries, Statement } from '../../postgres/database.ts';
+import { HAS_SYNCHRONOUS_STANDBY } from '../../postgres/synchronous-standby.ts';
 import { decodeEntries } from '../sequencer/journal.ts';
 import type {
   BlockReason,
@@ -34,7 +35,7 @@ const READ: Statement = {
         (select oid from pg_database where datname = current_database()), tableoid) as database,
       ${INSTANCE} as instance,
       ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::bigint as timeline,
-      current_setting('synchronous_standby_names') <> '' as synchronous
+      ${HAS_SYNCHRONOUS_STANDBY} as synchronous
     from ownership`,
 };
 

@@ -1,0 +1,196 @@
+// `moldau cluster identity`: shows the CA and the keys that every broker of a cluster must have, or resets
+// them. This module also tells the operator of a restore or a migration which secrets to bring along.
+//
+// Invariant: no output contains a key.
+import { X509Certificate } from 'node:crypto';
+import { mkdirSync } from 'node:fs';
+import { type Command, Option } from 'commander';
+import { getCommonName } from '@moldau/broker/certificates';
+import type { ClusterIdentity, Database, IdentityTables } from '@moldau/broker/cluster-storage';
+import { addYesOption, commandAction, localCommand } from '../command/client-command.ts';
+import { usageFailure } from '../command/command-failure.ts';
+import type { View } from '../output/output.ts';
+import { SecurityDirectory, SHARED_FILES } from '../secure/security-directory.ts';
+import { clusterOption, withClusterDatabase } from './connection.ts';
+
+const RESETS = {
+  ca: {
+    fields: { ca: undefined, nextCa: undefined, previousCa: undefined, retiredCa: undefined },
+    effect:
+      "The next broker that starts decides the cluster's CA. Running brokers with another CA then stop.",
+  },
+  'token-key': {
+    fields: { tokenKey: undefined },
+    effect:
+      'The next broker that starts decides the token key. Another key invalidates all delegation tokens.',
+  },
+  'config-key': {
+    fields: { configKey: null },
+    effect:
+      'The next broker that starts creates a key if the bucket has none. Stored password configs are then lost.',
+  },
+} as const;
+
+interface IdentityOptions {
+  readonly cluster?: string;
+  readonly reset?: keyof typeof RESETS;
+}
+
+const loadStorage = () => import('@moldau/broker/cluster-storage');
+
+export function addClusterIdentity(parent: Command): void {
+  addYesOption(localCommand(parent, 'identity'))
+    .description(
+      'Show the CA and the fingerprints of the keys that every broker must have. A broker with others does ' +
+        'not serve.',
+    )
+    .addOption(clusterOption())
+    .addOption(
+      new Option('--reset <part>', 'forget this part, because it is lost or must be replaced').choices(
+        Object.keys(RESETS),
+      ),
+    )
+    .action(
+      commandAction<IdentityOptions>(async (context, { cluster, reset }) => {
+        if (reset === undefined)
+          return await context.output.show(
+            toView(await withClusterDatabase(cluster, ({ database }) => readIdentity(database))),
+          );
+        const { fields, effect } = RESETS[reset];
+        await context.confirm(effect);
+        const identity = await withIdentityTables(cluster, async (tables) => {
+          // Running brokers would keep encrypting with the lost key.
+          if (reset === 'config-key' && (await tables.listLoadedCas()).length > 0)
+            throw usageFailure('Brokers are running. Nothing was changed.', 'Stop all brokers first.');
+          return await tables.update((stored) => ({ ...stored, ...fields }));
+        });
+        await context.output.show(withNotice(toView(identity), effect));
+      }),
+    );
+}
+
+function toView({ ca, nextCa, previousCa, tokenKey, configKey }: ClusterIdentity): View {
+  const data = {
+    ca: describeCa(ca),
+    nextCa: describeCa(nextCa),
+    previousCa: describeCa(previousCa),
+    tokenKey: tokenKey ?? null,
+    configKey: configKey ?? null,
+  };
+  const format = (each: typeof data.ca): string =>
+    each === null ? 'none' : `${each.name}, valid until ${each.validUntil}, SHA-256 ${each.fingerprint}`;
+  const fields = [
+    ['CA', format(data.ca)],
+    ['next CA', format(data.nextCa)],
+    ['previous CA', format(data.previousCa)],
+    ['token key', data.tokenKey ?? 'none'],
+    ['config key', data.configKey ?? 'none'],
+  ] as const;
+  return { data, tables: [{ fields }] };
+}
+
+function describeCa(pem: string | undefined) {
+  if (pem === undefined) return null;
+  const ca = new X509Certificate(pem);
+  return {
+    name: getCommonName(ca),
+    validUntil: ca.validToDate.toISOString(),
+    fingerprint: ca.fingerprint256,
+  };
+}
+
+export async function readIdentity(database: Database): Promise<ClusterIdentity> {
+  return await new (await loadStorage()).IdentityTables(database).read();
+}
+
+/** Connects to the cluster's database, runs `work` and disconnects. */
+export function withIdentityTables<Result>(
+  url: string | undefined,
+  work: (tables: IdentityTables) => Promise<Result>,
+): Promise<Result> {
+  return withClusterDatabase(url, async ({ database }) => {
+    const { IdentityTables, hasTable } = await loadStorage();
+    if (!(await hasTable(database, 'identity')))
+      throw usageFailure(
+        'The cluster runs an older release, which records no identity.',
+        'Upgrade it first.',
+      );
+    return await work(new IdentityTables(database));
+  });
+}
+
+/** Adds a paragraph to the view, and the field `notice` to its data. */
+export function withNotice(view: View, notice: string | undefined): View {
+  if (notice === undefined) return view;
+  return { ...view, data: { ...(view.data as object), notice }, tables: [...view.tables, notice] };
+}
+
+/** Says which secrets a new machine needs besides the database and the bucket, if it needs any. */
+export function describeMissingSecrets({ ca, tokenKey }: ClusterIdentity): string | undefined {
+  if (ca !== undefined)
+    return (
+      `Important: brokers need --secure, and the files ${SHARED_FILES} of the CA "${describeCa(ca)!.name}". ` +
+      'They are in neither the database nor the bucket. Copy them into the security directory of each new ' +
+      'machine before you start it.'
+    );
+  return tokenKey === undefined
+    ? undefined
+    : 'Important: brokers need the same delegation.token.secret.key as before. It is in neither the database ' +
+        'nor the bucket.';
+}
+
+/** Returns the reasons why a broker could not start with the security directory in `data`. */
+export async function checkSecurityDirectory(data: string, identity: ClusterIdentity): Promise<string[]> {
+  if (identity.ca === undefined) return [];
+  const directory = new SecurityDirectory(data);
+  try {
+    const own = await identifyDirectory(directory);
+    const trusted = directory.trustedCas.map((ca) => ca.toString());
+    const inUse = [identity.ca, ...(identity.previousCa === undefined ? [] : [identity.previousCa])];
+    return Object.entries({
+      [`the CA "${describeCa(identity.ca)!.name}"`]:
+        inUse.includes(own.ca!) && inUse.every((ca) => trusted.includes(ca)),
+      "the cluster's token.key": identity.tokenKey === undefined || identity.tokenKey === own.tokenKey,
+      'admin.password': directory.hasPassword,
+    }).flatMap(([part, isThere]) => (isThere ? [] : [`${directory.path} does not have ${part}.`]));
+  } catch (error) {
+    return [(error as Error).message];
+  }
+}
+
+async function identifyDirectory(directory: SecurityDirectory): Promise<ClusterIdentity> {
+  return {
+    ca: directory.ca.certificate,
+    nextCa: directory.nextCa?.toString(),
+    previousCa: directory.previousCa?.toString(),
+    tokenKey: (await loadStorage()).fingerprintKey(directory.tokenKey),
+  };
+}
+
+type Location = { readonly url: string } | { readonly data: string };
+
+/**
+ * Makes the destination of a migration require the source's CA, so that no broker creates another one there.
+ * Returns what the operator still has to copy.
+ */
+export async function copyIdentity(from: Location, to: Location): Promise<string | undefined> {
+  const identity = await readSourceIdentity(from);
+  const { ca, nextCa, previousCa, tokenKey } = identity;
+  if ('url' in to)
+    await withIdentityTables(to.url, (tables) =>
+      tables.update((stored) => ({ ...stored, ca, nextCa, previousCa, tokenKey })),
+    );
+  const target = 'data' in to ? new SecurityDirectory(to.data) : undefined;
+  if (ca !== undefined && target?.hasCa === false) {
+    // A broker with --secure does not start until the key of this certificate is there too.
+    mkdirSync(target.path, { recursive: true, mode: 0o700 });
+    target.write('ca.pem', ca);
+  }
+  return describeMissingSecrets(identity);
+}
+
+async function readSourceIdentity(from: Location): Promise<ClusterIdentity> {
+  if ('url' in from) return await withClusterDatabase(from.url, ({ database }) => readIdentity(database));
+  const directory = new SecurityDirectory(from.data);
+  return directory.hasCa ? await identifyDirectory(directory) : {};
+}
