@@ -36,17 +36,18 @@ COPY --chmod=755 deploy/docker/entrypoint.sh deploy/docker/kafka-tool.sh /opt/mo
 # The paths and the user id are those of apache/kafka, Bitnami and Confluent. A new volume inherits the owner
 # of its mount point. Group 0 can write too, because OpenShift and Bitnami use other user ids.
 RUN set -eu; \
-    mkdir -p /opt/kafka/bin /opt/bitnami/scripts/kafka /etc/kafka/docker /etc/kafka/secrets \
+    mkdir -p /usr/bin /opt/kafka/bin /opt/bitnami/scripts/kafka /etc/kafka/docker /etc/kafka/secrets \
       /etc/confluent/docker /mnt/shared/config; \
     ln -s /opt/kafka /opt/bitnami/kafka; \
     for start in /etc/kafka/docker/run /etc/confluent/docker/run /opt/bitnami/scripts/kafka/entrypoint.sh \
         /opt/bitnami/scripts/kafka/run.sh; do \
       ln -s /opt/moldau/libexec/entrypoint.sh "$start"; \
     done; \
-    for tool in topics broker-api-versions cluster metadata-quorum consumer-groups console-producer \
-        console-consumer; do \
-      ln -s /opt/moldau/libexec/kafka-tool.sh "/opt/kafka/bin/kafka-$tool.sh"; \
-      ln -s /opt/moldau/libexec/kafka-tool.sh "/opt/kafka/bin/kafka-$tool"; \
+    for tool in kafka-topics kafka-broker-api-versions kafka-cluster kafka-metadata-quorum \
+        kafka-consumer-groups kafka-console-producer kafka-console-consumer kafka-configs kafka-acls cub ub; do \
+      for path in "/opt/kafka/bin/$tool.sh" "/opt/kafka/bin/$tool" "/usr/bin/$tool"; do \
+        ln -s /opt/moldau/libexec/kafka-tool.sh "$path"; \
+      done; \
     done; \
     mkdir -p /var/lib/kafka/data /bitnami/kafka/data /tmp/kraft-combined-logs /tmp/kafka-logs; \
     chown -R 1000:0 /var/lib/kafka /bitnami /tmp/kraft-combined-logs /tmp/kafka-logs; \

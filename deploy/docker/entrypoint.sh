@@ -5,6 +5,6 @@
 case $1 in
   */* | sh | bash | sleep | tail | env | moldau) exec "$@" ;;
   kafka-tool) exec /opt/moldau/bin/moldau "$@" ;;
-  kafka-*) exec /opt/moldau/bin/moldau kafka-tool "$@" ;;
+  kafka-* | cub | ub) exec /opt/moldau/bin/moldau kafka-tool "$@" ;;
   *) exec /opt/moldau/bin/moldau "$@" ;;
 esac

@@ -1,6 +1,7 @@
 // Runs the image with buildah's chroot isolation, which needs no container runtime.
 import assert from 'node:assert/strict';
-import { existsSync } from 'node:fs';
+import { chmodSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type TestContext } from 'node:test';
 import { CLEAN_EXIT, ProgramProcess, READY_LINE } from '@moldau/runtime/test-support';
@@ -29,7 +30,11 @@ const exec = (...command: readonly string[]): Promise<string> =>
   runTool('buildah', 'run', container, '--', ...command);
 
 /** Starts the image's default command, with a new data volume. */
-async function start(t: TestContext, environment: Environment): Promise<ProgramProcess> {
+async function start(
+  t: TestContext,
+  environment: Environment,
+  ...mounts: readonly string[]
+): Promise<ProgramProcess> {
   const variables = Object.entries(environment).map(([name, value]) => `--env=${name}=${value}`);
   const volume = '--mount=type=tmpfs,target=/var/lib/kafka/data,tmpfs-mode=1777';
   const broker = new ProgramProcess({
@@ -38,6 +43,7 @@ async function start(t: TestContext, environment: Environment): Promise<ProgramP
       toolPath('buildah'),
       'run',
       volume,
+      ...mounts.map((mount) => `--volume=${mount}`),
       ...variables,
       container,
       '--',
@@ -100,10 +106,43 @@ void test("serves kcat and Kafka's scripts with the variables of an apache/kafka
   const server = `--bootstrap-server=${address}`;
   await exec(...image.Entrypoint, 'kafka-topics', server, '--create', '--topic', 'payments');
   assert.equal(await exec('/opt/kafka/bin/kafka-topics.sh', server, '--list'), 'orders\npayments');
+  await exec(...image.Entrypoint, 'cub', 'kafka-ready', '-b', address, '1', '60');
+  await exec(
+    '/usr/bin/kafka-configs',
+    server,
+    '--alter',
+    '--topic=payments',
+    '--add-config=retention.ms=1234567',
+  );
+  assert.match(await exec('kafka-configs.sh', server, '--describe', '--topic=payments'), /1234567/);
   assert.match(await exec('kafka-cluster', 'cluster-id', server), /q1Sh-9_ISia_zwGINzRvyQ/);
 
   assert.equal(await stop(broker), CLEAN_EXIT, broker.log);
   assert.match(broker.log, /broker\.stopped/);
+});
+
+void test("requires SASL as Bitnami's mounted config says, and stores the data in its volume", async (t) => {
+  const volume = mkdtempSync(join(tmpdir(), 'moldau-bitnami-'));
+  chmodSync(volume, 0o777);
+  mkdirSync(join(volume, 'config'));
+  writeFileSync(
+    join(volume, 'config', 'server.properties'),
+    `listeners=SASL_PLAINTEXT://127.0.0.1:29092
+sasl.enabled.mechanisms=PLAIN
+sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_app="secret";`,
+  );
+  await start(t, { KAFKA_CFG_LISTENERS: 'PLAINTEXT://127.0.0.1:29092' }, `${volume}:/bitnami/kafka`);
+  t.after(() => rmSync(volume, { recursive: true }));
+  const list = (...configs: string[]) =>
+    runCommand('kcat', ['-b', '127.0.0.1:29092', '-L', ...configs.flatMap((config) => ['-X', config])]);
+  await list(
+    'security.protocol=SASL_PLAINTEXT',
+    'sasl.mechanism=PLAIN',
+    'sasl.username=app',
+    'sasl.password=secret',
+  );
+  await assert.rejects(list());
+  assert.ok(existsSync(join(volume, 'data', 'moldau.json')));
 });
 
 void test('runs as user 1000, which cannot modify the program', async () => {

@@ -479,7 +479,7 @@ export const COMMANDS: CommandTable = {
   },
   'kafka-tool': {
     summary: "run a command line of Kafka's scripts, such as kafka-topics.sh --list",
-    add: async (parent) => (await import('./container/kafka-tool.ts')).addKafkaTool(parent, COMMANDS),
+    add: async (parent) => (await import('./container/tools/kafka-tool.ts')).addKafkaTool(parent, COMMANDS),
   },
   completion: {
     summary: 'print a shell completion script for bash, zsh or fish',

@@ -39,6 +39,7 @@ export interface ConnectionOptions {
   readonly tlsKey?: string;
   readonly tlsServerName?: string;
   readonly tlsInsecure?: boolean;
+  readonly tlsAnyHost?: boolean;
   readonly sasl?: SaslMechanism;
   readonly saslUser?: string;
   readonly saslPassword?: string;
@@ -67,6 +68,8 @@ export function addConnectionOptions(command: Command): Command {
       'the name to expect in the broker certificate, if it differs from the address',
     ),
     new Option('--tls-insecure', 'skip certificate verification (for testing only)'),
+    // For an empty ssl.endpoint.identification.algorithm in the properties that Kafka's scripts read.
+    new Option('--tls-any-host', 'verify the CA of the broker certificate, but not its names').hideHelp(),
     new Option('--sasl <mechanism>', `SASL mechanism: ${SASL_MECHANISMS.join(', ')}`).argParser(
       parseMechanism,
     ),
@@ -129,6 +132,7 @@ export interface TlsConfig {
   readonly key?: string;
   readonly servername?: string;
   readonly rejectUnauthorized?: boolean;
+  readonly checkServerIdentity?: () => undefined;
 }
 
 export interface SaslConfig {
@@ -248,6 +252,7 @@ function resolveTls(
     ...(cert === undefined ? {} : { cert: read(cert, 'certificate') }),
     ...(key === undefined ? {} : { key: read(key, 'key') }),
     ...(servername === undefined ? {} : { servername }),
+    ...(options.tlsAnyHost === true ? { checkServerIdentity: () => undefined } : {}),
     ...(insecure ? { rejectUnauthorized: false } : {}),
   };
 }

@@ -123,7 +123,12 @@ export function resolveRegistryConfig(
   if (named === undefined) throw usageFailure('--registry-auth kafka needs a registry URL.', HOW_TO_NAME);
   const kafka = resolveConnectionConfig(options, sources);
   // The server name and --tls-insecure describe the brokers' certificates, so they do not apply.
-  const { servername: _name, rejectUnauthorized: _verifies, ...kafkaTls } = kafka.tls ?? {};
+  const {
+    servername: _name,
+    rejectUnauthorized: _verifies,
+    checkServerIdentity: _check,
+    ...kafkaTls
+  } = kafka.tls ?? {};
   const { sasl } = kafka;
   if (sasl === undefined && kafkaTls.cert === undefined)
     throw usageFailure(
