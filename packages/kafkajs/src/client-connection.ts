@@ -9,6 +9,9 @@
 // - Nothing stays open after `disconnect`.
 
 import { connect, type Kafka as Client, type KafkaError } from '@moldau/client';
+import { sleep } from '@moldau/primitives';
+import type { Clock } from '@moldau/runtime';
+import { NodeClock } from '@moldau/runtime/node';
 
 import { asFinalError } from './error-mapping.ts';
 import { KafkaJSError, KafkaJSNonRetriableError } from './errors.ts';
@@ -30,12 +33,15 @@ export class ClientConnection {
   readonly retry: RetryPolicy;
   /** The request timeout, in ms. */
   readonly requestTimeout: number;
+  /** The clock for timers that outlive a connection. */
+  readonly clock: Clock;
   #client: Client | undefined;
   #connecting: Promise<Client> | undefined;
 
   constructor(options: ClientConnectionOptions) {
     this.#options = options;
     this.retry = resolveRetryPolicy(options.config.retry, options.retry);
+    this.clock = options.config.runtime?.clock ?? new NodeClock({ keepAlive: true });
     this.requestTimeout = requestTimeout(options.config);
   }
 
@@ -92,11 +98,11 @@ export class ClientConnection {
     for (let failures = 0; ; failures++) {
       const { healthy, error } = await client.health({ timeout });
       if (healthy) return;
-      const backoffMs = retryBackoffMs(this.retry, failures + 1, Math.random);
+      const backoffMs = retryBackoffMs(this.retry, failures + 1, client.cluster.random);
       const shouldGiveUp = failures >= this.retry.retries || !isTransient(error!);
       logger.error(`Failed to connect: ${error!.message}`, { retryCount: failures, retryTime: backoffMs });
       if (shouldGiveUp) throw asFinalError(unwrapConnectionError(error!), failures, backoffMs);
-      await new Promise((resolve) => setTimeout(resolve, backoffMs));
+      await sleep(this.clock, backoffMs);
     }
   }
 }

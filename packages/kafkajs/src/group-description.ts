@@ -1,6 +1,7 @@
 // Describes a group in KafkaJS's format, with the raw subscription and assignment bytes of each member.
 
 import type { Kafka as Client } from '@moldau/client';
+import { sleep } from '@moldau/primitives';
 import {
   describeGroupsRequest,
   describeGroupsResponse,
@@ -77,7 +78,7 @@ export async function describeGroup(client: Client, group: string): Promise<Grou
     if (!isRetriable(described.errorCode) || attempt === MAX_ATTEMPTS)
       throw createProtocolError(described.errorCode);
     client.cluster.invalidateCoordinator('group', group);
-    await new Promise((resolve) => setTimeout(resolve, RETRY_BACKOFF_MS));
+    await sleep(client.cluster.clock, RETRY_BACKOFF_MS);
   }
 }
 

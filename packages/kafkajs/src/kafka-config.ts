@@ -58,6 +58,8 @@ export interface KafkaConfig {
   socketFactory?: ISocketFactory;
   logLevel?: logLevel;
   logCreator?: logCreator;
+  /** Replaces the clock, random source or network. Intended for tests. KafkaJS has no such option. */
+  runtime?: ConnectOptions['runtime'];
 }
 
 const MAX_TIMER_MS = 2 ** 31 - 1;
@@ -131,10 +133,14 @@ export async function toConnectOptions(
   };
 }
 
-function toTransportOptions({ ssl, socketFactory }: KafkaConfig): Pick<ConnectOptions, 'tls' | 'runtime'> {
+function toTransportOptions({
+  ssl,
+  socketFactory,
+  runtime = {},
+}: KafkaConfig): Pick<ConnectOptions, 'tls' | 'runtime'> {
   if (socketFactory !== undefined)
-    return { runtime: { network: new SocketFactoryNetwork(socketFactory, ssl) } };
-  return ssl === undefined || ssl === false ? {} : { tls: ssl };
+    return { runtime: { ...runtime, network: new SocketFactoryNetwork(socketFactory, ssl) } };
+  return ssl === undefined || ssl === false ? { runtime } : { runtime, tls: ssl };
 }
 
 export function requestTimeout(config: KafkaConfig): number {

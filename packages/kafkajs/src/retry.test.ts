@@ -7,7 +7,9 @@ import { retryBackoffMs, resolveRetryPolicy, totalRetryTimeMs } from './retry.ts
 it('backoff grows by the multiplier, has jitter and is capped at maxRetryTime', () => {
   const policy = resolveRetryPolicy({ initialRetryTime: 100, multiplier: 3, factor: 0.1, maxRetryTime: 800 });
   const backoffs = (random: number): number[] =>
-    [1, 2, 3].map((failures) => retryBackoffMs(policy, failures, () => random));
+    [1, 2, 3].map((failures) =>
+      retryBackoffMs(policy, failures, { integer: (bound) => Math.floor(random * bound) }),
+    );
   assert.deepEqual(backoffs(0.5), [100, 300, 800]);
   assert.deepEqual(backoffs(0), [90, 270, 800]);
 });

@@ -4,6 +4,7 @@
 // at maxRetryTime.
 
 import { backoff } from '@moldau/primitives';
+import type { Random } from '@moldau/runtime';
 import { KafkaJSNonRetriableError } from './errors.ts';
 
 export interface RetryOptions {
@@ -53,11 +54,13 @@ function nonNegative(name: string, value: number): number {
  *
  * @param failures the number of consecutive failures, at least 1
  */
-export function retryBackoffMs(policy: RetryPolicy, failures: number, random: () => number): number {
+export function retryBackoffMs(
+  policy: RetryPolicy,
+  failures: number,
+  random: Pick<Random, 'integer'>,
+): number {
   const { initialRetryTime: initial, multiplier: factor, factor: jitter, maxRetryTime } = policy;
-  const delay = backoff({ initial, factor, jitter }, failures, {
-    integer: (bound) => Math.floor(random() * bound),
-  });
+  const delay = backoff({ initial, factor, jitter }, failures, random);
   // KafkaJS applies `maxRetryTime` after the jitter.
   return Math.min(Math.ceil(delay), maxRetryTime);
 }
@@ -66,6 +69,6 @@ export function retryBackoffMs(policy: RetryPolicy, failures: number, random: ()
 export function totalRetryTimeMs(policy: RetryPolicy, timeout: number): number {
   let time = timeout;
   for (let failures = 1; failures <= Math.min(policy.retries, 1_000); failures++)
-    time += timeout + retryBackoffMs(policy, failures, () => 0.5);
+    time += timeout + retryBackoffMs(policy, failures, { integer: (bound) => Math.floor(bound / 2) });
   return Math.min(Math.ceil(time), 2 ** 31 - 1);
 }

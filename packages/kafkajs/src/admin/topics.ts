@@ -2,6 +2,7 @@
 
 import type { Kafka as Client, KafkaError } from '@moldau/client';
 import type { TopicDescription } from '@moldau/client/admin';
+import { sleep } from '@moldau/primitives';
 import { asKafkaJSError, throwIfUnreachable } from '../error-mapping.ts';
 import {
   KafkaJSAggregateError,
@@ -107,7 +108,8 @@ async function awaitLeaders(
   counts: ReadonlyMap<string, number>,
   timeout: number,
 ): Promise<void> {
-  const deadline = Date.now() + timeout;
+  const { clock } = client.cluster;
+  const deadline = clock.monotonic() + timeout;
   for (;;) {
     const results = await client.admin.topics.describe([...counts.keys()]);
     const ready = [...results].every(
@@ -116,8 +118,8 @@ async function awaitLeaders(
         value.partitions.length >= (counts.get(item) ?? 1) &&
         value.partitions.every(({ leader }) => leader >= 0),
     );
-    if (ready || Date.now() >= deadline) return;
-    await new Promise((resolve) => setTimeout(resolve, LEADER_POLL_INTERVAL_MS));
+    if (ready || clock.monotonic() >= deadline) return;
+    await sleep(clock, LEADER_POLL_INTERVAL_MS);
   }
 }
 

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
+import { SimulatedClock } from '@moldau/runtime/simulated';
 import { BatchScheduler } from './batch-scheduler.ts';
 import type { BatchTask } from './batch-task.ts';
 
@@ -20,6 +21,7 @@ function createFixture(slots: number): {
   const ends = new Map<string, () => void>();
   const getName = (work: BatchTask): string => (work as unknown as { name: string }).name;
   const scheduler = new BatchScheduler(slots, {
+    clock: new SimulatedClock(),
     process: (work) => {
       events.push(`begin ${getName(work)}`);
       return new Promise((resolve) => ends.set(getName(work), resolve));

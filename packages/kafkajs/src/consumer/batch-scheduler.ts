@@ -12,9 +12,11 @@
 // - A waiting batch uses no slot, and a dropped batch is never processed.
 // - No batch starts after `stop`.
 
+import type { Clock, Timer } from '@moldau/runtime';
 import type { BatchTask } from './batch-task.ts';
 
 export interface SchedulerHooks {
+  readonly clock: Clock;
   /** Processes a batch. The returned promise must never reject. */
   readonly process: (task: BatchTask) => Promise<void>;
   readonly isPaused: (task: BatchTask) => boolean;
@@ -27,7 +29,7 @@ export class BatchScheduler {
   #freeSlots: number;
   readonly #ready: BatchTask[] = [];
   readonly #paused = new Set<BatchTask>();
-  readonly #delayed = new Map<BatchTask, NodeJS.Timeout>();
+  readonly #delayed = new Map<BatchTask, Timer>();
   readonly #running = new Map<BatchTask, Promise<void>>();
   #stopped = false;
   #onSlotFree: (() => void) | undefined;
@@ -54,10 +56,10 @@ export class BatchScheduler {
       this.#hooks.onDropped(task);
       return;
     }
-    const timer = setTimeout(() => {
+    const timer = this.#hooks.clock.setTimer(delayMs, () => {
       this.#delayed.delete(task);
       this.add(task);
-    }, delayMs);
+    });
     this.#delayed.set(task, timer);
   }
 
@@ -79,7 +81,7 @@ export class BatchScheduler {
       const index = this.#ready.indexOf(task);
       if (index >= 0) this.#ready.splice(index, 1);
       this.#paused.delete(task);
-      clearTimeout(this.#delayed.get(task));
+      this.#delayed.get(task)?.cancel();
       this.#delayed.delete(task);
       this.#hooks.onDropped(task);
     }

@@ -9,8 +9,10 @@
 // - At most one run is active at a time.
 // - The consumer never restarts after `stop` or `disconnect`.
 
-import { setTimeout as sleep } from 'node:timers/promises';
+import { waitAtMost } from '@moldau/client/cluster';
 import { type CommonConsumerOptions, isInHandler, runOutsideHandlers } from '@moldau/client/internal';
+import { sleep } from '@moldau/primitives';
+import type { Clock, Timer } from '@moldau/runtime';
 import { ClientConnection } from '../client-connection.ts';
 import { asFinalError, isRestartable, withErrorMapping } from '../error-mapping.ts';
 import { KafkaJSNonRetriableError } from '../errors.ts';
@@ -108,10 +110,10 @@ const HANDLER_GRACE_MS = 1_000;
 /**
  * Calls `stop` for the consumer `owner`. Does not deadlock if the caller is one of that consumer's handlers.
  */
-function stopWithoutDeadlock(owner: object, stop: () => Promise<void>): Promise<void> {
+function stopWithoutDeadlock(owner: object, clock: Clock, stop: () => Promise<void>): Promise<void> {
   const stopping = runOutsideHandlers(stop);
   return isInHandler(owner)
-    ? Promise.race([stopping, sleep(HANDLER_GRACE_MS, undefined, { ref: false })])
+    ? Promise.race([stopping, waitAtMost(clock, HANDLER_GRACE_MS, stopping)])
     : stopping;
 }
 
@@ -224,7 +226,7 @@ class KafkaJSConsumer {
   #activeRun: ActiveRun | undefined;
   #config: ConsumerRunConfig | undefined;
   #stopping: Promise<void> | undefined;
-  #restart: NodeJS.Timeout | undefined;
+  #restart: Timer | undefined;
 
   constructor(config: KafkaConfig, options: ConsumerConfig, logger: Logger) {
     this.#options = options;
@@ -253,7 +255,7 @@ class KafkaJSConsumer {
   }
 
   disconnect(): Promise<void> {
-    return stopWithoutDeadlock(this, () => this.#disconnect());
+    return stopWithoutDeadlock(this, this.#connection.clock, () => this.#disconnect());
   }
 
   async #disconnect(): Promise<void> {
@@ -287,7 +289,7 @@ class KafkaJSConsumer {
   }
 
   stop(): Promise<void> {
-    return stopWithoutDeadlock(this, () => this.#stopOnce());
+    return stopWithoutDeadlock(this, this.#connection.clock, () => this.#stopOnce());
   }
 
   async commitOffsets(offsets: readonly TopicPartitionOffsetAndMetadata[] = []): Promise<void> {
@@ -379,6 +381,7 @@ class KafkaJSConsumer {
       ...this.#group,
       clientId: client.cluster.clientId,
       clock: client.cluster.clock,
+      random: client.cluster.random,
       owner: this,
       logger: this.#logger.namespace('Runner'),
       instrumentation: this.instrumentation,
@@ -393,7 +396,7 @@ class KafkaJSConsumer {
       run,
       pendingSeeks: new Map(),
       joined: false,
-      joinStartedAt: Date.now(),
+      joinStartedAt: client.cluster.clock.now(),
     };
     this.#activeRun = running;
     run.start();
@@ -409,7 +412,7 @@ class KafkaJSConsumer {
       // A stalled consumer counts as joined only if it has a generation id.
       const notInGroup = state === 'stalled' && (groupMetadata?.generationId ?? -1) < 0;
       if (running.joined || (state !== 'idle' && state !== 'joining' && !notInGroup)) break;
-      await sleep(JOIN_POLL_INTERVAL_MS);
+      await sleep(this.#connection.clock, JOIN_POLL_INTERVAL_MS);
     }
     if (!running.joined) this.#emitJoined(running);
   }
@@ -463,7 +466,7 @@ class KafkaJSConsumer {
     const [first] = this.#assignors;
     const memberAssignment = assignmentByTopic(consumer.assignment);
     const memberId = consumer.groupMetadata?.memberId ?? '';
-    const duration = Date.now() - joinStartedAt;
+    const duration = this.#connection.clock.now() - joinStartedAt;
     this.#logger.info('Consumer has joined the group', {
       ...this.#group,
       memberId,
@@ -512,7 +515,7 @@ class KafkaJSConsumer {
   }
 
   async #stop(): Promise<void> {
-    clearTimeout(this.#restart);
+    this.#restart?.cancel();
     const running = this.#activeRun;
     if (running !== undefined) {
       await running.run.stop();
@@ -536,7 +539,7 @@ class KafkaJSConsumer {
     if (!restart) return;
     const retryTime = (error as { retryTime?: number }).retryTime ?? this.#connection.retry.initialRetryTime;
     this.#logger.error(`Restarting the consumer in ${retryTime}ms`, { ...this.#group, retryTime });
-    this.#restart = setTimeout(() => void this.#restartRun(), retryTime);
+    this.#restart = this.#connection.clock.setTimer(retryTime, () => void this.#restartRun());
   }
 
   async #restartRun(): Promise<void> {

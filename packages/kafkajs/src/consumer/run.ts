@@ -14,13 +14,17 @@
 //   run then commits the resolved offsets. Both waits end at the revocation deadline.
 // - No handler is called after `stop`.
 
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { Consumer as ClientConsumer, OwnedPartition, RecordSource } from '@moldau/client';
 import { waitAtMost } from '@moldau/client/cluster';
 import { runInHandlerScope } from '@moldau/client/internal';
-import type { Clock } from '@moldau/runtime';
-import { asFinalError } from '../error-mapping.ts';
-import { KafkaJSNonRetriableError, KafkaJSNumberOfRetriesExceeded } from '../errors.ts';
+import { sleep } from '@moldau/primitives';
+import type { Clock, Random, Timer } from '@moldau/runtime';
+import { asFinalError, asKafkaJSError } from '../error-mapping.ts';
+import {
+  KafkaJSNonRetriableError,
+  KafkaJSNumberOfRetriesExceeded,
+  KafkaJSSASLAuthenticationError,
+} from '../errors.ts';
 import type { Instrumentation } from '../instrumentation.ts';
 import type { Logger } from '../logger.ts';
 import {
@@ -45,6 +49,7 @@ import type { PausedPartitions, TopicSelection } from './paused-partitions.ts';
 // - A failed auto-commit does not interrupt processing.
 
 export interface AutoCommitterDeps {
+  readonly clock: Clock;
   readonly consumer: Pick<ClientConsumer, 'commit'>;
   readonly tracker: OffsetTracker;
   readonly logger: Logger;
@@ -71,12 +76,12 @@ export class AutoCommitter {
   }
 
   async #run(): Promise<void> {
-    const { consumer, tracker, logger, onCommitted } = this.#deps;
+    const { clock, consumer, tracker, logger, onCommitted } = this.#deps;
     const offsets = tracker.uncommitted();
     try {
       if (offsets.length === 0) return;
       await consumer.commit(offsets);
-      tracker.markCommitted(offsets, Date.now());
+      tracker.markCommitted(offsets, clock.monotonic());
       onCommitted(offsets);
     } catch (error) {
       logger.warn(`Failed to commit offsets: ${(error as Error).message}`);
@@ -90,6 +95,7 @@ export type BytesConsumer = ClientConsumer<FetchedBytes['records'][number]>;
 
 export interface ConsumerRunDeps {
   readonly clock: Clock;
+  readonly random: Random;
   readonly clientId: string;
   readonly groupId: string;
   /**
@@ -121,10 +127,12 @@ export class StartOffsetCommitter {
   readonly #consumer: BytesConsumer;
   readonly #tracker: OffsetTracker;
   readonly #commit: () => Promise<void>;
+  readonly #clock: Clock;
   /** The first fetched offset of each partition. */
   readonly #firstOffsets = new Map<string, number>();
 
-  constructor(consumer: BytesConsumer, tracker: OffsetTracker, commit: () => Promise<void>) {
+  constructor(consumer: BytesConsumer, tracker: OffsetTracker, commit: () => Promise<void>, clock: Clock) {
+    this.#clock = clock;
     this.#consumer = consumer;
     this.#tracker = tracker;
     this.#commit = commit;
@@ -153,7 +161,7 @@ export class StartOffsetCommitter {
       const found = pending.filter((topicPartition) => this.#tryResolve(topicPartition));
       if (found.length > 0) await this.#commit();
       pending = pending.filter((topicPartition) => !found.includes(topicPartition));
-      if (pending.length > 0) await sleep(POSITION_POLL_INTERVAL_MS);
+      if (pending.length > 0) await sleep(this.#clock, POSITION_POLL_INTERVAL_MS);
     }
   }
 
@@ -183,6 +191,8 @@ const MAX_BATCH_RECORDS = 5_000;
  */
 const FINAL_COMMIT_TIMEOUT_MS = 5_000;
 
+const STALL_CHECK_INTERVAL_MS = 5_000;
+
 /** Programming errors, which a retry cannot fix. */
 const UNRECOVERABLE_ERROR_NAMES = ['RangeError', 'ReferenceError', 'SyntaxError', 'TypeError'];
 
@@ -191,7 +201,7 @@ export class ConsumerRun implements BatchTaskHost {
   readonly #source: RecordSource<FetchedBytes['records'][number]>;
   readonly #deps: ConsumerRunDeps;
   readonly #config: ConsumerRunConfig;
-  readonly #tracker = new OffsetTracker(Date.now());
+  readonly #tracker: OffsetTracker;
   readonly #committer: AutoCommitter;
   readonly #startOffsets: StartOffsetCommitter;
   readonly #stopping = new AbortController();
@@ -204,6 +214,7 @@ export class ConsumerRun implements BatchTaskHost {
   readonly #scheduler: BatchScheduler;
   /** Consecutive failures per partition. */
   readonly #failures = new Map<string, number>();
+  #stallCheck: Timer | undefined;
   #loop: Promise<void> = Promise.resolve();
 
   constructor(consumer: BytesConsumer, config: ConsumerRunConfig, deps: ConsumerRunDeps) {
@@ -211,18 +222,27 @@ export class ConsumerRun implements BatchTaskHost {
     this.#source = consumer.source;
     this.#deps = deps;
     this.#config = config;
+    const { clock } = deps;
+    this.#tracker = new OffsetTracker(clock.monotonic());
     this.#scheduler = new BatchScheduler(Math.max(1, config.partitionsConsumedConcurrently ?? 1), {
+      clock,
       process: (task) => this.#processBatch(task),
       isPaused: ({ fetched: { partition } }) => this.isPaused(partition.topic, partition.partition),
       onDropped: ({ fetched }) => this.#source.release(fetched.partition),
     });
     this.#committer = new AutoCommitter({
+      clock,
       consumer,
       tracker: this.#tracker,
       logger: deps.logger,
       onCommitted: (offsets) => this.#emitCommitted(offsets),
     });
-    this.#startOffsets = new StartOffsetCommitter(consumer, this.#tracker, () => this.#committer.commit());
+    this.#startOffsets = new StartOffsetCommitter(
+      consumer,
+      this.#tracker,
+      () => this.#committer.commit(),
+      clock,
+    );
     this.#source.onRevoke((partitions, deadline) => this.#onRevoked(partitions, deadline));
     consumer.onRebalance({ lost: (partitions) => this.#onLost(partitions) });
   }
@@ -249,6 +269,7 @@ export class ConsumerRun implements BatchTaskHost {
 
   start(): void {
     this.#loop = this.#pollLoop();
+    this.#watchForStalls(false);
   }
 
   /**
@@ -274,6 +295,7 @@ export class ConsumerRun implements BatchTaskHost {
    */
   async stop(): Promise<void> {
     this.#stopping.abort();
+    this.#stallCheck?.cancel();
     this.#scheduler.stop();
     await this.#loop;
     await this.#scheduler.waitForRunning();
@@ -343,7 +365,7 @@ export class ConsumerRun implements BatchTaskHost {
     const offsets = offsetsToCommit.length === 0 ? this.#tracker.uncommitted() : offsetsToCommit;
     if (offsets.length === 0) return;
     await this.#consumer.commit(offsets);
-    this.#tracker.markCommitted(offsets, Date.now());
+    this.#tracker.markCommitted(offsets, this.#deps.clock.monotonic());
     this.#emitCommitted(offsets);
   }
 
@@ -354,7 +376,23 @@ export class ConsumerRun implements BatchTaskHost {
 
   #isCommitDue(): boolean {
     const { autoCommitInterval = null, autoCommitThreshold = null } = this.#config;
-    return this.#tracker.isCommitDue(autoCommitInterval, autoCommitThreshold, Date.now());
+    return this.#tracker.isCommitDue(autoCommitInterval, autoCommitThreshold, this.#deps.clock.monotonic());
+  }
+
+  /**
+   * Logs the start of each stall, because the KafkaJS API has no status. As in KafkaJS, rejected credentials
+   * crash the consumer.
+   */
+  #watchForStalls(wasStalled: boolean): void {
+    const { clock, logger, groupId } = this.#deps;
+    this.#stallCheck = clock.setTimer(STALL_CHECK_INTERVAL_MS, () => {
+      const { status } = this.#consumer;
+      if (status.state !== 'stalled') return this.#watchForStalls(false);
+      const error = asKafkaJSError(status.error);
+      if (error instanceof KafkaJSSASLAuthenticationError) return this.#crash(error);
+      if (!wasStalled) logger.warn('Consumer is stalled', { groupId, reason: status.reason });
+      this.#watchForStalls(true);
+    });
   }
 
   async #pollLoop(): Promise<void> {
@@ -381,7 +419,7 @@ export class ConsumerRun implements BatchTaskHost {
   }
 
   async #processBatch(task: BatchTask): Promise<void> {
-    const startedAt = Date.now();
+    const startedAt = this.#deps.clock.now();
     const { eachMessage, eachBatch } = this.#config;
     try {
       const event =
@@ -397,7 +435,7 @@ export class ConsumerRun implements BatchTaskHost {
       if (event !== undefined)
         this.#deps.instrumentation.emit(CONSUMER_EVENTS.END_BATCH_PROCESS, {
           ...event,
-          duration: Date.now() - startedAt,
+          duration: this.#deps.clock.now() - startedAt,
         });
       this.#continueBatch(task, 0);
       if (this.#autoCommit) void this.#committer.commit();
@@ -437,7 +475,7 @@ export class ConsumerRun implements BatchTaskHost {
     const key = `${topic}:${partitionIndex}`;
     const failures = (this.#failures.get(key) ?? 0) + 1;
     this.#failures.set(key, failures);
-    const retryTime = retryBackoffMs(retry, failures, Math.random);
+    const retryTime = retryBackoffMs(retry, failures, this.#deps.random);
     if ((error as { retriable?: boolean }).retriable === false || UNRECOVERABLE_ERROR_NAMES.includes(name))
       this.#crash(new KafkaJSNonRetriableError(error as Error, { cause: (error as Error).cause ?? error }));
     else if (failures > retry.retries)

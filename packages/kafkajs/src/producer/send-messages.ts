@@ -92,7 +92,12 @@ export async function sendMessages(
     .filter(({ messages }) => messages.length > 0)
     .map(async (entry) => {
       const info = await fetchTopicInfo(client, entry.topic, options);
-      const records = toRecords(entry, toPartitionMetadata(info), options.partitioner);
+      const records = toRecords(
+        entry,
+        toPartitionMetadata(info),
+        options.partitioner,
+        client.cluster.clock.now(),
+      );
       const result = await sender.sendMany(entry.topic, records);
       const ranges = (result as { readonly partitions?: readonly SentRange[] } | undefined)?.partitions ?? [];
       return ranges.map((range) => toRecordMetadata(entry.topic, range));
@@ -137,8 +142,8 @@ function toRecords(
   { topic, messages }: TopicMessages,
   partitionMetadata: PartitionMetadata[],
   partitioner: (args: PartitionerArgs) => number,
+  now: number,
 ): OutgoingRecord[] {
-  const now = Date.now();
   return messages.map((message) => {
     const partition = partitioner({ topic, partitionMetadata, message });
     if (Number.isInteger(partition) && partition >= 0)
