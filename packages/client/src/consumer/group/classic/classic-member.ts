@@ -289,7 +289,9 @@ export class ClassicMember {
         break;
       case 'heartbeat failed':
         this.#session.heartbeatCompleted();
-        this.#session.retryBy(this.#now + this.#backoff(1));
+        // Heartbeats have their own connection, so joining can succeed while they fail to authenticate.
+        if (input.error.retriable) this.#session.retryBy(this.#now + this.#backoff(1));
+        else this.#fail(input.error);
         break;
       case 'revoked':
         if (this.ownership.completeRevocation(input.revocation)) this.#onRevoked();
