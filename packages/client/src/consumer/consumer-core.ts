@@ -113,10 +113,7 @@ export class ConsumerCore {
     this.#offsetFetcher = new OffsetFetcher(
       cluster,
       {
-        // Read a recreated topic from the start. `latest` would skip the records that were produced before
-        // the consumer noticed the new topic.
-        from: (topic) =>
-          config.from !== 'error' && this.topicWatcher.wasRecreated(topic) ? 'earliest' : config.from,
+        from: (partition) => this.topicWatcher.chooseStart(partition, config.from),
         isolation: config.isolation,
         committed:
           offsetStore &&

@@ -10,6 +10,8 @@ import { isZeroUuid, uuidEquals } from '@moldau/protocol';
 import type { Timer } from '@moldau/runtime';
 import type { Cluster, ClusterImage } from '../cluster/cluster.ts';
 import type { KafkaError } from '../errors/kafka-error.ts';
+import type { TopicPartition } from '../record.ts';
+import type { StartPoint } from './assigned-partition.ts';
 import { missingTopicError, noMatchingTopicError, type Subscription } from './subscription.ts';
 
 /** Poll interval while an explicitly listed topic is missing. */
@@ -39,6 +41,8 @@ export class TopicWatcher {
   #fastPollMs = Infinity;
   /** The id that each topic had when it was first seen. */
   readonly #ids = new Map<string, Uint8Array>();
+  /** The partition count of each topic at the first lookup, and the wall-clock time before that lookup. */
+  #initial: { readonly counts: ReadonlyMap<string, number>; readonly since: StartPoint } | undefined;
   readonly #deleted = new Set<string>();
   #removeMetadataListener: () => void = () => {};
   /** The last lookup error or missing-topic error, if any. */
@@ -60,6 +64,20 @@ export class TopicWatcher {
       () => this.#topics ?? [],
     );
     void this.#poll();
+  }
+
+  /**
+   * Returns where to start in a partition that has no committed offset. If the partition is newer than this
+   * consumer, `latest` would skip the records that were produced before the consumer noticed the partition.
+   */
+  chooseStart({ topic, partition }: TopicPartition, from: StartPoint | 'error'): StartPoint | 'error' {
+    if (from !== 'error' && this.wasRecreated(topic)) return 'earliest';
+    if (from !== 'latest' || this.#initial === undefined) return from;
+    const count = this.#initial.counts.get(topic);
+    if (count !== undefined) return partition < count ? from : 'earliest';
+    // The topic may be old, and visible only now because of a new ACL.
+    const matchesPattern = this.#options.subscription.patterns.length > 0;
+    return matchesPattern ? this.#initial.since : from;
   }
 
   /** Returns whether the topic's id differs from the first one that this consumer saw. */
@@ -84,6 +102,7 @@ export class TopicWatcher {
     const { cluster, subscription, interval } = this.#options;
     const { signal } = this.#closing;
     this.#timer = undefined;
+    const since = { time: cluster.clock.now() };
     let delayMs = interval;
     try {
       // Cached metadata may be minutes old, so it might not show new partitions or a recreated topic.
@@ -95,7 +114,10 @@ export class TopicWatcher {
       if (topics.length > 0) {
         const found = await cluster.topics(topics, { signal, allowMissing: true });
         missing = topics.find((topic) => !found.has(topic));
+        const counts = topics.map((topic) => [topic, found.get(topic)?.partitions.length ?? 0] as const);
+        this.#initial ??= { counts: new Map(counts), since };
       }
+      this.#initial ??= { counts: new Map(), since };
       if (missing !== undefined) delayMs = Math.min(interval, MISSING_TOPIC_POLL_MS);
       this.lastError =
         missing !== undefined

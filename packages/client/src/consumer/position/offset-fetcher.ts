@@ -134,8 +134,8 @@ export function detectTruncation(position: number, offsetEpoch: number, end: Epo
 }
 
 export interface OffsetFetcherOptions {
-  /** Returns a topic's reset policy. The policy can change while a lookup is in flight. */
-  readonly from: (topic: string) => StartPoint | 'error';
+  /** Returns a partition's reset policy. The policy can change while a lookup is in flight. */
+  readonly from: (partition: TopicPartition) => StartPoint | 'error';
   readonly isolation: 'read_committed' | 'read_uncommitted';
   /** Fetches committed offsets. Undefined if the consumer has no group. */
   readonly committed:
@@ -293,7 +293,7 @@ export class OffsetFetcher {
     for (const partition of partitions) {
       if (partition.state.phase !== 'resetting') continue;
       const { to, outOfRangeOffset, end } = partition.state;
-      const from = to ?? this.#options.from(partition.topic);
+      const from = to ?? this.#options.from(partition);
       if (from === 'error') {
         this.#events.onFatalError(noOffsetError(partition, outOfRangeOffset));
         return;
@@ -342,7 +342,7 @@ export class OffsetFetcher {
     if (partition.positionVersion !== positionVersion || partition.state.phase !== 'resetting') return;
     const { to, outOfRangeOffset, end } = partition.state;
     // The reset policy changed because the topic was recreated. Repeat the lookup.
-    if (from !== (to ?? this.#options.from(partition.topic))) return;
+    if (from !== (to ?? this.#options.from(partition))) return;
     if (offset < 0 && typeof at !== 'object') {
       const { topic, partition: partitionIndex } = partition;
       const reason = `ListOffsets returned the invalid offset ${offset}`;
@@ -415,7 +415,7 @@ export class OffsetFetcher {
   }
 
   #handleTruncation(partition: AssignedPartition, offset: number, epoch: number): void {
-    if (this.#options.from(partition.topic) !== 'error') {
+    if (this.#options.from(partition) !== 'error') {
       // Discard the truncated records and continue with the new log.
       const previousOffset = partition.position;
       partition.truncateTo(offset, epoch);

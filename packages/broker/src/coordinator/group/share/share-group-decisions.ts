@@ -33,6 +33,8 @@ export interface ShareHeartbeatResult {
   readonly heartbeatIntervalMs: number;
   readonly assigned: TargetPartitions | undefined;
   readonly uninitialized: ShareTopics;
+  /** The partitions that the group has already initialized. */
+  readonly initialized: ShareTopics;
 }
 
 const createShareContext = (
@@ -99,6 +101,7 @@ export function decideShareHeartbeat(
     heartbeatIntervalMs,
     assigned,
     uninitialized,
+    initialized: after.initialized,
   };
   return toShareDecision(context, { groupId, before, after }, result, [
     { memberId, kind: 'session', timeoutMs: sessionTimeoutMs },

@@ -129,17 +129,24 @@ async function runHeartbeat(
 async function initializePartitions(
   persister: Persister,
   groupId: string,
-  { uninitialized, groupEpoch: stateEpoch }: ShareHeartbeatResult,
+  { uninitialized, initialized: known, groupEpoch: stateEpoch }: ShareHeartbeatResult,
 ): Promise<ShareTopics> {
   const initialized = new Map<string, { name: string; partitions: Set<number> }>();
   const initializations = [...uninitialized].flatMap(([topicId, { name, partitions }]) =>
     [...partitions].map(async (partition) => {
+      // A partition that was added to a known topic has only new records, which `latest` would skip
+      // (KAFKA-20742). For other partitions, -1 applies share.auto.offset.reset at the first fetch.
+      const isAdded =
+        known
+          .get(topicId)
+          ?.partitions.values()
+          .every((other) => other < partition) ?? false;
       const error = await persister.initializeState({
         groupId,
         topicId,
         partition,
         stateEpoch,
-        startOffset: -1,
+        startOffset: isAdded ? 0 : -1,
       });
       if (error !== ErrorCode.NONE) return;
       const topic = initialized.get(topicId) ?? { name, partitions: new Set() };
