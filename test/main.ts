@@ -67,6 +67,11 @@ const SUITES: Readonly<Record<string, Suite>> = {
     needs: `${JAVA}, Python 3`,
     short: '--seeds 200 --worlds 10 --kills 10 --records 20000 --copy-kills 3',
   },
+  applications: {
+    program: 'simulation/applications/main.ts',
+    description: 'Whole applications keep working for months of simulated time, with default configs',
+    short: '--seeds 100',
+  },
   cluster: {
     program: 'cluster/main.ts',
     description: 'Cluster mode under broker, database, object storage and network faults',

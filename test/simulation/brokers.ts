@@ -2,7 +2,7 @@
 //
 // Invariants: the brokers use their real defaults, apart from the configs that the caller passes.
 import { SimulatedCluster, SimulatedMachines } from '@moldau/broker/test-support';
-import type { Address } from '@moldau/runtime';
+import type { Address, Disk } from '@moldau/runtime';
 
 export const ENGINES = ['local', 'cluster'] as const;
 export type Engine = (typeof ENGINES)[number];
@@ -16,6 +16,8 @@ export interface BrokersOptions {
   readonly brokers?: number;
   /** Broker configs as `key=value`. */
   readonly config?: readonly string[];
+  /** Serves the JSON Web Key Set for OAUTHBEARER. */
+  readonly readUrl?: (url: string) => Promise<string>;
 }
 
 export interface Brokers {
@@ -30,14 +32,17 @@ export interface Brokers {
   stop(process: number): Promise<void>;
   /** Cuts the power of the process's machine. */
   crash(process: number): void;
+  /** Returns the number of files in the data directory, or of objects in the bucket. */
+  countFiles(): Promise<number>;
   /** Extends the simulated leases by `ms`, because nothing renews them while the clock skips that time. */
   extendLeases(ms: number): void;
 }
 
-export function createBrokers({ seed = 1, engine = 'local', brokers, config = [] }: BrokersOptions): Brokers {
+export function createBrokers(options: BrokersOptions): Brokers {
+  const { seed = 1, engine = 'local', brokers, config = [], readUrl } = options;
   const length = brokers ?? (engine === 'local' ? 1 : 2);
   if (engine === 'local') {
-    const cluster = new SimulatedCluster({ seed, brokers: length, config, defaults: true });
+    const cluster = new SimulatedCluster({ seed, brokers: length, config, readUrl, defaults: true });
     return {
       cluster,
       addresses: Array.from({ length }, (_, index) => cluster.address(index)),
@@ -45,10 +50,11 @@ export function createBrokers({ seed = 1, engine = 'local', brokers, config = []
       start: () => cluster.start(),
       stop: () => cluster.stop(),
       crash: () => cluster.powerCut(),
+      countFiles: () => countFiles(cluster.disk, '/data'),
       extendLeases: () => {},
     };
   }
-  const cluster = new SimulatedMachines({ seed, machines: length, config, defaults: true });
+  const cluster = new SimulatedMachines({ seed, machines: length, config, readUrl, defaults: true });
   const addresses = Array.from({ length }, (_, index) => cluster.address(index));
   return {
     cluster,
@@ -57,8 +63,16 @@ export function createBrokers({ seed = 1, engine = 'local', brokers, config = []
     start: (process) => cluster.start(process),
     stop: (process) => cluster.stop(process),
     crash: (process) => cluster.crash(process),
+    countFiles: async () => cluster.objects.objects.size,
     extendLeases: (ms) => {
       for (const member of cluster.metadata.members) if (member.alive) member.renewedAtMs += ms;
     },
   };
+}
+
+async function countFiles(disk: Disk, directory: string): Promise<number> {
+  let count = 0;
+  for (const { name, kind } of await disk.list(directory))
+    count += kind === 'directory' ? await countFiles(disk, `${directory}/${name}`) : 1;
+  return count;
 }

@@ -34,6 +34,9 @@ export class World {
   readonly network: SimulatedNetwork;
   /** The random source for the body's own choices. */
   readonly random: SeededRandom;
+  /** The run fails if this many callbacks run within a simulated minute, which indicates a busy loop. */
+  maxCallbacksPerMinute = Infinity;
+  #minute = { index: 0, callbacks: 0 };
   #processes = 0;
   #hangsAtMs = HANG_MS;
 
@@ -114,6 +117,7 @@ export class World {
             else if (!this.clock.advanceToNextTimer(this.#hangsAtMs))
               throw new Error(`the simulation has waited for ${HANG_MS / HOUR} hours without a result`);
           }
+          this.#checkCallbackRate();
           setImmediate(turn);
         } catch (error) {
           reject(error);
@@ -121,6 +125,14 @@ export class World {
       };
       setImmediate(turn);
     });
+  }
+
+  #checkCallbackRate(): void {
+    const index = Math.floor(this.clock.monotonic() / MINUTE);
+    if (index !== this.#minute.index) this.#minute = { index, callbacks: 0 };
+    this.#minute.callbacks += CALLBACKS_PER_TURN;
+    if (this.#minute.callbacks > this.maxCallbacksPerMinute)
+      throw new Error(`busy loop: more than ${this.maxCallbacksPerMinute} callbacks have run in one minute`);
   }
 
   #allow(ms: number): void {

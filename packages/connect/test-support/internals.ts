@@ -1,7 +1,7 @@
 // Internals that only the suites, the benchmarks, the tools and the tests of other packages need.
 
 export { parseConfigSection } from '../src/config/parse-config.ts';
-export { trustedAccess } from '../src/connector-access.ts';
+export { trustedAccess, workerAccess } from '../src/connector-access.ts';
 export { planConnectors } from '../src/connector-plan.ts';
 export { CONNECTORS } from '../src/connector-registry.ts';
 export { planConversion } from '../src/conversion.ts';
@@ -29,3 +29,5 @@ export {
   PREDICATES,
   TRANSFORMS,
 } from '../src/transforms/transform-chain.ts';
+export { configRecord, targetRecord } from '../src/worker/config-store.ts';
+export { ConnectWorker } from '../src/worker/worker.ts';

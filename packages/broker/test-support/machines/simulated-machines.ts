@@ -23,6 +23,7 @@ import { parseBrokerConfig } from '../../src/config/broker-config.ts';
 import type { Broker } from '../../src/process/broker.ts';
 import { type RunningBrokers, startBrokers } from '../../src/process/start-brokers.ts';
 import type { OpenStorage } from '../../src/process/storage.ts';
+import type { ReadUrl } from '../../src/security/sasl/jwt-validator.ts';
 import { ClusterLogStore } from '../../src/storage/cluster/cluster-log-store.ts';
 import { UNGUARDED_DELETION } from '../../src/storage/cluster/maintenance/garbage-collector.ts';
 import { recordingLogger } from '../recording-logger.ts';
@@ -51,6 +52,8 @@ export interface MachinesOptions {
   readonly config?: readonly string[];
   /** Uses the real defaults instead of TEST_CONFIG, ENGINE_CONFIG and a short lease. */
   readonly defaults?: boolean;
+  /** Serves the JSON Web Key Set for OAUTHBEARER. */
+  readonly readUrl?: ReadUrl | undefined;
   /** A safeguard to disable, to verify that the simulation detects its absence. */
   readonly disabledSafeguard?: DisabledChecks | undefined;
 }
@@ -150,6 +153,7 @@ export class SimulatedMachines implements SimulatedBrokers {
           disk: new SimulatedDisk({ scheduler }),
           network: this.network.host(machineHost(machine)),
           threads: false,
+          ...(this.#options.readUrl && { readUrl: this.#options.readUrl }),
         },
         dir: '/data',
         storage: this.#storage(process, machine),

@@ -22,6 +22,7 @@ import {
 import { parseBrokerConfig } from '../../src/config/broker-config.ts';
 import { startBrokers, type RunningBrokers } from '../../src/process/start-brokers.ts';
 import { silentLogger, type Logger } from '../../src/observability/logger.ts';
+import type { ReadUrl } from '../../src/security/sasl/jwt-validator.ts';
 import { recordingLogger } from '../recording-logger.ts';
 import { SimulatedClient } from './simulated-client.ts';
 import type { SimulatedBrokers } from './run-state.ts';
@@ -44,6 +45,8 @@ export interface ClusterOptions {
   readonly config?: readonly string[];
   /** Omits TEST_CONFIG, so that the broker runs with its real defaults. */
   readonly defaults?: boolean;
+  /** Serves the JSON Web Key Set for OAUTHBEARER. */
+  readonly readUrl?: ReadUrl | undefined;
   readonly loadSchemaValidator?: Parameters<typeof startBrokers>[0]['loadSchemaValidator'];
 }
 
@@ -123,6 +126,7 @@ export class SimulatedCluster implements SimulatedBrokers {
           disk: this.#options.wrapDisk?.(this.#disk) ?? this.#disk,
           network: this.network.host(BROKER_HOST),
           threads: false,
+          ...(this.#options.readUrl && { readUrl: this.#options.readUrl }),
         },
         dir: DATA_DIRECTORY,
         listen: { host: BROKER_HOST, port: PORT },

@@ -13,10 +13,11 @@ import { connect, type ConnectOptions, type Kafka } from '@moldau/client';
 import { HttpError, type NodeHandler } from '@moldau/http';
 import type { MetricFamily } from '@moldau/metrics';
 import type { Clock } from '@moldau/runtime';
+import type { SchemaAnalyzer } from '@moldau/schemas/analyzer/analyzer';
 import { createWorkerAnalyzer } from '@moldau/schemas/analyzer/worker-analyzer';
 import type { AuditEntry } from '../api/access.ts';
 import { createNodeHandler } from '../api/node-handler.ts';
-import { RegistryApi } from '../api/registry-api.ts';
+import { type ApiRequest, type ApiResponse, RegistryApi } from '../api/registry-api.ts';
 import { type KafkaSchemaLog, openSchemaLog } from '../log/kafka-schema-log.ts';
 import { LogUnavailableError } from '../log/schema-log.ts';
 import { reserveIds } from '../state/deletion.ts';
@@ -50,6 +51,8 @@ export interface RegistryServerOptions {
   readonly authorization?: AclSource | undefined;
   readonly audit?: RegistryAudit | undefined;
   readonly clock: Clock;
+  /** Default: an analyzer on a worker thread, which a simulation cannot use. */
+  readonly analyzer?: SchemaAnalyzer;
   readonly logger: { readonly info: LogMethod; readonly warn: LogMethod; readonly error: LogMethod };
 }
 
@@ -62,7 +65,7 @@ interface Loaded {
 export class RegistryServer {
   readonly #options: RegistryServerOptions;
   readonly #kafka: Kafka;
-  readonly #analyzer: ReturnType<typeof createWorkerAnalyzer>;
+  readonly #analyzer: SchemaAnalyzer;
   readonly #metrics = new RegistryMetrics();
   #loading: Promise<Loaded> | undefined;
   #loaded: Loaded | undefined;
@@ -79,7 +82,7 @@ export class RegistryServer {
       ...options.connection,
       requestTimeout: REQUEST_TIMEOUT_MS,
     });
-    this.#analyzer = createWorkerAnalyzer({ clock: options.clock });
+    this.#analyzer = options.analyzer ?? createWorkerAnalyzer({ clock: options.clock });
   }
 
   /**
@@ -118,6 +121,16 @@ export class RegistryServer {
       if (current?.loaded !== loaded) current = { loaded, handle: createNodeHandler(loaded.api, prefix) };
       await current.handle(request, response, clientAddress, user);
     };
+  }
+
+  /**
+   * Handles a request without an HTTP listener.
+   *
+   * @throws HttpError 503
+   */
+  async handle(request: ApiRequest): Promise<ApiResponse> {
+    const { api } = this.#loaded ?? (await this.#load());
+    return await api.handle(request);
   }
 
   collectMetrics(): MetricFamily[] {

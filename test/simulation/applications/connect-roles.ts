@@ -1,0 +1,84 @@
+// The applications that run as connectors. Each process is a Connect worker, without its REST listener.
+import { type ConnectorDefinition, defineSink, defineSource, type SourceContext } from '@moldau/connect';
+import {
+  configRecord,
+  ConnectWorker,
+  targetRecord,
+  workerAccess,
+} from '@moldau/connect/test-support/internals';
+import { SECOND } from '../world.ts';
+import type { Application } from './deployment.ts';
+import { type RoleContext, TOPIC, toDelivery, toRecord } from './roles.ts';
+
+const BYTES = 'org.apache.kafka.connect.converters.ByteArrayConverter';
+
+/** Starts a worker, and creates the connector unless it exists. */
+async function startWorker(
+  { process, credentials }: RoleContext,
+  plugin: ConnectorDefinition,
+  config: Record<string, string>,
+): Promise<Application> {
+  const { name } = plugin;
+  const kafka = process.connect(credentials);
+  const worker = await ConnectWorker.open({
+    kafka,
+    worker: `${process.host}:8083`,
+    group: `${name}-workers`,
+    topics: { configs: `${name}-configs`, offsets: `${name}-offsets`, states: `${name}-status` },
+    sessionTimeout: 10 * SECOND,
+    plugins: [plugin],
+    converters: {},
+    access: workerAccess({}, {}, []),
+    log: () => {},
+    setLogLevel: () => {},
+  });
+  if (worker.connectors.get(name) === undefined)
+    await worker.writeConfigs(configRecord(name, { 'connector.class': name, ...config }));
+  return {
+    ended: worker.ended,
+    status() {
+      const { state = 'UNASSIGNED', trace } = worker.states.task(name, 0) ?? {};
+      return { state: state === 'FAILED' ? 'failed' : state, reason: trace ?? '' };
+    },
+    setPaused: (paused) => worker.writeConfigs(targetRecord(name, paused ? 'PAUSED' : 'STARTED')),
+    async close() {
+      await worker.close();
+      await kafka.close();
+    },
+  };
+}
+
+export function sink(context: RoleContext): Promise<Application> {
+  const plugin = defineSink({
+    name: 'sink',
+    doc: 'passes records to the handler',
+    configDef: {},
+    open: () => ({
+      async write(records, { signal }) {
+        for (const record of records) {
+          signal.throwIfAborted();
+          await context.handle(toDelivery(record));
+        }
+      },
+    }),
+  });
+  return startWorker(context, plugin, { topics: TOPIC, 'key.converter': BYTES, 'value.converter': BYTES });
+}
+
+export async function source(context: RoleContext): Promise<Application> {
+  let opened = Promise.withResolvers<SourceContext<{}>>();
+  const plugin = defineSource({
+    name: 'source',
+    doc: 'produces the records that the simulation chooses',
+    configDef: {},
+    async open(task) {
+      opened.resolve(task);
+      return { close: async () => void (opened = Promise.withResolvers()) };
+    },
+  });
+  return {
+    ...(await startWorker(context, plugin, { topic: TOPIC })),
+    send: (entries) =>
+      entries.map(async (entry) => (await opened.promise).send({ topic: entry.topic, ...toRecord(entry) })),
+  };
+}

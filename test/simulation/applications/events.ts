@@ -1,0 +1,207 @@
+// The things that happen to a system over months. No event waits for the system to recover, so the next one
+// often hits it while it is still rebalancing, retrying or replaying.
+//
+// Invariant: when an event returns, every process is meant to run again, and the network is healthy.
+import { DAY, HOUR, MINUTE, SECOND } from '../world.ts';
+import type { Deployment } from './deployment.ts';
+import { formatDuration } from './journal.ts';
+import { type EventName, pick } from './plan.ts';
+import { TOPIC } from './roles.ts';
+import type { System } from './system.ts';
+
+const STEPS = 14;
+const MAX_PARTITIONS = 12;
+const MAX_TOPICS = 3;
+
+/** Ranges of durations. Each is equally likely, because each contains different default timeouts. */
+const DURATIONS = [
+  [0, 5 * SECOND],
+  [5 * SECOND, MINUTE],
+  [MINUTE, 15 * MINUTE],
+  [15 * MINUTE, 2 * HOUR],
+  [2 * HOUR, 7 * DAY],
+  [7 * DAY, 14 * DAY],
+  [7 * DAY, 40 * DAY],
+] as const;
+
+/** Runs a random sequence of the events that the plan enables, between sends and idle gaps. */
+export async function runEvents(system: System): Promise<void> {
+  const { world, plan } = system;
+  for (let step = 0; step < STEPS; step++) {
+    const kind = world.random.integer(plan.events.length === 0 ? 2 : 4);
+    if (kind === 0) await sendSome(system);
+    else if (kind === 1) await passTime(system, 'idle', chooseDuration(system));
+    else {
+      // Half of the events hit records that are in flight.
+      if (world.random.chance(0.5)) await sendSome(system);
+      await EVENT_BY_NAME[pick(world.random, plan.events)](system);
+    }
+  }
+  system.send(5);
+}
+
+function chooseDuration({ world: { random } }: System, maxMs = Infinity): number {
+  const [from, to] = pick(
+    random,
+    DURATIONS.filter((range) => range[1] <= maxMs),
+  );
+  return from + random.integer(to - from);
+}
+
+async function sendSome(system: System): Promise<void> {
+  const { world } = system;
+  system.send(1 + world.random.integer(5));
+  await world.sleep(world.random.integer(pick(world.random, [5, 50, SECOND])));
+}
+
+async function passTime(system: System, what: string, ms: number): Promise<void> {
+  system.journal.note(`${what} for ${formatDuration(ms)}`);
+  await system.pass(ms);
+}
+
+/** Lets a downtime pass. The writer may send at its start and at its end. */
+async function passDowntime(system: System, what: string, maxMs?: number): Promise<void> {
+  const { random } = system.world;
+  if (random.chance(0.5)) await sendSome(system);
+  await passTime(system, what, chooseDuration(system, maxMs ?? (random.chance(0.25) ? Infinity : 2 * HOUR)));
+  if (random.chance(0.5)) await sendSome(system);
+}
+
+function chooseDeployment({ world: { random }, deployments, readers }: System): Deployment {
+  return random.chance(0.5) ? pick(random, readers).deployment : pick(random, deployments);
+}
+
+async function restart(system: System, verb: 'stop' | 'kill'): Promise<void> {
+  const deployment = chooseDeployment(system);
+  system.journal.note(`${verb} ${deployment.name}`);
+  const body = async (): Promise<void> => {
+    await deployment[verb]();
+    await passDowntime(system, `${deployment.name} is down`);
+    deployment.start();
+  };
+  // The other applications depend on the registry.
+  await (deployment.name === 'registry' ? system.fault(body) : body());
+}
+
+async function restartBroker(system: System, verb: 'stop' | 'crash'): Promise<void> {
+  const { brokers, random } = system.world;
+  const process = random.integer(brokers.hosts.length);
+  system.journal.note(`${verb} ${brokers.hosts[process]}`);
+  await system.fault(async () => {
+    await brokers[verb](process);
+    await passDowntime(system, `${brokers.hosts[process]} is down`);
+    await brokers.start(process);
+  });
+}
+
+const EVENT_BY_NAME: Record<EventName, (system: System) => Promise<void>> = {
+  async backlog(system) {
+    system.send(20 + system.world.random.integer(100));
+  },
+
+  async 'slow-handler'(system) {
+    const { random } = system.world;
+    const ms = random.integer(pick(random, [10 * SECOND, MINUTE, 2 * MINUTE, 10 * MINUTE]));
+    system.journal.note(`the next handler takes ${formatDuration(ms)}`);
+    system.slowHandlers.push(ms);
+    await sendSome(system);
+  },
+
+  restart: (system) => restart(system, 'stop'),
+  crash: (system) => restart(system, 'kill'),
+
+  async deploy(system) {
+    const { random } = system.world;
+    const deployment = chooseDeployment(system);
+    // Two processes with the same assigned partitions would overwrite each other's offsets.
+    const overlaps = deployment.name !== 'assigned' && random.chance(0.5);
+    system.journal.note(`deploy ${deployment.name}${overlaps ? ', with an overlap' : ''}`);
+    await system.fault(() => deployment.roll(overlaps ? random.integer(10 * SECOND) : undefined));
+  },
+
+  async pause(system) {
+    const reader = pick(system.world.random, system.readers);
+    await system.settle();
+    const setPaused = async (paused: boolean): Promise<void> => {
+      for (const { application } of reader.deployment.ready) await application.setPaused?.(paused);
+      reader.isPaused = paused;
+    };
+    await setPaused(true);
+    await passDowntime(system, `${reader.name} is paused`, Infinity);
+    await system.settle();
+    await setPaused(false);
+  },
+
+  async suspend(system) {
+    const process = pick(system.world.random, [...chooseDeployment(system).instances])?.process;
+    if (process === undefined) return;
+    await system.fault(async () => {
+      process.pause();
+      await passDowntime(system, `${process.host} is suspended`, 2 * HOUR);
+      process.resume();
+    });
+  },
+
+  async disconnect(system) {
+    const { network, brokers, random } = system.world;
+    const host = pick(random, [...chooseDeployment(system).instances])?.process.host;
+    if (host === undefined) return;
+    const broker = pick(random, brokers.hosts);
+    await system.fault(async () => {
+      if (random.chance(0.5)) network.resetConnections(host, broker);
+      network.partition(host, broker);
+      await passDowntime(system, `${host} cannot reach ${broker}`, 2 * HOUR);
+      network.heal(host, broker);
+    });
+  },
+
+  'restart-broker': (system) => restartBroker(system, 'stop'),
+  'crash-broker': (system) => restartBroker(system, 'crash'),
+
+  async 'grow-topic'(system) {
+    const { ledger, world, journal, operator } = system;
+    const total = ledger.countPartitions(TOPIC) + 1 + world.random.integer(3);
+    if (total > MAX_PARTITIONS) return;
+    journal.note(`grow ${TOPIC} to ${total} partitions`);
+    const grown = operator.admin.topics.addPartitions({ topic: TOPIC, total });
+    ledger.setPartitions(TOPIC, total);
+    await grown;
+    await reassign(system);
+  },
+
+  async 'add-topic'(system) {
+    const { length } = system.ledger.topics;
+    if (length === MAX_TOPICS) return;
+    system.journal.note(`create ${TOPIC}.${length}`);
+    await system.createTopic(`${TOPIC}.${length}`, 2);
+  },
+
+  async 'recreate-topic'(system) {
+    const { ledger, world, journal, operator } = system;
+    const partitions = 1 + world.random.integer(4);
+    journal.note(`recreate ${TOPIC} with ${partitions} partitions`);
+    await system.fault(async () => {
+      ledger.forgetTopic(TOPIC);
+      for (const { inbox } of system.readers) inbox.forgetOffsets();
+      await operator.admin.topics.delete(TOPIC);
+      await world.sleep(chooseDuration(system, MINUTE));
+      await system.createTopic(TOPIC, partitions);
+      await reassign(system);
+    });
+  },
+
+  async 'rotate-credentials'(system) {
+    if (system.plan.security === 'none') return;
+    system.journal.note('rotate the credentials');
+    await system.fault(() => system.credentials.rotate(system.operator));
+  },
+};
+
+/** A consumer with assigned partitions reads the partition count at startup. */
+async function reassign({ readers, world }: System): Promise<void> {
+  const reader = readers.find(({ name }) => name === 'assigned');
+  if (reader === undefined) return;
+  // On the cluster engine, the other brokers learn of the change with a delay.
+  await world.sleep(SECOND);
+  await reader.deployment.roll(undefined);
+}

@@ -1,0 +1,53 @@
+// Checks that timers, connections, files and the heap do not grow while the same work is repeated.
+//
+// A round sends records, breaks every connection, and lets the retention time pass. The applications and
+// brokers keep running, because a restart would hide a leak. A resource leaks if it grows in both of two
+// consecutive periods. One period is not enough, because caches fill and segments roll at different times.
+import { queryObjects } from 'node:v8';
+import { DAY } from '../world.ts';
+import type { System } from './system.ts';
+
+const ROUNDS_PER_PERIOD = 4;
+
+/** The growth per period from which a resource counts as leaking. */
+const LIMITS = {
+  timers: ROUNDS_PER_PERIOD,
+  connections: ROUNDS_PER_PERIOD,
+  files: ROUNDS_PER_PERIOD,
+  'heap objects': 50 * ROUNDS_PER_PERIOD,
+};
+type Usage = Record<keyof typeof LIMITS, number>;
+
+export async function checkLeaks(system: System): Promise<void> {
+  const usages: Usage[] = [];
+  for (let period = 0; period < 3; period++) {
+    for (let round = 0; round < ROUNDS_PER_PERIOD; round++) await runRound(system);
+    usages.push(await measure(system));
+  }
+  const [first, second, third] = usages as [Usage, Usage, Usage];
+  for (const [name, limit] of Object.entries(LIMITS) as [keyof Usage, number][])
+    if (second[name] - first[name] >= limit && third[name] - second[name] >= limit)
+      throw new Error(`leak: ${name} grow from ${first[name]} to ${second[name]} to ${third[name]}`);
+}
+
+async function runRound(system: System): Promise<void> {
+  const { network, brokers } = system.world;
+  await system.fault(async () => {
+    for (const { instances } of system.deployments)
+      for (const { process } of instances)
+        for (const host of brokers.hosts) network.resetConnections(process.host, host);
+  });
+  system.send(50);
+  await system.pass(Math.max(8 * DAY, system.plan.compacted ? 0 : system.plan.retentionMs / 3));
+  await system.settle();
+  system.ledger.entries.clear();
+}
+
+async function measure({ world: { clock, network, brokers } }: System): Promise<Usage> {
+  return {
+    timers: clock.pending,
+    connections: brokers.hosts.reduce((sum, host) => sum + network.countConnections(host), 0),
+    files: await brokers.countFiles(),
+    'heap objects': queryObjects(Object, { format: 'count' }),
+  };
+}

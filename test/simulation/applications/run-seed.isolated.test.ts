@@ -1,0 +1,22 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { choosePlan, type Plan } from './plan.ts';
+import { runSeed } from './run-seed.ts';
+
+/** Between them, these plans use every part of the system that once depended on real time or real I/O. */
+const PLANS: Record<string, (plan: Plan) => boolean> = {
+  'KafkaJS with a password': ({ readers, security }) => readers[0] === 'kafkajs' && security === 'password',
+  'a sink and the registry with OAuth': ({ readers, format, security, engine }) =>
+    readers[0] === 'sink' && format !== 'json' && security === 'oauth' && engine === 'cluster',
+};
+
+for (const [name, matches] of Object.entries(PLANS)) {
+  test(`a seed with ${name} replays identically`, async () => {
+    let seed = 0;
+    while (!matches(choosePlan(seed)) || choosePlan(seed).checksLeaks) seed++;
+    // The first run loads modules on demand, and the second does not.
+    const [first, second] = [await runSeed(seed), await runSeed(seed)];
+    assert.ifError(first.failure);
+    assert.deepEqual(second, first);
+  });
+}

@@ -1,0 +1,59 @@
+// Runs the simulation of whole applications for one seed. See docs/internals/simulation.md.
+//
+// Invariant: the same seed and engine give the same history.
+import type { Engine } from '../brokers.ts';
+import { simulate } from '../world.ts';
+import { securityOptions, useSynchronousCrypto } from './credentials.ts';
+import { runEvents } from './events.ts';
+import { formatError, Journal } from './journal.ts';
+import { checkLeaks } from './leaks.ts';
+import { choosePlan, type Plan } from './plan.ts';
+import { System } from './system.ts';
+
+/** Several times the rate of the busiest healthy seeds. */
+const MAX_CALLBACKS_PER_MINUTE = 300_000;
+
+export interface SeedResult {
+  readonly plan: Plan;
+  readonly history: readonly string[];
+  /** The warnings and errors of the brokers. */
+  readonly brokerLog: readonly string[];
+  /** Undefined if the seed has passed. */
+  readonly failure: Error | undefined;
+}
+
+export async function runSeed(seed: number, engine?: Engine): Promise<SeedResult> {
+  const plan = choosePlan(seed, engine);
+  let journal: Journal | undefined;
+  let brokerLog: readonly string[] = [];
+  let failure: Error | undefined;
+  const onUnhandled = (error: unknown): void =>
+    journal?.fail(`unhandled rejection: ${formatError(error)}`, error);
+  using _crypto = useSynchronousCrypto();
+  process.on('unhandledRejection', onUnhandled);
+  try {
+    await simulate(
+      { seed, engine: plan.engine, brokers: plan.brokers, ...securityOptions(plan) },
+      (world) => {
+        journal = new Journal(world.clock);
+        world.maxCallbacksPerMinute = MAX_CALLBACKS_PER_MINUTE;
+        brokerLog = world.brokers.cluster.logged;
+        return Promise.race([journal.failed, operate(new System(plan, world, journal))]);
+      },
+    );
+  } catch (error) {
+    failure = error as Error;
+  } finally {
+    process.off('unhandledRejection', onUnhandled);
+  }
+  journal?.note(failure === undefined ? 'passed' : 'failed');
+  return { plan, history: journal?.lines ?? [], brokerLog, failure };
+}
+
+async function operate(system: System): Promise<void> {
+  await system.start();
+  await runEvents(system);
+  await system.settle();
+  if (system.plan.checksLeaks) await checkLeaks(system);
+  for (const deployment of system.deployments.toReversed()) await deployment.stop();
+}
