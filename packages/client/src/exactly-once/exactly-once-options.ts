@@ -19,13 +19,17 @@ export interface ExactlyOnceConsumer<R> {
 
 /** The part of a transactional producer that `exactlyOnce()` uses. */
 interface ExactlyOnceProducer {
+  readonly transactionTimeout?: number;
   readonly status?: { readonly reason?: string };
   transaction<T>(body: (tx: Transaction) => Promise<T> | T, options?: TransactionOptions): Promise<T>;
 }
 
 export interface ExactlyOnceOptions {
   readonly producer: ExactlyOnceProducer;
-  /** Maximum number of input records per transaction. Default: 1,000. */
+  /**
+   * Maximum number of input records per transaction. Default: 1,000. If the handler is slow, it gets fewer
+   * records, so that it finishes well within the producer's `transactionTimeout`.
+   */
   readonly maxRecords?: number;
   /**
    * Maximum time in ms to collect records for a transaction, measured from the arrival of its first record.

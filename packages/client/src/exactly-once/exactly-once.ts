@@ -162,6 +162,8 @@ export async function exactlyOnce<R extends ConsumerRecord>(
 
 const DEFAULT_MAX_RECORDS = 1_000;
 const DEFAULT_MAX_WAIT_MS = 100;
+/** The fraction of the transaction timeout that the handler should need for one batch. */
+const HANDLER_TIMEOUT_FRACTION = 1 / 4;
 /** Idle time after which the committed offset is moved past transaction markers and aborted records. */
 const IDLE_COMMIT_MS = 1_000;
 /** How often a loop that is never idle makes the same commit, for its quiet partitions. */
@@ -209,6 +211,8 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
   readonly #failurePolicy: FailurePolicy;
   readonly #stopSignal: AbortSignal | undefined;
   readonly #maxRecords: number;
+  /** The size of the next batch. It is below `#maxRecords` while the handler is slow. */
+  #batchSize: number;
   #batch: OpenBatch<R> | undefined;
   /** Stops collecting records for the current batch. */
   #collectAbort: AbortController | undefined;
@@ -244,6 +248,7 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
     this.#stopSignal = options.signal;
     this.#positionsDueAt = context.clock.monotonic() + BUSY_COMMIT_MS;
     this.#maxRecords = options.maxRecords ?? DEFAULT_MAX_RECORDS;
+    this.#batchSize = this.#maxRecords;
   }
 
   async run(): Promise<void> {
@@ -308,7 +313,7 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
     for (;;) {
       const idle = new AbortController();
       const timer = this.#context.clock.setTimer(IDLE_COMMIT_MS, () => idle.abort());
-      const polled = await this.#poll(this.#maxRecords, idle.signal).finally(() => timer.cancel());
+      const polled = await this.#poll(this.#batchSize, idle.signal).finally(() => timer.cancel());
       if (polled !== undefined || !idle.signal.aborted || this.#stopSignal?.aborted === true) return polled;
       // No work is left, for example because the partitions of the failed transactions were revoked.
       this.#lastFailure = undefined;
@@ -460,7 +465,18 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
 
   async #call(records: readonly R[], tx: Transaction): Promise<void> {
     if (records.length === 0) return;
-    await runInHandlerScope([this.#consumer.source, this.#context], async () => this.#handler(records, tx));
+    const startedAt = this.#context.clock.monotonic();
+    try {
+      await runInHandlerScope([this.#consumer.source, this.#context], async () => this.#handler(records, tx));
+    } finally {
+      this.#resizeBatch(records.length, this.#context.clock.monotonic() - startedAt);
+    }
+  }
+
+  /** Without this, a backlog could exceed the transaction timeout, and the same batch would fail forever. */
+  #resizeBatch(records: number, handlerMs: number): void {
+    const targetMs = (this.#options.producer.transactionTimeout ?? Infinity) * HANDLER_TIMEOUT_FRACTION;
+    this.#batchSize = Math.min(this.#maxRecords, Math.max(1, Math.floor((records * targetMs) / handlerMs)));
   }
 
   /** Adds records to the batch until it is full or `maxWait` has passed. */
@@ -472,11 +488,11 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
     this.#collectAbort = waitTimeout;
     try {
       while (
-        batch.records.length < this.#maxRecords &&
+        batch.records.length < this.#batchSize &&
         !waitTimeout.signal.aborted &&
         this.#stopSignal?.aborted !== true
       ) {
-        const remaining = this.#maxRecords - batch.records.length;
+        const remaining = this.#batchSize - batch.records.length;
         const more =
           this.#consumer.source.tryPoll(remaining) ?? (await this.#poll(remaining, waitTimeout.signal));
         if (more === undefined) break;

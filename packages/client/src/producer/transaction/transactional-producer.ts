@@ -367,6 +367,8 @@ export interface TransactionalProducerOptions extends ProducerOptions {
 
 export interface TransactionalProducer extends AsyncDisposable {
   readonly transactionalId: string;
+  /** The time in ms after which the coordinator aborts an open transaction. */
+  readonly transactionTimeout: number;
   readonly status: ProducerStatus;
   /**
    * Runs `body` in a transaction (KIP-98). Commits when `body` returns and aborts when it throws.
@@ -428,6 +430,7 @@ export function createTransactionalProducer(
   const close = (options: CloseOptions = {}): Promise<void> => (closing ??= shutDown(options));
   const transactional: TransactionalProducer = {
     transactionalId,
+    transactionTimeout,
     get status() {
       const { status } = producer;
       const stall = status.state === 'open' ? manager.stall : undefined;
