@@ -2,8 +2,6 @@
 //
 // Invariant: a process keeps the password or delegation token that it started with.
 import crypto from 'node:crypto';
-import { syncBuiltinESMExports } from 'node:module';
-import { mock } from 'node:test';
 import type { Kafka, SaslOptions } from '@moldau/client';
 import type { Clock } from '@moldau/runtime';
 import type { BrokersOptions } from '../brokers.ts';
@@ -96,30 +94,4 @@ export class Credentials {
     const signature = crypto.sign(null, Buffer.from(signed), privateKey).toString('base64url');
     return { value: `${signed}.${signature}`, expiresAt: exp * SECOND };
   }
-}
-
-/**
- * Computes PBKDF2 and verifies signatures on the event loop until the result is disposed. The thread pool
- * would finish them at an arbitrary simulated time.
- */
-export function useSynchronousCrypto(): Disposable {
-  type Arguments = Parameters<typeof crypto.pbkdf2>;
-  const replaced = [
-    mock.method(crypto, 'pbkdf2', (...[password, salt, iterations, size, hash, done]: Arguments) =>
-      done(null, crypto.pbkdf2Sync(password, salt, iterations, size, hash)),
-    ),
-    mock.method(
-      crypto.subtle,
-      'verify',
-      async (...[, key, signature, data]: [unknown, CryptoKey, Uint8Array, Uint8Array]) =>
-        crypto.verify(null, data, crypto.KeyObject.from(key), signature),
-    ),
-  ];
-  syncBuiltinESMExports();
-  return {
-    [Symbol.dispose]: () => {
-      for (const method of replaced) method.mock.restore();
-      syncBuiltinESMExports();
-    },
-  };
 }

@@ -186,6 +186,8 @@ const EVENT_BY_NAME: Record<EventName, (system: System) => Promise<void>> = {
       await operator.admin.topics.delete(TOPIC);
       await world.sleep(chooseDuration(system, MINUTE));
       await system.createTopic(TOPIC, partitions);
+      // An offset that is left over from the old topic would skip some of these records.
+      if (world.random.chance(0.5)) system.send(30);
       await reassign(system);
     });
   },

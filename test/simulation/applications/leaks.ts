@@ -15,6 +15,8 @@ const LIMITS = {
   connections: ROUNDS_PER_PERIOD,
   files: ROUNDS_PER_PERIOD,
   'heap objects': 50 * ROUNDS_PER_PERIOD,
+  // The compiler also allocates on the heap.
+  'heap bytes': 500_000 * ROUNDS_PER_PERIOD,
 };
 type Usage = Record<keyof typeof LIMITS, number>;
 
@@ -23,6 +25,7 @@ export async function checkLeaks(system: System): Promise<void> {
   for (let period = 0; period < 3; period++) {
     for (let round = 0; round < ROUNDS_PER_PERIOD; round++) await runRound(system);
     usages.push(await measure(system));
+    system.journal.note(`usage: ${JSON.stringify(usages.at(-1))}`);
   }
   const [first, second, third] = usages as [Usage, Usage, Usage];
   for (const [name, limit] of Object.entries(LIMITS) as [keyof Usage, number][])
@@ -43,11 +46,13 @@ async function runRound(system: System): Promise<void> {
   system.ledger.entries.clear();
 }
 
-async function measure({ world: { clock, network, brokers } }: System): Promise<Usage> {
+async function measure({ plan, world: { clock, network, brokers } }: System): Promise<Usage> {
   return {
     timers: clock.pending,
     connections: brokers.hosts.reduce((sum, host) => sum + network.countConnections(host), 0),
     files: await brokers.countFiles(),
-    'heap objects': queryObjects(Object, { format: 'count' }),
+    // Counting the objects also collects the garbage.
+    'heap objects': plan.checksHeap ? queryObjects(Object, { format: 'count' }) : 0,
+    'heap bytes': plan.checksHeap ? process.memoryUsage().heapUsed : 0,
   };
 }

@@ -164,6 +164,8 @@ export interface Guarantees {
   /** `once`: no record is delivered twice. `ordered`: at least once, in order. `unordered`: at least once. */
   readonly delivery: 'once' | 'ordered' | 'unordered';
   readonly from: Plan['from'];
+  /** False for a share group, whose default isolation level is `read_uncommitted`. */
+  readonly hidesAborted: boolean;
   reads(topic: string): boolean;
 }
 
@@ -191,7 +193,8 @@ export class Inbox {
     if (entry === undefined) return;
     this.#ledger.locate(entry, position);
     const fail = (kind: string, text: string): void => this.#journal.fail(`${kind}: ${this.#name} ${text}`);
-    if (entry.state === 'aborted') fail('aborted record', `received ${describe(entry)}`);
+    if (entry.state === 'aborted' && this.#guarantees.hidesAborted)
+      fail('aborted record', `received ${describe(entry)}`);
     if (this.#committed.has(entry) && entry.position?.offset === position.offset)
       fail('repeated', `received ${describe(entry)} again after its offset was committed`);
     if (this.#guarantees.delivery === 'unordered') return;

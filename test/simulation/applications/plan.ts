@@ -56,8 +56,10 @@ export interface Plan {
   /** The usual duration of a handler. */
   readonly handlerMs: number;
   readonly events: readonly EventName[];
-  /** Whether the run ends with the check for leaks, which costs as much as several seeds. */
+  /** Whether the run ends with the check for leaks, which doubles its cost. */
   readonly checksLeaks: boolean;
+  /** Whether that check includes the heap, which costs as much as twenty seeds. */
+  readonly checksHeap: boolean;
 }
 
 export function pick<T>(random: SeededRandom, items: readonly T[]): T {
@@ -98,6 +100,7 @@ export function choosePlan(seed: number, engine?: Engine): Plan {
     compacted,
     handlerMs: pick(random, [0, 0, 20, 2 * SECOND]),
     events: EVENTS.filter(() => random.chance(0.4)),
-    checksLeaks: random.chance(0.02),
+    checksLeaks: random.chance(0.05),
+    checksHeap: random.chance(0.1),
   };
 }

@@ -1,9 +1,11 @@
 // Runs the simulation of whole applications for one seed. See docs/internals/simulation.md.
 //
 // Invariant: the same seed and engine give the same history.
+import { mock } from 'node:test';
 import type { Engine } from '../brokers.ts';
+import { useSynchronousCrypto } from '../synchronous-crypto.ts';
 import { simulate } from '../world.ts';
-import { securityOptions, useSynchronousCrypto } from './credentials.ts';
+import { securityOptions } from './credentials.ts';
 import { runEvents } from './events.ts';
 import { formatError, Journal } from './journal.ts';
 import { checkLeaks } from './leaks.ts';
@@ -30,6 +32,7 @@ export async function runSeed(seed: number, engine?: Engine): Promise<SeedResult
   const onUnhandled = (error: unknown): void =>
     journal?.fail(`unhandled rejection: ${formatError(error)}`, error);
   using _crypto = useSynchronousCrypto();
+  mock.method(process, 'emitWarning', (warning: unknown) => journal?.note(`warning: ${String(warning)}`));
   process.on('unhandledRejection', onUnhandled);
   try {
     await simulate(
@@ -44,6 +47,7 @@ export async function runSeed(seed: number, engine?: Engine): Promise<SeedResult
   } catch (error) {
     failure = error as Error;
   } finally {
+    mock.reset();
     process.off('unhandledRejection', onUnhandled);
   }
   journal?.note(failure === undefined ? 'passed' : 'failed');

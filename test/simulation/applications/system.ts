@@ -99,7 +99,12 @@ export class System {
       const delivery = name === 'exactly-once' ? 'once' : name === 'share' ? 'unordered' : 'ordered';
       const from = name === 'sink' ? 'earliest' : plan.from;
       const reads = (read: string): boolean => read === TOPIC || name === 'pattern';
-      const inbox = new Inbox(name, { delivery, from, reads }, this.ledger, journal);
+      const inbox = new Inbox(
+        name,
+        { delivery, from, hidesAborted: name !== 'share', reads },
+        this.ledger,
+        journal,
+      );
       const deployment = this.#deploy(name, ROLES[name], name === 'assigned' ? 1 : plan.replicas, inbox);
       return {
         name,
@@ -201,7 +206,7 @@ export class System {
     if (this.isFaulty) await world.sleep(MINUTE);
     else await this.settle();
     // A delegation token must be renewed within a day.
-    const stepMs = plan.security === 'delegation-token' ? DAY / 2 : 2 * DAY;
+    const stepMs = plan.security === 'delegation-token' ? 22 * HOUR : 2 * DAY;
     const steps = Math.max(2, Math.ceil(ms / stepMs));
     for (let step = 0; step < steps; step++) {
       await world.skip(ms / steps, stepMs);

@@ -7,7 +7,10 @@ test('exactlyOnce() works through a backlog that takes longer than the transacti
     const kafka = world.connect();
     await kafka.admin.topics.create({ topic: 'orders', partitions: 1 });
     await kafka.admin.topics.create({ topic: 'invoices', partitions: 1 });
-    await kafka.producer().sendMany('orders', Array.from({ length: 40 }, (_, index) => ({ value: `${index}` })));
+    await kafka.producer().sendMany(
+      'orders',
+      Array.from({ length: 40 }, (_, index) => ({ value: `${index}` })),
+    );
 
     const app = world.connect();
     const orders = app.consumer({ group: 'billing', topics: ['orders'], from: 'earliest' });
@@ -22,5 +25,8 @@ test('exactlyOnce() works through a backlog that takes longer than the transacti
     const output = kafka.consumer({ assign: [{ topic: 'invoices', partition: 0, offset: 0 }] });
     void output.run({ handler: ({ value }) => void invoices.push(Number(Buffer.from(value!).toString())) });
     await world.until(4 * MINUTE, () => invoices.length >= 40);
-    assert.deepEqual(invoices, Array.from({ length: 40 }, (_, index) => index));
+    assert.deepEqual(
+      invoices,
+      Array.from({ length: 40 }, (_, index) => index),
+    );
   }));

@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Kafka, type KafkaConfig, logLevel } from '@moldau/kafkajs';
-import { Credentials, securityOptions, useSynchronousCrypto } from '../applications/credentials.ts';
+import { Credentials, securityOptions } from '../applications/credentials.ts';
+import { useSynchronousCrypto } from '../synchronous-crypto.ts';
 import { MINUTE, SECOND, simulate, type World } from '../world.ts';
 
 async function connectConsumer(world: World, config: Partial<KafkaConfig>) {
