@@ -40,10 +40,12 @@ export async function runEvents(system: System): Promise<void> {
   system.send(5);
 }
 
-function chooseDuration({ world: { random } }: System, maxMs = Infinity): number {
+function chooseDuration({ plan, world: { random } }: System, maxMs = Infinity): number {
+  // With a delegation token, every day costs a reconnection. The token lasts only a week anyway.
+  const limitMs = Math.min(maxMs, plan.security === 'delegation-token' ? 14 * DAY : Infinity);
   const [from, to] = pick(
     random,
-    DURATIONS.filter((range) => range[1] <= maxMs),
+    DURATIONS.filter((range) => range[1] <= limitMs),
   );
   return from + random.integer(to - from);
 }

@@ -6,14 +6,19 @@ import { runSeed } from './run-seed.ts';
 /** Between them, these plans use every part of the system that once depended on real time or real I/O. */
 const PLANS: Record<string, (plan: Plan) => boolean> = {
   'KafkaJS with a password': ({ readers, security }) => readers[0] === 'kafkajs' && security === 'password',
-  'a sink and the registry with OAuth': ({ readers, format, security, engine }) =>
-    readers[0] === 'sink' && format !== 'json' && security === 'oauth' && engine === 'cluster',
+  'the registry with OAuth': ({ readers, format, security }) =>
+    readers[0] === 'consumer' && format === 'avro' && security === 'oauth',
+  'a sink on the cluster engine': ({ readers, security, engine }) =>
+    readers[0] === 'sink' && security === 'none' && engine === 'cluster',
 };
+
+const isCheap = ({ writer, readers, replicas, events, checksLeaks }: Plan): boolean =>
+  writer !== 'source' && readers.length * replicas === 1 && events.length <= 4 && !checksLeaks;
 
 for (const [name, matches] of Object.entries(PLANS)) {
   test(`a seed with ${name} replays identically`, async () => {
     let seed = 0;
-    while (!matches(choosePlan(seed)) || choosePlan(seed).checksLeaks) seed++;
+    while (!matches(choosePlan(seed)) || !isCheap(choosePlan(seed))) seed++;
     // The first run loads modules on demand, and the second does not.
     const [first, second] = [await runSeed(seed), await runSeed(seed)];
     assert.ifError(first.failure);

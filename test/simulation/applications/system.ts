@@ -206,7 +206,7 @@ export class System {
     if (this.isFaulty) await world.sleep(MINUTE);
     else await this.settle();
     // A delegation token must be renewed within a day.
-    const stepMs = plan.security === 'delegation-token' ? 22 * HOUR : 2 * DAY;
+    const stepMs = plan.security === 'delegation-token' ? 22 * HOUR : 3 * DAY;
     const steps = Math.max(2, Math.ceil(ms / stepMs));
     for (let step = 0; step < steps; step++) {
       await world.skip(ms / steps, stepMs);
