@@ -82,3 +82,23 @@ test('a sink that starts at the latest offset receives the records that arrive w
     await simulation.sleep(10 * SECOND);
     assert.deepEqual(written, { late: [2] });
   }));
+
+test('a sink logs that records were deleted while it was paused', () =>
+  SimulatedConnect.run(async (simulation) => {
+    await simulation.createTopic('payments');
+    await simulation.produce('payments', 1);
+    const worker = await simulation.startWorker([memorySink({}, new Map())]);
+    await worker.writeConfigs(configRecord('late', CONFIG));
+    await simulation.sleep(2 * SECOND);
+    await worker.writeConfigs(targetRecord('late', 'PAUSED'));
+    await simulation.sleep(2 * SECOND);
+    await simulation.produce('payments', 2, 3);
+    await simulation.kafka.admin.topics.deleteRecords({ topic: 'payments', partition: 0, before: 2 });
+    await worker.writeConfigs(targetRecord('late', 'STARTED'));
+    await simulation.sleep(5 * SECOND);
+    const resets = simulation.logged.filter(({ event }) => event === 'sink.offset_reset');
+    assert.deepEqual(
+      resets.map(({ level, connector, fields }) => [level, connector, fields.offset]),
+      [['warn', 'late', 2]],
+    );
+  }));

@@ -124,6 +124,19 @@ export class SinkTask {
       heartbeatInterval: sessionTimeout / 4,
       // Use the classic protocol, because with KIP-848 only the broker can set the session timeout.
       protocol: 'classic',
+      onOffsetReset: ({ topic, partition, offset, reason, message }) => {
+        const fields = { topic, partition, offset, reason: message };
+        if (reason === 'no-committed-offset')
+          logger.info(
+            { event: 'sink.no_committed_offset', ...fields },
+            'no committed offset, using auto.offset.reset',
+          );
+        else
+          logger.warn(
+            { event: 'sink.offset_reset', ...fields },
+            'offset reset, records are skipped or repeated',
+          );
+      },
     });
     this.#deadLetters = new DeadLetters({
       name,
