@@ -1,7 +1,8 @@
 // Connectors, on a Moldau worker with a console of its own.
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
-import { defineSink, nonEmptyString, secret, serveConnectors } from '@moldau/connect';
+import type { Kafka } from '@moldau/client';
+import { defineSink, nonEmptyString, RetriableError, secret, serveConnectors } from '@moldau/connect';
 import { eventually, freePort, ProgramProcess, READY_LINE } from '@moldau/runtime/test-support';
 import { root } from '../../harness/install-cache.ts';
 import type { ConsoleTab } from '../browser.ts';
@@ -15,7 +16,7 @@ const opened: string[] = [];
 
 const warehouse = defineSink({
   name: 'warehouse',
-  doc: 'discards records, and fails for the table "missing"',
+  doc: 'discards records, fails for the table "missing", and cannot write to the table "locked"',
   configDef: {
     table: nonEmptyString('the table that receives the records'),
     token: secret(nonEmptyString('the access token')),
@@ -23,11 +24,12 @@ const warehouse = defineSink({
   open({ config }) {
     opened.push(`${config.table} ${config.token}`);
     if (config.table === 'missing') throw new Error(`No such table: ${HOSTILE}`);
-    return { write: () => Promise.resolve() };
+    const error = config.table === 'locked' && new RetriableError('The table is locked.');
+    return { write: () => (error ? Promise.reject(error) : Promise.resolve()) };
   },
 });
 
-async function walkConnector(tab: ConsoleTab, checkKorean: () => Promise<void>): Promise<void> {
+async function walkConnector(tab: ConsoleTab, kafka: Kafka, checkKorean: () => Promise<void>): Promise<void> {
   const { page } = tab;
   const dialog = page.getByRole('dialog');
   const waitForState = (state: string) => page.locator('h1 + *').getByText(state, { exact: true }).waitFor();
@@ -37,6 +39,19 @@ async function walkConnector(tab: ConsoleTab, checkKorean: () => Promise<void>):
   };
   await page.goto('/connectors');
   await page.getByRole('button', { name: 'Create connector' }).click();
+  const paste = dialog.getByLabel('Paste a config');
+  await paste.fill(`DATABASE_URL="postgres://shop:${SECRET}@127.0.0.1:1/shop"`);
+  await dialog.getByLabel('connection.password').waitFor();
+  await dialog.getByLabel('Name', { exact: true }).fill('database');
+  await dialog.getByLabel('topics').fill('orders');
+  await dialog.getByRole('button', { name: 'Create connector' }).click();
+  await dialog.getByText('PostgreSQL at 127.0.0.1:1/shop').waitFor();
+  await dialog.getByRole('button', { name: 'Save anyway' }).waitFor();
+  await tab.check('connector-verified');
+  await paste.fill(
+    JSON.stringify({ name: 'pasted', config: { 'connector.class': 'files', directory: 'out' } }),
+  );
+  assert.equal(await dialog.getByLabel('directory').inputValue(), 'out');
   await dialog.getByLabel('Name', { exact: true }).fill(HOSTILE);
   await dialog.getByLabel('Plugin').selectOption('warehouse');
   await dialog.getByLabel('token').fill(SECRET);
@@ -57,6 +72,24 @@ async function walkConnector(tab: ConsoleTab, checkKorean: () => Promise<void>):
   await checkKorean();
 
   await page.getByRole('button', { name: 'Edit' }).click();
+  await dialog.getByLabel('table').fill('locked');
+  await tab.submitDialog();
+  await waitForState('Failing');
+  await page.getByText('The table is locked.').waitFor();
+  const connectorUrl = page.url();
+  await page.goto('/connectors');
+  await page.getByRole('row', { name: /Failing/ }).waitFor();
+  await tab.check('failing-connectors');
+  await page.goto('/flow');
+  await page.locator('.flow-node[data-unhealthy]').getByText('Failing').waitFor();
+  await tab.check('failing-flow');
+  await page.goto('/');
+  await page.getByText('A connector is failing').waitFor();
+  await tab.check('failing-overview');
+  await page.getByRole('link', { name: `Open ${HOSTILE}` }).click();
+  await page.waitForURL(connectorUrl);
+
+  await page.getByRole('button', { name: 'Edit' }).click();
   await dialog.getByLabel('table').fill('sales');
   await tab.submitDialog();
   await eventually(async () => assert.equal(opened.at(-1), `sales ${SECRET}`));
@@ -68,6 +101,14 @@ async function walkConnector(tab: ConsoleTab, checkKorean: () => Promise<void>):
   const starts = opened.length;
   await perform('Restart');
   await eventually(async () => assert.ok(opened.length > starts));
+  await perform('Stop');
+  await waitForState('Stopped');
+  const { groups } = kafka.admin;
+  await eventually(async () => assert.equal((await groups.describe(`connect-${HOSTILE}`)).state, 'Empty'), {
+    timeoutMs: 40_000,
+  });
+  await perform('Reset offsets', HOSTILE);
+  assert.deepEqual(await groups.committed(`connect-${HOSTILE}`), []);
 
   await page.getByRole('link', { name: '← Connectors' }).click();
   const link = page.getByRole('link', { name: HOSTILE });
@@ -112,7 +153,7 @@ export default {
     stack.defer(async () => void (await program.terminate()));
     const url = await program.ready();
     const tab = stack.use(await context.openTab({ url }));
-    await walkConnector(tab, async () => {
+    await walkConnector(tab, kafka, async () => {
       await using korean = await context.openTab({ url, locale: 'ko' });
       await korean.page.goto(tab.page.url());
       await korean.check('connector');

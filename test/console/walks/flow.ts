@@ -41,6 +41,7 @@ export default {
         'the pipeline must run from left to right',
       );
     }
+    assert.equal(await node(/Topic.* _schemas /).count(), 0, 'internal topics must be hidden');
     await page.locator('.flow-dots').first().waitFor({ state: 'attached' });
     const countAnimations = () =>
       page.evaluate<number>(`document.getAnimations().filter((a) =>
@@ -97,6 +98,16 @@ export default {
     await page.getByRole('list', { name: 'Read by' }).getByText('flow-share').waitFor();
     await page.getByRole('searchbox').fill('no such name');
     await page.getByText('No topic, group or producer has this name').waitFor();
+
+    // A real stall takes two minutes, so this adds one to the real responses.
+    await page.route('**/api/v1/groups?*', async (route) => {
+      const { items } = (await (await route.fetch()).json()) as { items: object[] };
+      const stalled = items.map((group) => ({ ...group, members: 1, stalledSeconds: 300 }));
+      await route.fulfill({ json: { items: stalled, total: stalled.length } });
+    });
+    await page.goto('/groups?type=share');
+    await page.getByRole('row', { name: /flow-share.*Stalled for 5/ }).waitFor();
+    await tab.check('stalled-group');
 
     // No test can produce a billion records, so this response is made up.
     const lags = { current: 5, behind: 40_000, stopped: 1e9 };

@@ -15,8 +15,18 @@ export type TopicActivity = z.infer<typeof TopicActivity>;
 
 const Lag = z.object({
   lag: measured('The number of records that the group has not processed.'),
-  lagSeconds: measured('The age of the oldest record that the group has not processed.'),
+  lagSeconds: measured(
+    'The age of the oldest record that the group has not processed, or 0 if none is left.',
+  ),
   recordsPerSecond: measured('How fast the committed offsets advance.'),
+  stalledSeconds: z
+    .number()
+    .describe('How long the group has had unread records without progress. 0 below two minutes.'),
+  neverCommitted: z
+    .boolean()
+    .describe(
+      "True if members read a topic without a committed offset. Its lag counts from the log's start.",
+    ),
 });
 
 export const GroupActivity = Lag.extend({

@@ -37,5 +37,7 @@ export function withTotals(
     lag: sumKnown(topics.map(({ lag }) => lag)),
     lagSeconds: maxKnown(topics.map(({ lagSeconds }) => lagSeconds)),
     recordsPerSecond: sumKnown(topics.map(({ recordsPerSecond }) => recordsPerSecond)),
+    stalledSeconds: maxKnown(topics.map(({ stalledSeconds }) => stalledSeconds)) ?? 0,
+    neverCommitted: topics.some(({ neverCommitted }) => neverCommitted),
   };
 }

@@ -5,6 +5,7 @@ import { SimulatedClock } from '@moldau/runtime/simulated';
 import { eventually } from '@moldau/runtime/test-support';
 import { startBroker } from '@moldau/testing';
 import { removeLeader } from '../../test-support/offline-partition.ts';
+import { groupCondition, STALL_SECONDS } from './group-condition.ts';
 import { mergeHistories, MoldauActivity } from './moldau-activity.ts';
 import { interpolateTimestamp, SampledActivity } from './sampled-activity.ts';
 
@@ -183,5 +184,65 @@ test('samples the other partitions without asking for the offsets of an offline 
   const sampled = new SampledActivity(kafka, new SimulatedClock());
   assert.equal((await sampled.topics()).get('orders')!.records, 10);
   assert.equal((await sampled.groups())[0]!.lag, 6);
-  assert.equal(refreshes.callCount(), 1);
+  assert.equal(refreshes.callCount(), 0);
+});
+
+test('sampled lag in seconds is 0 if the unread offsets were deleted or are a transaction marker', async () => {
+  await using broker = await startBroker({ topics });
+  await using kafka = connect(broker.connection);
+  const clock = new SimulatedClock({ startMs: Date.now() + 60_000 });
+  await sendOrders(kafka);
+  await commit(kafka, 'purged', 'orders', 3);
+  await kafka.admin.topics.deleteRecords({ topic: 'orders', partition: 0, before: 10 });
+  await kafka.producer({ transactionalId: 'shop' }).transaction((tx) => tx.send('secrets', { value: 'a' }));
+  await commit(kafka, 'transactional', 'secrets', 1);
+  await kafka.producer().send('orders', { partition: 1, value: 'unread' });
+  await kafka.admin.groups.alterOffsets('waiting', [{ topic: 'orders', partition: 1, offset: 0 }]);
+  const sampled = new SampledActivity(kafka, clock);
+  await eventually(async () => {
+    clock.advance(STALL_SECONDS * 1000);
+    const groups = (await sampled.groups()).toSorted((a, b) => (a.name < b.name ? -1 : 1));
+    assert.deepEqual(
+      groups.map(({ name, lag, lagSeconds, stalledSeconds }) => [
+        name,
+        lag,
+        lagSeconds && true,
+        stalledSeconds > 0,
+      ]),
+      [
+        ['purged', 7, 0, false],
+        ['transactional', 1, 0, false],
+        ['waiting', 1, true, true],
+      ],
+    );
+  });
+});
+
+test('samples a share group that stalls and recovers, and a group that has never committed', async () => {
+  await using broker = await startBroker({ topics });
+  await using kafka = connect(broker.connection);
+  const clock = new SimulatedClock({ startMs: Date.now() });
+  await sendOrders(kafka, clock.now() - 600_000);
+  const moveShareGroup = async (offset: number) =>
+    (
+      await kafka.admin.shareGroups.alterOffsets('packers', [{ topic: 'orders', partition: 0, offset }])
+    ).orThrow();
+  await moveShareGroup(4);
+  await using consumer = kafka.consumer({
+    group: 'sink',
+    topics: ['orders'],
+    from: 'earliest',
+    autoCommit: false,
+  });
+  await consumer.records().next();
+  const sampled = new SampledActivity(kafka, clock);
+  const sample = async (group: string) => (await sampled.groups()).find(({ name }) => name === group)!;
+  const sink = await sample('sink');
+  assert.deepEqual([sink.lag, sink.neverCommitted, groupCondition(sink)], [10, true, 'uncommitted']);
+  clock.advance(STALL_SECONDS * 1000 - 1);
+  assert.equal((await sample('packers')).stalledSeconds, 0);
+  clock.advance(1);
+  assert.partialDeepStrictEqual(await sample('packers'), { lag: 6, lagSeconds: 720, stalledSeconds: 120 });
+  await moveShareGroup(5);
+  assert.equal((await sample('packers')).stalledSeconds, 0);
 });

@@ -50,3 +50,12 @@ test('does not cache a load that started before the invalidation', async () => {
   loads[2]!.resolve('after the change');
   assert.equal(await late, 'after the change');
 });
+
+test('never returns a value that is older than a minute, however slow the reload is', async () => {
+  const { clock, loads, cache } = await loadedCache(5000);
+  clock.advance(60_001);
+  const waiting = cache.get();
+  clock.advance(1000);
+  loads[1]!.resolve('second');
+  assert.equal(await waiting, 'second');
+});

@@ -95,6 +95,8 @@ export class MoldauActivity implements ActivitySource {
           lag: known(topic.lag),
           lagSeconds: toSeconds(topic.lagMs),
           recordsPerSecond: known(topic.recordsPerSecond),
+          stalledSeconds: topic.stalledMs / 1000,
+          neverCommitted: topic.neverCommitted,
         }));
         groups.set(name, withTotals({ name, type, state, members, topics: lags }));
       }

@@ -2,13 +2,17 @@
 // difference between two samples, so rates and history begin when someone opens the console.
 //
 // Invariants:
-// - It needs only DESCRIBE permissions, and reads no records.
+// - It needs only DESCRIBE permissions. With READ, it also recognizes a transaction marker.
+// - Lag in seconds is 0 if no record is left to read, even if the lag includes deleted offsets.
 // - History and timestamp lookups are bounded.
 import { KafkaError, type Kafka, type TopicPartition } from '@moldau/client';
+import type { GroupDescription } from '@moldau/client/admin';
 import type { TopicInfo } from '@moldau/client/cluster';
 import type { Clock } from '@moldau/runtime';
 import type { ClusterSample, GroupActivity, LagSample, TopicActivity } from './activity-contract.ts';
 import { type ActivitySource, lagOf, maxKnown, sumKnown, withTotals } from './activity-source.ts';
+import { STALL_SECONDS } from './group-condition.ts';
+import { MarkerLookup } from './marker-lookup.ts';
 
 const CALL = { timeout: 20_000 };
 const MAX_SAMPLES = 360;
@@ -17,6 +21,8 @@ const MAX_GROUPS_WITH_HISTORY = 200;
 const MAX_ESTIMATED_PARTITIONS = 200;
 /** The ages at which offsets are looked up: 1 second, 4 seconds and so on, up to 48 days. */
 const LOOKUP_AGES_MS = Array.from({ length: 12 }, (_, step) => 1000 * 4 ** step);
+/** The members of a Connect worker's own group commit no offsets. */
+const WORKER_ASSIGNOR = 'moldau-connect';
 
 /** Computes the rate of counters from their last two samples. */
 class Rates {
@@ -43,8 +49,22 @@ function appendSample<Sample>(history: Sample[], sample: Sample): Sample[] {
 }
 
 interface Position extends TopicPartition {
+  /** Undefined if the group has no offset in the partition's topic. */
+  readonly offset: number | undefined;
+  /** Only for a share group, which may have processed some records after its offset. */
+  readonly lag?: number | undefined;
+}
+
+interface Backlog extends TopicPartition {
+  readonly group: string;
+  readonly isCommitted: boolean;
+  /** The first offset that the group can still read. */
   readonly offset: number;
   readonly lag: number | null;
+  /** The part of the lag that has not been deleted. */
+  readonly unread: number | null;
+  /** The committed offset. Unlike `offset`, it does not move when records are deleted. */
+  readonly processed: number;
 }
 
 interface TimedOffset {
@@ -64,18 +84,37 @@ export function interpolateTimestamp(known: readonly TimedOffset[], offset: numb
   return before.timestamp + fraction * (after.timestamp - before.timestamp);
 }
 
+/** Returns the assigned partitions of the topics in which a consumer group has no offset at all. */
+function listUncommitted(
+  { type, assignor, members }: GroupDescription,
+  known: readonly Position[],
+): Position[] {
+  if (type === 'share' || type === 'streams' || assignor === WORKER_ASSIGNOR) return [];
+  const committedTopics = new Set(known.map(({ topic }) => topic));
+  const assigned = members
+    .flatMap(({ assignment }) => assignment)
+    .filter(({ topic }) => !committedTopics.has(topic));
+  return [
+    ...new Map(assigned.map((partition) => [keyOf(partition), { ...partition, offset: undefined }])).values(),
+  ];
+}
+
 export class SampledActivity implements ActivitySource {
   readonly #kafka: Kafka;
   readonly #clock: Clock;
   readonly #topicRates = new Rates();
   readonly #groupRates = new Rates();
   readonly #history: ClusterSample[] = [];
+  readonly #markers: MarkerLookup;
+  /** Since when each group has had unread records in a partition without progress, as of the last sample. */
+  #waiting = new Map<string, { readonly processed: number; readonly sinceMs: number }>();
   /** Ordered by last use, so that a group whose history is on screen is not evicted. */
   readonly #groupHistories = new Map<string, LagSample[]>();
 
   constructor(kafka: Kafka, clock: Clock) {
     this.#kafka = kafka;
     this.#clock = clock;
+    this.#markers = new MarkerLookup(kafka);
   }
 
   metadata(): Promise<readonly TopicInfo[]> {
@@ -139,35 +178,31 @@ export class SampledActivity implements ActivitySource {
     const listed = await admin.groups.list(CALL);
     const names = (isShare: boolean) =>
       listed.filter(({ type }) => (type === 'share') === isShare).map(({ group }) => group);
-    const [described, lags, shareOffsets] = await Promise.all([
+    const [described, committed, shareOffsets] = await Promise.all([
       admin.groups.describe(
         listed.filter(({ state }) => state !== 'Empty').map(({ group }) => group),
         CALL,
       ),
-      admin.groups.lag(names(false), { ...CALL, isolation: 'read_uncommitted' }),
+      admin.groups.committed(names(false), CALL),
       admin.shareGroups.offsets(names(true), CALL),
     ]);
     const descriptions = new Map(described.values.map((description) => [description.group, description]));
     const positions = new Map<string, Position[]>();
-    for (const { group, partitions } of lags.values)
-      positions.set(
-        group,
-        partitions.flatMap(({ topic, partition, committed, end }) =>
-          committed === undefined ? [] : { topic, partition, offset: committed, lag: lagOf(committed, end) },
-        ),
-      );
+    for (const { item, value = [] } of committed) positions.set(item, [...value]);
     for (const { item, value = [] } of shareOffsets)
       positions.set(
         item,
-        value.map(({ topic, partition, startOffset, lag }) => ({
-          topic,
-          partition,
-          offset: startOffset,
-          lag: lag ?? null,
-        })),
+        value.flatMap(({ startOffset: offset, ...rest }) => (offset < 0 ? [] : { ...rest, offset })),
       );
-    const secondsBehind = await this.#lagEstimator([...positions.values()].flat());
+    for (const description of described.values)
+      positions
+        .get(description.group)
+        ?.push(...listUncommitted(description, positions.get(description.group)!));
+    const backlogs = await this.#measure(positions);
+    const secondsBehind = await this.#lagEstimator(backlogs);
+    const secondsStalled = this.#trackStalls(backlogs);
     const rateOf = this.#groupRates.nextSample(this.#clock.monotonic());
+    const byGroup = Map.groupBy(backlogs, ({ group }) => group);
     const groups = listed.map(({ group, type = 'classic', state }) =>
       withTotals({
         name: group,
@@ -175,12 +210,17 @@ export class SampledActivity implements ActivitySource {
         state: state ?? descriptions.get(group)?.state ?? 'Unknown',
         members: state === 'Empty' ? 0 : (descriptions.get(group)?.members.length ?? null),
         topics: Array.from(
-          Map.groupBy(positions.get(group) ?? [], ({ topic }) => topic),
+          Map.groupBy(byGroup.get(group) ?? [], ({ topic }) => topic),
           ([name, partitions]) => ({
             name,
             lag: sumKnown(partitions.map(({ lag }) => lag)),
             lagSeconds: maxKnown(partitions.map(secondsBehind)),
-            recordsPerSecond: rateOf(`${name}/${group}`, sumKnown(partitions.map(({ offset }) => offset))),
+            recordsPerSecond: rateOf(
+              `${name}/${group}`,
+              sumKnown(partitions.map(({ processed, isCommitted }) => (isCommitted ? processed : null))),
+            ),
+            stalledSeconds: maxKnown(partitions.map(secondsStalled)) ?? 0,
+            neverCommitted: !partitions[0]!.isCommitted,
           }),
         ),
       }),
@@ -208,9 +248,55 @@ export class SampledActivity implements ActivitySource {
     return Promise.resolve([...this.#history]);
   }
 
-  /** Looks up offsets by time, and returns a function that estimates the age of a position's next record. */
-  async #lagEstimator(positions: readonly Position[]): Promise<(position: Position) => number | null> {
-    const lagging = positions.filter(({ lag }) => lag !== null && lag > 0).sort((a, b) => b.lag! - a.lag!);
+  /** Compares the positions of each group with the start and the end of their partitions. */
+  async #measure(positions: ReadonlyMap<string, readonly Position[]>): Promise<Backlog[]> {
+    const all = Array.from(positions, ([group, own]) =>
+      own.map((position) => ({ ...position, group })),
+    ).flat();
+    const used = new Set(all.map(keyOf));
+    // A request for an offline or deleted partition would be retried until the timeout.
+    const online = (used.size === 0 ? [] : await this.metadata())
+      .flatMap(({ name: topic, partitions }) =>
+        partitions.flatMap(({ partition, leader }) => (leader < 0 ? [] : { topic, partition })),
+      )
+      .filter((partition) => used.has(keyOf(partition)));
+    const [starts, ends] = await Promise.all([
+      this.#listOffsets(online, 'earliest'),
+      this.#listOffsets(online, 'latest'),
+    ]);
+    const backlogs = all.map(({ group, topic, partition, ...position }): Backlog => {
+      const [start = 0, end] = [starts, ends].map((found) => found.get(keyOf({ topic, partition }))?.offset);
+      const committed = position.offset ?? start;
+      const offset = Math.max(committed, start);
+      const lag = position.lag ?? lagOf(committed, end);
+      const unread = lag === null || end === undefined ? null : Math.min(lag, lagOf(offset, end)!);
+      const isCommitted = position.offset !== undefined;
+      return { group, topic, partition, isCommitted, offset, lag, unread, processed: committed };
+    });
+    const isLastOffset = (backlog: Backlog) => backlog.offset + 1 === ends.get(keyOf(backlog))?.offset;
+    const isMarker = await this.#markers.next(backlogs.filter(isLastOffset));
+    return backlogs.map((backlog) => (isMarker(backlog) ? { ...backlog, unread: 0 } : backlog));
+  }
+
+  /** Returns a function that says for how many seconds a group has been stalled in a partition, or 0. */
+  #trackStalls(backlogs: readonly Backlog[]): (backlog: Backlog) => number {
+    const [previous, nowMs] = [this.#waiting, this.#clock.monotonic()];
+    const idOf = (backlog: Backlog): string => `${keyOf(backlog)}/${backlog.group}`;
+    const waiting = (this.#waiting = new Map() as typeof previous);
+    for (const backlog of backlogs.filter(({ isCommitted, unread }) => isCommitted && (unread ?? 0) > 0)) {
+      const { processed } = backlog;
+      const before = previous.get(idOf(backlog));
+      waiting.set(idOf(backlog), before?.processed === processed ? before : { processed, sinceMs: nowMs });
+    }
+    return (backlog) => {
+      const seconds = (nowMs - (waiting.get(idOf(backlog))?.sinceMs ?? nowMs)) / 1000;
+      return seconds < STALL_SECONDS ? 0 : seconds;
+    };
+  }
+
+  /** Looks up offsets by time, and returns a function that estimates the age of a group's next record. */
+  async #lagEstimator(backlogs: readonly Backlog[]): Promise<(backlog: Backlog) => number | null> {
+    const lagging = backlogs.filter(({ unread }) => (unread ?? 0) > 0).sort((a, b) => b.unread! - a.unread!);
     const partitions = [...new Map(lagging.map((position) => [keyOf(position), position])).values()].slice(
       0,
       MAX_ESTIMATED_PARTITIONS,
@@ -223,7 +309,7 @@ export class SampledActivity implements ActivitySource {
       this.#listOffsets(partitions, 'max-timestamp'),
     ]);
     return (position) => {
-      if (position.lag === null || position.lag === 0) return position.lag;
+      if (position.unread === null || position.unread === 0) return position.unread;
       const timestamp = interpolateTimestamp(
         lookups.flatMap((found) => found.get(keyOf(position)) ?? []),
         position.offset,

@@ -74,7 +74,7 @@ export function createApi({
   api.use(limitBody(bodies, MAX_BODY_BYTES));
 
   api.route('/', sessionEndpoints({ readOnly, version }));
-  api.route('/', overviewEndpoints());
+  api.route('/', overviewEndpoints(worker));
   api.route('/', flowEndpoints(worker));
   api.route('/', topicEndpoints());
   api.route('/', recordEndpoints({ schemaRegistry, onError }));

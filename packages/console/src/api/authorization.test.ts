@@ -120,6 +120,8 @@ const ENDPOINTS: Readonly<Record<string, Row>> = {
   'DELETE /connectors/{name}': {},
   'PUT /connectors/{name}/config': { body: { config: {} } },
   'POST /connectors/{name}/pause': {},
+  'POST /connectors/{name}/stop': {},
+  'DELETE /connectors/{name}/offsets': {},
   'POST /connectors/{name}/resume': {},
   'POST /connectors/{name}/restart': {},
   'GET /connector-plugins': {},

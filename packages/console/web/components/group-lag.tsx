@@ -1,6 +1,7 @@
 // The columns that describe a group and its lag, for every table of groups.
-import { Badge, Text } from '@mantine/core';
+import { Badge, Group, Text } from '@mantine/core';
 import type { GroupActivity } from '../../src/activity/activity-contract.ts';
+import { groupCondition } from '../../src/activity/group-condition.ts';
 import { formatCount, formatDuration, formatRate } from '../i18n/format.ts';
 import { defineMessages } from '../i18n/locale.ts';
 import type { Column } from './data-table.tsx';
@@ -15,6 +16,8 @@ const t = defineMessages({
     rate: 'Rate',
     lag: 'Lag',
     lagTime: 'Behind by',
+    stalled: (time: string) => `Stalled for ${time}`,
+    neverCommitted: 'Never committed',
   },
   ko: {
     group: '그룹',
@@ -24,6 +27,8 @@ const t = defineMessages({
     rate: '처리 속도',
     lag: '랙',
     lagTime: '지연',
+    stalled: (time) => `${time} 동안 정체됨`,
+    neverCommitted: '커밋한 적 없음',
   },
 });
 
@@ -52,6 +57,14 @@ export function GroupState({ state }: { readonly state: string }) {
   return <Badge color={STATE_COLORS[state] ?? 'yellow'}>{STATE_NAMES[state] ?? state}</Badge>;
 }
 
+/** Shows nothing for a group that makes progress, or that has no members. */
+export function ConditionBadge({ group }: { readonly group: Parameters<typeof groupCondition>[0] }) {
+  const condition = groupCondition(group);
+  if (condition === 'stalled')
+    return <Badge color="red">{t.stalled(formatDuration(group.stalledSeconds * 1000))}</Badge>;
+  return condition === 'uncommitted' && <Badge color="yellow">{t.neverCommitted}</Badge>;
+}
+
 export function LagTime({ seconds }: { readonly seconds: number | null }) {
   const isNotable = seconds !== null && seconds >= NOTABLE_LAG_SECONDS;
   return (
@@ -69,7 +82,16 @@ export function LagTime({ seconds }: { readonly seconds: number | null }) {
 /** @param sortKeys the keys by which the endpoint can sort */
 export function groupColumns(sortKeys: readonly string[]): Column<Omit<GroupActivity, 'topics'>>[] {
   const columns: Column<Omit<GroupActivity, 'topics'>>[] = [
-    { title: t.group, sort: 'name', cell: ({ name }) => <GroupLink name={name} /> },
+    {
+      title: t.group,
+      sort: 'name',
+      cell: (group) => (
+        <Group gap="xs">
+          <GroupLink name={group.name} />
+          <ConditionBadge group={group} />
+        </Group>
+      ),
+    },
     { title: t.type, secondary: true, cell: ({ type }) => type },
     { title: t.state, sort: 'state', secondary: true, cell: ({ state }) => <GroupState state={state} /> },
     {

@@ -13,12 +13,18 @@ export const ConnectorSummary = z
     name: z.string(),
     type: z.string().describe('sink, source or unknown.'),
     plugin: z.string().describe('The value of connector.class.'),
-    state: z.string().describe('Such as RUNNING or PAUSED. FAILED if the connector or any task has failed.'),
+    state: z
+      .string()
+      .describe(
+        'Such as RUNNING or PAUSED. FAILED, RETRYING or STALLED if any task is in that state. ' +
+          'NEVER_COMMITTED or NOT_COMMITTING if a running sink has left records uncommitted for two minutes.',
+      ),
     tasks: z.number().int(),
-    runningTasks: z.number().int(),
+    runningTasks: z.number().int().describe('Without the tasks that are retrying or stalled.'),
     topics: z.array(z.string()).describe('The topics that the config names, or else those that it has used.'),
     group: z.string().nullable().describe("A sink's consumer group."),
     lag: z.number().nullable().describe("The group's lag in records, if the user may see it."),
+    lagSeconds: z.number().nullable().describe('The age of the oldest record in that lag.'),
   })
   .openapi('ConnectorSummary');
 export type ConnectorSummary = z.infer<typeof ConnectorSummary>;
@@ -51,6 +57,7 @@ export const ConfigDefinition = z
     name: z.string(),
     type: z.string().describe('Such as STRING, INT, BOOLEAN, LIST or PASSWORD.'),
     required: z.boolean(),
+    important: z.boolean().describe('True if most connectors need the config, such as a credential.'),
     defaultValue: z.string().nullable(),
     documentation: z.string(),
   })

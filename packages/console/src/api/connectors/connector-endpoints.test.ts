@@ -5,13 +5,18 @@ import { createServer, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
+import { serveConnectors } from '@moldau/connect';
 import { SimulatedClock } from '@moldau/runtime/simulated';
+import { eventually } from '@moldau/runtime/test-support';
+import { startBroker } from '@moldau/testing';
 import { z } from '@hono/zod-openapi';
 import { startTestConsole } from '../../../test-support/test-console.ts';
 import type { FlowGraph } from '../flow/flow-contract.ts';
 import type { ListPage } from '../list.ts';
+import type { Overview } from '../overview/overview-contract.ts';
 import { ConnectWorker, MAX_RESPONSE_BYTES, WORKER_TIMEOUT_MS, workerPath } from './connect-worker.ts';
 import type { Connector, ConnectorSummary } from './connector-contract.ts';
+import { LIST_TIMEOUT_MS } from './connector-endpoints.ts';
 
 const CONFIG = {
   'connector.class': 'Jdbc',
@@ -38,7 +43,9 @@ const RESPONSES: Readonly<Record<string, unknown>> = {
   '/connectors/db/status': STATUS,
   '/connector-plugins': [{ class: 'Jdbc', type: 'sink' }],
   '/connector-plugins/Jdbc/config': [{ name: 'pin', type: 'PASSWORD', required: true }],
-  '/connector-plugins/Jdbc/config/validate': { configs: [{ value: { name: 'pin', errors: ['Missing'] } }] },
+  '/connector-plugins/Jdbc/config/validate?verify=true': {
+    configs: [{ value: { name: 'pin', errors: ['Missing'] } }],
+  },
 };
 
 const READS = ['/connectors', '/connectors/db', '/connector-plugins', '/connector-plugins/Jdbc'].map(
@@ -50,6 +57,8 @@ const CHANGES = [
   ['POST', '/connectors/db/pause'],
   ['POST', '/connectors/db/resume'],
   ['POST', '/connectors/db/restart'],
+  ['POST', '/connectors/db/stop'],
+  ['DELETE', '/connectors/db/offsets'],
   ['DELETE', '/connectors/db'],
   ['POST', '/connector-plugins/Jdbc/validate', { config: {} }],
 ] as const;
@@ -181,4 +190,44 @@ test('adds source connectors to the data flow only if the user may view them and
   assert.deepEqual(await listNodes(bob), ['topic:logs']);
   stub[Symbol.dispose]();
   assert.deepEqual(await listNodes(api), ['topic:logs']);
+});
+
+test('reports a worker or a schema registry that does not respond', async () => {
+  const clock = new SimulatedClock();
+  using stub = await startStub((_, path) =>
+    clock.advance(path.startsWith('/connectors') ? LIST_TIMEOUT_MS : 30_000),
+  );
+  await using api = await startTestConsole(
+    {},
+    { connectUrl: stub.url, schemaRegistry: { url: stub.url }, clock },
+  );
+  const { problems } = (await api.request<Overview>('GET', '/overview')).body;
+  assert.partialDeepStrictEqual(problems, [{ id: 'connect_worker' }]);
+  assert.equal((await api.request('GET', '/compatibility')).body.code, 'SCHEMA_REGISTRY_FAILED');
+});
+
+test('shows a sink that cannot reach its destination as failing, with its lag', async () => {
+  await using broker = await startBroker({ topics: { stuck: 1 } });
+  const { connection } = broker;
+  await using worker = await serveConnectors({ kafka: connection, listen: { host: '127.0.0.1', port: 0 } });
+  await using api = await startTestConsole({}, { connection, connectUrl: `http://${worker.address}` });
+  const get = async <Body>(path: string) => (await api.request<Body>('GET', path)).body;
+  const records = Array.from({ length: 50 }, (_, n) => ({ value: n }));
+  await api.request('POST', '/topics/stuck/records', { records });
+  const config = { 'connector.class': 'webhook', topics: 'stuck', 'http.url': 'http://127.0.0.1:1/hook' };
+  await api.request('POST', '/connectors', { name: 'stuck', config });
+  await eventually(
+    async () => {
+      const { items } = await get<ListPage<ConnectorSummary>>('/connectors');
+      assert.partialDeepStrictEqual(items, [{ state: 'RETRYING', runningTasks: 0, lag: 50 }]);
+    },
+    { timeoutMs: 60_000 },
+  );
+  assert.partialDeepStrictEqual((await get<Overview>('/overview')).problems, [
+    { id: 'failing_connector', resource: { kind: 'connector', name: 'stuck' } },
+  ]);
+  assert.partialDeepStrictEqual((await get<FlowGraph>('/flow')).nodes, [
+    { name: 'stuck', connectorState: 'RETRYING', pipeline: 0, group: { lag: 50 } },
+    { id: 'topic:stuck' },
+  ]);
 });

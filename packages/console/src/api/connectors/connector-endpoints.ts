@@ -7,6 +7,7 @@
 // other than GET also needs ALTER.
 import { createRoute, z } from '@hono/zod-openapi';
 import type { Context } from 'hono';
+import type { GroupActivity } from '../../activity/activity-contract.ts';
 import { ApiError, ifAvailable, toApiError } from '../api-error.ts';
 import { type ApiEnv, createEndpoints, type Endpoints, jsonBody, returnsJson } from '../endpoint.ts';
 import { listPage, listQuery, selectPage } from '../list.ts';
@@ -22,12 +23,15 @@ import {
   Validation,
 } from './connector-contract.ts';
 import { findLostSecrets, maskConfig, maskText } from './connector-secrets.ts';
+import { connectorState, taskState } from './connector-state.ts';
 
 const tags = ['Connectors'];
 
 /** The number of concurrent requests for the active topics of the connectors on one page. */
 const TOPIC_REQUESTS = 8;
 const MAX_TOPIC_LOOKUPS = 50;
+/** How long another view waits for the connectors. */
+export const LIST_TIMEOUT_MS = 3000;
 
 // The parts of the worker's responses that the console reads.
 const WorkerConfig = z.record(
@@ -39,6 +43,7 @@ const WorkerConfig = z.record(
 );
 const WorkerState = z.object({
   state: z.string(),
+  condition: z.string().optional(),
   worker_id: z.string().nullish(),
   trace: z.string().nullish(),
 });
@@ -58,6 +63,7 @@ const WorkerDefinitions = z.array(
     name: z.string(),
     type: z.string(),
     required: z.boolean(),
+    importance: z.string().nullish(),
     default_value: z.string().nullish(),
     documentation: z.string().nullish(),
   }),
@@ -74,6 +80,7 @@ const NO_STATUS = { type: 'unknown', connector: { state: 'UNASSIGNED' }, tasks: 
 const ACTIONS = {
   pause: { method: 'PUT', query: '', summary: 'Pause a connector' },
   resume: { method: 'PUT', query: '', summary: 'Resume a paused or stopped connector' },
+  stop: { method: 'PUT', query: '', summary: 'Stop a connector, so that its offsets can be reset' },
   restart: { method: 'POST', query: '?includeTasks=true', summary: 'Restart a connector and its tasks' },
 } as const;
 
@@ -111,7 +118,8 @@ async function authorizeWorker(
     get: (path, schema) => worker.call(path, schema, { signal }),
     send: (method, path, body) => worker.call(path, z.unknown(), { method, body, signal }),
     validate: (plugin, body) =>
-      worker.call(workerPath`/connector-plugins/${plugin}/config/validate`, WorkerValidation, {
+      // Apache Kafka Connect ignores the parameter.
+      worker.call(workerPath`/connector-plugins/${plugin}/config/validate?verify=true`, WorkerValidation, {
         method: 'PUT',
         body,
         signal,
@@ -120,24 +128,45 @@ async function authorizeWorker(
 }
 
 /**
- * Lists the connectors without their lag, for another endpoint. Looks up the active topics of at most
+ * Lists the connectors for another view, which is useful without them. Looks up the active topics of at most
  * MAX_TOPIC_LOOKUPS source connectors.
  *
- * @throws ApiError if there is no worker, the user may not view connectors, or the worker fails
+ * @returns undefined if there is no worker or the user may not view connectors, and an error if the worker
+ *   fails or is slow
  */
-export async function listConnectors(
+export async function tryListConnectors(
   c: Context<ApiEnv>,
   connectWorker: ConnectWorker | undefined,
-  signal: AbortSignal,
-): Promise<ConnectorSummary[]> {
-  const worker = await authorizeWorker(c, connectWorker, signal);
-  const found = await worker.get('/connectors?expand=status&expand=info', WorkerConnectors);
-  const connectors = Object.entries(found).flatMap(([name, { status = NO_STATUS, info }]) =>
-    info === undefined ? [] : summarize(name, status, info.config, new Map()),
+  { withTopics }: { readonly withTopics: boolean },
+): Promise<ConnectorSummary[] | Error | undefined> {
+  const timeout = new AbortController();
+  const timer = c.var.clock.setTimer(LIST_TIMEOUT_MS, () => timeout.abort());
+  const signal = AbortSignal.any([c.var.call.signal, timeout.signal]);
+  try {
+    const worker = await ifAvailable(authorizeWorker(c, connectWorker, signal));
+    if (worker === undefined) return undefined;
+    const connectors = await listConnectors(c, worker);
+    const sources = connectors.filter(({ type, topics }) => type === 'source' && topics.length === 0);
+    if (withTopics) await addActiveTopics(worker, sources.slice(0, MAX_TOPIC_LOOKUPS));
+    return connectors;
+  } catch (error) {
+    if (signal.aborted) return new Error(`The Connect worker did not respond within ${LIST_TIMEOUT_MS} ms.`);
+    const known = toApiError(error);
+    if (known === undefined) throw error;
+    return known;
+  } finally {
+    timer.cancel();
+  }
+}
+
+async function listConnectors(c: Context<ApiEnv>, worker: AuthorizedWorker): Promise<ConnectorSummary[]> {
+  const [found, groups] = await Promise.all([
+    worker.get('/connectors?expand=status&expand=info', WorkerConnectors),
+    fetchGroups(c),
+  ]);
+  return Object.entries(found).flatMap(([name, { status = NO_STATUS, info }]) =>
+    info === undefined ? [] : summarize(name, status, info.config, groups),
   );
-  const sources = connectors.filter(({ type, topics }) => type === 'source' && topics.length === 0);
-  await addActiveTopics(worker, sources.slice(0, MAX_TOPIC_LOOKUPS));
-  return connectors;
 }
 
 /** @param worker undefined if the operator has not configured a worker */
@@ -162,14 +191,7 @@ function addReadEndpoints(endpoints: Endpoints, authorize: Authorize): void {
     }),
     async (c) => {
       const worker = await authorize(c);
-      const [found, lags] = await Promise.all([
-        worker.get('/connectors?expand=status&expand=info', WorkerConnectors),
-        fetchLags(c),
-      ]);
-      const connectors = Object.entries(found).flatMap(([name, { status = NO_STATUS, info }]) =>
-        info === undefined ? [] : summarize(name, status, info.config, lags),
-      );
-      const page = selectPage(connectors, c.req.valid('query'), ({ name }) => name);
+      const page = selectPage(await listConnectors(c, worker), c.req.valid('query'), ({ name }) => name);
       await addActiveTopics(worker, page.items);
       return c.json(page, 200);
     },
@@ -187,19 +209,19 @@ function addReadEndpoints(endpoints: Endpoints, authorize: Authorize): void {
     async (c) => {
       const worker = await authorize(c);
       const { name } = c.req.valid('param');
-      const [config, status, lags] = await Promise.all([
+      const [config, status, groups] = await Promise.all([
         worker.get(workerPath`/connectors/${name}/config`, WorkerConfig),
         ifFound(worker.get(workerPath`/connectors/${name}/status`, WorkerStatus)),
-        fetchLags(c),
+        fetchGroups(c),
       ]);
       const definitions = await ifFound(fetchDefinitions(worker, config['connector.class'] ?? ''));
       const masked = maskConfig(config, definitions ?? []);
-      const toStatus = ({ state, worker_id, trace }: z.infer<typeof WorkerState>) => ({
-        state,
+      const toStatus = ({ worker_id, trace, ...reported }: z.infer<typeof WorkerState>) => ({
+        state: taskState(reported),
         worker: worker_id ?? null,
         trace: trace ? maskText(trace, config, masked) : null,
       });
-      const summary = summarize(name, status ?? NO_STATUS, config, lags);
+      const summary = summarize(name, status ?? NO_STATUS, config, groups);
       await addActiveTopics(worker, [summary]);
       return c.json(
         {
@@ -271,6 +293,23 @@ function addChangeEndpoints(endpoints: Endpoints, authorize: Authorize): void {
     async (c) => {
       const worker = await authorize(c);
       await worker.send('DELETE', workerPath`/connectors/${c.req.valid('param').name}`);
+      return c.json({}, 200);
+    },
+  );
+
+  endpoints.openapi(
+    createRoute({
+      method: 'delete',
+      path: '/connectors/{name}/offsets',
+      tags,
+      summary: 'Reset the offsets of a stopped connector, so that it copies its data again',
+      description: 'A Moldau worker responds with status 400 if the sink would skip the records anyway.',
+      request: { params: NamePath },
+      responses,
+    }),
+    async (c) => {
+      const worker = await authorize(c);
+      await worker.send('DELETE', workerPath`/connectors/${c.req.valid('param').name}/offsets`);
       return c.json({}, 200);
     },
   );
@@ -347,10 +386,11 @@ function addPluginEndpoints(endpoints: Endpoints, authorize: Authorize): void {
 
 async function fetchDefinitions(worker: AuthorizedWorker, plugin: string): Promise<ConfigDefinition[]> {
   const definitions = await worker.get(workerPath`/connector-plugins/${plugin}/config`, WorkerDefinitions);
-  return definitions.map(({ name, type, required, default_value, documentation }) => ({
+  return definitions.map(({ name, type, required, importance, default_value, documentation }) => ({
     name,
     type,
     required,
+    important: importance === 'HIGH',
     defaultValue: default_value ?? null,
     documentation: documentation ?? '',
   }));
@@ -381,29 +421,31 @@ async function addActiveTopics(
   await Promise.allSettled(Array.from({ length: TOPIC_REQUESTS }, drain));
 }
 
-/** Returns the lag of each group that the user may describe. */
-async function fetchLags(c: Context<ApiEnv>): Promise<ReadonlyMap<string, number | null>> {
+/** Returns the groups that the user may describe, by name. */
+async function fetchGroups(c: Context<ApiEnv>): Promise<ReadonlyMap<string, GroupActivity>> {
   const groups = await ifAvailable(c.var.activity.groups());
-  return new Map(groups?.map(({ name, lag }) => [name, lag]));
+  return new Map(groups?.map((group) => [group.name, group]));
 }
 
 function summarize(
   name: string,
   { type, connector, tasks }: z.infer<typeof WorkerStatus>,
   config: Readonly<Record<string, string>>,
-  lags: ReadonlyMap<string, number | null>,
+  groups: ReadonlyMap<string, GroupActivity>,
 ): ConnectorSummary {
   const groupId = config['consumer.override.group.id'] ?? config['group.id'] ?? `connect-${name}`;
+  const group = type === 'sink' ? groups.get(groupId) : undefined;
   const topics = config['topics'] ?? config['topic'] ?? config['kafka.topic'] ?? '';
   return {
     name,
     type,
     plugin: config['connector.class'] ?? '',
-    state: tasks.some(({ state }) => state === 'FAILED') ? 'FAILED' : connector.state,
+    state: connectorState(connector, tasks, group),
     tasks: tasks.length,
-    runningTasks: tasks.filter(({ state }) => state === 'RUNNING').length,
+    runningTasks: tasks.filter((task) => taskState(task) === 'RUNNING').length,
     topics: [...new Set(topics.split(',').map((topic) => topic.trim()))].filter((topic) => topic !== ''),
     group: type === 'sink' ? groupId : null,
-    lag: type === 'sink' ? (lags.get(groupId) ?? null) : null,
+    lag: group?.lag ?? null,
+    lagSeconds: group?.lagSeconds ?? null,
   };
 }

@@ -7,7 +7,10 @@ const search = (description: string) => z.string().max(300).default('').describe
 const page = z.coerce.number().int().min(1).default(1);
 
 export const FlowQuery = z.object({
-  search: search('Selects the nodes whose name contains this text, in any case, and their neighbors.'),
+  search: search(
+    'Selects the nodes whose name contains this text, in any case, and their neighbors. ' +
+      'Internal topics appear only if their own name contains it.',
+  ),
 });
 
 const FlowGroup = z
@@ -15,8 +18,11 @@ const FlowGroup = z
     name: z.string(),
     type: z.string().describe('classic, consumer, share or streams.'),
     progress: z
-      .enum(['current', 'behind', 'stopped', 'unknown'])
-      .describe('`behind` means a lag of more than 15 seconds. `stopped` means no members and no commits.'),
+      .enum(['current', 'behind', 'stalled', 'uncommitted', 'stopped', 'unknown'])
+      .describe(
+        '`behind` means a lag of more than 15 seconds. `stalled` means members but no progress for two ' +
+          'minutes, and `uncommitted` no commit at all. `stopped` means no members and no commits.',
+      ),
     lag: measured('The number of records that the group has not processed.'),
     lagSeconds: measured('The age of the oldest record that the group has not processed.'),
   })
@@ -32,6 +38,14 @@ const FlowNode = z
     name: z.string().describe('For a producer, its client ID.'),
     topic: z.object({ partitions: z.number().int(), records: z.number().nullable() }).optional(),
     group: FlowGroup.optional().describe('Present if the node consumes.'),
+    isSink: z.boolean().optional().describe('True for a connector that reads topics.'),
+    connectorState: z
+      .string()
+      .optional()
+      .describe("A connector's state, if a worker or its group reveals it."),
+    pipeline: count(
+      'Connected nodes have the same number. Unhealthy pipelines come first, then active ones.',
+    ),
     recordsPerSecond: measured('The rate at which a topic receives records, or a client writes or reads.'),
   })
   .openapi('FlowNode');
@@ -48,7 +62,7 @@ export type FlowEdge = z.infer<typeof FlowEdge>;
 
 export const FlowGraph = z
   .object({
-    nodes: z.array(FlowNode).describe('Ordered by ID.'),
+    nodes: z.array(FlowNode).describe('Ordered by pipeline, then by ID.'),
     edges: z.array(FlowEdge).describe('Ordered by their nodes.'),
     hasProducers: z.boolean().describe('False on Apache Kafka, and without DESCRIBE on the cluster.'),
     omitted: z.object({

@@ -3,12 +3,10 @@
 // Invariant: the requests that a poll sends to the cluster are bounded by what the response contains.
 import { createRoute } from '@hono/zod-openapi';
 import type { TopicPartition } from '@moldau/client';
-import type { Context } from 'hono';
 import type { Activity } from '../../activity/activity.ts';
-import { ifAvailable, toApiError } from '../api-error.ts';
+import { ifAvailable } from '../api-error.ts';
 import type { ConnectWorker } from '../connectors/connect-worker.ts';
-import type { ConnectorSummary } from '../connectors/connector-contract.ts';
-import { listConnectors } from '../connectors/connector-endpoints.ts';
+import { tryListConnectors } from '../connectors/connector-endpoints.ts';
 import { type ApiEnv, createEndpoints, type Endpoints, returnsJson } from '../endpoint.ts';
 import { TopicParams } from '../topics/topic-contract.ts';
 import { FlowGraph, type FlowGroup, FlowQuery, TopicFlow, TopicFlowQuery } from './flow-contract.ts';
@@ -38,19 +36,21 @@ export function flowEndpoints(worker: ConnectWorker | undefined): Endpoints {
       path: '/flow',
       tags,
       summary: 'Get the graph of producers, topics, groups and connectors',
-      description: 'Returns the 15 busiest topics that the user may describe, and up to 40 of their clients.',
+      description:
+        'Returns 15 topics that the user may describe, and up to 40 of their clients. Unhealthy ones come ' +
+        'first, and then the busiest.',
       request: { query: FlowQuery },
       responses: returnsJson('The graph.', FlowGraph),
     }),
     async (c) => {
       const { activity } = c.var;
       const { search } = c.req.valid('query');
-      const [metadata, rates, groups, clients, connectors] = await Promise.all([
+      const [metadata, rates, groups, clients, listed] = await Promise.all([
         activity.metadata(),
         activity.topics(),
         activity.groups(),
         ifAvailable(activity.clients()),
-        tryListConnectors(c, worker),
+        tryListConnectors(c, worker, { withTopics: true }),
       ]);
       const topics = metadata
         .filter(({ internal }) => !internal)
@@ -60,6 +60,7 @@ export function flowEndpoints(worker: ConnectWorker | undefined): Endpoints {
           records: rates.get(name)?.records ?? null,
           recordsPerSecond: rates.get(name)?.recordsInPerSecond ?? null,
         }));
+      const connectors = Array.isArray(listed) ? listed : [];
       const previous = search === '' ? shownIds : foundIds;
       const input = { topics, groups, producers: clients?.producers, connectors };
       const selection = selectFlow(input, search, previous.get(activity));
@@ -92,10 +93,7 @@ export function flowEndpoints(worker: ConnectWorker | undefined): Endpoints {
           const lag = group.topics.find(({ name }) => name === topic);
           return lag !== undefined && group.name.toLowerCase().includes(text) ? toFlowGroup(group, lag) : [];
         })
-        .sort(
-          (a, b) =>
-            Number(a.progress === 'stopped') - Number(b.progress === 'stopped') || (a.name < b.name ? -1 : 1),
-        );
+        .sort((a, b) => urgency(b) - urgency(a) || (a.name < b.name ? -1 : 1));
       const groups = slicePage(readers, groupPage, GROUPS_PER_PAGE);
       const all = description.partitions.map((_, partition) => ({ topic, partition }));
       const partitions = slicePage(all, page, PARTITIONS_PER_PAGE);
@@ -129,28 +127,13 @@ export function flowEndpoints(worker: ConnectWorker | undefined): Endpoints {
   return endpoints;
 }
 
+const urgency = ({ progress }: FlowGroup): number =>
+  Number(progress === 'stalled') - Number(progress === 'stopped');
+
 function slicePage<Item>(all: readonly Item[], requested: number, size: number) {
   const pages = Math.max(1, Math.ceil(all.length / size));
   const page = Math.min(requested, pages);
   return { items: all.slice((page - 1) * size, page * size), total: all.length, page, pages };
-}
-
-/** Returns no connectors if the worker is slow or fails, because the graph is useful without them. */
-async function tryListConnectors(
-  c: Context<ApiEnv>,
-  worker: ConnectWorker | undefined,
-): Promise<ConnectorSummary[]> {
-  const timeout = new AbortController();
-  const timer = c.var.clock.setTimer(LOOKUP_TIMEOUT_MS, () => timeout.abort());
-  const signal = AbortSignal.any([c.var.call.signal, timeout.signal]);
-  try {
-    return await listConnectors(c, worker, signal);
-  } catch (error) {
-    if (signal.aborted || toApiError(error) !== undefined) return [];
-    throw error;
-  } finally {
-    timer.cancel();
-  }
 }
 
 /** Leaves out a group that cannot be described. */

@@ -25,7 +25,14 @@ const group = (name: string, ...topics: string[]): GroupActivity =>
     type: 'classic',
     state: 'Stable',
     members: 1,
-    topics: topics.map((name) => ({ name, lag: 3, lagSeconds: 1, recordsPerSecond: 1 })),
+    topics: topics.map((name) => ({
+      name,
+      lag: 3,
+      lagSeconds: 1,
+      recordsPerSecond: 1,
+      stalledSeconds: 0,
+      neverCommitted: false,
+    })),
   });
 const times = <Item>(length: number, create: (index: number) => Item): Item[] =>
   Array.from({ length }, (_, index) => create(index));
@@ -72,7 +79,13 @@ test('recognizes connectors by their group and client IDs, and adds up their tas
 });
 
 test("draws the connectors that a worker reports in place of the worker's shared producer", () => {
-  const source = (name: string, topic: string) => ({ name, type: 'source', topics: [topic], group: null });
+  const source = (name: string, topic: string) => ({
+    name,
+    type: 'source',
+    topics: [topic],
+    group: null,
+    state: 'RUNNING',
+  });
   const input = {
     topics,
     groups: [group('custom', 'in')],
@@ -81,7 +94,7 @@ test("draws the connectors that a worker reports in place of the worker's shared
       source('a', 'in'),
       source('b', 'out'),
       source('c', 'out'),
-      { name: 's3', type: 'sink', topics: ['in'], group: 'custom' },
+      { name: 's3', type: 'sink', topics: ['in'], group: 'custom', state: 'RUNNING' },
     ],
   };
   assert.deepEqual(listEdges(input), [
@@ -149,9 +162,63 @@ test('distinguishes groups that keep up from those that are behind or stopped', 
     { members: 0 },
     { members: 0, recordsPerSecond: 0 },
     { lagSeconds: null },
+    { stalledSeconds: 120 },
+    { neverCommitted: true, lagSeconds: 121 },
   ];
   assert.deepEqual(
     changes.map((change) => toFlowGroup({ ...group('g', 'in'), ...change }).progress),
-    ['current', 'behind', 'current', 'stopped', 'unknown'],
+    ['current', 'behind', 'current', 'stopped', 'unknown', 'stalled', 'uncommitted'],
   );
+});
+
+test('selects unhealthy pipelines before busy ones, and orders them before active and idle ones', () => {
+  const stalled = { ...group('packers', 'z-jobs'), type: 'share', stalledSeconds: 300 };
+  const sink = { name: 'stuck', type: 'sink', topics: ['z-rows'], group: 'connect-stuck', state: 'RETRYING' };
+  const unhealthy = { topics: [topic('z-jobs'), topic('z-rows')], groups: [stalled], connectors: [sink] };
+  const nodesOf = (other: FlowInput) => {
+    const input = {
+      ...other,
+      ...unhealthy,
+      topics: [...other.topics, ...unhealthy.topics],
+      groups: [...other.groups, stalled],
+    };
+    return buildGraph(selectFlow(input), new Map()).nodes;
+  };
+  assert.deepEqual(
+    nodesOf({ topics: [topic('a-idle'), topic('m-busy', 5)], groups: [], producers: [] }).map(
+      ({ pipeline, name, group, connectorState }) => [pipeline, name, connectorState ?? group?.progress],
+    ),
+    [
+      [0, 'stuck', 'RETRYING'],
+      [0, 'z-rows', undefined],
+      [1, 'packers', 'stalled'],
+      [1, 'z-jobs', undefined],
+      [2, 'm-busy', undefined],
+      [3, 'a-idle', undefined],
+    ],
+  );
+  assert.deepEqual(
+    nodesOf(large)
+      .slice(0, 4)
+      .map(({ name }) => name),
+    ['stuck', 'z-rows', 'packers', 'z-jobs'],
+  );
+});
+
+test('hides internal topics and their clients unless the search names them', () => {
+  const names = [
+    '_schemas',
+    'connect-configs',
+    'docker-connect-offsets',
+    'app-counts-changelog',
+    'order-status',
+  ];
+  const input = {
+    topics: names.map((name) => topic(name)),
+    groups: [group('workers', 'connect-configs')],
+    producers: [],
+  };
+  const { nodes, omitted } = buildGraph(selectFlow(input), new Map());
+  assert.deepEqual([nodes.map(({ name }) => name), omitted.topics, omitted.groups], [['order-status'], 0, 0]);
+  assert.deepEqual(listEdges(input, {}, 'configs'), ['connect-configs > group workers: 1']);
 });

@@ -1,15 +1,18 @@
 // Selects a part of the cluster that is small enough to draw, and turns it into a graph.
 //
-//   selectFlow()   the busiest topics, or the neighbors of a search, with their producers and groups
+//   selectFlow()   unhealthy and busy topics, or the neighbors of a search, with their producers and groups
 //   buildGraph()   one node for each application or connector, however many clients it has
 //
 // Invariants:
 // - The graph has at most MAX_TOPICS topics, MAX_CLIENTS other nodes and MAX_EDGES edges.
 // - Every edge connects a topic and another node, and both are in the graph.
-// - The order of nodes and edges does not depend on rates, so the page's layout stays still.
+// - The order of nodes and edges depends only on whether a pipeline is unhealthy, active or idle. It does not
+//   follow the rates, so the page's layout stays still.
 import type { GroupActivity, ProducerActivity } from '../../activity/activity-contract.ts';
 import { sumKnown } from '../../activity/activity-source.ts';
+import { groupCondition } from '../../activity/group-condition.ts';
 import type { ConnectorSummary } from '../connectors/connector-contract.ts';
+import { connectorOfGroup, isUnhealthy, stateOfSinkGroup } from '../connectors/connector-state.ts';
 import type { FlowEdge, FlowGraph, FlowGroup, FlowNode } from './flow-contract.ts';
 
 export const MAX_TOPICS = 15;
@@ -20,8 +23,12 @@ const SHOWN_NODE_WEIGHT = 4;
 /** Three times the default commit interval. The lag of a healthy group grows between its commits. */
 const MAX_CURRENT_LAG_SECONDS = 15;
 
-/** Kafka Connect and Moldau name a sink connector's group after the connector. */
-const CONNECTOR_GROUP = /^connect-(.+)$/s;
+/** No rate reaches this, so a stalled group or a failing connector is selected before any busy one. */
+const UNHEALTHY_RATE = 1e15;
+
+/** The usual names of the topics in which registries, Connect, Streams and MirrorMaker keep their state. */
+const INTERNAL_TOPIC =
+  /^_|(?:^|[._-])connect[._-](?:.+[._-])?(?:configs?|offsets?|status(?:es)?)$|-(?:changelog|repartition)$|\.internal$/;
 /** The client IDs of Kafka Connect's tasks. */
 const CONNECTOR_CLIENT = /^connector-(?:consumer|producer|dlq-producer)-(.+)-\d+$/s;
 /** The connectors of a Moldau worker share one producer, which has this client ID. */
@@ -42,7 +49,7 @@ export interface FlowInput {
   /** Undefined if the producers are unknown. */
   readonly producers: readonly ProducerActivity[] | undefined;
   /** The connectors that a Connect worker reports. Others are recognized by their group and client IDs. */
-  readonly connectors?: readonly Pick<ConnectorSummary, 'name' | 'type' | 'topics' | 'group'>[];
+  readonly connectors?: readonly Pick<ConnectorSummary, 'name' | 'type' | 'topics' | 'group' | 'state'>[];
 }
 
 /** A producer that writes to a topic, or a group that reads it. */
@@ -55,6 +62,9 @@ interface Link {
   readonly group?: GroupActivity;
   /** The name of the connector, if the link is known to belong to one. */
   readonly connector?: string | undefined;
+  readonly connectorState?: string | undefined;
+  /** True for a sink that is known only from its config, because its group has no offset in the topic. */
+  readonly isSink?: boolean;
 }
 
 export interface FlowSelection extends Pick<FlowGraph, 'hasProducers' | 'omitted'> {
@@ -64,18 +74,19 @@ export interface FlowSelection extends Pick<FlowGraph, 'hasProducers' | 'omitted
   readonly ids: ReadonlySet<string>;
 }
 
+const isWriter = ({ group, isSink }: Link): boolean => group === undefined && isSink !== true;
 const topicId = (name: string): string => `topic:${name}`;
 const compareText = (a: string, b: string): number => (a < b ? -1 : Number(a > b));
 
 /** Describes a group by its totals, or by its lag in one topic. */
-export function toFlowGroup(
-  group: GroupActivity,
-  { lag, lagSeconds }: Pick<GroupActivity, 'lag' | 'lagSeconds'> = group,
-): FlowGroup {
+export function toFlowGroup(group: GroupActivity, part: GroupActivity['topics'][number] = group): FlowGroup {
   const { name, type, members, recordsPerSecond } = group;
+  const { lag, lagSeconds } = part;
+  const condition = groupCondition({ ...part, members });
   let progress: FlowGroup['progress'] = 'unknown';
   // Consumers that assign their partitions themselves commit offsets without being members.
   if (members === 0 && (recordsPerSecond ?? 0) === 0) progress = 'stopped';
+  else if (condition !== undefined) progress = condition;
   else if (lag === 0) progress = 'current';
   else if (lagSeconds !== null) progress = lagSeconds > MAX_CURRENT_LAG_SECONDS ? 'behind' : 'current';
   return { name, type, progress, lag, lagSeconds };
@@ -128,11 +139,21 @@ export function selectFlow(
   search = '',
   shown: ReadonlySet<string> = new Set(),
 ): FlowSelection {
-  const linksByTopic = new Map(input.topics.map(({ name }) => [name, [] as Link[]]));
+  const text = search.toLowerCase();
+  const matches = ({ name }: { readonly name: string }): boolean => name.toLowerCase().includes(text);
+  const visible = input.topics.filter(
+    (topic) => !INTERNAL_TOPIC.test(topic.name) || (text !== '' && matches(topic)),
+  );
+  const linksByTopic = new Map(visible.map(({ name }) => [name, [] as Link[]]));
+  const states = new Map(input.connectors?.map(({ name, state }) => [name, state]));
   const allIds = { groups: new Set<string>(), producers: new Set<string>() };
   const addLink = (link: Link): void => {
-    if (linksByTopic.get(link.topic)?.push(link) !== undefined)
-      allIds[link.group === undefined ? 'producers' : 'groups'].add(link.id);
+    const { connector, group } = link;
+    let connectorState = connector === undefined ? undefined : states.get(connector);
+    if (group !== undefined && connectorOfGroup(group.name) !== undefined)
+      connectorState ??= stateOfSinkGroup(group);
+    if (linksByTopic.get(link.topic)?.push({ ...link, connectorState }) !== undefined)
+      allIds[isWriter(link) ? 'producers' : 'groups'].add(link.id);
   };
   for (const link of listWriters(input)) addLink(link);
   const sinksByGroup = new Map(input.connectors?.map(({ group, name }) => [group, name]));
@@ -141,19 +162,28 @@ export function selectFlow(
     for (const { name: topic, recordsPerSecond } of group.topics)
       addLink({ id, name: connector ?? group.name, topic, recordsPerSecond, group, connector });
   }
+  for (const { name, topics, group } of input.connectors ?? [])
+    for (const topic of group === null ? [] : topics)
+      if (linksByTopic.get(topic)?.some(({ id }) => id === `group:${group}`) === false)
+        addLink({ id: `group:${group}`, name, topic, recordsPerSecond: null, connector: name, isSink: true });
 
-  const text = search.toLowerCase();
-  const matches = ({ name }: { readonly name: string }): boolean => name.toLowerCase().includes(text);
   const linksOf = ({ name }: FlowTopic): Link[] => linksByTopic.get(name)!;
   // An exact match always comes first. Otherwise, no search could select "orders" among "orders-N".
   const score = (id: string, name: string, rate: number): number =>
     text !== '' && name.toLowerCase() === text
       ? Number.MAX_VALUE
       : (1 + rate) * (shown.has(id) ? SHOWN_NODE_WEIGHT : 1);
-  const linkScore = ({ id, name, recordsPerSecond, group }: Link): number =>
-    score(id, name, (recordsPerSecond ?? 0) + Math.sign(group?.members ?? 1));
+  const linkScore = ({ id, name, recordsPerSecond, group, connectorState }: Link): number => {
+    const isFailing =
+      isUnhealthy(connectorState) || (group !== undefined && groupCondition(group) === 'stalled');
+    return score(
+      id,
+      name,
+      isFailing ? UNHEALTHY_RATE : (recordsPerSecond ?? 0) + Math.sign(group?.members ?? 1),
+    );
+  };
   const topics = rank(
-    input.topics.filter((topic) => matches(topic) || linksOf(topic).some(matches)),
+    visible.filter((topic) => matches(topic) || linksOf(topic).some(matches)),
     (topic) =>
       linksOf(topic).reduce(
         (max, link) => Math.max(max, linkScore(link)),
@@ -165,7 +195,7 @@ export function selectFlow(
   const queues = topics.map((topic) => {
     const ranked = rank(matches(topic) ? linksOf(topic) : linksOf(topic).filter(matches), linkScore);
     // The busiest producer goes first, so that the graph shows where the topic's records come from.
-    const writer = ranked.find(({ group }) => group === undefined);
+    const writer = ranked.find(isWriter);
     return writer === undefined ? ranked : [writer, ...ranked.filter((link) => link !== writer)];
   });
   const clientIds = new Set<string>();
@@ -182,7 +212,7 @@ export function selectFlow(
     ids: new Set([...clientIds, ...topics.map(({ name }) => topicId(name))]),
     hasProducers: input.producers !== undefined,
     omitted: {
-      topics: input.topics.length - topics.length,
+      topics: visible.length - topics.length,
       groups: countOmitted(allIds.groups),
       producers: countOmitted(allIds.producers),
       edges: Math.max(0, links.length - MAX_EDGES),
@@ -200,7 +230,7 @@ export function buildGraph(
 ): FlowGraph {
   const nodes = new Map<string, FlowNode>();
   const addNode = (kind: FlowNode['kind'], name: string, id = `${kind}:${name}`): FlowNode => {
-    if (!nodes.has(id)) nodes.set(id, { id, kind, name, recordsPerSecond: null });
+    if (!nodes.has(id)) nodes.set(id, { id, kind, name, pipeline: 0, recordsPerSecond: null });
     return nodes.get(id)!;
   };
   const edges = new Map<string, FlowEdge>();
@@ -216,11 +246,11 @@ export function buildGraph(
     Object.assign(addNode('topic', name), { topic: { partitions, records }, recordsPerSecond });
 
   const consumersByInstance = new Map<string, Set<FlowNode>>();
-  for (const { group, topic, recordsPerSecond, connector: known } of links) {
+  for (const { group, topic, recordsPerSecond, connector: known, isSink } of links) {
+    if (isSink === true) addEdge(topicId(topic), addNode('connector', known!).id, null);
     if (group === undefined) continue;
     const clientIds = memberClientIds.get(group.name) ?? [];
-    const connector =
-      known ?? (CONNECTOR_CLIENT.exec(clientIds[0] ?? '') ?? CONNECTOR_GROUP.exec(group.name))?.[1];
+    const connector = known ?? CONNECTOR_CLIENT.exec(clientIds[0] ?? '')?.[1] ?? connectorOfGroup(group.name);
     const node = connector === undefined ? addNode('group', group.name) : addNode('connector', connector);
     Object.assign(node, { group: toFlowGroup(group), recordsPerSecond: group.recordsPerSecond });
     addEdge(topicId(topic), node.id, recordsPerSecond);
@@ -229,8 +259,7 @@ export function buildGraph(
       consumersByInstance.set(instance, (consumersByInstance.get(instance) ?? new Set()).add(node));
   }
 
-  for (const { group, name, topic, recordsPerSecond, connector } of links) {
-    if (group !== undefined) continue;
+  for (const { name, topic, recordsPerSecond, connector } of links.filter(isWriter)) {
     const [consumer, ...others] = consumersByInstance.get(toInstance(name)) ?? [];
     let node: FlowNode;
     if (connector !== undefined) node = addNode('connector', connector);
@@ -241,7 +270,41 @@ export function buildGraph(
     addEdge(node.id, topicId(topic), recordsPerSecond);
   }
 
+  for (const { to } of edges.values()) if (nodes.get(to)!.kind === 'connector') nodes.get(to)!.isSink = true;
+  for (const { connector, group, connectorState } of links) {
+    const node = nodes.get(`connector:${connector ?? connectorOfGroup(group?.name ?? '')}`);
+    if (node !== undefined && connectorState !== undefined) node.connectorState = connectorState;
+  }
+
   const sortedValues = <Value>(map: Map<string, Value>): Value[] =>
     [...map].sort(([a], [b]) => compareText(a, b)).map(([, value]) => value);
-  return { nodes: sortedValues(nodes), edges: sortedValues(edges), hasProducers, omitted };
+  return {
+    nodes: orderByPipeline(sortedValues(nodes), [...edges.values()]),
+    edges: sortedValues(edges),
+    hasProducers,
+    omitted,
+  };
+}
+
+/** Numbers the connected parts of the graph: unhealthy ones, active ones, other ones, and lone topics. */
+function orderByPipeline(nodes: readonly FlowNode[], edges: readonly FlowEdge[]): FlowNode[] {
+  const pipelineOf = new Map(nodes.map(({ id }) => [id, id]));
+  for (const { from, to } of edges) {
+    const [kept, merged] = [pipelineOf.get(from)!, pipelineOf.get(to)!];
+    for (const [id, pipeline] of pipelineOf) if (pipeline === merged) pipelineOf.set(id, kept);
+  }
+  const urgency = (members: readonly FlowNode[]): number => {
+    if (
+      members.some(
+        ({ group, connectorState }) => group?.progress === 'stalled' || isUnhealthy(connectorState),
+      )
+    )
+      return 3;
+    const isActive = ({ group, recordsPerSecond }: FlowNode): boolean =>
+      (recordsPerSecond ?? 0) > 0 || (group !== undefined && group.progress !== 'stopped');
+    return members.some(isActive) ? 2 : Number(members.length > 1);
+  };
+  return [...Map.groupBy(nodes, ({ id }) => pipelineOf.get(id)).values()]
+    .sort((a, b) => urgency(b) - urgency(a))
+    .flatMap((members, pipeline) => members.map((node) => ({ ...node, pipeline })));
 }

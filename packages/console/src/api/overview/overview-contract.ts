@@ -10,11 +10,18 @@ export const Overview = z
     groups: z.number().int(),
     records: z.number().nullable().describe('Without internal topics.'),
     sizeBytes: z.number().nullable().describe('The size of one replica of every partition.'),
-    problems: z.array(HealthProblem.extend({ brokerIds: z.array(z.number().int()) })),
+    problems: z.array(
+      HealthProblem.extend({
+        brokerIds: z.array(z.number().int()),
+        resource: z.object({ kind: z.enum(['group', 'connector']), name: z.string() }).optional(),
+      }),
+    ),
     hasHealthReports: z
       .boolean()
       .describe("False if `problems` comes from metadata alone, without the brokers' own health checks."),
-    laggingGroups: z.array(GroupActivity).describe('The groups that are furthest behind.'),
+    laggingGroups: z
+      .array(GroupActivity)
+      .describe('Stalled groups, then the groups that are furthest behind.'),
   })
   .openapi('Overview');
 export type Overview = z.infer<typeof Overview>;

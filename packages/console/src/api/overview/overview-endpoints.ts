@@ -4,10 +4,14 @@ import type { TopicInfo } from '@moldau/client/cluster';
 import { formatAddress } from '@moldau/runtime';
 import type { ClusterSample } from '../../activity/activity-contract.ts';
 import { sumKnown } from '../../activity/activity-source.ts';
+import { groupCondition } from '../../activity/group-condition.ts';
 import type { Processes } from '../../activity/moldau-activity.ts';
 import { ifAvailable } from '../api-error.ts';
+import type { ConnectWorker } from '../connectors/connect-worker.ts';
+import { tryListConnectors } from '../connectors/connector-endpoints.ts';
 import { createEndpoints, type Endpoints, returnsJson } from '../endpoint.ts';
 import { History, Overview } from './overview-contract.ts';
+import { listPipelineProblems } from './pipeline-problems.ts';
 
 const tags = ['Overview'];
 
@@ -15,7 +19,8 @@ const MAX_LAGGING_GROUPS = 6;
 /** A forecast from a shorter history would mostly reflect file preallocation. */
 const MIN_FORECAST_HISTORY_MS = 120_000;
 
-export function overviewEndpoints(): Endpoints {
+/** @param worker undefined if the operator has not configured a Connect worker */
+export function overviewEndpoints(worker: ConnectWorker | undefined): Endpoints {
   const endpoints = createEndpoints();
 
   endpoints.openapi(
@@ -29,11 +34,12 @@ export function overviewEndpoints(): Endpoints {
     }),
     async (c) => {
       const { activity, kafka } = c.var;
-      const [metadata, sizes, groups, processes] = await Promise.all([
+      const [metadata, sizes, groups, processes, connectors] = await Promise.all([
         activity.metadata(),
         activity.topics(),
         activity.groups(),
         ifAvailable(activity.processes()),
+        tryListConnectors(c, worker, { withTopics: false }),
       ]);
       const topics = metadata.filter(({ internal }) => !internal);
       const overview = {
@@ -43,11 +49,16 @@ export function overviewEndpoints(): Endpoints {
         groups: groups.length,
         records: sumKnown(topics.map(({ name }) => sizes.get(name)?.records ?? null)),
         sizeBytes: sumKnown(Array.from(sizes.values(), ({ sizeBytes }) => sizeBytes)),
-        problems: listProblems(metadata, processes),
+        problems: [...listProblems(metadata, processes), ...listPipelineProblems(groups, connectors)],
         hasHealthReports: processes !== undefined,
         laggingGroups: groups
-          .filter(({ lag }) => lag !== null && lag > 0)
-          .sort((a, b) => (b.lagSeconds ?? 0) - (a.lagSeconds ?? 0) || b.lag! - a.lag!)
+          .filter(({ lag, lagSeconds }) => lag !== null && lag > 0 && lagSeconds !== 0)
+          .sort(
+            (a, b) =>
+              Number(groupCondition(b) === 'stalled') - Number(groupCondition(a) === 'stalled') ||
+              (b.lagSeconds ?? 0) - (a.lagSeconds ?? 0) ||
+              b.lag! - a.lag!,
+          )
           .slice(0, MAX_LAGGING_GROUPS),
       };
       return c.json(overview, 200);

@@ -27,6 +27,7 @@ export const TopicSummary = TopicActivity.extend({
   replicationFactor: int,
   groups: int.describe('The number of groups that have a position in the topic.'),
   lag: z.number().nullable().describe('The lag of the group that is furthest behind, in records.'),
+  stalledGroups: z.number().int().describe('The groups that have members but make no progress in the topic.'),
 }).openapi('TopicSummary');
 export type TopicSummary = z.infer<typeof TopicSummary>;
 

@@ -3,6 +3,7 @@ import { createRoute, z } from '@hono/zod-openapi';
 import type { TopicDescription } from '@moldau/client/admin';
 import type { TopicInfo } from '@moldau/client/cluster';
 import type { Activity } from '../../activity/activity.ts';
+import { groupCondition } from '../../activity/group-condition.ts';
 import { maxKnown, sumKnown } from '../../activity/activity-source.ts';
 import { type ApiEnv, createEndpoints, type Endpoints, jsonBody, returnsJson } from '../endpoint.ts';
 import { listPage, selectPage } from '../list.ts';
@@ -262,7 +263,7 @@ async function loadSummarizer(
 ): Promise<(topic: TopicInfo | TopicDescription) => TopicSummary> {
   const [measured, groups] = await Promise.all([activity.topics(), activity.groups()]);
   const lags = Map.groupBy(
-    groups.flatMap(({ topics }) => topics),
+    groups.flatMap(({ topics, members }) => topics.map((topic) => ({ ...topic, members }))),
     ({ name }) => name,
   );
   return ({ name, internal, partitions }) => ({
@@ -274,6 +275,7 @@ async function loadSummarizer(
     ...(measured.get(name) ?? UNMEASURED),
     groups: lags.get(name)?.length ?? 0,
     lag: maxKnown(lags.get(name)?.map(({ lag }) => lag) ?? []),
+    stalledGroups: lags.get(name)?.filter((group) => groupCondition(group) === 'stalled').length ?? 0,
   });
 }
 

@@ -1,7 +1,9 @@
 // Creates or edits a connector. The fields come from the plugin's config definitions, and the worker
 // validates the values.
 //
-// Invariant: the CLI equivalent contains no value that the form treats as a secret.
+// Invariants:
+// - The CLI equivalent contains no value that the form treats as a secret.
+// - A config that fails the validation is saved only after the user has seen the errors.
 import { Alert, Button, Group, NativeSelect, SimpleGrid, Text, Textarea, TextInput } from '@mantine/core';
 import { useMutation } from '@tanstack/react-query';
 import { useState } from 'react';
@@ -13,8 +15,9 @@ import type {
   Validation,
 } from '../../../src/api/connectors/connector-contract.ts';
 import { maskConfig } from '../../../src/api/connectors/connector-secrets.ts';
+import { findDatabaseUrl, parsePastedConfig } from '../../../src/api/connectors/pasted-config.ts';
 import { ActionDialog } from '../../components/action.tsx';
-import { path, request, type RequestError, useApi } from '../../data/api.ts';
+import { path, request, RequestError, useApi } from '../../data/api.ts';
 import { defineMessages } from '../../i18n/locale.ts';
 
 const t = defineMessages({
@@ -35,7 +38,12 @@ const t = defineMessages({
     default: (value: string) => `Default: ${value}`,
     validate: 'Validate',
     valid: 'The worker accepts this config.',
-    invalid: 'The worker rejects the marked fields.',
+    invalid: 'The connector would not work with the marked fields.',
+    anyway: 'Save anyway',
+    paste: 'Paste a config',
+    pasteHelp:
+      "A connector's JSON, or a PostgreSQL URL such as the value of DATABASE_URL. It fills in the form.",
+    unreadable: 'This is neither a JSON object of configs nor a PostgreSQL URL.',
     secrets: 'Replace each ******** with its secret.',
   },
   ko: {
@@ -55,7 +63,11 @@ const t = defineMessages({
     default: (value) => `기본값: ${value}`,
     validate: '검증',
     valid: '워커가 이 설정을 허용합니다.',
-    invalid: '표시된 항목을 워커가 거부했습니다.',
+    invalid: '표시된 항목 때문에 커넥터가 동작하지 않습니다.',
+    anyway: '그래도 저장',
+    paste: '설정 붙여넣기',
+    pasteHelp: '커넥터 JSON이나 DATABASE_URL 값 같은 PostgreSQL URL을 붙여 넣으면 양식이 채워집니다.',
+    unreadable: '설정을 담은 JSON 객체나 PostgreSQL URL이 아닙니다.',
     secrets: '각 ********를 실제 비밀 값으로 바꾸세요.',
   },
 });
@@ -77,6 +89,7 @@ export function ConnectorForm({
   const [name, setName] = useState(existing?.name ?? '');
   const [plugin, setPlugin] = useState(existing?.plugin ?? '');
   const [values, setValues] = useState<Readonly<Record<string, string>>>(existing?.config ?? {});
+  const [keptEmpty, setKeptEmpty] = useState(values);
   const plugins =
     useApi<{ items: Plugin[] }>('/connector-plugins', {}, { interval: false }).data?.items ?? [];
   const definitionQuery = useApi<{ items: ConfigDefinition[] }>(
@@ -85,14 +98,13 @@ export function ConnectorForm({
     { interval: false, enabled: plugin !== '' },
   );
   const definitions = definitionQuery.data?.items ?? [];
-  // An empty field selects the default, unless the stored value was already empty.
-  const entered = Object.entries(values).filter(
-    ([key, value]) => value !== '' || existing?.config[key] === '',
-  );
+  // An empty field selects the default, unless the stored or pasted value was empty.
+  const entered = Object.entries(values).filter(([key, value]) => value !== '' || keptEmpty[key] === '');
   const config = { ...Object.fromEntries(entered), name, 'connector.class': plugin };
   const masked = maskConfig(config, definitions);
 
-  const validation = useMutation<Validation, RequestError>({
+  const validation = useMutation<Validation, RequestError, string>({
+    // The argument only identifies the config that was validated.
     mutationFn: () => request('POST', path`/connector-plugins/${plugin}/validate`, { config }),
     // An invalid config gets a field, which stays until the dialog closes.
     onSuccess: ({ errors }) =>
@@ -104,19 +116,39 @@ export function ConnectorForm({
   const errorOf = (key: string): string | undefined =>
     validation.data?.errors.flatMap((error) => (error.name === key ? error.message : [])).join(' ') ||
     undefined;
-  const save = (): Promise<unknown> =>
-    (existing === undefined
+  const fingerprint = JSON.stringify(config);
+  const verdict = validation.variables === fingerprint && !validation.isPending ? validation : undefined;
+  const isValidated = verdict?.data?.errors.length === 0;
+  const save = async (): Promise<unknown> => {
+    if (verdict === undefined && (await validation.mutateAsync(fingerprint)).errors.length > 0)
+      throw new RequestError(400, 'INVALID_CONNECTOR', t.invalid);
+    return existing === undefined
       ? request('POST', '/connectors', { name, config })
-      : request('PUT', path`/connectors/${name}/config`, { config })
-    ).catch((error: RequestError) => {
-      // The worker's rejection is one text. Its validation assigns the errors to fields.
-      if (error.code === 'INVALID_CONNECTOR') validation.mutate();
-      throw error;
-    });
+      : request('PUT', path`/connectors/${name}/config`, { config });
+  };
+  /** Returns false if the text is not a config. */
+  const fillIn = (text: string): boolean => {
+    const url = findDatabaseUrl(text);
+    const pasted = parsePastedConfig(text);
+    if (url !== undefined) {
+      if (plugin === '' && plugins.some((each) => each.name === 'postgres')) setPlugin('postgres');
+      setValues({ ...values, 'connection.url': url });
+    } else if (pasted !== undefined) {
+      if (existing === undefined) setName(pasted.name ?? name);
+      setPlugin(pasted.plugin ?? plugin);
+      setKeptEmpty(pasted.values);
+      setValues(pasted.values);
+    } else return false;
+    validation.reset();
+    return true;
+  };
 
   const isSink = plugins.some((each) => each.name === plugin && each.type === 'sink');
-  const required = definitions.flatMap((each) => (each.required ? each.name : []));
-  const shown = [...new Set([...(isSink ? ['topics'] : []), ...required, ...Object.keys(values)])].filter(
+  const suggested = [
+    ...definitions.filter((each) => each.required),
+    ...definitions.filter((each) => each.important),
+  ].map((each) => each.name);
+  const shown = [...new Set([...(isSink ? ['topics'] : []), ...suggested, ...Object.keys(values)])].filter(
     (key) => !IDENTITY.includes(key),
   );
   const others = [...new Set(definitions.map((each) => each.name))].filter(
@@ -124,11 +156,10 @@ export function ConnectorForm({
   );
   const hasSecrets = Object.values(masked).includes('********');
   const json = JSON.stringify(masked, null, 2);
-  const isValidated = validation.data !== undefined && validation.data.errors.length === 0;
   return (
     <ActionDialog
       title={existing === undefined ? t.create : t.edit(name)}
-      submit={existing === undefined ? t.create : t.save}
+      submit={verdict !== undefined && !isValidated ? t.anyway : existing === undefined ? t.create : t.save}
       warning={existing && t.editWarning}
       size="xl"
       cli={`${hasSecrets ? `# ${t.secrets}\n` : ''}moldau connect apply - <<'EOF'\n${json}\nEOF`}
@@ -138,6 +169,7 @@ export function ConnectorForm({
       onDone={() => navigate(path`/connectors/${name.trim()}`)}
       close={close}
     >
+      <PasteField fillIn={fillIn} />
       {existing === undefined && (
         <SimpleGrid cols={{ base: 1, sm: 2 }}>
           <TextInput
@@ -153,10 +185,15 @@ export function ConnectorForm({
             onChange={(event) => {
               setPlugin(event.currentTarget.value);
               setValues({});
+              setKeptEmpty({});
               validation.reset();
             }}
             data={[
               { value: '', label: t.choose, disabled: true },
+              // A pasted config can name a plugin by an alias.
+              ...(plugin === '' || plugins.some((each) => each.name === plugin)
+                ? []
+                : [{ value: plugin, label: shortPluginName(plugin) }]),
               ...(['sink', 'source'] as const).map((type) => ({
                 group: t[type],
                 items: plugins
@@ -174,10 +211,7 @@ export function ConnectorForm({
           definition={definitions.find((each) => each.name === key)}
           value={values[key] ?? ''}
           error={errorOf(key)}
-          onChange={(value) => {
-            setValues({ ...values, [key]: value });
-            if (isValidated) validation.reset();
-          }}
+          onChange={(value) => setValues({ ...values, [key]: value })}
         />
       ))}
       {plugin !== '' && (
@@ -192,16 +226,41 @@ export function ConnectorForm({
               ),
           )}
           <Group gap="sm">
-            <Button variant="default" loading={validation.isPending} onClick={() => validation.mutate()}>
+            <Button
+              variant="default"
+              loading={validation.isPending}
+              onClick={() => validation.mutate(fingerprint)}
+            >
               {t.validate}
             </Button>
             <Text size="sm" role="status" c={isValidated ? 'green' : 'red'}>
-              {validation.data && (isValidated ? t.valid : t.invalid)}
+              {verdict?.data && (isValidated ? t.valid : t.invalid)}
             </Text>
           </Group>
         </>
       )}
     </ActionDialog>
+  );
+}
+
+/** The text disappears once it has been read, because it can contain secrets. */
+function PasteField({ fillIn }: { readonly fillIn: (text: string) => boolean }) {
+  const [text, setText] = useState('');
+  return (
+    <Textarea
+      label={t.paste}
+      description={t.pasteHelp}
+      rows={text === '' ? 1 : 4}
+      spellCheck={false}
+      value={text}
+      error={text.trim() !== '' && t.unreadable}
+      onChange={({ currentTarget: { value }, nativeEvent }) => {
+        // A URL that is being typed is valid long before it is complete.
+        const isTyped = (nativeEvent as InputEvent).data?.length === 1;
+        setText(!isTyped && fillIn(value) ? '' : value);
+      }}
+      onBlur={() => fillIn(text) && setText('')}
+    />
   );
 }
 

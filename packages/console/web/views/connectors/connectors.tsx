@@ -1,12 +1,25 @@
 // The Connectors section: the list, and the page of one connector.
-import { Alert, Badge, Code, Paper, Stack, Text } from '@mantine/core';
-import { Cable, CircleAlert, Pause, Pencil, Play, Plus, RotateCw, Trash2 } from 'lucide-react';
+import { Alert, Code, Paper, Stack, Text } from '@mantine/core';
+import {
+  Cable,
+  CircleAlert,
+  History,
+  Pause,
+  Pencil,
+  Play,
+  Plus,
+  RotateCw,
+  Square,
+  Trash2,
+} from 'lucide-react';
 import { useLocation } from 'wouter';
 import type { Connector, ConnectorSummary } from '../../../src/api/connectors/connector-contract.ts';
 import { moldauCommand, operands } from '../../../src/command-line.ts';
 import { ActionButton, ActionDialog } from '../../components/action.tsx';
 import { CodeBlock } from '../../components/code-block.tsx';
+import { ConnectorBadge } from '../../components/connector-badge.tsx';
 import { type Column, DataTable, ListTable } from '../../components/data-table.tsx';
+import { LagTime } from '../../components/group-lag.tsx';
 import { ConnectorLink, GroupLink, TopicLink } from '../../components/links.tsx';
 import { Page, Section, Stats } from '../../components/page.tsx';
 import { EmptyState, Loaded, LoadingState } from '../../components/states.tsx';
@@ -36,14 +49,7 @@ const t = defineMessages({
     configDetail: 'Secrets are shown as ********.',
     value: 'Value',
     types: { sink: 'Sink', source: 'Source' },
-    states: {
-      RUNNING: 'Running',
-      PAUSED: 'Paused',
-      STOPPED: 'Stopped',
-      FAILED: 'Failed',
-      RESTARTING: 'Restarting',
-      UNASSIGNED: 'Unassigned',
-    },
+    lagTime: 'Behind by',
     connectorError: 'The connector reported an error',
     taskError: (id: number) => `Task ${id} reported an error`,
     trace: 'Full trace',
@@ -64,6 +70,15 @@ const t = defineMessages({
       effect: 'The tasks continue from their positions.',
       done: 'Resuming the connector',
     },
+    stop: {
+      label: 'Stop',
+      effect: 'The tasks shut down and keep their positions. You can then reset the offsets.',
+      done: 'Stopping the connector',
+    },
+    reset: 'Reset offsets',
+    resetWarning:
+      'When it is resumed, the connector starts as if it were new. The data that it has already copied remains, so it can be duplicated.',
+    wasReset: 'Reset the offsets',
     restart: {
       label: 'Restart',
       effect: 'The connector and all its tasks start again from their committed offsets.',
@@ -92,14 +107,7 @@ const t = defineMessages({
     configDetail: '비밀 값은 ********로 표시됩니다.',
     value: '값',
     types: { sink: '싱크', source: '소스' },
-    states: {
-      RUNNING: '실행 중',
-      PAUSED: '일시 정지됨',
-      STOPPED: '중지됨',
-      FAILED: '실패',
-      RESTARTING: '재시작 중',
-      UNASSIGNED: '미할당',
-    },
+    lagTime: '지연',
     connectorError: '커넥터에서 오류가 발생했습니다',
     taskError: (id) => `태스크 ${id}에서 오류가 발생했습니다`,
     trace: '전체 트레이스',
@@ -116,6 +124,15 @@ const t = defineMessages({
       done: '커넥터를 일시 정지합니다',
     },
     resume: { label: '재개', effect: '태스크가 멈춘 위치부터 계속합니다.', done: '커넥터를 재개합니다' },
+    stop: {
+      label: '중지',
+      effect: '태스크가 현재 위치를 유지한 채 종료됩니다. 그 후 오프셋을 재설정할 수 있습니다.',
+      done: '커넥터를 중지합니다',
+    },
+    reset: '오프셋 재설정',
+    resetWarning:
+      '재개하면 새 커넥터처럼 다시 시작합니다. 이미 복사된 데이터는 남아 있으므로 중복될 수 있습니다.',
+    wasReset: '오프셋을 재설정했습니다',
     restart: {
       label: '재시작',
       effect: '커넥터와 모든 태스크가 커밋된 오프셋부터 다시 시작합니다.',
@@ -129,9 +146,7 @@ const t = defineMessages({
 });
 
 const TYPE_LABELS: Readonly<Record<string, string>> = t.types;
-const STATE_LABELS: Readonly<Record<string, string>> = t.states;
-const STATE_COLORS: Readonly<Record<string, string>> = { RUNNING: 'green', FAILED: 'red', PAUSED: 'yellow' };
-const ACTION_ICONS = { pause: Pause, resume: Play, restart: RotateCw };
+const ACTION_ICONS = { pause: Pause, resume: Play, stop: Square, restart: RotateCw };
 const SETUP_COMMANDS = 'moldau connect serve\nmoldau serve --connect-url http://127.0.0.1:8083';
 /** A worker applies a change after it has responded, so the page of a connector polls more often. */
 const DETAIL_INTERVAL_MS = 2000;
@@ -139,10 +154,6 @@ const DETAIL_INTERVAL_MS = 2000;
 export default function Connectors() {
   const [, name = ''] = usePathSegments();
   return name === '' ? <ConnectorList /> : <ConnectorPage key={name} name={name} />;
-}
-
-function StateBadge({ state }: { readonly state: string }) {
-  return <Badge color={STATE_COLORS[state] ?? 'gray'}>{STATE_LABELS[state] ?? state}</Badge>;
 }
 
 function TopicLinks({ topics }: { readonly topics: readonly string[] }) {
@@ -159,7 +170,7 @@ const formatTasks = ({ runningTasks, tasks }: ConnectorSummary): string => `${ru
 
 const COLUMNS: readonly Column<ConnectorSummary>[] = [
   { title: t.name, sort: 'name', cell: ({ name }) => <ConnectorLink name={name} /> },
-  { title: t.state, sort: 'state', cell: ({ state }) => <StateBadge state={state} /> },
+  { title: t.state, sort: 'state', cell: ({ state }) => <ConnectorBadge state={state} /> },
   {
     title: t.plugin,
     sort: 'plugin',
@@ -176,6 +187,12 @@ const COLUMNS: readonly Column<ConnectorSummary>[] = [
   { title: t.topics, secondary: true, cell: ({ topics }) => <TopicLinks topics={topics} /> },
   { title: t.runningTasks, numeric: true, secondary: true, cell: formatTasks },
   { title: t.lag, sort: 'lag', numeric: true, cell: ({ lag }) => formatCount(lag) },
+  {
+    title: t.lagTime,
+    numeric: true,
+    secondary: true,
+    cell: ({ lagSeconds }) => <LagTime seconds={lagSeconds} />,
+  },
 ];
 
 function ConnectorList() {
@@ -221,7 +238,7 @@ function ConnectorPage({ name }: { readonly name: string }) {
     <Page
       title={name}
       parent={{ title: t.title, href: '/connectors' }}
-      badges={data && <StateBadge state={data.state} />}
+      badges={data && <ConnectorBadge state={data.state} />}
       actions={data && <Actions connector={data} />}
     >
       <Loaded query={query}>{(connector) => <Details connector={connector} />}</Loaded>
@@ -232,10 +249,11 @@ function ConnectorPage({ name }: { readonly name: string }) {
 function Actions({ connector }: { readonly connector: Connector }) {
   const [, navigate] = useLocation();
   const { name, status } = connector;
-  const isIdle = status.state === 'PAUSED' || status.state === 'STOPPED';
+  const isStopped = status.state === 'STOPPED';
+  const toggle = status.state === 'PAUSED' ? 'resume' : 'pause';
   return (
     <>
-      {([isIdle ? 'resume' : 'pause', 'restart'] as const).map((action) => (
+      {(isStopped ? (['resume'] as const) : ([toggle, 'stop', 'restart'] as const)).map((action) => (
         <ActionButton
           key={action}
           label={t[action].label}
@@ -254,6 +272,24 @@ function Actions({ connector }: { readonly connector: Connector }) {
           )}
         />
       ))}
+      {isStopped && (
+        <ActionButton
+          label={t.reset}
+          icon={History}
+          dialog={(close) => (
+            <ActionDialog
+              title={`${t.reset}: ${name}`}
+              submit={t.reset}
+              warning={t.resetWarning}
+              confirmName={name}
+              cli={moldauCommand('connect', 'reset', operands(name))}
+              run={() => request('DELETE', path`/connectors/${name}/offsets`)}
+              done={t.wasReset}
+              close={close}
+            />
+          )}
+        />
+      )}
       <ActionButton
         label={t.edit}
         icon={Pencil}
@@ -282,7 +318,7 @@ function Actions({ connector }: { readonly connector: Connector }) {
 
 const TASK_COLUMNS: readonly Column<Connector['taskStatuses'][number]>[] = [
   { title: t.task, cell: ({ id }) => id },
-  { title: t.state, cell: ({ state }) => <StateBadge state={state} /> },
+  { title: t.state, cell: ({ state }) => <ConnectorBadge state={state} /> },
   { title: t.worker, cell: ({ worker }) => <span className="name">{worker ?? '–'}</span> },
 ];
 

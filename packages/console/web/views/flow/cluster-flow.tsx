@@ -1,12 +1,14 @@
 // The graph of producers, topics, groups and connectors, and the same data as a list for narrow screens.
 //
-// Invariant: the layout is computed again only when a node or an edge appears or disappears.
+// Invariant: the layout is computed again only when a node, an edge or the order of pipelines changes.
 import { Button, Group, Paper, SegmentedControl, Text, VisuallyHidden } from '@mantine/core';
 import { useDisclosure, useElementSize, useMediaQuery } from '@mantine/hooks';
 import { ArrowDown, Cog, Info, Layers, Plug, SearchX, Send, Users, Workflow } from 'lucide-react';
 import { type ComponentProps, useId, useMemo, useState } from 'react';
 import { Link } from 'wouter';
+import { isUnhealthy } from '../../../src/api/connectors/connector-state.ts';
 import type { FlowEdge, FlowGraph, FlowNode } from '../../../src/api/flow/flow-contract.ts';
+import { ConnectorBadge } from '../../components/connector-badge.tsx';
 import { Page } from '../../components/page.tsx';
 import { EmptyState, Loaded } from '../../components/states.tsx';
 import { path, useApi, withQuery } from '../../data/api.ts';
@@ -46,7 +48,7 @@ const t = defineMessages({
     start: 'Send a first record',
     noMatch: 'No topic, group or producer has this name',
     noProducers: 'Producers are not shown. Only Moldau reports them, to users with DESCRIBE on the cluster.',
-    busiest: 'This is the busiest part of the cluster. Search to see another part.',
+    busiest: 'These are the unhealthy and the busiest parts of the cluster. Search to see another part.',
     neighbors: 'These are the matches and their neighbors.',
     omitted: 'Not shown:',
     counts: { topics: 'topics', groups: 'groups', producers: 'producers', edges: 'connections' },
@@ -87,7 +89,7 @@ const t = defineMessages({
     start: '첫 레코드 보내기',
     noMatch: '이 이름의 토픽, 그룹, 프로듀서가 없습니다',
     noProducers: '프로듀서는 표시되지 않습니다. Moldau 클러스터에서 DESCRIBE 권한이 있어야 볼 수 있습니다.',
-    busiest: '클러스터에서 가장 활발한 부분입니다. 다른 부분은 검색해서 볼 수 있습니다.',
+    busiest: '클러스터에서 문제가 있거나 가장 활발한 부분입니다. 다른 부분은 검색해서 볼 수 있습니다.',
     neighbors: '검색 결과와 그에 연결된 항목입니다.',
     omitted: '생략됨:',
     counts: { topics: '토픽', groups: '그룹', producers: '프로듀서', edges: '연결' },
@@ -184,23 +186,35 @@ function hrefOf({ kind, name }: FlowNode): string {
   return kind === 'connector' ? path`/connectors/${name}` : path`/groups/${name}`;
 }
 
-function describeKind({ kind, group, topic }: FlowNode): string {
+function describeKind({ kind, group, topic, isSink }: FlowNode): string {
   if (topic !== undefined) return `${t.kinds.topic} · ${t.partitions(topic.partitions)}`;
-  if (kind === 'connector' && group !== undefined) return t.sink;
+  if (isSink === true) return t.sink;
   return kind === 'group' && group?.type === 'share' ? t.share : t.kinds[kind];
 }
 
 function NodeLink({ node, ...anchor }: { readonly node: FlowNode } & Omit<ComponentProps<'a'>, 'ref'>) {
-  const { kind, name, topic, group, recordsPerSecond } = node;
+  const { kind, name, topic, group, connectorState, recordsPerSecond } = node;
+  const showsConnector = connectorState !== undefined && connectorState !== 'RUNNING';
   const Icon = ICONS[kind];
   return (
-    <Link {...anchor} href={hrefOf(node)} className="flow-node" data-kind={kind} title={name}>
+    <Link
+      {...anchor}
+      href={hrefOf(node)}
+      className="flow-node"
+      data-kind={kind}
+      data-unhealthy={isUnhealthy(connectorState) || group?.progress === 'stalled' || undefined}
+      title={name}
+    >
       <span className="flow-node-kind">
         <Icon size={13} /> {describeKind(node)}
       </span>
       <span className="flow-node-name">{name || t.noClientId}</span>
       <span className="flow-node-detail">
-        {group && <ProgressBadge group={group} />}
+        {showsConnector ? (
+          <ConnectorBadge state={connectorState} size="sm" px={6} />
+        ) : (
+          group && <ProgressBadge group={group} />
+        )}
         {group && formatLag(group.lag)}
         {topic && t.records(formatCompact(topic.records))}
         {!group && !topic && recordsPerSecond !== null && t.rate(formatCompact(recordsPerSecond))}
@@ -214,7 +228,10 @@ const dotSpacing = (rate: number): number => (rate < 10 ? 24 : rate < 1000 ? 12 
 
 function Diagram({ graph }: { readonly graph: FlowGraph }) {
   const { nodes, edges } = graph;
-  const shape = JSON.stringify([nodes.map(({ id }) => id), edges.map(({ from, to }) => [from, to])]);
+  const shape = JSON.stringify([
+    nodes.map(({ id, pipeline }) => [id, pipeline]),
+    edges.map(({ from, to }) => [from, to]),
+  ]);
   const { width, height, nodeSize, corners, routes } = useMemo(() => layOutGraph(graph), [shape]);
   const viewport = useElementSize();
   const scale = Math.max(MIN_SCALE, Math.min(viewport.width / width, MAX_SCALE));

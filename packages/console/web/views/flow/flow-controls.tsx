@@ -12,6 +12,8 @@ const t = defineMessages({
     resume: 'Resume',
     current: 'Keeping up',
     behind: 'Behind',
+    stalled: 'Stalled',
+    uncommitted: 'Never committed',
     stopped: 'Stopped',
     unknown: 'Reading',
     lag: 'lag',
@@ -21,13 +23,22 @@ const t = defineMessages({
     resume: '재개',
     current: '정상',
     behind: '뒤처짐',
+    stalled: '정체됨',
+    uncommitted: '커밋한 적 없음',
     stopped: '중지됨',
     unknown: '읽는 중',
     lag: '랙',
   },
 });
 
-const PROGRESS_COLORS = { current: 'green', behind: 'yellow', stopped: 'gray', unknown: 'river' };
+const PROGRESS_COLORS = {
+  current: 'green',
+  behind: 'yellow',
+  stalled: 'red',
+  uncommitted: 'yellow',
+  stopped: 'gray',
+  unknown: 'river',
+};
 
 export const formatLag = (lag: number | null): string => `${t.lag} ${formatCompact(lag)}`;
 

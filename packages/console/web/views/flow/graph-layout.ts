@@ -1,6 +1,6 @@
 // Positions the nodes and edges of the flow graph from left to right, with dagre.
 //
-// Invariant: the result depends only on the IDs of the nodes and edges, and on their order.
+// Invariant: the result depends only on the IDs of the nodes and edges, their pipelines and their order.
 import { Graph, layout, type Point } from '@dagrejs/dagre';
 import type { FlowGraph } from '../../../src/api/flow/flow-contract.ts';
 
@@ -10,6 +10,7 @@ const COLUMN_GAP = 76;
 const PREFERRED_WIDTH = 1080;
 const MAX_STRETCH = 1.8;
 const MARGIN = 20;
+const PIPELINE_GAP = 22;
 /** Separates an edge that runs backwards, in a cycle, from the forward edge between the same nodes. */
 const BACK_EDGE_SHIFT = 24;
 /** A hidden node before the first column. No real ID lacks a colon. */
@@ -46,6 +47,18 @@ export function layOutGraph({ nodes, edges }: FlowGraph): GraphLayout {
       // The other points lie between the columns.
       .filter((_, index) => index % 2 === 1),
   );
+  // dagre keeps the columns of all pipelines aligned, but chooses its own vertical order.
+  let nextY = 0;
+  for (const members of Map.groupBy(nodes, ({ pipeline }) => pipeline).values()) {
+    const ids = new Set(members.map(({ id }) => id));
+    const points = [
+      ...Array.from(ids, centerOf),
+      ...bends.filter((_, index) => ids.has(edges[index]!.from)).flat(),
+    ];
+    const shift = nextY - Math.min(...points.map(({ y }) => y));
+    for (const point of points) point.y += shift;
+    nextY = Math.max(...points.map(({ y }) => y)) + NODE_SIZE.height + PIPELINE_GAP;
+  }
   const all = [...nodes.map(({ id }) => centerOf(id)), ...bends.flat()];
   const naturalWidth =
     Math.max(...all.map(({ x }) => x)) - Math.min(...all.map(({ x }) => x)) + NODE_SIZE.width;

@@ -6,11 +6,12 @@ import { Link } from 'wouter';
 import type { ClusterSample, GroupActivity } from '../../../src/activity/activity-contract.ts';
 import type { History, Overview as Summary } from '../../../src/api/overview/overview-contract.ts';
 import { type Column, DataTable } from '../../components/data-table.tsx';
+import { ConditionBadge } from '../../components/group-lag.tsx';
 import { GroupLink } from '../../components/links.tsx';
 import { Page, Section, Stats } from '../../components/page.tsx';
 import { EmptyState, Loaded, LoadingState } from '../../components/states.tsx';
 import { TimeChart } from '../../components/time-chart.tsx';
-import { type ApiQuery, useApi } from '../../data/api.ts';
+import { type ApiQuery, path, useApi } from '../../data/api.ts';
 import {
   formatByteRate,
   formatBytes,
@@ -43,7 +44,11 @@ const t = defineMessages({
       identity: "A broker's CA or keys differ",
       unreachable_brokers: 'A broker is unreachable',
       under_replicated_partitions: 'Partitions are under-replicated',
+      stalled_group: 'A group is stalled',
+      failing_connector: 'A connector is failing',
+      connect_worker: 'The Connect worker is unavailable',
     },
+    open: (name: string) => `Open ${name}`,
     recordsIn: 'Records in',
     topics: 'Topics',
     groups: 'Groups',
@@ -90,7 +95,11 @@ const t = defineMessages({
       identity: '브로커의 CA 또는 키가 다릅니다',
       unreachable_brokers: '브로커에 연결할 수 없습니다',
       under_replicated_partitions: '복제가 부족한 파티션이 있습니다',
+      stalled_group: '정체된 그룹이 있습니다',
+      failing_connector: '문제가 있는 커넥터가 있습니다',
+      connect_worker: 'Connect 워커를 사용할 수 없습니다',
     },
+    open: (name) => `${name} 열기`,
     recordsIn: '유입 레코드',
     topics: '토픽',
     groups: '그룹',
@@ -217,7 +226,7 @@ function ViewAll({ href }: { readonly href: string }) {
 }
 
 function Problem({ problem }: { readonly problem: Summary['problems'][number] }) {
-  const { id, severity, message, action, brokerIds } = problem;
+  const { id, severity, message, action, brokerIds, resource } = problem;
   const titles: Readonly<Record<string, string>> = t.problems;
   const where = brokerIds.length === 0 ? '' : ` (${t.onBrokers(brokerIds.join(', '))})`;
   return (
@@ -228,7 +237,19 @@ function Problem({ problem }: { readonly problem: Summary['problems'][number] })
     >
       <span lang="en" className="name">
         {message} {action}
-      </span>
+      </span>{' '}
+      {resource && (
+        <Anchor
+          component={Link}
+          href={path`/${resource.kind}s/${resource.name}`}
+          inherit
+          c="inherit"
+          underline="always"
+          className="name"
+        >
+          {t.open(resource.name)}
+        </Anchor>
+      )}
     </Alert>
   );
 }
@@ -236,10 +257,11 @@ function Problem({ problem }: { readonly problem: Summary['problems'][number] })
 const LAG_COLUMNS: readonly Column<GroupActivity>[] = [
   {
     title: t.group,
-    cell: ({ name, members }) => (
+    cell: (group) => (
       <Group gap="xs">
-        <GroupLink name={name} />
-        {members === 0 && <Badge color="gray">{t.stopped}</Badge>}
+        <GroupLink name={group.name} />
+        <ConditionBadge group={group} />
+        {group.members === 0 && <Badge color="gray">{t.stopped}</Badge>}
       </Group>
     ),
   },

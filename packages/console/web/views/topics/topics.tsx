@@ -23,6 +23,7 @@ const t = defineMessages({
     size: 'Size',
     rate: 'Rate',
     lag: 'Largest lag',
+    stalled: 'Stalled',
     groups: (count: number) => (count === 1 ? '1 group' : `${formatCount(count)} groups`),
     internal: 'Internal',
     offline: 'Offline',
@@ -40,6 +41,7 @@ const t = defineMessages({
     size: '크기',
     rate: '유입 속도',
     lag: '최대 랙',
+    stalled: '정체됨',
     groups: (count) => `그룹 ${formatCount(count)}개`,
     internal: '내부',
     offline: '오프라인',
@@ -87,8 +89,13 @@ const COLUMNS: readonly Column<TopicSummary>[] = [
     title: t.lag,
     sort: 'lag',
     numeric: true,
-    cell: ({ lag, groups }) => (
+    cell: ({ lag, groups, stalledGroups }) => (
       <>
+        {stalledGroups > 0 && (
+          <Badge color="red" mr="sm">
+            {t.stalled}
+          </Badge>
+        )}
         {groups > 0 && (
           <Text span c="dimmed" size="xs" mr="sm" visibleFrom="sm">
             {t.groups(groups)}

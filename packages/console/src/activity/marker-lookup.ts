@@ -1,0 +1,60 @@
+// Finds out whether the last offset of a partition is a transaction marker.
+//
+// A consumer that commits the offset after its last record stays one offset behind a transactional producer
+// forever, although it has nothing left to read. ListOffsets cannot tell a marker from a record, but a fetch
+// can.
+//
+// Invariants:
+// - An offset is fetched only if two samples in a row asked for it, so a busy partition causes no fetch.
+// - One sample fetches at most MAX_FETCHES offsets. A denied fetch is not repeated.
+import { type Kafka, KafkaError, type TopicPartition } from '@moldau/client';
+
+const MAX_FETCHES = 20;
+/** A fetch of a marker returns no record, so the lookup ends after this time. */
+const FETCH_TIMEOUT_MS = 500;
+
+type Position = TopicPartition & { readonly offset: number };
+
+const keyOf = ({ topic, partition, offset }: Position): string => `${topic}-${partition}@${offset}`;
+
+export class MarkerLookup {
+  readonly #kafka: Kafka;
+  /** Whether each offset of the last sample is a marker, or undefined if that is not known yet. */
+  #known = new Map<string, boolean | undefined>();
+
+  constructor(kafka: Kafka) {
+    this.#kafka = kafka;
+  }
+
+  /** Returns a function that says whether a position is known to be a marker. */
+  async next(positions: readonly Position[]): Promise<(position: Position) => boolean> {
+    const previous = this.#known;
+    const distinct = new Map(positions.map((position) => [keyOf(position), position]));
+    const known = (this.#known = new Map(Array.from(distinct.keys(), (key) => [key, previous.get(key)])));
+    const due = [...distinct].filter(([key]) => previous.has(key) && previous.get(key) === undefined);
+    await Promise.all(
+      due.slice(0, MAX_FETCHES).map(async ([key, position]) => known.set(key, await this.#fetch(position))),
+    );
+    return (position) => known.get(keyOf(position)) === true;
+  }
+
+  async #fetch({ topic, partition, offset }: Position): Promise<boolean | undefined> {
+    await using consumer = this.#kafka.consumer({
+      assign: [{ topic, partition, offset }],
+      isolation: 'read_uncommitted',
+      fetch: { maxWait: FETCH_TIMEOUT_MS / 10 },
+    });
+    const timeout = new AbortController();
+    const timer = this.#kafka.cluster.clock.setTimer(FETCH_TIMEOUT_MS, () => timeout.abort());
+    try {
+      const fetched = await consumer.source.poll(1, timeout.signal);
+      return fetched?.records[0]?.offset !== offset;
+    } catch (error) {
+      if (!(error instanceof KafkaError)) throw error;
+      if (!timeout.signal.aborted) return error.retriable ? undefined : false;
+      return (consumer.position({ topic, partition }) ?? offset) > offset || undefined;
+    } finally {
+      timer.cancel();
+    }
+  }
+}
