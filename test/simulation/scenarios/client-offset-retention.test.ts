@@ -87,7 +87,7 @@ test('a renewal keeps the metadata, and never overwrites the offset of a transac
     const consumer = kafka.consumer({ ...SUBSCRIBED, autoCommit: false, from: 'earliest' });
     const records = consumer.records();
     const committed = async (): Promise<unknown> => {
-      await world.skip(DAY);
+      await world.sleep(40 * SECOND);
       return (await consumer.committed()).map(({ offset, metadata }) => [offset, metadata]);
     };
     await kafka.producer().send('refunds', { value: 'a' });
@@ -101,6 +101,14 @@ test('a renewal keeps the metadata, and never overwrites the offset of a transac
       .producer({ transactionalId: 'billing' })
       .transaction((tx) => tx.sendOffsets(consumer, [{ ...PARTITION, offset: 2 }]));
     assert.deepEqual(await committed(), [[2, '']]);
+
+    await consumer.commit([{ ...PARTITION, offset: 2 }]);
+    consumer.pause([PARTITION]);
+    consumer.seek(PARTITION, 0);
+    await kafka
+      .producer({ transactionalId: 'billing' })
+      .transaction((tx) => tx.sendOffsets(consumer, [{ ...PARTITION, offset: 0 }]));
+    assert.deepEqual(await committed(), [[0, '']]);
   }));
 
 test('exactlyOnce() commits the start position of a quiet partition while another one is busy', () =>

@@ -333,8 +333,7 @@ export class AssignedPartition {
     this.#invalidatePosition();
     this.#processed = -1;
     this.#delivered = -1;
-    this.#committed = -1;
-    this.lastCommit = undefined;
+    this.forgetCommit();
     this.deliveredEnd = -1;
     this.#epochs = [];
     this.leaderEpoch = -1;
@@ -417,6 +416,13 @@ export class AssignedPartition {
     this.#processed = offset;
     this.buffer.done(offset);
     while (this.#epochs.length > 1 && this.#epochs[1]!.from < offset) this.#epochs.shift();
+  }
+
+  /** Stops repeating the last commit. After a seek, a transaction might commit the new position. */
+  forgetCommit(): void {
+    this.#committed = -1;
+    this.lastCommit = undefined;
+    this.renewal?.abort();
   }
 
   markCommitted(offset: number): void {

@@ -228,6 +228,7 @@ class ClusterConsumer implements Consumer {
   seek(topicPartition: TopicPartition, to: number | Exclude<StartPosition, 'error'>): void {
     const partition = this.#core.assignments.getOrThrow(topicPartition);
     partition.resetCause = undefined;
+    if (to !== partition.lastCommit?.offset) partition.forgetCommit();
     if (typeof to === 'number') {
       if (!Number.isSafeInteger(to) || to < 0)
         throw clientError('INVALID_ARGUMENT', `invalid offset ${to}`, topicPartition);
