@@ -2,14 +2,18 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { endTxnRequest, endTxnResponse, newEndTxnResponse } from '@moldau/protocol/messages/end-txn';
+import { newInitProducerIdResponse } from '@moldau/protocol/messages/init-producer-id';
+import { batchBaseSequence, batchProducerEpoch, batchProducerId } from '@moldau/protocol/records';
 import { forEachSeed } from '../test-support/scripted/scripted-broker.ts';
-import { ScriptedCluster } from '../test-support/scripted/scripted-cluster.ts';
+import { INIT_PRODUCER_ID, ScriptedCluster } from '../test-support/scripted/scripted-cluster.ts';
 import { nextCorrelationId } from './connection/kafka-connection.ts';
 import { nextSessionEpoch } from './consumer/fetch/fetch-session.ts';
 import type { ProducerBatch } from './producer/batch/producer-batch.ts';
 import { PartitionQueue } from './producer/partition-queue.ts';
 import { IdempotentIdentity, noIdentity } from './producer/producer-identity.ts';
 import { createProducer } from './producer/producer.ts';
+import { createTransactionalProducer } from './producer/transaction/transactional-producer.ts';
 
 const MAX_INT32 = 2 ** 31 - 1;
 
@@ -50,4 +54,31 @@ test('an idempotent producer gets a new id after its last epoch', () =>
     await producer.send('t', { value: 'c' });
     assert.deepEqual(identity.current, { producerId: 101, producerEpoch: 0 });
     assert.deepEqual(partition!.values, ['a', 'b', 'c']);
+  }));
+
+test('a transactional producer uses the id that the coordinator returns after its last epoch', () =>
+  forEachSeed(async (simulation) => {
+    const cluster = new ScriptedCluster(simulation, { features: { 'transaction.version': 2 } });
+    const [partition] = cluster.topic('t', [{ leader: 1, epoch: 0 }]);
+    cluster
+      .broker(1)
+      .on(INIT_PRODUCER_ID, () => newInitProducerIdResponse({ producerId: 7, producerEpoch: 32_766 }))
+      .on({ request: endTxnRequest, response: endTxnResponse }, ({ producerId, producerEpoch }) =>
+        newEndTxnResponse({ producerId: 8, producerEpoch: producerId === 7 ? 0 : producerEpoch + 1 }),
+      );
+    await cluster.listen();
+    await using client = cluster.client();
+    const producer = createTransactionalProducer(client, { transactionalId: 'x' });
+    for (const value of ['a', 'b', 'c'])
+      await producer.transaction((tx) => tx.send('t', { value }), { retries: 0 });
+    assert.deepEqual(
+      partition!.batches.map((batch) =>
+        [batchProducerId, batchProducerEpoch, batchBaseSequence].map((read) => read(batch, 0)),
+      ),
+      [
+        [7, 32_766, 0],
+        [8, 0, 0],
+        [8, 1, 0],
+      ],
+    );
   }));

@@ -1,9 +1,9 @@
-// Tests producers whose producer id, transactional id, transaction or epoch runs out.
+// Tests producers whose producer id, transactional id or transaction expires.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Kafka, Transaction } from '@moldau/client';
-import { DAY, HOUR, MINUTE, SECOND, simulate, type World } from '../world.ts';
+import { DAY, MINUTE, SECOND, simulate, type World } from '../world.ts';
 
 /** Returns the committed values of the topic `out`. */
 async function readOutput(world: World): Promise<string[]> {
@@ -96,27 +96,3 @@ for (const next of ['commit', 'send'] as const) {
       assert.deepEqual(await readOutput(world), ['c']);
     }));
 }
-
-test(
-  'a transactional producer continues with a new id after its last epoch',
-  {
-    skip: process.env.MOLDAU_LONG_TESTS === undefined && 'set MOLDAU_LONG_TESTS=1 to run 33,000 transactions',
-  },
-  () =>
-    simulate({}, async (world) => {
-      const kafka = await createTopics(world);
-      const producer = kafka.producer({ transactionalId: 'copy' });
-      const values = Array.from({ length: 33_000 }, (_, index) => String(index));
-      const ids = new Set<number>();
-      for (const value of values) {
-        await world.within(
-          HOUR,
-          producer.transaction((tx) => tx.send('out', { value }), { retries: 0 }),
-        );
-        if (value === '0' || value === values.at(-1))
-          ids.add((await kafka.admin.transactions.describe('copy')).producerId);
-      }
-      assert.equal(ids.size, 2);
-      assert.deepEqual(await readOutput(world), values);
-    }),
-);

@@ -226,6 +226,8 @@ class KafkaJSConsumer {
   #activeRun: ActiveRun | undefined;
   #config: ConsumerRunConfig | undefined;
   #stopping: Promise<void> | undefined;
+  /** How often the application has called `stop` or `disconnect`. A call cancels every pending start. */
+  #stopCount = 0;
   #restart: Timer | undefined;
 
   constructor(config: KafkaConfig, options: ConsumerConfig, logger: Logger) {
@@ -255,6 +257,7 @@ class KafkaJSConsumer {
   }
 
   disconnect(): Promise<void> {
+    this.#stopCount++;
     return stopWithoutDeadlock(this, this.#connection.clock, () => this.#disconnect());
   }
 
@@ -283,12 +286,14 @@ class KafkaJSConsumer {
     }
     this.#config = config;
     // If already connected, start synchronously, so that `seek` can follow without awaiting `run`.
+    const stopCount = this.#stopCount;
     if (!this.#connection.connected) await this.connect();
-    if (this.#activeRun !== undefined) return;
+    if (this.#activeRun !== undefined || stopCount !== this.#stopCount) return;
     await this.#start();
   }
 
   stop(): Promise<void> {
+    this.#stopCount++;
     return stopWithoutDeadlock(this, this.#connection.clock, () => this.#stopOnce());
   }
 
@@ -375,6 +380,12 @@ class KafkaJSConsumer {
       // If `fromBeginning` differs by topic, start at earliest. On assignment, #startAtEnd() moves the
       // partitions of topics without `fromBeginning` to latest.
       from: fromBeginning === false ? 'latest' : 'earliest',
+      onOffsetReset: ({ reason, message, topic, partition }) =>
+        this.#logger[reason === 'no-committed-offset' ? 'debug' : 'warn'](`Offset reset: ${message}`, {
+          ...this.#group,
+          topic,
+          partition,
+        }),
       onRebalance: { assigned: (partitions) => this.#onAssigned(running, partitions) },
     }) as unknown as BytesConsumer;
     const run = new ConsumerRun(consumer, this.#config ?? {}, {
@@ -528,25 +539,33 @@ class KafkaJSConsumer {
 
   async #handleCrash(error: Error): Promise<void> {
     const { name, message, stack } = error;
+    const stopCount = this.#stopCount;
+    const wasStopping = this.#stopping !== undefined;
+    const isStopped = (): boolean => wasStopping || stopCount !== this.#stopCount;
     this.#logger.error(`Crash: ${name}: ${message}`, { ...this.#group, stack });
     try {
       await this.#disconnect();
     } catch (reason) {
       this.#logger.error(`Caught error when disconnecting the consumer: ${String(reason)}`);
     }
-    const restart = isRestartable(error) && (await this.#shouldRestart(error));
+    const restart = isRestartable(error) && (await this.#shouldRestart(error)) && !isStopped();
     this.instrumentation.emit(CONSUMER_EVENTS.CRASH, { error, ...this.#group, restart });
-    if (!restart) return;
+    // A listener may have stopped the consumer.
+    if (!restart || isStopped()) return;
     const retryTime = (error as { retryTime?: number }).retryTime ?? this.#connection.retry.initialRetryTime;
     this.#logger.error(`Restarting the consumer in ${retryTime}ms`, { ...this.#group, retryTime });
     this.#restart = this.#connection.clock.setTimer(retryTime, () => void this.#restartRun());
   }
 
   async #restartRun(): Promise<void> {
+    const stopCount = this.#stopCount;
+    const isObsolete = (): boolean => stopCount !== this.#stopCount || this.#activeRun !== undefined;
+    if (isObsolete()) return;
     try {
       await this.connect();
-      await this.#start();
+      if (!isObsolete()) await this.#start();
     } catch (error) {
+      if (stopCount !== this.#stopCount) return;
       await this.#handleCrash(asFinalError(error, 0, this.#connection.retry.initialRetryTime) as Error);
     }
   }
