@@ -17,6 +17,8 @@ test('rejects a body with too many JSON values, but does not count the contents 
   await assert.rejects(run('a', `["\\\\",${objects}{}]`), { status: 413 });
   await assert.rejects(run('a', '['.repeat(60_000)), { status: 413 });
   await run('a', `["\\"${objects}"]`);
+  const splitEscape = ['["\\', `"",${objects}{}]`].map((text) => Buffer.from(text));
+  await assert.rejects(run('a', '', undefined, splitEscape), { status: 413 });
 });
 
 test('charges each chunk of a body that arrives byte by byte', async () => {
@@ -27,7 +29,7 @@ test('charges each chunk of a body that arrives byte by byte', async () => {
 test('leaves room for other owners and for small bodies, and frees a body after it was handled', async () => {
   const run = setUp();
   const { promise, resolve } = Promise.withResolvers<void>();
-  const large = ' '.repeat(MIB);
+  const large = ' '.repeat(MIB - 1000);
   const held: Promise<void>[] = [];
   for (const owner of ['a', 'a', 'b']) {
     held.push(run(owner, large, promise));

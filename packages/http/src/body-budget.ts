@@ -1,6 +1,6 @@
 // Reads JSON request bodies within a memory budget. The size of a body says little about its cost: 16 MiB of
-// `{},` become a gigabyte of objects. So a body is charged its size while it arrives, and its estimated size
-// in the heap before anything parses it.
+// `{},` become a gigabyte of objects. So a body is charged its estimated size in the heap while it arrives,
+// before anything parses it.
 //
 // Invariants:
 // - An owner never holds more of the budget than remains free, so one owner can take at most half.
@@ -29,6 +29,9 @@ export interface IncomingBody {
   readonly maxBytes: number;
 }
 
+/** Counts a body of which this much is known. It throws if the body is too large. */
+type Charge = (bytes: number, values: number, chunks: number) => void;
+
 export class BodyBudget {
   readonly #costs: BodyCosts;
   readonly #usedByOwner = new Map<string, number>();
@@ -45,20 +48,18 @@ export class BodyBudget {
    */
   async run<Result>(incoming: IncomingBody, handle: (body: Buffer) => Promise<Result>): Promise<Result> {
     const { owner, maxBytes } = incoming;
+    const { perByte, perValue } = this.#costs;
     let held = 0;
-    const charge = (bytes: number, cost: number): void => {
+    const charge: Charge = (bytes, values, chunks) => {
       if (bytes > maxBytes)
         throw new HttpError(413, `The request body exceeds the limit of ${maxBytes} bytes.`);
-      if (cost <= held) return;
+      const cost = perByte * bytes + perValue * values + CHUNK_COST * chunks;
       if (cost > SMALL_BODY_COST) this.#check(owner, cost, cost - held);
       this.#count(owner, cost - held);
       held = cost;
     };
     try {
-      const body = await read(incoming, charge);
-      const { perByte, perValue } = this.#costs;
-      charge(body.length, perByte * body.length + perValue * countJsonValues(body));
-      return await handle(body);
+      return await handle(await read(incoming, charge));
     } finally {
       this.#count(owner, -held);
     }
@@ -70,7 +71,7 @@ export class BodyBudget {
     if (cost > budgetBytes / 2)
       throw new HttpError(
         413,
-        `The request body would need about ${toMib(cost)} MiB of memory, but the limit is ` +
+        `The request body would need at least ${toMib(cost)} MiB of memory, but the limit is ` +
           `${toMib(budgetBytes / 2)} MiB. Split it into several requests.`,
       );
     if ((this.#usedByOwner.get(owner) ?? 0) + added > budgetBytes - this.#used - added)
@@ -85,17 +86,14 @@ export class BodyBudget {
   }
 }
 
-async function read(
-  { chunks, declaredBytes }: IncomingBody,
-  charge: (bytes: number, cost: number) => void,
-): Promise<Buffer> {
-  charge(declaredBytes, declaredBytes);
-  const received: Uint8Array[] = [];
+async function read({ chunks, declaredBytes }: IncomingBody, charge: Charge): Promise<Buffer> {
+  charge(declaredBytes, 0, 0);
+  const [received, counter] = [[] as Uint8Array[], new JsonValueCounter()];
   let bytes = 0;
   try {
     for await (const chunk of chunks) {
       bytes += chunk.length;
-      charge(bytes, bytes + CHUNK_COST * received.push(chunk));
+      charge(Math.max(bytes, declaredBytes), counter.add(chunk), received.push(chunk));
     }
   } catch (error) {
     throw error instanceof HttpError ? error : new HttpError(400, 'The request body is incomplete.');
@@ -103,14 +101,23 @@ async function read(
   return Buffer.concat(received);
 }
 
-/** Returns an upper bound for the number of nested values that a parser creates, even for invalid JSON. */
-function countJsonValues(json: Uint8Array): number {
-  let [count, isInString] = [0, false];
-  for (let i = 0; i < json.length; i++) {
-    const byte = json[i];
-    if (byte === QUOTE) isInString = !isInString;
-    else if (isInString) i += Number(byte === BACKSLASH);
-    else if (byte === COMMA || byte === OPEN_ARRAY || byte === OPEN_OBJECT) count += 1;
+/** Finds an upper bound for the number of nested values that a parser creates, even for invalid JSON. */
+class JsonValueCounter {
+  #count = 0;
+  #isInString = false;
+  /** 1 if the previous chunk ended with a backslash that escapes the next byte, else 0. */
+  #skip = 0;
+
+  /** Returns the count so far. */
+  add(chunk: Uint8Array): number {
+    let i = this.#skip;
+    for (; i < chunk.length; i++) {
+      const byte = chunk[i];
+      if (byte === QUOTE) this.#isInString = !this.#isInString;
+      else if (this.#isInString) i += byte === BACKSLASH ? 1 : 0;
+      else if (byte === COMMA || byte === OPEN_ARRAY || byte === OPEN_OBJECT) this.#count += 1;
+    }
+    this.#skip = i - chunk.length;
+    return this.#count;
   }
-  return count;
 }

@@ -263,6 +263,20 @@ for (const [attack, text] of Object.entries({
     }
   });
 
+test('counts a request whose client has left until the app has handled it', async (t) => {
+  const listener = await listen(t, { maxConnections: 2 });
+  const [started, finish] = [Promise.withResolvers<ServerResponse>(), Promise.withResolvers<void>()];
+  listener.mount('/slow', async () => (_, response) => (started.resolve(response), finish.promise));
+  listener.mount('/', echo('app'));
+  const socket = sendRaw(t, listener, head('GET /slow'));
+  const response = await started.promise;
+  socket.destroy();
+  await once(response, 'close');
+  assert.equal((await send(listener, '/')).status, 429);
+  finish.resolve();
+  assert.equal((await send(listener, '/')).status, 200);
+});
+
 test('closes the connection of an unread response, but not that of an idle stream', async (t) => {
   const clock = new SimulatedClock();
   const listener = await listen(t, { clock });

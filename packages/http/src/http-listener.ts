@@ -339,23 +339,29 @@ export class HttpListener {
     if (denial !== undefined) throw new HttpError(403, denial);
     if (request.socket.destroyed) return;
     const owner = user === undefined ? clientAddress : `User:${user}`;
-    this.#admit(request, response, owner);
-    await this.#withBody(request, owner, mount, async () => {
-      const app = await loadApp(mount);
-      if (typeof app === 'function') await app(request, response, clientAddress, user);
-      else await this.#serveFetchApp(app, request, response, { clientAddress, user });
-    });
+    const release = this.#admit(request, owner);
+    try {
+      await this.#withBody(request, owner, mount, async () => {
+        const app = await loadApp(mount);
+        if (typeof app === 'function') await app(request, response, clientAddress, user);
+        else await this.#serveFetchApp(app, request, response, { clientAddress, user });
+      });
+    } finally {
+      // A request also counts after its client has left, or a client could queue any amount of work.
+      if (response.closed) release();
+      else response.once('close', release);
+    }
   }
 
   /** @throws HttpError 429 if the owner has too many requests in progress */
-  #admit(request: IncomingMessage, response: ServerResponse, owner: string): void {
+  #admit(request: IncomingMessage, owner: string): () => void {
     const { socket } = request;
     const release = this.#requests.admit(owner, {
-      isWaitingForClient: () => !request.complete || socket.writableLength > 0,
+      isWaitingForClient: () => !socket.destroyed && (!request.complete || socket.writableLength > 0),
       abort: () => void socket.destroy(),
     });
-    response.once('close', release);
     this.#admitted.add(request);
+    return release;
   }
 
   /**

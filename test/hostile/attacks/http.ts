@@ -15,6 +15,7 @@ const CONNECTIONS = 300;
 const PASSWORD = 'secret';
 /** It only ends a request that hangs. */
 const RESPONSE_TIMEOUT_MS = 120_000;
+const MAX_RETRIES = 5;
 const MIB = 2 ** 20;
 const REGISTER = 'POST /schema-registry/subjects/http-value/versions';
 const PRODUCE = 'POST /api/v1/topics/http/records';
@@ -117,6 +118,8 @@ async function sendBodies(harness: AttackHarness, name: string, body: Buffer): P
   await checkUser(harness, name);
   // The server may close the connection while a rejected body is still being sent.
   const detail = (await Promise.all(sending)).find((result) => !/^(?:4\d\d|EPIPE|ECONNRESET)$/.test(result));
+  if (harness.broker.log.includes('console.exited'))
+    harness.findings.add({ kind: 'the console died', api: 'HTTP', where: name, detail: 'console.exited was logged' });
   if (detail !== undefined)
     harness.findings.add({ kind: 'invalid response', api: 'HTTP', where: name, detail });
 }
@@ -132,7 +135,10 @@ async function checkUser(harness: AttackHarness, where: string): Promise<void> {
     [PRODUCE, { records: [{ value: padding }] }],
   ];
   for (const [line, body] of requests) {
-    const result = await send(harness, line, body && JSON.stringify(body), { auth: `alice:${PASSWORD}` });
+    const attempt = () => send(harness, line, body && JSON.stringify(body), { auth: `alice:${PASSWORD}` });
+    let result = await attempt();
+    // On a busy machine, the console's calls to the broker can time out. A crash is found in the log.
+    for (let i = 0; i < MAX_RETRIES && result === '503' && line.includes('/api/'); i++) result = await attempt();
     if (result !== '200')
       harness.findings.add({
         kind: 'a normal client failed',

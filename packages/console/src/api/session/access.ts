@@ -20,7 +20,7 @@ const MAX_BODY_BUDGET_BYTES = 512 * 1024 * 1024;
  * The heap holds the text of a body and two parsed copies, at up to two bytes per character. Validation
  * creates several error objects for each invalid value.
  */
-const BODY_COSTS = { perByte: 6, perValue: 1000 };
+const BODY_COSTS = { perByte: 6, perValue: 400 };
 
 /** These reads use POST, because their positions or schemas can be too long for a URL or a header. */
 const READ_BY_POST = /^\/api\/v1\/(?:topics\/[^/]+\/records\/(?:search|follow)|subjects\/[^/]+\/check)$/;
@@ -52,7 +52,7 @@ export const rejectCrossSite: MiddlewareHandler<ApiEnv> = async (c, next) => {
 /** Creates the budget that all request bodies of a console share. */
 export const createBodyBudget = (): BodyBudget =>
   new BodyBudget({
-    budgetBytes: Math.min(MAX_BODY_BUDGET_BYTES, getHeapStatistics().heap_size_limit / 2),
+    budgetBytes: Math.min(MAX_BODY_BUDGET_BYTES, getHeapStatistics().heap_size_limit / 4),
     ...BODY_COSTS,
   });
 
