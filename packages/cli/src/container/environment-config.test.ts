@@ -226,3 +226,8 @@ describe('credentials', () => {
     assert.match(read({ KAFKA_CLIENT_USERS: 'a' }).errors.join(), /one password for each user/);
   });
 });
+
+test('creates the SCRAM users of the environment for the listener of --secure', () => {
+  const environment = { KAFKA_CLIENT_USERS: 'app', KAFKA_CLIENT_PASSWORDS: 'secret' };
+  assert.deepEqual([...read(environment, { definesListener: true }).users], [['app', 'secret']]);
+});

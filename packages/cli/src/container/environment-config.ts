@@ -104,6 +104,8 @@ export function readEnvironmentConfig(given: Container, commandLine: CommandLine
     if (clients.size > 0 && !configs.has('sasl.enabled.mechanisms'))
       configs.set('sasl.enabled.mechanisms', 'PLAIN,SCRAM-SHA-256,SCRAM-SHA-512');
     users = applyBitnamiUsers(configs, clients, environment, parse());
+    // The SCRAM listener of --secure is not in `configs` yet.
+    if (commandLine.definesListener) users = new Map([...clients, ...users]);
   } else if (environment['KAFKA_CLIENT_USERS']) {
     warnings.push(`The variable KAFKA_CLIENT_USERS has no effect, because ${mounted.path} is mounted.`);
   }
