@@ -119,7 +119,12 @@ async function sendBodies(harness: AttackHarness, name: string, body: Buffer): P
   // The server may close the connection while a rejected body is still being sent.
   const detail = (await Promise.all(sending)).find((result) => !/^(?:4\d\d|EPIPE|ECONNRESET)$/.test(result));
   if (harness.broker.log.includes('console.exited'))
-    harness.findings.add({ kind: 'the console died', api: 'HTTP', where: name, detail: 'console.exited was logged' });
+    harness.findings.add({
+      kind: 'the console died',
+      api: 'HTTP',
+      where: name,
+      detail: 'console.exited was logged',
+    });
   if (detail !== undefined)
     harness.findings.add({ kind: 'invalid response', api: 'HTTP', where: name, detail });
 }
@@ -138,7 +143,8 @@ async function checkUser(harness: AttackHarness, where: string): Promise<void> {
     const attempt = () => send(harness, line, body && JSON.stringify(body), { auth: `alice:${PASSWORD}` });
     let result = await attempt();
     // On a busy machine, the console's calls to the broker can time out. A crash is found in the log.
-    for (let i = 0; i < MAX_RETRIES && result === '503' && line.includes('/api/'); i++) result = await attempt();
+    for (let i = 0; i < MAX_RETRIES && result === '503' && line.includes('/api/'); i++)
+      result = await attempt();
     if (result !== '200')
       harness.findings.add({
         kind: 'a normal client failed',

@@ -207,3 +207,17 @@ test('a full credential pool allows password changes, and no credential can be a
     [ErrorCode.NONE, ErrorCode.POLICY_VIOLATION, ErrorCode.UNACCEPTABLE_CREDENTIAL],
   );
 });
+
+test('warns that a user of sasl.jaas.config keeps its PLAIN password', () => {
+  const jaas =
+    'sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_gone="pw";';
+  return simulate({ config: [...config, jaas] }, async (cluster) => {
+    const { deleteUser } = await setUp(cluster);
+    cluster.logged.length = 0;
+    for (const user of ['bob', 'gone']) await deleteUser(user);
+    assert.match(
+      cluster.logged.splice(0).join(),
+      /^[^}]*"auth.static_password_remains","user":"gone"[^}]*}$/,
+    );
+  });
+});

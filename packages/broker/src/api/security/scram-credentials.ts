@@ -81,6 +81,12 @@ export const alterUserScramCredentials = defineApi<
       alterCredentials(image, deletions, upsertions, (upsertion) => hashed.get(upsertion) as ScramCredential),
     );
     if (result === undefined) return respondToAllWith(failure);
+    for (const { user } of result.filter(succeeded))
+      if (broker.config.listeners.some(({ sasl }) => sasl?.plainUsers?.has(user)))
+        broker.logger.warn(
+          { event: 'auth.static_password_remains', user },
+          'user keeps its PLAIN password from sasl.jaas.config',
+        );
     return newAlterUserScramCredentialsResponse({
       results: result.map((result) => newAlterUserScramCredentialsResult(result)),
     });
