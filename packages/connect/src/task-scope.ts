@@ -143,7 +143,9 @@ export class TaskScope {
   /** Calls the connector's close(). An error is only logged, because the task is stopping anyway. */
   async close(close: () => unknown): Promise<void> {
     await this.call('Closing the connector', close).catch((error: unknown) => {
-      if (!(error instanceof Abandoned)) this.#logStopError(errorMessage(error));
+      const reason = errorMessage(error);
+      // A source's close() often returns the promise whose rejection has already failed the task.
+      if (!(error instanceof Abandoned) && reason !== this.#failure) this.#logStopError(reason);
     });
   }
 
