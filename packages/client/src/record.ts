@@ -93,6 +93,8 @@ export interface OffsetToCommit extends TopicPartition {
   /** Leader epoch of the last record read, or -1 if unknown. */
   readonly leaderEpoch: number;
   readonly metadata?: string;
+  /** The id of the topic that was read, if known. The commit fails if the topic has another id by then. */
+  readonly topicId?: Uint8Array;
 }
 
 /**

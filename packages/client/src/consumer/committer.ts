@@ -139,7 +139,12 @@ export class Committer {
    * @throws KafkaError
    */
   commit(offsets: readonly OffsetToCommit[], signal?: AbortSignal, timeout?: number): Promise<void> {
-    return this.#commits.run(() => this.#send(offsets, signal, timeout));
+    // The topic might be recreated while the commit is queued or retried.
+    const withIds = offsets.map((offset) => {
+      const topicId = this.#options.partitions.get(partitionKey(offset.topic, offset.partition))?.topicId;
+      return topicId === undefined ? offset : { ...offset, topicId };
+    });
+    return this.#commits.run(() => this.#send(withIds, signal, timeout));
   }
 
   /**

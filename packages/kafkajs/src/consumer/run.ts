@@ -214,6 +214,7 @@ export class ConsumerRun implements BatchTaskHost {
   readonly #scheduler: BatchScheduler;
   /** Consecutive failures per partition. */
   readonly #failures = new Map<string, number>();
+  readonly #watchedPositions = new WeakSet<AbortSignal>();
   #stallCheck: Timer | undefined;
   #loop: Promise<void> = Promise.resolve();
 
@@ -340,6 +341,8 @@ export class ConsumerRun implements BatchTaskHost {
 
   onResolved(task: BatchTask, nextOffset: number, messageCount: number): void {
     const { partition } = task.fetched;
+    if (partition.signal.aborted) return;
+    this.#forgetWhenMoved(partition);
     this.#failures.delete(`${partition.topic}:${partition.partition}`);
     this.#tracker.resolve(partition, nextOffset, messageCount);
     if (this.#autoCommit && this.#isCommitDue()) void this.#committer.commit();
@@ -372,6 +375,19 @@ export class ConsumerRun implements BatchTaskHost {
   uncommitted(): OffsetsByTopicPartition {
     const offsets = toStringOffsets(this.#tracker.uncommitted());
     return { topics: groupByTopic(offsets, ({ partition, offset }) => ({ partition, offset })) };
+  }
+
+  /**
+   * Discards the partition's resolved offset when the client replaces its position. If the topic was
+   * recreated, committing that offset would skip records of the new topic.
+   */
+  #forgetWhenMoved(partition: OwnedPartition): void {
+    const { signal } = partition;
+    if (this.#watchedPositions.has(signal)) return;
+    this.#watchedPositions.add(signal);
+    signal.addEventListener('abort', () => {
+      if (this.#watchedPositions.has(signal)) this.#tracker.remove([partition]);
+    });
   }
 
   #isCommitDue(): boolean {
@@ -456,7 +472,11 @@ export class ConsumerRun implements BatchTaskHost {
       return;
     }
     if (task.finished) this.#source.done(partition, nextOffset);
-    else if (!task.stale) this.#source.rewind(partition, task.next);
+    else if (!task.stale) {
+      // The resolved offset stays valid after this rewind.
+      this.#watchedPositions.delete(partition.signal);
+      this.#source.rewind(partition, task.next);
+    }
     this.#source.release(partition);
   }
 

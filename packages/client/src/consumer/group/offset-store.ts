@@ -313,7 +313,7 @@ export class GroupOffsets implements OffsetStore {
       return commitChannel.tracePromise(run, {
         clientId: this.#cluster.clientId,
         group: this.#groupId,
-        offsets,
+        offsets: offsets.map(({ topicId: _topicId, ...offset }) => offset),
       });
     });
   }
@@ -326,7 +326,9 @@ export class GroupOffsets implements OffsetStore {
   ): Promise<void> {
     const deadline = this.#cluster.clock.monotonic() + timeout;
     let remaining = offsets;
-    const originalIds = new Map<string, Uint8Array>();
+    const originalIds = new Map(
+      offsets.flatMap(({ topic, topicId }) => (topicId ? [[topic, topicId] as const] : [])),
+    );
     for (let failures = 0; ;) {
       throwIfAborted(signal, 'a commit');
       checkOwnership();
@@ -459,7 +461,7 @@ export class GroupOffsets implements OffsetStore {
   }
 
   /**
-   * Checks that no topic was recreated between attempts, because the offsets would not apply to the new
+   * Checks that no topic was recreated since it was read, because the offsets would not apply to the new
    * topic. Stores the first id of each topic in `originalIds`.
    *
    * @throws KafkaError UNKNOWN_TOPIC_ID if a topic was recreated

@@ -1,0 +1,57 @@
+// An offset of a deleted topic must not be committed for its successor. After a restart, the group would skip
+// the first records of the new topic.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Kafka, logLevel } from '@moldau/kafkajs';
+import { SECOND, simulate } from '../world.ts';
+
+const ORDERS = { topic: 'orders', partitions: 1 };
+
+test('a commit that waits for a deleted topic fails when the topic is recreated', () =>
+  simulate({}, async (world) => {
+    const { admin } = world.connect();
+    await admin.topics.create(ORDERS);
+    const consumer = world
+      .connect()
+      .consumer({ group: 'g', assign: [{ topic: 'orders', partition: 0 }], autoCommit: false });
+    consumer.start();
+    await world.sleep(SECOND);
+    await admin.topics.delete('orders');
+    await world.sleep(2 * SECOND);
+
+    const rejected = assert.rejects(
+      consumer.commit([{ topic: 'orders', partition: 0, offset: 7 }]),
+      /recreated/,
+    );
+    await world.sleep(SECOND);
+    await admin.topics.create(ORDERS);
+
+    await rejected;
+    assert.deepEqual(await admin.groups.committed('g'), []);
+  }));
+
+for (const handlerSeconds of [3, 8]) {
+  test(`KafkaJS does not commit an old record whose handler takes ${handlerSeconds} s`, () =>
+    simulate({}, async (world) => {
+      const kafka = world.connect();
+      await kafka.admin.topics.create(ORDERS);
+      await kafka.producer().send('orders', { value: 'old' });
+      const { connectOptions, runtime } = world.spawn();
+      const config = { brokers: [...connectOptions.brokers], runtime, logLevel: logLevel.NOTHING };
+      const consumer = new Kafka(config).consumer({ groupId: 'g' });
+      await consumer.subscribe({ topics: ['orders'], fromBeginning: true });
+      await consumer.run({ eachMessage: () => world.sleep(handlerSeconds * SECOND) });
+      await world.sleep(SECOND);
+
+      await kafka.admin.topics.delete('orders');
+      await world.sleep(4 * SECOND);
+      await kafka.admin.topics.create(ORDERS);
+      await world.sleep(20 * SECOND);
+      await consumer.disconnect();
+
+      assert.deepEqual(
+        (await kafka.admin.groups.committed('g')).filter(({ offset }) => offset > 0),
+        [],
+      );
+    }));
+}
