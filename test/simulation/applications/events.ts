@@ -61,12 +61,14 @@ async function passTime(system: System, what: string, ms: number): Promise<void>
   await system.pass(ms);
 }
 
-/** Lets a downtime pass. The writer may send at its start and at its end. */
-async function passDowntime(system: System, what: string, maxMs?: number): Promise<void> {
+/** Lets a downtime pass, and returns its duration. The writer may send at its start and at its end. */
+async function passDowntime(system: System, what: string, maxMs?: number): Promise<number> {
   const { random } = system.world;
   if (random.chance(0.5)) await sendSome(system);
-  await passTime(system, what, chooseDuration(system, maxMs ?? (random.chance(0.25) ? Infinity : 2 * HOUR)));
+  const ms = chooseDuration(system, maxMs ?? (random.chance(0.25) ? Infinity : 2 * HOUR));
+  await passTime(system, what, ms);
   if (random.chance(0.5)) await sendSome(system);
+  return ms;
 }
 
 function chooseDeployment({ world: { random }, deployments, readers }: System): Deployment {
@@ -91,9 +93,16 @@ async function restartBroker(system: System, verb: 'stop' | 'crash'): Promise<vo
   system.journal.note(`${verb} ${brokers.hosts[process]}`);
   await system.fault(async () => {
     await brokers[verb](process);
-    await passDowntime(system, `${brokers.hosts[process]} is down`);
+    const ms = await passDowntime(system, `${brokers.hosts[process]} is down`);
+    if (brokers.hosts.length === 1 && ms > MINUTE) checkStallsAreVisible(system);
     await brokers.start(process);
   });
+}
+
+function checkStallsAreVisible({ readers, journal }: System): void {
+  for (const { name, deployment } of readers)
+    if (deployment.ready.some(({ application }) => application.status?.().state === 'running'))
+      journal.fail(`invisible stall: ${name} is running although every broker is down`);
 }
 
 const EVENT_BY_NAME: Record<EventName, (system: System) => Promise<void>> = {
