@@ -24,9 +24,6 @@ const INTERVAL_MS = 5000;
 const DRAIN_MS = 6 * MINUTE_MS;
 /** Kafka's defaults require three brokers. */
 const ONE_NODE_CONFIGS = [
-  'offsets.topic.replication.factor=1',
-  'transaction.state.log.replication.factor=1',
-  'transaction.state.log.min.isr=1',
   'share.coordinator.state.topic.replication.factor=1',
   'share.coordinator.state.topic.min.isr=1',
 ];
