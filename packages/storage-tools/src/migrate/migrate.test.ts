@@ -142,7 +142,11 @@ describe('migrating', () => {
         for (let attempt = 1; ; attempt++) {
           const clock = scheduler.clock.forProcess();
           const from = localStorageOpener(scheduler, disk, SOURCE, clock);
-          const migrated = runMigration({ from, to: target.open(clock) }, scheduler);
+          // If the crash came after the last commit, the next attempt finds a complete target.
+          const migrated = runMigration({ from, to: target.open(clock) }, scheduler).catch((error: Error) => {
+            assert.match(error.message, /has already been migrated/);
+            return true;
+          });
           await scheduler.runFor(scheduler.random.integer(10 * attempt));
           if ((await Promise.race([migrated, Promise.resolve()])) !== undefined) break;
           interrupted += 1;
