@@ -1,7 +1,16 @@
 // Atomically writes a small file, such as a password, key or profile. By default, only the file's owner can
 // read it.
 
-import { chmodSync, chownSync, renameSync, writeFileSync } from 'node:fs';
+import {
+  closeSync,
+  fchmodSync,
+  fchownSync,
+  fsyncSync,
+  openSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 
 const OWNER_ONLY_MODE = 0o600;
 
@@ -12,10 +21,17 @@ export function writePrivateFile(
   owner?: { readonly uid: number; readonly gid: number },
 ): void {
   const tempPath = `${path}.${process.pid}.new`;
-  writeFileSync(tempPath, text, { mode, flush: true });
-  if (owner !== undefined) chownSync(tempPath, owner.uid, owner.gid);
-  // Set the mode explicitly. The `mode` option of writeFileSync applies only to a new file and is reduced by
-  // the umask.
-  chmodSync(tempPath, mode);
+  // Root can write here into the directory of another user, who could have put a symbolic link at the path.
+  rmSync(tempPath, { force: true });
+  const fd = openSync(tempPath, 'wx', mode);
+  try {
+    if (owner !== undefined) fchownSync(fd, owner.uid, owner.gid);
+    // The umask has reduced the mode.
+    fchmodSync(fd, mode);
+    writeFileSync(fd, text);
+    fsyncSync(fd);
+  } finally {
+    closeSync(fd);
+  }
   renameSync(tempPath, path);
 }
