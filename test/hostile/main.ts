@@ -26,7 +26,7 @@ const { values } = parseArgs({
 /** `--short` uses a fixed seed, so that a new failure points to a code change. */
 const SHORT_SEED = 1;
 /** The budget of a `--short` run is CPU time, so a busy machine takes longer but covers the same cases. */
-const SHORT_CPU_BUDGET_MS = 55_000;
+const SHORT_CPU_BUDGET_MS = 62_000;
 
 async function main(): Promise<number> {
   const { short } = values;

@@ -62,10 +62,10 @@ void test('rejects a request with over 1000 records, and limits each client addr
   const stalled = createConnection(Number(url.port), url.hostname);
   stalled.on('error', () => {});
   await once(stalled, 'connect');
-  stalled.write(
-    'POST /collect HTTP/1.1\r\nhost: x\r\nx-forwarded-for: 9.9.9.9, 1.1.1.1\r\ncontent-length: 9\r\n\r\n',
-  );
-  while ((await from('8.8.8.8', '1.1.1.1')) !== 429);
+  const headers = 'host: x\r\nx-forwarded-for: 9.9.9.9, 1.1.1.1\r\nexpect: 100-continue\r\ncontent-length: 9';
+  stalled.write(`POST /collect HTTP/1.1\r\n${headers}\r\n\r\n`);
+  await once(stalled, 'data');
+  assert.equal(await from('8.8.8.8', '1.1.1.1'), 429);
   assert.equal(await from('1.1.1.1', '2.2.2.2'), 204);
   stalled.destroy();
 });
