@@ -2,7 +2,14 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import type { Kafka } from '@moldau/client';
-import { defineSink, nonEmptyString, RetriableError, secret, serveConnectors } from '@moldau/connect';
+import {
+  defineSink,
+  important,
+  nonEmptyString,
+  RetriableError,
+  secret,
+  serveConnectors,
+} from '@moldau/connect';
 import { eventually, freePort, ProgramProcess, READY_LINE } from '@moldau/runtime/test-support';
 import { root } from '../../harness/install-cache.ts';
 import type { ConsoleTab } from '../browser.ts';
@@ -19,6 +26,7 @@ const warehouse = defineSink({
   doc: 'discards records, fails for the table "missing", and cannot write to the table "locked"',
   configDef: {
     table: nonEmptyString('the table that receives the records'),
+    region: important(nonEmptyString('the region', { default: 'local' })),
     token: secret(nonEmptyString('the access token')),
   },
   open({ config }) {
@@ -55,6 +63,7 @@ async function walkConnector(tab: ConsoleTab, kafka: Kafka, checkKorean: () => P
   await dialog.getByLabel('Name', { exact: true }).fill(HOSTILE);
   await dialog.getByLabel('Plugin').selectOption('warehouse');
   await dialog.getByLabel('token').fill(SECRET);
+  await dialog.getByRole('textbox', { name: 'region' }).waitFor();
   await dialog.getByLabel('topics').fill('orders');
   await dialog.getByLabel('More configs').fill('value.converter');
   await dialog.getByRole('button', { name: 'Add' }).click();

@@ -4,7 +4,7 @@ import type { GroupActivity } from './activity-contract.ts';
 /** How long a group with unread records may make no progress. Brokers use the same limit. */
 export const STALL_SECONDS = 120;
 
-export type GroupCondition = 'stalled' | 'uncommitted';
+type GroupCondition = 'stalled' | 'uncommitted';
 
 /** A group without members is stopped, not stalled. A new group has some time for its first commit. */
 export function groupCondition({

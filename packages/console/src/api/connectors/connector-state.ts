@@ -1,5 +1,5 @@
 // Derives the state that the console shows for a connector. Kafka Connect calls a task RUNNING even while it
-// makes no progress. The page also uses this module, so it has no dependencies.
+// makes no progress. The page also uses this module, so it must not import the server's code.
 import type { GroupActivity } from '../../activity/activity-contract.ts';
 import { groupCondition } from '../../activity/group-condition.ts';
 

@@ -3,7 +3,7 @@
 //
 // Invariant: a value is taken exactly as it was written, or the text is rejected.
 
-export interface PastedConfig {
+interface PastedConfig {
   readonly name: string | undefined;
   readonly plugin: string | undefined;
   /** The configs other than `name` and `connector.class`. */
@@ -18,9 +18,7 @@ const isObject = (value: unknown): value is Readonly<Record<string, unknown>> =>
 /** Returns the URL in a text such as `DATABASE_URL="postgres://…"`, or undefined if it is not one. */
 export const findDatabaseUrl = (text: string): string | undefined => DATABASE_URL.exec(text.trim())?.[2];
 
-/**
- * Accepts the body of `POST /connectors`, or only its `config`. Returns undefined for any other text.
- */
+/** Accepts the body of `POST /connectors`, or only its `config`. Returns undefined for any other text. */
 export function parsePastedConfig(text: string): PastedConfig | undefined {
   let json: unknown;
   try {

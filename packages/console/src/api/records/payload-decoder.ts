@@ -58,7 +58,7 @@ export class DecoderCache {
 }
 
 /** The registry, as the user of one request may see it. */
-export interface SchemaLookup {
+interface SchemaLookup {
   readonly client: RegistryClient;
   readonly decoders: DecoderCache;
 }

@@ -146,6 +146,8 @@ export function ConnectorForm({
   const isSink = plugins.some((each) => each.name === plugin && each.type === 'sink');
   const suggested = [
     ...definitions.filter((each) => each.required),
+    ...definitions.filter((each) => each.important && each.type !== 'PASSWORD'),
+    // A password follows its user name.
     ...definitions.filter((each) => each.important),
   ].map((each) => each.name);
   const shown = [...new Set([...(isSink ? ['topics'] : []), ...suggested, ...Object.keys(values)])].filter(

@@ -169,7 +169,7 @@ function SchemaStatus({ editor, help }: { readonly editor: PartEditor; readonly 
   if (error !== undefined) [text, color] = [error, 'red'];
   else if (usesSchema && subject !== undefined)
     text ??= version === undefined ? t.noSubject(subject) : t.subjectHelp(subject, version);
-  else if (version !== undefined && field.encoding !== 'null')
+  else if (version !== undefined && field.encoding === 'text')
     [text, color] = [t.bypassed(subject!), 'yellow'];
   return (
     text !== undefined && (
