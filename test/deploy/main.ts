@@ -1,13 +1,12 @@
 // `npm run suite -- deploy [--only CHECK]... [--release DIR]`: tests the Helm chart and the systemd unit. See
 // README.md.
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { inspect, parseArgs } from 'node:util';
-import { root } from '../harness/install-cache.ts';
 import { isSkippable } from '../harness/missing-tool.ts';
-import { runCommand } from '../harness/run-command.ts';
 import { Services } from '../harness/services.ts';
+import { buildUnpackedRelease } from '../harness/unpacked-release.ts';
 import { checkClusterEngine, checkLocalEngine, prepareCluster } from './chart-releases.ts';
 import { checkChartValues } from './chart-values.ts';
 import { ControlPlane } from './control-plane.ts';
@@ -39,15 +38,6 @@ async function check(name: string, description: string, run: () => Promise<void>
   }
 }
 
-/** Returns the directory that the image and the unit install as /opt/moldau. */
-async function buildRelease(): Promise<string> {
-  if (values.release !== undefined) return resolve(values.release);
-  const out = join(directory, 'release');
-  const flags = ['--platform', `linux-${process.arch}`, '--unpacked', '--out', out];
-  await runCommand('npm', ['run', 'release', '--', ...flags], { cwd: root, deadlineMs: 600_000 });
-  return join(out, readdirSync(out)[0]!);
-}
-
 async function checkReleases(release: Promise<string>): Promise<void> {
   if (!values.only.includes('local') && !values.only.includes('cluster')) return;
   const plane = await ControlPlane.start(directory);
@@ -67,7 +57,8 @@ async function checkReleases(release: Promise<string>): Promise<void> {
 
 try {
   await installPrograms();
-  const release = buildRelease();
+  const release =
+    values.release === undefined ? buildUnpackedRelease() : Promise.resolve(resolve(values.release));
   await Promise.all([
     release,
     checkReleases(release),

@@ -2,15 +2,14 @@
 //
 //   npm run suite -- image [--short]
 import { spawnSync } from 'node:child_process';
-import { globSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { root } from '../harness/install-cache.ts';
 import { isSkippable } from '../harness/missing-tool.ts';
-import { runCommand } from '../harness/run-command.ts';
 import { Services } from '../harness/services.ts';
-import { BUILD_TIMEOUT_MS, buildImage, configureEngine, installTools } from './engine.ts';
+import { buildUnpackedRelease } from '../harness/unpacked-release.ts';
+import { buildImage, configureEngine, installTools } from './engine.ts';
 
 const { short } = parseArgs({ options: { short: { type: 'boolean', default: false } } }).values;
 
@@ -34,20 +33,9 @@ try {
   await installTools();
   // The tests have no network, so the object store must be installed first.
   if (!short) await (await Services.start({ store: false, standby: false })).stop();
-  const out = join(directory, 'release');
-  mkdirSync(out);
-  const platform = `linux-${process.arch}`;
-  const release = [
-    join(root, 'tools', 'release', 'main.ts'),
-    '--platform',
-    platform,
-    '--unpacked',
-    '--out',
-    out,
-  ];
-  await runCommand(process.execPath, release, { deadlineMs: BUILD_TIMEOUT_MS });
+  const release = await buildUnpackedRelease();
   Object.assign(process.env, configureEngine(directory));
-  await buildImage(directory, globSync(join(out, 'moldau-*'))[0]!);
+  await buildImage(directory, release);
   const files = short ? ['buildah.integration.ts'] : ['buildah.integration.ts', 'podman.integration.ts'];
   if (files.map(runIsolated).includes(false)) process.exitCode = 1;
 } catch (error) {
