@@ -1,10 +1,11 @@
-// Checks that the alert rules, their unit tests and the runbook agree. The suite runs the unit tests
-// themselves, because they need promtool.
+// Checks that the alert rules, their unit tests, the faults and the runbook agree. The suite runs the unit
+// tests themselves, because they need promtool.
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { root } from '../harness/install-cache.ts';
+import { FAULTS } from './faults.ts';
 
 const read = (path: string): string => readFileSync(join(root, path), 'utf8');
 
@@ -36,6 +37,13 @@ test('each alert fires in a unit test, with all the labels that its annotations 
     for (const [, label] of rule.matchAll(/\$labels\.(\w+)/g))
       assert.ok(labels.includes(`,${label}="`), `${name} has no label ${label}`);
   }
+});
+
+test('a fault of the monitoring suite fires and clears each alert', () => {
+  assert.deepEqual(
+    [...new Set(FAULTS.flatMap(({ fires }) => fires))].toSorted(),
+    [...RULES.keys()].toSorted(),
+  );
 });
 
 test('the rules, the runbook and the monitoring guide name only metrics of the catalog', () => {

@@ -28,16 +28,20 @@ export async function startConnectWorker(
     access: { 'connector.class': 'tail', topic: 'requests', file, format: 'json' },
     archive: { 'connector.class': 'files', topics: 'requests', directory: join(home, 'archive') },
   };
-  for (const [name, config] of Object.entries(connectors))
-    await eventually(
-      async () => {
-        const response = await fetch(`http://${address}/connectors/${name}/config`, {
-          method: 'PUT',
-          headers: { 'content-type': 'application/json' },
-          body: JSON.stringify(config),
-        });
-        assert.ok(response.ok, await response.text());
-      },
-      { timeoutMs: DEFAULT_TIMEOUT_MS, intervalMs: 300 },
-    );
+  for (const [name, config] of Object.entries(connectors)) await putConnector(address, name, config);
+}
+
+/** Creates or updates a connector. */
+export async function putConnector(worker: string, name: string, config: object): Promise<void> {
+  await eventually(
+    async () => {
+      const response = await fetch(`http://${worker}/connectors/${name}/config`, {
+        method: 'PUT',
+        headers: { 'content-type': 'application/json' },
+        body: JSON.stringify(config),
+      });
+      assert.ok(response.ok, await response.text());
+    },
+    { timeoutMs: DEFAULT_TIMEOUT_MS, intervalMs: 300 },
+  );
 }

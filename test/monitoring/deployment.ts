@@ -12,10 +12,15 @@ import { runCommand } from '../harness/run-command.ts';
 import { configFlags, serveCommand } from '../harness/serve-command.ts';
 import { BUCKET, Services, UPLOAD_LARGE_BATCHES } from '../harness/services.ts';
 
-/** `small-disk` is the local engine on a file system of its own, which a test can fill. */
-export type DeploymentName = 'cluster' | 'local' | 'small-disk';
+/**
+ * `small-disk` is the local engine on a file system of its own, which a test can fill. `low-limits` is the
+ * local engine with a small heap, a low series limit and a TLS listener.
+ */
+export type DeploymentName = 'cluster' | 'local' | 'small-disk' | 'low-limits';
 
 const SMALL_DISK_SIZE = '768m';
+const SMALL_HEAP = ['--max-old-space-size=256', '--max-semi-space-size=1', '--expose-gc'];
+const MEMORY_LEAK = `--import=${join(import.meta.dirname, 'memory-leak.ts')}`;
 const CONFIGS = [
   'group.initial.rebalance.delay.ms=0',
   'offsets.topic.num.partitions=3',
@@ -54,7 +59,7 @@ export class Deployment {
       const instance = `127.0.0.1:${await freePort()}`;
       const flags = ['--http', instance, ...configFlags(CONFIGS), ...clusterFlags(services)];
       const process = new BrokerProcess(data, await freePort(), flags, {
-        command: name === 'small-disk' ? smallDiskCommand(data, flags) : undefined,
+        command: await customCommand(name, data, flags),
         env: services?.credentials ?? {},
         logFile: `${data}.log`,
       });
@@ -74,10 +79,39 @@ export class Deployment {
     return runCommand(process.execPath, [join(root, 'packages', 'cli', 'src', 'main.ts'), ...args], { env });
   }
 
+  /** Replaces the certificate of `low-limits` with one that is valid for this many days. */
+  replaceCertificate(days: number): Promise<void> {
+    return writeCertificate(this.brokers[0]!.data, days);
+  }
+
   async stop(): Promise<void> {
     await Promise.all(this.brokers.map(({ process }) => process.kill()));
     await this.services?.stop();
   }
+}
+
+/** Writes a key and a self-signed certificate for the TLS listener of `low-limits`. */
+async function writeCertificate(data: string, days: number): Promise<void> {
+  const request = `req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=broker -days ${days}`;
+  writeFileSync(`${data}.pem`, await runCommand('openssl', [...request.split(' '), '-keyout', '-']));
+}
+
+async function customCommand(
+  name: DeploymentName,
+  data: string,
+  flags: readonly string[],
+): Promise<string | undefined> {
+  if (name === 'small-disk') return smallDiskCommand(data, flags);
+  if (name !== 'low-limits') return undefined;
+  await writeCertificate(data, 90);
+  const configs = configFlags([
+    `listeners=PLAINTEXT://127.0.0.1:{port},SSL://127.0.0.1:${await freePort()}`,
+    'ssl.keystore.type=PEM',
+    `ssl.keystore.location=${data}.pem`,
+    'moldau.metrics.max.series=2000',
+  ]);
+  const serve = [...serveCommand(root, [...SMALL_HEAP, MEMORY_LEAK]), ...flags, ...configs, '--data', data];
+  return ['env', '-C', root, ...serve].map((word) => `'${word}'`).join(' ');
 }
 
 function clusterFlags(services: Services | undefined): string[] {

@@ -1,91 +1,64 @@
-// The faults of the monitoring suite, and the alerts that each must raise. A fault is removed in the way that
-// docs/operations/runbook.md describes.
+// Faults of brokers, storage, consumers and transactions, and the list of all faults.
 import assert from 'node:assert/strict';
-import { rmSync, statfsSync } from 'node:fs';
+import { renameSync, rmSync, statfsSync } from 'node:fs';
 import { join } from 'node:path';
 import { buildBatch } from '@moldau/protocol/records';
 import { eventually } from '@moldau/runtime/test-support';
+import { debianCommand } from '../harness/missing-tool.ts';
 import { runCommand } from '../harness/run-command.ts';
 import { DEFAULT_TIMEOUT_MS } from '../harness/wait.ts';
 import { WireClient } from '../harness/wire-client.ts';
 import { produceBatch } from '../hostile/fixture.ts';
-import type { Deployment, DeploymentName } from './deployment.ts';
-import { GROUP, RETRY_MS, type Workload } from './workload.ts';
+import { CONNECT_FAULTS } from './connect-faults.ts';
+import type { Deployment } from './deployment.ts';
+import { BLOCKED_WRITES, DELAYED_CONSUMERS, type Fault, type InjectedFault, RESTART } from './fault.ts';
+import { RESOURCE_FAULTS } from './resource-faults.ts';
+import { GROUP, RETRY_MS, SHARE_GROUP, type Workload } from './workload.ts';
 
-/** The labels that a firing alert must have. */
-type ExpectedAlert = { readonly alertname: string } & Readonly<Record<string, string>>;
-
-interface InjectedFault {
-  /** All of these must fire. */
-  readonly expected: readonly ExpectedAlert[];
-  readonly remove: () => Promise<unknown>;
-}
-
-export interface Fault {
-  readonly name: string;
-  /** The deployments that get the fault. `--short` uses only the first. */
-  readonly on: readonly DeploymentName[];
-  readonly fullFormOnly?: true;
-  /** Alerts for true consequences of the fault, which may fire as well. Any other alert fails the test. */
-  readonly consequences: readonly string[];
-  readonly inject: (deployment: Deployment, workload: Workload) => Promise<InjectedFault>;
-}
-
-/** Leases and the clients' timeouts are not sped up, so the rules see a short interruption as minutes. */
-const DELAYED_CONSUMERS = ['MoldauConsumerGroupStuck', 'MoldauConsumerGroupLagging'];
-/** When writes fail or wait, so do offset commits and transaction markers. */
-const BLOCKED_WRITES = [
-  'MoldauProduceErrors',
-  'MoldauProduceLatencyHigh',
-  ...DELAYED_CONSUMERS,
-  'MoldauTransactionHanging',
-  'MoldauDeadLettersFailing',
-];
 /** Far above the producer ids that the broker assigns in a run. */
 const UNKNOWN_PRODUCER_ID = 1_000_000;
+const POLLING = { timeoutMs: DEFAULT_TIMEOUT_MS, intervalMs: 500 };
 
 export const FAULTS: readonly Fault[] = [
   {
     name: 'broker-killed',
-    on: ['cluster', 'local'],
+    on: ['cluster'],
+    fires: ['MoldauProcessDown', 'MoldauUnderReplicatedPartitions'],
     consequences: DELAYED_CONSUMERS,
-    async inject({ brokers, services }) {
-      const { process, instance } = brokers[0]!;
-      await process.kill();
-      const expected = [
-        { alertname: 'MoldauProcessDown', instance },
-        { alertname: services === undefined ? 'MoldauClusterDown' : 'MoldauUnderReplicatedPartitions' },
-      ];
-      return { expected, remove: () => process.start() };
-    },
+    inject: killBroker,
+  },
+  {
+    name: 'only-broker-killed',
+    on: ['local'],
+    fullFormOnly: true,
+    fires: ['MoldauProcessDown', 'MoldauClusterDown'],
+    consequences: DELAYED_CONSUMERS,
+    inject: killBroker,
   },
   {
     name: 'object-store-down',
     on: ['cluster'],
+    fires: ['MoldauObjectStorageUnavailable'],
     consequences: ['MoldauProduceErrors', 'MoldauProduceLatencyHigh', 'MoldauMaintenanceFailing'],
     async inject({ services }) {
       await services!.killStore();
-      return {
-        expected: [{ alertname: 'MoldauObjectStorageUnavailable' }],
-        remove: () => services!.startStore(),
-      };
+      return { remove: () => services!.startStore() };
     },
   },
   {
     name: 'postgres-down',
     on: ['cluster'],
+    fires: ['MoldauPostgresUnavailable'],
     consequences: [...BLOCKED_WRITES, 'MoldauLeaseLost', 'MoldauMaintenanceFailing'],
     async inject({ services }) {
       await services!.postgres('kill-primary');
-      return {
-        expected: [{ alertname: 'MoldauPostgresUnavailable' }],
-        remove: () => services!.postgres('start'),
-      };
+      return { remove: () => services!.postgres('start') };
     },
   },
   {
     name: 'disk-full',
     on: ['small-disk'],
+    fires: ['MoldauDiskFull', 'MoldauDiskSpaceLow'],
     consequences: [...BLOCKED_WRITES, 'MoldauMaintenanceFailing'],
     async inject({ brokers }, { kafka }) {
       const { process, data, instance } = brokers[0]!;
@@ -107,7 +80,7 @@ export const FAULTS: readonly Fault[] = [
         .sendMany('media', records);
       written.catch(() => {});
       return {
-        expected: ['MoldauDiskFull', 'MoldauDiskSpaceLow'].map((alertname) => ({ alertname, instance })),
+        labels: { MoldauDiskFull: { instance }, MoldauDiskSpaceLow: { instance } },
         async remove() {
           rmSync(filler);
           await written;
@@ -118,20 +91,62 @@ export const FAULTS: readonly Fault[] = [
   {
     name: 'offline-partition',
     on: ['local'],
-    consequences: ['MoldauProcessDown', 'MoldauClusterDown', ...DELAYED_CONSUMERS],
-    async inject(deployment, { kafka }) {
-      const { process, data } = deployment.brokers[0]!;
-      await kafka.admin.topics.create({ topic: 'fragile', partitions: 1 });
-      await kafka.producer().send('fragile', { value: 'soon lost' });
+    fires: ['MoldauOfflinePartitions'],
+    consequences: RESTART,
+    inject: (deployment, workload) => losePartition(deployment, workload, 'fragile'),
+  },
+  {
+    name: 'clients-of-offline-partition',
+    on: ['local'],
+    fullFormOnly: true,
+    fires: ['MoldauProduceErrors', 'MoldauFetchErrors'],
+    consequences: [...RESTART, 'MoldauOfflinePartitions'],
+    async inject(deployment, workload) {
+      const { remove } = await losePartition(deployment, workload, 'needed');
+      const kcat = `${await debianCommand('kcat')} -b ${deployment.bootstrap} -t needed -p 0`;
+      const stop = workload.repeat(200, () =>
+        runCommand('sh', ['-c', `timeout 2 ${kcat} -C -o 0 & echo record | timeout 2 ${kcat} -P; wait`]),
+      );
+      return { remove: () => remove().finally(stop) };
+    },
+  },
+  {
+    name: 'schemas-offline',
+    on: ['local'],
+    fullFormOnly: true,
+    fires: ['MoldauSchemaRegistryDown', 'MoldauSchemaValidationUnavailable'],
+    consequences: [
+      ...RESTART,
+      'MoldauOfflinePartitions',
+      'MoldauFetchErrors',
+      'MoldauProduceErrors',
+      'MoldauProduceLatencyHigh',
+    ],
+    async inject(deployment, workload) {
+      const { process, data, instance } = deployment.brokers[0]!;
+      const versions = `http://${instance}/schema-registry/subjects/typed-value/versions`;
+      const headers = { 'content-type': 'application/json' };
+      assert.ok((await fetch(versions, { method: 'POST', headers, body: '{"schema":"\\"null\\""}' })).ok);
+      const configs = { 'confluent.value.schema.validation': 'true' };
+      await workload.kafka.admin.topics.create({ topic: 'typed', partitions: 1, configs });
+      const [partition, backup] = [join(data, 'logs', '_schemas-0'), `${data}.schemas`];
       await process.stop();
-      rmSync(join(data, 'logs', 'fragile-0'), { recursive: true });
+      renameSync(partition, backup);
       await process.start();
+      const producer = workload.kafka.producer({ deliveryTimeout: RETRY_MS });
+      const written = producer.send('typed', { value: Uint8Array.of(0, 0, 0, 0, 1) });
+      written.catch(() => {});
+      const stop = workload.repeat(1000, () => fetch(versions));
       return {
-        expected: [{ alertname: 'MoldauOfflinePartitions' }],
+        labels: { MoldauSchemaValidationUnavailable: { topic: 'typed', action: 'retry' } },
         async remove() {
           await process.stop();
-          await deployment.cli('doctor', '--data', data, '--repair', 'fragile-0', '--accept-data-loss');
+          rmSync(partition, { recursive: true, force: true });
+          renameSync(backup, partition);
+          await deployment.cli('doctor', '--data', data, '--repair', 'all', '--accept-data-loss');
           await process.start();
+          await Promise.all([stop(), written]);
+          assert.deepEqual(await (await fetch(versions)).json(), [1]);
         },
       };
     },
@@ -140,6 +155,7 @@ export const FAULTS: readonly Fault[] = [
     name: 'unopened-partition',
     on: ['cluster'],
     fullFormOnly: true,
+    fires: ['MoldauOfflinePartitions', 'MoldauObjectStorageUnavailable'],
     consequences: [
       ...BLOCKED_WRITES,
       'MoldauProcessDown',
@@ -151,7 +167,6 @@ export const FAULTS: readonly Fault[] = [
       // The new leader cannot open a partition whose newest records are in objects.
       await Promise.all([brokers[1]!.process.kill(), brokers[2]!.process.kill(), services!.killStore()]);
       return {
-        expected: [{ alertname: 'MoldauOfflinePartitions' }, { alertname: 'MoldauObjectStorageUnavailable' }],
         async remove() {
           await services!.startStore();
           await Promise.all(brokers.slice(1).map(({ process }) => process.start()));
@@ -162,15 +177,13 @@ export const FAULTS: readonly Fault[] = [
   {
     name: 'stuck-consumer',
     on: ['local', 'cluster'],
+    fires: ['MoldauConsumerGroupStuck', 'MoldauConsumerGroupLagging'],
     consequences: [],
     async inject(_, workload) {
       workload.consumerIsStuck = true;
       const labels = { consumergroup: GROUP, topic: 'orders' };
       return {
-        expected: ['MoldauConsumerGroupStuck', 'MoldauConsumerGroupLagging'].map((alertname) => ({
-          alertname,
-          ...labels,
-        })),
+        labels: { MoldauConsumerGroupStuck: labels, MoldauConsumerGroupLagging: labels },
         remove: async () => (workload.consumerIsStuck = false),
       };
     },
@@ -178,6 +191,7 @@ export const FAULTS: readonly Fault[] = [
   {
     name: 'hanging-transaction',
     on: ['small-disk', 'cluster'],
+    fires: ['MoldauTransactionHanging'],
     consequences: [],
     async inject(deployment) {
       // A transactional batch that no coordinator knows about, so nothing ever ends its transaction.
@@ -196,7 +210,7 @@ export const FAULTS: readonly Fault[] = [
       );
       assert.ok(errors.includes(0), `no broker accepted the batch: errors ${errors.join(', ')}`);
       return {
-        expected: [{ alertname: 'MoldauTransactionHanging', topic: 'payments', partition: '1' }],
+        labels: { MoldauTransactionHanging: { topic: 'payments', partition: '1' } },
         async remove() {
           assert.match(
             await deployment.cli('transactions', 'list', '--hanging', '--older-than', '10s'),
@@ -215,4 +229,166 @@ export const FAULTS: readonly Fault[] = [
       };
     },
   },
+  {
+    name: 'stopped-consumer',
+    on: ['small-disk'],
+    fullFormOnly: true,
+    fires: ['MoldauConsumerGroupStopped'],
+    consequences: [],
+    async inject(deployment, { kafka }, { prometheus }) {
+      const options = { group: 'reports', topics: ['orders'], from: 'earliest' } as const;
+      const consumer = kafka.consumer(options);
+      for await (const _ of consumer) {
+        const members = () => prometheus.query('kafka_consumergroup_members{consumergroup="reports"} > 0');
+        await eventually(async () => assert.equal((await members()).length, 1), POLLING);
+        break;
+      }
+      await consumer.close();
+      await deployment.cli('groups', 'seek', 'reports', '--topic', 'orders', '--to', 'earliest', '--yes');
+      return {
+        labels: { MoldauConsumerGroupStopped: { consumergroup: 'reports' } },
+        remove: () => deployment.cli('groups', 'delete', 'reports', '--yes'),
+      };
+    },
+  },
+  {
+    name: 'stuck-share-consumer',
+    on: ['low-limits'],
+    fullFormOnly: true,
+    fires: ['MoldauShareGroupStuck', 'MoldauShareGroupLagging'],
+    consequences: [],
+    async inject(_, workload) {
+      workload.shareConsumerIsStuck = true;
+      const labels = { group: SHARE_GROUP, topic: 'mails' };
+      return {
+        labels: { MoldauShareGroupStuck: labels, MoldauShareGroupLagging: labels },
+        remove: async () => (workload.shareConsumerIsStuck = false),
+      };
+    },
+  },
+  {
+    name: 'consumer-never-commits',
+    on: ['low-limits'],
+    fullFormOnly: true,
+    fires: ['MoldauConsumerGroupNeverCommitted'],
+    consequences: [],
+    async inject(_, workload) {
+      const consumer = workload.kafka.consumer({ group: 'forgetful', topics: ['orders'], autoCommit: false });
+      const reading = (async () => {
+        for await (const _record of consumer);
+      })();
+      return {
+        labels: { MoldauConsumerGroupNeverCommitted: { consumergroup: 'forgetful', topic: 'orders' } },
+        remove: () => Promise.all([consumer.close(), reading]),
+      };
+    },
+  },
+  {
+    name: 'dead-letters-disabled',
+    on: ['small-disk'],
+    fullFormOnly: true,
+    fires: ['MoldauDeadLettersFailing'],
+    consequences: ['MoldauShareGroupStuck', 'MoldauShareGroupLagging'],
+    async inject(deployment) {
+      const enable = (value: boolean): Promise<string> =>
+        deployment.cli(
+          'configs',
+          'set',
+          'topic',
+          'dlq.mails',
+          `errors.deadletterqueue.group.enable=${value}`,
+        );
+      await enable(false);
+      return { remove: () => enable(true) };
+    },
+  },
+  {
+    name: 'slow-postgres',
+    on: ['cluster'],
+    fullFormOnly: true,
+    fires: ['MoldauProduceLatencyHigh'],
+    consequences: DELAYED_CONSUMERS,
+    async inject({ services }, workload) {
+      // Every commit writes to this table.
+      const stall = 'begin; lock table journal in exclusive mode; select pg_sleep(3); commit';
+      return { remove: workload.repeat(1000, () => services!.query(stall)) };
+    },
+  },
+  {
+    name: 'blocked-lease-renewal',
+    on: ['cluster'],
+    fullFormOnly: true,
+    fires: ['MoldauLeaseLost'],
+    consequences: [
+      ...BLOCKED_WRITES,
+      'MoldauOfflinePartitions',
+      'MoldauUnderReplicatedPartitions',
+      'MoldauMaintenanceFailing',
+    ],
+    async inject({ services }) {
+      // An operator's forgotten transaction has locked the rows that hold the leases.
+      const forgotten = services!.query('begin; select from sessions for update; select pg_sleep(3600)');
+      const ended = forgotten.catch(() => {});
+      const terminate = `select pg_terminate_backend(pid) from pg_stat_activity where wait_event = 'PgSleep'`;
+      return { remove: () => Promise.all([services!.query(terminate), ended]) };
+    },
+  },
+  {
+    name: 'long-object-store-outage',
+    on: ['cluster'],
+    fullFormOnly: true,
+    fires: ['MoldauMaintenanceFailing'],
+    consequences: ['MoldauObjectStorageUnavailable', 'MoldauProduceErrors', 'MoldauProduceLatencyHigh'],
+    async inject({ services }) {
+      await services!.killStore();
+      return { remove: () => services!.startStore() };
+    },
+  },
+  {
+    name: 'crash-loop',
+    on: ['cluster'],
+    fullFormOnly: true,
+    fires: ['MoldauRepeatedFailovers'],
+    consequences: [...BLOCKED_WRITES, 'MoldauProcessDown', 'MoldauUnderReplicatedPartitions'],
+    async inject({ brokers, services }, workload) {
+      const { process } = brokers[2]!;
+      const isEvicted = async (): Promise<void> =>
+        assert.deepEqual(await services!.query('select count(*) from sessions'), [['2']]);
+      return {
+        remove: workload.repeat(10_000, async () => {
+          await process.kill();
+          await eventually(isEvicted, POLLING).finally(() => process.start());
+        }),
+      };
+    },
+  },
+  ...RESOURCE_FAULTS,
+  ...CONNECT_FAULTS,
 ];
+
+async function killBroker({ brokers }: Deployment): Promise<InjectedFault> {
+  const { process, instance } = brokers[0]!;
+  await process.kill();
+  return { labels: { MoldauProcessDown: { instance } }, remove: () => process.start() };
+}
+
+/** Creates a topic with one partition, and deletes that partition's directory. */
+async function losePartition(
+  deployment: Deployment,
+  { kafka }: Workload,
+  topic: string,
+): Promise<InjectedFault> {
+  const { process, data } = deployment.brokers[0]!;
+  await kafka.admin.topics.create({ topic, partitions: 1 });
+  await kafka.producer().send(topic, { value: 'soon lost' });
+  await process.stop();
+  rmSync(join(data, 'logs', `${topic}-0`), { recursive: true });
+  await process.start();
+  return {
+    async remove() {
+      await process.stop();
+      await deployment.cli('doctor', '--data', data, '--repair', `${topic}-0`, '--accept-data-loss');
+      await process.start();
+    },
+  };
+}

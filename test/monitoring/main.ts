@@ -12,7 +12,8 @@ import { checkAccuracy } from './accuracy.ts';
 import { startConnectWorker } from './connect-worker.ts';
 import { checkDashboard } from './dashboard.ts';
 import { Deployment, type DeploymentName } from './deployment.ts';
-import { type Fault, FAULTS } from './faults.ts';
+import type { Fault, Monitors } from './fault.ts';
+import { FAULTS } from './faults.ts';
 import { installPrometheus, Prometheus, promtool, RULES_FILE, type Sample } from './prometheus.ts';
 import { Workload } from './workload.ts';
 
@@ -24,7 +25,11 @@ const { values: options } = parseArgs({
   },
 });
 
-const DEPLOYMENTS: readonly DeploymentName[] = ['cluster', 'local', 'small-disk'];
+/** Without `--only`, the suite also checks the rules, the healthy run, the accuracy and the dashboard. */
+const ONLY_FAULTS = options.only !== undefined;
+const DEPLOYMENTS = (['cluster', 'local', 'small-disk', 'low-limits'] as const).filter(
+  (name) => selectFaults(name).length > 0,
+);
 const SPEEDUP = Number(options.speedup ?? (options.short ? 20 : 10));
 const RECORDS = options.short ? 10_000 : 200_000;
 /** Converts minutes of the rules' time to real milliseconds. */
@@ -34,11 +39,17 @@ const ruleMinutes = (minutes: number): number => (minutes * 60_000) / SPEEDUP;
  */
 const HEALTHY_MS = ruleMinutes(options.short ? 6 : 32);
 /** It only ends a wait that fails, so it allows for a loaded machine. */
-const POLLING = { timeoutMs: ruleMinutes(30) + 90_000, intervalMs: 250 };
+const POLLING = { timeoutMs: ruleMinutes(40) + 90_000, intervalMs: 250 };
 
 const print = (line: string): void => void process.stdout.write(`${line}\n`);
 const isFiring = ({ alertstate }: Sample['labels']): boolean => alertstate === 'firing';
 const results = { passed: 0, failed: 0 };
+
+function selectFaults(deployment: DeploymentName): Fault[] {
+  return FAULTS.filter(({ name }) => options.only?.includes(name) !== false).filter(({ on, fullFormOnly }) =>
+    options.short ? on[0] === deployment && fullFormOnly !== true : on.includes(deployment),
+  );
+}
 
 /** Runs one check and prints its result, followed by the text that the check returns. */
 async function check(name: string, run: () => Promise<string | void>): Promise<boolean> {
@@ -69,12 +80,14 @@ async function checkFault(
   fault: Fault,
   deployment: Deployment,
   workload: Workload,
-  prometheus: Prometheus,
+  monitors: Monitors,
 ): Promise<string> {
-  const job = deployment.name;
+  const { prometheus } = monitors;
+  const job = fault.job ?? deployment.name;
   const injectedAt = Date.now();
   const leftOver = await prometheus.alerts(job);
-  const { expected, remove } = await fault.inject(deployment, workload);
+  const { labels: required, remove } = await fault.inject(deployment, workload, monitors);
+  const expected = fault.fires.map((alertname) => ({ alertname, ...required?.[alertname] }));
   await eventually(async () => {
     const firing = (await prometheus.alerts(job)).filter(isFiring);
     for (const alert of expected)
@@ -100,18 +113,15 @@ async function checkFault(
   return fired.join(', ');
 }
 
-async function checkDeployment(
-  deployment: Deployment,
-  prometheus: Prometheus,
-  startedAt: number,
-): Promise<void> {
+async function checkDeployment(deployment: Deployment, monitors: Monitors, startedAt: number): Promise<void> {
+  const { prometheus } = monitors;
   const { name, brokers } = deployment;
   const workload = await Workload.start(deployment);
   const healthyPeriod = delay(HEALTHY_MS);
-  if (name === 'cluster' || (name === 'local' && !options.short))
+  if (!ONLY_FAULTS && (name === 'cluster' || (name === 'local' && !options.short)))
     await check(`${name}: metrics equal Kafka's tools`, () => checkAccuracy(deployment, prometheus, RECORDS));
   // The faults of `small-disk` take the longest, and `local` has the same engine.
-  if (name !== 'small-disk' || !options.short)
+  if (!ONLY_FAULTS && (name !== 'small-disk' || !options.short))
     await check(`${name}: a healthy run fires no alert`, async () => {
       await healthyPeriod;
       assert.equal(
@@ -123,16 +133,12 @@ async function checkDeployment(
   await check(`${name}: promtool check metrics`, async () => {
     for (const { instance } of brokers) await checkExposition(instance);
   });
-  for (const fault of FAULTS) {
-    const applies = options.short
-      ? fault.on[0] === name && fault.fullFormOnly !== true
-      : fault.on.includes(name);
-    if (!applies || options.only?.includes(fault.name) === false) continue;
+  for (const fault of selectFaults(name)) {
     // After a failure the fault may still be present, so later results would mean nothing.
-    if (!(await check(`${name}: ${fault.name}`, () => checkFault(fault, deployment, workload, prometheus))))
+    if (!(await check(`${name}: ${fault.name}`, () => checkFault(fault, deployment, workload, monitors))))
       break;
   }
-  if (name !== 'small-disk')
+  if (!ONLY_FAULTS && (name === 'cluster' || name === 'local'))
     await check(`${name}: the dashboard has data`, () => checkDashboard(deployment, prometheus, startedAt));
   workload.stop();
 }
@@ -146,13 +152,15 @@ async function main(): Promise<void> {
   const directory = mkdtempSync(join(tmpdir(), 'moldau-monitoring-'));
   const [deployments] = await Promise.all([
     Promise.all(DEPLOYMENTS.map((name) => Deployment.start(name, directory))),
-    check('promtool check rules and test rules', async () => {
-      await promtool(['check', 'rules', '--lint-fatal', RULES_FILE]);
-      await promtool(['test', 'rules', RULES_FILE.replace(/yml$/, 'test.yml')]);
-    }),
+    ONLY_FAULTS ||
+      check('promtool check rules and test rules', async () => {
+        await promtool(['check', 'rules', '--lint-fatal', RULES_FILE]);
+        await promtool(['test', 'rules', RULES_FILE.replace(/yml$/, 'test.yml')]);
+      }),
   ]);
   const worker = `127.0.0.1:${await freePort()}`;
-  await startConnectWorker(deployments[DEPLOYMENTS.indexOf('local')]!.bootstrap, worker, directory);
+  const local = deployments.find(({ name }) => name === 'local');
+  if (local !== undefined) await startConnectWorker(local.bootstrap, worker, directory);
   const jobs = deployments.map(
     ({ name, brokers }) => [name, brokers.map(({ instance }) => instance)] as const,
   );
@@ -164,11 +172,17 @@ async function main(): Promise<void> {
   );
   print(`Prometheus: ${prometheus.url}, logs: ${directory}`);
 
-  await Promise.all(deployments.map((deployment) => checkDeployment(deployment, prometheus, startedAt)));
-  await check('connect: promtool check metrics', () => checkExposition(worker));
-  await check('connect: no connector failed', async () =>
-    assert.ok(!(await prometheus.firedSince('connect', startedAt)).includes('MoldauConnectorFailed')),
+  await Promise.all(
+    deployments.map((deployment) => checkDeployment(deployment, { prometheus, worker }, startedAt)),
   );
+  if (local !== undefined) {
+    await check('connect: promtool check metrics', () => checkExposition(worker));
+    const failed =
+      'ALERTS{alertname="MoldauConnectorFailed",alertstate="firing",connector=~"access|archive"}';
+    await check('connect: no healthy connector failed', async () =>
+      assert.deepEqual(await prometheus.query(`count_over_time(${failed}[1d])`), []),
+    );
+  }
   await check('every rule evaluates', async () => assert.deepEqual(await prometheus.ruleErrors(), []));
   await Promise.all(deployments.map((deployment) => deployment.stop()));
   if (results.failed === 0) process.once('exit', () => rmSync(directory, { recursive: true, force: true }));

@@ -10,7 +10,7 @@ import { speedUpRules } from './time-scale.ts';
 
 const SCRIPT = join(root, 'test', 'services', 'prometheus.sh');
 const INSTALL_DIRECTORY = join(cacheDirectory, 'prometheus');
-const PROGRAMS = join(INSTALL_DIRECTORY, 'prometheus', 'lib');
+export const PROGRAMS: string = join(INSTALL_DIRECTORY, 'prometheus', 'lib');
 export const RULES_FILE: string = join(root, 'deploy', 'prometheus', 'alerts.yml');
 /** The longest scrape interval that the rules support. It is sped up with them. */
 const SCRAPE_INTERVAL_MS = 30_000;

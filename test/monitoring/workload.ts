@@ -8,7 +8,7 @@ import type { Deployment } from './deployment.ts';
 
 export const PARTITIONS = 3;
 export const GROUP = 'billing';
-const SHARE_GROUP = 'mailers';
+export const SHARE_GROUP = 'mailers';
 const SMALL = new Uint8Array(200);
 /** Too large to be stored in PostgreSQL, so every write needs object storage. */
 const LARGE = new Uint8Array(600_000);
@@ -19,6 +19,8 @@ export class Workload {
   readonly kafka: Kafka;
   /** While this is true, the consumer stays in its group but processes nothing. */
   consumerIsStuck = false;
+  /** The same for the share consumer. */
+  shareConsumerIsStuck = false;
   readonly #stopping = new AbortController();
 
   private constructor(kafka: Kafka) {
@@ -54,11 +56,11 @@ export class Workload {
   #produce(topic: string, value: Uint8Array, intervalMs: number): void {
     const producer = this.kafka.producer({ deliveryTimeout: RETRY_MS });
     for (let partition = 0; partition < PARTITIONS; partition++)
-      this.#repeat(intervalMs, () => producer.send(topic, { partition, value }));
+      this.repeat(intervalMs, () => producer.send(topic, { partition, value }));
   }
 
   #transact(): void {
-    this.#repeat(500, async () => {
+    this.repeat(500, async () => {
       await using producer = this.kafka.producer({ transactionalId: 'checkout', transactionTimeout: 10_000 });
       for (;;) {
         await producer.transaction((tx) => tx.send('payments', { value: SMALL }));
@@ -68,7 +70,7 @@ export class Workload {
   }
 
   #consume(): void {
-    this.#repeat(500, async () => {
+    this.repeat(500, async () => {
       await using consumer = this.kafka.consumer({
         group: GROUP,
         topics: ['orders'],
@@ -80,19 +82,31 @@ export class Workload {
   }
 
   #consumeShared(): void {
-    this.#repeat(500, async () => {
+    this.repeat(500, async () => {
       await using consumer = this.kafka.shareConsumer({ group: SHARE_GROUP, topics: ['mails'] });
-      for await (const record of consumer) if (record.offset % 5 === 0) record.reject();
+      for await (const record of consumer) {
+        if (record.offset % 5 === 0) record.reject();
+        while (this.shareConsumerIsStuck) await delay(100);
+      }
     });
   }
 
-  /** Errors are expected during faults, so a failed step is repeated like a successful one. */
-  #repeat(intervalMs: number, step: () => Promise<unknown>): void {
-    void (async () => {
-      while (!this.#stopping.signal.aborted) {
+  /**
+   * Repeats a step until the workload stops, or until the returned function is called. That function waits
+   * for the current step. Errors are expected during faults, so they are ignored.
+   */
+  repeat(intervalMs: number, step: () => Promise<unknown>): () => Promise<void> {
+    const removed = new AbortController();
+    const signal = AbortSignal.any([this.#stopping.signal, removed.signal]);
+    const loop = (async () => {
+      while (!signal.aborted) {
         await step().catch(() => {});
         await delay(intervalMs);
       }
     })();
+    return () => {
+      removed.abort();
+      return loop;
+    };
   }
 }
