@@ -84,6 +84,12 @@ const SUITES: Readonly<Record<string, Suite>> = {
     needs: SERVICES,
     short: '--short',
   },
+  procedures: {
+    program: 'procedures/main.ts',
+    description: 'The commands of the operations guide have their promised effect',
+    needs: `Debian, root, ${SERVICES}; for the full form: ${JAVA}, micromamba`,
+    short: '--short',
+  },
   deploy: {
     program: 'deploy/main.ts',
     description: 'The Helm chart on a real Kubernetes control plane, and the systemd unit',

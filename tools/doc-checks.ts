@@ -49,15 +49,20 @@ function findAnchors(page: string): ReadonlySet<string> {
   const seen = new Map<string, number>();
   const names = new Set<string>();
   for (const [, title = ''] of withoutFences.matchAll(/^#{1,6}\s+(.+?)\s*#*$/gm)) {
-    const name = title
-      .toLowerCase()
-      .replaceAll(/[^\p{L}\p{N}\p{M} _-]/gu, '')
-      .replaceAll(' ', '-');
+    const name = headingAnchor(title);
     const count = seen.get(name) ?? 0;
     seen.set(name, count + 1);
     names.add(count === 0 ? name : `${name}-${count}`);
   }
   return names;
+}
+
+/** Returns the anchor that GitHub generates for the first heading with this title. */
+export function headingAnchor(title: string): string {
+  return title
+    .toLowerCase()
+    .replaceAll(/[^\p{L}\p{N}\p{M} _-]/gu, '')
+    .replaceAll(' ', '-');
 }
 
 // Checks the source files that the documentation mentions without a link. A file whose path ends with the

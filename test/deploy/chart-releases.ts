@@ -40,7 +40,7 @@ export async function prepareCluster(plane: ControlPlane): Promise<void> {
     });
   await plane.call('POST', '/api/v1/persistentvolumes', {
     metadata: { name: 'disk' },
-    spec: { capacity: { storage: '20Gi' }, accessModes: ['ReadWriteOnce'], hostPath: { path: '/unused' } },
+    spec: { capacity: { storage: '100Gi' }, accessModes: ['ReadWriteOnce'], hostPath: { path: '/unused' } },
   });
   for (const kind of ['ServiceMonitor', 'PrometheusRule']) {
     const plural = `${kind.toLowerCase()}s`;

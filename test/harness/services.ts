@@ -263,8 +263,8 @@ export class Services {
   }
 }
 
-/** Installs the S3 store once for all runs. Each run uses a separate data directory. */
-async function installStore(scripts: string, directory: string): Promise<void> {
+/** Installs the S3 store once for all runs, and links it into the `SERVICES_DIR` of one run. */
+export async function installStore(scripts: string, directory: string): Promise<void> {
   const installed = join(cacheDirectory, 'services');
   await installOnce('services', installed, [join(scripts, 's3.sh')], async () => {
     const env = { ...process.env, SERVICES_DIR: installed, S3_PORT: String(await freeStorePort()) };

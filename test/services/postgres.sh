@@ -36,7 +36,7 @@ up() { # DATA PORT
   require_free_ports "$2"
   # After SIGKILL, PostgreSQL mistakes the zombie for a running server. Store a PID that cannot exist.
   if [ -e "$1/postmaster.pid" ]; then pg sed -i '1s/.*/99999999/' "$1/postmaster.pid"; fi
-  pg "$bin/pg_ctl" -D "$1" -w -t 60 -l "$1.log" -o "-p $2" start >/dev/null || { tail -20 "$1.log" >&2; die "did not start ($1.log)"; }
+  pg "$bin/pg_ctl" -D "$1" -w -t 60 -l "$1.log" -o "-p $2 -h ${SERVICES_BIND:-127.0.0.1}" start >/dev/null || { tail -20 "$1.log" >&2; die "did not start ($1.log)"; }
 }
 down() { if running "$1"; then pg "$bin/pg_ctl" -D "$1" -w -t 60 -m fast stop >/dev/null; fi; }
 promoted() { running "$replica" && [ "$(sql "$PG_REPLICA_PORT" 'select pg_is_in_recovery()')" = f ]; }

@@ -35,7 +35,7 @@ cmd_start() {
   "actions": ["Admin", "Read", "Write", "List", "Tagging"]}]}
 JSON
   # With the default election timeout, a restart takes more than 10 s.
-  spawn "$weed" server -dir="$dir/data" -ip=127.0.0.1 -ip.bind=127.0.0.1 \
+  spawn "$weed" server -dir="$dir/data" -ip=127.0.0.1 -ip.bind="${SERVICES_BIND:-127.0.0.1}" \
     -master.port=$((S3_PORT + 1)) -master.telemetry=false -master.electionTimeout=1s -master.heartbeatInterval=300ms \
     -master.volumeSizeLimitMB=1024 -volume.port=$((S3_PORT + 2)) -volume.max=0 -filer -filer.port=$((S3_PORT + 3)) \
     -s3 -s3.port="$S3_PORT" -s3.port.iceberg=0 -s3.port.lance=0 -s3.config="$dir/keys.json"

@@ -1,5 +1,5 @@
-// Cases for bucket ownership, backup and restore, and PostgreSQL failovers. restore-drill follows the steps
-// in docs/operations/backup-and-restore.md.
+// Cases for bucket ownership, backup and restore, and PostgreSQL failovers. The procedures suite runs the
+// documented steps.
 import assert from 'node:assert/strict';
 import { execFile, spawn } from 'node:child_process';
 import { join } from 'node:path';
@@ -14,7 +14,7 @@ const run = promisify(execFile);
 
 export const OWNERSHIP_CASES: readonly OperationsCase[] = [
   { name: 'failover-backwards', short: true, dedicatedPostgres: true, run: failoverBackwards },
-  { name: 'restore-drill', short: true, run: restoreDrill },
+  { name: 'deletion-grace', short: true, run: deletionGrace },
   { name: 'cluster-db-copy', short: true, run: clusterDbCopy },
   { name: 'standby-beside-primary', short: false, dedicatedPostgres: true, run: standbyBesidePrimary },
   { name: 'failover-without-witness', short: false, dedicatedPostgres: true, run: failoverWithoutWitness },
@@ -63,42 +63,22 @@ async function clusterDbCopy(deployment: Deployment): Promise<void> {
   assert.match(await deployment.failedStart('original-again'), /bucket has advanced without this database/);
 }
 
-async function restoreDrill(deployment: Deployment): Promise<void> {
+/** A backup is complete for as long as the grace period protects the objects of deleted records. */
+async function deletionGrace(deployment: Deployment): Promise<void> {
   const original = await deployment.startBroker('original', { flags: FAST_GC });
   await writeOrders(deployment, original);
-  await deployment.createTopic(original, 'payments');
-  await deployment.produce(original, 'payments', numberedValues(0, 10));
-  const backup = await dump(deployment);
+  const url = await restore(deployment, await dump(deployment), 'restored');
 
-  // The cluster keeps running and deletes the records. After 23 hours, the default grace period still
-  // protects their objects.
-  await deployment.produce(original, 'payments', numberedValues(10, 5));
   await deleteOrders(deployment, original, deployment.url);
   await ageObjects(deployment, deployment.url, '23 hours');
   await awaitGarbageCollection(deployment, deployment.url);
-
-  const url = await restore(deployment, backup, 'restored');
   const verified = await verify(deployment, url, '--checksums');
   assert.deepEqual(verified.unreadable, []);
   assert(verified.referencedObjects > 0);
-  const drill = await deployment.startBroker('drill', { url, flags: ['--read-only'] });
-  assert.deepEqual(await deployment.consume(drill, 'orders'), ORDERS);
-  assert.equal((await takeover(deployment, url, '--accept-data-loss')).outcome, 'in-use');
-  await drill.stop();
 
-  await original.stop();
-  const report = await takeover(deployment, url, '--accept-data-loss');
-  assert.equal(report.outcome, 'done');
-  assert.deepEqual(lostRanges(report), ['payments-0 10..15']);
-  const restored = await deployment.startBroker('original', { url, flags: FAST_GC });
-  assert.deepEqual(await deployment.consume(restored, 'orders'), ORDERS);
-
-  // After the grace period the objects are deleted, and verify reports the offsets that the backup then
-  // lacks.
-  await deleteOrders(deployment, restored, url);
-  await ageObjects(deployment, url, '25 hours');
-  await awaitGarbageCollection(deployment, url);
-  const expired = await verify(deployment, await restore(deployment, backup, 'expired'));
+  await ageObjects(deployment, deployment.url, '25 hours');
+  await awaitGarbageCollection(deployment, deployment.url);
+  const expired = await verify(deployment, url);
   assert(expired.unreadable.length > 0);
   for (const { topic, partition, problem } of expired.unreadable)
     assert.deepEqual([topic, partition, problem], ['orders', 0, 'missing']);
@@ -363,10 +343,4 @@ async function command<Report>(
   const { status, stdout, stderr } = await deployment.cli('cluster', name, ...args);
   assert.notEqual(stdout, '', stderr);
   return { ...(JSON.parse(stdout) as Report), status };
-}
-
-function lostRanges({ lost }: TakeoverReport): string[] {
-  return lost.map(
-    ({ topic, partition, fromOffset, toOffset }) => `${topic}-${partition} ${fromOffset}..${toOffset}`,
-  );
 }

@@ -1,0 +1,223 @@
+// Tests of the procedures in security.md and cluster.md that change or revoke credentials.
+import assert from 'node:assert/strict';
+import { eventually } from '@moldau/runtime/test-support';
+import { type Host, POLLING } from '../fixture/host.ts';
+import { DATABASE_URL, generatedPassword, SECURITY, type Site } from '../fixture/site.ts';
+import { CLUSTER, defineProcedure, type Procedure, SECURE } from '../procedure.ts';
+import { connectWithToken } from './security.ts';
+
+const MECHANISMS = ['SCRAM-SHA-256', 'SCRAM-SHA-512'];
+const ROTATING = 'security.md#rotating-credentials';
+
+/** Checks that Kafka and the HTTP listener reject the old password, and that Kafka accepts the new one. */
+async function assertReplaced(
+  site: Site,
+  user: string,
+  oldPassword: string,
+  newPassword: string,
+): Promise<void> {
+  for (const mechanism of MECHANISMS)
+    await site.assertFails(
+      `${site.kcatAs(user, oldPassword, { mechanism })} -L`,
+      /SASL authentication error/,
+    );
+  const request = `curl -sk -o /dev/null -w '%{http_code}' --user '${user}:${oldPassword}' https://host-1:9080/metrics`;
+  assert.equal(await site.host.sh(request), '401');
+  await site.host.sh(`${site.kcatAs(user, newPassword)} -L`);
+}
+
+const kafkaTools = defineProcedure({
+  name: 'password-with-kafka-tools',
+  modes: SECURE,
+  blocks: { set: 'security.md#scram-users kafka-configs.sh' },
+  async run(site, { set }) {
+    await site.installKafkaTool('kafka-configs.sh');
+    await site.startBroker();
+    await site.host.sh(`moldau certificates renew --data /var/lib/moldau --host kafka.example
+      for mechanism in ${MECHANISMS.join(' ')}; do P=old moldau users set alice --mechanism $mechanism --password-env P; done`);
+    await site.restartBroker();
+    await site.host.run(set, { replace: { PASSWORD: 'new' } });
+    await assertReplaced(site, 'alice', 'old', 'new');
+  },
+});
+
+const userPassword = defineProcedure({
+  name: 'user-password',
+  modes: SECURE,
+  blocks: { rotate: `${ROTATING} users set billing`, leaked: 'security.md#revocation' },
+  async run(site, { rotate, leaked }) {
+    const { host } = site;
+    await site.startBroker();
+    await site.produce('orders', ['one']);
+    await host.sh(
+      `P=first moldau users set billing --password-env P; moldau acls add billing may read topic orders`,
+    );
+    const application = await host.start(`${site.kcatAs('billing', 'first')} -C -u -t orders`, {
+      readyPattern: /^one$/,
+    });
+
+    const second = generatedPassword(await host.run(rotate));
+    await assertReplaced(site, 'billing', 'first', second);
+    await site.produce('orders', ['two']);
+    await eventually(async () => assert.equal(application.lastLine, 'two'), POLLING);
+
+    const third = generatedPassword(await host.run(leaked));
+    await assertReplaced(site, 'billing', second, third);
+    await eventually(async () => assert.match(application.log, /connections are down/), POLLING);
+    assert.deepEqual(await site.consume('orders', site.kcatAs('billing', third)), ['one', 'two']);
+  },
+});
+
+const adminPassword = defineProcedure({
+  name: 'admin-password',
+  modes: SECURE,
+  short: 'local-secure',
+  blocks: { rotate: `${ROTATING} users set admin`, leaked: `${ROTATING} tokens list` },
+  async run(site, { rotate, leaked }) {
+    const { host } = site;
+    const read = (from: Host): string => from.read(`${SECURITY}/admin.password`).trim();
+    await site.startBroker();
+    const old = read(host);
+    await host.run(rotate);
+    await assertReplaced(site, 'admin', old, read(host));
+    const [restart, ...lists] = leaked.commands;
+    await host.run(restart!);
+    await site.waitUntilReady();
+    for (const command of lists) await host.run(command);
+    await assertReplaced(site, 'admin', old, read(host));
+    await site.produce('orders', ['with the rewritten librdkafka.conf']);
+  },
+});
+
+const rotateCa = defineProcedure({
+  name: 'rotate-the-ca',
+  modes: SECURE,
+  blocks: {
+    prepare: 'security.md#rotating-the-ca prepare',
+    activate: 'security.md#rotating-the-ca activate',
+    finish: 'security.md#rotating-the-ca finish',
+  },
+  async run(site, { prepare, activate, finish }) {
+    const { host } = site;
+    const others = site.isCluster ? [await site.addHost('host-2')] : [];
+    const hosts = [host, ...others];
+    await site.installKafkaTool('kafka-configs.sh');
+    for (const each of hosts) await site.startBroker(each);
+    const processes = await Promise.all(hosts.map((each) => each.brokerPid()));
+    const token = await host.sh('moldau tokens create');
+    const password = host.read(`${SECURITY}/admin.password`).trim();
+    /** Saves the current ca.pem, and returns a kcat command for each broker that trusts only that copy. */
+    const saveCa = (name: string): string[] => {
+      host.write(`/root/${name}`, host.read(`${SECURITY}/ca.pem`));
+      return hosts.map((each) => `${site.kcatAs('admin', password, { ca: name })} -b ${each.name}:9092 -L`);
+    };
+    const connect = (commands: readonly string[]): Promise<string> => host.sh(commands.join('\n'));
+    const oldCa = saveCa('old.pem');
+
+    await host.run(prepare);
+    for (const each of others) await site.copySecurityFiles(each, { files: ['ca.pem', 'next-ca.key'] });
+    const bothCas = saveCa('both.pem');
+    await connect([...oldCa, ...bothCas]);
+    for (const each of hosts) {
+      await each.run(activate);
+      await connect(bothCas);
+    }
+    for (const each of hosts) await each.run(finish);
+    assert.equal(host.read(`${SECURITY}/ca.pem`).match(/BEGIN CERTIFICATE/g)?.length, 1);
+    await eventually(() => connect([...bothCas, ...saveCa('new.pem')]), POLLING);
+    await eventually(() => host.sh(oldCa.map((command) => `! ${command} -m 2`).join(' && ')), POLLING);
+    await site.assertFails(oldCa[0]!, /certificate verify failed/);
+    await connectWithToken(site, token);
+    assert.deepEqual(await Promise.all(hosts.map((each) => each.brokerPid())), processes);
+    await site.restartBroker();
+    await site.produce('orders', ['one']);
+  },
+});
+
+const identity = defineProcedure({
+  name: 'cluster-identity',
+  modes: ['cluster-secure'],
+  blocks: { show: 'security.md#the-clusters-identity' },
+  async run(site, { show }) {
+    await site.startBroker();
+    const fingerprint = await site.host.sh(`openssl x509 -in ${SECURITY}/ca.pem -noout -fingerprint -sha256`);
+    const normalize = (text: string): string => text.replaceAll(':', '').toLowerCase();
+    const prefix = normalize(fingerprint.split('=')[1]!).slice(0, 12);
+    assert.match(normalize(await site.host.run(show)), new RegExp(prefix));
+
+    const stranger = await site.addHost('host-2');
+    // A standalone broker creates a CA of its own.
+    const standalone = await stranger.start(
+      'unset MOLDAU_CLUSTER MOLDAU_BUCKET; moldau serve --secure --data own',
+    );
+    await standalone.terminate();
+    await stranger.sh('mkdir data && mv own/security data');
+    await site.assertFails('moldau serve --secure --advertise host-2:9092', /\bCA\b/, stranger);
+    await site.assertBrokers(['host-1:9092']);
+  },
+});
+
+const postgresPassword = defineProcedure({
+  name: 'rotate-the-postgres-password',
+  modes: CLUSTER,
+  blocks: {
+    change: 'cluster.md#the-postgresql-password alter role',
+    store: 'cluster.md#the-postgresql-password pgpass',
+    disconnect: 'cluster.md#the-postgresql-password pg_terminate_backend',
+  },
+  async run(site, { change, store, disconnect }) {
+    const { host } = site;
+    await site.database.sh(`sed -i '$s/trust/scram-sha-256/' /srv/postgres/primary/pg_hba.conf
+      psql -c "alter role moldau password 'old'" -c 'select pg_reload_conf()'`);
+    await site.installUnit();
+    await host.sh(`echo '*:*:*:moldau:old' | install -o moldau -m 600 /dev/stdin /etc/moldau/pgpass
+      export PGPASSWORD=old; echo PGPASSFILE=/etc/moldau/pgpass >>/etc/moldau/moldau.env`);
+    await site.restartBroker();
+    const pid = await host.brokerPid();
+    const options = { replace: { NEW_PASSWORD: 'new' } };
+    const records: string[] = [];
+    for (const block of [store, change, disconnect]) {
+      await host.run(block, options);
+      records.push(block.location);
+      await site.produce('orders', [block.location]);
+    }
+    await site.assertFails(`PGPASSWORD=old psql ${DATABASE_URL}`, /password authentication failed/);
+    assert.deepEqual(await site.consume('orders'), records);
+    assert.equal(await host.brokerPid(), pid);
+  },
+});
+
+const s3Key = defineProcedure({
+  name: 'rotate-the-s3-key',
+  modes: CLUSTER,
+  blocks: { store: 'cluster.md#the-s3-key printf', check: 'cluster.md#the-s3-key cluster status' },
+  async run(site, { store, check }) {
+    const { host } = site;
+    const file = 'AWS_SHARED_CREDENTIALS_FILE=/etc/moldau/s3-credentials';
+    await site.installUnit();
+    await host.sh(`sed -i '/^AWS_.*KEY/d; $a${file}' /etc/moldau/moldau.env
+      unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY; export ${file}`);
+    await host.run(store, { replace: { NEW_KEY_ID: 'access', NEW_SECRET: 'secretsecret' } });
+    await site.restartBroker();
+    const pid = await host.brokerPid();
+
+    await host.run(store, { replace: { NEW_KEY_ID: 'second', NEW_SECRET: 'othersecret' } });
+    await site.database.sh(`sed -i 's/"access"/"second"/; s/secretsecret/othersecret/' /srv/s3/keys.json
+      kill -HUP $(cut -d' ' -f1 /srv/s3/pid)
+      while curl -fs -u access:secretsecret --aws-sigv4 aws:amz:us-east-1:s3 127.0.0.1:9000/test/.ready; do sleep 0.2; done`);
+    await host.run(check);
+    await site.produce('orders', ['one']);
+    assert.deepEqual(await site.consume('orders'), ['one']);
+    assert.equal(await host.brokerPid(), pid);
+  },
+});
+
+export const CREDENTIAL_PROCEDURES: readonly Procedure[] = [
+  rotateCa,
+  kafkaTools,
+  userPassword,
+  adminPassword,
+  identity,
+  postgresPassword,
+  s3Key,
+];
