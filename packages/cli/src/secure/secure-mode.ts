@@ -11,7 +11,7 @@ import type { Logger } from '@moldau/broker/logger';
 import { type Address, type Clock, formatAddress } from '@moldau/runtime';
 import { type Profile, type ProfileFile, readProfiles, writeProfiles } from '../profile/profile-store.ts';
 import type { BrokerHost } from '../serve/broker-host.ts';
-import { ADMIN, getLocalHosts, SecurityDirectory, SHARED_FILES } from './security-directory.ts';
+import { ADMIN, getLocalHosts, isDiskFull, SecurityDirectory, SHARED_FILES } from './security-directory.ts';
 
 const MECHANISM = 'SCRAM-SHA-512';
 
@@ -153,6 +153,18 @@ export function createSecureMode(options: {
   const hadPassword = directory.hasPassword;
   const isNewCa = directory.prepare(hosts, clock.now());
   let isInUse = false;
+  // The broker must start on a full disk, because only a running broker can free space.
+  const writeIfSpace = (write: () => void): void => {
+    try {
+      write();
+    } catch (error) {
+      if (!isDiskFull(error)) throw error;
+      logger.warn(
+        { event: 'tls.client_configs_outdated', err: error },
+        'disk is full, client configs not updated',
+      );
+    }
+  };
   return {
     directory: directory.path,
     config: [
@@ -174,9 +186,11 @@ export function createSecureMode(options: {
       isInUse = created || hadPassword;
       if (!isInUse) throw new Error(missingAdminPasswordMessage(directory));
       await running.recordIdentity();
-      directory.saveTokenKey();
       const brokerAddress = formatAddress(advertise ?? toConnectableAddress(running.addresses[0] ?? listen));
-      writeClientConfigs(directory, brokerAddress);
+      writeIfSpace(() => {
+        directory.saveTokenKey();
+        writeClientConfigs(directory, brokerAddress);
+      });
       if (isNewCa) process.stderr.write(formatConnectInstructions(directory, brokerAddress));
       scheduleRenewal(directory, hosts, clock, logger);
     },
@@ -191,7 +205,7 @@ export function createSecureMode(options: {
       const admin = readProfiles(path).profiles[ADMIN];
       // The admin's password must not be sent without TLS.
       if (admin !== undefined && url.protocol === 'https:')
-        writeProfile(path, { ...admin, registry: { url: url.href, auth: 'kafka' } });
+        writeIfSpace(() => writeProfile(path, { ...admin, registry: { url: url.href, auth: 'kafka' } }));
     },
   };
 }

@@ -1,10 +1,22 @@
 import assert from 'node:assert/strict';
-import { chownSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  chownSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import type { Logger } from '@moldau/broker/logger';
+import { SimulatedClock } from '@moldau/runtime/simulated';
 import { readProfiles, writeProfiles } from '../profile/profile-store.ts';
-import { formatConnectInstructions, writeClientConfigs } from './secure-mode.ts';
+import type { BrokerHost } from '../serve/broker-host.ts';
+import { createSecureMode, formatConnectInstructions, writeClientConfigs } from './secure-mode.ts';
 import {
   BROKER_CERT_VALIDITY_DAYS,
   getCertificateHosts,
@@ -95,6 +107,28 @@ test("gives a file that root writes to the directory's owner", { skip: process.g
   directory.renew([], NOW, true);
   assert.equal(statSync(directory.file('broker.pem')).uid, 1234);
 });
+
+test(
+  'starts on a full disk, even if the certificate is due for renewal',
+  { skip: process.platform !== 'linux' },
+  async (t) => {
+    const directory = prepareDirectory(t);
+    for (const name of ['broker.pem', 'token.key'])
+      symlinkSync('/dev/full', directory.file(`${name}.${process.pid}.new`));
+    const logged: string[] = [];
+    const logger = { warn: ({ event }: { event: string }) => logged.push(event) } as unknown as Logger;
+    const listen = { host: 'new.example', port: 9092 };
+    const options = {
+      data: dirname(directory.path),
+      listen,
+      advertise: undefined,
+      clock: new SimulatedClock(),
+    };
+    const running = { addresses: [], ensureUser: async () => false, recordIdentity: async () => {} };
+    await createSecureMode({ ...options, logger }).onStarted(running as unknown as BrokerHost);
+    assert.match(logged.join(), /tls\.client_configs_outdated/);
+  },
+);
 
 test('lists local hosts without duplicates or wildcard addresses', () => {
   const hosts = getLocalHosts('0.0.0.0', 'Kafka.example', '0:0:0:0:0:0:0:1');

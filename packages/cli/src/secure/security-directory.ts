@@ -152,7 +152,12 @@ export class SecurityDirectory {
       this.write('ca.key', ca.key);
       this.write('ca.pem', ca.certificate, WORLD_READABLE_MODE);
     }
-    this.renew(hosts, nowMs);
+    try {
+      this.renew(hosts, nowMs);
+    } catch (error) {
+      // On a full disk, the broker starts with the certificate that it has, and renews it later.
+      if (!isDiskFull(error) || !existsSync(this.file('broker.pem'))) throw error;
+    }
     if (!this.hasPassword)
       this.write('admin.password', `${randomBytes(PASSWORD_BYTES).toString('base64url')}\n`);
     return needsCa;
@@ -208,6 +213,10 @@ export class SecurityDirectory {
   #writeTrustedCas(cas: readonly X509Certificate[]): void {
     this.write('ca.pem', cas.map((ca) => ca.toString()).join(''), WORLD_READABLE_MODE);
   }
+}
+
+export function isDiskFull(error: unknown): boolean {
+  return ['ENOSPC', 'EDQUOT'].includes((error as NodeJS.ErrnoException).code ?? '');
 }
 
 function createNamedCa(nowMs: number): CertificateWithKey {
