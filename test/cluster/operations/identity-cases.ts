@@ -21,7 +21,7 @@ export const IDENTITY_CASES: readonly OperationsCase[] = [
 
 const SHARED_FILES = ['ca.pem', 'ca.key', 'token.key', 'admin.password'];
 /** A long lease keeps a loaded machine from moving partitions. */
-const SECURE = ['--secure', '--lease', '30s'];
+const SECURE = ['--secure', '--lease', '30s', '--set', 'moldau.console.niceness=0'];
 
 /** The data directory of one broker. */
 class Machine {
@@ -69,11 +69,11 @@ class Machine {
     return this.#deployment.cli('certificates', 'rotate-ca', step, ...args);
   }
 
-  get(path: string): Promise<string> {
+  get(path: string, user = 'admin'): Promise<string> {
     return runCommand('curl', [
       '-sk',
       '-u',
-      `admin:${this.read('admin.password')}`,
+      `${user}:${this.read('admin.password')}`,
       `https://${this.#http}${path}`,
     ]);
   }
@@ -119,9 +119,13 @@ async function rotateCa(deployment: Deployment): Promise<void> {
   {
     await using kafka = connect(oldTrust);
     await kafka.admin.topics.create({ topic: 'orders', partitions: 2, replicationFactor: 2 });
+    const { partitions } = await kafka.admin.topics.describe('orders');
+    assert.equal(new Set(partitions.map(({ leader }) => leader)).size, 2);
   }
   const sasl = await createToken(oldTrust);
 
+  // The console's process starts while it knows only the old CA.
+  await a.get('/api/v1/topics', 'nobody');
   await succeeds(a.rotate('prepare'));
   assert.match((await b.rotate('prepare')).stderr, /already prepared/);
   assert.match((await a.rotate('activate')).stderr, /do not trust the new CA: 1 on /);
@@ -149,6 +153,11 @@ async function rotateCa(deployment: Deployment): Promise<void> {
   await load;
   assert.ok(first.running && second.running);
 
+  for (const partition of [0, 1])
+    assert.match(
+      await a.get(`/api/v1/topics/orders/partitions/${partition}/records?offset=0&limit=1`),
+      /"x"/,
+    );
   assert.equal(a.read('ca.pem'), b.read('ca.pem'));
   await assert.rejects(writeToAllBrokers(oldTrust));
   await second.stop();
