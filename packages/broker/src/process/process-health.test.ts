@@ -93,7 +93,7 @@ test('exports a gauge for every check, and the expiry of each certificate', asyn
   health.watchCertificate('SSL', () => 5000);
   const series: string[] = [];
   await health.collect({ set: (...parts: unknown[]) => void series.push(parts.join(' ')) });
-  assert.equal(series.filter((line) => line.startsWith('moldau_health_problem 0')).length, 5);
+  assert.equal(series.filter((line) => line.startsWith('moldau_health_problem 0')).length, 6);
   assert.deepEqual(series.slice(-2), [
     'moldau_health_problem 1 certificate',
     'moldau_tls_certificate_expiry_timestamp_seconds 5 SSL',

@@ -11,8 +11,8 @@ export const HEALTH_CHECKS = [
   'lease',
   'disk_space',
   'offline_partitions',
-  'certificate',
   'identity',
+  'certificate',
 ] as const;
 
 const DAY_MS = 86_400_000;
