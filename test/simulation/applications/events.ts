@@ -7,7 +7,7 @@ import type { Deployment } from './deployment.ts';
 import { formatDuration } from './journal.ts';
 import { type EventName, pick } from './plan.ts';
 import { TOPIC } from './roles.ts';
-import type { System } from './system.ts';
+import type { Reader, System } from './system.ts';
 
 const STEPS = 14;
 const MAX_PARTITIONS = 12;
@@ -99,6 +99,20 @@ async function restartBroker(system: System, verb: 'stop' | 'crash'): Promise<vo
   });
 }
 
+async function setPaused(system: System, reader: Reader, paused: boolean): Promise<void> {
+  await system.settle();
+  for (const instance of reader.deployment.ready) {
+    try {
+      await instance.application.setPaused!(paused);
+    } catch (error) {
+      // A worker writes the target state to Kafka, which fails if its credentials have expired.
+      reader.deployment.crash(instance, error);
+      return await setPaused(system, reader, paused);
+    }
+  }
+  reader.isPaused = paused;
+}
+
 function checkStallsAreVisible({ readers, journal }: System): void {
   for (const { name, deployment } of readers)
     if (deployment.ready.some(({ application }) => application.status?.().state === 'running'))
@@ -132,15 +146,11 @@ const EVENT_BY_NAME: Record<EventName, (system: System) => Promise<void>> = {
 
   async pause(system) {
     const reader = pick(system.world.random, system.readers);
-    await system.settle();
-    const setPaused = async (paused: boolean): Promise<void> => {
-      for (const { application } of reader.deployment.ready) await application.setPaused?.(paused);
-      reader.isPaused = paused;
-    };
-    await setPaused(true);
+    // A share consumer cannot be paused.
+    if (reader.name === 'share') return;
+    await setPaused(system, reader, true);
     await passDowntime(system, `${reader.name} is paused`, Infinity);
-    await system.settle();
-    await setPaused(false);
+    await setPaused(system, reader, false);
   },
 
   async suspend(system) {

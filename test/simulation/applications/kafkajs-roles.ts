@@ -48,5 +48,9 @@ export async function kafkajsConsumer(context: RoleContext): Promise<Application
     eachMessage: ({ partition, message: { offset, headers } }) =>
       context.handle({ id: Number(headers?.id), partition, offset: Number(offset) }),
   });
-  return { ended: ended.promise, close: () => consumer.disconnect() };
+  return {
+    ended: ended.promise,
+    setPaused: (paused) => consumer[paused ? 'pause' : 'resume']([{ topic: TOPIC }]),
+    close: () => consumer.disconnect(),
+  };
 }

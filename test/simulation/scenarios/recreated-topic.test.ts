@@ -55,3 +55,36 @@ for (const handlerSeconds of [3, 8]) {
       );
     }));
 }
+
+test('exactlyOnce() does not commit the offset of a deleted topic for its successor', () =>
+  simulate({}, async (world) => {
+    const kafka = world.connect();
+    await kafka.admin.topics.create(ORDERS);
+    await kafka.producer().send('orders', { value: 'old' });
+    const app = world.connect();
+    const consumer = app.consumer({
+      group: 'g',
+      topics: ['orders'],
+      from: 'earliest',
+      protocol: 'classic',
+      onOffsetReset: () => {},
+    });
+    let isHandling = false;
+    void app.exactlyOnce(consumer, { transactionalId: 'g' }, async () => {
+      isHandling = true;
+      await world.sleep(3 * SECOND);
+    });
+    await world.until(10 * SECOND, () => isHandling);
+
+    await kafka.admin.topics.delete('orders');
+    await world.sleep(5 * SECOND);
+    await kafka.admin.topics.create(ORDERS);
+
+    for (let second = 0; second < 10; second++) {
+      await world.sleep(SECOND);
+      assert.deepEqual(
+        (await kafka.admin.groups.committed('g')).filter(({ offset }) => offset > 0),
+        [],
+      );
+    }
+  }));

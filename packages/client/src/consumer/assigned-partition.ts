@@ -51,6 +51,10 @@ export class OwnedPosition implements OwnedPartition {
     return this.#controller.signal;
   }
 
+  get topicId(): Uint8Array | undefined {
+    return this.assigned.topicId;
+  }
+
   /** Whether this handle is still current. */
   get valid(): boolean {
     return !this.#controller.signal.aborted;

@@ -23,6 +23,8 @@ export interface OwnedPartition extends TopicPartition {
    * partition was revoked or lost.
    */
   readonly signal: AbortSignal;
+  /** The id of the topic that is being read, if known. */
+  readonly topicId?: Uint8Array | undefined;
 }
 
 /** Consecutive records of one partition. */

@@ -115,6 +115,7 @@ export function toOffsets(positions: readonly RangePosition[]): OffsetInTransact
     partition: partition.partition,
     offset: next,
     leaderEpoch,
+    ...(partition.topicId === undefined ? {} : { topicId: partition.topicId }),
   }));
 }
 

@@ -36,6 +36,7 @@ import {
   type TxnOffsetCommitResponse,
 } from '@moldau/protocol/messages/txn-offset-commit';
 import type { Cluster, CoordinatorType } from '../../cluster/cluster.ts';
+import { brokerError } from '../../errors/kafka-error.ts';
 import type { OffsetToCommit, TopicPartition } from '../../record.ts';
 import type { IdAndEpoch } from '../producer-identity.ts';
 import { classifyTransactionError, type TransactionOutcome } from './transaction-errors.ts';
@@ -179,6 +180,22 @@ async function commitOffsets(
   job: OffsetsJob,
 ): Promise<CoordinatorResult> {
   const { groupId, generationId, memberId, groupInstanceId } = job.group;
+  const coordinator = { type: 'group', key: groupId } as const;
+  const recreated = job.offsets.find(({ topic, topicId }) => {
+    const currentId = cluster.image.topics.get(topic)?.id;
+    return topicId && currentId && !isZeroUuid(currentId) && !uuidEquals(topicId, currentId);
+  });
+  if (recreated !== undefined) {
+    // The stale id may also be this client's, if the consumer belongs to another client.
+    void cluster.refreshMetadata().catch(() => {});
+    const error = brokerError(ErrorCode.UNKNOWN_TOPIC_ID, {
+      topic: recreated.topic,
+      group: groupId,
+      message: 'the topic was deleted and recreated, so its old offsets were not committed',
+      abortable: true,
+    });
+    return { outcome: { kind: 'abortable', error, renew: false }, coordinator };
+  }
   const message = newTxnOffsetCommitRequest({
     transactionalId,
     groupId,
@@ -189,7 +206,7 @@ async function commitOffsets(
     topics: byTopic(job.offsets).map(([name, offsets]) =>
       newTxnOffsetCommitRequestTopic({
         name,
-        topicId: cluster.image.topics.get(name)?.id ?? new Uint8Array(16),
+        topicId: offsets[0]!.topicId ?? cluster.image.topics.get(name)?.id ?? new Uint8Array(16),
         partitions: offsets.map(offsetPartition),
       }),
     ),
@@ -217,7 +234,7 @@ async function commitOffsets(
   const missing = outcome.kind === 'ok' && job.offsets.length > 0;
   return {
     outcome: missing ? { kind: 'retry', errorCode: 0, lookUp: false } : outcome,
-    coordinator: { type: 'group', key: groupId },
+    coordinator,
   };
 }
 
