@@ -26,7 +26,13 @@ export async function startConnectWorker(
   process.once('exit', () => worker.signal('SIGKILL'));
   const connectors = {
     access: { 'connector.class': 'tail', topic: 'requests', file, format: 'json' },
-    archive: { 'connector.class': 'files', topics: 'requests', directory: join(home, 'archive') },
+    archive: {
+      'connector.class': 'files',
+      topics: 'requests',
+      directory: join(home, 'archive'),
+      // The sped-up rules would see the default of one minute as a group that never commits.
+      'rotate.interval.ms': '1000',
+    },
   };
   for (const [name, config] of Object.entries(connectors)) await putConnector(address, name, config);
 }
