@@ -14,7 +14,7 @@ import {
 import { runCommand } from '../harness/run-command.ts';
 
 export const IMAGE = 'localhost/moldau';
-export const BUILD_TIMEOUT_MS = 600_000;
+const BUILD_TIMEOUT_MS = 600_000;
 
 const BASE_IMAGE = 'localhost/base';
 const TOOLS = join(cacheDirectory, 'containers');

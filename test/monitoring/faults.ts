@@ -107,7 +107,15 @@ export const FAULTS: readonly Fault[] = [
       const stop = workload.repeat(200, () =>
         runCommand('sh', ['-c', `timeout 2 ${kcat} -C -o 0 & echo record | timeout 2 ${kcat} -P; wait`]),
       );
-      return { remove: () => remove().finally(stop) };
+      return {
+        async remove() {
+          try {
+            await remove();
+          } finally {
+            await stop();
+          }
+        },
+      };
     },
   },
   {
@@ -357,7 +365,11 @@ export const FAULTS: readonly Fault[] = [
       return {
         remove: workload.repeat(10_000, async () => {
           await process.kill();
-          await eventually(isEvicted, POLLING).finally(() => process.start());
+          try {
+            await eventually(isEvicted, POLLING);
+          } finally {
+            await process.start();
+          }
         }),
       };
     },

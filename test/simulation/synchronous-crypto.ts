@@ -11,7 +11,7 @@ export function useSynchronousCrypto(): Disposable {
   crypto.pbkdf2 = (...[password, salt, iterations, size, hash, done]: Pbkdf2) =>
     done(null, crypto.pbkdf2Sync(password, salt, iterations, size, hash));
   crypto.subtle.verify = async (_algorithm, key, signature, data) =>
-    crypto.verify(null, data as Uint8Array, crypto.KeyObject.from(key), signature as Uint8Array);
+    crypto.verify(null, data, crypto.KeyObject.from(key), signature);
   syncBuiltinESMExports();
   return {
     [Symbol.dispose]: () => {

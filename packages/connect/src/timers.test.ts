@@ -146,10 +146,7 @@ test('a request that is forwarded to an unresponsive leader fails', async (t) =>
       scheme: 'http',
       credentials: undefined,
     });
-    const response = app.fetch(
-      new Request('http://follower/connectors/shop', { method: 'DELETE' }),
-      {} as never,
-    );
+    const response = app.fetch(new Request('http://follower/connectors/shop', { method: 'DELETE' }), {});
     await simulation.sleep(91 * SECOND);
     assert.match(await (await response).text(), /forward.*did not respond within 90000 ms/);
   });

@@ -8,7 +8,7 @@ import { COPY_TOPIC, type Kind, PARTITIONS, TOPIC } from './workload.ts';
 /** A burst of jobs then takes several times as long as the acquisition lock. */
 const JOB_MS = 2000;
 
-const [address = '', kind] = process.argv.slice(2) as [string, Kind];
+const [address, kind] = process.argv.slice(2) as [string, Kind];
 const brokers = address.split(',');
 const events = topic(TOPIC, { value: string() });
 const copies = topic(COPY_TOPIC, { value: string() });

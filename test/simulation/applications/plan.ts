@@ -6,8 +6,8 @@ import { SeededRandom } from '@moldau/runtime/simulated';
 import { type Engine, ENGINES } from '../brokers.ts';
 import { DAY, HOUR, SECOND } from '../world.ts';
 
-export const WRITERS = ['producer', 'transactional', 'kafkajs-producer', 'source'] as const;
-export const READERS = [
+const WRITERS = ['producer', 'transactional', 'kafkajs-producer', 'source'] as const;
+const READERS = [
   'consumer',
   'classic',
   'assigned',
@@ -17,7 +17,7 @@ export const READERS = [
   'kafkajs',
   'sink',
 ] as const;
-export const EVENTS = [
+const EVENTS = [
   'backlog',
   'slow-handler',
   'restart',

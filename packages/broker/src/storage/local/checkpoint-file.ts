@@ -45,7 +45,7 @@ export interface PartitionCheckpoint {
 }
 
 /** The part of a partition's recovery that the next startup has to retry. */
-export interface DeferredRecovery {
+interface DeferredRecovery {
   /** The error that made the partition inaccessible. */
   readonly reason: string;
   readonly ranges: readonly WalRange[];
