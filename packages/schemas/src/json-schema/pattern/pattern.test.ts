@@ -90,3 +90,13 @@ void test('applies leading flags', () => {
   assert.equal(new Pattern('(?i)^a').isDisjointFrom(new Pattern('^A')), false);
   assert.throws(() => new Pattern('(?i)a(?=b)'), /Flags require/);
 });
+
+void test('charges the case folding of large ranges to the budget, once', () => {
+  for (const range of ['B-\u{1e942}', String.raw`\S`])
+    assert.throws(() => matches(`(?i)[${range.repeat(10)}]`, 'a', 100_000), { name: 'StepLimitError' });
+  const [pattern, budget] = [
+    new Pattern(String.raw`(?i)^${'\\S'.repeat(10)}[\s\S]$`),
+    new StepBudget(20_000),
+  ];
+  for (let count = 0; count < 10; count++) assert.equal(pattern.test('0123456789 ', budget), true);
+});

@@ -20,6 +20,9 @@ const MAX_GROUP_DEPTH = 50;
 const MAX_RE2_SIZE = 400;
 /** RE2 executes about this many instructions in the time of one step, because few are active at once. */
 const RE2_INSTRUCTIONS_PER_STEP = 16;
+/** With the flag `i`, RE2 compiles a range by looking up each of its code points, up to this one. */
+const MAX_CASED_CODE_POINT = 0x1_e9_43;
+const CASE_LOOKUPS_PER_STEP = 8;
 
 const LEADING_FLAGS = /^\(\?([ims]+)\)/;
 const SURROGATE = /[\ud800-\udfff]/;
@@ -33,6 +36,9 @@ export class Pattern {
   /** True if RE2 can express the pattern, so that matching takes linear time. */
   readonly isLinear: boolean;
   readonly #flags: string;
+  readonly #compileSteps: number;
+  /** Every budget pays for the compilation once, so that the count does not depend on earlier calls. */
+  #chargedBudget: StepBudget | undefined;
   #re2: Matcher | undefined;
   #backtracker: Matcher | undefined;
 
@@ -54,6 +60,9 @@ export class Pattern {
     this.isLinear = re2Size(this.syntax) <= MAX_RE2_SIZE;
     if (flags !== '' && !this.isLinear)
       throw new SyntaxError('Flags require a short pattern without lookarounds and backreferences');
+    this.#compileSteps = flags.includes('i')
+      ? Math.floor(caseLookups(this.syntax) / CASE_LOOKUPS_PER_STEP)
+      : 0;
   }
 
   /**
@@ -62,6 +71,8 @@ export class Pattern {
    * @throws StepLimitError
    */
   test(text: string, budget: StepBudget): boolean {
+    if (this.#chargedBudget !== budget) budget.spend(this.#compileSteps);
+    this.#chargedBudget = budget;
     // RE2 matches code points. Without the Unicode flag, ECMAScript matches code units.
     const usesRe2 = this.isLinear && (this.isUnicode || this.#flags !== '' || !SURROGATE.test(text));
     const matcher = usesRe2
@@ -132,6 +143,19 @@ function re2Size(node: AST.Node): number {
     : 1;
 }
 
+/** Estimates the number of code points whose other cases RE2 looks up. */
+function caseLookups(node: AST.Node): number {
+  const sum = (nodes: readonly AST.Node[]): number =>
+    nodes.reduce((total, item) => total + caseLookups(item), 0);
+  if ('alternatives' in node) return sum(node.alternatives);
+  if ('elements' in node) return sum(node.elements);
+  if (node.type === 'Quantifier') return caseLookups(node.element);
+  if (node.type === 'CharacterClassRange')
+    return Math.max(0, Math.min(node.max.value, MAX_CASED_CODE_POINT) - node.min.value);
+  const isNonSpace = node.type === 'CharacterSet' && node.kind === 'space' && node.negate;
+  return isNonSpace && node.parent.type === 'CharacterClass' ? MAX_CASED_CODE_POINT : 0;
+}
+
 /** ECMAScript's `\s` and `\S`, as the contents of an RE2 character class. */
 const SPACE = String.raw`\t-\r \xa0\x{1680}\x{2000}-\x{200a}\x{2028}\x{2029}\x{202f}\x{205f}\x{3000}\x{feff}`;
 const NON_SPACE =
@@ -151,6 +175,6 @@ function toRe2(node: AST.Node): string {
   if (node.type !== 'CharacterSet') return node.raw;
   if (node.kind === 'any') return ANY_EXCEPT_NEWLINE;
   if (node.kind !== 'space') return node.raw;
-  const ranges = node.negate ? NON_SPACE : SPACE;
-  return node.parent.type === 'CharacterClass' ? ranges : `[${ranges}]`;
+  if (node.parent.type === 'CharacterClass') return node.negate ? NON_SPACE : SPACE;
+  return `[${node.negate ? '^' : ''}${SPACE}]`;
 }
