@@ -78,3 +78,36 @@ test('limits the template of a schema that doubles at each level', () => {
   }
   assert.ok(createTemplate({ type: 'AVRO', text: JSON.stringify(type), references: [] }).length < 50_000);
 });
+
+test('rejects a schema that repeats a long text in its template', () => {
+  const long = 'x'.repeat(50_000);
+  const names = Array.from({ length: 100 }, (_, index) => `f${index}`);
+  const json = (item: object) => ({
+    definitions: { item },
+    properties: Object.fromEntries(names.map((name) => [name, { $ref: '#/definitions/item' }])),
+  });
+  const avro = (type: object) => ({
+    type: 'record',
+    name: 'Outer',
+    fields: names.map((name, index) => ({ name, type: index === 0 ? { name: 'Item', ...type } : 'Item' })),
+  });
+  const proto = (item: string) =>
+    `syntax = "proto3"; message Outer { ${names.map((name, index) => `Item ${name} = ${index + 1};`).join(' ')} }
+     message Item { ${item} }`;
+  for (const [type, definition] of [
+    ['JSON', json({ const: long })],
+    ['JSON', json({ properties: { [long]: true } })],
+    ['AVRO', avro({ type: 'enum', symbols: [long] })],
+    ['AVRO', avro({ type: 'record', fields: [{ name: long, type: 'int' }] })],
+    ['AVRO', avro({ type: 'record', fields: [{ name: 'a', type: 'string', default: long }] })],
+    ['PROTOBUF', proto(`int32 ${long} = 1;`)],
+    ['PROTOBUF', proto(`enum State { ${long} = 0; } State state = 1;`)],
+  ] as const) {
+    const text = typeof definition === 'string' ? definition : JSON.stringify(definition);
+    assert.throws(
+      () => createTemplate({ type, text, references: [] }),
+      /template would exceed|limit for its encoded size/,
+      text.slice(0, 80),
+    );
+  }
+});

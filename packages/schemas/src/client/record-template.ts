@@ -1,8 +1,9 @@
 // Creates an example of the JSON that a schema accepts, as a starting point for a user who writes a record.
 // Not a public API.
 //
-// Invariant: a template has at most MAX_VALUES values, because a schema can be recursive or hostile. It may
-// violate constraints such as a pattern, so the caller must still validate the edited text.
+// Invariant: a template has at most MAX_VALUES values and about MAX_CHARACTERS characters, because a schema
+// can be recursive or hostile. It may violate constraints such as a pattern, so the caller must still
+// validate the edited text.
 
 import { AvroSchemaParser, type AvroType, defaultValue, hasAvroStringKeys } from '../avro/avro-type.ts';
 import { isObject, parseJson } from '../data/json.ts';
@@ -14,6 +15,7 @@ import { withTimeout } from './record-decoder.ts';
 import type { ResolvedSchema } from './registry-client.ts';
 
 const MAX_VALUES = 2000;
+const MAX_CHARACTERS = 1_000_000;
 const MAX_DEPTH = 12;
 const NIL_UUID = '00000000-0000-0000-0000-000000000000';
 const FORMAT_EXAMPLES: ReadonlyMap<unknown, string> = new Map([
@@ -27,6 +29,8 @@ const FORMAT_EXAMPLES: ReadonlyMap<unknown, string> = new Map([
 
 /** Counts one value. Returns false if the template must not grow at this depth. */
 type Admit = (depth: number) => boolean;
+/** Counts a name or a value that the template copies from the schema. It throws if there are too many. */
+type Copy = <Part>(part: Part) => Part;
 
 /**
  * Returns JSON text in the form that `encodeWithSchema()` reads. Protobuf uses the first message.
@@ -36,11 +40,17 @@ type Admit = (depth: number) => boolean;
 export function createTemplate(schema: ResolvedSchema): string {
   let values = 0;
   const admit: Admit = (depth) => depth <= MAX_DEPTH && ++values <= MAX_VALUES;
+  let characters = 0;
+  const copy: Copy = (part) => {
+    characters += JSON.stringify(part)?.length ?? 0;
+    if (characters <= MAX_CHARACTERS) return part;
+    throw new Error(`The template would exceed ${MAX_CHARACTERS} characters. Write the record without it.`);
+  };
   const create = { AVRO: avroTemplate, PROTOBUF: protobufTemplate, JSON: jsonSchemaTemplate }[schema.type];
-  return withTimeout(() => create(schema, admit));
+  return withTimeout(() => create(schema, admit, copy));
 }
 
-function avroTemplate({ text, references }: ResolvedSchema, admit: Admit): string {
+function avroTemplate({ text, references }: ResolvedSchema, admit: Admit, copy: Copy): string {
   const parser = new AvroSchemaParser(false);
   for (const reference of references) parser.parse(reference.text);
   /** @param parents the enclosing types. A recursive type ends with null or an empty array. */
@@ -51,7 +61,10 @@ function avroTemplate({ text, references }: ResolvedSchema, admit: Admit): strin
       case 'record':
         if (parents.includes(type)) return null;
         return Object.fromEntries(
-          Array.from(type.fields, ([name, field]) => [name, example(field.type, inside, field.default)]),
+          Array.from(type.fields, ([name, field]) => [
+            copy(name),
+            example(field.type, inside, field.default),
+          ]),
         );
       case 'array': {
         const item = example(type.items, inside);
@@ -62,11 +75,11 @@ function avroTemplate({ text, references }: ResolvedSchema, admit: Admit): strin
       case 'union': {
         const [first] = type.members;
         const value = first === undefined ? null : example(type.branches[first[1]]!, parents, fallback);
-        return value === null || type.members.size === 1 ? value : { [first![0]]: value };
+        return value === null || type.members.size === 1 ? value : { [copy(first![0])]: value };
       }
       default: {
         const value = defaultValue(type, fallback) ?? type.symbols?.[0] ?? zeroOf(type.schema, type.size);
-        return toPayload(type.schema, value, READABLE);
+        return copy(toPayload(type.schema, value, READABLE));
       }
     }
   };
@@ -82,7 +95,10 @@ function zeroOf(schema: DataSchema, size = 0): unknown {
   return schema.type === 'string' ? '' : schema.type === 'boolean' ? false : 0;
 }
 
-/** Encodes a message in which only the nested messages are present. Decoding it fills in the defaults. */
+/**
+ * Encodes a message in which only the nested messages are present. Decoding it fills in the defaults, and
+ * limits their size.
+ */
 function protobufTemplate(source: ResolvedSchema, admit: Admit): string {
   const codec = protobufFormat().createCodec(source);
   const nested = ({ fields = [] }: DataSchema, depth: number): object =>
@@ -100,7 +116,7 @@ function protobufTemplate(source: ResolvedSchema, admit: Admit): string {
   return stringifyJson(value, schema);
 }
 
-function jsonSchemaTemplate({ text, references }: ResolvedSchema, admit: Admit): string {
+function jsonSchemaTemplate({ text, references }: ResolvedSchema, admit: Admit, copy: Copy): string {
   const documents = new Map(references.map((reference) => [reference.name, parseJson(reference.text)]));
   /** Returns undefined if the value should be left out. */
   const example = (node: unknown, document: unknown, parents: readonly unknown[]): unknown => {
@@ -110,7 +126,7 @@ function jsonSchemaTemplate({ text, references }: ResolvedSchema, admit: Admit):
     const [given] = [node.const, node.default, firstOf(node.examples), firstOf(node.enum)].filter(
       (value) => value !== undefined,
     );
-    if (given !== undefined) return given;
+    if (given !== undefined) return copy(given);
     if (typeof node.$ref === 'string') {
       const [name = '', pointer = ''] = node.$ref.split('#');
       const target = name === '' ? document : documents.get(name);
@@ -122,7 +138,7 @@ function jsonSchemaTemplate({ text, references }: ResolvedSchema, admit: Admit):
     }
     const type = [node.type ?? []].flat().find((each) => each !== 'null');
     if (type === 'string') return FORMAT_EXAMPLES.get(node.format) ?? '';
-    if (type === 'integer' || type === 'number') return node.minimum ?? 0;
+    if (type === 'integer' || type === 'number') return copy(node.minimum ?? 0);
     if (type === 'boolean') return false;
     if (type === 'array') return [recurse(node.items)].filter((item) => item !== undefined);
     const alternative = [node.oneOf ?? node.anyOf ?? []]
@@ -131,7 +147,7 @@ function jsonSchemaTemplate({ text, references }: ResolvedSchema, admit: Admit):
     const parts = [node.allOf ?? [], alternative ?? []].flat().map((part) => recurse(part));
     if (type !== 'object' && node.properties === undefined && !parts.some(isObject)) return parts[0] ?? null;
     const own = Object.entries(isObject(node.properties) ? node.properties : {})
-      .map(([name, property]) => [name, recurse(property)] as const)
+      .map(([name, property]) => [copy(name), recurse(property)] as const)
       .filter(([, value]) => value !== undefined);
     return Object.fromEntries([...parts.filter(isObject).flatMap((part) => Object.entries(part)), ...own]);
   };
