@@ -286,7 +286,7 @@ describe('authorization', () => {
       authorizer: () => (_, subject) => subject?.startsWith('b') === true,
       audit: (entry) => void entries.push(entry),
     });
-    await registry.registry.updateConfig('b2', { alias: 'a' });
+    await registry.registry.updateConfig('b2', { alias: 'a' }, 'admin');
     await run(registry, [
       ['GET /subjects', none, ['b']],
       ['GET /schemas/ids/1/subjects', none, ['b']],

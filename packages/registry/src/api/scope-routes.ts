@@ -30,11 +30,11 @@ const scopedRoutes: readonly Omit<Route, 'resource'>[] = [
     method: 'PUT',
     path: '/config',
     operation: 'ALTER_CONFIGS',
-    async handle({ registry, subject, body, require }) {
+    async handle({ registry, subject, body, owner, require }) {
       const change = parseConfigBody(body);
       // Validation follows an alias with the broker's identity, and its errors describe the target's schemas.
       if (typeof change.alias === 'string') require('READ', qualify(change.alias, contextOf(subject)));
-      const { changed } = await registry.updateConfig(subject, change);
+      const { changed } = await registry.updateConfig(subject, change, owner);
       const { compatibilityLevel: compatibility, ...rest } = change;
       const properties = Object.entries(change).flatMap(([name, value]) => (value === undefined ? [] : name));
       return {
@@ -74,12 +74,12 @@ const scopedRoutes: readonly Omit<Route, 'resource'>[] = [
     method: 'PUT',
     path: '/mode',
     operation: 'ALTER_CONFIGS',
-    async handle({ registry, subject, body, query, require }) {
+    async handle({ registry, subject, body, query, owner, require }) {
       const mode = parseModeBody(body);
       // An import chooses ids, which all subjects of the context have in common.
       if (mode === 'IMPORT' && !isContextScope(subject))
         require('ALTER_CONFIGS', qualify('', contextOf(subject)));
-      const { changed } = await registry.setMode(subject, mode, query.flag('force'));
+      const { changed } = await registry.setMode(subject, mode, query.flag('force'), owner);
       return { json: { mode }, change: changed && { scope: subject, mode } };
     },
   },

@@ -20,3 +20,23 @@ test('accepts the schema of another user after one user has registered all that 
     for (const query of ['', '?permanent=true']) await registry.ok(`DELETE /subjects/mallory-${n}${query}`);
   assert.equal(await register('mallory', count), undefined);
 });
+
+test('keeps the reserve from a user who fills the registry with configs or modes', async () => {
+  for (const [path, body] of [
+    ['config', { compatibilityGroup: 'x'.repeat(200) }],
+    ['mode', { mode: 'READONLY' }],
+  ] as const) {
+    const registry = new MemoryRegistry({ maxStateBytes: 100_000 });
+    const put = (n: number) => registry.errorCode(`PUT /${path}/mallory-${n}`, body, { user: 'mallory' });
+    let count = 0;
+    while ((await put(count)) === undefined) count++;
+    assert.ok(registry.state.bytes < 80_000, path);
+    await registry.register('alice', { schema: '"string"' });
+    await registry.ok('PUT /config/alice', { compatibility: 'FULL' });
+    if (path === 'mode')
+      assert.equal(
+        await registry.errorCode('PUT /mode/mallory-0', { mode: 'READWRITE' }, { user: 'mallory' }),
+        undefined,
+      );
+  }
+});

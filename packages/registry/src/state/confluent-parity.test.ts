@@ -86,6 +86,27 @@ describe('GUIDs', () => {
     }
     assert.notEqual(guids[0], guids[1]);
   });
+
+  it('cannot be imported for the same text with other rules', async () => {
+    const registry = new MemoryRegistry();
+    const body = { schema: '"string"', ruleSet: { domainRules: [{ name: 'encrypt', type: 'ENCRYPT' }] } };
+    const { guid } = await registry.ok(REGISTER, body);
+    await registry.ok('PUT /mode/:.other:', { mode: 'IMPORT' });
+    const target = 'POST /subjects/:.other:a/versions';
+    assert.equal(await registry.errorCode(target, { schema: body.schema, id: 1, guid }), 42205);
+    await registry.ok(target, { ...body, id: 1, guid });
+  });
+
+  it('skip every value that imports have taken in advance', async () => {
+    const registry = new MemoryRegistry();
+    await registry.ok('PUT /mode/:.other:', { mode: 'IMPORT' });
+    for (let id = 1; id <= 3; id++) {
+      const { guid } = await registry.ok(REGISTER, { schema: '"string"' });
+      assert.equal((await registry.ok(`GET /schemas/guids/${guid}`)).schema, '"string"');
+      for (const query of ['', '?permanent=true']) await registry.ok(`DELETE /subjects/a${query}`);
+      await registry.ok('POST /subjects/:.other:a/versions', { ...avroRecord(`f${id}`), id, guid });
+    }
+  });
 });
 
 describe('the default policy', () => {

@@ -6,6 +6,7 @@
 // - A GUID that the registry assigns belongs to no other schema.
 // - While an id or a version exists, its content does not change.
 
+import { hash } from 'node:crypto';
 import type { SchemaAnalysis } from '@moldau/schemas/analyzer/analyzer';
 import type { SchemaType } from '@moldau/schemas/language';
 import type { Update } from '../log/schema-log.ts';
@@ -22,6 +23,7 @@ import {
 import { guidOf } from './guid.ts';
 import {
   fingerprintOf,
+  formatUuid,
   isEmpty,
   MAX_INT32,
   type Reference,
@@ -154,7 +156,10 @@ export class Registration {
         );
       ({ schema } = holder);
     } else if (request.guid !== undefined) {
-      if (this.#state.versionsWithGuid(request.guid).some((other) => other.schema.text !== text))
+      // A schema that was copied to another context keeps its GUID.
+      const differs = (other: StoredSchema): boolean =>
+        other.fingerprint !== fingerprintOf(schema, other.context);
+      if (this.#state.versionsWithGuid(request.guid).some((other) => differs(other.schema)))
         throw notPermitted(`The GUID ${request.guid} belongs to a different schema.`);
       schema = { ...schema, guid: request.guid };
     }
@@ -257,11 +262,12 @@ export class Registration {
   #toStored(content: SchemaContent, context: string, isForeign: boolean): StoredSchema {
     const { type, text, references, metadata, ruleSet } = content;
     const fingerprint = fingerprintOf(content, context);
-    const md5 = guidOf(content);
-    const isTaken = this.#state
-      .versionsWithGuid(md5)
-      .some(({ schema }) => schema.fingerprint !== fingerprint);
-    const guid = isTaken ? fingerprint : md5;
+    const isTaken = (guid: string): boolean =>
+      this.#state.versionsWithGuid(guid).some(({ schema }) => schema.fingerprint !== fingerprint);
+    let guid = guidOf(content);
+    if (isTaken(guid)) guid = fingerprint;
+    // An import can choose any GUID, including the fingerprint of a future schema.
+    while (isTaken(guid)) guid = formatUuid(hash('sha256', guid));
     return { type, text, references, metadata, ruleSet, context, fingerprint, guid, isForeign };
   }
 

@@ -152,21 +152,13 @@ export class Registry {
 
   /** Call sync() first, because an existing version is returned from the local state. */
   async register(request: SchemaRequest): Promise<Written<SubjectVersion>> {
-    let bytesBefore = 0;
     const decide = async (): Promise<Update<SubjectVersion>> => {
       const update = await this.#registration.register(request, this.#options.clock.now());
-      bytesBefore = this.state.bytes;
-      if (update.records.length > 0) {
-        this.#checkSubjectSize(request.subject);
-        this.#reserve.check(request.owner, bytesBefore);
-      }
-      return this.#checkSize(update);
+      if (update.records.length > 0) this.#checkSubjectSize(request.subject);
+      return this.#checkSize(update, request.owner);
     };
     const { records, result } = await decide();
-    if (records.length === 0) return { result, changed: false };
-    const written = await this.#write(decide);
-    this.#reserve.charge(request.owner, bytesBefore, this.state.bytes);
-    return written;
+    return records.length === 0 ? { result, changed: false } : this.#writeFor(request.owner, decide);
   }
 
   deleteVersion(subject: string, version: number | 'latest', permanent: boolean): Promise<Written<number>> {
@@ -181,19 +173,19 @@ export class Registry {
     return this.#write(() => deleteContext(this.state, context));
   }
 
-  updateConfig(scope: string, change: ConfigChange): Promise<Written<void>> {
-    return this.#write(() => this.#checkSize(updateConfig(this.state, scope, change)));
+  updateConfig(scope: string, change: ConfigChange, owner: string): Promise<Written<void>> {
+    return this.#writeFor(owner, () => this.#checkSize(updateConfig(this.state, scope, change), owner));
   }
 
   deleteConfig(scope: string): Promise<Written<Config>> {
     return this.#write(() => deleteConfig(this.state, scope));
   }
 
-  setMode(scope: string, mode: Mode, force: boolean): Promise<Written<void>> {
-    return this.#write(() => {
+  setMode(scope: string, mode: Mode, force: boolean, owner: string): Promise<Written<void>> {
+    return this.#writeFor(owner, () => {
       const update = setMode(this.state, scope, mode, force);
       // Leaving a read-only mode must be possible at the limit, because deletes depend on it.
-      return this.state.mode(scope) === undefined ? this.#checkSize(update) : update;
+      return this.state.mode(scope) === undefined ? this.#checkSize(update, owner) : update;
     });
   }
 
@@ -208,6 +200,18 @@ export class Registry {
     });
   }
 
+  /** Writes an update that can add to the state, and charges the owner for its use of the reserve. */
+  async #writeFor<T>(owner: string, decide: () => Update<T> | Promise<Update<T>>): Promise<Written<T>> {
+    let bytesBefore = 0;
+    const written = await this.#write(async () => {
+      const update = await decide();
+      bytesBefore = this.state.bytes;
+      return update;
+    });
+    this.#reserve.charge(owner, bytesBefore, this.state.bytes);
+    return written;
+  }
+
   /** The limit also bounds the time to compare a request with all versions of the subject. */
   #checkSubjectSize(subject: string): void {
     const { maxStateBytes = MAX_STATE_BYTES } = this.#options;
@@ -219,8 +223,9 @@ export class Registry {
       );
   }
 
-  #checkSize<T>(update: Update<T>): Update<T> {
+  #checkSize<T>(update: Update<T>, owner: string): Update<T> {
     const { maxStateBytes = MAX_STATE_BYTES } = this.#options;
+    if (update.records.length > 0) this.#reserve.check(owner, this.state.bytes);
     for (const { key, value } of update.records) {
       const bytes = Buffer.byteLength(key) + Buffer.byteLength(value ?? '');
       if (bytes > MAX_RECORD_BYTES)
