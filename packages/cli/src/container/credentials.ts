@@ -45,7 +45,10 @@ const BITNAMI_JAAS_FILE = 'kafka_jaas.conf';
 const QUOTED = String.raw`"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'`;
 const JAAS_COMMENT = new RegExp(String.raw`(${QUOTED})|//.*|/\*[^]*?\*/`, 'g');
 /** Captures the optional listener prefix and the body of a `KafkaServer { ... }` section. */
-const JAAS_SECTION = new RegExp(String.raw`(?:([\w-]+)\.)?KafkaServer\s*\{((?:${QUOTED}|[^"'}])*)\}`, 'g');
+const JAAS_SECTION = new RegExp(
+  String.raw`(?<![^\s;}])(?:([\w-]+)\.)?KafkaServer\s*\{((?:${QUOTED}|[^"'}])*)\}`,
+  'g',
+);
 const PLAIN_MODULE = new RegExp(String.raw`[\w.]*\.PlainLoginModule\s(?:${QUOTED}|[^"';])*;`);
 
 /**

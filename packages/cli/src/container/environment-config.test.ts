@@ -199,6 +199,7 @@ describe('credentials', () => {
     const jaas = `
       KafkaClient { ${plain} user_client="no"; };
       // KafkaServer { ${plain} user_removed="no"; };
+      OldKafkaServer { ${plain} user_renamed="no"; };
       KafkaServer {
         org.apache.kafka.common.security.scram.ScramLoginModule required;
         ${plain} /* Alice's password: */

@@ -50,7 +50,8 @@ function add(values: Values): Invocation[] {
   const roles = Object.keys(ROLES).filter((role) => values[role]);
   if (roles.length > 0 && (values['operation'] || values['deny-principal']))
     throw usageFailure(`--${roles[0]} cannot be used with --operation or --deny-principal.`);
-  const grants = ['allow', 'deny'].flatMap((permission) =>
+  // Each ACL is a command of its own. If one fails, no access must be allowed without its exceptions.
+  const grants = ['deny', 'allow'].flatMap((permission) =>
     (values[`${permission}-principal`] ?? []).flatMap((principal) =>
       (values[`${permission}-host`] ?? ['*']).map((host) => [
         '--principal',

@@ -95,6 +95,8 @@ function alter(values: Values): Invocation[] {
 }
 
 function setPassword(user: string, [mechanism, text]: readonly [string, string]): Invocation {
+  if (user === DEFAULT_ENTITY)
+    throw usageFailure(`${mechanism} needs the name of a user. Pass --entity-name.`);
   // As in Kafka, the password extends to the end, so it can contain commas.
   const [, iterations, password] = /^(?:iterations=(\d+),)?password=([^]+)$/.exec(text) ?? [];
   if (password === undefined)

@@ -45,6 +45,7 @@ test('translates the health checks and init commands of compose files', () => {
       'quotas set --user a --quota producer_byte_rate=1',
     'kafka-acls --add --allow-principal User:a --consumer --topic t --group g': `acls add --topic t ${acl} --operation read,describe; acls add --group g ${acl} --operation read`,
     'kafka-acls --add --deny-principal User:a --topic t --resource-pattern-type PREFIXED': `acls add --topic t --prefixed ${acl} --deny --operation all`,
+    'kafka-acls --add --allow-principal User:* --deny-principal User:a --topic t': `acls add --topic t ${acl} --deny --operation all; acls add --topic t --principal User:* --host * --operation all`,
   }))
     assert.equal(translate(line), expected);
 });
@@ -59,6 +60,8 @@ test('rejects what it cannot translate', () => {
     'kafka-configs --alter --topic a --add-config x=1,2': /must have the form/,
     'kafka-configs --alter --user a --add-config SCRAM-SHA-256=[password=b],SCRAM-SHA-512=[password=c]':
       /same password/,
+    'kafka-configs --alter --entity-type users --entity-default --add-config SCRAM-SHA-256=[password=b]':
+      /needs the name of a user/,
     'kafka-acls --add --topic a': /needs a resource, and --allow-principal/,
     'cub kafka-ready -z a:1 1 20': /not support -z/,
     constructor: /is not supported/,
