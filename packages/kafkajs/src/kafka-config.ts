@@ -136,11 +136,11 @@ export async function toConnectOptions(
 function toTransportOptions({
   ssl,
   socketFactory,
-  runtime = {},
+  runtime,
 }: KafkaConfig): Pick<ConnectOptions, 'tls' | 'runtime'> {
   if (socketFactory !== undefined)
     return { runtime: { ...runtime, network: new SocketFactoryNetwork(socketFactory, ssl) } };
-  return ssl === undefined || ssl === false ? { runtime } : { runtime, tls: ssl };
+  return { ...(runtime && { runtime }), ...(ssl === undefined || ssl === false ? {} : { tls: ssl }) };
 }
 
 export function requestTimeout(config: KafkaConfig): number {

@@ -13,7 +13,7 @@ import { Subscription } from './subscription.ts';
 import { TopicWatcher } from './topic-watcher.ts';
 
 const ID = new Uint8Array(16).fill(1);
-const info = (name: string): TopicInfo => ({ name, id: ID, internal: false }) as TopicInfo;
+const info = (name: string): TopicInfo => ({ name, id: ID, internal: false, partitions: [] });
 const createImage = (...names: string[]): ClusterImage =>
   ({ topics: new Map(names.map((name) => [name, info(name)])) }) as unknown as ClusterImage;
 
@@ -34,6 +34,7 @@ function createWatcher(subscribed: (string | RegExp)[], interval = 1_000, image 
     topics: async () => new Map((await topicList.promise).map((topic) => [topic.name, topic])),
     retryBackoff: { initial: 10, max: 100 },
     clock: {
+      now: () => 0,
       setTimer: (wait: number, callback: () => void) => {
         waits.push(wait);
         timers.push(callback);
