@@ -36,7 +36,7 @@ export interface Instance {
   isStopping: boolean;
 }
 
-export interface DeploymentOptions {
+interface DeploymentOptions {
   readonly name: string;
   readonly replicas: number;
   readonly world: World;

@@ -160,7 +160,7 @@ function isBefore({ topic, position }: Entry, other: Entry): boolean {
   return position.partition === other.position.partition && position.offset < other.position.offset;
 }
 
-export interface Guarantees {
+interface Guarantees {
   /** `once`: no record is delivered twice. `ordered`: at least once, in order. `unordered`: at least once. */
   readonly delivery: 'once' | 'ordered' | 'unordered';
   readonly from: Plan['from'];
