@@ -31,7 +31,7 @@ export class Workload {
     const workload = new Workload(connect({ brokers: bootstrap.split(','), requestTimeout: 10_000 }));
     const { admin } = workload.kafka;
     const layout = { partitions: PARTITIONS, replicationFactor: brokers.length };
-    for (const topic of ['orders', 'payments', 'mails', 'media'])
+    for (const topic of ['orders', 'payments', 'mails', 'media', 'refunds'])
       await admin.topics.create({ topic, ...layout });
     const configs = { 'errors.deadletterqueue.group.enable': 'true' };
     await admin.topics.create({ topic: 'dlq.mails', ...layout, configs });
@@ -44,6 +44,7 @@ export class Workload {
     workload.#transact();
     workload.#consume();
     workload.#consumeShared();
+    workload.#waitForFirstRecord();
     return workload;
   }
 
@@ -78,6 +79,15 @@ export class Workload {
         autoCommit: { interval: 500 },
       });
       for await (const _ of consumer) while (this.consumerIsStuck) await delay(100);
+    });
+  }
+
+  /** This group never commits. That is healthy, because its topic is empty. */
+  #waitForFirstRecord(): void {
+    this.repeat(500, async () => {
+      const options = { group: 'support', topics: ['refunds'], autoCommit: false } as const;
+      await using consumer = this.kafka.consumer(options);
+      for await (const _ of consumer);
     });
   }
 

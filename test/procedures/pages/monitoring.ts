@@ -67,7 +67,6 @@ const securedScraping = defineProcedure({
 const healthReport = defineProcedure({
   name: 'health-report',
   modes: SECURE,
-  short: 'local-secure',
   blocks: { report: 'http.md#authentication' },
   async run(site, { report }) {
     const { host } = site;

@@ -173,7 +173,7 @@ const stuckGroups = defineProcedure({
     const secured = site.isSecure ? `--command-config ${SECURITY}/java.properties` : '';
     await host.sh(`kafka-console-share-consumer.sh --bootstrap-server host-1:9092 ${secured} \\
       --group mailers --topic orders --max-messages 1 --release`);
-    await assertShows(site, shareStuck, /^mailers +share/im);
+    await assertShows(site, shareStuck, /^mailers +Empty +share /m);
     await assertShows(site, shareLagging, /^mailers +orders +0 +0 +2 +2\b/m);
   },
 });
@@ -181,7 +181,6 @@ const stuckGroups = defineProcedure({
 const resources = defineProcedure({
   name: 'runbook-resources',
   modes: EVERY_MODE,
-  short: 'local-secure',
   blocks: {
     connections: 'runbook.md#moldauconnectionsrejected',
     openFiles: 'runbook.md#moldauopenfilesnearlimit',

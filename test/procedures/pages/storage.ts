@@ -126,10 +126,9 @@ const fullDisk = defineProcedure({
     const records = `base64 -w 500000 /dev/zero | ${site.kcat()} -P -t orders -X queue.buffering.max.kbytes=8000`;
     const producer = await host.start(`echo READY now; ${records}`);
     await eventually(async () => assert.match(await host.journal(), /storage\.disk_full/), POLLING);
-    await producer.kill();
     for (const block of [full, low]) await assertShows(site, block, /\/var\/lib\/moldau$[^]*orders/m);
 
-    await site.restartBroker();
+    await producer.kill();
     await host.run(retention, { replace: { '86400000': '1000' } });
     await site.produce('payments', ['new']);
     assert.deepEqual(await site.consume('payments'), ['kept', 'new']);
