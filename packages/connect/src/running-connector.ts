@@ -258,7 +258,9 @@ async function openSource(
   );
   source.ended?.then(
     () => scope.stop(),
-    (error: unknown) => scope.fail(errorMessage(error)),
+    // An abandoned source rejects at its next write. The task may be running again by then.
+    (error: unknown) =>
+      scope.isOver ? scope.logStopError(errorMessage(error)) : scope.fail(errorMessage(error)),
   );
   const ended = whenAborted(scope.signal).then(async () => {
     await scope.close(() => source.close());

@@ -156,3 +156,78 @@ test('a source that ignores its signal cannot send or store offsets after it has
     for (const write of writes) await assert.rejects(write, /The source has stopped/);
     assert.deepEqual(worker.offsets.all('shop'), []);
   }));
+
+test('a sink that was retrying reports an outage of Kafka', () =>
+  SimulatedConnect.run(async (simulation) => {
+    await simulation.createTopic('clicks');
+    await simulation.produce('clicks', 1);
+    const write = () => Promise.reject(new RetriableError('The destination is down.'));
+    const worker = await simulation.startWorker([sink(() => ({ write }))]);
+    await worker.writeConfigs(SINK);
+    await simulation.sleep(10 * SECOND);
+    assert.equal(status(worker), 'RUNNING retrying The destination is down.');
+    await simulation.cluster.stop();
+    await simulation.sleep(MINUTE);
+    assert.match(status(worker), /^RUNNING stalled no broker can be reached/);
+    await simulation.cluster.start();
+    await simulation.sleep(MINUTE);
+    assert.equal(status(worker), 'RUNNING retrying The destination is down.');
+  }));
+
+test('a sink stops reporting the error of a partition that it has lost', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const { network } = simulation.cluster;
+    const broker = simulation.cluster.address(0).host;
+    await simulation.createTopic('clicks');
+    await simulation.produce('clicks', 1);
+    let isDown = true;
+    const write = async (): Promise<void> => {
+      if (isDown) throw new RetriableError('The destination is down.');
+    };
+    const worker = await simulation.startWorker([sink(() => ({ write }))]);
+    await worker.writeConfigs(SINK);
+    await simulation.sleep(10 * SECOND);
+    network.partition('worker', broker);
+    await simulation.sleep(MINUTE);
+    // Another member of the group takes the partition, and processes its record.
+    isDown = false;
+    const other = simulation.kafka.consumer({ group: 'connect-shop', topics: ['clicks'], from: 'earliest' });
+    for await (const record of other) {
+      other.processed(record);
+      break;
+    }
+    await other.close();
+    network.heal('worker', broker);
+    await simulation.sleep(2 * MINUTE);
+    assert.equal(status(worker), 'RUNNING');
+  }));
+
+test('a source that is stopped during an outage of Kafka is not logged as failed', () =>
+  SimulatedConnect.run(async (simulation) => {
+    await simulation.createTopic('clicks');
+    // The source of the guide "Writing a connector".
+    const ticks = source(async ({ clock, signal, send, offsets }) => {
+      const stored = await offsets();
+      const run = async (): Promise<void> => {
+        for (let n = 0; !signal.aborted; n++) {
+          await send({ value: n });
+          await stored.set({}, { n });
+          await new Promise<void>((resolve) => clock.setTimer(SECOND, resolve));
+        }
+      };
+      const ended = run();
+      return { ended, close: () => ended };
+    });
+    const worker = await simulation.startWorker([ticks]);
+    await worker.writeConfigs(SOURCE);
+    await simulation.sleep(2.5 * SECOND);
+    await simulation.cluster.stop();
+    await simulation.sleep(50 * SECOND);
+    await simulation.cluster.start();
+    await simulation.sleep(30 * SECOND);
+    assert.equal(status(worker), 'RUNNING');
+    const events = simulation.logged
+      .map(({ event }) => event)
+      .filter((event) => event.startsWith('connector.'));
+    assert(events.includes('connector.stop_failed') && !events.includes('connector.failed'), events.join());
+  }));

@@ -145,7 +145,7 @@ export class TaskScope {
     await this.call('Closing the connector', close).catch((error: unknown) => {
       const reason = errorMessage(error);
       // A source's close() often returns the promise whose rejection has already failed the task.
-      if (!(error instanceof Abandoned) && reason !== this.#failure) this.#logStopError(reason);
+      if (!(error instanceof Abandoned) && reason !== this.#failure) this.logStopError(reason);
     });
   }
 
@@ -161,22 +161,23 @@ export class TaskScope {
     const isExpected = error instanceof ConnectorFailure || error instanceof KafkaError;
     const stack = error instanceof Error && !isExpected ? `\n${error.stack}` : '';
     const description = `Unhandled ${kind} in the connector: ${asSentence(errorMessage(error))}${stack}`;
-    if (this.signal.aborted) this.#logStopError(description);
+    if (this.signal.aborted) this.logStopError(description);
     else currentScope.run(undefined, () => this.fail(description));
+  }
+
+  /** Logs an error of a connector that is stopping or has stopped. */
+  logStopError(reason: string): void {
+    this.logger.warn({ event: 'connector.stop_failed', reason }, 'connector did not stop cleanly');
   }
 
   #abandonCalls(): void {
     this.end();
     for (const { name, abandon } of this.#calls) {
       const reason = `${name} had not finished ${STOP_TIMEOUT_MS / 1000} s after the task was stopped.`;
-      this.#logStopError(reason);
+      this.logStopError(reason);
       abandon(new Abandoned(reason));
     }
     this.#calls.clear();
-  }
-
-  #logStopError(reason: string): void {
-    this.logger.warn({ event: 'connector.stop_failed', reason }, 'connector did not stop cleanly');
   }
 
   #logStall(): void {

@@ -14,7 +14,14 @@
 // - A delivery failure is either retried and shown in the status, or fails the task. A failed periodic offset
 //   commit is retried at the next interval, and stalls the task if the failure persists.
 
-import type { Consumer, Kafka, OwnedPartition, FetchedRecords, TopicPartition } from '@moldau/client';
+import {
+  type Consumer,
+  type FetchedRecords,
+  type Kafka,
+  KafkaError,
+  type OwnedPartition,
+  type TopicPartition,
+} from '@moldau/client';
 import { EXTERNAL_OFFSETS_METADATA } from '@moldau/client/internal';
 import type { Timer } from '@moldau/runtime';
 import {
@@ -388,6 +395,20 @@ export class SinkTask {
     return true;
   }
 
+  /**
+   * Forgets the errors of deliveries that are no longer retried. The revoke listener does not run for a
+   * partition that the consumer has lost, for example because its session has expired.
+   */
+  #forgetStaleErrors(): void {
+    for (const [name, { partition }] of this.#pipelines) {
+      const { aborted, reason } = partition.signal;
+      if (!aborted) continue;
+      this.#errors.delete(name);
+      const hasMoved = reason instanceof KafkaError && reason.code === 'POSITION_MOVED';
+      if (!hasMoved) this.#rewinds.delete(name);
+    }
+  }
+
   #updateStallReason(): void {
     const { status } = this.#consumer;
     const reason = status.state === 'stalled' ? status.reason : this.#commitStallReason();
@@ -421,6 +442,7 @@ export class SinkTask {
 
   #scheduleTick(): void {
     this.#timer = this.#options.kafka.cluster.clock.setTimer(TICK_MS, () => {
+      this.#forgetStaleErrors();
       this.#updateStallReason();
       for (const pipeline of this.#pipelines.values())
         pipeline.tick().then(
