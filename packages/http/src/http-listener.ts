@@ -339,7 +339,7 @@ export class HttpListener {
     if (denial !== undefined) throw new HttpError(403, denial);
     if (request.socket.destroyed) return;
     const owner = user === undefined ? clientAddress : `User:${user}`;
-    const release = this.#admit(request, owner);
+    const release = this.#admit(request, owner, user !== undefined);
     try {
       await this.#withBody(request, owner, mount, async () => {
         const app = await loadApp(mount);
@@ -354,9 +354,10 @@ export class HttpListener {
   }
 
   /** @throws HttpError 429 if the owner has too many requests in progress */
-  #admit(request: IncomingMessage, owner: string): () => void {
+  #admit(request: IncomingMessage, owner: string, isAuthenticated: boolean): () => void {
     const { socket } = request;
     const release = this.#requests.admit(owner, {
+      isAuthenticated,
       isWaitingForClient: () => !socket.destroyed && (!request.complete || socket.writableLength > 0),
       abort: () => void socket.destroy(),
     });
