@@ -7,6 +7,7 @@ import { readFileSync } from 'node:fs';
 import { Option, type Command } from 'commander';
 import { usageFailure } from '../command/command-failure.ts';
 import { clientCommand, commandAction, type CommandContext } from '../command/client-command.ts';
+import { EXIT } from '../command/exit-code.ts';
 import { integerInRange } from '../command/option-values.ts';
 
 interface SetOptions {
@@ -46,7 +47,7 @@ export function addUsersSet(parent: Command): void {
           generate === true
             ? randomBytes(GENERATED_BYTES).toString('base64url')
             : await readPassword(context, options, user);
-        await (
+        const result = await (
           await context.admin()
         ).users.set(
           { user, password, mechanism, ...(iterations === undefined ? {} : { iterations }) },
@@ -59,6 +60,9 @@ export function addUsersSet(parent: Command): void {
             ...(generate === true ? [`Password (shown only once): ${password}`] : []),
           ],
         });
+        if (result === undefined) return EXIT.ok;
+        context.note(`user ${user}: ${result.warning}`);
+        return EXIT.partial;
       }),
     );
 }

@@ -19,6 +19,7 @@ import {
 } from '@moldau/protocol/messages/describe-user-scram-credentials';
 import { ErrorCode } from '@moldau/protocol';
 import { AclOperation } from '@moldau/protocol/acls';
+import type { BrokerConfig } from '../../config/broker-config.ts';
 import { errorOutcome, type Outcome } from '../../config/outcome.ts';
 import type { ScramCredential } from '../../metadata/image/credentials.ts';
 import {
@@ -26,6 +27,7 @@ import {
   type CredentialUpsertion,
   describeCredentials,
   MAX_ALTERATIONS,
+  saltedPassword,
   toScramCredential,
 } from '../../security/scram-credentials.ts';
 import { defineApi, succeeded } from '../define-api.ts';
@@ -36,6 +38,12 @@ const TOO_MANY_ALTERATIONS = errorOutcome(
   ErrorCode.POLICY_VIOLATION,
   `A request can alter at most ${MAX_ALTERATIONS} credentials.`,
 );
+
+/** The message of a successful result. Kafka's clients ignore it. Ours recognizes the prefix. */
+const STATIC_PASSWORD_WARNING =
+  "Warning: The SCRAM credentials were changed, but the user's password in the broker's config still works " +
+  'with PLAIN and over HTTP. Change or remove the user in sasl.jaas.config or KAFKA_CLIENT_USERS, and ' +
+  'restart every broker.';
 
 export const alterUserScramCredentials = defineApi<
   AlterUserScramCredentialsRequest,
@@ -81,17 +89,36 @@ export const alterUserScramCredentials = defineApi<
       alterCredentials(image, deletions, upsertions, (upsertion) => hashed.get(upsertion) as ScramCredential),
     );
     if (result === undefined) return respondToAllWith(failure);
-    for (const { user } of result.filter(succeeded))
-      if (broker.config.listeners.some(({ sasl }) => sasl?.plainUsers?.has(user)))
-        broker.logger.warn(
-          { event: 'auth.static_password_remains', user },
-          'user keeps its PLAIN password from sasl.jaas.config',
-        );
-    return newAlterUserScramCredentialsResponse({
-      results: result.map((result) => newAlterUserScramCredentialsResult(result)),
-    });
+    const results = result.map((result) => newAlterUserScramCredentialsResult(result));
+    const upsertionsByUser = new Map(upsertions.map((upsertion) => [upsertion.name, upsertion]));
+    for (const altered of results.filter(succeeded)) {
+      const { user } = altered;
+      await scheduler.yieldIfNeeded(connection);
+      if (!(await hasOtherStaticPassword(broker.config, user, upsertionsByUser.get(user)))) continue;
+      broker.logger.warn(
+        { event: 'auth.static_password_remains', user },
+        'user keeps its PLAIN password from sasl.jaas.config',
+      );
+      altered.errorMessage = STATIC_PASSWORD_WARNING;
+    }
+    return newAlterUserScramCredentialsResponse({ results });
   },
 });
+
+/** Returns true if a listener's config gives the user a password other than that of `upsertion`. */
+async function hasOtherStaticPassword(
+  { listeners }: BrokerConfig,
+  user: string,
+  upsertion: CredentialUpsertion | undefined,
+): Promise<boolean> {
+  for (const password of new Set(listeners.flatMap(({ sasl }) => sasl?.plainUsers?.get(user) ?? [])))
+    if (
+      upsertion === undefined ||
+      !(await saltedPassword(password, upsertion, false)).equals(upsertion.saltedPassword)
+    )
+      return true;
+  return false;
+}
 
 export const describeUserScramCredentials = defineApi<
   DescribeUserScramCredentialsRequest,

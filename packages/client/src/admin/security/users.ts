@@ -40,6 +40,8 @@ const DIGESTS = {
 const MIN_ITERATIONS = 4_096;
 const MAX_ITERATIONS = 16_384;
 const SALT_BYTES = 20;
+/** Starts the message of a successful result that has a warning. */
+const WARNING_PREFIX = 'Warning: ';
 
 interface ScramUser {
   readonly user: string;
@@ -61,6 +63,14 @@ interface UserToDelete {
   readonly mechanism?: ScramMechanism;
 }
 
+/**
+ * A change succeeded, but the user still has other access. Moldau reports this if the broker's config gives
+ * the user a PLAIN password. Kafka never reports it.
+ */
+interface UserWarning {
+  readonly warning: string;
+}
+
 export interface UsersAdmin {
   /** Lists all users with SCRAM credentials. */
   list(options?: CallOptions): Promise<readonly ScramUser[]>;
@@ -77,12 +87,12 @@ export interface UsersAdmin {
    *
    * Per-user errors: UNACCEPTABLE_CREDENTIAL, CLUSTER_AUTHORIZATION_FAILED.
    */
-  readonly set: OneOrMany<UserToSet, void, CallOptions, string>;
+  readonly set: OneOrMany<UserToSet, UserWarning | undefined, CallOptions, string>;
   /**
    * Deletes the credentials of users. Fails with RESOURCE_NOT_FOUND if there is no credential to delete. A
    * call must not list the same user twice.
    */
-  readonly delete: OneOrMany<UserToDelete, void, CallOptions, string>;
+  readonly delete: OneOrMany<UserToDelete, UserWarning | undefined, CallOptions, string>;
 }
 
 const describeApi = {
@@ -150,13 +160,14 @@ async function setUsers(
   context: AdminContext,
   users: readonly UserToSet[],
   options: CallOptions,
-): Promise<Results<string, void>> {
+): Promise<Results<string, UserWarning | undefined>> {
   const names = requireDistinctNames(users);
   for (const user of users) validateUserToSet(user);
   const call = withSharedDeadline(context.cluster.clock, options);
   // The changes reuse this connection, so a user who changes its own password need not authenticate again.
   const current = [...(await describeUsers(context, names, 'controller', call))];
   const errors = new Map<string, KafkaError>();
+  const warnings = new Map<string, UserWarning>();
   for (const { item, error } of current)
     if (error !== undefined && error.code !== 'RESOURCE_NOT_FOUND') errors.set(item, error);
   for (const mechanism of MECHANISMS) {
@@ -168,33 +179,34 @@ async function setUsers(
       return toUpsertion(context, input, mechanism, iterations ?? MIN_ITERATIONS);
     });
     const build = (batch: ScramCredentialUpsertion[]) => ({ upsertions: batch, deletions: [] });
-    for (const { item, error } of await alter(context, await Promise.all(upsertions), build, call))
+    for (const { item, value, error } of await alter(context, await Promise.all(upsertions), build, call))
       if (error !== undefined) errors.set(item, error);
+      else if (value !== undefined) warnings.set(item, value);
   }
-  return toResults(names, errors);
+  return toResults(names, errors, warnings);
 }
 
 async function deleteUsers(
   context: AdminContext,
   users: readonly UserToDelete[],
   options: CallOptions,
-): Promise<Results<string, void>> {
+): Promise<Results<string, UserWarning | undefined>> {
   const names = requireDistinctNames(users);
   for (const { mechanism } of users) if (mechanism !== undefined) mechanismId(mechanism);
   const call = withSharedDeadline(context.cluster.clock, options);
   const [errors, notFound] = [new Map<string, KafkaError>(), new Map<string, KafkaError>()];
-  const deleted = new Set<string>();
+  const deleted = new Map<string, UserWarning | undefined>();
   for (const mechanism of MECHANISMS) {
     const deletions = users
       .filter((input) => (input.mechanism ?? mechanism) === mechanism)
       .map(({ user }) => ({ name: user, mechanism: mechanismId(mechanism) }));
     const build = (batch: ScramCredentialDeletion[]) => ({ upsertions: [], deletions: batch });
-    for (const { item, error } of await alter(context, deletions, build, call))
-      if (error === undefined) deleted.add(item);
+    for (const { item, value, error } of await alter(context, deletions, build, call))
+      if (error === undefined) deleted.set(item, value);
       else (error.code === 'RESOURCE_NOT_FOUND' ? notFound : errors).set(item, error);
   }
   for (const [user, error] of notFound) if (!deleted.has(user) && !errors.has(user)) errors.set(user, error);
-  return toResults(names, errors);
+  return toResults(names, errors, deleted);
 }
 
 function requireDistinctNames(users: readonly { readonly user: string }[]): string[] {
@@ -205,9 +217,15 @@ function requireDistinctNames(users: readonly { readonly user: string }[]): stri
   return names;
 }
 
-function toResults(names: readonly string[], errors: ReadonlyMap<string, KafkaError>): Results<string, void> {
-  return new Results<string, void>(
-    names.map((item) => (errors.has(item) ? { item, error: errors.get(item)! } : { item, value: undefined })),
+function toResults(
+  names: readonly string[],
+  errors: ReadonlyMap<string, KafkaError>,
+  warnings: ReadonlyMap<string, UserWarning | undefined>,
+): Results<string, UserWarning | undefined> {
+  return new Results<string, UserWarning | undefined>(
+    names.map((item) =>
+      errors.has(item) ? { item, error: errors.get(item)! } : { item, value: warnings.get(item) },
+    ),
   );
 }
 
@@ -219,8 +237,8 @@ async function alter<Item extends { readonly name: string }>(
     deletions: ScramCredentialDeletion[];
   },
   options: CallOptions,
-): ReturnType<typeof executeBatch<string, void>> {
-  const results = await executeBatch<Item, void>(
+): Promise<Results<string, UserWarning | undefined>> {
+  const results = await executeBatch<Item, UserWarning | undefined>(
     context,
     {
       description: 'altering SCRAM credentials',
@@ -235,7 +253,7 @@ async function alter<Item extends { readonly name: string }>(
         );
         return batch.map(({ name }) => {
           const found = response.message.results.find(({ user }) => user === name);
-          if (found?.errorCode === 0) return { value: undefined };
+          if (found?.errorCode === 0) return { value: toWarning(found.errorMessage) };
           const errorCode = found?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
           return { errorCode, message: found?.errorMessage ?? null };
         });
@@ -244,6 +262,10 @@ async function alter<Item extends { readonly name: string }>(
     options,
   );
   return results.mapItems(({ name }) => name);
+}
+
+function toWarning(message: string | null): UserWarning | undefined {
+  return message?.startsWith(WARNING_PREFIX) ? { warning: message.slice(WARNING_PREFIX.length) } : undefined;
 }
 
 function validateUserToSet({
