@@ -7,4 +7,4 @@ export {
   type RequestInterceptor,
 } from './network/dispatcher.ts';
 export type { HealthReport } from './observability/health/health-report.ts';
-export { ensureUser } from './process/first-user.ts';
+export { ensureUser, type StartupUserOutcome } from './process/first-user.ts';

@@ -146,6 +146,7 @@ interface ServeOptions extends DeploymentOptions, HttpOptions {
   readonly brokers: number;
   /** The password that was read from --admin-password-file. */
   readonly adminPasswordFile?: string;
+  readonly resetAdmin?: boolean;
   readonly config?: string;
   readonly set?: readonly string[];
   readonly configFromEnv?: boolean;
@@ -176,10 +177,14 @@ export function addServe(program: Command): void {
     .addOption(
       new Option(
         '--admin-password-file <file>',
-        'create the SCRAM user "admin" with the password in this file, unless the user exists',
+        'create the SCRAM user "admin" with the password in this file, unless it exists or was removed',
       )
         .argParser(readPasswordFile)
         .conflicts('secure'),
+    )
+    .option(
+      '--reset-admin',
+      'after a lockout: give "admin" the password of --secure or --admin-password-file, even if it was removed',
     )
     .option('--config <file>', "a config file in the format of Kafka's server.properties")
     .option('--set <key=value>', 'set one config, overriding the file; may be repeated', collect)
@@ -237,6 +242,11 @@ async function serve(commandLine: ServeOptions): Promise<void> {
     process.exitCode = 2;
     return;
   }
+  if (commandLine.resetAdmin && !commandLine.secure && commandLine.adminPasswordFile === undefined) {
+    process.stderr.write('moldau: --reset-admin needs a password. Add --secure or --admin-password-file.\n');
+    process.exitCode = 2;
+    return;
+  }
   const readsEnvironment = commandLine.configFromEnv ?? fromEnv === 'true';
   const containerMode = readsEnvironment
     ? (await import('./container/container-mode.ts')).createContainerMode(commandLine, logger)
@@ -271,9 +281,10 @@ async function serve(commandLine: ServeOptions): Promise<void> {
   try {
     http = await startHttpService(options, loaded.config, { clock, logger });
     running = await start();
-    if (secureMode) await secureMode.onStarted(running);
+    if (secureMode) await secureMode.onStarted(running, options.resetAdmin);
     else await running.recordIdentity();
-    if (options.adminPasswordFile !== undefined) await running.ensureUser('admin', options.adminPasswordFile);
+    if (options.adminPasswordFile !== undefined)
+      await running.ensureUser('admin', options.adminPasswordFile, options.resetAdmin);
     await containerMode?.onStarted(running);
     await http?.onStarted(running);
     if (secureMode && http?.registryUrl !== undefined) secureMode.onRegistryStarted(http.registryUrl);

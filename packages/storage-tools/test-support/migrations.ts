@@ -174,6 +174,12 @@ function comparableMetadata(image: MetadataImage): unknown {
     return { name, id, internal, epochs: partitions.map(({ leaderEpoch }) => leaderEpoch) };
   });
   const configs = { topicConfigs, brokerConfigs, groupConfigs, clientMetricsConfigs };
-  const users = { acls, scramCredentials, delegationTokens, logouts: image.logouts };
+  const users = {
+    acls,
+    scramCredentials,
+    delegationTokens,
+    logouts: image.logouts,
+    startupUsers: image.startupUsers,
+  };
   return { clusterId, topicSummaries, ...configs, features, clientQuotas, ...users, nextProducerId };
 }

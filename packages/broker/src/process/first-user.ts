@@ -1,6 +1,9 @@
 // Creates the first administrator of a secured broker. No client can do this, because no user exists yet to
 // authenticate as.
+//
+// Invariant: a user that was removed is created again only on request, and with a warning.
 import { randomBytes } from 'node:crypto';
+import type { MetadataChange } from '../metadata/image/change.ts';
 import { type ScramCredential, scramKey, ScramMechanism } from '../metadata/image/credentials.ts';
 import type { MetadataImage } from '../metadata/image/image.ts';
 import { saltedPassword, toScramCredential } from '../security/scram-credentials.ts';
@@ -10,18 +13,21 @@ const ITERATIONS = 8192;
 const SALT_BYTES = 24;
 const MECHANISMS = Object.values(ScramMechanism);
 
+/** With `exists` and `removed`, the password was not stored. */
+export type StartupUserOutcome = 'created' | 'reset' | 'exists' | 'removed';
+
 /**
- * Creates a user with credentials for both SCRAM mechanisms. If the user already exists, returns false and
- * leaves the existing password unchanged.
+ * Creates a user with credentials for both SCRAM mechanisms, unless the user exists or was removed after an
+ * earlier call on any broker of the cluster.
  *
- * @param replace if true, an existing user that has another password gets this one
+ * @param replace if true, a user that was removed or has another password gets this password
  */
 export async function ensureUser(
-  { context: { metadata } }: Broker,
+  { context: { metadata, logger } }: Broker,
   name: string,
   password: string,
   replace = false,
-): Promise<boolean> {
+): Promise<StartupUserOutcome> {
   const findCredentials = ({ scramCredentials }: MetadataImage): ScramCredential[] =>
     MECHANISMS.flatMap((mechanism) => scramCredentials.get(scramKey(name, mechanism)) ?? []);
   const hash = async (mechanism: number, iterations: number, salt: Buffer): Promise<ScramCredential> => {
@@ -35,24 +41,28 @@ export async function ensureUser(
   const hasPassword = async ({ mechanism, iterations, salt, storedKey }: ScramCredential): Promise<boolean> =>
     (await hash(mechanism, iterations, Buffer.from(salt, 'base64'))).storedKey === storedKey;
   const existing = findCredentials(metadata.image);
-  if (existing.length > 0 && (!replace || (await Promise.all(existing.map(hasPassword))).every(Boolean)))
-    return false;
-  const added = await Promise.all(
-    MECHANISMS.map((mechanism) => hash(mechanism, ITERATIONS, randomBytes(SALT_BYTES))),
-  );
-  // Another process of the cluster may have created the user in the meantime.
-  return await metadata.propose((image) =>
-    !replace && findCredentials(image).length > 0
-      ? { changes: [], response: false }
-      : {
-          changes: [
-            {
-              kind: 'scram-credentials-changed',
-              added: added.map((credential) => ({ ...credential, createdVersion: image.version })),
-              removed: [],
-            },
-          ],
-          response: true,
-        },
-  );
+  const isKnown = metadata.image.startupUsers.has(name);
+  const shouldStore = replace
+    ? existing.length === 0 || !(await Promise.all(existing.map(hasPassword))).every(Boolean)
+    : existing.length === 0 && !isKnown;
+  const hashed = shouldStore
+    ? await Promise.all(MECHANISMS.map((mechanism) => hash(mechanism, ITERATIONS, randomBytes(SALT_BYTES))))
+    : [];
+  const decide = (image: MetadataImage): { changes: MetadataChange[]; response: StartupUserOutcome } => {
+    // Another process of the cluster may have created the user in the meantime.
+    const [exists, wasCreated] = [findCredentials(image).length > 0, image.startupUsers.has(name)];
+    const stores = shouldStore && (replace || (!exists && !wasCreated));
+    const added = stores
+      ? hashed.map((credential) => ({ ...credential, createdVersion: image.version }))
+      : [];
+    const change = { kind: 'scram-credentials-changed', added, removed: [], startupUsers: [name] } as const;
+    if (stores) return { changes: [change], response: exists || wasCreated ? 'reset' : 'created' };
+    return { changes: wasCreated ? [] : [change], response: exists ? 'exists' : 'removed' };
+  };
+  const outcome = isKnown && !shouldStore ? decide(metadata.image).response : await metadata.propose(decide);
+  if (outcome === 'removed')
+    logger.warn({ event: 'auth.removed_user_skipped', user: name }, 'removed user was not created again');
+  if (outcome === 'reset')
+    logger.warn({ event: 'auth.user_reset', user: name }, 'user was reset to its configured password');
+  return outcome;
 }

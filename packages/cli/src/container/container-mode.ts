@@ -1,8 +1,7 @@
 // Applies --config-from-env to the options of `moldau serve`. This module does the I/O for
 // environment-config.ts, and is loaded only if the option is set.
-import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { hostname } from 'node:os';
-import { join } from 'node:path';
 import type { Logger } from '@moldau/broker/logger';
 import type { Address } from '@moldau/runtime';
 import type { BrokerHost } from '../serve/broker-host.ts';
@@ -14,12 +13,8 @@ import {
   toAssignments,
 } from './environment-config.ts';
 
-/** Exists in the data directory once the SCRAM users of the environment have been created. */
-const USERS_CREATED_FILE = 'users-created';
-
 interface ContainerOptions {
   readonly config?: string;
-  readonly data?: string;
   readonly set?: readonly string[];
   readonly listen?: Address;
   readonly advertise?: Address;
@@ -32,8 +27,8 @@ export interface ContainerMode<Options> {
   /** The options with the environment's configs in `set`. */
   readonly options: Options;
   /**
-   * Stores the SCRAM users that the environment lists, when Bitnami's image would: at every start with
-   * ZooKeeper, and otherwise only at the first, so that a restart does not undo a revocation.
+   * Stores the SCRAM users that the environment lists. Like Bitnami's image, this sets their passwords at
+   * every start with ZooKeeper. Otherwise each user is stored only once, so that a revocation lasts.
    */
   onStarted(running: BrokerHost): Promise<void>;
 }
@@ -79,11 +74,8 @@ export function createContainerMode<Options extends ContainerOptions>(
   return {
     options: { ...options, ...addresses, set: [...toAssignments(configs), ...malformed] },
     async onStarted(running) {
-      const marker = join(options.data ?? running.config.logDir!, USERS_CREATED_FILE);
       const replace = configs.has('zookeeper.connect');
-      if (users.size === 0 || (!replace && existsSync(marker))) return;
       for (const [name, password] of users) await running.ensureUser(name, password, replace);
-      if (!replace) writeFileSync(marker, '', { flush: true });
     },
   };
 }

@@ -70,3 +70,33 @@ test('fails with advice if listeners is also set', { timeout: 120_000 }, async (
   assert.equal(await failing.exited, 'ended with status 2');
   assert.match(failing.output, /Remove the config listeners and use --listen/);
 });
+
+test('a removed admin stays removed until a start with --reset-admin', { timeout: 240_000 }, async (t) => {
+  const data = createTempDirectory(t);
+  const read = (name: string): string => readFileSync(join(data, 'security', name), 'utf8').trim();
+  const connectAsAdmin = async (broker: ServeProcess) =>
+    connect({
+      brokers: [await broker.ready()],
+      tls: { ca: read('ca.pem') },
+      sasl: { mechanism: 'SCRAM-SHA-512', username: 'admin', password: read('admin.password') },
+    });
+  const first = new ServeProcess(t, data, ...ARGS);
+  {
+    await using kafka = await connectAsAdmin(first);
+    // The last deletion closes the connection that requested it.
+    await kafka.admin.users.delete({ user: 'admin' }).catch(() => {});
+  }
+  await first.terminate();
+  const second = new ServeProcess(t, data, ...ARGS);
+  {
+    await using kafka = await connectAsAdmin(second);
+    await assert.rejects(kafka.admin.topics.list(), { code: 'SASL_AUTHENTICATION_FAILED' });
+  }
+  assert.match(second.output, /auth\.removed_user_skipped/);
+  await second.terminate();
+  rmSync(join(data, 'security/admin.password'));
+  const third = new ServeProcess(t, data, ...ARGS, '--reset-admin');
+  await using kafka = await connectAsAdmin(third);
+  assert.deepEqual(await kafka.admin.topics.list(), []);
+  assert.match(third.output, /auth\.user_reset/);
+});

@@ -120,12 +120,13 @@ export interface SecureMode {
   /** `key=value` defaults that the user's configs override. */
   readonly config: readonly string[];
   /**
-   * Creates the admin user if it does not exist, writes the client configs and schedules certificate renewal.
-   * Call it once the brokers are running.
+   * Creates the admin user unless it exists or was removed, writes the client configs and schedules
+   * certificate renewal. Call it once the brokers are running.
+   * @param resetAdmin if true, the admin gets the password of the security directory in any case
    * @throws Error if the admin user already exists and its password was not in the security directory at
    *   startup, or if the cluster has another CA
    */
-  onStarted(running: BrokerHost): Promise<void>;
+  onStarted(running: BrokerHost, resetAdmin?: boolean): Promise<void>;
   /** Removes a CA and a password that were created for this startup and never used. */
   onStartupFailed(): void;
   /** Adds the URL of the schema registry to the admin's profile. Call it after onStarted(). */
@@ -179,13 +180,14 @@ export function createSecureMode(options: {
       `super.users=User:${ADMIN}`,
       `delegation.token.secret.key=${directory.tokenKey}`,
     ],
-    async onStarted(running) {
+    async onStarted(running, resetAdmin) {
       // If the call fails, it may still have stored the password.
       isInUse = true;
-      const created = await running.ensureUser(ADMIN, directory.password);
-      isInUse = created || hadPassword;
-      if (!isInUse) throw new Error(missingAdminPasswordMessage(directory));
+      const outcome = await running.ensureUser(ADMIN, directory.password, resetAdmin);
+      isInUse = outcome === 'created' || outcome === 'reset' || hadPassword;
+      if (!isInUse && outcome === 'exists') throw new Error(missingAdminPasswordMessage(directory));
       await running.recordIdentity();
+      isInUse = true;
       const brokerAddress = formatAddress(advertise ?? toConnectableAddress(running.addresses[0] ?? listen));
       writeIfSpace(() => {
         directory.saveTokenKey();

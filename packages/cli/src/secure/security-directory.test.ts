@@ -124,7 +124,7 @@ test(
       advertise: undefined,
       clock: new SimulatedClock(),
     };
-    const running = { addresses: [], ensureUser: async () => false, recordIdentity: async () => {} };
+    const running = { addresses: [], ensureUser: async () => 'exists', recordIdentity: async () => {} };
     await createSecureMode({ ...options, logger }).onStarted(running as unknown as BrokerHost);
     assert.match(logged.join(), /tls\.client_configs_outdated/);
   },

@@ -3,6 +3,7 @@
 //
 // Invariant: a BrokerSpec, and the arguments and results of BrokerOperations, are plain data, because they
 // can cross an IPC channel.
+import type { StartupUserOutcome } from '@moldau/broker';
 import type { HealthReport } from '@moldau/broker';
 import type { ClusterStorageOptions } from '@moldau/broker/cluster-engine';
 import type { BrokerConfig } from '@moldau/broker/config';
@@ -62,10 +63,10 @@ type AuditCall = {
 
 export interface BrokerOperations {
   /**
-   * Creates a SCRAM user. Resolves to false, and changes nothing, if the user exists.
-   * @param replace if true, an existing user that has another password gets this one
+   * Creates a SCRAM user. Does not store the password if the user exists or was removed.
+   * @param replace if true, a user that was removed or has another password gets this password
    */
-  ensureUser(name: string, password: string, replace?: boolean): Promise<boolean>;
+  ensureUser(name: string, password: string, replace?: boolean): Promise<StartupUserOutcome>;
   /** Makes the brokers' CA and token key the cluster's, if the cluster has none yet. */
   recordIdentity(): Promise<void>;
   /** Resolves to the user of an HTTP request, or to undefined if the credentials are wrong. */

@@ -82,7 +82,12 @@ function remainingMetadataChanges(source: MetadataImage, target: MetadataImage):
       values: Object.fromEntries(values),
     })),
     { kind: 'acls-changed', added: [...source.acls.values()], removed: [] },
-    { kind: 'scram-credentials-changed', added: [...source.scramCredentials.values()], removed: [] },
+    {
+      kind: 'scram-credentials-changed',
+      added: [...source.scramCredentials.values()],
+      removed: [],
+      startupUsers: [...source.startupUsers],
+    },
     { kind: 'delegation-tokens-changed', added: [...source.delegationTokens.values()], removed: [] },
   ];
   if (source.logouts.size > 0)

@@ -79,6 +79,7 @@ export function emptyImage(): MetadataImage {
     clientQuotas: new Map(),
     acls: new Map(),
     scramCredentials: new Map(),
+    startupUsers: new Set(),
     delegationTokens: new Map(),
     logouts: new Map(),
     nextProducerId: 0,
@@ -128,6 +129,7 @@ export class ImageDraft {
   readonly #clientQuotas: DraftMap<string, EntityQuotas>;
   readonly #acls: DraftMap<string, AclBinding>;
   readonly #scramCredentials: DraftMap<string, ScramCredential>;
+  #startupUsers: ReadonlySet<string>;
   readonly #delegationTokens: DraftMap<string, DelegationToken>;
   readonly #logouts: DraftMap<string, Logouts>;
   /** Partition lists that this draft has copied. Only these may be modified in place. */
@@ -153,6 +155,7 @@ export class ImageDraft {
     this.#clientQuotas = new DraftMap(image.clientQuotas);
     this.#acls = new DraftMap(image.acls);
     this.#scramCredentials = new DraftMap(image.scramCredentials);
+    this.#startupUsers = image.startupUsers;
     this.#delegationTokens = new DraftMap(image.delegationTokens);
     this.#logouts = new DraftMap(image.logouts);
   }
@@ -222,6 +225,8 @@ export class ImageDraft {
         for (const key of change.removed) this.#scramCredentials.writable().delete(key);
         for (const credential of change.added)
           this.#scramCredentials.writable().set(scramKey(credential.user, credential.mechanism), credential);
+        if (change.startupUsers !== undefined)
+          this.#startupUsers = this.#startupUsers.union(new Set(change.startupUsers));
         break;
       case 'delegation-tokens-changed':
         for (const id of change.removed) this.#delegationTokens.writable().delete(id);
@@ -267,6 +272,7 @@ export class ImageDraft {
       clientQuotas: this.#clientQuotas.current,
       acls: this.#acls.current,
       scramCredentials: this.#scramCredentials.current,
+      startupUsers: this.#startupUsers,
       delegationTokens: this.#delegationTokens.current,
       logouts: this.#logouts.current,
       nextProducerId: this.#nextProducerId,

@@ -58,6 +58,8 @@ export type MetadataChange =
       readonly kind: 'scram-credentials-changed';
       readonly added: readonly ScramCredential[];
       readonly removed: readonly string[];
+      /** Names to add to the image's `startupUsers`. */
+      readonly startupUsers?: readonly string[];
     }
   /** Adds or replaces tokens, and removes those with the given ids. */
   | {

@@ -93,6 +93,11 @@ export interface MetadataImage {
   readonly acls: ReadonlyMap<string, AclBinding>;
   /** The SCRAM credentials, keyed by `scramKey`. */
   readonly scramCredentials: ReadonlyMap<string, ScramCredential>;
+  /**
+   * The users that a broker was told to create at startup. A name stays here when its user is removed, so
+   * that no later startup undoes the removal.
+   */
+  readonly startupUsers: ReadonlySet<string>;
   /** The delegation tokens, keyed by token ID. The map can include expired tokens. */
   readonly delegationTokens: ReadonlyMap<string, DelegationToken>;
   /** The console sessions that have ended, keyed by user. The map can include expired sessions. */

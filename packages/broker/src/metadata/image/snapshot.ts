@@ -96,6 +96,7 @@ interface SnapshotDocument {
   readonly clientQuotas?: readonly QuotaRow[];
   readonly acls?: readonly AclBinding[];
   readonly scramCredentials?: readonly ScramCredential[];
+  readonly startupUsers?: readonly string[];
   readonly delegationTokens?: readonly DelegationToken[];
   readonly logouts?: readonly Logouts[];
 }
@@ -140,6 +141,7 @@ function encodeDocument(image: MetadataImage): JsonFragments {
     features: jsonValue(Object.fromEntries(image.features)),
     acls: jsonArray(image.acls.values()),
     scramCredentials: jsonArray(image.scramCredentials.values()),
+    startupUsers: jsonArray(image.startupUsers.values()),
     delegationTokens: jsonArray(image.delegationTokens.values()),
     logouts: jsonArray(image.logouts.values()),
     clientQuotas: jsonArray(
@@ -183,6 +185,7 @@ export function decodeSnapshot(payload: Uint8Array): MetadataImage {
         credential,
       ]),
     ),
+    startupUsers: new Set(document.startupUsers),
     delegationTokens: new Map((document.delegationTokens ?? []).map((token) => [token.id, token])),
     logouts: new Map((document.logouts ?? []).map((logouts) => [logouts.user, logouts])),
     acls: new Map((document.acls ?? []).map((acl) => [aclKey(acl), acl])),
