@@ -24,8 +24,6 @@ import { selectedBroker } from './secured-broker.ts';
 import { SESSION_MS, type SecuredKafka } from './secured-kafka.ts';
 
 const FIND = { request: findCoordinatorRequest, response: findCoordinatorResponse };
-/** The error when the broker closes the connection without giving a reason. */
-const CONNECTION_CLOSED = /the broker closed the connection before the response arrived/;
 const BOB = 'bob-secret, =';
 const VERSIONS = ['TLSv1.2', 'TLSv1.3'] as const;
 
@@ -166,7 +164,11 @@ describe('TLS', () => {
       const options = { brokers: [mutualTls], tls: { ca, ...untrusted }, requestTimeout: 2_000 };
       return alertsOnUntrustedCertificate
         ? assertFails(options, 'CONNECTION_FAILED', /client certificate/)
-        : assertFails(options, 'TIMED_OUT', CONNECTION_CLOSED);
+        : assertFails(
+            options,
+            'TIMED_OUT',
+            /closed the connection.*client certificates.*tls: \{ cert, key \}/,
+          );
     },
   );
   it('reports an unreadable certificate', () => {

@@ -5,7 +5,7 @@ import { EncodeError, Writer } from '@moldau/protocol';
 import { produceRequest, newProduceRequest } from '@moldau/protocol/messages/produce';
 
 import { clientError } from '../errors/kafka-error.ts';
-import { responseDecodingError, requestEncodingError } from './connection-errors.ts';
+import { connectError, responseDecodingError, requestEncodingError } from './connection-errors.ts';
 
 test('maps a field missing from the version to UNSUPPORTED_BY_BROKER and other encode errors to INVALID_ARGUMENT', () => {
   const message = newProduceRequest({ transactionalId: 'x', acks: 2 ** 20 });
@@ -36,4 +36,11 @@ test('adds the broker to a decode error and keeps an existing hint', () => {
   const known = responseDecodingError(clientError('PROTOCOL_ERROR', 'speaks TLS', { hint: 'Set tls.' }), '2');
   assert.deepEqual([known.broker, known.hint], ['2', 'Set tls.']);
   assert.match(known.message, /speaks TLS/);
+});
+
+test('names the client certificate and does not retry if a TLS 1.2 broker rejects the handshake', () => {
+  const cause = Object.assign(new Error('alert 40'), { code: 'ERR_SSL_SSL/TLS_ALERT_HANDSHAKE_FAILURE' });
+  const { message, retriable } = connectError(cause, { host: 'broker', port: 9093 });
+  assert.match(message, /client certificate.*tls: \{ cert, key \}/);
+  assert.equal(retriable, false);
 });

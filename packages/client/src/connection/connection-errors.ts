@@ -18,6 +18,8 @@ const CA_HINT =
   'rejectUnauthorized: false }`.';
 const CLIENT_CERTIFICATE_HINT =
   'The cluster requires a trusted client certificate. Set `tls: { cert, key }` (PEM).';
+export const POSSIBLE_CERTIFICATE_HINT =
+  'If the cluster requires client certificates, set `tls: { cert, key }` to one that it trusts.';
 
 const TRANSIENT_ERRORS: Readonly<Record<string, Omit<FailureReason, 'retriable'>>> = {
   ECONNREFUSED: {
@@ -92,6 +94,11 @@ const TLS_ALERTS: Readonly<Record<string, Omit<FailureReason, 'retriable'>>> = {
   BAD_CERTIFICATE: {
     description: 'the client certificate is missing or was rejected by the broker',
     hint: CLIENT_CERTIFICATE_HINT,
+  },
+  // With TLS 1.2, OpenSSL sends this alert if a required client certificate is missing.
+  HANDSHAKE_FAILURE: {
+    description: 'the broker requires a client certificate, or supports none of the offered cipher suites',
+    hint: POSSIBLE_CERTIFICATE_HINT,
   },
   CERTIFICATE_UNKNOWN: {
     description: 'the broker does not trust the client certificate',

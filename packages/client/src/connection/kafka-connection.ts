@@ -22,7 +22,12 @@ import type { Clock, Connection, ConnectionHandler, Timer } from '@moldau/runtim
 import { connectionChannel, requestChannel, type RequestContext } from '../diagnostics/channels.ts';
 import { abortedError, clientError, type KafkaError } from '../errors/kafka-error.ts';
 import type { BrokerVersions } from './broker-versions.ts';
-import { responseDecodingError, describeDisconnect, requestEncodingError } from './connection-errors.ts';
+import {
+  responseDecodingError,
+  describeDisconnect,
+  POSSIBLE_CERTIFICATE_HINT,
+  requestEncodingError,
+} from './connection-errors.ts';
 import { encodeRequestFrame, FrameReader } from './framing.ts';
 
 export interface PendingRequestOptions {
@@ -372,12 +377,15 @@ export class KafkaConnection implements ConnectionHandler {
       !this.options.usesSasl &&
       this.#responseCount === 0 &&
       oldestInFlight !== undefined;
+    // A broker or a proxy can reject a client certificate without a TLS alert, by closing the connection.
+    const mayNeedCertificate = this.versions === undefined && this.#socket.tlsPeer !== undefined;
+    const saslHint = mayNeedSasl ? 'If the cluster requires authentication, set `sasl`.' : undefined;
     this.#finish(
       clientError('CONNECTION_FAILED', `${description}${suffix}`, {
         retriable,
         broker: this.name,
         cause: error,
-        hint: hint ?? (mayNeedSasl ? 'If the cluster requires authentication, set `sasl`.' : undefined),
+        hint: hint ?? (mayNeedCertificate ? POSSIBLE_CERTIFICATE_HINT : saslHint),
       }),
     );
   }
