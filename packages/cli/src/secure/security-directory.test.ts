@@ -1,14 +1,5 @@
 import assert from 'node:assert/strict';
-import {
-  chownSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  statSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
+import { chownSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { test, type TestContext } from 'node:test';
@@ -113,8 +104,7 @@ test(
   { skip: process.platform !== 'linux' },
   async (t) => {
     const directory = prepareDirectory(t);
-    for (const name of ['broker.pem', 'token.key'])
-      symlinkSync('/dev/full', directory.file(`${name}.${process.pid}.new`));
+    t.mock.method(SecurityDirectory.prototype, 'write', () => writeFileSync('/dev/full', 'x'));
     const logged: string[] = [];
     const logger = { warn: ({ event }: { event: string }) => logged.push(event) } as unknown as Logger;
     const listen = { host: 'new.example', port: 9092 };
