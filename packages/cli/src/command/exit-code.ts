@@ -9,7 +9,7 @@ export const EXIT = {
   usage: 2,
   /** The named topic, group, profile or other resource does not exist. */
   notFound: 3,
-  /** Some items succeeded and some failed. stderr lists the failures. */
+  /** Some items succeeded and some failed, or a user kept another password. stderr lists the failures. */
   partial: 4,
   /** No broker or schema registry was reachable, or authentication failed. */
   unreachable: 5,
