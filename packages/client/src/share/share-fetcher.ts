@@ -465,10 +465,14 @@ export class ShareFetcher {
   }
 
   #wakeAfter(delay: number, callback: () => void = () => {}): void {
-    // Add 1 ms, because a timer can fire slightly early. `sendRequests()` would then find nothing due, and no
-    // new timer would be set.
-    const timer = this.#cluster.clock.setTimer(delay + 1, () => {
+    const { clock } = this.#cluster;
+    const dueAt = clock.monotonic() + delay;
+    const timer = clock.setTimer(delay + 1, () => {
       this.#timers.delete(timer);
+      // A timer can fire up to 2 ms early. `sendRequests()` would then find nothing due, and no new timer
+      // would be set.
+      const remaining = dueAt - clock.monotonic();
+      if (remaining > 0) return this.#wakeAfter(remaining, callback);
       callback();
       this.sendRequests();
     });

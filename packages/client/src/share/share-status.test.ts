@@ -105,6 +105,21 @@ void describe('share consumer status', () => {
     assert.equal(stallReason(consumer), 'running');
   });
 
+  scenario('retries after a backoff whose timer fires early', async (context) => {
+    const { simulation, consumer } = context;
+    await simulation.sleep(2_000);
+    // Node.js truncates both the start time and the delay of a timer to whole milliseconds.
+    const { clock } = simulation.scheduler;
+    const setTimer = clock.setTimer.bind(clock);
+    clock.setTimer = (delayMs, ...rest) => setTimer(delayMs > 10 ? delayMs - 2 : delayMs, ...rest);
+    context.errorCode = ErrorCode.KAFKA_STORAGE_ERROR;
+    await simulation.sleep(20_000);
+    assert.match(stallReason(consumer), /KAFKA_STORAGE_ERROR/);
+    context.errorCode = 0;
+    await simulation.sleep(5_000);
+    assert.equal(stallReason(consumer), 'running');
+  });
+
   scenario('reports a deleted topic and resumes when it is recreated', async (context) => {
     const { simulation, cluster, consumer } = context;
     await simulation.sleep(2_000);
