@@ -24,6 +24,19 @@ describe('NodeClock', () => {
     assert.deepEqual(log, ['deferred', 'ten']);
   });
 
+  it('does not run a timer before the monotonic clock has reached its time', (t) => {
+    t.mock.timers.enable({ apis: ['setTimeout'] });
+    let nowMs = 0;
+    t.mock.method(performance, 'now', () => nowMs);
+    const firedAt: number[] = [];
+    clock.setTimer(10, () => firedAt.push(nowMs));
+    for (const elapsedMs of [9.5, 1]) {
+      nowMs += elapsedMs;
+      t.mock.timers.tick(Math.ceil(elapsedMs));
+    }
+    assert.deepEqual(firedAt, [10.5]);
+  });
+
   it('supports delays above the setTimeout limit', (t) => {
     t.mock.timers.enable({ apis: ['setTimeout'] });
     let fired = false;

@@ -2,6 +2,8 @@
 //
 // Invariants:
 // - Timers are unref'd unless `keepAlive` is set, so pending timers do not prevent the process from exiting.
+// - A timer does not fire before `monotonic()` has reached its time. A caller that found the time not yet
+//   reached would otherwise wait for a timer that has already fired.
 // - `defer` runs its callback after the event loop's current poll phase. The broker relies on this to write
 //   the log appends from all readable sockets to disk together (group commit).
 
@@ -9,6 +11,11 @@ import type { Clock, Timer } from '../clock.ts';
 
 /** setTimeout fires immediately for delays above the signed 32-bit range, so longer delays are split. */
 const MAX_TIMEOUT_MS = 0x7fffffff;
+/**
+ * Node.js truncates both the delay and its own clock to milliseconds, so it can fire a timer this much too
+ * early. A timer that is earlier than that was advanced by a test.
+ */
+const MAX_EARLY_MS = 2;
 
 export interface NodeClockOptions {
   /**
@@ -45,22 +52,23 @@ export class NodeClock implements Clock {
 class NodeTimer implements Timer {
   readonly #callback: () => void;
   readonly #keepAlive: boolean;
+  readonly #dueMs: number;
   #timeout: NodeJS.Timeout | undefined;
 
   constructor(delayMs: number, callback: () => void, keepAlive: boolean) {
     this.#callback = callback;
     this.#keepAlive = keepAlive;
+    this.#dueMs = performance.now() + delayMs;
     this.#arm(Number.isNaN(delayMs) ? 0 : delayMs);
   }
 
   #arm(delayMs: number): void {
     const stepMs = Math.min(delayMs, MAX_TIMEOUT_MS);
     this.#timeout = setTimeout(() => {
-      if (delayMs > stepMs) {
-        this.#arm(delayMs - stepMs);
-      } else {
-        this.#callback();
-      }
+      const earlyMs = this.#dueMs - performance.now();
+      if (delayMs > stepMs) this.#arm(delayMs - stepMs);
+      else if (earlyMs > 0 && earlyMs < MAX_EARLY_MS) this.#arm(earlyMs);
+      else this.#callback();
     }, stepMs);
     if (!this.#keepAlive) {
       this.#timeout.unref();
