@@ -396,9 +396,13 @@ export class ConsumerLagTracker {
   }
 }
 
-/** Returns the lowest offset that a group can still read. Retention may have deleted its position. */
-function nextOffset({ history, startOffset }: TrackedPartition, { offset, startsAt }: GroupPosition): number {
-  return startsAt === 'latest' ? (history.endOffset ?? 0) : Math.max(offset, startOffset);
+/**
+ * Returns the offset whose age is the group's lag. Retention may have deleted the group's position. The
+ * stored start offset of a share partition can be that of a record that was finished long ago.
+ */
+function nextOffset({ history, startOffset }: TrackedPartition, position: GroupPosition): number {
+  const { offset, completed = 0, startsAt } = position;
+  return startsAt === 'latest' ? (history.endOffset ?? 0) : Math.max(offset + completed, startOffset);
 }
 
 /** Adds `item` to the list of the partition's leader. Does nothing if the partition has no leader. */

@@ -288,6 +288,29 @@ it(
 );
 
 it(
+  "does not count the idle time before a job in a share group's lag",
+  withTopic(async (cluster, client) => {
+    const group = { resourceType: ConfigResourceType.GROUP, resourceName: 'group' };
+    await setConfig(client, group, 'share.auto.offset.reset', 'earliest');
+    await produce(client, 't', batchAt(cluster.now(), 1));
+    await findCoordinator(client, 'group');
+    const member = await ShareMember.create(client, 't');
+    await sendRequest(client, shareGroupHeartbeatRequest, shareGroupHeartbeatResponse, {
+      groupId: 'group',
+      memberId: member.memberId,
+      subscribedTopicNames: ['t'],
+    });
+    await cluster.sleep(1000);
+    await member.fetch();
+    await member.acknowledge(parseAcks('0 0 1'), true);
+    await cluster.sleep(4 * MINUTE);
+    await produce(client, 't', batchAt(cluster.now(), 1));
+    await cluster.sleep(5000);
+    assert.deepEqual(await read(cluster, 'moldau_sharegroup_lag_seconds group t'), [5]);
+  }),
+);
+
+it(
   'reports group commits, the disk space and a full disk',
   withTopic(async (cluster, client) => {
     const batch = batchAt(cluster.now(), 3);
