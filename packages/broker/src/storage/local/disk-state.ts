@@ -63,9 +63,18 @@ export class DiskState {
     return writeError;
   }
 
-  /** Enters the full state because the space reserve cannot be completed. */
+  /** Enters the full state although no write has failed. */
   markFull(): LogError {
     return this.#enterFullState(new DiskError('NO_SPACE', this.#directory, 'no space left for the reserve'));
+  }
+
+  /**
+   * Returns true if the free space is below the margin of the reserve, and too low to leave the full state.
+   * @throws DiskError
+   */
+  async isNearlyFull(): Promise<boolean> {
+    const { free, total } = await this.#disk.space(this.#directory);
+    return free < Math.min(this.#config.reserveBytes, this.#resumeBytes(total));
   }
 
   async close(): Promise<void> {
@@ -89,6 +98,11 @@ export class DiskState {
     return writeError;
   }
 
+  #resumeBytes(totalBytes: number): number {
+    const { diskFullResumeBytes, walSmallFileBytes } = this.#config;
+    return Math.min(diskFullResumeBytes, Math.max(totalBytes / 10, 4 * walSmallFileBytes));
+  }
+
   #scheduleProbe(): void {
     if (this.#closed) return;
     this.#probe = this.#clock.setTimer(this.#config.diskFullProbeMs, () => {
@@ -101,9 +115,7 @@ export class DiskState {
     try {
       const hasReserve = await this.onProbe();
       const { free, total } = await this.#disk.space(this.#directory);
-      const { diskFullResumeBytes, walSmallFileBytes } = this.#config;
-      const neededBytes = Math.min(diskFullResumeBytes, Math.max(total / 10, 4 * walSmallFileBytes));
-      hasSpace = hasReserve && free >= neededBytes;
+      hasSpace = hasReserve && free >= this.#resumeBytes(total);
     } catch {
       // The next probe retries.
     }

@@ -98,3 +98,13 @@ it('restarts repeatedly on a full disk although it carries over more than the ma
     assert.deepEqual(await readAll(fixture, await fixture.open()), range(0, 400));
   }
 });
+
+it('reports a full disk at startup, although the reserve is complete and no write has failed', async () => {
+  const fixture = await LocalLogFixture.start(CONFIG);
+  await leaveFree(fixture, 20 * KB);
+  await fixture.kill();
+  assert.equal(fixture.store.isDiskFull, true);
+  await leaveFree(fixture, 1000 * KB);
+  await fixture.kill();
+  assert.equal(fixture.store.isDiskFull, false);
+});

@@ -229,7 +229,8 @@ export class LocalLogStore implements LogStore {
    */
   async prepareReserve(): Promise<void> {
     const unflushedBytes = this.#carried?.bytes ?? 0;
-    if (await this.#reserve.refill(unflushedBytes)) return;
+    // If producers are stopped, no write fails, and retention would not free the space promptly.
+    if ((await this.#reserve.refill(unflushedBytes)) && !(await this.#diskState.isNearlyFull())) return;
     this.#diskState.markFull();
     await this.#wal.deleteUnusedFiles();
     await this.#reserve.refill(unflushedBytes);
