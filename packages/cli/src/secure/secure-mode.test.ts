@@ -33,7 +33,7 @@ test(
     await first.terminate();
     const second = new ServeProcess(t, data, ...ARGS);
     await second.ready();
-    assert.doesNotMatch(second.output, /Client configs for it are in/);
+    assert.doesNotMatch(second.output, /Client configs for it are in|admin_password_mismatch/);
   },
 );
 

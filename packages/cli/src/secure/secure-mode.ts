@@ -183,11 +183,18 @@ export function createSecureMode(options: {
     async onStarted(running, resetAdmin) {
       // If the call fails, it may still have stored the password.
       isInUse = true;
-      const outcome = await running.ensureUser(ADMIN, directory.password, resetAdmin);
+      const { password } = directory;
+      // A failed write can leave the file empty, and the super user must never get an empty password.
+      const outcome = password === '' ? undefined : await running.ensureUser(ADMIN, password, resetAdmin);
       isInUse = outcome === 'created' || outcome === 'reset' || hadPassword;
       if (!isInUse && outcome === 'exists') throw new Error(missingAdminPasswordMessage(directory));
       await running.recordIdentity();
       isInUse = true;
+      if (outcome === undefined || (outcome === 'exists' && !(await isAdminPassword(running, password))))
+        logger.warn(
+          { event: 'auth.admin_password_mismatch', file: directory.file('admin.password') },
+          'file does not have the admin password, correct it or start once with --reset-admin',
+        );
       const brokerAddress = formatAddress(advertise ?? toConnectableAddress(running.addresses[0] ?? listen));
       writeIfSpace(() => {
         directory.saveTokenKey();
@@ -211,6 +218,9 @@ export function createSecureMode(options: {
     },
   };
 }
+
+const isAdminPassword = async (running: BrokerHost, password: string): Promise<boolean> =>
+  (await running.authenticate({ scheme: 'basic', user: ADMIN, password }, '127.0.0.1')) !== undefined;
 
 const missingAdminPasswordMessage = ({ path }: SecurityDirectory): string =>
   `the user "${ADMIN}" already exists, but its password is not in ${path}. ` +

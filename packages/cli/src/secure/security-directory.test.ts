@@ -114,11 +114,41 @@ test(
       advertise: undefined,
       clock: new SimulatedClock(),
     };
-    const running = { addresses: [], ensureUser: async () => 'exists', recordIdentity: async () => {} };
+    const running = {
+      addresses: [],
+      ensureUser: async () => 'exists',
+      authenticate: async () => 'admin',
+      recordIdentity: async () => {},
+    };
     await createSecureMode({ ...options, logger }).onStarted(running as unknown as BrokerHost);
     assert.match(logged.join(), /tls\.client_configs_outdated/);
   },
 );
+
+test('warns if admin.password is wrong or empty, and never stores an empty password', async (t) => {
+  const directory = prepareDirectory(t);
+  const start = async (text: string): Promise<string[]> => {
+    directory.write('admin.password', text);
+    const logged: string[] = [];
+    const logger = { warn: ({ event }: { event: string }) => logged.push(event) } as unknown as Logger;
+    const running = {
+      addresses: [],
+      ensureUser: async (_name: string, password: string) =>
+        password === '' ? assert.fail('stored') : 'exists',
+      authenticate: async ({ password }: { password: string }) =>
+        password === 'right' ? 'admin' : undefined,
+      recordIdentity: async () => {},
+    };
+    const listen = { host: 'localhost', port: 9092 };
+    const options = { data: dirname(directory.path), listen, advertise: undefined, logger };
+    await createSecureMode({ ...options, clock: new SimulatedClock() }).onStarted(
+      running as unknown as BrokerHost,
+    );
+    return logged;
+  };
+  assert.deepEqual(await start('right\n'), []);
+  for (const text of ['wrong\n', '']) assert.deepEqual(await start(text), ['auth.admin_password_mismatch']);
+});
 
 test('lists local hosts without duplicates or wildcard addresses', () => {
   const hosts = getLocalHosts('0.0.0.0', 'Kafka.example', '0:0:0:0:0:0:0:1');
