@@ -203,8 +203,8 @@ describe('opening a bucket', () => {
       headers.authorization?.includes('=newer/')
         ? { status: 200, body: '<ListBucketResult/>' }
         : s3Error(403, 'InvalidAccessKeyId');
-    write('newer');
     await assert.rejects(store.list(''), { code: 'REFUSED' });
+    write('newer');
     await store.list('');
     store.close();
     rmSync(home, { recursive: true });
