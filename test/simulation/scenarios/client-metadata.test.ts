@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Producer } from '@moldau/client';
-import { DAY, HOUR, SECOND, simulate } from '../world.ts';
+import type { Admin, Producer } from '@moldau/client';
+import { DAY, HOUR, MINUTE, SECOND, simulate } from '../world.ts';
 
 async function partitionsOfKeys(producer: Producer): Promise<number[]> {
   const stored = await Promise.all(
@@ -53,3 +53,23 @@ test('a consumer commits for a topic that was added with assign() and then pause
     assert.equal(evicted, false);
     assert.equal((await kafka.admin.groups.committed('g')).length, 1);
   }));
+
+for (const [name, countPartitions] of Object.entries({
+  'offsets.list': async (admin: Admin) =>
+    (
+      await admin.offsets.list(
+        [0, 1, 2].map((partition) => ({ topic: 'orders', partition, at: 'latest' as const })),
+      )
+    ).orThrow().length,
+  'groups.seek': async (admin: Admin) =>
+    (await admin.groups.seek('g', 'earliest', { topics: ['orders'] })).length,
+}))
+  test(`${name} sees a partition that was added after the admin client cached the topic`, () =>
+    simulate({}, async (world) => {
+      const [{ admin }, other] = [world.connect(), world.connect()];
+      await admin.topics.create({ topic: 'orders', partitions: 2 });
+      await admin.offsets.list({ topic: 'orders', partition: 0, at: 'latest' });
+      await world.sleep(MINUTE);
+      await other.admin.topics.addPartitions({ topic: 'orders', total: 3 });
+      assert.equal(await countPartitions(admin), 3);
+    }));

@@ -20,7 +20,7 @@ import {
 } from '@moldau/protocol/messages/find-coordinator';
 import { metadataRequest, metadataResponse, newMetadataRequest } from '@moldau/protocol/messages/metadata';
 import type { CoordinatorType, RequestOptions, Target, TopicInfo } from '../../cluster/cluster.ts';
-import { cancellableSleep } from '../../cluster/wait.ts';
+import { cancellableSleep, withTimeout } from '../../cluster/wait.ts';
 import { brokerError, clientError, KafkaError, type KafkaErrorDetails } from '../../errors/kafka-error.ts';
 import type { TopicPartition } from '../../record.ts';
 import type { AdminContext } from './admin-context.ts';
@@ -292,7 +292,15 @@ export function routeToLeaders<Item>(
 ): (items: readonly Item[], options: RequestOptions) => Promise<Route[]> {
   return async (items, options) => {
     const names = [...new Set(items.map((item) => getPartition(item).topic))];
-    const topics = await getTopicMetadata(context, names, options);
+    const isBeyondCache = items.map(getPartition).some(({ topic, partition }) => {
+      const cached = context.cluster.image.topics.get(topic);
+      return cached !== undefined && partition >= cached.partitions.length;
+    });
+    const topics = await (isBeyondCache ? getCurrentTopicMetadata : getTopicMetadata)(
+      context,
+      names,
+      options,
+    );
     return items.map((item) => {
       const { topic, partition } = getPartition(item);
       const found = topics.get(topic)?.partitions[partition];
@@ -311,6 +319,22 @@ export function getTopicMetadata(
   options: RequestOptions,
 ): Promise<ReadonlyMap<string, TopicInfo>> {
   return context.cluster.topics(names, { ...options, allowMissing: true, autoCreate: false });
+}
+
+/** Like `getTopicMetadata`, but also finds the partitions that were added after a topic was cached. */
+export async function getCurrentTopicMetadata(
+  context: AdminContext,
+  names: readonly string[],
+  options: RequestOptions,
+): Promise<ReadonlyMap<string, TopicInfo>> {
+  const { cluster } = context;
+  if (names.some((name) => cluster.image.topics.has(name))) {
+    const timeout = options.timeout ?? cluster.requestTimeout;
+    await withTimeout(cluster, { signal: options.signal, timeout }, 'Metadata', () =>
+      cluster.refreshMetadata(),
+    );
+  }
+  return await getTopicMetadata(context, names, options);
 }
 
 /** Returns UNKNOWN_TOPIC_OR_PARTITION, marked for retry if this client created the topic recently. */

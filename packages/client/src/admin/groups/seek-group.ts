@@ -16,7 +16,7 @@ import {
   type TopicName,
 } from '../core/arguments.ts';
 import { type CallOptions, withSharedDeadline } from '../core/call-options.ts';
-import { getTopicMetadata } from '../core/executor.ts';
+import { getCurrentTopicMetadata } from '../core/executor.ts';
 import type { Results } from '../core/results.ts';
 import { listOffsets, type OffsetLookup } from '../list-offsets.ts';
 import { describeGroups, type GroupDescription } from './describe-groups.ts';
@@ -164,7 +164,7 @@ async function resolvePartitions(
   const isPartition = (entry: TopicName | TopicPartition): entry is TopicPartition =>
     typeof entry === 'object' && 'partition' in entry;
   const names = [...new Set(selected.map((entry) => (isPartition(entry) ? entry.topic : topicName(entry))))];
-  const known = names.length === 0 ? new Map() : await getTopicMetadata(context, names, call);
+  const known = names.length === 0 ? new Map() : await getCurrentTopicMetadata(context, names, call);
   const partitions = new Map<string, TopicPartition>();
   for (const entry of selected) {
     const name = isPartition(entry) ? entry.topic : topicName(entry);
