@@ -56,6 +56,39 @@ for (const handlerSeconds of [3, 8]) {
     }));
 }
 
+test('KafkaJS does not commit an old record whose batch was interrupted by a rebalance', () =>
+  simulate({}, async (world) => {
+    const kafka = world.connect();
+    await kafka.admin.topics.create(ORDERS);
+    const producer = kafka.producer();
+    await Promise.all(['a', 'b'].map((value) => producer.send('orders', { value })));
+    const handled = Promise.withResolvers<void>();
+    const startMember = async (): Promise<void> => {
+      const { connectOptions, runtime } = world.spawn();
+      const config = { brokers: [...connectOptions.brokers], runtime, logLevel: logLevel.NOTHING };
+      const consumer = new Kafka(config).consumer({ groupId: 'g' });
+      await consumer.subscribe({ topics: ['orders'], fromBeginning: true });
+      await consumer.run({ eachMessage: () => handled.promise });
+    };
+    await startMember();
+    await world.sleep(SECOND);
+    const joined = startMember();
+    await world.sleep(5 * SECOND);
+
+    await kafka.admin.topics.delete('orders');
+    await world.sleep(SECOND);
+    handled.resolve();
+    await world.sleep(3 * SECOND);
+    await kafka.admin.topics.create(ORDERS);
+    await joined;
+    await world.sleep(10 * SECOND);
+
+    assert.deepEqual(
+      (await kafka.admin.groups.committed('g')).filter(({ offset }) => offset > 0),
+      [],
+    );
+  }));
+
 test('exactlyOnce() does not commit the offset of a deleted topic for its successor', () =>
   simulate({}, async (world) => {
     const kafka = world.connect();

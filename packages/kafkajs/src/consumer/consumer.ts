@@ -398,6 +398,7 @@ class KafkaJSConsumer {
       instrumentation: this.instrumentation,
       retry: this.#connection.retry,
       paused: this.#paused,
+      findTopicId: (topic) => client.cluster.image.topics.get(topic)?.id,
       pause: (selections) => this.pause(selections),
       resume: (selections) => this.resume(selections),
       onCrash: (error) => void this.#handleCrash(error),

@@ -5,10 +5,11 @@ import { OffsetTracker } from './offset-tracker.ts';
 
 const p0 = { topic: 't', partition: 0 };
 const p1 = { topic: 't', partition: 1 };
+const unknownId = (): undefined => undefined;
 
 describe('OffsetTracker', () => {
   it('returns offsets that are resolved but not committed', () => {
-    const tracker = new OffsetTracker(0);
+    const tracker = new OffsetTracker(0, unknownId);
     tracker.resolve(p0, 5);
     tracker.resolve(p1, 7);
     tracker.markCommitted([{ ...p0, offset: 5 }], 1);
@@ -18,7 +19,7 @@ describe('OffsetTracker', () => {
   });
 
   it('keeps an offset uncommitted if it was resolved during a commit', () => {
-    const tracker = new OffsetTracker(0);
+    const tracker = new OffsetTracker(0, unknownId);
     tracker.resolve(p0, 5);
     const offsets = tracker.uncommitted();
     tracker.resolve(p0, 6);
@@ -27,7 +28,7 @@ describe('OffsetTracker', () => {
   });
 
   it('reports a lower offset after a seek', () => {
-    const tracker = new OffsetTracker(0);
+    const tracker = new OffsetTracker(0, unknownId);
     tracker.resolve(p0, 5);
     tracker.markCommitted(tracker.uncommitted(), 1);
     tracker.resolve(p0, 2, 0);
@@ -35,15 +36,27 @@ describe('OffsetTracker', () => {
   });
 
   it('drops a revoked partition', () => {
-    const tracker = new OffsetTracker(0);
+    const tracker = new OffsetTracker(0, unknownId);
     tracker.resolve(p0, 5);
     tracker.remove([p0]);
     tracker.markCommitted([{ ...p0, offset: 5 }], 1);
     assert.deepEqual(tracker.uncommitted(), []);
   });
 
+  it('withholds the offsets of a deleted topic, and commits the same offset of its successor', () => {
+    let topicId = new Uint8Array(16).fill(1);
+    const tracker = new OffsetTracker(0, () => topicId);
+    tracker.resolve(p0, 5);
+    tracker.markCommitted(tracker.uncommitted(), 1);
+    tracker.resolve(p1, 7);
+    topicId = new Uint8Array(16).fill(2);
+    assert.deepEqual(tracker.uncommitted(), []);
+    tracker.resolve(p0, 5);
+    assert.deepEqual(tracker.uncommitted(), [{ ...p0, offset: 5 }]);
+  });
+
   it('is due after the configured message count or interval', () => {
-    const tracker = new OffsetTracker(100);
+    const tracker = new OffsetTracker(100, unknownId);
     tracker.resolve(p0, 3, 3);
     assert.equal(tracker.isCommitDue(null, null, 10_000), false);
     assert.equal(tracker.isCommitDue(null, 4, 10_000), false);

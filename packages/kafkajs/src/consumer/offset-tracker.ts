@@ -6,7 +6,9 @@
 // - The offset to commit is the most recently resolved one, even if it is lower than before because of a
 //   seek.
 // - A revoked partition is no longer tracked.
+// - An offset of a deleted topic is never offered for a recreated topic, whose first records it would skip.
 
+import { isZeroUuid, uuidEquals } from '@moldau/protocol';
 import type { TopicPartition, TopicPartitionOffset } from '../offsets.ts';
 
 export interface ResolvedOffset extends TopicPartition {
@@ -17,17 +19,32 @@ export interface ResolvedOffset extends TopicPartition {
 interface Entry extends TopicPartition {
   offset: number;
   committed: number;
+  /** The id of the topic that `offset` refers to. */
+  topicId: TopicId;
+}
+
+/** Undefined or zero if the id is unknown. */
+type TopicId = Uint8Array | undefined;
+
+function isRecreated(before: TopicId, now: TopicId): boolean {
+  if (before === now || before === undefined || now === undefined) return false;
+  return !isZeroUuid(before) && !isZeroUuid(now) && !uuidEquals(before, now);
 }
 
 const partitionKey = ({ topic, partition }: TopicPartition): string => `${topic}:${partition}`;
 
 export class OffsetTracker {
   readonly #entries = new Map<string, Entry>();
+  readonly #findTopicId: (topic: string) => TopicId;
   #resolvedSinceCommit = 0;
   #lastCommitAt: number;
 
-  /** @param now the current time in ms */
-  constructor(now: number) {
+  /**
+   * @param now the current time in ms
+   * @param findTopicId returns a topic's current id
+   */
+  constructor(now: number, findTopicId: (topic: string) => TopicId) {
+    this.#findTopicId = findTopicId;
     this.#lastCommitAt = now;
   }
 
@@ -35,12 +52,21 @@ export class OffsetTracker {
    * Marks all offsets before `offset` as resolved.
    * @param messageCount how many messages this call counts towards the commit threshold
    */
-  resolve(topicPartition: TopicPartition, offset: number, messageCount = 1): void {
+  resolve(
+    topicPartition: TopicPartition & { readonly topicId?: TopicId },
+    offset: number,
+    messageCount = 1,
+  ): void {
+    const topicId = topicPartition.topicId ?? this.#findTopicId(topicPartition.topic);
     const entry = this.#entries.get(partitionKey(topicPartition));
     if (entry === undefined) {
       const { topic, partition } = topicPartition;
-      this.#entries.set(partitionKey(topicPartition), { topic, partition, offset, committed: -1 });
-    } else entry.offset = offset;
+      this.#entries.set(partitionKey(topicPartition), { topic, partition, offset, committed: -1, topicId });
+    } else {
+      if (isRecreated(entry.topicId, topicId)) entry.committed = -1;
+      entry.offset = offset;
+      entry.topicId = topicId ?? entry.topicId;
+    }
     this.#resolvedSinceCommit += messageCount;
   }
 
@@ -57,6 +83,7 @@ export class OffsetTracker {
         : partitions.flatMap((topicPartition) => this.#entries.get(partitionKey(topicPartition)) ?? []);
     return entries
       .filter(({ offset, committed }) => offset !== committed)
+      .filter(({ topic, topicId }) => !isRecreated(topicId, this.#findTopicId(topic)))
       .map(({ topic, partition, offset }) => ({ topic, partition, offset }));
   }
 

@@ -107,6 +107,7 @@ export interface ConsumerRunDeps {
   readonly instrumentation: Instrumentation;
   readonly retry: RetryPolicy;
   readonly paused: PausedPartitions;
+  readonly findTopicId: (topic: string) => Uint8Array | undefined;
   pause(selections: readonly TopicSelection[]): void;
   resume(selections: readonly TopicSelection[]): void;
   /** Called when the run has failed. The consumer must stop this run, and is then free to start a new one. */
@@ -224,7 +225,7 @@ export class ConsumerRun implements BatchTaskHost {
     this.#deps = deps;
     this.#config = config;
     const { clock } = deps;
-    this.#tracker = new OffsetTracker(clock.monotonic());
+    this.#tracker = new OffsetTracker(clock.monotonic(), deps.findTopicId);
     this.#scheduler = new BatchScheduler(Math.max(1, config.partitionsConsumedConcurrently ?? 1), {
       clock,
       process: (task) => this.#processBatch(task),
@@ -378,8 +379,8 @@ export class ConsumerRun implements BatchTaskHost {
   }
 
   /**
-   * Discards the partition's resolved offset when the client replaces its position. If the topic was
-   * recreated, committing that offset would skip records of the new topic.
+   * Discards the partition's resolved offset when the client replaces its position. After a log truncation,
+   * for example, committing that offset would skip records.
    */
   #forgetWhenMoved(partition: OwnedPartition): void {
     const { signal } = partition;
