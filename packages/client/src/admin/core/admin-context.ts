@@ -2,14 +2,14 @@
 
 import type { ApiCodecs, BrokerResponse, Cluster, RequestOptions, Target } from '../../cluster/cluster.ts';
 
-/** How long UNKNOWN_TOPIC_OR_PARTITION is retried for a topic after this client created it. */
+/** How long UNKNOWN_TOPIC_OR_PARTITION is retried for a topic after this client tried to create it. */
 const NEW_TOPIC_GRACE_MS = 10_000;
 /** The maximum number of recently created topics to track. */
 const MAX_NEW_TOPICS = 1_000;
 
 export class AdminContext {
   readonly cluster: Cluster;
-  /** The monotonic creation time, in ms, of each topic that this admin client created. */
+  /** The monotonic creation time, in ms, of each topic that this admin client created or tried to create. */
   readonly #createdAt = new Map<string, number>();
 
   constructor(cluster: Cluster) {
@@ -41,8 +41,8 @@ export class AdminContext {
   }
 
   /**
-   * Whether this admin client created the topic so recently that its metadata might not have reached all
-   * brokers.
+   * Whether this admin client created the topic, or got TOPIC_ALREADY_EXISTS for it, so recently that its
+   * metadata might not have reached all brokers.
    */
   isNewTopic(name: string): boolean {
     const createdAtMs = this.#createdAt.get(name);

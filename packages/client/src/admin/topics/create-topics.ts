@@ -211,8 +211,10 @@ function toOutcome(
       errorCode: ErrorCode.UNKNOWN_SERVER_ERROR,
       message: 'the response of the broker does not include this topic',
     };
+  // A topic that already exists may be just as new, if another client has won a race to create it.
+  const exists = response.errorCode === 0 || response.errorCode === ErrorCode.TOPIC_ALREADY_EXISTS;
+  if (exists && !validateOnly) context.onTopicCreated(response.name);
   if (response.errorCode !== 0) return { errorCode: response.errorCode, message: response.errorMessage };
-  if (!validateOnly) context.onTopicCreated(response.name);
   return {
     value: {
       name: response.name,

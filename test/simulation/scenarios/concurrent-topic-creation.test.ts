@@ -1,0 +1,26 @@
+// Processes that start together, such as Connect workers, race to create their topics. A loser then inspects
+// the topic, possibly on a broker that has not yet learned of it.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { simulate } from '../world.ts';
+
+test('a client can describe a topic as soon as its creation fails with TOPIC_ALREADY_EXISTS', () =>
+  simulate({ engine: 'cluster', brokers: 3 }, async (world) => {
+    const admins = Array.from({ length: 6 }, () => world.connect().admin);
+    for (let round = 0; round < 10; round++) {
+      const topic = `configs-${round}`;
+      await Promise.all(
+        admins.map(async (admin) => {
+          await admin.topics
+            .create({ topic, partitions: 1, configs: { 'cleanup.policy': 'compact' } })
+            .catch((error: { code: string }) => assert.equal(error.code, 'TOPIC_ALREADY_EXISTS'));
+          const [configs, { partitions }] = await Promise.all([
+            admin.configs.describe({ type: 'topic', name: topic }),
+            admin.topics.describe(topic),
+          ]);
+          assert.equal(configs.get('cleanup.policy')?.value, 'compact');
+          assert.equal(partitions.length, 1);
+        }),
+      );
+    }
+  }));
