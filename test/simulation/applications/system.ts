@@ -54,6 +54,7 @@ const SETTLE_BOUND_MS = HOUR;
 /** How long after the end of a fault it may still cause errors. */
 const RECOVERY_MS = MINUTE;
 const AUTHENTICATION = /authenticat/i;
+const REGISTRY_AUTHENTICATION = /The schemas topic is unavailable: SASL_AUTHENTICATION_FAILED/;
 const KEYS = 24;
 const SCHEMA_VERSIONS = 4;
 
@@ -82,6 +83,8 @@ export class System {
   /** The durations of the next handler calls, instead of the usual one. */
   readonly slowHandlers: number[] = [];
   readonly #registry = new SimulatedRegistry();
+  /** The credentials that each process has started with. */
+  readonly #startCredentials = new WeakMap<Instance, Credentials['current']>();
   #faults = 0;
   #disturbedUntilMs = -Infinity;
   #lastHandlerMs = 0;
@@ -224,7 +227,6 @@ export class System {
 
   #deploy(name: string, role: Role, replicas: number, inbox?: Inbox): Deployment {
     const { plan, world, journal, ledger } = this;
-    const credentials = new WeakMap<Instance, Credentials['current']>();
     let starts = 0;
     const deployment = new Deployment({
       name,
@@ -233,7 +235,7 @@ export class System {
       journal,
       start: (instance) => {
         const { process } = instance;
-        credentials.set(instance, this.credentials.current);
+        this.#startCredentials.set(instance, this.credentials.current);
         const value = this.#registry.createSerde(plan.format, process, starts++ % SCHEMA_VERSIONS);
         return role({
           plan,
@@ -247,7 +249,7 @@ export class System {
         });
       },
       isExpected: (error, instance) =>
-        this.#isExpected(formatError(error), instance, credentials.get(instance)!),
+        this.#isExpected(formatError(error), instance) || this.#replaceLockedOutRegistry(formatError(error)),
       onExit: ({ process }) => {
         for (const entry of ledger.pending) if (entry.sender === process.host) entry.state = 'failed';
       },
@@ -306,19 +308,36 @@ export class System {
   }
 
   /** Returns whether an application may end with this error. */
-  #isExpected(
-    error: string,
-    { process, application }: Instance,
-    credentials: Credentials['current'],
-  ): boolean {
+  #isExpected(error: string, instance: Instance): boolean {
+    const { process, application } = instance;
     const isDisturbed = this.world.clock.monotonic() < this.#disturbedUntilMs + RECOVERY_MS;
     if (AUTHENTICATION.test(error))
-      return !this.credentials.isValid(credentials) || (isDisturbed && application === undefined);
+      return this.#isLockedOut(instance) || (isDisturbed && application === undefined);
     // The new process of a deployment has the same transactional id.
     if (/FENCED/.test(error)) return isDisturbed;
     if (process.host.startsWith('transactional') && /INVALID_PRODUCER_ID_MAPPING/.test(error)) return true;
     // The calls that an application makes at startup have a timeout.
     return isDisturbed && application === undefined;
+  }
+
+  #isLockedOut(instance: Instance): boolean {
+    return !this.credentials.isValid(this.#startCredentials.get(instance)!);
+  }
+
+  /**
+   * The registry keeps running with outdated credentials, and reports their rejection to its callers. The
+   * operator then replaces it. Returns whether that explains a caller's error.
+   */
+  #replaceLockedOutRegistry(error: string): boolean {
+    const registry = this.deployments.find(({ name }) => name === 'registry');
+    if (registry === undefined || !REGISTRY_AUTHENTICATION.test(error)) return false;
+    const lockedOut = [...registry.instances].find((instance) => this.#isLockedOut(instance));
+    if (lockedOut === undefined) return false;
+    if (!lockedOut.isStopping) {
+      this.journal.note('deploy registry, whose credentials are outdated');
+      void this.fault(() => registry.roll(undefined));
+    }
+    return true;
   }
 
   /** The operator restarts an application whose status says that it cannot continue. */
