@@ -1,5 +1,5 @@
 // `moldau cluster identity`: shows the CA and the keys that every broker of a cluster must have, or resets
-// them. This module also tells the operator of a restore or a migration which secrets to bring along.
+// them. This module also reports which secrets a restore or a migration needs.
 //
 // Invariant: no output contains a key.
 import { X509Certificate } from 'node:crypto';

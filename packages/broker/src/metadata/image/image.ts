@@ -94,7 +94,7 @@ export interface MetadataImage {
   /** The SCRAM credentials, keyed by `scramKey`. */
   readonly scramCredentials: ReadonlyMap<string, ScramCredential>;
   /**
-   * The users that a broker was told to create at startup. A name stays here when its user is removed, so
+   * The users that a broker is configured to create at startup. A name stays after its user is removed, so
    * that no later startup undoes the removal.
    */
   readonly startupUsers: ReadonlySet<string>;
