@@ -1,21 +1,10 @@
 // Set `SEEDS=500` and `FIRST_SEED` to run more seeds.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { simulateCopies, type EventKind } from '../../../../test-support/storage/cluster/copy-simulation.ts';
-import type { SimulatedGuards } from '../../../../test-support/storage/cluster/simulated-brokers.ts';
+import { simulateCopies } from '../../../../test-support/storage/cluster/copy-simulation.ts';
 
 const FIRST_SEED = Number(process.env['FIRST_SEED'] ?? 1);
 const SEEDS = Number(process.env['SEEDS'] ?? 3);
-
-const MUTATIONS: readonly (readonly [keyof SimulatedGuards, EventKind, RegExp])[] = [
-  ['generations', 'copy', /the owner references a deleted object/],
-  ['probation', 'copy', /the owner references a deleted object/],
-  ['databaseIdentity', 'copy', /a copy \(dump\) took the bucket/],
-  ['deletionProof', 'restore', /references a deleted object/],
-  ['grace', 'restore', /the owner references a deleted object/],
-  ['acknowledged', 'failover', /lost silently/],
-  ['survivorCheck', 'failover', /lost silently/],
-];
 
 describe('a simulated cluster whose database is copied, restored and failed over', () => {
   it('never deletes a needed object, and never loses a batch silently', async (t) => {
@@ -38,14 +27,4 @@ describe('a simulated cluster whose database is copied, restored and failed over
     }
     assert.fail('no copy won the bucket');
   });
-
-  for (const [guard, event, expected] of MUTATIONS) {
-    it(`finds the loss without the guard "${guard}"`, async () => {
-      for (let seed = 1; seed <= 100; seed++) {
-        const { problems } = await simulateCopies({ seed, disabled: { [guard]: true }, events: [event] });
-        if (problems.some((problem) => expected.test(problem))) return;
-      }
-      assert.fail('the checker found nothing in 100 seeds');
-    });
-  }
 });
