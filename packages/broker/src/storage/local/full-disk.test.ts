@@ -108,3 +108,16 @@ it('reports a full disk at startup, although the reserve is complete and no writ
   await fixture.kill();
   assert.equal(fixture.store.isDiskFull, false);
 });
+
+it('commits at a moderate rate do not wait while the reserve grows', async () => {
+  const fixture = await LocalLogFixture.start({ ...CONFIG, walFileBytes: 1024 * KB, flushBytes: 1024 * KB });
+  const log = await fixture.open();
+  appendMany(log, 1);
+  await fixture.runFor(20);
+  fixture.disk.faults.setLatencies({ resize: { minMs: 200, maxMs: 200 } });
+  for (let commit = 0; commit < 200; commit++) {
+    appendMany(log, 1, { size: KB });
+    await fixture.runFor(20);
+    assert.equal(log.durableEndOffset, log.endOffset);
+  }
+});

@@ -386,6 +386,7 @@ export class LocalLogStore implements LogStore {
     }
     await this.#files.close();
     await this.#wal.close();
+    await this.#reserve.close();
   }
 
   #connectCallbacks(): void {
@@ -393,10 +394,12 @@ export class LocalLogStore implements LogStore {
       for (const listener of this.#pressureListeners) listener(this.pressure);
     };
     this.#memory.onPressure(notifyPressure);
-    this.#commit.beforeCommit = (members) =>
-      this.isDiskFull || !this.#reserve.covers(this.#memory.unwrittenBytes)
-        ? this.#reserveSpace(members())
-        : undefined;
+    this.#commit.beforeCommit = (members) => {
+      const { unwrittenBytes } = this.#memory;
+      if (this.isDiskFull || !this.#reserve.covers(unwrittenBytes)) return this.#reserveSpace(members());
+      this.#reserve.refillInBackground(unwrittenBytes);
+      return undefined;
+    };
     this.#commit.onCommitted = () => this.#checkpointer.startDueWork();
     this.#commit.onFailure = (error) => {
       const reason = this.#diskState.writeFailed(error);

@@ -35,6 +35,7 @@ export class SpaceReserve {
   readonly #marginBytes: number;
   readonly #resizing = new Mutex();
   #size = 0;
+  #backgroundRefill: Promise<unknown> | undefined;
 
   private constructor(disk: Disk, directory: string, marginBytes: number) {
     this.#disk = disk;
@@ -82,6 +83,22 @@ export class SpaceReserve {
       }
       return this.covers(unflushedBytes);
     });
+  }
+
+  /**
+   * Starts a `refill` before `covers` turns false, so that commits rarely wait for one. A failure is ignored.
+   * The commit that needs the space calls `refill` and reports the error.
+   */
+  refillInBackground(unflushedBytes: number): void {
+    if (this.covers(unflushedBytes + this.#marginBytes / 8)) return;
+    this.#backgroundRefill ??= this.refill(unflushedBytes)
+      .catch(() => {})
+      .finally(() => (this.#backgroundRefill = undefined));
+  }
+
+  /** Waits for a refill that runs in the background. */
+  async close(): Promise<void> {
+    await this.#backgroundRefill;
   }
 
   get #directory(): string {
