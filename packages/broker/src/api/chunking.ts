@@ -179,11 +179,8 @@ function totalWeight(elements: Elements, innerField?: string): number {
 }
 
 function elementWeight(element: unknown, innerField: string | undefined): number {
-  if (innerField === undefined || element instanceof Parent || element instanceof Duplicate) return 1;
-  return Math.max(
-    1,
-    ((element as Struct)[innerField] as readonly unknown[]).length / INNER_ITEMS_PER_ELEMENT,
-  );
+  const inner = innerField === undefined ? undefined : (element as Struct)[innerField];
+  return Array.isArray(inner) ? Math.max(1, inner.length / INNER_ITEMS_PER_ELEMENT) : 1;
 }
 
 /** Adds the elements at `depth` to `into`, without duplicates. Yields periodically. */
@@ -220,17 +217,13 @@ function* deduplicate(
 }
 
 /**
- * Returns true if the element has exactly one child, that child is on the last level, and the spec has no
- * `innerField`. Such an element needs no deduplication or splitting. This fast path exists because most
- * topics in a large request have one partition.
+ * Returns true if the element has exactly one child, which is on the last level and counts as one element.
+ * Such an element needs no deduplication or splitting. Most topics in a large request have one partition,
+ * and a Map for each would lengthen the garbage collector's pauses.
  */
 function hasSingleChild({ levels, innerField }: ChunkSpec, element: Struct, depth: number): boolean {
-  const childField = (levels[depth + 1] as ChunkLevel).requestField;
-  return (
-    innerField === undefined &&
-    depth + 2 === levels.length &&
-    (element[childField] as readonly unknown[]).length === 1
-  );
+  const children = element[(levels[depth + 1] as ChunkLevel).requestField] as readonly unknown[];
+  return depth + 2 === levels.length && children.length === 1 && elementWeight(children[0], innerField) === 1;
 }
 
 /** Yields copies of `request` that together contain all the elements. */
