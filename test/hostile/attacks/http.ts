@@ -67,7 +67,8 @@ async function prepare(harness: AttackHarness): Promise<void> {
     (user) => ({ user, password: PASSWORD, mechanism: 'SCRAM-SHA-256' }) as const,
   );
   (await kafka.admin.users.set(users)).orThrow();
-  await kafka.admin.topics.create({ topic: 'http', partitions: 1 });
+  // A repeated attempt may find the topic. checkUser() fails if it is missing.
+  await kafka.admin.topics.create([{ topic: 'http', partitions: 1 }]);
   await checkUser(harness, 'no attack');
   await harness.discardLatencies();
 }
