@@ -30,6 +30,8 @@ export interface Entry {
   /** A `failed` record may or may not be stored. */
   state: 'pending' | 'acknowledged' | 'failed' | 'aborted';
   position: Position | undefined;
+  /** The number of transactions that have sent the record. All but the last one were aborted. */
+  transactions: number;
 }
 
 interface PartitionCount {
@@ -101,6 +103,7 @@ export class Ledger {
       sentAtMs,
       state: 'pending',
       position: undefined,
+      transactions: 0,
     };
     this.entries.set(entry.id, entry);
     return entry;
@@ -191,7 +194,8 @@ export class Inbox {
   checkDelivery(id: number, position: Position): void {
     const entry = this.#ledger.entries.get(id);
     if (entry === undefined) return;
-    this.#ledger.locate(entry, position);
+    const mayBeAbortedCopy = entry.transactions > 1 && !this.#guarantees.hidesAborted;
+    if (!mayBeAbortedCopy) this.#ledger.locate(entry, position);
     const fail = (kind: string, text: string): void => this.#journal.fail(`${kind}: ${this.#name} ${text}`);
     if (entry.state === 'aborted' && this.#guarantees.hidesAborted)
       fail('aborted record', `received ${describe(entry)}`);
@@ -230,7 +234,7 @@ export class Inbox {
   confirmCommitted(offsets: ReadonlyMap<string, number>): string | undefined {
     const ledger = this.#ledger;
     const received = [...ledger.entries.values()].filter(
-      (entry) => this.#received.has(entry) && !ledger.mayBeRemoved(entry),
+      (entry) => this.#received.has(entry) && entry.position !== undefined && !ledger.mayBeRemoved(entry),
     );
     const uncommitted = received.find(
       ({ topic, position }) =>

@@ -70,6 +70,11 @@ export function transactional({ process, credentials, topic }: RoleContext): App
     const aborts = process.runtime.random.chance(0.2);
     try {
       return await sender.transaction(async (tx) => {
+        // transaction() calls this function again after an abort, and the records then get new offsets.
+        for (const entry of entries) {
+          entry.transactions++;
+          entry.position = undefined;
+        }
         const stored = await Promise.all(
           entries.map((entry) => tx.send(topic(entry.topic), toRecord(entry))),
         );
