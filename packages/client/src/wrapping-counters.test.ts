@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { MAX_INT32 } from '@moldau/protocol';
 import { endTxnRequest, endTxnResponse, newEndTxnResponse } from '@moldau/protocol/messages/end-txn';
 import { newInitProducerIdResponse } from '@moldau/protocol/messages/init-producer-id';
 import { batchBaseSequence, batchProducerEpoch, batchProducerId } from '@moldau/protocol/records';
@@ -14,8 +15,6 @@ import { PartitionQueue } from './producer/partition-queue.ts';
 import { IdempotentIdentity, noIdentity } from './producer/producer-identity.ts';
 import { createProducer } from './producer/producer.ts';
 import { createTransactionalProducer } from './producer/transaction/transactional-producer.ts';
-
-const MAX_INT32 = 2 ** 31 - 1;
 
 test('a correlation id wraps to 0', () => {
   assert.deepEqual([MAX_INT32 - 1, MAX_INT32].map(nextCorrelationId), [MAX_INT32, 0]);

@@ -21,6 +21,7 @@ export {
   refreshesMetadata,
 } from './generated/errors.ts';
 export { requestHeaderVersion, responseHeaderVersion } from './header-version.ts';
+export { MAX_INT32 } from './int32.ts';
 export { DecodeError, EncodeError, TooManyElements, withMessageName } from './protocol-error.ts';
 export { Reader } from './reader.ts';
 export { isZeroUuid, UUID_LENGTH, uuidEquals, uuidFromString, uuidToString, ZERO_UUID } from './uuid.ts';

@@ -1,5 +1,6 @@
 // Sends record batches whose header contradicts their records, and decompression bombs. Any batch that the
 // broker accepts must leave the partition readable from start to end.
+import { MAX_INT32 } from '@moldau/protocol';
 import { codecId, type CodecName, compress } from '@moldau/protocol/compression';
 import {
   fetchRequest,
@@ -28,7 +29,6 @@ const TOPICS: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   recompressed: { 'compression.type': 'gzip' },
   stamped: { 'message.timestamp.type': 'LogAppendTime' },
 };
-const MAX_INT32 = 2 ** 31 - 1;
 /** Number of records in a decompression bomb. Each has 7 bytes. */
 const BOMB_RECORDS = 4_000_000;
 

@@ -19,6 +19,7 @@ import {
   type Codec,
   DecodeError,
   ErrorCode,
+  MAX_INT32,
   Reader,
   requestHeaderVersion,
   responseHeaderVersion,
@@ -31,7 +32,6 @@ import { INCREMENTAL_CODECS } from '@moldau/protocol/messages/incremental-codecs
 import { requestHeader } from '@moldau/protocol/messages/request-header';
 import { MAX_SYNC_ELEMENTS } from '@moldau/protocol/incremental';
 import type { Clock } from '@moldau/runtime';
-import { MAX_INT32 } from '../resources/int32-counter.ts';
 import { buildApiVersionsResponse } from '../api/api-versions.ts';
 import type { AnyApi, ClientConnection, RequestContext, BrokerContext } from '../api/context.ts';
 import { type ApiMetrics, ErrorCountingWriter } from '../observability/metrics/request-metrics.ts';

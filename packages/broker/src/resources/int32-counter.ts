@@ -1,6 +1,6 @@
 // Advances the counters that the protocol encodes as int32 and that are only compared for equality.
 
-export const MAX_INT32 = 0x7fff_ffff;
+import { MAX_INT32 } from '@moldau/protocol';
 
 /**
  * Returns the next value. After 2^31 - 1 it returns 1, because 0 and negative values have special meanings.

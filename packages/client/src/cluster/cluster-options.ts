@@ -1,5 +1,6 @@
 // Connection options and their defaults.
 
+import { MAX_INT32 } from '@moldau/protocol';
 import type { Clock, Dialer, Random } from '@moldau/runtime';
 import type { NodeTlsOptions } from '@moldau/runtime/node';
 
@@ -124,7 +125,7 @@ export function resolveClusterConfig(options: ClusterOptions): ClusterConfig {
     clientId,
     // Some requests carry this timeout as an int32.
     requestTimeout: Math.min(
-      2 ** 31 - 1,
+      MAX_INT32,
       Math.ceil(durationOption('requestTimeout', options.requestTimeout, 30_000)),
     ),
     connectTimeout: durationOption('connectTimeout', options.connectTimeout, 10_000),

@@ -1,5 +1,6 @@
 // Consumer options, their defaults and their validation.
 
+import { MAX_INT32 } from '@moldau/protocol';
 import type { OffsetResetMessage } from '../diagnostics/channels.ts';
 import { clientError } from '../errors/kafka-error.ts';
 import type { ConsumerRecord, RecordOf, TopicPartition } from '../record.ts';
@@ -175,8 +176,6 @@ export interface ConsumerConfig {
 }
 
 const MIB = 1024 * 1024;
-/** The largest value that an int32 request field can hold. */
-const MAX_INT32 = 2 ** 31 - 1;
 
 /**
  * Validates the options and applies defaults.

@@ -1,6 +1,7 @@
 // Producer options and their defaults. Names follow the Java producer's without the unit suffix. Durations
 // are in milliseconds and sizes in bytes.
 
+import { MAX_INT32 } from '@moldau/protocol';
 import type { CodecName } from '@moldau/protocol/compression';
 
 import { clientError } from '../errors/kafka-error.ts';
@@ -106,7 +107,6 @@ export interface ProducerConfig {
 
 const MAX_IN_FLIGHT_IDEMPOTENT = 5;
 const MIN_BATCH_BYTES = 256;
-const MAX_INT32 = 2 ** 31 - 1;
 /** The minimum and maximum level of each codec that has levels. */
 const LEVELS: Readonly<Record<string, readonly [number, number]>> = { gzip: [1, 9], zstd: [-131_072, 22] };
 const CODECS: readonly string[] = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] satisfies CodecName[];

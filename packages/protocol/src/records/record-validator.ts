@@ -11,6 +11,7 @@
 // - If `finish` returns, `RecordCursor` can read all records without an error, and their offset deltas are 0,
 //   1, 2 and so on.
 // - Memory use is constant.
+import { MAX_INT32 } from '../int32.ts';
 import { NO_TIMESTAMP, batchBaseTimestamp, batchRecordCount } from './batch-header.ts';
 import { RecordError } from './record-error.ts';
 import { MAX_RECORD_HEADERS } from './record-headers.ts';
@@ -122,7 +123,7 @@ export class RecordValidator {
     this.#count = batchRecordCount(batch, at);
     this.#baseTimestamp = batchBaseTimestamp(batch, at);
     this.#rules = rules;
-    this.#maxRecordBytes = rules.maxRecordBytes ?? 2 ** 31 - 1;
+    this.#maxRecordBytes = rules.maxRecordBytes ?? MAX_INT32;
     this.#minAllowedTimestamp = Math.max(rules.minAllowedTimestamp, Number.MIN_SAFE_INTEGER);
     this.#maxAllowedTimestamp = Math.min(rules.maxAllowedTimestamp, Number.MAX_SAFE_INTEGER);
   }

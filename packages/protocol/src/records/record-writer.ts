@@ -13,6 +13,7 @@
 
 import { codecId, type CodecName } from '../compression/codec.ts';
 import { compress, compressAsync } from '../compression/compression.ts';
+import { MAX_INT32 } from '../int32.ts';
 import {
   CONTROL_FLAG,
   DELETE_HORIZON_FLAG,
@@ -81,7 +82,6 @@ export interface BatchOptions {
 
 const INITIAL_CAPACITY = 512;
 const NO_HEADERS: readonly RecordHeader[] = [];
-const MAX_INT32 = 2 ** 31 - 1;
 
 /** Builds one batch. Append records until `sizeInBytes` is large enough, then call `build` once. */
 export class BatchBuilder {

@@ -3,7 +3,7 @@
 // Invariant: an unknown parameter or an invalid value is rejected. A parameter of another route is ignored,
 // because clients such as franz-go send the same parameters with every request of one operation.
 
-import { MAX_INT32 } from '../state/model.ts';
+import { MAX_INT32 } from '@moldau/protocol';
 import { RegistryError } from '../state/registry-error.ts';
 
 const FLAGS = [

@@ -7,9 +7,6 @@ import { COMPATIBILITY_POLICIES, type SchemaType } from '@moldau/schemas/languag
 import { z } from 'zod';
 import { qualify } from './subject-name.ts';
 
-/** Ids and versions are 32-bit integers in the wire format and in Confluent's clients. */
-export const MAX_INT32 = 2 ** 31 - 1;
-
 export const SCHEMA_TYPES = ['JSON', 'PROTOBUF', 'AVRO'] as const satisfies readonly SchemaType[];
 
 export const COMPATIBILITY_LEVELS = [

@@ -7,6 +7,7 @@
 // - While an id or a version exists, its content does not change.
 
 import { hash } from 'node:crypto';
+import { MAX_INT32 } from '@moldau/protocol';
 import type { SchemaAnalysis } from '@moldau/schemas/analyzer/analyzer';
 import type { SchemaType } from '@moldau/schemas/language';
 import type { Update } from '../log/schema-log.ts';
@@ -25,7 +26,6 @@ import {
   fingerprintOf,
   formatUuid,
   isEmpty,
-  MAX_INT32,
   type Reference,
   type SchemaContent,
   type StoredSchema,

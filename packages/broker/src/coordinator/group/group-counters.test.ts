@@ -1,11 +1,10 @@
 // Tests groups whose generation or epoch has reached the largest int32, and long waits in a join phase.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { errorName } from '@moldau/protocol';
+import { errorName, MAX_INT32 } from '@moldau/protocol';
 import { newConsumerGroupHeartbeatRequest } from '@moldau/protocol/messages/consumer-group-heartbeat';
 import { newDeleteGroupsRequest } from '@moldau/protocol/messages/delete-groups';
 import { GroupCoordinatorFixture } from '../../../test-support/coordinator/group/group-coordinator-fixture.ts';
-import { MAX_INT32 } from '../../resources/int32-counter.ts';
 import type { CoordinatorRecord } from '../runtime/coordinator-log.ts';
 import { emptyGroup } from './classic/classic-group.ts';
 import { epochRecord } from './consumer/consumer-records.ts';

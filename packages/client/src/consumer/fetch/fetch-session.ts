@@ -8,7 +8,7 @@
 // Invariant: either the broker's session contains exactly the partitions in `#sent`, or the next request is a
 // full fetch.
 
-import { ErrorCode, uuidEquals } from '@moldau/protocol';
+import { ErrorCode, MAX_INT32, uuidEquals } from '@moldau/protocol';
 import {
   newFetchPartition,
   newFetchTopic,
@@ -143,5 +143,5 @@ function forgottenTopics(partitions: readonly PartitionToFetch[]): ForgottenTopi
 
 /** Returns the next epoch of a fetch or share session. It wraps to 1, because epoch 0 opens a new session. */
 export function nextSessionEpoch(epoch: number): number {
-  return epoch === 2 ** 31 - 1 ? 1 : epoch + 1;
+  return epoch === MAX_INT32 ? 1 : epoch + 1;
 }

@@ -1,6 +1,7 @@
 // The public transactional producer, which wraps the batching producer.
 
 import { backoff, type BackoffPolicy } from '@moldau/primitives';
+import { MAX_INT32 } from '@moldau/protocol';
 import type { Clock, Random } from '@moldau/runtime';
 import { type CloseOptions, waitAtMost } from '../../cluster/close-options.ts';
 import type { Cluster } from '../../cluster/cluster.ts';
@@ -403,7 +404,7 @@ export function createTransactionalProducer(
   const { transactionalId, transactionTimeout = DEFAULT_TRANSACTION_TIMEOUT, ...rest } = options;
   if (typeof transactionalId !== 'string' || transactionalId === '')
     throw clientError('INVALID_ARGUMENT', 'transactionalId must be a non-empty string');
-  if (!Number.isInteger(transactionTimeout) || transactionTimeout < 1 || transactionTimeout > 2 ** 31 - 1)
+  if (!Number.isInteger(transactionTimeout) || transactionTimeout < 1 || transactionTimeout > MAX_INT32)
     throw clientError(
       'INVALID_ARGUMENT',
       `transactionTimeout must be a positive integer number of ms, got ${String(transactionTimeout)}`,
