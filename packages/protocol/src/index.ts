@@ -24,6 +24,14 @@ export { requestHeaderVersion, responseHeaderVersion } from './header-version.ts
 export { MAX_INT32 } from './int32.ts';
 export { DecodeError, EncodeError, TooManyElements, withMessageName } from './protocol-error.ts';
 export { Reader } from './reader.ts';
-export { isZeroUuid, UUID_LENGTH, uuidEquals, uuidFromString, uuidToString, ZERO_UUID } from './uuid.ts';
+export {
+  isTopicRecreated,
+  isZeroUuid,
+  UUID_LENGTH,
+  uuidEquals,
+  uuidFromString,
+  uuidToString,
+  ZERO_UUID,
+} from './uuid.ts';
 export { Writer } from './writer.ts';
 export { decodeUtf8 } from './text.ts';

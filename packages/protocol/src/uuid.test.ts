@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { isZeroUuid, uuidEquals, uuidFromString, uuidToString, ZERO_UUID } from './uuid.ts';
+import { isTopicRecreated, isZeroUuid, uuidEquals, uuidFromString, uuidToString, ZERO_UUID } from './uuid.ts';
 
 test('formats a UUID as base64url, as Kafka does', () => {
   const bytes = Uint8Array.from({ length: 16 }, (_, i) => i * 17);
@@ -37,4 +37,11 @@ test('recognizes the zero UUID', () => {
   assert.ok(isZeroUuid(new Uint8Array(16)));
   assert.ok(!isZeroUuid(Uint8Array.from({ length: 16 }, (_, i) => (i === 15 ? 1 : 0))));
   assert.ok(!uuidEquals(ZERO_UUID, new Uint8Array(16).fill(1)));
+});
+
+test('a topic counts as recreated only if both of its ids are known and differ', () => {
+  const id = (byte: number): Uint8Array => new Uint8Array(16).fill(byte);
+  assert.equal(isTopicRecreated(id(1), id(2)), true);
+  for (const other of [id(1), id(0), undefined])
+    assert.deepEqual([isTopicRecreated(id(1), other), isTopicRecreated(other, id(1))], [false, false]);
 });

@@ -26,6 +26,15 @@ export function uuidEquals(a: Uint8Array, b: Uint8Array): boolean {
   return true;
 }
 
+/**
+ * Returns whether a topic was deleted and created again, given the ids that its name had at two times. An id
+ * is unknown if it is undefined or zero (before Kafka 2.8), and then the result is false.
+ */
+export function isTopicRecreated(before: Uint8Array | undefined, now: Uint8Array | undefined): boolean {
+  if (before === undefined || now === undefined) return false;
+  return !uuidEquals(before, now) && !isZeroUuid(before) && !isZeroUuid(now);
+}
+
 export function uuidToString(uuid: Uint8Array): string {
   if (uuid.length !== UUID_LENGTH)
     throw new RangeError(`a uuid must have ${UUID_LENGTH} bytes, got ${uuid.length}`);

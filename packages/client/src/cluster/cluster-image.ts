@@ -7,7 +7,7 @@
 // - A topic with the same name but a new id is a new topic, and its epochs start over (KIP-516).
 // - A bogus partition index in a response cannot cause a large allocation.
 
-import { ErrorCode, isZeroUuid, uuidEquals } from '@moldau/protocol';
+import { ErrorCode, isTopicRecreated } from '@moldau/protocol';
 import type {
   MetadataResponse,
   MetadataResponsePartition,
@@ -82,7 +82,7 @@ function toBrokerMap(response: MetadataResponse): Map<number, BrokerInfo> {
  * @throws KafkaError PROTOCOL_ERROR if a partition index is out of range
  */
 export function mergeTopic(previous: TopicInfo | undefined, topic: MetadataResponseTopic): TopicInfo {
-  const cached = previous !== undefined && topicIdsMatch(previous.id, topic.topicId) ? previous : undefined;
+  const cached = isTopicRecreated(previous?.id, topic.topicId) ? undefined : previous;
   let count = 0;
   for (const { partitionIndex } of topic.partitions) {
     if (partitionIndex < 0 || partitionIndex >= topic.partitions.length + MAX_OMITTED_PARTITIONS)
@@ -145,11 +145,6 @@ export function updateLeader(
 
 export function sameEndpoint(first: BrokerInfo | undefined, other: BrokerInfo): boolean {
   return first !== undefined && first.host === other.host && first.port === other.port;
-}
-
-/** Compares the ids of two topics that have the same name. A zero id (before Kafka 2.8) matches any id. */
-function topicIdsMatch(first: Uint8Array, other: Uint8Array): boolean {
-  return isZeroUuid(first) || isZeroUuid(other) || uuidEquals(first, other);
 }
 
 function pickNewer(cached: PartitionInfo | undefined, received: PartitionInfo): PartitionInfo {

@@ -14,7 +14,7 @@
 // - A renewal never overwrites an offset that a transaction of the application might have committed.
 
 import { Mutex } from '@moldau/primitives';
-import { uuidEquals } from '@moldau/protocol';
+import { isTopicRecreated } from '@moldau/protocol';
 import type { Timer } from '@moldau/runtime';
 
 import type { Cluster } from '../cluster/cluster.ts';
@@ -205,8 +205,7 @@ export class Committer {
     for (const [index, partition] of assigned.entries()) {
       // Meanwhile, a transaction may have committed a later offset, or the topic may have been recreated.
       if (partition === undefined || partition.lastCommit !== previous[index]) continue;
-      const topicId = topicIds[index];
-      if (topicId === undefined || uuidEquals(topicId, partition.topicId!))
+      if (!isTopicRecreated(topicIds[index], partition.topicId))
         partition.lastCommit = { ...offsets[index]!, at };
     }
   }
@@ -219,6 +218,6 @@ export class Committer {
   #topicStillExists({ topic, topicId }: AssignedPartition): boolean {
     if (topicId === undefined) return true;
     const known = this.#options.cluster.image.topics.get(topic);
-    return known !== undefined && uuidEquals(known.id, topicId);
+    return known !== undefined && !isTopicRecreated(topicId, known.id);
   }
 }

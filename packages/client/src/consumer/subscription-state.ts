@@ -9,7 +9,7 @@
 //   the partition is released.
 // - Nothing is committed for a lost partition.
 
-import { isZeroUuid, uuidEquals } from '@moldau/protocol';
+import { isTopicRecreated, isZeroUuid } from '@moldau/protocol';
 import type { Clock } from '@moldau/runtime';
 import { waitAtMost } from '../cluster/close-options.ts';
 import type { Cluster, ClusterImage, TopicInfo } from '../cluster/cluster.ts';
@@ -279,7 +279,7 @@ export class SubscriptionState {
     if (topic === undefined || isZeroUuid(topic.id)) return false;
     const before = partition.topicId;
     partition.topicId = topic.id;
-    return before !== undefined && !uuidEquals(before, topic.id);
+    return isTopicRecreated(before, topic.id);
   }
 
   #findAssigned(partitions: readonly TopicPartition[]): AssignedPartition[] {

@@ -6,7 +6,7 @@
 // Invariants: the consumer detects the recreation of a subscribed topic, even if another member owned the
 // topic's partitions at the time.
 
-import { isZeroUuid, uuidEquals } from '@moldau/protocol';
+import { isTopicRecreated, isZeroUuid } from '@moldau/protocol';
 import type { Timer } from '@moldau/runtime';
 import type { Cluster, ClusterImage } from '../cluster/cluster.ts';
 import type { KafkaError } from '../errors/kafka-error.ts';
@@ -82,14 +82,7 @@ export class TopicWatcher {
 
   /** Returns whether the topic's id differs from the first one that this consumer saw. */
   wasRecreated(topic: string): boolean {
-    const firstId = this.#ids.get(topic);
-    const currentId = this.#options.cluster.image.topics.get(topic)?.id;
-    return (
-      firstId !== undefined &&
-      currentId !== undefined &&
-      !isZeroUuid(currentId) &&
-      !uuidEquals(firstId, currentId)
-    );
+    return isTopicRecreated(this.#ids.get(topic), this.#options.cluster.image.topics.get(topic)?.id);
   }
 
   close(): void {

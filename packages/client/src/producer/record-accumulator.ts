@@ -7,7 +7,7 @@
 // Invariants: a record is appended completely or not at all. A partition's batches are filled in order.
 
 import { Fifo } from '@moldau/primitives';
-import { uuidEquals } from '@moldau/protocol';
+import { isTopicRecreated } from '@moldau/protocol';
 import { RECORD_BATCH_OVERHEAD, type RecordHeader } from '@moldau/protocol/records';
 import type { Clock, Random, Timer } from '@moldau/runtime';
 import type { TopicInfo } from '../cluster/cluster.ts';
@@ -191,7 +191,7 @@ export class ProducerTopic {
   ): void {
     const count = info.partitions.length;
     // Leader epochs start over in a recreated topic.
-    if (this.#id !== undefined && !uuidEquals(this.#id, info.id))
+    if (isTopicRecreated(this.#id, info.id))
       for (const queue of this.queues) {
         queue.leaderEpoch = -1;
         queue.resetBrokerState();

@@ -8,7 +8,7 @@
 // - A revoked partition is no longer tracked.
 // - An offset of a deleted topic is never offered for a recreated topic, whose first records it would skip.
 
-import { isZeroUuid, uuidEquals } from '@moldau/protocol';
+import { isTopicRecreated } from '@moldau/protocol';
 import type { TopicPartition, TopicPartitionOffset } from '../offsets.ts';
 
 export interface ResolvedOffset extends TopicPartition {
@@ -25,11 +25,6 @@ interface Entry extends TopicPartition {
 
 /** Undefined or zero if the id is unknown. */
 type TopicId = Uint8Array | undefined;
-
-function isRecreated(before: TopicId, now: TopicId): boolean {
-  if (before === now || before === undefined || now === undefined) return false;
-  return !isZeroUuid(before) && !isZeroUuid(now) && !uuidEquals(before, now);
-}
 
 const partitionKey = ({ topic, partition }: TopicPartition): string => `${topic}:${partition}`;
 
@@ -63,7 +58,7 @@ export class OffsetTracker {
       const { topic, partition } = topicPartition;
       this.#entries.set(partitionKey(topicPartition), { topic, partition, offset, committed: -1, topicId });
     } else {
-      if (isRecreated(entry.topicId, topicId)) entry.committed = -1;
+      if (isTopicRecreated(entry.topicId, topicId)) entry.committed = -1;
       entry.offset = offset;
       entry.topicId = topicId ?? entry.topicId;
     }
@@ -83,7 +78,7 @@ export class OffsetTracker {
         : partitions.flatMap((topicPartition) => this.#entries.get(partitionKey(topicPartition)) ?? []);
     return entries
       .filter(({ offset, committed }) => offset !== committed)
-      .filter(({ topic, topicId }) => !isRecreated(topicId, this.#findTopicId(topic)))
+      .filter(({ topic, topicId }) => !isTopicRecreated(topicId, this.#findTopicId(topic)))
       .map(({ topic, partition, offset }) => ({ topic, partition, offset }));
   }
 

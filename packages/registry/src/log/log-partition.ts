@@ -6,7 +6,7 @@
 
 import { type Kafka, KafkaError } from '@moldau/client';
 import { backoff, sleep } from '@moldau/primitives';
-import { ErrorCode, errorMessage, errorName, isZeroUuid, uuidEquals } from '@moldau/protocol';
+import { ErrorCode, errorMessage, errorName, isTopicRecreated } from '@moldau/protocol';
 import {
   fetchRequest,
   fetchResponse,
@@ -160,7 +160,7 @@ export class LogPartition {
     const allowMissing = this.#topicId !== undefined;
     const topic = (await this.#cluster.topics([name], { timeout, signal, allowMissing })).get(name);
     this.#topicId ??= topic?.id;
-    if (topic === undefined || (!isZeroUuid(this.#topicId!) && !uuidEquals(this.#topicId!, topic.id)))
+    if (topic === undefined || isTopicRecreated(this.#topicId, topic.id))
       throw new LogReplacedError(`The topic ${name} was deleted.`);
     const { leader: id, leaderEpoch: epoch } = topic.partitions[0] ?? { leader: -1, leaderEpoch: -1 };
     if (id < 0) throw this.#error(ErrorCode.LEADER_NOT_AVAILABLE);

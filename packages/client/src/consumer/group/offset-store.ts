@@ -10,7 +10,7 @@
 // - A commit resolves only if the coordinator acknowledged every partition.
 
 import { backoff, Mutex, sleep } from '@moldau/primitives';
-import { ErrorCode, isZeroUuid, uuidEquals, uuidToString } from '@moldau/protocol';
+import { ErrorCode, isTopicRecreated, isZeroUuid, uuidToString } from '@moldau/protocol';
 import {
   newOffsetCommitRequest,
   newOffsetCommitRequestPartition,
@@ -470,7 +470,7 @@ export class GroupOffsets implements OffsetStore {
     for (const [topic, id] of ids) {
       const originalId = originalIds.get(topic);
       if (originalId === undefined) originalIds.set(topic, id);
-      else if (!isZeroUuid(originalId) && !uuidEquals(originalId, id)) {
+      else if (isTopicRecreated(originalId, id)) {
         throw brokerError(ErrorCode.UNKNOWN_TOPIC_ID, {
           topic,
           group: this.#groupId,

@@ -8,7 +8,7 @@
 //                                             member
 //   end             transaction coordinator   EndTxn up to v4, or v5 with V2
 
-import { ErrorCode, isZeroUuid, uuidEquals } from '@moldau/protocol';
+import { ErrorCode, isTopicRecreated, isZeroUuid, uuidEquals } from '@moldau/protocol';
 import {
   addOffsetsToTxnRequest,
   addOffsetsToTxnResponse,
@@ -181,10 +181,9 @@ async function commitOffsets(
 ): Promise<CoordinatorResult> {
   const { groupId, generationId, memberId, groupInstanceId } = job.group;
   const coordinator = { type: 'group', key: groupId } as const;
-  const recreated = job.offsets.find(({ topic, topicId }) => {
-    const currentId = cluster.image.topics.get(topic)?.id;
-    return topicId && currentId && !isZeroUuid(currentId) && !uuidEquals(topicId, currentId);
-  });
+  const recreated = job.offsets.find(({ topic, topicId }) =>
+    isTopicRecreated(topicId, cluster.image.topics.get(topic)?.id),
+  );
   if (recreated !== undefined) {
     // The stale id may also be this client's, if the consumer belongs to another client.
     void cluster.refreshMetadata().catch(() => {});

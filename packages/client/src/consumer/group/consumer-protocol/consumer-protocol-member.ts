@@ -19,7 +19,7 @@
 // - At most one heartbeat is in flight.
 // - No partition stays owned after the member is fenced.
 
-import { ErrorCode, uuidEquals, uuidToString } from '@moldau/protocol';
+import { ErrorCode, isTopicRecreated, uuidToString } from '@moldau/protocol';
 import {
   type ConsumerGroupHeartbeatRequest,
   type ConsumerGroupHeartbeatResponse,
@@ -392,8 +392,7 @@ export class ConsumerProtocolMember {
 
   /** Whether the topic has been recreated with another id. */
   #isRecreated(topic: string, id: Uint8Array): boolean {
-    const current = this.#topicIds.findId(topic);
-    return current !== undefined && !uuidEquals(current, id);
+    return isTopicRecreated(id, this.#topicIds.findId(topic));
   }
 
   #onRevocationEnded(): void {
