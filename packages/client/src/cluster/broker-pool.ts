@@ -15,7 +15,8 @@
 import { backoff, type BackoffPolicy } from '@moldau/primitives';
 import type { Clock, Random, Timer } from '@moldau/runtime';
 import { withDetails } from '../connection/connection-errors.ts';
-import type { KafkaConnection, PendingRequest } from '../connection/kafka-connection.ts';
+import type { KafkaConnection } from '../connection/kafka-connection.ts';
+import type { PendingRequest } from '../connection/pending-request.ts';
 import { clientError, type KafkaError } from '../errors/kafka-error.ts';
 import { sameEndpoint } from './cluster-image.ts';
 import type { BrokerInfo, RequestOptions } from './cluster.ts';

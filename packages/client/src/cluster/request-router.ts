@@ -19,7 +19,7 @@ import {
   type FindCoordinatorResponse,
   newFindCoordinatorRequest,
 } from '@moldau/protocol/messages/find-coordinator';
-import type { PendingRequest } from '../connection/kafka-connection.ts';
+import type { PendingRequest } from '../connection/pending-request.ts';
 import { brokerError, clientError, KafkaError } from '../errors/kafka-error.ts';
 import type { BrokerPool, ConnectionKey } from './broker-pool.ts';
 import type { BrokerInfo, Cluster, CoordinatorType, Target } from './cluster.ts';

@@ -7,7 +7,7 @@ import fc from 'fast-check';
 
 import { clientError, KafkaError } from '../errors/kafka-error.ts';
 import { Deadlines } from './deadlines.ts';
-import { PendingRequest } from './kafka-connection.ts';
+import { PendingRequest } from './pending-request.ts';
 
 function request(deadline: number, settled: (code: string) => void): PendingRequest {
   return new PendingRequest(

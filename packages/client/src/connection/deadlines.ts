@@ -6,7 +6,7 @@
 import type { Clock, Timer } from '@moldau/runtime';
 
 import type { KafkaError } from '../errors/kafka-error.ts';
-import type { PendingRequest } from './kafka-connection.ts';
+import type { PendingRequest } from './pending-request.ts';
 
 export class Deadlines {
   readonly #clock: Clock;

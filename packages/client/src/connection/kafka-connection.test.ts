@@ -24,8 +24,9 @@ import {
   type Simulation,
 } from '../../test-support/scripted/scripted-broker.ts';
 import { KafkaError } from '../errors/kafka-error.ts';
-import { type KafkaConnection, PendingRequest, type PendingRequestOptions } from './kafka-connection.ts';
+import type { KafkaConnection } from './kafka-connection.ts';
 import { type ConnectOptions, openConnection } from './open-connection.ts';
+import { PendingRequest, type PendingRequestOptions } from './pending-request.ts';
 
 const HEARTBEAT = { request: heartbeatRequest, response: heartbeatResponse };
 const VERSIONS = { request: apiVersionsRequest, response: apiVersionsResponse };

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 
 import type { Clock } from '@moldau/runtime';
 
-import { CachedClock } from './producer.ts';
+import { CachedClock } from './cached-clock.ts';
 
 function createFixture() {
   const state = { now: 1000, readings: 0, deferred: [] as (() => void)[] };

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { clientError } from '../errors/kafka-error.ts';
-import { awaitFlush } from './producer.ts';
+import { awaitFlush } from './flush.ts';
 import { ProducerBatch } from './batch/producer-batch.ts';
 import type { WaitingRecord } from './record-accumulator.ts';
 

@@ -8,7 +8,6 @@
 // - When nothing has to wait, `send()` allocates one promise and no other object.
 // - Every promise settles, at the latest on `close()`.
 
-import type { Clock } from '@moldau/runtime';
 import { type CloseOptions, waitAtMost } from '../cluster/close-options.ts';
 import type { Cluster, PartitionInfo } from '../cluster/cluster.ts';
 import { unreachableError, waitFor } from '../cluster/wait.ts';
@@ -19,6 +18,8 @@ import type { AnyTopic } from '../topic.ts';
 import { BufferPool } from './batch/buffer-pool.ts';
 import type { ProducerBatch } from './batch/producer-batch.ts';
 import { RecordGroup, type SendManyResult } from './batch/record-group.ts';
+import { CachedClock } from './cached-clock.ts';
+import { awaitFlush } from './flush.ts';
 import {
   type Producer,
   type ProducerStall,
@@ -54,46 +55,6 @@ import { awaitSerde, releaseSerialized } from './deferred-records.ts';
 import { type RecordSink, recordStream, sendAll, withAbort, withConnectionError } from './send-many.ts';
 import { ClusterTransport } from './sender/cluster-transport.ts';
 import { Sender } from './sender/sender.ts';
-
-// Waits for pending records on behalf of `flush()` and `close()`.
-//
-// Invariants: a flush does not wait for records that are sent after it has started. While a flush is pending,
-// batches are sent even if they are not full.
-
-/**
- * Waits until every record sent so far is acknowledged or has failed.
- *
- * @param waiting the records that are not yet in a batch
- * @throws the first failure, after all records have completed
- */
-export function awaitFlush(
-  sender: Pick<Sender, 'beginFlush' | 'endFlush' | 'pending'>,
-  waiting: Iterable<WaitingRecord>,
-): Promise<void> {
-  sender.beginFlush();
-  return new Promise<void>((resolve, reject) => {
-    let remaining = 1;
-    let failure: KafkaError | undefined;
-    const onComplete = (error: KafkaError | undefined): void => {
-      failure ??= error;
-      if (--remaining > 0) return;
-      sender.endFlush();
-      if (failure === undefined) resolve();
-      else reject(failure);
-    };
-    for (const entry of waiting) {
-      if (entry.finished) continue;
-      remaining++;
-      entry.watchers.push(onComplete);
-    }
-    for (const batch of sender.pending()) {
-      if (batch.settled) continue;
-      remaining++;
-      batch.whenSettled(onComplete);
-    }
-    onComplete(undefined);
-  });
-}
 
 // Errors for records that never reach a batch.
 
@@ -146,45 +107,6 @@ function sendAfterCloseError(): KafkaError {
     fatal: true,
     hint: 'Stop sending before you close the producer or its client.',
   });
-}
-
-// Provides default record timestamps. Reading the system clock costs as much as appending a small record, so
-// several records share one reading.
-//
-// Invariants: a reading is used only within its event-loop tick, and for a limited number of records.
-
-const RECORDS_PER_READING = 16;
-
-export class CachedClock {
-  readonly #clock: Clock;
-  #now = 0;
-  /** Number of further records that can use the current reading. */
-  #remaining = 0;
-  #resetScheduled = false;
-
-  constructor(clock: Clock) {
-    this.#clock = clock;
-  }
-
-  /** Returns milliseconds since the Unix epoch. */
-  now(): number {
-    if (this.#remaining > 0) {
-      this.#remaining--;
-      return this.#now;
-    }
-    this.#remaining = RECORDS_PER_READING - 1;
-    this.#now = this.#clock.now();
-    if (!this.#resetScheduled) {
-      this.#resetScheduled = true;
-      this.#clock.defer(this.#reset);
-    }
-    return this.#now;
-  }
-
-  readonly #reset = (): void => {
-    this.#resetScheduled = false;
-    this.#remaining = 0;
-  };
 }
 
 export type { Producer, Sendable, SendOptions } from './producer-api.ts';

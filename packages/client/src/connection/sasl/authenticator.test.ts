@@ -27,8 +27,9 @@ import {
   type Simulation,
 } from '../../../test-support/scripted/scripted-broker.ts';
 import type { KafkaError } from '../../errors/kafka-error.ts';
-import { type KafkaConnection, PendingRequest } from '../kafka-connection.ts';
+import type { KafkaConnection } from '../kafka-connection.ts';
 import { openConnection } from '../open-connection.ts';
+import { PendingRequest } from '../pending-request.ts';
 import { Authenticator } from './authenticator.ts';
 import type { OauthToken, SaslOptions } from './sasl-options.ts';
 
