@@ -62,6 +62,25 @@ for (const [name, application] of Object.entries(APPLICATIONS)) {
     }));
 }
 
+test('a consumer keeps its offset while it has delivered a record without committing it', () =>
+  simulate({}, async (world) => {
+    const kafka = world.connect();
+    await kafka.admin.topics.create({ topic: 'refunds', partitions: 1 });
+    await kafka.producer().sendMany('refunds', [{ value: 'a' }, { value: 'b' }]);
+    // A group member would lose its partition at each step of `skip`, and forget what it has delivered.
+    const consumer = kafka.consumer({
+      group: 'billing',
+      assign: [{ ...PARTITION, offset: 0 }],
+      autoCommit: false,
+    });
+    const records = consumer.records();
+    await records.next();
+    await records.next();
+    await consumer.commit([{ ...PARTITION, offset: 1, metadata: 'note' }]);
+    await world.skip(8 * DAY, 2 * DAY);
+    assert.partialDeepStrictEqual(await consumer.committed(), [{ offset: 1, metadata: 'note' }]);
+  }));
+
 test('a consumer that runs for a moment every few days keeps its offset', () =>
   simulate({}, async (world) => {
     const { admin } = world.connect();

@@ -4,6 +4,10 @@
 // subscribes to the topic. The Committer therefore renews unchanged offsets by repeating their last commit.
 // The Java client gets the same effect from auto-committing every position, and has none without auto-commit.
 //
+// The Committer does not see the application's transactions. Without auto-commit, it therefore cannot know
+// the group's offset after a seek or once a later record has been delivered. It then reads that offset from
+// the coordinator every few hours, and repeats it if it has not changed in the meantime.
+//
 // Invariants:
 // - Commits are serialized, so an earlier commit never overwrites a later one.
 // - Only processed offsets of assigned partitions are committed, unless the caller passes explicit offsets to
@@ -11,7 +15,8 @@
 // - If a commit of processed offsets fails, the next such commit includes those partitions again.
 // - If an auto-commit fails, the error appears in the consumer's `status`. If an explicit commit fails, its
 //   promise rejects.
-// - A renewal never overwrites an offset that a transaction of the application might have committed.
+// - A renewal repeats only the group's current offset. If the offset had to be read, a transaction can change
+//   it before the commit that follows. It would have to be the partition's first in hours.
 
 import { Mutex } from '@moldau/primitives';
 import { isTopicRecreated } from '@moldau/protocol';
@@ -41,6 +46,8 @@ export interface CommitterOptions {
 const RENEWAL_AGE_MS = 30_000;
 /** How often to look for offsets to renew if auto-commit is disabled. */
 const RENEWAL_CHECK_MS = 5_000;
+/** How often to read the offsets that a transaction may have changed. They are at most twice as old. */
+const OFFSET_READ_INTERVAL_MS = 6 * 3_600_000;
 
 export class Committer {
   readonly #options: CommitterOptions;
@@ -50,6 +57,10 @@ export class Committer {
   #suspendCount = 0;
   /** Whether only auto-commit has been in charge of the offsets, so that no transaction commits them. */
   #onlyAutoCommits: boolean;
+  /** Monotonic time at which the offsets that a transaction may have changed were last read, in ms. */
+  #readAt: number;
+  /** The offsets that were read then. */
+  readonly #readOffsets = new WeakMap<AssignedPartition, number>();
   /** A promise that resolves when auto-commit resumes. Undefined while auto-commit is not suspended. */
   #resumed: PromiseWithResolvers<void> | undefined;
   /** The error of the last auto-commit, or undefined if it succeeded. */
@@ -58,6 +69,7 @@ export class Committer {
   constructor(options: CommitterOptions) {
     this.#options = options;
     this.#onlyAutoCommits = options.interval !== undefined;
+    this.#readAt = options.cluster.clock.monotonic();
   }
 
   /** Starts periodic commits and renewals. */
@@ -148,41 +160,57 @@ export class Committer {
   }
 
   /**
-   * Repeats the commits that are older than RENEWAL_AGE_MS.
+   * Repeats the commits that would otherwise expire.
    *
    * @throws KafkaError
    */
   renew(): Promise<void> {
     return this.#commits.run(async () => {
       const now = this.#options.cluster.clock.monotonic();
-      const due = [...this.#options.partitions.values()].filter((assigned) => this.#isDue(assigned, now));
-      if (due.length === 0) return;
+      const due = this.#renewable().filter(
+        (assigned) => this.#knowsOffset(assigned) && now - assigned.lastCommit!.at >= RENEWAL_AGE_MS,
+      );
       const offsets = due.map(({ topic, partition, lastCommit }) => {
         const { offset, leaderEpoch, metadata = '' } = lastCommit!;
         return { topic, partition, offset, leaderEpoch, metadata };
       });
-      // Stop retrying once a record is delivered, because a transaction could then commit a later offset.
-      const renewal = new AbortController();
-      for (const assigned of due) assigned.renewal = renewal;
-      try {
-        await this.#send(offsets, renewal.signal);
-      } catch (error) {
-        if (!renewal.signal.aborted && !due.some(({ closed }) => closed)) throw error;
-      } finally {
-        for (const assigned of due) assigned.renewal = undefined;
-      }
+      await untilDelivery(due, (signal) => this.#send(offsets, signal));
+      if (now - this.#readAt < OFFSET_READ_INTERVAL_MS) return;
+      this.#readAt = now;
+      const unknown = this.#renewable().filter((assigned) => !this.#knowsOffset(assigned));
+      await untilDelivery(unknown, (signal) => this.#readAndRenew(unknown, signal));
     });
   }
 
-  #isDue(partition: AssignedPartition, now: number): boolean {
-    const { lastCommit, deliveredEnd, revoking } = partition;
-    if (lastCommit === undefined || now - lastCommit.at < RENEWAL_AGE_MS) return false;
-    if (revoking || !this.#topicStillExists(partition)) return false;
-    if (this.#onlyAutoCommits) return true;
-    // Without auto-commit, a non-member might only be reading the offsets of other consumers.
-    const { isMember, interval } = this.#options;
-    if (!isMember && interval === undefined && lastCommit.at === -Infinity) return false;
-    return deliveredEnd <= lastCommit.offset;
+  #renewable(): AssignedPartition[] {
+    const { partitions, isMember, interval } = this.#options;
+    return [...partitions.values()].filter((assigned) => {
+      if (assigned.revoking || !this.#topicStillExists(assigned)) return false;
+      // Without auto-commit, a non-member might only be reading the offsets of other consumers.
+      return isMember || interval !== undefined || (assigned.lastCommit?.at ?? -Infinity) > -Infinity;
+    });
+  }
+
+  /** Whether the partition has a `lastCommit` that no transaction of the application can have replaced. */
+  #knowsOffset({ lastCommit, deliveredEnd }: AssignedPartition): boolean {
+    return lastCommit !== undefined && (this.#onlyAutoCommits || deliveredEnd <= lastCommit.offset);
+  }
+
+  /** Reads the group's offsets, and repeats those that have not changed since the previous call. */
+  async #readAndRenew(partitions: readonly AssignedPartition[], signal: AbortSignal): Promise<void> {
+    const store = this.#options.offsetStore!;
+    const byKey = new Map(partitions.map((assigned) => [assigned.key, assigned]));
+    // The result omits a partition for which an open transaction has an offset.
+    const { found } = await store.tryFetchCommitted(partitions, signal);
+    const unchanged: OffsetToCommit[] = [];
+    for (const committed of found) {
+      const assigned = byKey.get(partitionKey(committed.topic, committed.partition));
+      if (assigned === undefined || !this.#topicStillExists(assigned)) continue;
+      if (this.#readOffsets.get(assigned) === committed.offset) unchanged.push(committed);
+      this.#readOffsets.set(assigned, committed.offset);
+    }
+    // A later attempt could overwrite a transaction's offset, so a timeout of 0 allows only one.
+    await store.commit(unchanged, signal, 0);
   }
 
   async #send(
@@ -219,5 +247,25 @@ export class Committer {
     if (topicId === undefined) return true;
     const known = this.#options.cluster.image.topics.get(topic);
     return known !== undefined && !isTopicRecreated(topicId, known.id);
+  }
+}
+
+/**
+ * Runs a renewal for these partitions, if there are any. Aborts it when one of them delivers a record,
+ * because a transaction could then commit a later offset.
+ */
+async function untilDelivery(
+  partitions: readonly AssignedPartition[],
+  renew: (signal: AbortSignal) => Promise<void>,
+): Promise<void> {
+  if (partitions.length === 0) return;
+  const renewal = new AbortController();
+  for (const assigned of partitions) assigned.renewal = renewal;
+  try {
+    await renew(renewal.signal);
+  } catch (error) {
+    if (!renewal.signal.aborted && !partitions.some(({ closed }) => closed)) throw error;
+  } finally {
+    for (const assigned of partitions) assigned.renewal = undefined;
   }
 }

@@ -1,0 +1,86 @@
+// Tests the renewal of offsets that the application's transactions may have changed.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { SimulatedClock } from '@moldau/runtime/simulated';
+import type { Cluster } from '../cluster/cluster.ts';
+import { AssignedPartition, type AssignedPartitionOptions } from './assigned-partition.ts';
+import { Committer } from './committer.ts';
+import type { OffsetStore } from './group/offset-store.ts';
+
+const HOUR = 3_600_000;
+const PARTITION = { topic: 't', partition: 0 };
+
+/** A consumer without auto-commit that has started at the committed offset 1, and delivered up to 5. */
+class RenewalFixture {
+  /** The group's offset at the coordinator. */
+  stored = 1;
+  /** Runs after the coordinator has read `stored`, and before its response arrives. */
+  duringRead = (): void => {};
+  readonly partition = new AssignedPartition(PARTITION as AssignedPartitionOptions);
+  readonly #clock = new SimulatedClock();
+  readonly #committer: Committer;
+  #commits: number[] = [];
+
+  constructor({ isMember = true } = {}) {
+    const offsetStore: Omit<OffsetStore, 'committed'> = {
+      tryFetchCommitted: async () => {
+        const found = [{ ...PARTITION, offset: this.stored, leaderEpoch: -1 }];
+        this.duringRead();
+        return { found, pending: [] };
+      },
+      commit: async (offsets, signal) => {
+        signal?.throwIfAborted();
+        this.#commits.push(...offsets.map(({ offset }) => offset));
+      },
+    };
+    this.partition.lastCommit = { offset: 1, leaderEpoch: -1, at: -Infinity };
+    this.partition.deliveredEnd = 5;
+    this.#committer = new Committer({
+      cluster: { clock: this.#clock } as unknown as Cluster,
+      offsetStore: offsetStore as OffsetStore,
+      isMember,
+      interval: undefined,
+      partitions: new Map([[this.partition.key, this.partition]]),
+      reportProgress: () => {},
+    });
+  }
+
+  /** Renews once per hour, and returns the committed offsets. */
+  async run(hours: number): Promise<number[]> {
+    this.#commits = [];
+    for (let hour = 0; hour < hours; hour++) {
+      this.#clock.advance(HOUR);
+      await this.#committer.renew();
+    }
+    return this.#commits;
+  }
+}
+
+test("repeats a transaction's offset once it has been unchanged for six hours", async () => {
+  const fixture = new RenewalFixture();
+  for (const offset of [2, 3, 4]) {
+    fixture.stored = offset;
+    assert.deepEqual(await fixture.run(6), []);
+  }
+  assert.deepEqual(await fixture.run(12), [4, 4]);
+});
+
+test("repeats the group's offset after a seek, but does not rely on it afterwards", async () => {
+  const fixture = new RenewalFixture();
+  fixture.stored = 5;
+  fixture.partition.forgetCommit();
+  assert.deepEqual(await fixture.run(12), [5]);
+  fixture.stored = 0;
+  assert.deepEqual(await fixture.run(12), [0]);
+});
+
+test('does not repeat an offset if the position moves while the offset is being read', async () => {
+  const fixture = new RenewalFixture();
+  fixture.duringRead = () => fixture.partition.forgetCommit();
+  assert.deepEqual(await fixture.run(24), []);
+});
+
+test('a non-member does not repeat an offset that it has only read', async () => {
+  assert.deepEqual(await new RenewalFixture({ isMember: false }).run(24), []);
+});
