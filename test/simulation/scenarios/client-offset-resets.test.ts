@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { test } from 'node:test';
 import type { OffsetResetMessage } from '@moldau/client';
-import { SECOND, simulate } from '../world.ts';
+import { MINUTE, SECOND, simulate } from '../world.ts';
 
 const PARTITION = { topic: 'orders', partition: 0 };
 
@@ -12,7 +12,7 @@ const summarize = ({ reason, previousOffset, offset }: OffsetResetMessage): stri
   `${reason}: ${previousOffset} to ${offset}`;
 
 for (const mode of ['classic', 'consumer', 'assign'] as const) {
-  test(`a consumer reports deleted records and a recreated topic, but not a seek (${mode})`, () =>
+  test(`a consumer reports deleted records and a recreated topic, but not a seek or a new partition (${mode})`, () =>
     simulate({}, async (world) => {
       const kafka = world.connect();
       await kafka.admin.topics.create({ topic: 'orders', partitions: 1 });
@@ -40,7 +40,12 @@ for (const mode of ['classic', 'consumer', 'assign'] as const) {
       await kafka.admin.topics.create({ topic: 'orders', partitions: 1 });
       await world.sleep(15 * SECOND);
       assert.notEqual(resets.length, 0);
-      for (const reset of resets) assert.match(reset, /^topic-recreated: \w+ to 0$/);
+      for (const reset of resets.splice(0)) assert.match(reset, /^topic-recreated: \w+ to 0$/);
+
+      await kafka.admin.topics.addPartitions({ topic: 'orders', total: 2 });
+      if (mode === 'assign') consumer.assign([PARTITION, { topic: 'orders', partition: 1 }]);
+      await world.until(MINUTE, () => resets.length > 0);
+      assert.deepEqual(resets, ['no-committed-offset: undefined to 0']);
     }));
 }
 

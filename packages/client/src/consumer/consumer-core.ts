@@ -315,8 +315,7 @@ export class ConsumerCore {
   }
 
   #onReset(partition: AssignedPartition, cause: ResetCause): void {
-    const isRecreated =
-      cause.reason === 'no-committed-offset' && this.topicWatcher.wasRecreated(partition.topic);
+    const isRecreated = cause.reason === 'no-committed-offset' && this.topicWatcher.isRecreated(partition);
     try {
       reportOffsetReset(partition, isRecreated ? { ...cause, reason: 'topic-recreated' } : cause, {
         clientId: this.cluster.clientId,

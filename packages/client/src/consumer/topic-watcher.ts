@@ -30,6 +30,14 @@ export interface TopicWatcherOptions {
   readonly onResolved: (topics: readonly string[]) => void;
 }
 
+/** The ids that a topic's name has had. */
+interface TopicIds {
+  readonly first: Uint8Array;
+  readonly latest: Uint8Array;
+  /** The partition count when `latest` was first seen. */
+  readonly partitions: number;
+}
+
 export class TopicWatcher {
   readonly #options: TopicWatcherOptions;
   readonly #closing = new AbortController();
@@ -39,8 +47,7 @@ export class TopicWatcher {
   #pollCount = 0;
   /** Maximum delay of the next poll after a topic deletion, in ms. */
   #fastPollMs = Infinity;
-  /** The id that each topic had when it was first seen. */
-  readonly #ids = new Map<string, Uint8Array>();
+  readonly #ids = new Map<string, TopicIds>();
   /** The partition count of each topic at the first lookup, and the wall-clock time before that lookup. */
   #initial: { readonly counts: ReadonlyMap<string, number>; readonly since: StartPoint } | undefined;
   readonly #deleted = new Set<string>();
@@ -71,7 +78,7 @@ export class TopicWatcher {
    * consumer, `latest` would skip the records that were produced before the consumer noticed the partition.
    */
   chooseStart({ topic, partition }: TopicPartition, from: StartPoint | 'error'): StartPoint | 'error' {
-    if (from !== 'error' && this.wasRecreated(topic)) return 'earliest';
+    if (from !== 'error' && this.#wasRecreated(topic)) return 'earliest';
     if (from !== 'latest' || this.#initial === undefined) return from;
     const count = this.#initial.counts.get(topic);
     if (count !== undefined) return partition < count ? from : 'earliest';
@@ -80,9 +87,14 @@ export class TopicWatcher {
     return matchesPattern ? this.#initial.since : from;
   }
 
+  /** Returns whether the partition came with a recreation of its topic, and was not added afterwards. */
+  isRecreated({ topic, partition }: TopicPartition): boolean {
+    return this.#wasRecreated(topic) && partition < this.#ids.get(topic)!.partitions;
+  }
+
   /** Returns whether the topic's id differs from the first one that this consumer saw. */
-  wasRecreated(topic: string): boolean {
-    return isTopicRecreated(this.#ids.get(topic), this.#options.cluster.image.topics.get(topic)?.id);
+  #wasRecreated(topic: string): boolean {
+    return isTopicRecreated(this.#ids.get(topic)?.first, this.#options.cluster.image.topics.get(topic)?.id);
   }
 
   close(): void {
@@ -142,10 +154,13 @@ export class TopicWatcher {
   /** Detects deleted topics and records the ids of existing topics. */
   #detectDeletions({ topics }: ClusterImage): void {
     for (const name of this.#topics ?? []) {
-      const id = topics.get(name)?.id;
-      if (id !== undefined) {
+      const topic = topics.get(name);
+      if (topic !== undefined) {
         this.#deleted.delete(name);
-        if (!this.#ids.has(name) && !isZeroUuid(id)) this.#ids.set(name, id);
+        const { id, partitions } = topic;
+        const known = this.#ids.get(name);
+        if (known === undefined ? !isZeroUuid(id) : isTopicRecreated(known.latest, id))
+          this.#ids.set(name, { first: known?.first ?? id, latest: id, partitions: partitions.length });
       } else if (this.#ids.has(name) && !this.#deleted.has(name)) {
         this.#deleted.add(name);
         this.#fastPollMs = DELETED_TOPIC_POLL_MS;

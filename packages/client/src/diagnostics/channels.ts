@@ -100,7 +100,7 @@ export interface OffsetResetMessage {
   readonly group: string | undefined;
   readonly topic: string;
   readonly partition: number;
-  /** `no-committed-offset` means that the group is new or that its offset has expired. */
+  /** `no-committed-offset` means that the group or the partition is new, or that the offset has expired. */
   readonly reason: 'no-committed-offset' | 'out-of-range' | 'log-truncated' | 'topic-recreated';
   /** The position before the reset, or undefined if the consumer had none. */
   readonly previousOffset: number | undefined;

@@ -33,7 +33,7 @@ export function reportOffsetReset(
 function describe({ reason, previousOffset = -1 }: ResetCause, offset: number): string {
   switch (reason) {
     case 'no-committed-offset':
-      return 'because the group is new or its committed offset has expired';
+      return 'because the group or the partition is new, or the committed offset has expired';
     case 'topic-recreated':
       return 'because the topic was recreated. Unread records of the old topic are lost';
     case 'log-truncated':
