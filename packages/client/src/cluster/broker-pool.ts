@@ -184,8 +184,8 @@ export interface BrokerPoolOptions {
    * requests to this address fail with a non-retriable error.
    */
   readonly advertisedTimeout: number;
-  /** Opens a connection. Rejects with a KafkaError. */
-  connect(broker: number, host: string, port: number): Promise<KafkaConnection>;
+  /** Opens a connection, and calls `onNegotiated` before authentication. Rejects with a KafkaError. */
+  connect(broker: BrokerInfo, onNegotiated: () => void): Promise<KafkaConnection>;
   /** Called when connecting to a known broker fails, with the requests that were queued for the link. */
   onUnreachable(error: KafkaError, waiting: PendingRequest[]): void;
   /** Called when a broker with queued requests is removed or changes its address. */
@@ -202,6 +202,8 @@ export class KnownBroker {
   info: BrokerInfo;
   /** Whether a connection to this address has ever succeeded. */
   reached = false;
+  /** Whether the broker has ever responded at this address, even if authentication then failed. */
+  responded = false;
   /** Monotonic time of the first failed connection attempt, in ms. */
   failingSince = Infinity;
   readonly main: BrokerLink;
@@ -373,9 +375,11 @@ export class BrokerPool {
         random,
         reconnectBackoff,
         connect: () =>
-          this.#options.connect(broker.info.id, info.host, info.port).catch((error: KafkaError) => {
-            throw this.#refineError(broker, error);
-          }),
+          this.#options
+            .connect(broker.info, () => (broker.responded = true))
+            .catch((error: KafkaError) => {
+              throw this.#refineError(broker, error);
+            }),
         onReady: (link) => this.#onLinkReady(broker, connectionKey, link),
         onFailed: (_, error, waiting) => this.#onLinkFailed(broker, connectionKey, error, waiting),
         onDisconnected: (link, connection) => {
@@ -405,7 +409,9 @@ export class BrokerPool {
     if (error.code === 'PROTOCOL_ERROR' && this.#hasKafkaResponded(broker))
       return withDetails(error, { retriable: true });
     const { id, host, port } = broker.info;
-    if (broker.reached || id < 0 || error.code === 'CLOSED') return error;
+    // The hint of a permanent TLS error already names its cause.
+    const isTlsError = error.code === 'CONNECTION_FAILED' && !error.retriable;
+    if (broker.responded || id < 0 || error.code === 'CLOSED' || isTlsError) return error;
     // A common misconfiguration: the bootstrap address works, but the advertised address does not.
     return withDetails(error, {
       retriable: error.retriable,

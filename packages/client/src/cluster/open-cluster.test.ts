@@ -33,6 +33,17 @@ import {
   newApiVersionsResponse,
 } from '@moldau/protocol/messages/api-versions';
 
+import {
+  newSaslAuthenticateResponse,
+  saslAuthenticateRequest,
+  saslAuthenticateResponse,
+} from '@moldau/protocol/messages/sasl-authenticate';
+import {
+  newSaslHandshakeResponse,
+  saslHandshakeRequest,
+  saslHandshakeResponse,
+} from '@moldau/protocol/messages/sasl-handshake';
+import type { OauthToken } from '../connection/sasl/sasl-options.ts';
 import { KafkaError } from '../errors/kafka-error.ts';
 import { forEachSeed, ScriptedBroker, type Simulation } from '../../test-support/scripted/scripted-broker.ts';
 import type { ClusterOptions } from './cluster-options.ts';
@@ -42,6 +53,8 @@ import { openCluster, type OpenCluster } from './open-cluster.ts';
 const METADATA = { request: metadataRequest, response: metadataResponse };
 const HEARTBEAT = { request: heartbeatRequest, response: heartbeatResponse };
 const FIND = { request: findCoordinatorRequest, response: findCoordinatorResponse };
+const HANDSHAKE = { request: saslHandshakeRequest, response: saslHandshakeResponse };
+const AUTHENTICATE = { request: saslAuthenticateRequest, response: saslAuthenticateResponse };
 const VERSIONS = { request: apiVersionsRequest, response: apiVersionsResponse };
 
 /** Brokers 1, 2 and 3 on hosts `b1`, `b2` and `b3`. Each returns its id as the Heartbeat error code. */
@@ -250,6 +263,33 @@ describe('a cluster', () => {
     assert.match(String(cluster.status().brokers.find(({ id }) => id === 2)?.lastError), /internal:9/);
     await cluster.close();
   });
+
+  for (const [failure, expected] of [
+    ['the broker rejects the token', { code: 'SASL_AUTHENTICATION_FAILED', retriable: false }],
+    ['the token callback fails', { code: 'CONNECTION_FAILED', hint: /sasl\.token/ }],
+  ] as const)
+    scenario(`does not blame the advertised address if ${failure}`, async (context) => {
+      let isValid = true;
+      for (const broker of context.brokers)
+        broker
+          .on(HANDSHAKE, () => newSaslHandshakeResponse())
+          .on(AUTHENTICATE, () =>
+            newSaslAuthenticateResponse({ errorCode: isValid ? 0 : ErrorCode.SASL_AUTHENTICATION_FAILED }),
+          );
+      const token = (): OauthToken => {
+        if (!isValid && failure === 'the token callback fails') throw new Error('the issuer is down');
+        return { value: 'a', expiresAt: context.simulation.scheduler.clock.now() + 1_000 };
+      };
+      const cluster = context.open({ sasl: { mechanism: 'OAUTHBEARER', token } });
+      assert.equal(await sendHeartbeat(cluster, 1), 1);
+      isValid = false;
+      await context.simulation.sleep(2_000);
+      await assert.rejects(cluster.request(2, HEARTBEAT, newHeartbeatRequest()), {
+        ...expected,
+        message: /^(?!.*advertised)/,
+      });
+      await cluster.close();
+    });
 
   scenario('fails permanently after advertisedTimeout if the address has never worked', async (context) => {
     context.advertised = [newMetadataResponseBroker({ nodeId: 2, host: 'internal', port: 9 })];

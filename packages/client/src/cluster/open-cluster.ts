@@ -27,16 +27,16 @@ import {
   type ClusterStatus,
   overallState,
 } from './cluster-status.ts';
-import type {
-  ApiCodecs,
-  BrokerInfo,
-  BrokerResponse,
-  Cluster,
-  ClusterImage,
-  CoordinatorType,
-  RequestOptions,
-  Target,
-  TopicInfo,
+import {
+  type ApiCodecs,
+  type BrokerInfo,
+  type BrokerResponse,
+  type Cluster,
+  type ClusterImage,
+  type CoordinatorType,
+  type RequestOptions,
+  type Target,
+  type TopicInfo,
 } from './cluster.ts';
 import { MetadataCache, TopicLookup, type TopicLookupOptions } from './metadata-cache.ts';
 import { CoordinatorCache, RequestRouter } from './request-router.ts';
@@ -110,7 +110,7 @@ class ConnectedCluster implements OpenCluster {
       bootstrap: config.bootstrap,
       reconnectBackoff: config.reconnectBackoff,
       advertisedTimeout: config.advertisedTimeout,
-      connect: (broker, host, port) => this.#connect(broker, host, port),
+      connect: (broker, onNegotiated) => this.#connect(broker, onNegotiated),
       onUnreachable: (error, waiting) => this.#router.onUnreachable(error, waiting),
       onRetired: (error, waiting) => this.#router.onRetired(error, waiting),
       onDisconnected: () => {
@@ -278,7 +278,7 @@ class ConnectedCluster implements OpenCluster {
     });
   }
 
-  #connect(broker: number, host: string, port: number): Promise<KafkaConnection> {
+  #connect({ id: broker, host, port }: BrokerInfo, onNegotiated: () => void): Promise<KafkaConnection> {
     const { clientId, requestTimeout, connectTimeout, maxResponseBytes, maxInFlight, connectionIdle } =
       this.#config;
     const { clusterId } = this.image;
@@ -298,6 +298,7 @@ class ConnectedCluster implements OpenCluster {
       idleTimeout: connectionIdle,
       random: this.random,
       authenticator: this.#authenticator,
+      onNegotiated,
       closed: this.closed,
     });
   }

@@ -107,6 +107,8 @@ export interface ConnectOptions extends Omit<KafkaConnectionOptions, 'usesSasl'>
    * address.
    */
   readonly expectedBroker?: ExpectedBroker | undefined;
+  /** Called when the broker has responded to ApiVersions, before authentication. */
+  readonly onNegotiated?: () => void;
   /** Timeout in ms for TCP, TLS and authentication. */
   readonly connectTimeout: number;
   /** Aborted when the client closes, which cancels the connection attempt. */
@@ -197,6 +199,7 @@ class ConnectionAttempt {
           continue;
         throw error;
       }
+      this.#options.onNegotiated?.();
       await this.#authenticate(connection);
       return connection;
     }
