@@ -1,5 +1,6 @@
 // `cub kafka-ready` and `ub kafka-ready` of Confluent's images: wait until a cluster has enough brokers.
-import { setTimeout as delay } from 'node:timers/promises';
+import { sleep } from '@moldau/primitives';
+import { NodeClock } from '@moldau/runtime/node';
 import type { Command } from 'commander';
 import { clientCommand, commandAction } from '../../command/client-command.ts';
 import { CommandFailure, explainError } from '../../command/command-failure.ts';
@@ -16,13 +17,14 @@ export function addKafkaReady(parent: Command): void {
     .action(
       commandAction(async (context, _, expected: number, seconds: number) => {
         const admin = await context.admin();
+        const clock = new NodeClock({ keepAlive: true });
         // Loading the client does not count, because a short timeout would otherwise pass without an attempt.
-        const deadlineMs = performance.now() + seconds * 1000;
+        const deadlineMs = clock.monotonic() + seconds * 1000;
         let reason = '';
         for (
           let timeout = seconds * 1000;
           timeout > 0;
-          timeout = Math.floor(deadlineMs - performance.now())
+          timeout = Math.floor(deadlineMs - clock.monotonic())
         ) {
           try {
             const { brokers } = await admin.cluster.describe({ signal: context.signal, timeout });
@@ -32,7 +34,8 @@ export function addKafkaReady(parent: Command): void {
             // An init container may create the user later, so a failed authentication is retried too.
             reason ||= explainError(error).message;
           }
-          await delay(POLL_MS, undefined, { signal: context.signal });
+          await sleep(clock, POLL_MS, context.signal);
+          context.signal.throwIfAborted();
         }
         throw new CommandFailure(EXIT.failed, `Expected ${expected} brokers within ${seconds} s. ${reason}`);
       }),
