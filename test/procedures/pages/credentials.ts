@@ -72,19 +72,26 @@ const adminPassword = defineProcedure({
   name: 'admin-password',
   modes: SECURE,
   short: 'local-secure',
-  blocks: { rotate: `${ROTATING} users set admin`, leaked: `${ROTATING} tokens list` },
-  async run(site, { rotate, leaked }) {
+  blocks: {
+    rotate: `${ROTATING} users set admin`,
+    leaked: `${ROTATING} > /var/lib/moldau/security/admin.password`,
+    inspect: `${ROTATING} tokens list`,
+  },
+  async run(site, { rotate, leaked, inspect }) {
     const { host } = site;
     const read = (from: Host): string => from.read(`${SECURITY}/admin.password`).trim();
     await site.startBroker();
     const old = read(host);
     await host.run(rotate);
     await assertReplaced(site, 'admin', old, read(host));
-    const [restart, ...lists] = leaked.commands;
-    await host.run(restart!);
-    await site.waitUntilReady();
-    for (const command of lists) await host.run(command);
-    await assertReplaced(site, 'admin', old, read(host));
+
+    const stolen = read(host);
+    const { tokenId } = JSON.parse(await host.sh('moldau tokens create -o json')) as { tokenId: string };
+    assert.ok((await host.sh('moldau tokens list')).includes(tokenId));
+    await host.run(leaked);
+    await site.startBroker(host, '--reset-admin');
+    assert.ok(!(await host.run(inspect)).includes(tokenId));
+    await assertReplaced(site, 'admin', stolen, read(host));
     await site.produce('orders', ['with the rewritten librdkafka.conf']);
   },
 });

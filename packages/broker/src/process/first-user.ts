@@ -1,17 +1,25 @@
 // Creates the first administrator of a secured broker. No client can do this, because no user exists yet to
 // authenticate as.
 //
-// Invariant: a user that was removed is created again only on request, and with a warning.
+// Invariants:
+// - A user that was removed is created again only on request, and with a warning.
+// - A reset revokes the user's connections and tokens in the commit that stores the password. Whoever had the
+//   old password therefore cannot undo it.
 import { randomBytes } from 'node:crypto';
 import type { MetadataChange } from '../metadata/image/change.ts';
-import { type ScramCredential, scramKey, ScramMechanism } from '../metadata/image/credentials.ts';
+import { type ScramCredential, ScramMechanism } from '../metadata/image/credentials.ts';
 import type { MetadataImage } from '../metadata/image/image.ts';
-import { saltedPassword, toScramCredential } from '../security/scram-credentials.ts';
+import {
+  allHavePassword,
+  findCredentials,
+  saltedPassword,
+  toScramCredential,
+} from '../security/scram-credentials.ts';
+import { removeTokensOfUsers } from '../security/tokens/delegation-tokens.ts';
 import type { Broker } from './broker.ts';
 
 const ITERATIONS = 8192;
 const SALT_BYTES = 24;
-const MECHANISMS = Object.values(ScramMechanism);
 
 /** With `exists` and `removed`, the password was not stored. */
 export type StartupUserOutcome = 'created' | 'reset' | 'exists' | 'removed';
@@ -28,35 +36,28 @@ export async function ensureUser(
   password: string,
   replace = false,
 ): Promise<StartupUserOutcome> {
-  const findCredentials = ({ scramCredentials }: MetadataImage): ScramCredential[] =>
-    MECHANISMS.flatMap((mechanism) => scramCredentials.get(scramKey(name, mechanism)) ?? []);
-  const hash = async (mechanism: number, iterations: number, salt: Buffer): Promise<ScramCredential> => {
-    const salting = { mechanism, iterations, salt };
-    return toScramCredential({
-      name,
-      ...salting,
-      saltedPassword: await saltedPassword(password, salting, true),
-    });
+  const hash = async (mechanism: number): Promise<ScramCredential> => {
+    const salting = { mechanism, iterations: ITERATIONS, salt: randomBytes(SALT_BYTES) };
+    const salted = await saltedPassword(password, salting, true);
+    return toScramCredential({ name, ...salting, saltedPassword: salted });
   };
-  const hasPassword = async ({ mechanism, iterations, salt, storedKey }: ScramCredential): Promise<boolean> =>
-    (await hash(mechanism, iterations, Buffer.from(salt, 'base64'))).storedKey === storedKey;
-  const existing = findCredentials(metadata.image);
+  const existing = findCredentials(metadata.image, name);
   const isKnown = metadata.image.startupUsers.has(name);
   const shouldStore = replace
-    ? existing.length === 0 || !(await Promise.all(existing.map(hasPassword))).every(Boolean)
+    ? existing.length === 0 || !(await allHavePassword(existing, password))
     : existing.length === 0 && !isKnown;
-  const hashed = shouldStore
-    ? await Promise.all(MECHANISMS.map((mechanism) => hash(mechanism, ITERATIONS, randomBytes(SALT_BYTES))))
-    : [];
+  const hashed = shouldStore ? await Promise.all(Object.values(ScramMechanism).map(hash)) : [];
   const decide = (image: MetadataImage): { changes: MetadataChange[]; response: StartupUserOutcome } => {
     // Another process of the cluster may have created the user in the meantime.
-    const [exists, wasCreated] = [findCredentials(image).length > 0, image.startupUsers.has(name)];
+    const [exists, wasCreated] = [findCredentials(image, name).length > 0, image.startupUsers.has(name)];
     const stores = shouldStore && (replace || (!exists && !wasCreated));
     const added = stores
       ? hashed.map((credential) => ({ ...credential, createdVersion: image.version }))
       : [];
     const change = { kind: 'scram-credentials-changed', added, removed: [], startupUsers: [name] } as const;
-    if (stores) return { changes: [change], response: exists || wasCreated ? 'reset' : 'created' };
+    if (stores && !exists && !wasCreated) return { changes: [change], response: 'created' };
+    if (stores)
+      return { changes: [change, ...removeTokensOfUsers(image, new Set([name]))], response: 'reset' };
     return { changes: wasCreated ? [] : [change], response: exists ? 'exists' : 'removed' };
   };
   const outcome = isKnown && !shouldStore ? decide(metadata.image).response : await metadata.propose(decide);

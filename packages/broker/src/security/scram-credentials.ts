@@ -201,9 +201,7 @@ export function describeCredentials(
           `Cannot describe SCRAM credentials for the same user twice in a single request: ${user}`,
         ),
       };
-    const credentials = Object.values(ScramMechanism)
-      .map((mechanism) => image.scramCredentials.get(scramKey(user, mechanism)))
-      .filter((credential) => credential !== undefined);
+    const credentials = findCredentials(image, user);
     if (credentials.length > 0) return { user, credentials, ...SUCCESS };
     return {
       user,
@@ -229,6 +227,24 @@ export const toSalting = ({ mechanism, iterations, salt }: ScramCredential): Sal
   iterations,
   salt: Buffer.from(salt, 'base64'),
 });
+
+/** Returns a user's credentials, of which there is at most one per mechanism. */
+export const findCredentials = ({ scramCredentials }: MetadataImage, user: string): ScramCredential[] =>
+  Object.values(ScramMechanism).flatMap((mechanism) => scramCredentials.get(scramKey(user, mechanism)) ?? []);
+
+/** Resolves to true if every credential has this password. Its duration is not constant. */
+export async function allHavePassword(
+  credentials: readonly ScramCredential[],
+  password: string,
+): Promise<boolean> {
+  for (const credential of credentials) {
+    const salting = toSalting(credential);
+    const salted = await saltedPassword(password, salting, true);
+    const { storedKey } = toScramCredential({ name: credential.user, ...salting, saltedPassword: salted });
+    if (storedKey !== credential.storedKey) return false;
+  }
+  return true;
+}
 
 /**
  * Computes SCRAM's SaltedPassword (`Hi` in RFC 5802), which is deliberately expensive.
