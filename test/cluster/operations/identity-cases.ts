@@ -1,7 +1,7 @@
 // The cluster's CA and keys: brokers that differ, the rotation of the CA, restore and migration. The cases
 // follow docs/operations/security.md and backup-and-restore.md.
 import assert from 'node:assert/strict';
-import { copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { CONFIG_KEY_OBJECT } from '@moldau/broker/test-support/internals';
@@ -227,6 +227,8 @@ async function secureRestore(deployment: Deployment): Promise<void> {
   assert.equal((await cluster('verify', '--data', b.data)).status, 1);
   assert.match(await succeeds(cluster('takeover')), asksForFiles);
   assert.match(await b.copyFrom(a, ['admin.password']).failedStart(url), /is not from the cluster's CA/);
+  writeFileSync(b.copyFrom(a).file('admin.password'), 'wrong\n');
+  assert.match((await cluster('verify', '--data', b.data)).stdout, /does not have the password/);
   await succeeds(cluster('verify', '--data', b.copyFrom(a).data));
   await checkClients(await b.start(url));
 

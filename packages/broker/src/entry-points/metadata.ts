@@ -14,3 +14,4 @@ export { findCollidingTopic } from '../metadata/image/topic-name.ts';
 export { MetadataError, type MetadataStore } from '../metadata/metadata-store.ts';
 export { createAcls } from '../security/acls/alter-acls.ts';
 export { alterClientQuotas } from '../security/quotas/alter-client-quotas.ts';
+export { allHavePassword, findCredentials } from '../security/scram-credentials.ts';

@@ -7,10 +7,11 @@ import { mkdirSync } from 'node:fs';
 import { type Command, Option } from 'commander';
 import { getCommonName } from '@moldau/broker/certificates';
 import type { ClusterIdentity, Database, IdentityTables } from '@moldau/broker/cluster-storage';
+import type { MetadataImage } from '@moldau/broker/metadata';
 import { addYesOption, commandAction, localCommand } from '../command/client-command.ts';
 import { usageFailure } from '../command/command-failure.ts';
 import type { View } from '../output/output.ts';
-import { SecurityDirectory, SHARED_FILES } from '../secure/security-directory.ts';
+import { ADMIN, SecurityDirectory, SHARED_FILES } from '../secure/security-directory.ts';
 import { clusterOption, withClusterDatabase } from './connection.ts';
 
 const RESETS = {
@@ -139,10 +140,15 @@ export function describeMissingSecrets({ ca, tokenKey }: ClusterIdentity): strin
         'nor the bucket.';
 }
 
-/** Returns the reasons why a broker could not start with the security directory in `data`. */
-export async function checkSecurityDirectory(data: string, identity: ClusterIdentity): Promise<string[]> {
+/** Returns the reasons why a broker could not start, or its administrator not log in, with `data`. */
+export async function checkSecurityDirectory(
+  data: string,
+  identity: ClusterIdentity,
+  image: MetadataImage,
+): Promise<string[]> {
   if (identity.ca === undefined) return [];
   const directory = new SecurityDirectory(data);
+  const { allHavePassword, findCredentials } = await import('@moldau/broker/metadata');
   try {
     const own = await identifyDirectory(directory);
     const trusted = directory.trustedCas.map((ca) => ca.toString());
@@ -151,7 +157,8 @@ export async function checkSecurityDirectory(data: string, identity: ClusterIden
       [`the CA "${describeCa(identity.ca)!.name}"`]:
         inUse.includes(own.ca!) && inUse.every((ca) => trusted.includes(ca)),
       "the cluster's token.key": identity.tokenKey === undefined || identity.tokenKey === own.tokenKey,
-      'admin.password': directory.hasPassword,
+      [`the password that the database has for "${ADMIN}" in admin.password`]:
+        directory.hasPassword && (await allHavePassword(findCredentials(image, ADMIN), directory.password)),
     }).flatMap(([part, isThere]) => (isThere ? [] : [`${directory.path} does not have ${part}.`]));
   } catch (error) {
     return [(error as Error).message];

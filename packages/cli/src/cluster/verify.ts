@@ -23,19 +23,23 @@ export function addClusterVerify(parent: Command): void {
     .option('--checksums', 'also download all records and check their checksums')
     .option(
       '--data <dir>',
-      "also check that the security directory in this directory has the cluster's CA and keys",
+      "also check that the security directory in this directory has the cluster's CA, keys and admin password",
     )
     .action(
       commandAction<VerifyOptions>(async ({ output }, options) => {
         const { verifyCluster } = await import('@moldau/storage-tools/recovery');
         const checksums = options.checksums === true;
         const { data } = options;
-        const [verified, identity] = await withClusterAndBucket(
+        const [verified, identity, image] = await withClusterAndBucket(
           options,
           async (context) =>
-            [await verifyCluster(context, { checksums }), await readIdentity(context.database)] as const,
+            [
+              await verifyCluster(context, { checksums }),
+              await readIdentity(context.database),
+              context.metadata.image,
+            ] as const,
         );
-        const fileProblems = data === undefined ? [] : await checkSecurityDirectory(data, identity);
+        const fileProblems = data === undefined ? [] : await checkSecurityDirectory(data, identity, image);
         const report = { ...verified, problems: [...verified.problems, ...fileProblems] };
         const isChecked = data !== undefined && identity.ca !== undefined;
         await output.show(
