@@ -9,8 +9,8 @@ import { NodeDisk } from '@moldau/runtime/node/files';
 import type { BrokerContext } from '../api/context.ts';
 import type { SaslConfig } from '../config/sasl-config.ts';
 import type { TlsConfig } from '../config/tls-config.ts';
-import { scramKey, ScramMechanism } from '../metadata/image/credentials.ts';
 import { findEndpoint, type MetadataImage } from '../metadata/image/image.ts';
+import { findCredentials } from '../security/scram-credentials.ts';
 import { listCertificates, loadCertificates } from '../security/tls/certificate-store.ts';
 import { readStoreFiles } from '../security/tls/listener-certificates.ts';
 import type { RunningBrokers } from './start-brokers.ts';
@@ -37,7 +37,7 @@ export interface BrokerAccess {
 
 /** What the console checks at each request of a user. */
 export interface UserAccess {
-  /** Changes when a SCRAM credential of the user is added, replaced or deleted. */
+  /** Changes when a SCRAM credential of the user is added, replaced or deleted. All brokers agree on it. */
   readonly credentialVersion: string;
   readonly logouts: RevocationList | undefined;
 }
@@ -94,12 +94,10 @@ export class ConsoleAccess {
   }
 
   describeUser(user: string): UserAccess {
-    const { scramCredentials, logouts } = this.#context.metadata.image;
-    const credentials = Object.values(ScramMechanism).map((each) =>
-      scramCredentials.get(scramKey(user, each)),
-    );
+    const { image } = this.#context.metadata;
+    const credentials = findCredentials(image, user).map((each) => [each.storedKey, each.createdVersion]);
     const credentialVersion = createHash('sha256').update(JSON.stringify(credentials)).digest('base64url');
-    return { credentialVersion, logouts: logouts.get(user) };
+    return { credentialVersion, logouts: image.logouts.get(user) };
   }
 
   /**

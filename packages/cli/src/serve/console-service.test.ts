@@ -137,7 +137,7 @@ test("a secured broker needs a login, and does not lend the console's address to
   assert.match(await call(`${api}/topics`, alice), /^200/);
 });
 
-test('a logout outlasts a restart, and spares the other sessions of the user', async (t) => {
+test('a logout outlasts a restart and spares other sessions, which end for good with the password', async (t) => {
   const data = createTempDirectory(t);
   const start = async () => {
     const broker = new ServeProcess(
@@ -169,6 +169,15 @@ test('a logout outlasts a restart, and spares the other sessions of the user', a
   const { api } = await start();
   assert.match(await call(`${api}/session`, ended), /^401/);
   assert.match(await call(`${api}/session`, other), /^200/);
+  for (const [from, to] of [
+    [password, 'temporary'],
+    ['temporary', password],
+  ]) {
+    const options = { method: 'PUT', auth: `admin:${from}` };
+    const response = await open(`${api}/users/admin/password`, options, { password: to });
+    assert.equal(response.resume().statusCode, 200);
+  }
+  assert.match(await call(`${api}/session`, other), /^401/);
 });
 
 test('moldau console and moldau registry serve do not lend their client certificate', async (t) => {

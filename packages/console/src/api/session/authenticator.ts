@@ -7,7 +7,7 @@
 // Invariants:
 // - The console verifies no password or token itself. The cluster does.
 // - A session is its cookie, so every process with the same secret serves it, until the session store
-//   records a logout.
+//   records a logout or another password. Returning to the earlier password does not revive it.
 // - Every guess passes the rate limit, even one that matches a pooled client. Otherwise an attacker who is
 //   over the limit could still tell a correct password from a wrong one.
 import { randomUUID } from 'node:crypto';
@@ -43,8 +43,12 @@ export interface LoginOptions {
 
 interface SessionCookie extends Revocable {
   readonly credentials: Credentials;
+  /** The version of the user's stored credentials at the login. */
+  readonly credentialVersion: string;
   readonly refresh?: Tokens['refresh'];
 }
+
+type UserAccess = Awaited<ReturnType<SessionStore['describe']>>;
 
 export interface UserLease extends ClientLease {
   /** Undefined if the console needs no login. */
@@ -54,10 +58,17 @@ export interface UserLease extends ClientLease {
   readonly ended?: AbortSignal;
 }
 
+type VerifiedLease = UserLease & Pick<UserAccess, 'credentialVersion'>;
+
 export const clientAddress = (c: Context): string =>
   (c.env as { readonly clientAddress?: string } | undefined)?.clientAddress ?? '';
 
 const isRejection = (error: unknown): boolean => error instanceof ApiError && error.status === 401;
+
+/** A session with a token does not depend on the user's password. */
+const hasEnded = (session: SessionCookie, { logouts, credentialVersion }: UserAccess): boolean =>
+  isRevoked(logouts, session) ||
+  (session.credentials.scheme === 'basic' && session.credentialVersion !== credentialVersion);
 
 const storeFailure =
   (problem: string) =>
@@ -112,9 +123,15 @@ export class Authenticator {
    * @throws ApiError 401 if it does not, or 429 after too many attempts
    */
   async logIn(c: Context, credentials: Credentials, refresh?: Tokens['refresh']): Promise<void> {
-    (await this.#attempt(c, credentials, 0)).release();
+    const lease = await this.#attempt(c, credentials, 0);
+    lease.release();
+    const { credentialVersion } = lease;
     const expiresMs = this.#clock.now() + SESSION_LIFETIME_MS;
-    await this.#cookie.write(c, { id: randomUUID(), credentials, refresh, expiresMs }, expiresMs);
+    await this.#cookie.write(
+      c,
+      { id: randomUUID(), credentials, credentialVersion, refresh, expiresMs },
+      expiresMs,
+    );
   }
 
   /** @throws ApiError 503 if the logout cannot be stored. The browser still loses its cookie. */
@@ -135,8 +152,7 @@ export class Authenticator {
   async #resumeSession(c: Context): Promise<UserLease> {
     const stored = await this.#cookie.read(c);
     const access = stored && (await this.#describeUser(stored.credentials));
-    const session =
-      stored && !isRevoked(access?.logouts, stored) ? await this.#refresh(c, stored) : undefined;
+    const session = stored && !hasEnded(stored, access!) ? await this.#refresh(c, stored) : undefined;
     if (session === undefined)
       throw new ApiError(401, 'UNAUTHENTICATED', 'Log in, or send Basic or Bearer credentials.');
     return this.#watchSession(await this.#acquire(session.credentials, access!.credentialVersion), session);
@@ -149,7 +165,7 @@ export class Authenticator {
       timer = this.#clock.setTimer(VERIFY_INTERVAL_MS, check);
       if (this.#clock.now() >= session.expiresMs) return ended.abort();
       this.#describeUser(session.credentials).then(
-        ({ logouts }) => isRevoked(logouts, session) && ended.abort(),
+        (access) => hasEnded(session, access) && ended.abort(),
         // After an outage, the next check retries.
         () => {},
       );
@@ -162,7 +178,7 @@ export class Authenticator {
     return { ...lease, ended: ended.signal, release };
   }
 
-  #describeUser(credentials: Credentials): ReturnType<SessionStore['describe']> {
+  #describeUser(credentials: Credentials): Promise<UserAccess> {
     return this.#sessions
       .describe(this.#userName(credentials))
       .catch(storeFailure('The login cannot be checked'));
@@ -179,8 +195,8 @@ export class Authenticator {
     return renewed;
   }
 
-  async #attempt(c: Context, credentials: Credentials, maxAgeMs?: number): Promise<UserLease> {
-    const attempt = async (): Promise<UserLease> => {
+  async #attempt(c: Context, credentials: Credentials, maxAgeMs?: number): Promise<VerifiedLease> {
+    const attempt = async (): Promise<VerifiedLease> => {
       const { credentialVersion } = await this.#describeUser(credentials);
       return this.#acquire(credentials, credentialVersion, maxAgeMs).catch(async (error: unknown) => {
         await sleep(this.#clock, this.#login?.failureDelayMs ?? DEFAULT_FAILURE_DELAY_MS);
@@ -192,9 +208,14 @@ export class Authenticator {
     });
   }
 
-  async #acquire(credentials: Credentials, version: string, maxAgeMs?: number): Promise<UserLease> {
+  async #acquire(
+    credentials: Credentials,
+    credentialVersion: string,
+    maxAgeMs?: number,
+  ): Promise<VerifiedLease> {
     const user = this.#userName(credentials);
-    return { ...(await this.#pool.acquire(credentials, user, maxAgeMs, version)), user, credentials };
+    const lease = await this.#pool.acquire(credentials, user, maxAgeMs, credentialVersion);
+    return { ...lease, user, credentials, credentialVersion };
   }
 
   /** The name can be trusted once the cluster has accepted the credentials. */

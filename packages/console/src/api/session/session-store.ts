@@ -6,7 +6,7 @@ import type { Clock } from '@moldau/runtime';
 export interface SessionStore {
   /**
    * Called for each request. `credentialVersion` changes with the user's password, if the store can know
-   * that. The console then verifies the user's credentials again at once.
+   * that. The console then ends the user's sessions, and verifies other credentials again at once.
    */
   describe(
     user: string,
