@@ -209,7 +209,7 @@ const HEALTH_METRICS = defineMetrics('Health', {
   ),
   moldau_tls_certificate_expiry_timestamp_seconds: gauge(
     ['listener'],
-    "When a listener's certificate expires, since the Unix epoch.",
+    "When a listener's certificate or its CA expires, since the Unix epoch.",
   ),
 });
 

@@ -27,7 +27,7 @@ export interface Certificates {
   readonly own: X509Certificate | undefined;
   /** The certificates of the truststore. Empty if the system's CAs are used. */
   readonly trusted: readonly X509Certificate[];
-  /** When the listener's own certificate expires, in ms since the Unix epoch. */
+  /** When the listener's own certificate or the CA that issued it expires, in ms since the Unix epoch. */
   readonly validUntilMs: number;
 }
 
@@ -67,8 +67,13 @@ export async function loadCertificates(config: TlsConfig, files: StoreFiles): Pr
       secureOptions: constants.SSL_OP_NO_RENEGOTIATION | constants.SSL_OP_CIPHER_SERVER_PREFERENCE,
     });
     const own = findOwnCertificate(context, keys.cert);
-    const trusted = splitCertificates(ca ?? '').map((pem) => new X509Certificate(pem));
-    return { context, own, trusted, validUntilMs: own === undefined ? Infinity : Date.parse(own.validTo) };
+    const [chain, trusted] = [parseCertificates(keys.cert), parseCertificates(ca)];
+    return {
+      context,
+      own,
+      trusted,
+      validUntilMs: own === undefined ? Infinity : findExpiry(own, [...chain, ...trusted]),
+    };
   } catch (error) {
     throw toCertificateError(config.keys, error);
   }
@@ -112,4 +117,17 @@ function findOwnCertificate(
   const native: { getCertificate?(): Buffer | null } = context.context;
   const encoded = native.getCertificate?.() ?? (cert as string | undefined);
   return encoded === undefined ? undefined : new X509Certificate(encoded);
+}
+
+function parseCertificates(pem: unknown): X509Certificate[] {
+  return splitCertificates(typeof pem === 'string' ? pem : '').map((each) => new X509Certificate(each));
+}
+
+/**
+ * Returns when the certificate or its issuer expires. A CA can be renewed with the same key, so its latest
+ * certificate counts. The CAs above the issuer do not count, because clients may know another path to a root.
+ */
+function findExpiry(own: X509Certificate, cas: readonly X509Certificate[]): number {
+  const issuers = cas.filter((ca) => own.checkIssued(ca)).map(({ validTo }) => Date.parse(validTo));
+  return Math.min(Date.parse(own.validTo), issuers.length === 0 ? Infinity : Math.max(...issuers));
 }

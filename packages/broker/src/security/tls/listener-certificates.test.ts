@@ -13,6 +13,7 @@ import { createTestCa, type TestCertificate } from '@moldau/runtime/test-support
 import { parseBrokerConfig } from '../../config/broker-config.ts';
 import type { TlsConfig } from '../../config/tls-config.ts';
 import { recordingLogger } from '../../../test-support/recording-logger.ts';
+import { createCa, issueCertificate } from './certificate-authority.ts';
 import { loadCertificates } from './certificate-store.ts';
 import { RELOAD_INTERVAL_MS, ListenerCertificates } from './listener-certificates.ts';
 
@@ -91,6 +92,23 @@ test('warns once a day about a certificate near expiry', options, async () => {
       certificates.close();
     })(),
   );
+});
+
+test('counts a certificate as valid only until its own CA expires', async () => {
+  const nowMs = Date.UTC(2030, 0, 1);
+  const [issuer, other] = [
+    createCa({ name: 'issuer', nowMs, days: 10 }),
+    createCa({ name: 'other', nowMs, days: 1 }),
+  ];
+  const { key, certificate } = issueCertificate(issuer, { name: 'broker', nowMs, days: 90 });
+  const config = tlsConfig('ssl.keystore.location=/keys.pem', 'ssl.truststore.location=/trusted.pem');
+  const validDays = async (chain: string, trusted: string): Promise<number> => {
+    const files = { keys: Buffer.from(key + certificate + chain), trusted: Buffer.from(trusted) };
+    return ((await loadCertificates(config, files)).validUntilMs - nowMs) / DAY_MS;
+  };
+  assert.equal(await validDays('', other.certificate + issuer.certificate), 10);
+  assert.equal(await validDays(issuer.certificate, other.certificate), 10);
+  assert.equal(await validDays('', other.certificate), 90);
 });
 
 test('loads a PKCS12 keystore, and rejects invalid stores without leaking secrets', options, async () => {

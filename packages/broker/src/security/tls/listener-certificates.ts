@@ -83,7 +83,7 @@ export class ListenerCertificates {
     return this.#current.context;
   }
 
-  /** When the current certificate expires, in ms since the Unix epoch. */
+  /** When the current certificate or its CA expires, in ms since the Unix epoch. */
   get validUntilMs(): number {
     return this.#current.validUntilMs;
   }
@@ -140,7 +140,7 @@ export class ListenerCertificates {
     this.#lastWarningMs = nowMs;
     logger.warn(
       { event: 'tls.certificate_expiring', listener: this.#listener, validUntil: new Date(validUntilMs) },
-      'TLS certificate expires soon or has expired',
+      'TLS certificate or its CA expires soon or has expired',
     );
   }
 }
