@@ -6,5 +6,4 @@ export {
   InvalidRequestError,
   type RequestInterceptor,
 } from './network/dispatcher.ts';
-export type { HealthReport } from './observability/health/health-report.ts';
 export { ensureUser, type StartupUserOutcome } from './process/first-user.ts';

@@ -70,11 +70,9 @@ function onMessage(message: SupervisorMessage): void {
       return void starting.catch(fail);
     case 'stop':
       return stop();
-    case 'probe': {
-      const { httpCertificateExpiryMs } = message;
-      if (httpCertificateExpiryMs !== undefined) brokers?.watchHttpCertificate(() => httpCertificateExpiryMs);
+    case 'probe':
+      brokers?.watchServices(() => message.services);
       return send({ type: 'status', status: brokers && describeStatus(brokers) });
-    }
     case 'call': {
       const { id, method, args } = message;
       return void (Reflect.apply(brokers![method], brokers, args) as Promise<unknown>).then(

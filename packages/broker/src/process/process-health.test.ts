@@ -91,11 +91,14 @@ test('counts leaderless and corrupt partitions as offline, and unopened ones aft
 test('exports a gauge for every check, and the expiry of each certificate', async () => {
   const { health } = createFixture();
   health.watchCertificate('SSL', () => 5000);
+  health.watchServices(() => ({ httpValidUntilMs: 7000, registryError: 'No topic.' }));
   const series: string[] = [];
   await health.collect({ set: (...parts: unknown[]) => void series.push(parts.join(' ')) });
   assert.equal(series.filter((line) => line.startsWith('moldau_health_problem 0')).length, 6);
-  assert.deepEqual(series.slice(-2), [
+  assert.deepEqual(series.slice(-4), [
     'moldau_health_problem 1 certificate',
+    'moldau_health_problem 1 schema_registry',
     'moldau_tls_certificate_expiry_timestamp_seconds 5 SSL',
+    'moldau_tls_certificate_expiry_timestamp_seconds 7 HTTP',
   ]);
 });

@@ -12,6 +12,7 @@ import {
   type HealthFacts,
   type HealthReport,
   type IdentityProblem,
+  type ServiceFacts,
 } from '../observability/health/health-report.ts';
 import type { BrokerCollection } from '../observability/metrics/catalog.ts';
 import type { StorageService } from '../storage/partition-log.ts';
@@ -34,6 +35,7 @@ export class ProcessHealth {
   readonly #disk: CachedProbe<HealthFacts['disk']>;
   readonly #certificates = new Map<string, () => number>();
   #identityProblems = (): readonly IdentityProblem[] => [];
+  #services = (): ServiceFacts => ({});
   /** When each unopened partition was first seen, in monotonic time. */
   #unopenedSince = new Map<string, number>();
 
@@ -58,10 +60,11 @@ export class ProcessHealth {
   }
 
   get #expiries(): CertificateExpiry[] {
-    return [...this.#certificates].map(([listener, validUntil]) => ({
-      listener,
-      validUntilMs: validUntil(),
-    }));
+    const { httpValidUntilMs } = this.#services();
+    return [
+      ...[...this.#certificates].map(([listener, validUntil]) => ({ listener, validUntilMs: validUntil() })),
+      ...(httpValidUntilMs === undefined ? [] : [{ listener: 'HTTP', validUntilMs: httpValidUntilMs }]),
+    ];
   }
 
   /** Includes a listener's certificate in the report. */
@@ -72,6 +75,11 @@ export class ProcessHealth {
   /** Includes the differences from the cluster's CA and keys in the report. */
   watchIdentity(problems: () => readonly IdentityProblem[]): void {
     this.#identityProblems = problems;
+  }
+
+  /** Includes the HTTP listener and the schema registry in the report. */
+  watchServices(describe: () => ServiceFacts): void {
+    this.#services = describe;
   }
 
   /**
@@ -98,6 +106,7 @@ export class ProcessHealth {
       offlinePartitions: this.#findOfflinePartitions(),
       certificates: this.#expiries,
       identity: this.#identityProblems(),
+      registryError: this.#services().registryError,
     });
   }
 

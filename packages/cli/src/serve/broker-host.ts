@@ -4,10 +4,10 @@
 // Invariant: a BrokerSpec, and the arguments and results of BrokerOperations, are plain data, because they
 // can cross an IPC channel.
 import type { StartupUserOutcome } from '@moldau/broker';
-import type { HealthReport } from '@moldau/broker';
 import type { ClusterStorageOptions } from '@moldau/broker/cluster-engine';
 import type { BrokerConfig } from '@moldau/broker/config';
 import type { BrokerAccess, UserAccess } from '@moldau/broker/console-access';
+import type { HealthReport, ServiceFacts } from '@moldau/broker/health';
 import type { InternalClientOptions, MemberAccess } from '@moldau/broker/internal-client';
 import type { Logger } from '@moldau/broker/logger';
 import type { Credentials } from '@moldau/http';
@@ -97,8 +97,8 @@ export interface BrokerHost extends BrokerOperations {
   readonly config: BrokerConfig;
   /** Why clients should not be sent here, or undefined if the brokers are ready. */
   readonly notReadyReason: string | undefined;
-  /** Includes the certificate of the HTTP listener in the health report. */
-  watchHttpCertificate(validUntilMs: () => number): void;
+  /** Includes the HTTP listener and the schema registry in the health report and its metrics. */
+  watchServices(describe: () => ServiceFacts): void;
   openRegistryAccess(): Promise<RegistryAccess>;
   /** Includes the metrics of another component of this process in `collectMetrics`. */
   addMetrics(collect: () => readonly MetricFamily[]): void;

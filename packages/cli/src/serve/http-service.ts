@@ -158,10 +158,13 @@ export async function startHttpService(
       return registry?.url;
     },
     async onStarted(running) {
-      if (certificates !== undefined) running.watchHttpCertificate(() => certificates.validUntilMs);
+      running.watchServices(() => ({
+        httpValidUntilMs: certificates?.validUntilMs,
+        registryError: registry?.findProblem(),
+      }));
       registry = mountRegistry({ shared: listener, own }, running, { clock, logger });
       if (listener !== undefined) {
-        mountMonitoring(listener, running, registry, clock);
+        mountMonitoring(listener, running, clock);
         webConsole = mountConsole(listener, running, options, { clock, logger, openRegistry });
       }
       brokers = running;
@@ -188,18 +191,9 @@ function explainListenError(listener: string, flag: string): (error: Error) => n
   };
 }
 
-function mountMonitoring(
-  listener: HttpListener,
-  running: BrokerHost,
-  registry: RegistryService,
-  clock: Clock,
-): void {
+function mountMonitoring(listener: HttpListener, running: BrokerHost, clock: Clock): void {
   const options = monitoringOptions(running);
-  listener.mount(
-    '/health',
-    async () => (await import('./health-app.ts')).createHealthApp(running, registry),
-    options,
-  );
+  listener.mount('/health', async () => (await import('./health-app.ts')).createHealthApp(running), options);
   const metrics = { collect: () => running.collectMetrics() };
   listener.mount('/metrics', () => loadMetricsApp(metrics, clock), options);
 }

@@ -114,7 +114,7 @@ async function createHost(running: RunningBrokers): Promise<LocalBrokers> {
     get notReadyReason() {
       return running.health.notReadyReason;
     },
-    watchHttpCertificate: (validUntilMs) => running.health.watchCertificate('HTTP', validUntilMs),
+    watchServices: (describe) => running.health.watchServices(describe),
     ensureUser: (name, password, replace) => ensureUser(first, name, password, replace),
     recordIdentity: () => running.recordIdentity(),
     authenticate: async (credentials, address) => security?.authenticate(credentials, address),

@@ -57,6 +57,8 @@ test('reports critical health while the registry cannot load, and recovers witho
   const health = async (): Promise<string> => (await fetch(`${httpUrl}/health`)).text();
   assert.equal((await fetch(`${registryUrl}/subjects`)).status, 503);
   assert.match(await health(), /^\{"status":"critical".*"schema_registry".*cleanup.policy=delete/);
+  const metrics = await (await fetch(`${httpUrl}/metrics`)).text();
+  assert.match(metrics, /^moldau_health_problem\{check="schema_registry"\} 1$/m);
   await using kafka = connect({ brokers: [await broker.ready()] });
   await kafka.admin.configs.alter({ type: 'topic', name: '_schemas', set: { 'cleanup.policy': 'compact' } });
   await waitUntil(async () => !(await health()).includes('schema_registry') || undefined, {

@@ -65,8 +65,8 @@ export interface RegistryService {
   readonly url: string | undefined;
   /** Also serves the registry at the root of this listener. */
   mountAt(listener: HttpListener): void;
-  /** Resolves to undefined if the registry works, or has not been used. */
-  findProblem(): Promise<string | undefined>;
+  /** Returns undefined if the registry works, or has not been used. */
+  findProblem(): string | undefined;
   close(): Promise<void>;
 }
 
@@ -76,11 +76,12 @@ export function mountRegistry(
   { clock, logger }: HostDeps,
 ): RegistryService {
   let server: Promise<RegistryServer> | undefined;
+  let opened: RegistryServer | undefined;
   const open = async (): Promise<RegistryServer> => {
     const { RegistryServer } = await import('@moldau/registry/server');
     const { config } = running;
     const { connection, acls, audit } = await running.openRegistryAccess();
-    const opened = new RegistryServer({
+    opened = new RegistryServer({
       connection,
       topic: config.schemaRegistry.topic,
       // As in the broker, changes are audited only if there is an authorizer.
@@ -88,7 +89,7 @@ export function mountRegistry(
       clock,
       logger,
     });
-    running.addMetrics(() => opened.collectMetrics());
+    running.addMetrics(() => opened!.collectMetrics());
     return opened;
   };
   const mount = (listener: HttpListener, prefix: string): string => {
@@ -110,7 +111,7 @@ export function mountRegistry(
   return {
     url: own === undefined ? sharedUrl : mount(own, ''),
     mountAt: (listener) => void mount(listener, ''),
-    findProblem: async () => (await server?.catch(() => undefined))?.findProblem(),
+    findProblem: () => opened?.findProblem(),
     close: async () => (await server?.catch(() => undefined))?.close(),
   };
 }

@@ -30,6 +30,8 @@ export { type Acls, type AclSource, cacheAcls } from './subject-acls.ts';
 
 /** Limits how long a broker that does not respond can delay the search for the topic's new leader. */
 const REQUEST_TIMEOUT_MS = 5000;
+/** Health checks can run every second, and each failed load logs an error. */
+const HEALTH_RETRY_MS = 5000;
 
 type LogMethod = (fields: object, message: string) => void;
 
@@ -71,8 +73,8 @@ export class RegistryServer {
   #loaded: Loaded | undefined;
   /** The highest id of each context in the state that was discarded last. */
   #usedIds: ReadonlyMap<string, number> = new Map();
-  /** Why the latest load failed. */
-  #loadError: string | undefined;
+  /** Why the latest load failed, and when, in monotonic time. */
+  #loadError: { readonly message: string; readonly atMs: number } | undefined;
   #closing: Promise<void> | undefined;
 
   constructor(options: RegistryServerOptions) {
@@ -96,11 +98,13 @@ export class RegistryServer {
   }
 
   /**
-   * Returns why the registry cannot serve requests, if it cannot. After a failed load it starts another one,
-   * so that the problem disappears without a request once its cause is fixed.
+   * Returns why the registry cannot serve requests, if it cannot. Some time after a failed load it starts
+   * another one, so that the problem disappears without a request once its cause is fixed.
    */
   findProblem(): string | undefined {
-    if (!this.checkLoaded()) return this.#loadError;
+    const error = this.#loadError;
+    const isRecent = error !== undefined && this.#options.clock.monotonic() - error.atMs < HEALTH_RETRY_MS;
+    if (isRecent || !this.checkLoaded()) return error?.message;
     return this.#loaded!.log.isAvailable ? undefined : `The topic ${this.#options.topic} cannot be read.`;
   }
 
@@ -161,7 +165,7 @@ export class RegistryServer {
     this.#loading ??= this.#open().catch((err: unknown) => {
       this.#loading = undefined;
       if (this.#closing !== undefined) throw shuttingDownError();
-      this.#loadError = (err as Error).message;
+      this.#loadError = { message: (err as Error).message, atMs: this.#options.clock.monotonic() };
       if (!(err instanceof LogUnavailableError)) throw err;
       this.#options.logger.error(
         { event: 'registry.load_failed', err },

@@ -26,6 +26,7 @@ const CASES: readonly [string, Partial<HealthFacts>, string][] = [
   ['a disk with 1 MiB free', { disk: { free: 2 ** 20, total: GIB } }, 'disk_space critical'],
   ['an exceeded disk quota', { isDiskFull: true }, 'disk_space critical'],
   ['an offline partition', { offlinePartitions: ['orders-0'] }, 'offline_partitions critical'],
+  ['a registry that cannot load', { registryError: 'No topic.' }, 'schema_registry critical'],
   ['a certificate near expiry', { nowMs: DAY_MS }, 'certificate warning'],
   ['an expired certificate', { nowMs: 15 * DAY_MS }, 'certificate critical'],
 ];

@@ -13,6 +13,7 @@ export const HEALTH_CHECKS = [
   'offline_partitions',
   'identity',
   'certificate',
+  'schema_registry',
 ] as const;
 
 const DAY_MS = 86_400_000;
@@ -27,14 +28,22 @@ const MAX_NAMED_PARTITIONS = 5;
 
 export interface CertificateExpiry {
   readonly listener: string;
-  /** In ms since the Unix epoch. */
+  /** When the certificate or its CA expires, in ms since the Unix epoch. */
   readonly validUntilMs: number;
 }
 
 /** A difference between a broker's CA or keys and the cluster's. The message includes the remedy. */
 export type IdentityProblem = Pick<HealthProblem, 'severity' | 'message'>;
 
-export interface HealthFacts {
+/** The state of the components that `moldau serve` runs beside the brokers. It is plain data. */
+export interface ServiceFacts {
+  /** When the HTTP listener's certificate or its CA expires. Undefined without TLS. */
+  readonly httpValidUntilMs?: number | undefined;
+  /** Why the schema registry cannot serve requests. Undefined if it can, or has not been used. */
+  readonly registryError?: string | undefined;
+}
+
+export interface HealthFacts extends Pick<ServiceFacts, 'registryError'> {
   readonly nowMs: number;
   /** Why the last probe of PostgreSQL failed. Undefined if it succeeded, and for the local engine. */
   readonly postgresError: string | undefined;
@@ -53,9 +62,9 @@ export interface HealthFacts {
   readonly identity?: readonly IdentityProblem[];
 }
 
-interface HealthProblem {
-  /** `process` and `schema_registry` are added by `moldau serve`, which runs those components. */
-  readonly id: (typeof HEALTH_CHECKS)[number] | 'process' | 'schema_registry';
+export interface HealthProblem {
+  /** The supervisor of `moldau serve --processes` adds `process`. */
+  readonly id: (typeof HEALTH_CHECKS)[number] | 'process';
   /** The numbers of the supervised processes that have the problem. */
   readonly processes?: readonly number[];
   /** `critical`: requests fail now, or are about to. `warning`: they will fail unless an operator acts. */
@@ -81,9 +90,16 @@ export function assessHealth(facts: HealthFacts): HealthReport {
     checkPartitions(facts),
     ...facts.certificates.map((certificate) => checkCertificate(certificate, facts.nowMs)),
     ...(facts.identity ?? []).map(toIdentityProblem),
-  ]
-    .filter((problem) => problem !== undefined)
-    .toSorted((a, b) => Number(a.severity === 'warning') - Number(b.severity === 'warning'));
+    checkRegistry(facts),
+  ];
+  return toHealthReport(problems.filter((problem) => problem !== undefined));
+}
+
+/** Problems of the same severity keep their order. */
+export function toHealthReport(found: readonly HealthProblem[]): HealthReport {
+  const problems = found.toSorted(
+    (a, b) => Number(a.severity === 'warning') - Number(b.severity === 'warning'),
+  );
   return { status: problems[0]?.severity ?? 'ok', problems };
 }
 
@@ -166,10 +182,21 @@ function checkCertificate(
   return {
     id: 'certificate',
     severity: hasExpired ? 'critical' : 'warning',
-    message: `The certificate of the listener ${listener} ${hasExpired ? 'expired' : 'expires'} at ${time}.`,
+    message: `The certificate of the listener ${listener}, or its CA, ${hasExpired ? 'expired' : 'expires'} at ${time}.`,
     action:
       'Replace the certificate file, which is reloaded without a restart. With --secure, run ' +
-      '"moldau certificates renew".',
+      '"moldau certificates renew". If "moldau certificates show" says that the CA expires, replace it with ' +
+      '"moldau certificates rotate-ca".',
+  };
+}
+
+function checkRegistry({ registryError }: HealthFacts): HealthProblem | undefined {
+  if (registryError === undefined) return undefined;
+  return {
+    id: 'schema_registry',
+    severity: 'critical',
+    message: `The schema registry is unavailable. ${registryError}`,
+    action: 'Restore or correct its topic, but do not delete it. The registry recovers by itself.',
   };
 }
 

@@ -10,6 +10,7 @@
 // - The log gets only whole JSON lines. Other output, such as a stack trace, becomes a field of one.
 import { type ChildProcess, fork } from 'node:child_process';
 import type { withDynamicConfigs } from '@moldau/broker/config';
+import type { ServiceFacts } from '@moldau/broker/health';
 import type { Address, Timer } from '@moldau/runtime';
 import { killIfOrphaned, programPath, sendToChild } from '../../child-program.ts';
 import { VERSION } from '../../version.ts';
@@ -29,7 +30,7 @@ export interface ProcessStatus {
 
 export type SupervisorMessage =
   | { readonly type: 'start'; readonly plan: ProcessPlan; readonly version: string }
-  | { readonly type: 'probe'; readonly httpCertificateExpiryMs: number | undefined }
+  | { readonly type: 'probe'; readonly services: ServiceFacts }
   | {
       readonly type: 'call';
       readonly id: number;
@@ -52,7 +53,8 @@ export type ChildMessage =
 
 export interface ChildDeps extends HostDeps {
   readonly log: { write(line: string): void };
-  readonly httpCertificateExpiryMs: () => number | undefined;
+  /** The supervisor runs these services, and each probe tells the process about them. */
+  readonly describeServices: () => ServiceFacts;
 }
 
 /** Returns a function that splits the stderr of a process into log lines and other output. */
@@ -150,7 +152,7 @@ export class BrokerChild implements SupervisedProcess {
   }
 
   probe(): void {
-    this.#send({ type: 'probe', httpCertificateExpiryMs: this.#deps.httpCertificateExpiryMs() });
+    this.#send({ type: 'probe', services: this.#deps.describeServices() });
   }
 
   stop(): void {

@@ -6,8 +6,13 @@
 // Invariants:
 // - A process that is down or does not respond never fails a scrape or a health report. Both name it.
 // - The host is ready only while every process is ready.
-import type { HealthReport } from '@moldau/broker';
 import { type BrokerConfig, withDynamicConfigs } from '@moldau/broker/config';
+import {
+  type HealthProblem,
+  type HealthReport,
+  type ServiceFacts,
+  toHealthReport,
+} from '@moldau/broker/health';
 import { openLogStream } from '@moldau/broker/logger';
 import { SUPERVISOR_METRICS } from '@moldau/broker/metrics';
 import { HttpError } from '@moldau/http';
@@ -30,7 +35,6 @@ const SLOW_RESPONSE_TIMEOUT_MS = 60_000;
 const MAX_MISSED_PROBES_WHILE_READY = 5;
 
 type Child = Pick<BrokerChild, 'addresses' | 'status' | 'call'>;
-type HealthProblem = HealthReport['problems'][number];
 
 /**
  * Starts the processes, and resolves when all of them are ready.
@@ -43,7 +47,7 @@ export async function startSupervisedBrokers(
   { clock, logger }: HostDeps,
 ): Promise<BrokerHost> {
   const log = openLogStream(process.stderr.isTTY);
-  const httpCertificateExpiryMs = (): number | undefined => host.httpCertificateExpiryMs?.();
+  const describeServices = (): ServiceFacts => host.describeServices();
   const supervisor: Supervisor<BrokerChild> = new Supervisor({
     count: plans.length,
     launch: (index, events) => {
@@ -51,11 +55,7 @@ export async function startSupervisedBrokers(
         events.onReady();
         host.onProcessReady(index);
       };
-      return new BrokerChild(
-        plans[index]!,
-        { ...events, onReady },
-        { clock, logger, log, httpCertificateExpiryMs },
-      );
+      return new BrokerChild(plans[index]!, { ...events, onReady }, { clock, logger, log, describeServices });
     },
     onAllFailed: (reason) => {
       logger.fatal({ event: 'supervisor.all_failed', reason }, 'no broker process could restart, exiting');
@@ -83,7 +83,7 @@ interface Processes {
 }
 
 export class SupervisedBrokers implements BrokerHost {
-  httpCertificateExpiryMs: (() => number) | undefined;
+  describeServices = (): ServiceFacts => ({});
   readonly #processes: Processes;
   readonly #staticConfig: BrokerConfig;
   readonly #ownMetrics: MetricSource;
@@ -115,8 +115,8 @@ export class SupervisedBrokers implements BrokerHost {
     return undefined;
   }
 
-  watchHttpCertificate(validUntilMs: () => number): void {
-    this.httpCertificateExpiryMs = validUntilMs;
+  watchServices(describe: () => ServiceFacts): void {
+    this.describeServices = describe;
   }
 
   /** Makes a restarted process record history for the console, if the other processes do. */
@@ -161,10 +161,10 @@ export class SupervisedBrokers implements BrokerHost {
       (reports[index]?.problems ?? [toProcessProblem(slot)]).map((problem) => ({ index, problem })),
     );
     // An outage of PostgreSQL is one problem, however many processes report it.
-    const problems = [...Map.groupBy(found, ({ problem }) => `${problem.id} ${problem.message}`).values()]
-      .map((same) => ({ ...same[0]!.problem, processes: same.map(({ index }) => index) }))
-      .sort((a, b) => Number(a.severity === 'warning') - Number(b.severity === 'warning'));
-    return { status: problems[0]?.severity ?? 'ok', problems };
+    const groups = [...Map.groupBy(found, ({ problem }) => `${problem.id} ${problem.message}`).values()];
+    return toHealthReport(
+      groups.map((same) => ({ ...same[0]!.problem, processes: same.map(({ index }) => index) })),
+    );
   }
 
   async collectMetrics(): Promise<readonly MetricFamily[]> {
