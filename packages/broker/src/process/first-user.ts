@@ -3,8 +3,8 @@
 //
 // Invariants:
 // - A user that was removed is created again only on request, and with a warning.
-// - A reset revokes the user's connections and tokens in the commit that stores the password. Whoever had the
-//   old password therefore cannot undo it.
+// - A reset revokes the user's connections and tokens in the commit that stores the password. A client with
+//   the old password therefore cannot undo it.
 import { randomBytes } from 'node:crypto';
 import type { MetadataChange } from '../metadata/image/change.ts';
 import { type ScramCredential, ScramMechanism } from '../metadata/image/credentials.ts';
