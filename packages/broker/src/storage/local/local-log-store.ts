@@ -35,17 +35,12 @@ import type { LogContext } from './log-context.ts';
 import { isAccessError, isCorruption } from './partition/corruption.ts';
 import { LocalPartitionLog, replayInto } from './partition/local-partition-log.ts';
 import { partitionDirectoryName, removedDirectoryName } from './partition/partition-files.ts';
-import {
-  emptyCheckpoint,
-  partitionKey,
-  type RecoveredStore,
-  recoverStore,
-  RECOVERY_CONFIG,
-} from './recovery.ts';
+import { type RecoveredStore, recoverStore } from './recovery.ts';
 import { FilePool } from './segment/file-pool.ts';
 import { ReadCache } from './segment/read-cache.ts';
 import { SpaceReserve } from './space-reserve.ts';
 import { TopicNameIndex } from './topic-names.ts';
+import { emptyCheckpoint, partitionKey, RECOVERY_CONFIG } from './wal-replay.ts';
 import { type CommitMember, GroupCommit } from './wal/group-commit.ts';
 import { WalFiles } from './wal/wal-files.ts';
 
