@@ -7,4 +7,4 @@ export { type DataDirectory, DataDirectoryError, openDataDirectory } from '../pr
 export { localStorageEngine } from '../process/local-storage.ts';
 export type { Storage } from '../process/storage.ts';
 export { finishSwaps } from '../storage/local/compaction/swap-record.ts';
-export { recoverStore } from '../storage/local/recovery.ts';
+export { recoverIntoSegments } from '../storage/local/recovery.ts';

@@ -4,9 +4,14 @@ import { describe, it } from 'node:test';
 import { buildEndTransactionBatch } from '@moldau/protocol/records';
 import { writeMetadataRecord } from '@moldau/protocol/records/metadata';
 import { newConfigRecord } from '@moldau/protocol/messages/metadata/config-record';
-import { SimulatedDisk } from '@moldau/runtime/simulated';
+import { SimulatedDisk, SimulatedScheduler } from '@moldau/runtime/simulated';
 import { openDataDirectory, DataDirectoryError } from '@moldau/broker/local-storage';
-import { encodeProducerSnapshot, ProducerStateManager } from '@moldau/broker/test-support/internals';
+import {
+  encodeProducerSnapshot,
+  openLocalLogStore,
+  ProducerStateManager,
+} from '@moldau/broker/test-support/internals';
+import { RecordingObserver, TEST_CONFIG } from '@moldau/broker/test-support/storage';
 import {
   CLUSTER_ID,
   KAFKA_LOG_DIR,
@@ -373,6 +378,33 @@ describe('adopt', () => {
     await runAdopt(disk, { topics: ['oth*'] });
     assert.deepEqual(await readAdoptedBatches(disk, 'orders'), ['0-4']);
     assert.deepEqual(await readAdoptedBatches(disk, 'other'), ['0-1']);
+  });
+
+  it("keeps the records that are only in the target's write-ahead log, in many partitions", async () => {
+    const partitions = 101;
+    let disk = new SimulatedDisk();
+    const kafka = new KafkaLogDirBuilder(disk);
+    kafka.topic('orders', { partitions });
+    for (let partition = 0; partition < partitions; partition++)
+      kafka.segment(`orders-${partition}`, 0, [], 0);
+    kafka.topic('other');
+    kafka.segment('other-0', 0, [batchAt(0, 2)], 2);
+    await kafka.write();
+    await runAdopt(disk, { topics: ['orders'] });
+    const scheduler = SimulatedScheduler.fromSeed(1);
+    const options = { disk, clock: scheduler.clock, directory: `${DATA}/logs`, onFatal: assert.fail };
+    const store = await scheduler.run(openLocalLogStore(options));
+    for (let partition = 0; partition < partitions; partition++) {
+      const id = { topic: 'orders', topicId: testTopicId('orders'), partition };
+      const log = await scheduler.run(store.open(id, TEST_CONFIG, new RecordingObserver()));
+      const bytes = batchAt(0, 2, { leaderEpoch: 8 });
+      log.append([{ bytes, baseOffset: 0, lastOffset: 1, leaderEpoch: 8, maxTimestamp: 1001 }]);
+    }
+    await scheduler.runFor(20);
+    disk.processCrash();
+    disk = disk.restart();
+    await runAdopt(disk, { topics: ['other'] });
+    assert.deepEqual(await readAdoptedBatches(disk, 'orders'), ['0-1']);
   });
 
   it('follows the metadata log for recreated topics and removed configs', async () => {

@@ -16,14 +16,9 @@ import {
   type DataDirectory,
   openDataDirectory,
   openLocalMetadataStore,
-  recoverStore,
+  recoverIntoSegments,
 } from '@moldau/broker/local-storage';
-import {
-  DEFAULT_LOCAL_LOG_CONFIG,
-  type PartitionCheckpoint,
-  partitionDirectoryName,
-  writeCheckpoint,
-} from '@moldau/broker/storage';
+import { type PartitionCheckpoint, partitionDirectoryName, writeCheckpoint } from '@moldau/broker/storage';
 import {
   emptyImage,
   findCollidingTopic,
@@ -210,12 +205,7 @@ class Adoption {
       this.#checkTopics(image);
       const security = planSecurity(this.#plan.security, image);
       await this.#checkSpace();
-      const recovered = await recoverStore({
-        disk,
-        clock,
-        directory: target.logs,
-        config: DEFAULT_LOCAL_LOG_CONFIG,
-      });
+      const recovered = await recoverIntoSegments({ disk, clock, directory: target.logs });
       await disk.makeDirectory(staging);
       await this.#importTopics(staging);
       await disk.syncDirectory(staging);
@@ -378,7 +368,7 @@ class Adoption {
   /** Adds the staged partitions to the checkpoint file and moves their directories into `logs/`. */
   async #installPartitions(
     staging: string,
-    recovered: Awaited<ReturnType<typeof recoverStore>>,
+    recovered: Awaited<ReturnType<typeof recoverIntoSegments>>,
     image: MetadataImage,
   ): Promise<void> {
     const { disk } = this.#options;

@@ -10,9 +10,9 @@ import {
   DataDirectoryError,
   finishSwaps,
   openDataDirectory,
-  recoverStore,
+  recoverIntoSegments,
 } from '@moldau/broker/local-storage';
-import { DEFAULT_LOCAL_LOG_CONFIG, partitionDirectoryName, writeCheckpoint } from '@moldau/broker/storage';
+import { partitionDirectoryName, writeCheckpoint } from '@moldau/broker/storage';
 import { examinePartition, type OffsetSpan } from './examine-partition.ts';
 import { rebuildPartition } from './rebuild-partition.ts';
 
@@ -67,9 +67,7 @@ export async function repairLogs({
   logs,
   shouldRepair,
 }: Omit<RepairOptions, 'data'> & { readonly logs: string }): Promise<StoreReport> {
-  const config = { ...DEFAULT_LOCAL_LOG_CONFIG, maxFlushedAtStartup: Infinity };
-  const recovered = await recoverStore({ disk, clock, directory: logs, config });
-  for (const { file } of recovered.files) await file.close();
+  const recovered = await recoverIntoSegments({ disk, clock, directory: logs });
   const { partitions, nextSequence: walSequence, nextEpoch: walEpoch } = recovered;
   const corrupt: CorruptPartition[] = [];
   for (const [key, checkpoint] of partitions) {

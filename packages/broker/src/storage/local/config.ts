@@ -100,7 +100,7 @@ export interface LocalLogConfig {
    * The free space needed to accept appends again after the disk was full. A tenth of a small disk suffices.
    */
   readonly diskFullResumeBytes: number;
-  /** The size of the space reserve, in addition to the unflushed batches. The value 0 disables it. */
+  /** The size of the space reserve, in addition to what recovery would write. The value 0 disables it. */
   readonly reserveBytes: number;
 }
 

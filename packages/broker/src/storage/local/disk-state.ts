@@ -116,8 +116,9 @@ export class DiskState {
       const hasReserve = await this.onProbe();
       const { free, total } = await this.#disk.space(this.#directory);
       hasSpace = hasReserve && free >= this.#resumeBytes(total);
-    } catch {
-      // The next probe retries.
+    } catch (error) {
+      // The probe syncs files too, so it must not be repeated after an error other than NO_SPACE.
+      this.writeFailed(error);
     }
     if (!this.isFull || this.#closed) return;
     if (hasSpace) {

@@ -121,3 +121,46 @@ it('commits at a moderate rate do not wait while the reserve grows', async () =>
     assert.equal(log.durableEndOffset, log.endOffset);
   }
 });
+
+it('restarts on a full disk although the checkpoint file is larger than the margin of the reserve', async () => {
+  const fixture = await LocalLogFixture.start({ ...CONFIG, reserveBytes: 16 * KB });
+  for (let partition = 0; partition < 200; partition++)
+    appendMany(await fixture.open(partition), 1, { size: 70 });
+  await fixture.runFor(20);
+  await fixture.reopen();
+  appendMany(await fixture.open(), 1);
+  await fixture.runFor(20);
+  await leaveFree(fixture, 0);
+  await fixture.kill();
+  assert.deepEqual(await readAll(fixture, await fixture.open()), range(0, 2));
+});
+
+it('stops the engine if the device fails while the reserve is refilled', async () => {
+  const fixture = await LocalLogFixture.start(CONFIG);
+  const log = await fixture.open();
+  await leaveFree(fixture, 0);
+  appendMany(log, 1);
+  await fixture.runFor(20);
+  assert(fixture.store.isDiskFull);
+  fixture.disk.faults.fail({ operation: 'resize', path: '/reserve' });
+  await leaveFree(fixture, 2000 * KB);
+  await fixture.runFor(3000);
+  assert.equal(fixture.fatal.length, 1);
+});
+
+it('deletes a small WAL file at startup only once the checkpoint that replaces it is durable', async () => {
+  for (let seed = 1; seed <= 10; seed++) {
+    const fixture = await LocalLogFixture.start(CONFIG, seed);
+    await leaveFree(fixture, 400 * KB);
+    appendMany(await fixture.open(), 5);
+    await fixture.runFor(20);
+    fixture.onCall = () => {
+      if (fixture.calls.at(-2)?.startsWith(`rename ${DIRECTORY}/checkpoint`)) throw new Error('killed');
+    };
+    await assert.rejects(fixture.kill(), /killed/);
+    await fixture.kill();
+    assert.deepEqual(await fixture.names('wal'), []);
+    await fixture.powerCut();
+    assert.deepEqual(await readAll(fixture, await fixture.open()), range(0, 5));
+  }
+});

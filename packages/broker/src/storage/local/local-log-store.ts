@@ -71,6 +71,8 @@ async function removePartitionDirectory(disk: Disk, storeDirectory: string, id: 
 
 /** The delay between startup and the background check of partition files. */
 const FILE_CHECK_DELAY_MS = 1000;
+/** An estimate of one partition's entry in the checkpoint file. */
+const CHECKPOINT_ENTRY_BYTES = 512;
 
 export interface LocalLogOptions {
   readonly disk: Disk;
@@ -223,12 +225,12 @@ export class LocalLogStore implements LogStore {
    * @throws DiskError
    */
   async prepareReserve(): Promise<void> {
-    const unflushedBytes = this.#carried?.bytes ?? 0;
+    const pendingBytes = this.#pendingBytes + (this.#carried?.bytes ?? 0);
     // If producers are stopped, no write fails, and retention would not free the space promptly.
-    if ((await this.#reserve.refill(unflushedBytes)) && !(await this.#diskState.isNearlyFull())) return;
+    if ((await this.#reserve.refill(pendingBytes)) && !(await this.#diskState.isNearlyFull())) return;
     this.#diskState.markFull();
     await this.#wal.deleteUnusedFiles();
-    await this.#reserve.refill(unflushedBytes);
+    await this.#reserve.refill(pendingBytes);
   }
 
   collectMetrics(out: BrokerCollection): void {
@@ -390,9 +392,9 @@ export class LocalLogStore implements LogStore {
     };
     this.#memory.onPressure(notifyPressure);
     this.#commit.beforeCommit = (members) => {
-      const { unwrittenBytes } = this.#memory;
-      if (this.isDiskFull || !this.#reserve.covers(unwrittenBytes)) return this.#reserveSpace(members());
-      this.#reserve.refillInBackground(unwrittenBytes);
+      const pendingBytes = this.#pendingBytes;
+      if (this.isDiskFull || !this.#reserve.covers(pendingBytes)) return this.#reserveSpace(members());
+      this.#reserve.refillInBackground(pendingBytes);
       return undefined;
     };
     this.#commit.onCommitted = () => this.#checkpointer.startDueWork();
@@ -406,7 +408,7 @@ export class LocalLogStore implements LogStore {
     this.#reserve.onUsed = (cause) => this.#diskState.writeFailed(cause);
     this.#diskState.onProbe = async () => {
       await this.#wal.deleteUnusedFiles();
-      const hasReserve = await this.#reserve.refill(this.#memory.unwrittenBytes);
+      const hasReserve = await this.#reserve.refill(this.#pendingBytes);
       if (this.#hasSpareSpace) this.#checkpointer.startDueWork();
       return hasReserve;
     };
@@ -436,7 +438,7 @@ export class LocalLogStore implements LogStore {
 
   /** Grows the reserve for a commit. Throws if the disk is full and the commit has batches of producers. */
   async #reserveSpace(members: readonly CommitMember[]): Promise<void> {
-    if (!this.isDiskFull && (await this.#reserve.refill(this.#memory.unwrittenBytes))) return;
+    if (!this.isDiskFull && (await this.#reserve.refill(this.#pendingBytes))) return;
     const error = this.#diskState.markFull();
     if (!members.every(({ id }) => this.#isEssential(id.topic))) throw error;
   }
@@ -445,8 +447,13 @@ export class LocalLogStore implements LogStore {
     return this.#options.essentialTopics?.has(topic) === true;
   }
 
+  /** The space that recovery would need, and that the reserve therefore holds in addition to its margin. */
+  get #pendingBytes(): number {
+    return this.#memory.unwrittenBytes + (this.#stored.size + this.#open.size) * CHECKPOINT_ENTRY_BYTES;
+  }
+
   get #hasSpareSpace(): boolean {
-    return !this.isDiskFull || this.#reserve.hasSpare(this.#memory.unwrittenBytes);
+    return !this.isDiskFull || this.#reserve.hasSpare(this.#pendingBytes);
   }
 
   #appendError(topic: string): LogError | undefined {

@@ -17,6 +17,7 @@ import {
   type WalRange,
   writeCheckpoint,
 } from './checkpoint-file.ts';
+import { DEFAULT_LOCAL_LOG_CONFIG } from './config.ts';
 import { isAccessError } from './partition/corruption.ts';
 import { parseRemovedDirectoryName } from './partition/partition-files.ts';
 import { partitionKey, type RecoveryOptions, WalReplay } from './wal-replay.ts';
@@ -91,7 +92,7 @@ export async function recoverStore(
   const addedFiles = sealed.length;
   return {
     ...scanned,
-    files: await dropUndersizedFiles(disk, free, options.config.walFileBytes),
+    files: await dropUndersizedFiles(options, free),
     nextSequence: walSequence + addedFiles,
     nextEpoch: walEpoch + addedFiles,
     nextFileNumber: nextFileNumber + addedFiles,
@@ -100,6 +101,20 @@ export async function recoverStore(
     sealed,
     carried: addedFiles === 0 ? undefined : new CarriedOverBatches(walSequence, carried),
   };
+}
+
+/**
+ * Recovers the store for a tool that edits the checkpoint. Carries nothing over, so a new checkpoint can
+ * start at `nextSequence`. Leaves no file open.
+ * @throws like `recoverStore`
+ */
+export async function recoverIntoSegments(
+  options: Omit<RecoveryOptions, 'config'>,
+): Promise<Pick<RecoveredStore, 'partitions' | 'nextSequence' | 'nextEpoch'>> {
+  const config = { ...DEFAULT_LOCAL_LOG_CONFIG, maxFlushedAtStartup: Infinity };
+  const recovered = await recoverStore({ ...options, config });
+  for (const { file } of recovered.files) await file.close();
+  return recovered;
 }
 
 function deferredRanges(partitions: Iterable<PartitionCheckpoint>): WalRange[] {
@@ -131,20 +146,21 @@ async function recoverDeferred(
 }
 
 /**
- * Deletes the WAL files that are smaller than `minBytes`, such as an earlier carry-over file, because they
- * would never be reused. Returns the remaining files.
+ * Deletes the WAL files that are smaller than `walFileBytes`, such as an earlier carry-over file, because
+ * they would never be reused. Returns the remaining files.
  */
 async function dropUndersizedFiles(
-  disk: Disk,
+  { disk, directory, config }: RecoveryOptions,
   files: readonly WalFile[],
-  minBytes: number,
 ): Promise<WalFile[]> {
-  for (const { capacity, file, path } of files) {
-    if (capacity >= minBytes) continue;
+  const undersized = files.filter(({ capacity }) => capacity < config.walFileBytes);
+  // A killed process may not have synced the checkpoint that made these files obsolete.
+  if (undersized.length > 0) await disk.syncDirectory(directory);
+  for (const { file, path } of undersized) {
     await file.close();
     await disk.remove(path);
   }
-  return files.filter(({ capacity }) => capacity >= minBytes);
+  return files.filter(({ capacity }) => capacity >= config.walFileBytes);
 }
 
 /**

@@ -5,14 +5,15 @@
 // runs out of space, the reserve shrinks, the call is repeated, and `onUsed` reports that the disk is full.
 // The reserve shrinks only by what a call needs, because another program can take any space that is free.
 //
-//   | unflushed batches |            margin (`reserveBytes`)             |
+//   |   pending bytes   |            margin (`reserveBytes`)             |
 //                       | ... groups, background work | segments | WAL | metadata, checkpoint |
 //                                                    3/8        1/4   1/8                     0
 //
+// The pending bytes are what recovery would have to write: the unflushed batches and a new checkpoint file.
 // Each kind of write stops at its fraction of the margin, so the writes that free space fail last.
 //
 // Invariants:
-// - Before a producer's batch is acknowledged, the reserve has room for all unflushed batches.
+// - Before a producer's batch is acknowledged, the reserve has room for all pending bytes.
 // - An fsync is never repeated. If it reports a full disk, it fails as an I/O error.
 import { Mutex } from '@moldau/primitives';
 import { type Disk, DiskError, type DiskFile, makeDurableDirectory } from '@moldau/runtime';
@@ -59,29 +60,29 @@ export class SpaceReserve {
   }
 
   /** Returns true if producers' batches can be acknowledged without a `refill`. */
-  covers(unflushedBytes: number): boolean {
-    return this.#marginBytes === 0 || this.#size - unflushedBytes >= (this.#marginBytes * 3) / 4;
+  covers(pendingBytes: number): boolean {
+    return this.#marginBytes === 0 || this.#size - pendingBytes >= (this.#marginBytes * 3) / 4;
   }
 
   /** Returns true if the reserve has room for writes that free no space, such as those of groups. */
-  hasSpare(unflushedBytes: number): boolean {
-    return this.#size - unflushedBytes > (this.#marginBytes * 3) / 8;
+  hasSpare(pendingBytes: number): boolean {
+    return this.#size - pendingBytes > (this.#marginBytes * 3) / 8;
   }
 
   /**
    * Grows the reserve to its full size, or as far as the free space allows. Returns the result of `covers`.
    * @throws DiskError other than `NO_SPACE`
    */
-  refill(unflushedBytes: number): Promise<boolean> {
+  refill(pendingBytes: number): Promise<boolean> {
     return this.#resizing.run(async () => {
-      const missing = this.#marginBytes === 0 ? 0 : this.#marginBytes + unflushedBytes - this.#size;
+      const missing = this.#marginBytes === 0 ? 0 : this.#marginBytes + pendingBytes - this.#size;
       const bytes = missing > 0 ? Math.min(missing, (await this.#disk.space(this.#directory)).free) : 0;
       try {
         if (bytes > 0) await this.#resize(this.#size + bytes);
       } catch (error) {
         if (!isNoSpace(error)) throw error;
       }
-      return this.covers(unflushedBytes);
+      return this.covers(pendingBytes);
     });
   }
 
@@ -89,9 +90,9 @@ export class SpaceReserve {
    * Starts a `refill` before `covers` turns false, so that commits rarely wait for one. A failure is ignored.
    * The commit that needs the space calls `refill` and reports the error.
    */
-  refillInBackground(unflushedBytes: number): void {
-    if (this.covers(unflushedBytes + this.#marginBytes / 8)) return;
-    this.#backgroundRefill ??= this.refill(unflushedBytes)
+  refillInBackground(pendingBytes: number): void {
+    if (this.covers(pendingBytes + this.#marginBytes / 8)) return;
+    this.#backgroundRefill ??= this.refill(pendingBytes)
       .catch(() => {})
       .finally(() => (this.#backgroundRefill = undefined));
   }
