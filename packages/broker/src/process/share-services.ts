@@ -13,6 +13,7 @@ import { TARGET_BYTES } from '../api/fetch/fetch-targets.ts';
 import { SHARE_STATE_TOPIC } from '../config/internal-topics.ts';
 import { SHARE_GROUP_CONFIGS } from '../config/definitions/group-configs.ts';
 import { GroupConfigs } from '../config/group-config.ts';
+import { errorOutcome, type Outcome } from '../config/outcome.ts';
 import { getTopicConfig } from '../config/topic-config.ts';
 import { coordinatorPartition } from '../coordinator/runtime/coordinator-partition.ts';
 import { DEFAULT_SHARE_COORDINATOR_CONFIG } from '../coordinator/share/share-coordinator-shard.ts';
@@ -32,6 +33,8 @@ import { RemoteShareStateStore } from '../share/share-state-store.ts';
 const PRODUCE = { request: produceRequest, response: produceResponse };
 const ALL_REPLICAS = -1;
 const TIMEOUT_MS = 10_000;
+/** An upper bound on the size of a Produce request for one partition, without its records. */
+const PRODUCE_OVERHEAD_BYTES = 1024;
 
 /**
  * Returns the group's dead-letter topic (KIP-1191), and creates it first if auto-creation is enabled. Returns
@@ -63,8 +66,10 @@ async function resolveDeadLetterTopic(
   if (createsTopic) await createDeadLetterTopic(broker, name);
   const topic = metadata.image.topics.get(name);
   if (topic === undefined) return `topic ${name} does not exist`;
-  return getTopicConfig(metadata.image, config, name).acceptsDeadLetters
-    ? { name, partitions: topic.partitions.length, copiesRecords }
+  const { acceptsDeadLetters, maxMessageBytes } = getTopicConfig(metadata.image, config, name);
+  const maxBatchBytes = Math.min(maxMessageBytes, config.socketRequestMaxBytes - PRODUCE_OVERHEAD_BYTES);
+  return acceptsDeadLetters
+    ? { name, partitions: topic.partitions.length, copiesRecords, maxBatchBytes }
     : `${name} does not have errors.deadletterqueue.group.enable=true`;
 }
 
@@ -73,18 +78,20 @@ async function produceToLeader(
   name: string,
   index: number,
   records: Uint8Array,
-): Promise<ErrorCode> {
+): Promise<Outcome> {
   const topic = metadata.image.topics.get(name);
   const leader = topic?.partitions[index]?.leader;
-  if (topic === undefined || leader === undefined) return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
+  if (topic === undefined || leader === undefined)
+    return errorOutcome(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, 'The topic was deleted.');
   const topicData = [{ name, topicId: uuidFromString(topic.id), partitionData: [{ index, records }] }];
   const request = newProduceRequest({ acks: ALL_REPLICAS, timeoutMs: TIMEOUT_MS, topicData });
   try {
     const { responses } = await peers.send(leader, PRODUCE, request);
-    const errorCode = responses[0]?.partitionResponses[0]?.errorCode;
-    return (errorCode as ErrorCode | undefined) ?? ErrorCode.UNKNOWN_SERVER_ERROR;
+    const { errorCode = ErrorCode.UNKNOWN_SERVER_ERROR, errorMessage = null } =
+      responses[0]?.partitionResponses[0] ?? {};
+    return { errorCode: errorCode as ErrorCode, errorMessage };
   } catch (error) {
-    if (error instanceof PeerError) return ErrorCode.NOT_LEADER_OR_FOLLOWER;
+    if (error instanceof PeerError) return errorOutcome(ErrorCode.NOT_LEADER_OR_FOLLOWER, error.message);
     throw error;
   }
 }

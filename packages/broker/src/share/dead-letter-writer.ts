@@ -23,6 +23,7 @@ import {
   type RecordHeader,
 } from '@moldau/protocol/records';
 import type { Clock, Random } from '@moldau/runtime';
+import { errorOutcome, type Outcome, SUCCESS } from '../config/outcome.ts';
 import type { SharePartitionId } from '../coordinator/share/share-records.ts';
 import type { Decompressor } from '../resources/decompressor.ts';
 import { LogError } from '../storage/partition-log.ts';
@@ -34,6 +35,8 @@ export interface DeadLetterTopic {
   readonly partitions: number;
   /** Whether dead letters include the original key, value and headers. */
   readonly copiesRecords: boolean;
+  /** The size of the largest batch that the topic's leader accepts. */
+  readonly maxBatchBytes: number;
 }
 
 export interface DeadLetterWriterOptions {
@@ -45,11 +48,11 @@ export interface DeadLetterWriterOptions {
    * reason if the topic is unusable.
    */
   findTopic(groupId: string, sourceTopic: string): Promise<DeadLetterTopic | string | undefined>;
-  produce(topic: string, partition: number, records: Uint8Array): Promise<ErrorCode>;
+  produce(topic: string, partition: number, records: Uint8Array): Promise<Outcome>;
   readonly onFailure: (id: SharePartitionId, archived: readonly ArchivedRange[], reason: string) => void;
 }
 
-/** The approximate size of one batch of dead letters, and of one read from the source partition, in bytes. */
+/** The approximate size of one read from the source partition, and at most of one batch of dead letters. */
 const BATCH_BYTES = 512 * 1024;
 /** The attempts per batch within one `write`. They cover a new topic or a leader change. */
 const MAX_ATTEMPTS = 3;
@@ -118,23 +121,26 @@ export class DeadLetterWriter {
     archived: readonly ArchivedRange[],
     written: ArchivedRange[],
   ): Promise<string | undefined> {
+    const targetBytes = Math.min(BATCH_BYTES, topic.maxBatchBytes / 2);
     for (const range of archived) {
       const headers = contextHeaders(groupId, source, range);
       for (let from = range.firstOffset; from <= range.lastOffset;) {
         let next = from;
-        let error: ErrorCode = ErrorCode.NONE;
+        let outcome = SUCCESS;
         for (const kind of BATCH_KINDS) {
-          const batch = new DeadLetterBatch(this.#options.clock.now(), headers);
+          const batch = new DeadLetterBatch(this.#options.clock.now(), headers, targetBytes);
           const part = kind === 'records' ? range : { ...range, lastOffset: from };
           next =
             topic.copiesRecords && kind !== 'one without content'
               ? Math.min(await this.#copy(batch, source, part, from), part.lastOffset + 1)
               : batch.addWithoutContent(part, from);
-          error = await this.#produce(topic.name, partition % topic.partitions, batch);
-          if (!isTooLarge(error)) break;
+          outcome = await this.#produce(topic, partition % topic.partitions, batch);
+          if (!isTooLarge(outcome)) break;
         }
-        if (error !== ErrorCode.NONE)
-          return `failed to produce to dead-letter topic ${topic.name}: ${errorName(error)}`;
+        if (outcome.errorCode !== ErrorCode.NONE) {
+          const details = outcome.errorMessage ? `: ${outcome.errorMessage}` : '';
+          return `failed to produce to dead-letter topic ${topic.name}: ${errorName(outcome.errorCode)}${details}`;
+        }
         written.push({ ...range, firstOffset: from, lastOffset: next - 1 });
         from = next;
       }
@@ -207,25 +213,31 @@ export class DeadLetterWriter {
     });
   }
 
-  async #produce(topic: string, partition: number, batch: DeadLetterBatch): Promise<ErrorCode> {
+  async #produce(topic: DeadLetterTopic, partition: number, batch: DeadLetterBatch): Promise<Outcome> {
     const records = batch.build();
-    if (records === undefined) return ErrorCode.NONE;
-    let error = await this.#options.produce(topic, partition, records);
+    if (records === undefined) return SUCCESS;
+    // The leader cannot always report this, because it closes the connection on an oversized request.
+    if (records.length > topic.maxBatchBytes)
+      return errorOutcome(
+        ErrorCode.MESSAGE_TOO_LARGE,
+        `A dead letter has ${records.length} bytes. Increase the topic's max.message.bytes.`,
+      );
+    let outcome = await this.#options.produce(topic.name, partition, records);
     for (
       let attempt = 1;
-      attempt < MAX_ATTEMPTS && error !== ErrorCode.NONE && !isTooLarge(error);
+      attempt < MAX_ATTEMPTS && outcome.errorCode !== ErrorCode.NONE && !isTooLarge(outcome);
       attempt++
     ) {
       await sleep(this.#options.clock, backoff(BACKOFF, attempt, this.#options.random));
-      error = await this.#options.produce(topic, partition, batch.build() as Uint8Array);
+      outcome = await this.#options.produce(topic.name, partition, batch.build() as Uint8Array);
     }
-    if (error === ErrorCode.NONE) this.written += batch.recordCount;
-    return error;
+    if (outcome.errorCode === ErrorCode.NONE) this.written += batch.recordCount;
+    return outcome;
   }
 }
 
-const isTooLarge = (error: ErrorCode): boolean =>
-  error === ErrorCode.MESSAGE_TOO_LARGE || error === ErrorCode.RECORD_LIST_TOO_LARGE;
+const isTooLarge = ({ errorCode }: Outcome): boolean =>
+  errorCode === ErrorCode.MESSAGE_TOO_LARGE || errorCode === ErrorCode.RECORD_LIST_TOO_LARGE;
 
 type Content = Pick<RecordCursor, 'key' | 'value' | 'headers'>;
 const NO_CONTENT: Content = { key: null, value: null, headers: [] };
@@ -252,10 +264,12 @@ const contextHeaders = (
 class DeadLetterBatch {
   readonly #timestamp: number;
   readonly #context: readonly RecordHeader[];
+  readonly #targetBytes: number;
   readonly #builder = new BatchBuilder();
   #built: Uint8Array | undefined;
 
-  constructor(timestamp: number, context: readonly RecordHeader[]) {
+  constructor(timestamp: number, context: readonly RecordHeader[], targetBytes: number) {
+    this.#targetBytes = targetBytes;
     this.#timestamp = timestamp;
     this.#context = context;
   }
@@ -265,7 +279,7 @@ class DeadLetterBatch {
   }
 
   get isFull(): boolean {
-    return this.#builder.sizeInBytes >= BATCH_BYTES;
+    return this.recordCount > 0 && this.#builder.sizeInBytes >= this.#targetBytes;
   }
 
   add(offset: number, { key, value, headers }: Content): void {

@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
+import { uuidToString } from '@moldau/protocol';
 import { batchPositions, openBatch } from '@moldau/protocol/records';
 import { ConfigResourceType } from '../../config/config-resource.ts';
 import { testBatch, concatRecords } from '../../../test-support/batches.ts';
-import { createTopic, fetch, produce } from '../../../test-support/requests/topics.ts';
+import { createTopic, fetch, findLeaderIndex, produce } from '../../../test-support/requests/topics.ts';
 import { setConfig, topicResource } from '../../../test-support/requests/configs.ts';
 import { parseAcks, ShareMember } from '../../../test-support/requests/share.ts';
 import type { SimulatedClient } from '../../../test-support/simulation/simulated-client.ts';
@@ -147,4 +148,50 @@ test('only a record that is too large for the dead-letter topic loses its conten
     await member.fetch();
     await member.acknowledge(parseAcks('4 6 3'));
     assert.deepEqual(await readDeadLetters(client), [rejected('e', 4), rejected('-', 5), rejected('g', 6)]);
+  }));
+
+for (const [name, broken, repaired, reason] of [
+  ['errors.deadletterqueue.group.enable', 'false', 'true', /does not have errors\.deadletterqueue/],
+  ['max.message.bytes', '100', '1000', /MESSAGE_TOO_LARGE: .* Increase the topic's max\.message\.bytes/],
+  ['cleanup.policy', 'compact', 'delete', /INVALID_RECORD: .*compacted topic/],
+] as const)
+  test(`a group that ${name}=${broken} has stalled logs why, and resumes after the repair`, () =>
+    simulate({}, async (cluster) => {
+      const { client, member } = await setUpJobs(cluster);
+      await createDeadLetterTopic(client, { [name]: broken });
+      await setConfig(client, GROUP, 'share.partition.max.record.locks', '100');
+      await produce(client, 'jobs', testBatch(Array.from({ length: 96 }, () => 'x')));
+      await member.fetch();
+      await member.acknowledge(parseAcks('0 99 3'));
+      await produce(client, 'jobs', testBatch(['next']));
+      await cluster.sleep(15_000);
+      assert.equal(await member.fetchSummary(), '');
+      assert.match(cluster.logged.join('\n'), reason);
+      await setConfig(client, topicResource(DEAD_LETTER_TOPIC), name, repaired);
+      await cluster.sleep(11_000);
+      assert.equal(await member.fetchSummary(), 'next x1');
+      const written = await readDeadLetters(client);
+      assert.deepEqual([written.length, written[0]], [100, rejected('a', 0)]);
+    }));
+
+test('a record that exceeds socket.request.max.bytes when it is decompressed does not stall the group', () =>
+  simulate({ brokers: 2, config: ['socket.request.max.bytes=100000'] }, async (cluster) => {
+    const admin = await cluster.connect();
+    await createTopic(admin, 'jobs');
+    await createDeadLetterTopic(admin);
+    await setConfig(admin, GROUP, 'errors.deadletterqueue.topic.name', DEAD_LETTER_TOPIC);
+    const leaders = await Promise.all(
+      ['jobs', DEAD_LETTER_TOPIC].map((topic) => findLeaderIndex(cluster, admin, topic, 0)),
+    );
+    assert.notEqual(leaders[0], leaders[1], 'the dead letter must cross the network');
+    const client = await cluster.connect(leaders[0]);
+    const member = await ShareMember.create(client, 'jobs');
+    const id = { groupId: 'group', topicId: uuidToString(member.topicId), partition: 0 };
+    const { persister } = cluster.running.brokers[0]!.context.shares;
+    assert.equal(await persister.initializeState({ ...id, stateEpoch: 1, startOffset: 0 }), 0);
+    await produce(client, 'jobs', testBatch(['x'.repeat(200_000), 'b'], { codec: 'gzip' }));
+    await member.fetch();
+    await member.acknowledge(parseAcks('0 1 3'));
+    const written = await readDeadLetters(await cluster.connect(leaders[1]));
+    assert.deepEqual(written, [rejected('-', 0), rejected('b', 1)]);
   }));
