@@ -226,6 +226,9 @@ const stateError = (errorCode: ErrorCode, errorMessage: string): ShareStateResul
   errorMessage,
 });
 
+/** A start offset that means 0 for a new share partition, and does not reset an existing one. */
+export const ZERO_UNLESS_INITIALIZED = -2;
+
 export interface StateInitialization extends SharePartitionId {
   readonly stateEpoch: number;
   /** The new start offset. -1 means that the partition leader applies `share.auto.offset.reset`. */
@@ -251,7 +254,8 @@ export function initializeState(
     );
   // Without an explicit offset, initialization is idempotent, because two members that join concurrently may
   // both trigger it.
-  if (stored !== undefined && startOffset === -1) return respondWith(context, SUCCESS);
+  if (stored !== undefined && (startOffset === -1 || startOffset === ZERO_UNLESS_INITIALIZED))
+    return respondWith(context, SUCCESS);
   if (stored === undefined && !hasCapacity)
     return respondWith(
       context,
@@ -264,7 +268,7 @@ export function initializeState(
     snapshotEpoch: stored === undefined ? 0 : stored.snapshotEpoch + 1,
     stateEpoch,
     leaderEpoch: stored?.leaderEpoch ?? 0,
-    startOffset,
+    startOffset: startOffset === ZERO_UNLESS_INITIALIZED ? 0 : startOffset,
     deliveryCompleteCount: startOffset === -1 ? -1 : 0,
     createdMs: context.nowMs,
     writtenMs: context.nowMs,

@@ -6,7 +6,11 @@ import { SeededRandom, SimulatedClock } from '@moldau/runtime/simulated';
 import { MemoryCoordinatorLog } from '../../../test-support/coordinator/memory-coordinator-log.ts';
 import { ShareCoordinator } from './share-coordinator.ts';
 import { readShareRecord } from './share-records.ts';
-import { DEFAULT_SHARE_COORDINATOR_CONFIG, type ShareCoordinatorConfig } from './share-coordinator-shard.ts';
+import {
+  DEFAULT_SHARE_COORDINATOR_CONFIG,
+  type ShareCoordinatorConfig,
+  ZERO_UNLESS_INITIALIZED,
+} from './share-coordinator-shard.ts';
 
 const TOPIC = 'AAAAAAAAAAAAAAAAAAAAAQ';
 const topicId = uuidFromString(TOPIC);
@@ -115,6 +119,16 @@ test('written state survives a restart as snapshots and updates', async () => {
   assert.equal(await fixture.read(), read);
   await fixture.restart();
   assert.equal(await fixture.read(), read);
+});
+
+test('a late second initialization of an added partition does not reset its progress', async () => {
+  const fixture = new Fixture();
+  await fixture.restart();
+  await fixture.initialize(1, ZERO_UNLESS_INITIALIZED);
+  assert.equal(await fixture.read(), 'epoch 1 from 0');
+  await fixture.write({ startOffset: 5 });
+  assert.equal(await fixture.initialize(2, ZERO_UNLESS_INITIALIZED), 'NONE');
+  assert.equal(await fixture.read(), 'epoch 1 from 5');
 });
 
 test('fences writes with a stale leader epoch or state epoch', async () => {

@@ -127,6 +127,8 @@ export class GroupCoordinatorFixture {
     (partition, marker) => this.#complete(partition, marker),
   );
   log = new MemoryCoordinatorLog();
+  /** Handles the initialization of a share partition. */
+  initializeState: (request: { partition: number; startOffset: number }) => ErrorCode = () => ErrorCode.NONE;
   coordinator: GroupCoordinator;
   #epoch = 0;
 
@@ -265,9 +267,9 @@ export class GroupCoordinatorFixture {
 
   #create(): GroupCoordinator {
     return new GroupCoordinator({
-      // A persister that always succeeds immediately.
+      // A persister that responds immediately.
       persister: {
-        initializeState: () => Promise.resolve(ErrorCode.NONE),
+        initializeState: (request) => Promise.resolve(this.initializeState(request)),
         deleteState: () => Promise.resolve(ErrorCode.NONE),
         readSummary: () =>
           Promise.resolve({

@@ -43,6 +43,7 @@ import { respondWith } from '../../runtime/coordinator-runtime.ts';
 import type { ClientContext } from '../classic/classic-requests.ts';
 import { LEAVE_GROUP_MEMBER_EPOCH } from '../consumer/consumer-member.ts';
 import { groupError, type GroupError, isGroupError } from '../group-error.ts';
+import { ZERO_UNLESS_INITIALIZED } from '../../share/share-coordinator-shard.ts';
 import type { GroupMetadataManager } from '../group-metadata-manager.ts';
 import { describeGroupsByShard, type GroupShards } from '../group-shards.ts';
 import type { TopicCatalog } from '../topic-catalog.ts';
@@ -123,16 +124,17 @@ async function runHeartbeat(
 }
 
 /**
- * Asks the share coordinator to initialize the partitions, and returns those that succeeded. The others are
- * retried on the next heartbeat.
+ * Asks the share coordinator to initialize the partitions, and returns the topics in which all succeeded. The
+ * others are retried as a whole on the next heartbeat, which would otherwise take the failed partitions of a
+ * new topic for added ones.
  */
 async function initializePartitions(
   persister: Persister,
   groupId: string,
   { uninitialized, initialized: known, groupEpoch: stateEpoch }: ShareHeartbeatResult,
 ): Promise<ShareTopics> {
-  const initialized = new Map<string, { name: string; partitions: Set<number> }>();
-  const initializations = [...uninitialized].flatMap(([topicId, { name, partitions }]) =>
+  const initialized = new Map(uninitialized);
+  const initializations = [...uninitialized].flatMap(([topicId, { partitions }]) =>
     [...partitions].map(async (partition) => {
       // A partition that was added to a known topic has only new records, which `latest` would skip
       // (KAFKA-20742). For other partitions, -1 applies share.auto.offset.reset at the first fetch.
@@ -146,12 +148,9 @@ async function initializePartitions(
         topicId,
         partition,
         stateEpoch,
-        startOffset: isAdded ? 0 : -1,
+        startOffset: isAdded ? ZERO_UNLESS_INITIALIZED : -1,
       });
-      if (error !== ErrorCode.NONE) return;
-      const topic = initialized.get(topicId) ?? { name, partitions: new Set() };
-      topic.partitions.add(partition);
-      initialized.set(topicId, topic);
+      if (error !== ErrorCode.NONE) initialized.delete(topicId);
     }),
   );
   await Promise.all(initializations);
