@@ -150,6 +150,25 @@ test('warns if admin.password is wrong or empty, and never stores an empty passw
   for (const text of ['wrong\n', '']) assert.deepEqual(await start(text), ['auth.admin_password_mismatch']);
 });
 
+test('renews the certificate of a running broker within twelve hours of its renewal time', async (t) => {
+  const directory = prepareDirectory(t);
+  const clock = new SimulatedClock({ startMs: NOW });
+  const running = {
+    addresses: [],
+    ensureUser: async () => 'created',
+    recordIdentity: async () => {},
+  } as unknown as BrokerHost;
+  const listen = { host: 'localhost', port: 9092 };
+  const logger = { info: () => {} } as unknown as Logger;
+  const options = { data: dirname(directory.path), listen, advertise: undefined, clock, logger };
+  await createSecureMode(options).onStarted(running);
+  const { serialNumber } = directory.certificate;
+  clock.advance((BROKER_CERT_VALIDITY_DAYS - RENEW_BEFORE_EXPIRY_DAYS - 1) * DAY_MS);
+  assert.equal(directory.certificate.serialNumber, serialNumber);
+  clock.advance(1.5 * DAY_MS);
+  assert.notEqual(directory.certificate.serialNumber, serialNumber);
+});
+
 test('lists local hosts without duplicates or wildcard addresses', () => {
   const hosts = getLocalHosts('0.0.0.0', 'Kafka.example', '0:0:0:0:0:0:0:1');
   assert.ok(['localhost', '127.0.0.1', '::1', 'kafka.example'].every((host) => hosts.includes(host)));

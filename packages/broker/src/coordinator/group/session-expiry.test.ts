@@ -88,6 +88,8 @@ test('a group whose records exceed the batch size does not block session expiry 
   assert.deepEqual([countMembers(long), errors.length], [5, 1]);
   clock.advance(10_000);
   assert.equal(errors.length, 1, 'the failed group is not retried continuously');
+  clock.advance(50_000);
+  assert.equal(errors.length, 2, 'it is retried after a minute');
 });
 
 test('removes expired static members of a classic group in one pass', async (t) => {

@@ -230,6 +230,20 @@ describe('ClusterLogStore', () => {
     ]);
     assert.throws(() => appendMany(kept, 1), { code: 'CLOSED' });
   });
+
+  it('stops waiting for PostgreSQL five seconds after it is closed', async () => {
+    const fixture = new ClusterFixture();
+    const process = fixture.start();
+    const log = await process.lead(0);
+    fixture.faults.setRates({ commit: 1, claim: 1 });
+    appendMany(log, 1);
+    let isClosed = false;
+    void process.store.close().then(() => (isClosed = true));
+    await fixture.runFor(4900);
+    assert.equal(isClosed, false);
+    await fixture.runFor(1000);
+    assert.deepEqual([isClosed, log.durableEndOffset], [true, 0]);
+  });
 });
 
 describe('ClusterPartitionLog', () => {
