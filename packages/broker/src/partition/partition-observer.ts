@@ -21,7 +21,8 @@ import { readMarker } from '../storage/batches.ts';
 import type { LogError, LogObserver, PartitionLog, ProducerLastRecord } from '../storage/partition-log.ts';
 import { type AppendResult, fromLogError } from './append-result.ts';
 import { decodeProducerSnapshot, encodeProducerSnapshot } from './producer-snapshot.ts';
-import { type ProducerMemory, ProducerStateManager, readSequencedBatch } from './producer-state-manager.ts';
+import { type ProducerMemory, ProducerStateManager } from './producer-state-manager.ts';
+import { readSequencedBatch } from './producer-validation.ts';
 
 // PendingAppends tracks a partition's appends that are not yet durable. It also tracks callers that wait for
 // those appends, such as a producer that sent a duplicate batch.

@@ -39,11 +39,8 @@ import { appendError, type AppendResult, appendSuccess, fromLogError } from './a
 import { BatchPreparer, type Preparer } from './batch-preparer.ts';
 import { validateProducedBatch } from './log-validator.ts';
 import { PartitionObserver, type PartitionWaiter } from './partition-observer.ts';
-import {
-  type ProducerMemory,
-  type ProducerStateManager,
-  readSequencedBatch,
-} from './producer-state-manager.ts';
+import type { ProducerMemory, ProducerStateManager } from './producer-state-manager.ts';
+import { readSequencedBatch } from './producer-validation.ts';
 import type { TransactionMarker } from './transaction-marker.ts';
 import {
   TRANSACTION_ENDED_MESSAGE,

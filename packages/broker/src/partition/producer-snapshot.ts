@@ -16,13 +16,8 @@
 // batches). Files without a trailer are also accepted.
 // Invariants: Kafka's tools can read the file, and a corrupt file is rejected as a whole.
 import { addToSequence, crc32c } from '@moldau/protocol/records';
-import {
-  type BatchMetadata,
-  NO_CLIENT,
-  NUM_BATCHES_TO_RETAIN,
-  type ProducerStateEntry,
-  type ProducerStateManager,
-} from './producer-state-manager.ts';
+import { NO_CLIENT, type ProducerStateManager } from './producer-state-manager.ts';
+import { type BatchMetadata, NUM_BATCHES_TO_RETAIN, type ProducerStateEntry } from './producer-validation.ts';
 
 const VERSION = 1;
 const CRC_OFFSET = 2;

@@ -3,11 +3,8 @@ import { test } from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
 import fc from 'fast-check';
 import { decodeProducerSnapshot, encodeProducerSnapshot } from './producer-snapshot.ts';
-import {
-  NUM_BATCHES_TO_RETAIN,
-  ProducerStateManager,
-  type SequencedBatch,
-} from './producer-state-manager.ts';
+import { ProducerStateManager } from './producer-state-manager.ts';
+import { NUM_BATCHES_TO_RETAIN, type SequencedBatch } from './producer-validation.ts';
 
 function batch(baseSequence: number, count = 1, producerEpoch = 0, producerId = 7): SequencedBatch {
   return { producerId, producerEpoch, baseSequence, lastOffsetDelta: count - 1, transactional: false };

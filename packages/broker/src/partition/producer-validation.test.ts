@@ -7,7 +7,7 @@ import {
   type ProducerStateEntry,
   type SequencedBatch,
   type Verification,
-} from './producer-state-manager.ts';
+} from './producer-validation.ts';
 import type { TransactionMarker } from './transaction-marker.ts';
 
 function entry(changes: Partial<ProducerStateEntry> = {}): ProducerStateEntry {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
 import { MAX_PENDING_PER_PARTITION } from './pending-producers.ts';
-import type { SequencedBatch } from './producer-state-manager.ts';
+import type { SequencedBatch } from './producer-validation.ts';
 import { MAX_QUEUED_BATCHES, TransactionVerifications, type Verified } from './transaction-verifications.ts';
 
 const tick = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));

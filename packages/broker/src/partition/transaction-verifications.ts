@@ -23,7 +23,7 @@
 // - This state is not part of the log and is never rolled back.
 import { ErrorCode } from '@moldau/protocol';
 import { PendingProducerLimit } from './pending-producers.ts';
-import type { SequencedBatch, Verification } from './producer-state-manager.ts';
+import type { SequencedBatch, Verification } from './producer-validation.ts';
 
 /**
  * Maximum number of a producer's batches queued for one verification. This is well above an idempotent

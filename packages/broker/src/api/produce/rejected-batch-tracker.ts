@@ -17,7 +17,7 @@ import {
   batchProducerEpoch,
   batchProducerId,
 } from '@moldau/protocol/records';
-import { NUM_BATCHES_TO_RETAIN } from '../../partition/producer-state-manager.ts';
+import { NUM_BATCHES_TO_RETAIN } from '../../partition/producer-validation.ts';
 
 /**
  * How long an error is repeated. The window covers the batches already in flight, and ends before a client
