@@ -23,6 +23,7 @@ export {
   readCheckpoint,
   writeCheckpoint,
 } from '../storage/local/checkpoint-file.ts';
+export { DEFAULT_LOCAL_LOG_CONFIG } from '../storage/local/config.ts';
 export {
   CLEANED_SUFFIX,
   decodePartitionMetadata,
