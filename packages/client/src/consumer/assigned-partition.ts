@@ -370,9 +370,7 @@ export class AssignedPartition {
         if (read.records.length > 0) {
           this.#recordEpochStart(read.records[0]!.offset, read.leaderEpoch);
           this.#delivered = position;
-          this.deliveredEnd = read.records.at(-1)!.offset + 1;
-          this.renewal?.abort();
-          this.#owned.hasDelivered = true;
+          this.#onDelivered(read.records.at(-1)!.offset + 1);
           return read;
         }
         // The read skipped only transaction markers or aborted batches, so there is nothing to process.
@@ -405,7 +403,7 @@ export class AssignedPartition {
     const next = this.buffer.skip(error);
     if (next === undefined) return undefined;
     this.#delivered = next;
-    this.#owned.hasDelivered = true;
+    this.#onDelivered(next);
     return next;
   }
 
@@ -470,6 +468,12 @@ export class AssignedPartition {
         partition,
       }),
     );
+  }
+
+  #onDelivered(end: number): void {
+    this.deliveredEnd = end;
+    this.renewal?.abort();
+    this.#owned.hasDelivered = true;
   }
 
   #recordEpochStart(from: number, epoch: number): void {

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SimulatedClock } from '@moldau/runtime/simulated';
 import type { Cluster } from '../cluster/cluster.ts';
+import { clientError } from '../errors/kafka-error.ts';
 import { AssignedPartition, type AssignedPartitionOptions } from './assigned-partition.ts';
 import { Committer } from './committer.ts';
 import type { OffsetStore } from './group/offset-store.ts';
@@ -18,6 +19,8 @@ class RenewalFixture {
   /** Runs after the coordinator has read `stored`, and before its response arrives. */
   duringRead = (): void => {};
   readonly partition = new AssignedPartition(PARTITION as AssignedPartitionOptions);
+  /** A partition without a committed offset. */
+  readonly other = new AssignedPartition({ topic: 't', partition: 1 } as AssignedPartitionOptions);
   readonly #clock = new SimulatedClock();
   readonly #committer: Committer;
   #commits: number[] = [];
@@ -41,7 +44,7 @@ class RenewalFixture {
       offsetStore: offsetStore as OffsetStore,
       isMember,
       interval: undefined,
-      partitions: new Map([[this.partition.key, this.partition]]),
+      partitions: new Map([this.partition, this.other].map((each) => [each.key, each])),
       reportProgress: () => {},
     });
   }
@@ -77,8 +80,23 @@ test("repeats the group's offset after a seek, but does not rely on it afterward
 
 test('does not repeat an offset if the position moves while the offset is being read', async () => {
   const fixture = new RenewalFixture();
-  fixture.duringRead = () => fixture.partition.forgetCommit();
+  fixture.duringRead = () => fixture.partition.startAt(0, -1, false);
   assert.deepEqual(await fixture.run(24), []);
+});
+
+test('repeats the offset of a quiet partition while another one is busy', async () => {
+  const fixture = new RenewalFixture();
+  fixture.duringRead = () => fixture.other.forgetCommit();
+  assert.deepEqual(await fixture.run(12), [1]);
+});
+
+test('does not repeat its last commit after the application has skipped an undecodable record', async (t) => {
+  const fixture = new RenewalFixture();
+  fixture.partition.deliveredEnd = 1;
+  assert.deepEqual(await fixture.run(1), [1]);
+  t.mock.method(fixture.partition.buffer, 'skip', () => 2);
+  fixture.partition.skip(clientError('DESERIALIZATION_FAILED', 'invalid JSON'));
+  assert.deepEqual(await fixture.run(1), []);
 });
 
 test('a non-member does not repeat an offset that it has only read', async () => {

@@ -178,7 +178,11 @@ export class Committer {
       if (now - this.#readAt < OFFSET_READ_INTERVAL_MS) return;
       this.#readAt = now;
       const unknown = this.#renewable().filter((assigned) => !this.#knowsOffset(assigned));
-      await untilDelivery(unknown, (signal) => this.#readAndRenew(unknown, signal));
+      const unchanged = await this.#readUnchanged(unknown);
+      // A later attempt could overwrite a transaction's offset, so a timeout of 0 allows only one.
+      await untilDelivery([...unchanged.keys()], (signal) =>
+        this.#options.offsetStore!.commit([...unchanged.values()], signal, 0),
+      );
     });
   }
 
@@ -196,21 +200,25 @@ export class Committer {
     return lastCommit !== undefined && (this.#onlyAutoCommits || deliveredEnd <= lastCommit.offset);
   }
 
-  /** Reads the group's offsets, and repeats those that have not changed since the previous call. */
-  async #readAndRenew(partitions: readonly AssignedPartition[], signal: AbortSignal): Promise<void> {
-    const store = this.#options.offsetStore!;
-    const byKey = new Map(partitions.map((assigned) => [assigned.key, assigned]));
+  /** Reads the group's offsets, and returns those that have not changed since the previous call. */
+  async #readUnchanged(
+    partitions: readonly AssignedPartition[],
+  ): Promise<Map<AssignedPartition, OffsetToCommit>> {
+    const unchanged = new Map<AssignedPartition, OffsetToCommit>();
+    if (partitions.length === 0) return unchanged;
+    const progress = (assigned: AssignedPartition): string =>
+      `${assigned.positionVersion} ${assigned.deliveredEnd}`;
+    const before = new Map(partitions.map((assigned) => [assigned, progress(assigned)]));
     // The result omits a partition for which an open transaction has an offset.
-    const { found } = await store.tryFetchCommitted(partitions, signal);
-    const unchanged: OffsetToCommit[] = [];
+    const { found } = await this.#options.offsetStore!.tryFetchCommitted(partitions);
     for (const committed of found) {
-      const assigned = byKey.get(partitionKey(committed.topic, committed.partition));
+      const assigned = this.#options.partitions.get(partitionKey(committed.topic, committed.partition));
       if (assigned === undefined || !this.#topicStillExists(assigned)) continue;
-      if (this.#readOffsets.get(assigned) === committed.offset) unchanged.push(committed);
+      const isQuiet = before.get(assigned) === progress(assigned);
+      if (isQuiet && this.#readOffsets.get(assigned) === committed.offset) unchanged.set(assigned, committed);
       this.#readOffsets.set(assigned, committed.offset);
     }
-    // A later attempt could overwrite a transaction's offset, so a timeout of 0 allows only one.
-    await store.commit(unchanged, signal, 0);
+    return unchanged;
   }
 
   async #send(
