@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { test } from 'node:test';
 import type { OffsetResetMessage } from '@moldau/client';
-import { MINUTE, SECOND, simulate } from '../world.ts';
+import { DAY, MINUTE, SECOND, simulate } from '../world.ts';
 
 const PARTITION = { topic: 'orders', partition: 0 };
 
@@ -48,6 +48,25 @@ for (const mode of ['classic', 'consumer', 'assign'] as const) {
       assert.deepEqual(resets, ['no-committed-offset: undefined to 0']);
     }));
 }
+
+test('a paused consumer reports the records that retention has deleted, and continues', () =>
+  simulate({}, async (world) => {
+    const kafka = world.connect();
+    await kafka.admin.topics.create({ topic: 'orders', partitions: 1 });
+    await kafka.producer().send('orders', { value: 'old' });
+    const resets: string[] = [];
+    const consumer = world.connect().consumer({
+      assign: [{ ...PARTITION, offset: 0 }],
+      onOffsetReset: (reset) => resets.push(summarize(reset)),
+    });
+    consumer.pause([PARTITION]);
+    const next = consumer.records().next();
+    await world.skip(8 * DAY, 8 * DAY);
+    await kafka.producer().send('orders', { value: 'new' });
+    consumer.resume([PARTITION]);
+    assert.equal((await next).value?.offset, 1);
+    assert.deepEqual(resets, ['out-of-range: 0 to 1']);
+  }));
 
 test('a consumer without onOffsetReset publishes the reset and emits a warning', (t) =>
   simulate({}, async (world) => {

@@ -100,6 +100,17 @@ test('a consumer is stalled while exactlyOnce() retries its transaction', () =>
     assert.equal(describeStatus(consumer), 'running');
   }));
 
+test('a consumer is stalled while the handler of exactlyOnce() hangs', () =>
+  simulate({}, async (world) => {
+    const { kafka } = await startApplication(world);
+    const consumer = kafka.consumer(SUBSCRIBED);
+    void kafka.exactlyOnce(consumer, { transactionalId: 'billing' }, () => new Promise<void>(() => {}));
+    await world.sleep(10 * SECOND);
+    assert.equal(describeStatus(consumer), 'running');
+    await world.skip(5 * MINUTE, 30 * SECOND);
+    assert.match(describeStatus(consumer), /^exactlyOnce\(\) has been processing one batch/);
+  }));
+
 test('a consumer is stalled while the body of its loop hangs', () =>
   simulate({}, async (world) => {
     const { kafka } = await startApplication(world);
@@ -177,11 +188,12 @@ test('every call with a timeout ends in time while the brokers are silent', () =
     assert.deepEqual(late, []);
   }));
 
-test('commit() retries for longer than its default if the timeout allows it', () =>
+test('commit() gives up after a minute, unless its timeout is longer', () =>
   simulate({}, async (world) => {
     const { kafka } = await startApplication(world);
     const consumer = kafka.consumer({ group: 'g', assign: [PARTITION] });
     await world.brokers.stop(0);
+    await world.within(2 * MINUTE, assert.rejects(consumer.commit([{ ...PARTITION, offset: 0 }])));
     const committed = consumer.commit([{ ...PARTITION, offset: 1 }], { timeout: HOUR });
     await world.sleep(2 * MINUTE);
     await world.brokers.start(0);

@@ -2,7 +2,7 @@
 // the topic, possibly on a broker that has not yet learned of it.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { simulate } from '../world.ts';
+import { SECOND, simulate } from '../world.ts';
 
 test('a client can describe a topic as soon as its creation fails with TOPIC_ALREADY_EXISTS', () =>
   simulate({ engine: 'cluster', brokers: 3 }, async (world) => {
@@ -23,4 +23,13 @@ test('a client can describe a topic as soon as its creation fails with TOPIC_ALR
         }),
       );
     }
+  }));
+
+test('a client waits at most ten seconds for a topic that it has created and another has deleted', () =>
+  simulate({}, async (world) => {
+    const { admin } = world.connect();
+    await admin.topics.create('orders');
+    await world.connect().admin.topics.delete('orders');
+    const rejected = assert.rejects(admin.topics.describe('orders'), { code: 'UNKNOWN_TOPIC_OR_PARTITION' });
+    await world.within(15 * SECOND, rejected);
   }));

@@ -365,7 +365,31 @@ describe('a cluster', () => {
     await cluster.close();
   });
 
-  scenario('rebootstraps after rebootstrapAfter without a Metadata response', async (context) => {
+  scenario(
+    'rebootstraps after rebootstrapAfter if a connected broker returns no metadata',
+    async (context) => {
+      context.advertised = context.advertised.filter(({ nodeId }) => nodeId === 2);
+      const cluster = context.open({ rebootstrapAfter: 3_000 });
+      assert.equal(await sendHeartbeat(cluster, 2), 2);
+      context.broker(2).on(METADATA, () => newMetadataResponse());
+      let isRefreshed = false;
+      void cluster.refreshMetadata().then(() => (isRefreshed = true));
+      await context.simulation.sleep(2_500);
+      assert.equal(isRefreshed, false);
+      await context.simulation.sleep(5_000);
+      assert.equal(isRefreshed, true);
+      await cluster.close();
+    },
+  );
+
+  scenario('tries another bootstrap address while the first one is silent', async (context) => {
+    context.simulation.network.partition('client', 'b1');
+    const cluster = context.open({ brokers: ['b1:9092', 'b2:9092'], connectTimeout: 60_000 });
+    assert.equal(await sendHeartbeat(cluster, 'any'), 2);
+    await cluster.close();
+  });
+
+  scenario('uses its bootstrap addresses if no known broker can be reached', async (context) => {
     const cluster = context.open({ rebootstrapAfter: 3_000, brokers: ['b1:9092'] });
     await cluster.refreshMetadata();
     context.advertised = [newMetadataResponseBroker({ nodeId: 7, host: 'gone', port: 1 })];

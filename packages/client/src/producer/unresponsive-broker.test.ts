@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
 import { forEachSeed } from '../../test-support/scripted/scripted-broker.ts';
-import { METADATA, ScriptedCluster } from '../../test-support/scripted/scripted-cluster.ts';
+import { METADATA, PRODUCE, ScriptedCluster } from '../../test-support/scripted/scripted-cluster.ts';
 import { createProducer } from './producer.ts';
 
 void describe('an unresponsive leader', () => {
@@ -32,6 +32,24 @@ void describe('an unresponsive leader', () => {
       await client.close();
     }));
 });
+
+// A broker that has forgotten the producer accepts any sequence, so no batch may overtake the first.
+void it('a producer that was idle for two minutes waits for the response to its first batch', () =>
+  forEachSeed(async (simulation) => {
+    const cluster = new ScriptedCluster(simulation);
+    cluster.topic('t', [{ leader: 1, epoch: 0 }]);
+    await cluster.listen();
+    await using client = cluster.client();
+    const producer = createProducer(client);
+    await producer.send('t', { value: 'a' });
+    await simulation.sleep(125_000);
+    cluster.broker(1).on(PRODUCE, () => undefined);
+    for (const value of ['b', 'c']) {
+      producer.send('t', { value }).catch(() => {});
+      await simulation.sleep(500);
+    }
+    assert.equal(producer.status.requestsInFlight, 1);
+  }));
 
 void describe('a leader that has died', () => {
   // When the new metadata arrives, the batch is waiting either for a connection or for that metadata.
