@@ -11,6 +11,7 @@
  */
 
 export type { Codec } from './codec.ts';
+export { CONNECT_ASSIGNOR, GROUP_STALLED_AFTER_MS, SCHEMAS_MAX_BATCH_BYTES } from './conventions.ts';
 export { ApiKey, type ApiName, APIS } from './generated/apis.ts';
 export {
   ErrorCode,

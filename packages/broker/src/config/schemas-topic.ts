@@ -3,13 +3,17 @@
 //
 // Invariant: while the registry is enabled, no request can delete the topic, give it a second partition or
 // let retention delete its records.
+import { SCHEMAS_MAX_BATCH_BYTES } from '@moldau/protocol';
 import type { ConfigOverrides } from '../metadata/image/image.ts';
 import type { BrokerConfig } from './broker-config.ts';
 
 const POLICY = 'cleanup.policy';
 
-/** The configs of the topic unless its creator sets them. One update of the registry is one batch. */
-export const SCHEMAS_TOPIC_DEFAULTS = { [POLICY]: 'compact', 'max.message.bytes': String(4 * 1024 * 1024) };
+/** The configs of the topic unless its creator sets them. */
+export const SCHEMAS_TOPIC_DEFAULTS = {
+  [POLICY]: 'compact',
+  'max.message.bytes': String(SCHEMAS_MAX_BATCH_BYTES),
+};
 
 export function isSchemasTopic({ schemaRegistry }: BrokerConfig, topic: string): boolean {
   return schemaRegistry.enabled && topic === schemaRegistry.topic;

@@ -14,6 +14,7 @@
 // - A history exists only for a partition in which some group has a position.
 import { TimeSlicer } from '@moldau/metrics';
 import { Mutex } from '@moldau/primitives';
+import { GROUP_STALLED_AFTER_MS } from '@moldau/protocol';
 import type { Clock } from '@moldau/runtime';
 import type { GroupType } from '../coordinator/group/group-decision.ts';
 import type { GroupSummary } from '../coordinator/group/group-summaries.ts';
@@ -25,9 +26,6 @@ import { BackgroundTasks } from './background-tasks.ts';
 const PARTITIONS_PER_REQUEST = 500;
 /** The maximum number of lookups per leader and measurement. Each can cost a read from object storage. */
 export const MAX_LOOKUPS_PER_LEADER = 200;
-
-/** How long a group must make no progress on its unread records before it counts as stalled. */
-const STALLED_AFTER_MS = 120_000;
 
 /** How far a group has come in a partition. */
 export interface GroupPosition {
@@ -74,7 +72,7 @@ export interface TopicLag {
   readonly partitions: readonly PartitionLag[];
   /** True if members subscribe to the topic, but none has committed. Lag then counts from the log start. */
   readonly neverCommitted: boolean;
-  /** How long the group has had unread records and made no progress, or 0 if below STALLED_AFTER_MS. */
+  /** How long the group has had unread records and made no progress, or 0 if below GROUP_STALLED_AFTER_MS. */
   stalledMs: number;
 }
 
@@ -361,7 +359,7 @@ export class ConsumerLagTracker {
     const progress = before?.sum === sum ? before : { sum, sinceMs: nowMs };
     this.#progress.set(key, progress);
     const stalledMs = Math.round(Math.min(lagMs, nowMs - progress.sinceMs));
-    if (stalledMs >= STALLED_AFTER_MS) lag.stalledMs = stalledMs;
+    if (stalledMs >= GROUP_STALLED_AFTER_MS) lag.stalledMs = stalledMs;
   }
 
   /** Selects the positions to look up. The selection rotates, so that failing lookups starve no others. */

@@ -1,5 +1,6 @@
-// Internals that @moldau/connect and @moldau/kafkajs need. Not a public API.
+// Internals that @moldau/connect, @moldau/console and @moldau/kafkajs need. Not a public API.
 
+export { CONNECT_ASSIGNOR, GROUP_STALLED_AFTER_MS } from '@moldau/protocol';
 export { EXTERNAL_OFFSETS_METADATA } from '../admin/groups/external-offsets.ts';
 export type { CommonConsumerOptions } from '../consumer/consumer-options.ts';
 export { createMembership } from '../consumer/group/group-membership.ts';

@@ -11,7 +11,7 @@
 // a rebalance, because their own consumer groups guarantee one owner per partition.
 
 import type { CustomAssignor, Kafka, SubscribedMember } from '@moldau/client';
-import { createMembership, type Membership } from '@moldau/client/internal';
+import { CONNECT_ASSIGNOR, createMembership, type Membership } from '@moldau/client/internal';
 import { assignSlots, type SlotAssignment, type SlotLoad } from './task-assignment.ts';
 
 export interface WorkerGroupOptions {
@@ -130,7 +130,7 @@ export class WorkerGroup {
     const { worker, configTopic, offsetsTopic, loads, onDuplicateId } = this.#options;
     const workerId = ({ userData }: SubscribedMember): string => Buffer.from(userData ?? []).toString();
     return {
-      name: 'moldau-connect',
+      name: CONNECT_ASSIGNOR,
       userData: Buffer.from(worker),
       assign: (topics, members) => {
         // Workers with the same id cannot be distinguished, so only the first of them gets slots.

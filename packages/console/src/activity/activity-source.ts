@@ -1,4 +1,5 @@
 // The interface that both kinds of cluster provide, and the arithmetic on values that may be unknown.
+import type { TopicPartition } from '@moldau/client';
 import type { TopicInfo } from '@moldau/client/cluster';
 import type { ClusterSample, GroupActivity, LagSample, TopicActivity } from './activity-contract.ts';
 
@@ -41,3 +42,6 @@ export function withTotals(
     neverCommitted: topics.some(({ neverCommitted }) => neverCommitted),
   };
 }
+
+/** Returns Kafka's name of a partition, such as `orders-0`. */
+export const partitionName = ({ topic, partition }: TopicPartition): string => `${topic}-${partition}`;

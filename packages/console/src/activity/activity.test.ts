@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect, type Kafka } from '@moldau/client';
+import { GROUP_STALLED_AFTER_MS } from '@moldau/client/internal';
 import { SimulatedClock } from '@moldau/runtime/simulated';
 import { eventually } from '@moldau/runtime/test-support';
 import { startBroker } from '@moldau/testing';
 import { removeLeader } from '../../test-support/offline-partition.ts';
-import { groupCondition, STALL_SECONDS } from './group-condition.ts';
+import { groupCondition } from './group-condition.ts';
 import { mergeHistories, MoldauActivity } from './moldau-activity.ts';
 import { interpolateTimestamp, SampledActivity } from './sampled-activity.ts';
 
@@ -200,7 +201,7 @@ test('sampled lag in seconds is 0 if the unread offsets were deleted or are a tr
   await kafka.admin.groups.alterOffsets('waiting', [{ topic: 'orders', partition: 1, offset: 0 }]);
   const sampled = new SampledActivity(kafka, clock);
   await eventually(async () => {
-    clock.advance(STALL_SECONDS * 1000);
+    clock.advance(GROUP_STALLED_AFTER_MS);
     const groups = (await sampled.groups()).toSorted((a, b) => (a.name < b.name ? -1 : 1));
     assert.deepEqual(
       groups.map(({ name, lag, lagSeconds, stalledSeconds }) => [
@@ -239,7 +240,7 @@ test('samples a share group that stalls and recovers, and a group that has never
   const sample = async (group: string) => (await sampled.groups()).find(({ name }) => name === group)!;
   const sink = await sample('sink');
   assert.deepEqual([sink.lag, sink.neverCommitted, groupCondition(sink)], [10, true, 'uncommitted']);
-  clock.advance(STALL_SECONDS * 1000 - 1);
+  clock.advance(GROUP_STALLED_AFTER_MS - 1);
   assert.equal((await sample('packers')).stalledSeconds, 0);
   clock.advance(1);
   assert.partialDeepStrictEqual(await sample('packers'), { lag: 6, lagSeconds: 720, stalledSeconds: 120 });

@@ -8,6 +8,7 @@
 // - An offset is fetched only if two samples in a row asked for it, so a busy partition causes no fetch.
 // - One sample fetches at most MAX_FETCHES offsets. A denied fetch is not repeated.
 import { type Kafka, KafkaError, type TopicPartition } from '@moldau/client';
+import { partitionName } from './activity-source.ts';
 
 const MAX_FETCHES = 20;
 /** A fetch of a marker returns no record, so the lookup ends after this time. */
@@ -15,7 +16,7 @@ const FETCH_TIMEOUT_MS = 500;
 
 type Position = TopicPartition & { readonly offset: number };
 
-const keyOf = ({ topic, partition, offset }: Position): string => `${topic}-${partition}@${offset}`;
+const positionKey = (position: Position): string => `${partitionName(position)}@${position.offset}`;
 
 export class MarkerLookup {
   readonly #kafka: Kafka;
@@ -29,13 +30,13 @@ export class MarkerLookup {
   /** Returns a function that says whether a position is known to be a marker. */
   async next(positions: readonly Position[]): Promise<(position: Position) => boolean> {
     const previous = this.#known;
-    const distinct = new Map(positions.map((position) => [keyOf(position), position]));
+    const distinct = new Map(positions.map((position) => [positionKey(position), position]));
     const known = (this.#known = new Map(Array.from(distinct.keys(), (key) => [key, previous.get(key)])));
     const due = [...distinct].filter(([key]) => previous.has(key) && previous.get(key) === undefined);
     await Promise.all(
       due.slice(0, MAX_FETCHES).map(async ([key, position]) => known.set(key, await this.#fetch(position))),
     );
-    return (position) => known.get(keyOf(position)) === true;
+    return (position) => known.get(positionKey(position)) === true;
   }
 
   async #fetch({ topic, partition, offset }: Position): Promise<boolean | undefined> {

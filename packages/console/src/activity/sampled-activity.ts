@@ -8,10 +8,17 @@
 import { KafkaError, type Kafka, type TopicPartition } from '@moldau/client';
 import type { GroupDescription } from '@moldau/client/admin';
 import type { TopicInfo } from '@moldau/client/cluster';
+import { CONNECT_ASSIGNOR, GROUP_STALLED_AFTER_MS } from '@moldau/client/internal';
 import type { Clock } from '@moldau/runtime';
 import type { ClusterSample, GroupActivity, LagSample, TopicActivity } from './activity-contract.ts';
-import { type ActivitySource, lagOf, maxKnown, sumKnown, withTotals } from './activity-source.ts';
-import { STALL_SECONDS } from './group-condition.ts';
+import {
+  type ActivitySource,
+  lagOf,
+  maxKnown,
+  partitionName,
+  sumKnown,
+  withTotals,
+} from './activity-source.ts';
 import { MarkerLookup } from './marker-lookup.ts';
 
 const CALL = { timeout: 20_000 };
@@ -21,8 +28,6 @@ const MAX_GROUPS_WITH_HISTORY = 200;
 const MAX_ESTIMATED_PARTITIONS = 200;
 /** The ages at which offsets are looked up: 1 second, 4 seconds and so on, up to 48 days. */
 const LOOKUP_AGES_MS = Array.from({ length: 12 }, (_, step) => 1000 * 4 ** step);
-/** The members of a Connect worker's own group commit no offsets. */
-const WORKER_ASSIGNOR = 'moldau-connect';
 
 /** Computes the rate of counters from their last two samples. */
 class Rates {
@@ -72,8 +77,6 @@ interface TimedOffset {
   readonly timestamp: number;
 }
 
-const keyOf = ({ topic, partition }: TopicPartition): string => `${topic}-${partition}`;
-
 /** Interpolates the timestamp at `offset` between the nearest known records. */
 export function interpolateTimestamp(known: readonly TimedOffset[], offset: number): number | undefined {
   const sorted = known.toSorted((a, b) => a.offset - b.offset);
@@ -89,13 +92,15 @@ function listUncommitted(
   { type, assignor, members }: GroupDescription,
   known: readonly Position[],
 ): Position[] {
-  if (type === 'share' || type === 'streams' || assignor === WORKER_ASSIGNOR) return [];
+  if (type === 'share' || type === 'streams' || assignor === CONNECT_ASSIGNOR) return [];
   const committedTopics = new Set(known.map(({ topic }) => topic));
   const assigned = members
     .flatMap(({ assignment }) => assignment)
     .filter(({ topic }) => !committedTopics.has(topic));
   return [
-    ...new Map(assigned.map((partition) => [keyOf(partition), { ...partition, offset: undefined }])).values(),
+    ...new Map(
+      assigned.map((partition) => [partitionName(partition), { ...partition, offset: undefined }]),
+    ).values(),
   ];
 }
 
@@ -138,11 +143,11 @@ export class SampledActivity implements ActivitySource {
     ]);
     const sizes = new Map<string, number>();
     for (const replica of logDirs.flatMap(({ replicas }) => replicas))
-      sizes.set(keyOf(replica), Math.max(replica.size, sizes.get(keyOf(replica)) ?? 0));
+      sizes.set(partitionName(replica), Math.max(replica.size, sizes.get(partitionName(replica)) ?? 0));
     const rateOf = this.#topicRates.nextSample(this.#clock.monotonic());
     const topics = new Map<string, TopicActivity>();
     for (const { name, partitions } of listed) {
-      const keys = partitions.map(keyOf);
+      const keys = partitions.map(partitionName);
       const countRecords = (key: string): number | null => {
         const [start, end] = [starts.get(key), ends.get(key)];
         return start === undefined || end === undefined ? null : end.offset - start.offset;
@@ -253,19 +258,21 @@ export class SampledActivity implements ActivitySource {
     const all = Array.from(positions, ([group, own]) =>
       own.map((position) => ({ ...position, group })),
     ).flat();
-    const used = new Set(all.map(keyOf));
+    const used = new Set(all.map(partitionName));
     // A request for an offline or deleted partition would be retried until the timeout.
     const online = (used.size === 0 ? [] : await this.metadata())
       .flatMap(({ name: topic, partitions }) =>
         partitions.flatMap(({ partition, leader }) => (leader < 0 ? [] : { topic, partition })),
       )
-      .filter((partition) => used.has(keyOf(partition)));
+      .filter((partition) => used.has(partitionName(partition)));
     const [starts, ends] = await Promise.all([
       this.#listOffsets(online, 'earliest'),
       this.#listOffsets(online, 'latest'),
     ]);
     const backlogs = all.map(({ group, topic, partition, ...position }): Backlog => {
-      const [start = 0, end] = [starts, ends].map((found) => found.get(keyOf({ topic, partition }))?.offset);
+      const [start = 0, end] = [starts, ends].map(
+        (found) => found.get(partitionName({ topic, partition }))?.offset,
+      );
       const committed = position.offset ?? start;
       const offset = Math.max(committed, start);
       const lag = position.lag ?? lagOf(committed, end);
@@ -273,7 +280,8 @@ export class SampledActivity implements ActivitySource {
       const isCommitted = position.offset !== undefined;
       return { group, topic, partition, isCommitted, offset, lag, unread, processed: committed };
     });
-    const isLastOffset = (backlog: Backlog) => backlog.offset + 1 === ends.get(keyOf(backlog))?.offset;
+    const isLastOffset = (backlog: Backlog) =>
+      backlog.offset + 1 === ends.get(partitionName(backlog))?.offset;
     const isMarker = await this.#markers.next(backlogs.filter(isLastOffset));
     return backlogs.map((backlog) => (isMarker(backlog) ? { ...backlog, unread: 0 } : backlog));
   }
@@ -281,7 +289,7 @@ export class SampledActivity implements ActivitySource {
   /** Returns a function that says for how many seconds a group has been stalled in a partition, or 0. */
   #trackStalls(backlogs: readonly Backlog[]): (backlog: Backlog) => number {
     const [previous, nowMs] = [this.#waiting, this.#clock.monotonic()];
-    const idOf = (backlog: Backlog): string => `${keyOf(backlog)}/${backlog.group}`;
+    const idOf = (backlog: Backlog): string => `${partitionName(backlog)}/${backlog.group}`;
     const waiting = (this.#waiting = new Map() as typeof previous);
     for (const backlog of backlogs.filter(({ isCommitted, unread }) => isCommitted && (unread ?? 0) > 0)) {
       const { processed } = backlog;
@@ -289,18 +297,17 @@ export class SampledActivity implements ActivitySource {
       waiting.set(idOf(backlog), before?.processed === processed ? before : { processed, sinceMs: nowMs });
     }
     return (backlog) => {
-      const seconds = (nowMs - (waiting.get(idOf(backlog))?.sinceMs ?? nowMs)) / 1000;
-      return seconds < STALL_SECONDS ? 0 : seconds;
+      const waitedMs = nowMs - (waiting.get(idOf(backlog))?.sinceMs ?? nowMs);
+      return waitedMs < GROUP_STALLED_AFTER_MS ? 0 : waitedMs / 1000;
     };
   }
 
   /** Looks up offsets by time, and returns a function that estimates the age of a group's next record. */
   async #lagEstimator(backlogs: readonly Backlog[]): Promise<(backlog: Backlog) => number | null> {
     const lagging = backlogs.filter(({ unread }) => (unread ?? 0) > 0).sort((a, b) => b.unread! - a.unread!);
-    const partitions = [...new Map(lagging.map((position) => [keyOf(position), position])).values()].slice(
-      0,
-      MAX_ESTIMATED_PARTITIONS,
-    );
+    const partitions = [
+      ...new Map(lagging.map((position) => [partitionName(position), position])).values(),
+    ].slice(0, MAX_ESTIMATED_PARTITIONS);
     const nowMs = this.#clock.now();
     const lookups = await Promise.all([
       ...[nowMs, ...LOOKUP_AGES_MS].map((ageMs) =>
@@ -311,7 +318,7 @@ export class SampledActivity implements ActivitySource {
     return (position) => {
       if (position.unread === null || position.unread === 0) return position.unread;
       const timestamp = interpolateTimestamp(
-        lookups.flatMap((found) => found.get(keyOf(position)) ?? []),
+        lookups.flatMap((found) => found.get(partitionName(position)) ?? []),
         position.offset,
       );
       return timestamp === undefined ? null : Math.max(0, nowMs - timestamp) / 1000;
@@ -331,7 +338,7 @@ export class SampledActivity implements ActivitySource {
     });
     const found = new Map<string, TimedOffset>();
     for (const { item, value } of results)
-      if (value !== undefined && value.offset >= 0) found.set(keyOf(item), value);
+      if (value !== undefined && value.offset >= 0) found.set(partitionName(item), value);
     return found;
   }
 }

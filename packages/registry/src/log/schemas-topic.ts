@@ -1,12 +1,11 @@
 // Creates the schemas topic, or verifies that the existing one cannot lose or reorder schemas.
 
 import { type Kafka, KafkaError } from '@moldau/client';
+import { SCHEMAS_MAX_BATCH_BYTES } from '@moldau/protocol';
 import { LogUnavailableError } from './schema-log.ts';
 
 export const DEFAULT_SCHEMAS_TOPIC = '_schemas';
 const MAX_REPLICATION_FACTOR = 3;
-/** An update is one batch. A schema of 1 MiB grows when it is embedded in JSON. */
-const MAX_BATCH_BYTES = 4 * 1024 * 1024;
 
 /**
  * @param timeout the time limit of each request, in milliseconds
@@ -42,7 +41,7 @@ export async function ensureSchemasTopic(kafka: Kafka, topic: string, timeout: n
 async function createTopic({ cluster, admin }: Kafka, topic: string, timeout: number): Promise<boolean> {
   const configs = {
     'cleanup.policy': 'compact',
-    'max.message.bytes': MAX_BATCH_BYTES,
+    'max.message.bytes': SCHEMAS_MAX_BATCH_BYTES,
     'unclean.leader.election.enable': false,
   };
   const replicationFactor = Math.min(MAX_REPLICATION_FACTOR, cluster.image.brokers.size);

@@ -1,4 +1,5 @@
 // A uniform view of the groups of all four types, for ListGroups and monitoring.
+import { CONNECT_ASSIGNOR } from '@moldau/protocol';
 import { CONSUMER_PROTOCOL_TYPE } from './classic/classic-group.ts';
 import type { GroupMetadataManager } from './group-metadata-manager.ts';
 import type { GroupType } from './group-decision.ts';
@@ -25,9 +26,6 @@ export interface GroupSummary {
   /** The topics that members subscribe to, but in which the group has no committed offset. */
   uncommittedTopics(): Iterable<string>;
 }
-
-/** The assignor of Moldau's Connect workers. They subscribe to topics only to divide their tasks. */
-const CONNECT_ASSIGNOR = 'moldau-connect';
 
 /** Lists the groups of one shard. */
 export function* summarizeGroups(shard: GroupMetadataManager): Generator<GroupSummary> {

@@ -1,9 +1,8 @@
 // Lists, describes and deletes groups of all four types, and resets their offsets.
 import { createRoute, z } from '@hono/zod-openapi';
-import type { TopicPartition } from '@moldau/client';
 import type { GroupDescription, SeekTarget } from '@moldau/client/admin';
 import { GroupActivity } from '../../activity/activity-contract.ts';
-import { lagOf, withTotals } from '../../activity/activity-source.ts';
+import { lagOf, partitionName, withTotals } from '../../activity/activity-source.ts';
 import { ApiError } from '../api-error.ts';
 import { type ApiEnv, createEndpoints, type Endpoints, jsonBody, returnsJson } from '../endpoint.ts';
 import { listPage, listQuery, selectPage } from '../list.ts';
@@ -118,7 +117,7 @@ function addQueries(endpoints: Endpoints): void {
         lag: row.lag,
         position: `${row.topic} ${String(row.partition).padStart(10)}`,
       }));
-      const { items, total } = selectPage(positions, c.req.valid('query'), ({ row }) => keyOf(row));
+      const { items, total } = selectPage(positions, c.req.valid('query'), ({ row }) => partitionName(row));
       return c.json({ items: items.map(({ row }) => row), total }, 200);
     },
   );
@@ -200,8 +199,6 @@ function toSeekTarget({ to, value }: z.infer<typeof ResetQuery>): SeekTarget {
   return to === 'time' ? { time: value } : to === 'offset' ? { offset: value } : { shift: value };
 }
 
-const keyOf = ({ topic, partition }: TopicPartition): string => `${topic}-${partition}`;
-
 /** Returns the members. A task of a streams group is replaced by the partitions that it reads. */
 export function listMembers({
   members,
@@ -226,7 +223,7 @@ async function listPositions(
     listMembers(described).flatMap(({ clientId, assignment }) =>
       assignment.map((id) => ({ ...id, clientId })),
     ),
-    keyOf,
+    partitionName,
   );
   const positions =
     described.type === 'share'
@@ -245,6 +242,6 @@ async function listPositions(
     endOffset: end ?? null,
     lag: lagOf(committed, end) ?? lag ?? null,
     deletedRecords: lagOf(committed, start) ?? 0,
-    clientIds: assigned.get(keyOf({ topic, partition }))?.map(({ clientId }) => clientId) ?? [],
+    clientIds: assigned.get(partitionName({ topic, partition }))?.map(({ clientId }) => clientId) ?? [],
   }));
 }
