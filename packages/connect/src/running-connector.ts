@@ -64,6 +64,8 @@ export interface ConnectorDeps {
   readonly firstTask?: number;
   /** The session timeout of a sink's consumers. See SinkTaskOptions. */
   readonly sessionTimeout?: number;
+  /** See SinkTaskOptions. Only a worker knows which topics a sink has consumed before. */
+  readonly topicsWithLostOffsets?: ReadonlySet<string> | undefined;
 }
 
 /**
@@ -114,7 +116,7 @@ function describeState(
 
 async function openSink(
   { name, definition, common, config, conversion, allowedPaths, maskValues }: PlannedSink,
-  { kafka, producer, scope, firstTask = 0, sessionTimeout }: ConnectorDeps,
+  { kafka, producer, scope, firstTask = 0, sessionTimeout, topicsWithLostOffsets }: ConnectorDeps,
 ): Promise<RunningConnector> {
   const { clock, random } = kafka.cluster;
   const { logger } = scope;
@@ -154,6 +156,7 @@ async function openSink(
         writer,
         storesOffsets: definition.storesOffsets,
         sessionTimeout,
+        topicsWithLostOffsets,
         maskValues,
         logger,
       }),

@@ -102,3 +102,23 @@ test('a sink logs that records were deleted while it was paused', () =>
       [['warn', 'late', 2]],
     );
   }));
+
+test('a sink warns that it repeats records if its offsets expired while no worker ran', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const written: Record<string, unknown[]> = {};
+    // The second partition never has an offset, because it stays empty.
+    const configs = { 'retention.ms': '-1' };
+    await simulation.kafka.admin.topics.create({ topic: 'payments', partitions: 2, configs });
+    await simulation.kafka.producer().send('payments', { partition: 0, value: '1' });
+    /** Returns the number of warnings about resets so far. */
+    const runWorker = async (): Promise<number> => {
+      const worker = await simulation.startWorker([memorySink(written, new Map())]);
+      await worker.writeConfigs(configRecord('shop', CONFIG));
+      await simulation.sleep(15 * SECOND);
+      await worker.close();
+      return simulation.logged.filter(({ event }) => event === 'sink.offset_reset').length;
+    };
+    assert.deepEqual([await runWorker(), await runWorker(), written], [0, 0, { shop: [1] }]);
+    await simulation.skip(8 * DAY);
+    assert.deepEqual([await runWorker(), written], [2, { shop: [1, 1] }]);
+  }));

@@ -61,6 +61,8 @@ export interface SinkTaskOptions {
    * Default: 10,000.
    */
   readonly sessionTimeout?: number | undefined;
+  /** The topics that the sink has consumed before, but in which its group has no offset. */
+  readonly topicsWithLostOffsets?: ReadonlySet<string> | undefined;
   readonly maskValues: DeadLettersOptions['maskValues'];
   readonly logger: ConnectorLogger;
 }
@@ -133,7 +135,7 @@ export class SinkTask {
       protocol: 'classic',
       onOffsetReset: ({ topic, partition, offset, reason, message }) => {
         const fields = { topic, partition, offset, reason: message };
-        if (reason === 'no-committed-offset')
+        if (reason === 'no-committed-offset' && options.topicsWithLostOffsets?.has(topic) !== true)
           logger.info(
             { event: 'sink.no_committed_offset', ...fields },
             'no committed offset, using auto.offset.reset',
@@ -182,7 +184,7 @@ export class SinkTask {
   /** Number of records that are not durable in the destination yet, as of the last fetch. */
   get lag(): number {
     return this.#consumer.lag.reduce((sum, { topic, partition, endOffset }) => {
-      const pipeline = this.#pipelines.get(`${topic}:${partition}`);
+      const pipeline = this.#pipelines.get(partitionKey({ topic, partition }));
       return sum + Math.max(0, endOffset - (pipeline?.durable ?? endOffset));
     }, 0);
   }

@@ -17,7 +17,7 @@ import { resolvePlaceholders } from '@moldau/primitives/config';
 import type { Timer } from '@moldau/runtime';
 import { type RawConfig, SECRET_MASK, toConfigString } from '../config/parse-config.ts';
 import type { ConnectorAccess } from '../connector-access.ts';
-import { getConfigDef, planConnectors } from '../connector-plan.ts';
+import { getConfigDef, planConnectors, type PlannedSink } from '../connector-plan.ts';
 import { findRegisteredConnector } from '../connector-registry.ts';
 import type { ConnectorDefinition } from '../connector.ts';
 import { type ConnectorStatus, openConnector, type RunningConnector } from '../running-connector.ts';
@@ -425,9 +425,30 @@ export class ConnectWorker {
       scope,
       firstTask: task,
       sessionTimeout,
+      topicsWithLostOffsets:
+        planned.kind === 'sink' ? await this.#findLostOffsets(planned, scope.signal) : undefined,
     }).catch((error: unknown) => {
       throw new Error(planned.maskValues(scope.failure ?? errorMessage(error)));
     });
+  }
+
+  /**
+   * Returns the active topics of a sink in which its group has no offset. The offsets expire if no worker
+   * renews them, and a consumer cannot tell that from a new group.
+   */
+  async #findLostOffsets(
+    { name, definition, common }: PlannedSink,
+    signal: AbortSignal,
+  ): Promise<ReadonlySet<string> | undefined> {
+    const active = new Set(this.states.topics(name).keys());
+    // Such a sink skips what its destination already has.
+    const needsNoOffsets = definition.storesOffsets === true && common['auto.offset.reset'] === 'earliest';
+    if (active.size === 0 || needsNoOffsets) return undefined;
+    return this.options.kafka.admin.groups.committed(sinkGroupId(name, common['group.id']), { signal }).then(
+      (committed) => active.difference(new Set(committed.map(({ topic }) => topic))),
+      // The task's consumer needs the same request, and reports its failure.
+      () => undefined,
+    );
   }
 
   /**
