@@ -155,6 +155,13 @@ describe('the default policy', () => {
   });
 });
 
+describe('a JSON Schema', () => {
+  for (const pattern of ['^(.+/)+[a-z]+$', '(?i)^eur$'])
+    it(`can have the pattern ${pattern}, which is matched in linear time`, async () => {
+      assert.equal(await new MemoryRegistry().register('a', json({ type: 'string', pattern })), 1);
+    });
+});
+
 describe('validateNewSchemas=false', () => {
   const record = { type: 'record', name: 'R', fields: [] };
   for (const [name, body] of [
