@@ -127,6 +127,19 @@ test('shows a share group whose member makes no progress as stalled, with its la
     assert.match(await (await request('/topics')).text(), /"stalledGroups":1/);
   }));
 
+test('draws the data flow although the coordinator of a group does not respond', () =>
+  simulate(async ({ kafka, request, cutOff }) => {
+    await kafka.producer().send('orders', { value: 'a' });
+    await kafka
+      .consumer({ group: 'billing', topics: ['orders'], from: 'earliest' })
+      .records()
+      .next();
+    await request('/flow');
+    // Only the members of the groups are not cached.
+    cutOff();
+    assert.match(await (await request('/flow')).text(), /"group:billing"/);
+  }));
+
 test('keeps the last 360 samples of a cluster without DescribeActivity', () =>
   simulate(async ({ cluster, kafka }) => {
     const sampled = new SampledActivity(kafka, cluster.scheduler.clock);

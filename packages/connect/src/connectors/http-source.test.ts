@@ -1,6 +1,9 @@
 import assert from 'node:assert/strict';
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
+import type { Server } from 'node:http';
 import { createConnection } from 'node:net';
+import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { connect } from '@moldau/client';
 import { startBroker, type TestBroker } from '@moldau/testing';
@@ -126,4 +129,20 @@ void test('serves a client while idle connections and slow uploads hold every sl
     await once(socket, 'data');
   }
   assert.equal((await post(running, '{}')).status, 204);
+});
+
+void test('responds with 408 and closes the connection if a request does not arrive in time', async (t) => {
+  await using broker = await startBroker({ topics: { clicks: 1 } });
+  await using running = await startCollector(broker);
+  const { port, hostname } = new URL(running.status[0]!.address!);
+  const { promise: received, resolve } = Promise.withResolvers<unknown>();
+  subscribe('http.server.request.start', resolve);
+  t.after(() => unsubscribe('http.server.request.start', resolve));
+  const socket = createConnection(Number(port), hostname);
+  socket.write('POST /collect HTTP/1.1\r\nhost: x\r\ncontent-length: 9\r\n\r\n{');
+  // The timer is inside Node.js, so the test shortens it.
+  const { server } = (await received) as { server: Server };
+  assert.deepEqual([server.headersTimeout, server.requestTimeout], [10_000, 10_000]);
+  Object.assign(server, { headersTimeout: 1, requestTimeout: 1 });
+  assert.match(await text(socket), /^HTTP\/1.1 408 /);
 });

@@ -50,3 +50,18 @@ test('gives up on a destination that hangs, and never opens a sink without a dry
     ]);
     assert.deepEqual(await verify(simulation, {}, hang, false), []);
   }));
+
+test('checks the destination without a sample if the topic ends with an aborted transaction', () =>
+  SimulatedConnect.run(async (simulation) => {
+    await simulation.createTopic('clicks');
+    const aborted = simulation.kafka
+      .producer({ transactionalId: 'shop' })
+      .transaction(async (transaction) => {
+        await transaction.send('clicks', { value: '1' });
+        throw new Error('abort');
+      });
+    await assert.rejects(aborted, /abort/);
+    const samples: unknown[] = [];
+    const problems = await verify(simulation, {}, ({ dryRun }) => (samples.push(dryRun!.records), writer));
+    assert.deepEqual([problems, samples], [[], [[]]]);
+  }));

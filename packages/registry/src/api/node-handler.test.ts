@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import type { HttpError } from '@moldau/http';
 import { createNodeHandler } from './node-handler.ts';
 
-test('rejects large responses for a client that has not read its earlier ones', async (t) => {
+test('rejects large responses while the unread ones of a client have not timed out', async (t) => {
   const endless = function* (): Generator<string> {
     for (;;) yield 'x'.repeat(1_000_000);
   };
@@ -44,5 +44,11 @@ test('rejects large responses for a client that has not read its earlier ones', 
   assert.equal((await open('bob')).statusCode, 429);
   unread.destroy();
   await once(responses[0]!, 'close');
+  assert.equal((await open('eve')).statusCode, 200);
+
+  // The timer is inside Node.js, so the test shortens it.
+  const stalled = responses.at(-1)!;
+  assert.equal(stalled.socket!.timeout, 30_000);
+  await once(stalled.setTimeout(1), 'close');
   assert.equal((await open('eve')).statusCode, 200);
 });

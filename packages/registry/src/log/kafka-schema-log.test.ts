@@ -116,6 +116,19 @@ test('starts a new epoch when the leader keeps rejecting an unused token', async
   assert.deepEqual(keys, range(3));
 });
 
+test('stays at the highest epoch instead of wrapping', async (t) => {
+  const { broker, kafka, open } = await setUp(t);
+  const { next, keys } = await open();
+  const partition = new LogPartition(kafka.cluster, TOPIC, new AbortController().signal);
+  const first = encodeBatch([{ key: '0', value: 'v' }], { epoch: 32_766, sequence: 0 }, Date.now());
+  await partition.produce(first, Infinity);
+  // The fourth attempt has the highest epoch.
+  broker.faults.reject({ api: 'Produce', error: 'OUT_OF_ORDER_SEQUENCE_NUMBER', times: 4 });
+  await next();
+  await next();
+  assert.deepEqual(keys, range(3));
+});
+
 test('rejects the delayed request of a process that was paused for longer than producer ids live', async (t) => {
   const config = { 'producer.id.expiration.ms': 1000, 'producer.id.expiration.check.interval.ms': 1000 };
   const { broker, kafka, open } = await setUp(t, { clock: 'manual', config });

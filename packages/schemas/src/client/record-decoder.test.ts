@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import avsc from 'avsc';
 import protobuf from 'protobufjs';
-import { createDecoder } from './record-decoder.ts';
+import { createDecoder, withTimeout } from './record-decoder.ts';
 
 const AVRO =
   '{"type":"record","name":"Order","fields":[{"name":"count","type":"int"},{"name":"note","type":"string"}]}';
@@ -48,4 +48,9 @@ test('encodes edited JSON with the schema, message type and framing of the origi
   const original = framed(3, avsc.Type.forSchema(schema as avsc.Schema).toBuffer(value));
   const avro = createDecoder('avro', JSON.stringify(schema));
   assert.deepEqual(avro.encode(avro.decode(original), original), original);
+});
+
+test('interrupts a parser that does not finish', () => {
+  const hang = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 60_000);
+  assert.throws(() => withTimeout(hang), { name: 'DataError', message: /took more than 2000 ms/ });
 });
