@@ -128,10 +128,11 @@ export class ShareBrokerSession {
     { maxRecords, strict }: ShareFetchLimit,
   ): Promise<readonly ShareFetchResult[]> {
     this.#failPendingIfSessionEnded();
-    const request = this.#session.fetch(requested);
     const { maxBytes, maxWait, group, connectionKey } = this.#config;
     const sent = this.#takePending();
-    const topics = buildRequestTopics([...request.added, ...sent.map(({ partition }) => partition)], sent);
+    const acknowledged = sent.map(({ partition }) => partition);
+    const request = this.#session.fetch(requested, acknowledged);
+    const topics = buildRequestTopics([...request.added, ...acknowledged], sent);
     const message = newShareFetchRequest({
       groupId: group,
       memberId: this.#memberId,

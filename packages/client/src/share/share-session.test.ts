@@ -25,6 +25,15 @@ test('lists all partitions in the first request, then only changes', () => {
   assert.deepEqual([session.has(p(0)), session.has(p(2))], [false, true]);
 });
 
+test('forgets a removed partition again when a later fetch acknowledges its records', () => {
+  const session = new ShareSession();
+  session.fetch([p(0), p(1)]);
+  session.succeeded();
+  assert.equal(summarize(session.fetch([p(1)], [p(0)])), '1 + -0');
+  session.succeeded();
+  assert.equal(summarize(session.fetch([p(1)], [p(0), p(1)])), '2 + -0');
+});
+
 test('an acknowledgement advances the epoch without changing the partitions', () => {
   const session = new ShareSession();
   session.fetch([p(0)]);

@@ -9,8 +9,7 @@
 // - At most one request is in flight.
 // - The first request lists all partitions. It carries no acknowledgements, because the broker would reject
 //   them.
-// - A later request acknowledges records only of partitions that are in the session, including partitions
-//   that the same request removes.
+// - After a ShareFetch, the broker's session has exactly the requested partitions.
 
 import { uuidToString } from '@moldau/protocol';
 import { nextSessionEpoch } from '../consumer/fetch/fetch-session.ts';
@@ -50,12 +49,16 @@ export class ShareSession {
   /**
    * Returns the session epoch and the added and forgotten partitions for a ShareFetch of the `requested`
    * partitions. The session's partition set changes only when `succeeded()` is called.
+   *
+   * @param acknowledged the partitions for which the request has acknowledgements. The broker adds them to
+   *   the session, so the request must also forget those that are not requested.
    */
-  fetch(requested: readonly SharePartition[]): SessionRequest {
-    const next = new Map(requested.map((partition) => [sharePartitionKey(partition), partition]));
+  fetch(requested: readonly SharePartition[], acknowledged: readonly SharePartition[] = []): SessionRequest {
+    const next = byKey(requested);
     this.#requested = next;
     const added = [...next].flatMap(([key, partition]) => (this.#partitions.has(key) ? [] : [partition]));
-    const forgotten = [...this.#partitions].flatMap(([key, partition]) => (next.has(key) ? [] : [partition]));
+    const known = new Map([...this.#partitions, ...byKey(acknowledged)]);
+    const forgotten = [...known].flatMap(([key, partition]) => (next.has(key) ? [] : [partition]));
     return { epoch: this.#epoch, added, forgotten };
   }
 
@@ -82,4 +85,8 @@ export class ShareSession {
     this.#partitions = new Map();
     this.#requested = undefined;
   }
+}
+
+function byKey(partitions: readonly SharePartition[]): Map<string, SharePartition> {
+  return new Map(partitions.map((partition) => [sharePartitionKey(partition), partition]));
 }
