@@ -8,13 +8,15 @@ import { DAY } from '../world.ts';
 import type { System } from './system.ts';
 
 const ROUNDS_PER_PERIOD = 4;
+const RECORDS_PER_ROUND = 150;
 
 /** The growth per period from which a resource counts as leaking. */
 const LIMITS = {
   timers: ROUNDS_PER_PERIOD,
   connections: ROUNDS_PER_PERIOD,
   files: ROUNDS_PER_PERIOD,
-  'heap objects': 50 * ROUNDS_PER_PERIOD,
+  // One object per record. The pages of the simulated disk add up to 80 objects per round.
+  'heap objects': RECORDS_PER_ROUND * ROUNDS_PER_PERIOD,
   // The compiler also allocates on the heap.
   'heap bytes': 500_000 * ROUNDS_PER_PERIOD,
 };
@@ -40,7 +42,7 @@ async function runRound(system: System): Promise<void> {
       for (const { process } of instances)
         for (const host of brokers.hosts) network.resetConnections(process.host, host);
   });
-  system.send(50);
+  system.send(RECORDS_PER_ROUND);
   await system.pass(Math.max(8 * DAY, system.plan.compacted ? 0 : system.plan.retentionMs / 3));
   await system.settle();
   system.ledger.entries.clear();
