@@ -4,11 +4,13 @@
 // brokers keep running, because a restart would hide a leak. A resource leaks if it grows in both of two
 // consecutive periods. One period is not enough, because caches fill and segments roll at different times.
 import { queryObjects } from 'node:v8';
-import { DAY } from '../world.ts';
+import { DAY, SECOND } from '../world.ts';
 import type { System } from './system.ts';
 
 const ROUNDS_PER_PERIOD = 4;
 const RECORDS_PER_ROUND = 150;
+/** Longer than `file.delete.delay.ms`, for which the files of a deleted segment remain. */
+const DELETION_MS = 70 * SECOND;
 
 /** The growth per period from which a resource counts as leaking. */
 const LIMITS = {
@@ -26,6 +28,7 @@ export async function checkLeaks(system: System): Promise<void> {
   const usages: Usage[] = [];
   for (let period = 0; period < 3; period++) {
     for (let round = 0; round < ROUNDS_PER_PERIOD; round++) await runRound(system);
+    await system.world.sleep(DELETION_MS);
     usages.push(await measure(system));
     system.journal.note(`usage: ${JSON.stringify(usages.at(-1))}`);
   }
