@@ -5,10 +5,7 @@
 import { type Codec, Reader, responseHeaderVersion } from '@moldau/protocol';
 import { encodeRequestFrame } from '@moldau/protocol/request-frame';
 import type { ConnectionHandler, Dialer, Random } from '@moldau/runtime';
-import type { Membership } from '../security/sasl/peer-authentication.ts';
-import { authenticateToPeer, ResponseReader } from './peer-connection.ts';
-
-export type MemberCredentials = Pick<Membership, 'id' | 'secret'>;
+import { authenticateToPeer, type MemberCredentials, ResponseReader } from './peer-connection.ts';
 
 /** Returns a dialer whose connections have the brokers' principal. The caller's signal limits the wait. */
 export function createMemberDialer(dialer: Dialer, credentials: MemberCredentials, random: Random): Dialer {

@@ -34,6 +34,8 @@ import { type InProcessConnections, PeerError, type PeerErrorCode } from './peer
 
 // Sends one request of the SASL exchange between broker processes (see security/sasl/peer-authentication.ts).
 
+export type MemberCredentials = Omit<Membership, 'findSecret'>;
+
 type SendRequest = <Request, Response>(
   requestCodec: Codec<Request>,
   responseCodec: Codec<Response>,
@@ -46,7 +48,7 @@ type SendRequest = <Request, Response>(
  */
 export async function authenticateToPeer(
   send: SendRequest,
-  { id, secret }: Pick<Membership, 'id' | 'secret'>,
+  { id, secret, storedSecret = secret }: MemberCredentials,
   random: Random,
   binding: Uint8Array,
 ): Promise<void> {
@@ -64,9 +66,10 @@ export async function authenticateToPeer(
   const nonce = newNonce(random);
   const [peerNonce = '', proof = ''] = (await exchange(`${id} ${nonce}`)).split(' ');
   const transcript = { nonces: [nonce, peerNonce] as const, binding };
-  if (!verifyPeerProof(proof, 'asked', secret, transcript))
+  const proven = [secret, storedSecret].find((each) => verifyPeerProof(proof, 'asked', each, transcript));
+  if (proven === undefined)
     throw new Error('peer authentication failed: the peer did not prove that it belongs to this cluster');
-  await exchange(computePeerProof('asks', secret, transcript));
+  await exchange(computePeerProof('asks', proven, transcript));
 }
 
 const MAX_RESPONSE_BYTES = 16 * 1024 * 1024;

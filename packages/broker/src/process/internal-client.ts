@@ -6,7 +6,8 @@
 //
 // Invariant: there is no user or password with which an outside client could get this identity.
 import { type Address, type Dialer, formatAddress, type Random } from '@moldau/runtime';
-import { createMemberDialer, type MemberCredentials } from '../peers/authenticated-dial.ts';
+import { createMemberDialer } from '../peers/authenticated-dial.ts';
+import type { MemberCredentials } from '../peers/peer-connection.ts';
 import { findPeerAddress } from './broker-addresses.ts';
 import type { RunningBrokers } from './start-brokers.ts';
 
@@ -72,8 +73,8 @@ export function internalClientOptions(
 /** Describes the access for the supervisor of this process. The brokers must use the cluster engine. */
 export function describeMemberAccess({ brokers, peerNetwork }: RunningBrokers): MemberAccess {
   const { membership, brokerId } = brokers[0]!.context;
-  const { id, secret } = membership!;
-  return { address: peerNetwork.localAddresses.get(brokerId)!, credentials: { id, secret } };
+  const { id, secret, storedSecret } = membership!;
+  return { address: peerNetwork.localAddresses.get(brokerId)!, credentials: { id, secret, storedSecret } };
 }
 
 /**

@@ -49,7 +49,7 @@ export class ClusterMember implements Cluster {
   readonly #deps: ClusterMemberDeps;
   #brokerIds: readonly number[] = [];
   #brokers: readonly BrokerImage[] = [];
-  #secret = '';
+  #storedSecret = '';
   readonly members: Cluster['members'];
   readonly failovers = { disconnected: 0, lease_expired: 0 };
   readonly #connection: sessions.SessionConnection;
@@ -81,18 +81,22 @@ export class ClusterMember implements Cluster {
     });
     this.metadata = deps.metadata;
     // Use getters, because the id and the secret change each time the process rejoins.
-    const current = (): { id: string; secret: string } => ({ id: this.session.id, secret: this.#secret });
+    const current = () => ({ id: this.session.id, storedSecret: this.#storedSecret });
+    const key = options.cipher?.derivedSecret;
     this.members = {
       get id() {
         return current().id;
       },
       get secret() {
-        return current().secret;
+        return sessions.deriveSecret(current().storedSecret, key);
+      },
+      get storedSecret() {
+        return current().storedSecret;
       },
       // If the lookup fails, the peer is treated as unknown and will retry.
       findSecret: (id) =>
         sessions
-          .findSessionSecret(options.database, id)
+          .findSessionSecret(options.database, id, key)
           .catch((error: unknown) => ignoreDatabaseError(error) ?? null),
     };
   }
@@ -310,7 +314,7 @@ export class ClusterMember implements Cluster {
     const { directory, host } = this.#deps;
     const requestedAt = clock.monotonic();
     const id = newUuid(random);
-    const secret = newUuid(random);
+    const secret = sessions.newStoredSecret(random);
     let others: readonly SessionInfo[] = [];
     const idsTaken = new Error('the ids are taken');
     try {
@@ -335,7 +339,7 @@ export class ClusterMember implements Cluster {
       if (error !== idsTaken) throw error;
       return others;
     }
-    this.#secret = secret;
+    this.#storedSecret = secret;
     this.#heartbeat.setSession(id, requestedAt);
     return [];
   }

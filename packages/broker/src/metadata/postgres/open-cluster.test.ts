@@ -13,6 +13,7 @@ import { silentLogger } from '../../observability/logger.ts';
 import { testDatabase } from '../../../test-support/test-database.ts';
 import type { MetadataStore } from '../metadata-store.ts';
 import type { Cluster, ClusterOptions } from './cluster.ts';
+import { configCipher } from './config-cipher.ts';
 import { openCluster } from './open-cluster.ts';
 import { recordingLogger } from '../../../test-support/recording-logger.ts';
 
@@ -117,6 +118,25 @@ function waitForImage(
 }
 
 describe('cluster processes', { skip: postgres.missing }, () => {
+  it("have secrets that take both the database and the bucket's key to derive", async () => {
+    const database = await openDatabase(newSchema());
+    const openWithKey = async (name: string, byte: number): Promise<Cluster['members']> =>
+      (await open(database, name, { cipher: configCipher(Buffer.alloc(32, byte), new NodeRandom()) }))
+        .members;
+    const [a, b, stranger] = [
+      await openWithKey('ka', 1),
+      await openWithKey('kb', 1),
+      await openWithKey('kc', 2),
+    ];
+    assert.equal(await b.findSecret(a.id), a.secret);
+    assert.notEqual(await stranger.findSecret(a.id), a.secret);
+    const rows = await database.query({ name: '', text: 'select * from sessions' });
+    assert.ok(!JSON.stringify(rows).includes(a.secret));
+
+    await database.query({ name: '', text: "update sessions set secret = 'of an older release'" });
+    assert.equal(await b.findSecret(a.id), 'of an older release');
+  });
+
   it('get broker ids that stay with their data directories', async () => {
     const database = await openDatabase(newSchema());
     const [a, b] = await Promise.all([open(database, 'a'), open(database, 'b', { brokers: 2 })]);

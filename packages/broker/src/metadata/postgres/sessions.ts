@@ -11,6 +11,7 @@
 // - A session ends in the same transaction that removes its brokers from the metadata.
 // - The statement that takes a session's lock also increments `renewals`. If the lock was free at some time
 //   and `renewals` is unchanged, the lock has therefore been free ever since.
+import { createHmac } from 'node:crypto';
 import type { Random } from '@moldau/runtime';
 import type { Database, Queries, Statement } from '../../storage/postgres/database.ts';
 import { newUuid } from '../ids.ts';
@@ -26,6 +27,7 @@ export interface Session {
   readonly program: string;
   readonly schemaVersion: number;
   readonly brokerIds: readonly number[];
+  /** The result of `newStoredSecret`. */
   readonly secret: string;
 }
 
@@ -270,13 +272,28 @@ export function openSessionConnection(database: Database, random: Random): Sessi
   return connection;
 }
 
+/** Marks a stored secret that is useless without the key. Moldau 0.1.0 stores the secret itself. */
+const KEYED = 'keyed:';
+
+/** Returns the value of a new session's column `secret`. */
+export const newStoredSecret = (random: Random): string => KEYED + newUuid(random);
+
 /**
- * Returns the secret with which the session's process authenticates to other brokers, or undefined if the
- * session does not exist.
+ * Returns the secret with which a session's process authenticates to other brokers.
+ * @param key comes from the bucket, so that a reader of the database cannot authenticate as a broker
  */
-export async function findSessionSecret(queries: Queries, id: string): Promise<string | undefined> {
+export function deriveSecret(stored: string, key = ''): string {
+  return stored.startsWith(KEYED) ? createHmac('sha256', key).update(stored).digest('base64url') : stored;
+}
+
+/** Returns the result of `deriveSecret` for a session, or undefined if the session does not exist. */
+export async function findSessionSecret(
+  queries: Queries,
+  id: string,
+  key: string | undefined,
+): Promise<string | undefined> {
   const [session] = await queries.query<{ secret: string }>(SECRET, [id]);
-  return session?.secret;
+  return session && deriveSecret(session.secret, key);
 }
 
 export function findExpiredSessions(queries: Queries): Promise<readonly SessionInfo[]> {

@@ -28,6 +28,11 @@ export interface Membership {
   /** The member ID. It changes each time the process joins the cluster. */
   readonly id: string;
   readonly secret: string;
+  /**
+   * The value in PostgreSQL from which `secret` is derived. A responder of Moldau 0.1.0 takes it for the
+   * secret, so an initiator accepts a proof with it. A responder of this release never does.
+   */
+  readonly storedSecret?: string | undefined;
   /** Resolves to another process's secret, to undefined for an unknown ID, or to null if the lookup fails. */
   readonly findSecret: (id: string) => Promise<string | undefined | null>;
 }
