@@ -3,12 +3,12 @@
 // A round sends records, breaks every connection, and lets the retention time pass. The applications and
 // brokers keep running, because a restart would hide a leak. A resource leaks if it grows in both of two
 // consecutive periods. One period is not enough, because caches fill and segments roll at different times.
-import { queryObjects } from 'node:v8';
 import { DAY, SECOND } from '../world.ts';
+import { measureHeap } from './heap-usage.ts';
 import type { System } from './system.ts';
 
 const ROUNDS_PER_PERIOD = 4;
-const RECORDS_PER_ROUND = 150;
+const RECORDS_PER_ROUND = 50;
 /** Longer than `file.delete.delay.ms`, for which the files of a deleted segment remain. */
 const DELETION_MS = 70 * SECOND;
 
@@ -17,7 +17,6 @@ const LIMITS = {
   timers: ROUNDS_PER_PERIOD,
   connections: ROUNDS_PER_PERIOD,
   files: ROUNDS_PER_PERIOD,
-  // One object per record. The pages of the simulated disk add up to 80 objects per round.
   'heap objects': RECORDS_PER_ROUND * ROUNDS_PER_PERIOD,
   // The compiler also allocates on the heap.
   'heap bytes': 500_000 * ROUNDS_PER_PERIOD,
@@ -52,12 +51,12 @@ async function runRound(system: System): Promise<void> {
 }
 
 async function measure({ plan, world: { clock, network, brokers } }: System): Promise<Usage> {
+  const heap = plan.checksHeap ? measureHeap() : { objects: 0, bytes: 0 };
   return {
     timers: clock.pending,
     connections: brokers.hosts.reduce((sum, host) => sum + network.countConnections(host), 0),
     files: await brokers.countFiles(),
-    // Counting the objects also collects the garbage.
-    'heap objects': plan.checksHeap ? queryObjects(Object, { format: 'count' }) : 0,
-    'heap bytes': plan.checksHeap ? process.memoryUsage().heapUsed : 0,
+    'heap objects': heap.objects,
+    'heap bytes': heap.bytes,
   };
 }

@@ -5,9 +5,11 @@
 // - `--seeds` runs that many consecutive seeds. They start at `--first-seed`, which is random by default.
 // - `--seed` replays one seed, and prints its history and the brokers' warnings.
 // - `--engine` selects the storage engine. By default, the seed chooses it.
+import { spawnSync } from 'node:child_process';
 import { randomInt } from 'node:crypto';
 import { inspect, parseArgs } from 'node:util';
 import { ENGINES } from '../brokers.ts';
+import { choosePlan } from './plan.ts';
 import { runSeed, type SeedResult } from './run-seed.ts';
 
 /** The history is printed for this many failures. Further failures get only their replay command. */
@@ -45,9 +47,27 @@ function printHistory({ plan, history, brokerLog, failure }: SeedResult): void {
   if (failure !== undefined) print(inspect(failure.cause ?? failure));
 }
 
+/**
+ * Replays a seed in a new process, and returns whether it has passed. A snapshot of this process's heap would
+ * be too large: Node.js keeps the abort listeners of killed applications, and with them earlier simulations.
+ */
+function runInNewProcess(seed: number): boolean {
+  const flags = ['--seed', String(seed), ...(engine === undefined ? [] : ['--engine', engine])];
+  const { status, output } = spawnSync(process.execPath, [import.meta.filename, ...flags], {
+    encoding: 'utf8',
+  });
+  if (status !== 0) print(output.join(''));
+  return status === 0;
+}
+
 print(`seeds ${first} to ${first + count - 1}`);
 let failed = 0;
 for (let seed = first; seed < first + count; seed++) {
+  if (seed > first && (seed - first) % 100 === 0) print(`${seed - first} seeds have run`);
+  if (!isReplay && choosePlan(seed, engine).checksHeap) {
+    if (!runInNewProcess(seed)) failed++;
+    continue;
+  }
   const result = await runSeed(seed, engine);
   if (result.failure !== undefined) failed++;
   if (isReplay || (result.failure !== undefined && failed <= MAX_HISTORIES)) printHistory(result);

@@ -85,7 +85,7 @@ export function choosePlan(seed: number, engine?: Engine): Plan {
     'oauth',
     usesKafkajs ? 'none' : 'delegation-token',
   ]);
-  return {
+  const plan: Plan = {
     seed,
     engine: engine ?? chosenEngine,
     brokers: ((engine ?? chosenEngine) === 'local' ? 1 : 2) + Number(hasMoreBrokers),
@@ -103,4 +103,5 @@ export function choosePlan(seed: number, engine?: Engine): Plan {
     checksLeaks: random.chance(0.05),
     checksHeap: random.chance(0.1),
   };
+  return { ...plan, checksHeap: plan.checksLeaks && plan.checksHeap };
 }
