@@ -52,7 +52,7 @@ const SUITES: Readonly<Record<string, Suite>> = {
   oracle: {
     program: 'oracle/main.ts',
     description: "Sends the same requests to Moldau and Apache Kafka and compares the responses' fields",
-    needs: 'a running Moldau and a running Kafka (test/services/kafka.sh start)',
+    needs: 'a running Moldau and a running Kafka (KAFKA_VERSION=4.4.0 test/services/kafka.sh start)',
     short: '--moldau 127.0.0.1:9092 --kafka 127.0.0.1:19092',
   },
   'java-api': {
