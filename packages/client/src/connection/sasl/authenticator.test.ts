@@ -202,6 +202,23 @@ describe('authentication', () => {
     },
   );
 
+  scenario(
+    'a rejected token is retriable only if it has expired during the authentication',
+    async ({ simulation, broker, open }) => {
+      const { clock } = simulation.scheduler;
+      const rejection = newSaslAuthenticateResponse({ errorCode: ErrorCode.SASL_AUTHENTICATION_FAILED });
+      broker.on(
+        AUTHENTICATE,
+        (_message, _version, reply) => void clock.setTimer(100, () => reply(rejection)),
+      );
+      const openFor = (ms: number): Promise<KafkaConnection> =>
+        open({ mechanism: 'OAUTHBEARER', token: () => ({ value: 'token', expiresAt: clock.now() + ms }) });
+      await assert.rejects(openFor(50), { code: 'CONNECTION_FAILED', retriable: true });
+      for (const ms of [-1, 60_000])
+        await assert.rejects(openFor(ms), { code: 'SASL_AUTHENTICATION_FAILED', retriable: false });
+    },
+  );
+
   scenario('fails with a retriable error if the token callback throws', async ({ open }) => {
     const token = (): OauthToken => {
       throw new Error('the identity provider is down');

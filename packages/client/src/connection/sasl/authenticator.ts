@@ -113,7 +113,9 @@ export class Authenticator {
    */
   async authenticate(connection: KafkaConnection): Promise<number> {
     const { host, port } = connection.options;
+    const startedAt = this.#clock.now();
     const sasl = await this.#createExchange(`${host}:${port}`);
+    const expiresAt = this.#token?.expiresAt ?? Infinity;
     await this.#handshake(connection);
     const versions = connection.versions!;
     const { apiKey, lowestVersion: min, highestVersion: max } = saslAuthenticateRequest;
@@ -141,6 +143,12 @@ export class Authenticator {
         newSaslAuthenticateRequest({ authBytes: message }),
         version,
       );
+      // A process can be suspended for longer than a token lasts. The next attempt gets a new token.
+      if (response.errorCode !== 0 && startedAt < expiresAt && expiresAt <= this.#clock.now())
+        throw clientError('CONNECTION_FAILED', 'the OAUTHBEARER token expired during the authentication', {
+          broker: connection.name,
+          retriable: true,
+        });
       if (response.errorCode !== 0)
         throw this.#authenticationError(connection, response.errorCode, response.errorMessage);
       lifetime = response.sessionLifetimeMs;
