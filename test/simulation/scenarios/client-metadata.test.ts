@@ -24,6 +24,17 @@ test('an idle producer uses the current partition count for its next records', (
     assert.deepEqual(await partitionsOfKeys(idle), await partitionsOfKeys(world.connect().producer()));
   }));
 
+test('closing a client that waits for a missing topic leaves no timer', () =>
+  simulate({ config: ['auto.create.topics.enable=false'] }, async (world) => {
+    const process = world.spawn();
+    const kafka = process.connect();
+    const lookup = assert.rejects(kafka.producer().partitionsFor('missing'), { code: 'CLOSED' });
+    await world.sleep(10 * SECOND);
+    await kafka.close();
+    await lookup;
+    assert.equal(process.timers, 0);
+  }));
+
 test('a producer sends keyless records to a topic that was recreated with fewer partitions', () =>
   simulate({}, async (world) => {
     const { admin } = world.connect();

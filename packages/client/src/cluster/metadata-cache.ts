@@ -410,7 +410,7 @@ export class TopicLookup {
       );
       if (stale.length === 0) break;
       const delay = backoff(retryBackoff, attempts, random);
-      await waitFor(cancellableSleep({ clock }, delay, undefined, 'Metadata'), waitOptions);
+      await waitFor(cancellableSleep({ clock, closed }, delay, signal, 'Metadata'), waitOptions);
     }
     const { topics } = this.#metadata.image;
     const found = new Map<string, TopicInfo>();
