@@ -155,6 +155,11 @@ export const INTENDED: readonly IntendedDifference[] = [
     path: '.errorCode',
     reason: 'Same as for other corrupt batches.',
   },
+  {
+    step: 'batches: a max timestamp of 2^60',
+    path: '.baseOffset',
+    reason: 'Kafka has stored the two preceding batches, whose timestamps Moldau rejects.',
+  },
   ...['a base timestamp of 2^60', 'a base timestamp of -2^60', 'fetch malformed'].map((step) => ({
     step: `batches: ${step}`,
     path: 'responses',

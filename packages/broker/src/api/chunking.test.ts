@@ -90,10 +90,14 @@ test('a small request reaches its handler unchanged', async () => {
   assert.equal(chunks[0], topics);
 });
 
-test('with rejectsDuplicates, a duplicate is passed twice in the same chunk', async () => {
+test('with rejectsDuplicates, the first occurrence of a duplicate is passed twice in one chunk', async () => {
   const spec: ChunkSpec = { levels: BY_PARTITION.levels.slice(0, 1), size: 2, rejectsDuplicates: true };
-  const named = ['a', 'b', 'c', 'a', 'd', 'a'].map((name) => ({ name, partitions: [] }));
+  const named = ['a', 'b', 'c', 'a', 'd', 'a'].map((name, index) => ({
+    name,
+    partitions: [{ index, value: 0 }],
+  }));
   const { chunks } = await runChunked(spec, { topics: named });
+  assert.deepEqual(chunks[0]!.slice(0, 2), [named[0], named[0]]);
   assert.deepEqual(
     chunks.map((chunk) => chunk.map(({ name }) => name)),
     [

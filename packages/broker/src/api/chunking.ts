@@ -42,8 +42,8 @@ export interface ChunkSpec {
    */
   readonly innerField?: string;
   /**
-   * True if the handler rejects duplicates. A duplicated element is then passed to the handler exactly twice,
-   * so that the handler can detect it. By default, only the last occurrence of the element is passed.
+   * True if the handler rejects duplicates. The first occurrence of a duplicated element is then passed to the
+   * handler exactly twice, so that the handler can detect it. By default, only the last occurrence is passed.
    */
   readonly rejectsDuplicates?: boolean;
   /**
@@ -197,7 +197,9 @@ function* deduplicate(
     if (index % ELEMENTS_PER_STEP === ELEMENTS_PER_STEP - 1) yield;
     const key = keyFields === undefined ? into.size : elementKey(element, keyFields);
     if (childLevel === undefined || !Array.isArray((element as Struct)[childLevel.requestField])) {
-      into.set(key, spec.rejectsDuplicates === true && into.has(key) ? new Duplicate(element) : element);
+      const first = into.get(key);
+      if (spec.rejectsDuplicates !== true || !into.has(key)) into.set(key, element);
+      else if (!(first instanceof Duplicate)) into.set(key, new Duplicate(first));
       continue;
     }
     const existing = into.get(key);
