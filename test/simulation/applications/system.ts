@@ -53,7 +53,8 @@ const PROGRESS_BOUND_MS = 7 * MINUTE;
 const SETTLE_BOUND_MS = HOUR;
 /** How long after the end of a fault it may still cause errors. */
 const RECOVERY_MS = MINUTE;
-const AUTHENTICATION = /authenticat/i;
+/** Excludes the hint that a lost connection can carry. */
+const AUTHENTICATION = /(?<!If the cluster requires )authenticat/i;
 const REGISTRY_AUTHENTICATION = /The schemas topic is unavailable: SASL_AUTHENTICATION_FAILED/;
 const KEYS = 24;
 const SCHEMA_VERSIONS = 4;
