@@ -41,6 +41,8 @@ interface DeploymentOptions {
   readonly replicas: number;
   readonly world: World;
   readonly journal: Journal;
+  /** How long timers and connections may remain after close(), in ms. */
+  readonly lingerMs: number;
   start(instance: Instance): Application | Promise<Application>;
   isExpected(error: unknown, instance: Instance): boolean;
   onExit(instance: Instance): void;
@@ -150,7 +152,8 @@ export class Deployment {
       if (application === undefined || !this.instances.has(instance)) return;
       await world.within(TERMINATION_GRACE_MS, application.close());
       await world.sleep(SECOND / 10);
-      if (instance.handlers === 0 && process.timers + process.connections > 0)
+      const isClean = (): boolean => instance.handlers > 0 || process.timers + process.connections === 0;
+      if (!(await world.until(this.#options.lingerMs, isClean)))
         journal.fail(
           `leak: ${this.name} has ${process.timers} timers and ${process.connections} connections after close()`,
         );

@@ -234,6 +234,8 @@ export class System {
       replicas,
       world,
       journal,
+      // The registry client is not part of the Kafka client. Its request runs until it has timed out.
+      lingerMs: plan.format === 'json' ? 0 : MINUTE,
       start: (instance) => {
         const { process } = instance;
         this.#startCredentials.set(instance, this.credentials.current);
