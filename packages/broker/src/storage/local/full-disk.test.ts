@@ -164,3 +164,12 @@ it('deletes a small WAL file at startup only once the checkpoint that replaces i
     assert.deepEqual(await readAll(fixture, await fixture.open()), range(0, 5));
   }
 });
+
+it('stops the engine if the reserve fails to grow in the background', async () => {
+  const fixture = await LocalLogFixture.start(CONFIG);
+  const log = await fixture.open();
+  fixture.disk.faults.fail({ operation: 'resize', path: '/reserve' });
+  appendMany(log, 45, { size: KB });
+  await fixture.runFor(20);
+  assert.equal(fixture.fatal.length, 1);
+});

@@ -406,6 +406,7 @@ export class LocalLogStore implements LogStore {
     this.#wal.onCheckpointMayBeDue = () => this.#checkpointer.startDueWork();
     this.#wal.isDiskFull = () => this.isDiskFull;
     this.#reserve.onUsed = (cause) => this.#diskState.writeFailed(cause);
+    this.#reserve.onFailed = (error) => this.#diskState.writeFailed(error);
     this.#diskState.onProbe = async () => {
       await this.#wal.deleteUnusedFiles();
       const hasReserve = await this.#reserve.refill(this.#pendingBytes);

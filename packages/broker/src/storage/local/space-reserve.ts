@@ -31,6 +31,8 @@ export class SpaceReserve {
   readonly dataDisk: Disk;
   /** Called when a call has run out of space and is about to use the reserve. */
   onUsed: (cause: DiskError) => void = () => {};
+  /** Called when a refill in the background has failed. */
+  onFailed: (error: unknown) => void = () => {};
   readonly #disk: Disk;
   readonly #path: string;
   readonly #marginBytes: number;
@@ -86,14 +88,11 @@ export class SpaceReserve {
     });
   }
 
-  /**
-   * Starts a `refill` before `covers` turns false, so that commits rarely wait for one. A failure is ignored.
-   * The commit that needs the space calls `refill` and reports the error.
-   */
+  /** Starts a `refill` before `covers` turns false, so that commits rarely wait for one. */
   refillInBackground(pendingBytes: number): void {
     if (this.covers(pendingBytes + this.#marginBytes / 8)) return;
     this.#backgroundRefill ??= this.refill(pendingBytes)
-      .catch(() => {})
+      .catch((error: unknown) => this.onFailed(error))
       .finally(() => (this.#backgroundRefill = undefined));
   }
 
