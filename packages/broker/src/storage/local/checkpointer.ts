@@ -249,6 +249,7 @@ export class Checkpointer {
         this.changed = false;
         this.#removed = this.#removed.filter((removed) => removed.sequence > walSequence);
         await wal.ensureDirectory();
+        await wal.syncRetained();
         await writeCheckpoint(disk, directory, {
           walSequence,
           walEpoch: wal.epochFloor(walSequence),

@@ -61,7 +61,7 @@ export async function recoverStore(
   const scanned = await recovery.replay(from);
   const carried = await recovery.finish(options.config.maxFlushedAtStartup);
   const live = scanned.files.filter(({ epoch }) => epoch >= from.fromEpoch);
-  recovery.deferInaccessible({ ...from, toSequence: recovery.lastSequence, files: live.map(walFileNameOf) });
+  await recovery.deferInaccessible(from, live);
   const { partitions, frames } = recovery;
   const recoveredDeferred = await recoverDeferred(options, partitions);
   const { nextSequence: walSequence, nextEpoch: walEpoch, nextFileNumber } = scanned;

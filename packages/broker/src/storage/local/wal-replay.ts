@@ -9,7 +9,7 @@
 //                                    ^ truncated, then rewritten from the frames
 //
 // Invariants:
-// - All replayed data is already durable.
+// - A replayed frame may be only in the page cache. It is synced before a checkpoint refers to it.
 // - Replayed batches must continue the log exactly, in both position and offset. Anything else is corruption.
 // - Segments are not truncated until the log is synced, because later frames may refer to their trailing
 //   bytes.
@@ -31,9 +31,10 @@ import type { LogState } from './partition/log-state.ts';
 import { offsetName, partitionDirectoryName } from './partition/partition-files.ts';
 import { FilePool } from './segment/file-pool.ts';
 import { ReadCache } from './segment/read-cache.ts';
-import { WAL_DIRECTORY } from './wal/wal-files.ts';
+import { WAL_DIRECTORY, type WalFile, walFileNameOf } from './wal/wal-files.ts';
 import type { FrameSection } from './wal/wal-frame.ts';
 import {
+  type FrameLocation,
   matchesFrameEntry,
   type ScannedFrame,
   scanWal,
@@ -125,6 +126,13 @@ async function rewriteDirectWrite(log: LogState, section: SegmentSection): Promi
   await segment.log.write([bytes], section.position);
 }
 
+/** Writes a frame again, for the same reason as `rewriteDirectWrite`. */
+async function rewriteFrame({ file, position, length }: FrameLocation): Promise<void> {
+  const bytes = new Uint8Array(length);
+  await file.read(bytes, position);
+  await file.write([bytes], position);
+}
+
 /** Flushing is mostly waiting for the disk, so several partitions are flushed concurrently. */
 const FLUSH_CONCURRENCY = 16;
 
@@ -175,6 +183,7 @@ export class WalReplay {
   readonly #context: LogContext;
   /** The direct writes of the last frame. No later frame confirms that their fsync succeeded. */
   readonly #lastDirectWrites = new Map<LocalPartitionLog, SegmentSection>();
+  #lastFrame: FrameLocation | undefined;
   /** True if a direct write has failed verification. */
   #hasInvalidDirectWrite = false;
   /** Direct writes whose data is lost, with the reason. */
@@ -254,10 +263,21 @@ export class WalReplay {
     return this.#logs.get(key)?.isInaccessible === true;
   }
 
-  /** Records that the inaccessible partitions need `range`. Call after `finish`. */
-  deferInaccessible(range: WalRange): void {
-    for (const [key, log] of this.#logs) {
-      if (!log.isInaccessible) continue;
+  /**
+   * Records that the inaccessible partitions need the replayed frames, which are in `files`. Call after
+   * `finish`.
+   * @throws DiskError
+   */
+  async deferInaccessible(
+    from: Pick<WalRange, 'fromSequence' | 'fromEpoch'>,
+    files: readonly WalFile[],
+  ): Promise<void> {
+    const inaccessible = [...this.#logs].filter(([, log]) => log.isInaccessible);
+    if (inaccessible.length === 0) return;
+    if (this.#lastFrame !== undefined) await rewriteFrame(this.#lastFrame);
+    for (const { file } of files) await file.sync();
+    const range = { ...from, toSequence: this.lastSequence, files: files.map(walFileNameOf) };
+    for (const [key, log] of inaccessible) {
       log.deferRecovery(range);
       this.partitions.set(key, log.state.checkpoint);
     }
@@ -279,8 +299,9 @@ export class WalReplay {
     }
   }
 
-  async #replayFrame({ header, body, partitions }: ScannedFrame): Promise<void> {
+  async #replayFrame({ header, body, partitions, location }: ScannedFrame): Promise<void> {
     let at = 0;
+    this.#lastFrame = location;
     this.frames += 1;
     this.lastSequence = header.sequence;
     // A deferred recovery cannot tell which frame was the last before the crash.

@@ -236,6 +236,22 @@ describe('a partition with inaccessible files', () => {
     });
   }
 
+  for (const isRestarted of [true, false]) {
+    const condition = isRestarted ? 'by a recovery' : 'by a checkpoint';
+    it(`survives a power failure after unsynced frames were retained ${condition}`, async () => {
+      for (let seed = 1; seed <= 4; seed++) {
+        const fixture = await LocalLogFixture.start({ ...SMALL_WAL, durability: 'os' }, seed);
+        appendMany(await fixture.open(), 20, { size: KB });
+        await fixture.runFor(20);
+        deny(fixture);
+        await (isRestarted ? fixture.kill() : fixture.run(fixture.store.close()));
+        fixture.disk.faults.clear();
+        await fixture.powerCut();
+        assert.deepEqual(await readAll(fixture, await fixture.open()), range(0, 20));
+      }
+    });
+  }
+
   it('stays offline if its retained WAL files were deleted', async () => {
     const fixture = await killed();
     deny(fixture);

@@ -203,6 +203,14 @@ export class WalFiles {
   }
 
   /**
+   * Makes the retained frames durable, if commits do not.
+   * @throws DiskError
+   */
+  async syncRetained(): Promise<void> {
+    if (this.#config.durability === 'os') for (const { file } of this.#retained) await file.sync();
+  }
+
+  /**
    * Deletes the large files that are not in use, to free disk space.
    * @throws DiskError
    */

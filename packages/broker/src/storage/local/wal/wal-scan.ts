@@ -90,6 +90,13 @@ export interface ScannedFrame {
   readonly body: Uint8Array;
   /** The partition ID for each `walNumber` in the frame. */
   readonly partitions: ReadonlyMap<number, PartitionId>;
+  readonly location: FrameLocation;
+}
+
+export interface FrameLocation {
+  readonly file: DiskFile;
+  readonly position: number;
+  readonly length: number;
 }
 
 export interface WalScanOptions {
@@ -262,16 +269,17 @@ class WalScan {
     while (header !== undefined && header.epoch === file.first!.epoch && header.sequence < endSequence) {
       if (previous !== 0 && header.sequence !== previous + 1) break;
       for (const [walNumber, id] of header.definitions) partitions.set(walNumber, id);
+      const location = { file: file.file, position, length: header.headerBytes + header.bodyBytes };
       if (header.sequence >= this.expectedSequence) {
         if (header.sequence !== this.expectedSequence) break;
         const body = await this.#readBody(file, position, header, partitions);
         if (body === undefined) return position;
         this.expectedSequence += 1;
         this.#failure = undefined;
-        await this.#options.onFrame({ header, body, partitions });
+        await this.#options.onFrame({ header, body, partitions, location });
       }
       previous = header.sequence;
-      position += alignUp(header.headerBytes + header.bodyBytes);
+      position += alignUp(location.length);
       header = position < file.capacity ? await readHeader(file.file, position, file.capacity) : undefined;
     }
     return position;
