@@ -113,8 +113,9 @@ export class ProcessingWatchdog<W> {
     const overdue: [W, number][] = [];
     for (const [task, startedAt] of this.#startedAt) {
       if (this.#reported.has(task)) continue;
-      if (now - startedAt < this.#thresholdMs) {
-        nextCheckMs = startedAt + this.#thresholdMs - now;
+      const remainingMs = startedAt + this.#thresholdMs - now;
+      if (remainingMs > 0) {
+        nextCheckMs = remainingMs;
         break;
       }
       this.#reported.add(task);
