@@ -17,6 +17,7 @@ import { Loggers } from './rest/loggers.ts';
 import { createRestApp } from './rest/rest-app.ts';
 import { createRoutes } from './rest/routes.ts';
 import { runConnectors } from './run-connectors.ts';
+import { CompactedTopic } from './worker/compacted-topic.ts';
 import { configRecord } from './worker/config-store.ts';
 
 const testDb = await testDatabase('sink_timers');
@@ -62,6 +63,35 @@ test('a sink retries at most a minute apart, logs once a minute, and fails after
     assert.match(worker.taskState('shop', 0)!.trace!, /Retrying timed out/);
     assert(attempts.slice(1).every((at, index) => at - attempts[index]! <= 1.2 * MINUTE));
     assert([2, 3, 4].includes(countLogged(simulation, 'sink.retrying')));
+  }));
+
+test('a worker reports a failed task although it cannot write to the status topic', () =>
+  SimulatedConnect.run(async (simulation) => {
+    let isBroken = false;
+    const worker = await startSink(simulation, async () => assert.ok(!isBroken, 'the destination is gone'));
+    await simulation.sleep(10 * SECOND);
+    const set = { 'max.message.bytes': '100' };
+    await simulation.kafka.admin.configs.alter({ type: 'topic', name: 'connect-status', set });
+    isBroken = true;
+    await simulation.produce('clicks', 2);
+    await simulation.sleep(10 * SECOND);
+    assert.equal(worker.states.task('shop', 0)?.state, 'RUNNING');
+    assert.equal(worker.taskState('shop', 0)?.state, 'FAILED');
+  }));
+
+test('opening an internal topic fails if its consumer stalls before the end', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const spec = { topic: 'configs', partitions: 1 };
+    const producer = simulation.kafka.producer();
+    const written = await CompactedTopic.open(simulation.kafka, producer, spec, () => {});
+    // One fetch returns only the first of them.
+    for (const key of 'abcdef') await written.write([key, key.repeat(900_000)]);
+    const { cluster } = simulation;
+    const disconnect = (): void => cluster.network.partition('worker', cluster.address().host);
+    const kafka = simulation.connect('worker');
+    await assert.rejects(CompactedTopic.open(kafka, kafka.producer(), spec, disconnect), {
+      message: /^Cannot read the topic configs to its end: /,
+    });
   }));
 
 test('a sink commits periodically, and is stalled when its commits have failed for a minute', async () => {

@@ -37,7 +37,7 @@ async function startWorker(
   return {
     ended: worker.ended,
     status() {
-      const { state = 'UNASSIGNED', trace } = worker.states.task(name, 0) ?? {};
+      const { state = 'UNASSIGNED', trace } = worker.taskState(name, 0) ?? {};
       return { state: state === 'FAILED' ? 'failed' : state, reason: trace ?? '' };
     },
     setPaused: (paused) => worker.writeConfigs(targetRecord(name, paused ? 'PAUSED' : 'STARTED')),

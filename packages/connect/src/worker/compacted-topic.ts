@@ -8,6 +8,7 @@
 // - Records are applied in partition order. Existing records are applied before open() resolves.
 
 import { type Consumer, type Kafka, KafkaError, type Producer } from '@moldau/client';
+import type { Clock } from '@moldau/runtime';
 
 export interface CompactedTopicSpec {
   readonly topic: string;
@@ -35,12 +36,15 @@ interface Waiter {
 }
 
 const MAX_POLL_RECORDS = 1000;
+/** How often readToEnd() checks whether its consumer is stalled. */
+const STALL_CHECK_MS = 30_000;
 
 export class CompactedTopic {
   readonly topic: string;
   readonly partitions: number;
   /** Settles when the read loop stops. Resolves after close(), and rejects if the read loop fails. */
   readonly ended: Promise<void>;
+  readonly #clock: Clock;
   readonly #producer: Producer;
   readonly #consumer: Consumer;
   readonly #onRecord: RecordHandler;
@@ -59,6 +63,7 @@ export class CompactedTopic {
   ) {
     this.topic = topic;
     this.partitions = partitions;
+    this.#clock = kafka.cluster.clock;
     this.#producer = producer;
     this.#onRecord = onRecord;
     this.#consumer = kafka.consumer({
@@ -108,7 +113,7 @@ export class CompactedTopic {
   /**
    * Resolves when all records up to the topic's current end offsets have been applied.
    *
-   * @throws KafkaError if the offsets cannot be listed
+   * @throws KafkaError if the offsets cannot be listed, or an Error if the records cannot be fetched
    */
   async readToEnd(): Promise<void> {
     const topicPartitions = Array.from({ length: this.partitions }, (_, partition) => ({
@@ -121,7 +126,25 @@ export class CompactedTopic {
     ]);
     const begin = new Map(begins.map(({ partition, offset }) => [partition, offset]));
     const nonEmpty = ends.filter(({ partition, offset }) => offset > (begin.get(partition) ?? 0));
-    await Promise.all(nonEmpty.map(({ partition, offset }) => this.#waitForOffset(partition, offset)));
+    await this.#unlessStalled(
+      Promise.all(nonEmpty.map(({ partition, offset }) => this.#waitForOffset(partition, offset))),
+    );
+  }
+
+  /** The consumer retries forever, for example with a rejected password, and nothing else would report it. */
+  async #unlessStalled(reading: Promise<unknown>): Promise<void> {
+    const stalled = Promise.withResolvers<never>();
+    const check = (): void => {
+      const { status } = this.#consumer;
+      if (status.state !== 'stalled') timer = this.#clock.setTimer(STALL_CHECK_MS, check);
+      else stalled.reject(new Error(`Cannot read the topic ${this.topic} to its end: ${status.reason}`));
+    };
+    let timer = this.#clock.setTimer(STALL_CHECK_MS, check);
+    try {
+      await Promise.race([reading, stalled.promise]);
+    } finally {
+      timer.cancel();
+    }
   }
 
   #waitForOffset(partition: number, next: number): Promise<void> {
