@@ -42,8 +42,8 @@ export interface ChunkSpec {
    */
   readonly innerField?: string;
   /**
-   * True if the handler rejects duplicates. The first occurrence of a duplicated element is then passed to the
-   * handler exactly twice, so that the handler can detect it. By default, only the last occurrence is passed.
+   * True if the handler rejects duplicates. The first occurrence of a duplicated element is then passed
+   * exactly twice, so that the handler can detect it. By default, only the last occurrence is passed.
    */
   readonly rejectsDuplicates?: boolean;
   /**
