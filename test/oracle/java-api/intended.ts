@@ -22,8 +22,8 @@ export const INTENDED: readonly IntendedDifference[] = [
       'Moldau has no KRaft quorum. The calls throw the same exception as on Kafka with a static quorum.',
   },
   {
-    pattern: /^describeMetadataQuorum.*\tCONTROLLER\tPLAINTEXT$/,
-    reason: 'Moldau has no controller listener and reports the listener of the broker.',
+    pattern: /^describeMetadataQuorum\.quorumInfo\.nodes\[0\]\.endpoints(\.size|\[1\]|.*\tCONTROLLER\tIN$)/,
+    reason: 'Moldau has no controller listener and reports the listeners of the broker.',
   },
   {
     pattern: /^describeConfigs broker\.entries(\[moldau\.|\.size)/,
