@@ -103,7 +103,6 @@ export class ConnectWorker {
   #offsetKeeper!: OffsetKeeper;
   #timer: Timer | undefined;
   #closing = false;
-  #hasLastWriteFailed = false;
   /** True if a call of `#reconcile` is scheduled. */
   #reconcileScheduled = false;
 
@@ -181,12 +180,11 @@ export class ConnectWorker {
 
   /**
    * Returns the stored status of a task. While Kafka is unreachable or rejects the worker, the status topic
-   * cannot record that a task is stalled or has failed. A task of this worker then reports its own status.
+   * cannot record that a task is stalled or has failed. Such a task of this worker reports its own status.
    */
   taskState(connector: string, task: number): StoredState | undefined {
     const local = this.#tasks.get({ connector, task });
-    if (local !== undefined && (local.condition === 'stalled' || this.#hasLastWriteFailed))
-      return this.#liveState(local);
+    if (local?.condition === 'stalled' || local?.state === 'FAILED') return this.#liveState(local);
     return this.#lostState(connector, task) ?? this.states.task(connector, task);
   }
 
@@ -393,10 +391,8 @@ export class ConnectWorker {
     this.#keysBeingWritten.add(name);
     try {
       await topic.write(record);
-      this.#hasLastWriteFailed = false;
       this.#scheduleReconcile();
     } catch (error) {
-      this.#hasLastWriteFailed = true;
       if (!this.#closing)
         this.#logger.warn(
           { event: 'worker.write_failed', topic: topic.topic, reason: errorMessage(error) },
