@@ -264,3 +264,13 @@ describe('a partition with inaccessible files', () => {
     await assertOthersServe(fixture);
   });
 });
+
+it('retention fails with a LogError if the segments cannot be listed', async () => {
+  const fixture = await LocalLogFixture.start();
+  appendMany(await fixture.open(), 20);
+  await fixture.runFor(20);
+  await fixture.reopen();
+  const log = await fixture.open();
+  fixture.disk.faults.fail({ operation: 'metadata', path: '/topic-0' });
+  await assert.rejects(fixture.run(log.applyRetention(0)), { name: 'LogError', code: 'IO' });
+});

@@ -32,7 +32,7 @@ import type { Segment } from '../segment/segment.ts';
 import type { DirectTarget, DirectWrite } from '../wal/group-commit.ts';
 import { runUnlessOffline } from './corruption.ts';
 import { LogState } from './log-state.ts';
-import { findByTimestamp, findMaxTimestamp, readLog } from './partition-reader.ts';
+import { findByTimestamp, findMaxTimestamp, readLog, readError } from './partition-reader.ts';
 import { PartitionWriter, syncPartition } from './partition-writer.ts';
 import { dropSegments, findRetentionStart, hasSegmentBelowStart, rollIfAllDeleted } from './retention.ts';
 
@@ -282,7 +282,9 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
 
   async applyRetention(nowMs: number): Promise<number> {
     if (this.state.closed) return 0;
-    const start = await findRetentionStart(this.state, nowMs);
+    const start = await findRetentionStart(this.state, nowMs).catch((error: unknown) => {
+      throw readError(this.state, error);
+    });
     if (start > this.startOffset) await this.#moveStart(start);
     return this.#dropBelowStart();
   }

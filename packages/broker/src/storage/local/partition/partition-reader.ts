@@ -60,7 +60,7 @@ async function readOrTakeOffline(log: LogState, offset: number, limits: ReadLimi
   });
 }
 
-function readError({ directory }: LogState, cause: unknown): LogError {
+export function readError({ directory }: LogState, cause: unknown): LogError {
   if (cause instanceof LogError) return cause;
   return new LogError('IO', `Cannot read ${directory}: ${(cause as Error).message}`, { cause });
 }
