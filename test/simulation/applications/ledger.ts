@@ -128,6 +128,17 @@ export class Ledger {
       );
   }
 
+  /**
+   * Returns whether the writer may have chosen a partition that the recreated topic lacks. As with Java's
+   * producer, such a send fails after its delivery timeout.
+   */
+  mayTargetRemovedPartition({ topic, key, sentAtMs }: Entry): boolean {
+    const hash = murmur2(Buffer.from(key)) & 0x7fffffff;
+    const isRemoved = ({ count, untilMs }: PartitionCount): boolean =>
+      sentAtMs <= untilMs + STALE_METADATA_MS && hash % count >= this.countPartitions(topic);
+    return this.#counts.get(topic)!.some(isRemoved);
+  }
+
   /** Records where the writer or a reader has seen the record. */
   locate(entry: Entry, { partition, offset }: Position): void {
     if (!this.#isIdempotent) return void (entry.position ??= { partition, offset });

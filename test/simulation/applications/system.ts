@@ -303,7 +303,8 @@ export class System {
       entry.state = 'failed';
       if (instance.isStopping) return;
       // The application survives a send that fails because of a fault, so the client must recover by itself.
-      const isExplained = entry.sentAtMs < this.#disturbedUntilMs + RECOVERY_MS;
+      const isExplained =
+        entry.sentAtMs < this.#disturbedUntilMs + RECOVERY_MS || this.ledger.mayTargetRemovedPartition(entry);
       const isFatal = (error instanceof KafkaError && error.fatal) || AUTHENTICATION.test(formatError(error));
       if (!isExplained || isFatal) this.writer.crash(instance, error);
       else this.journal.note(`record ${entry.id} fails with ${formatError(error)}`);
