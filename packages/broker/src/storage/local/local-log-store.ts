@@ -286,7 +286,8 @@ export class LocalLogStore implements LogStore {
       );
     } else {
       try {
-        await replayInto(log.state, observer);
+        // A partition stays offline until the next startup, so a single error of the device must not decide.
+        await replayInto(log.state, observer).catch(() => replayInto(log.state, observer));
         this.#carried?.applyTo(key, log, observer);
       } catch (error) {
         // Take only this partition offline.

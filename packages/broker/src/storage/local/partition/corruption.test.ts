@@ -252,6 +252,22 @@ describe('a partition with inaccessible files', () => {
     });
   }
 
+  for (const operation of ['open', 'read', 'metadata'] as const) {
+    it(`stays online if one ${operation} operation fails during startup`, async () => {
+      for (let after = 0; after < 12; after++) {
+        const fixture = await LocalLogFixture.start();
+        appendMany(await fixture.open(), 20);
+        await fixture.runFor(20);
+        fixture.disk.faults.fail({ operation, path: '/topic-0/', after });
+        await fixture.kill();
+        const log = await fixture.open();
+        fixture.disk.faults.clear();
+        assert.equal(log.offlineError, undefined);
+        assert.deepEqual(await readAll(fixture, log), range(0, 20));
+      }
+    });
+  }
+
   it('stays offline if its retained WAL files were deleted', async () => {
     const fixture = await killed();
     deny(fixture);

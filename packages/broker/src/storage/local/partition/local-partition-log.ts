@@ -412,7 +412,7 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
 
 /**
  * Rebuilds an observer's state when a log is opened. Restores the newest usable snapshot and replays the
- * batches after it.
+ * batches after it. Can be repeated after a failure, because it resets the observer first.
  * @throws LogError `CORRUPT` or `IO`
  */
 export async function replayInto(log: LogState, observer: LogObserver): Promise<void> {
