@@ -7,6 +7,7 @@ import {
   type MetadataRequest,
   type MetadataResponse,
 } from '@moldau/protocol/messages/metadata';
+import { CooperativeScheduler } from '@moldau/primitives';
 import { SimulatedClock } from '@moldau/runtime/simulated';
 import { defineApi } from '../api/define-api.ts';
 import { createAnonymousAuthenticator } from '../security/sasl/authenticator.ts';
@@ -22,7 +23,10 @@ const broker = {
 } as unknown as BrokerContext;
 
 /** Dispatches a frame. Returns the request that the handler saw, the response bytes, or the failure. */
-function dispatchFrame(frame: Buffer): { received?: MetadataRequest; response?: Buffer; failure?: Error } {
+function dispatchFrame(
+  frame: Buffer,
+  scheduler?: CooperativeScheduler,
+): { received?: MetadataRequest; response?: Buffer; failure?: Error } {
   const outcome: ReturnType<typeof dispatchFrame> = {};
   const api = defineApi<MetadataRequest, MetadataResponse>({
     request: metadataRequest,
@@ -32,7 +36,10 @@ function dispatchFrame(frame: Buffer): { received?: MetadataRequest; response?: 
       return newMetadataResponse({});
     },
   });
-  new Dispatcher(broker, new Map([[metadataRequest.apiKey, api]])).dispatch(
+  new Dispatcher(
+    { ...broker, ...(scheduler && { scheduler }) },
+    new Map([[metadataRequest.apiKey, api]]),
+  ).dispatch(
     { frame, memory: undefined },
     {
       clientHost: '/127.0.0.1',
@@ -72,6 +79,19 @@ test('ignores trailing bytes, which librdkafka sends when it requests all topics
   assert.equal(failure, undefined);
   assert.equal(received?.topics, null);
   assert.ok(response !== undefined);
+});
+
+test('a request of many kilobytes waits if the time slice is used up, and a small one does not', async () => {
+  const deferred: (() => void)[] = [];
+  const scheduler = new CooperativeScheduler({ monotonic: () => 0, defer: (next) => deferred.push(next) }, 0);
+  const small = metadataFrame(0, 1, 0, 0);
+  const large = dispatchFrame(Buffer.concat([small, Buffer.alloc(10_000)]), scheduler);
+  assert.ok(dispatchFrame(small, scheduler).response);
+  await new Promise(setImmediate);
+  assert.equal(large.received, undefined);
+  deferred.shift()!();
+  await new Promise(setImmediate);
+  assert.ok(large.response);
 });
 
 test('a truncated request closes the connection', () => {

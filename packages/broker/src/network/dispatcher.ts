@@ -276,6 +276,8 @@ export class RunningRequest implements RequestContext {
 const LENGTH_SIZE = 4;
 /** The API key, version and correlation ID, which are the same in all header versions. */
 const FIXED_HEADER_SIZE = 8;
+/** A request up to this size is decoded even if the time slice is used up. */
+const MAX_UNSCHEDULED_BYTES = 8 * 1024;
 
 /** The client sent an invalid request. The connection must be closed. */
 export class InvalidRequestError extends Error {
@@ -343,7 +345,9 @@ export class Dispatcher {
     }
     let handled: HandledRequest | Promise<HandledRequest>;
     try {
-      handled = this.#decodeAndHandle(received, channel);
+      handled =
+        this.#awaitTurn(received, connection)?.then(() => this.#decodeAndHandle(received, channel)) ??
+        this.#decodeAndHandle(received, channel);
     } catch (error) {
       fail(error as Error);
       return;
@@ -356,6 +360,16 @@ export class Dispatcher {
       .then((decoded) => this.#finish(decoded, channel, respond, fail), fail)
       .then(() => void this.#decoding.delete(connection));
     this.#decoding.set(connection, pending);
+  }
+
+  /**
+   * Returns a promise if the request must wait for a time slice. A request below MAX_SYNC_ELEMENTS is decoded
+   * in one step, but many connections can each deliver one in the same event loop iteration. The size of a
+   * Produce request says nothing about this cost, because its records are not decoded.
+   */
+  #awaitTurn({ frame }: ReceivedFrame, connection: ClientConnection): Promise<void> | undefined {
+    if (frame.length <= MAX_UNSCHEDULED_BYTES || frame.readInt16BE(0) === ApiKey.Produce) return undefined;
+    return this.#broker.scheduler.yieldIfNeeded(connection);
   }
 
   #finish(handled: HandledRequest, channel: RequestChannel, respond: Respond, fail: Fail): void {
