@@ -20,7 +20,6 @@ import {
   type CreateTopicsRequest,
   createTopicsResponse,
   type CreateTopicsResponse,
-  newCreatableTopicConfigs,
   newCreatableTopicResult,
   newCreateTopicsResponse,
 } from '@moldau/protocol/messages/create-topics';
@@ -134,10 +133,7 @@ function toCreatableTopicResult(topic: CreatedTopic): CreatableTopicResult {
     numPartitions: topic.numPartitions ?? -1,
     replicationFactor: topic.replicationFactor ?? -1,
     // The Java admin client does not accept null `configs` for a created topic.
-    configs:
-      topic.configs?.map(({ name, value, readOnly, configSource, isSensitive }) =>
-        newCreatableTopicConfigs({ name, value, readOnly, configSource, isSensitive }),
-      ) ?? [],
+    configs: [...(topic.configs ?? [])],
   });
 }
 

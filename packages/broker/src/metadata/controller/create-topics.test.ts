@@ -55,6 +55,21 @@ function create(
 }
 
 describe('CreateTopics', () => {
+  it('resolves the configs once for topics that have the same ones', () => {
+    const retention = (value: string) => ({ configs: [{ name: 'retention.ms', value }] });
+    const { response } = create(createCluster(1), [
+      topicSpec('a', retention('5')),
+      topicSpec('b', retention('5')),
+      topicSpec('c', retention('6')),
+      topicSpec('d', retention('never')),
+    ]);
+    assert(response[0]!.configs === response[1]!.configs);
+    assert.deepEqual(
+      response.map(({ configs }) => configs?.find(({ name }) => name === 'retention.ms')?.value),
+      ['5', '5', '6', undefined],
+    );
+  });
+
   it('creates a topic with the default partition count and returns its configs', () => {
     const { image, response } = create(
       createCluster(1),

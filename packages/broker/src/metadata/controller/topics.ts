@@ -82,7 +82,7 @@ export function createTopics(
       topicId: change.id,
       numPartitions: change.partitions.length,
       replicationFactor: (change.partitions[0] as PartitionImage).replicas.length,
-      configs: describeTopic(new Map(Object.entries(change.configs)), creation.layers),
+      configs: creation.describe(change),
     };
   });
   return { changes: context.validateOnly ? [] : creation.created, response };
@@ -103,10 +103,12 @@ export function countRequestedPartitions(
   return isSchemasTopic(config, name) ? 1 : config.numPartitions;
 }
 
+const configsKey = (entries: readonly (readonly [string, string])[]): string => JSON.stringify(entries);
+
 /** The state of one CreateTopics request. */
 class TopicCreation {
   readonly created: TopicCreated[] = [];
-  readonly layers: ReturnType<typeof brokerLayers>;
+  readonly #layers: ReturnType<typeof brokerLayers>;
   readonly #image: MetadataImage;
   readonly #context: CreateTopicsContext;
   readonly #topicsByName: ReadonlyMap<string, readonly TopicToCreate[]>;
@@ -118,11 +120,16 @@ class TopicCreation {
    */
   readonly #createdByUnifiedName = new Map<string, string>();
   readonly #requestError: Outcome | undefined;
+  /**
+   * The described configs of the created topics, keyed by `configsKey`. Resolving all configs is most of the
+   * cost of a topic, and the topics of a large request usually have the same ones.
+   */
+  readonly #described = new Map<string, readonly DescribedConfig[]>();
 
   constructor(image: MetadataImage, context: CreateTopicsContext, topics: readonly TopicToCreate[]) {
     this.#image = image;
     this.#context = context;
-    this.layers = brokerLayers(image, context.config);
+    this.#layers = brokerLayers(image, context.config);
     this.#topicsByName = Map.groupBy(topics, (topic) => topic.name);
     this.#placer = new ReplicaPlacer(image);
     this.#limits = new PartitionLimits(image, context.config);
@@ -168,6 +175,15 @@ class TopicCreation {
     return change;
   }
 
+  /** Describes the configs of a created topic. Topics with the same configs get the same array. */
+  describe({ configs }: TopicCreated): readonly DescribedConfig[] {
+    const entries = Object.entries(configs);
+    const key = configsKey(entries);
+    const described = this.#described.get(key) ?? describeTopic(new Map(entries), this.#layers);
+    this.#described.set(key, described);
+    return described;
+  }
+
   #validateName(name: string): Outcome | undefined {
     if ((this.#topicsByName.get(name) as readonly TopicToCreate[]).length > 1) {
       return errorOutcome(ErrorCode.INVALID_REQUEST, 'Duplicate topic name.');
@@ -211,11 +227,12 @@ class TopicCreation {
         `Null value not supported for topic configs: ${nulls.join(',')}`,
       );
     }
-    const [error] = validateTopicConfigs(
-      new Map(configs.map(({ name, value }) => [name, value as string])),
-      this.layers,
-      { topic, registry: this.#context.config.schemaRegistry },
-    );
+    const entries = configs.map(({ name, value }): [string, string] => [name, value as string]);
+    const registry = this.#context.config.schemaRegistry;
+    // Only the broker's own topics have further rules, so other topics need no second validation.
+    const isOrdinary = topic !== registry.topic && !INTERNAL_TOPICS.has(topic);
+    if (isOrdinary && this.#described.has(configsKey(entries))) return undefined;
+    const [error] = validateTopicConfigs(new Map(entries), this.#layers, { topic, registry });
     return error === undefined ? undefined : errorOutcome(ErrorCode.INVALID_CONFIG, error);
   }
 
