@@ -24,12 +24,6 @@ describe('findLayerViolations', () => {
     assert.match(check('client/src/topic.ts', './record.ts'), /topic\.ts may not import the higher module/);
   });
 
-  it('treats metadata/image as a lower module than the rest of metadata', () => {
-    assert.equal(check('broker/src/config/a.ts', '../metadata/image/b.ts'), '');
-    assert.match(check('broker/src/config/a.ts', '../metadata/local/b.ts'), /higher module metadata:/);
-    assert.match(check('broker/src/metadata/image/a.ts', '../b.ts'), /higher module metadata:/);
-  });
-
   it('rejects a module that is not listed', () => {
     assert.match(check('broker/src/new/a.ts', '../storage/b.ts'), /new\/a\.ts is in no known module/);
   });

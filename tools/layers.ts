@@ -57,14 +57,14 @@ const packagesInTests: Record<string, readonly string[]> = {
   registry: ['testing', 'broker'],
 };
 
-/** Each package's modules, top first. A module is a directory or a file under `src/`. */
+/** Each package's modules, top first. A module is a directory or a file directly in `src/`. */
 const modules: Record<string, readonly string[]> = {
   broker: [
     'index.ts',
     'entry-points',
     'process', // startup and shutdown, which wire everything together
     'network',
-    'monitoring', // consumer lag and the metrics about topics, groups and transactions
+    'collectors', // read the state of lower modules: consumer lag and state metrics
     'api',
     'share', // share partitions and sessions
     'coordinator',
@@ -73,9 +73,9 @@ const modules: Record<string, readonly string[]> = {
     'metadata', // the controller and the metadata stores
     'security',
     'config',
-    'metadata/image', // the metadata image, which all higher layers read
+    'metadata-image',
     'storage',
-    'observability',
+    'instrumentation', // the logger and the counters, which higher modules call
     'resources', // memory budgets and cooperative scheduling
   ],
   client: [
@@ -187,11 +187,8 @@ function checkImport(name: string, file: string, { specifier, target }: Import):
     : `module ${from} may not import the higher module ${to}: ${specifier}`;
 }
 
-/** Returns the most specific module that contains `path`. */
 function findModule(order: readonly string[], path: string): string | undefined {
-  return order
-    .filter((module) => path === module || path.startsWith(`${module}/`))
-    .sort((a, b) => b.length - a.length)[0];
+  return order.find((module) => path === module || path.startsWith(`${module}/`));
 }
 
 /** Returns import cycles as `a -> b -> a`. The result is empty only if there is no cycle. */

@@ -1,6 +1,6 @@
 // A hand-written OTLP metrics encoder, so that the decoder is not tested against itself.
 
-import type { ClientIdentity } from '../src/observability/client-metrics/subscription.ts';
+import type { ClientIdentity } from '../src/instrumentation/client-metrics/subscription.ts';
 
 export type Field = readonly [
   number: number,

@@ -1,8 +1,8 @@
 // The contract tests that every MetadataStore implementation must pass.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { MetadataChange } from '../src/metadata/image/change.ts';
-import type { MetadataImage } from '../src/metadata/image/image.ts';
+import type { MetadataChange } from '../src/metadata-image/change.ts';
+import type { MetadataImage } from '../src/metadata-image/image.ts';
 import { MetadataError, type MetadataStore } from '../src/metadata/metadata-store.ts';
 
 interface Limits {

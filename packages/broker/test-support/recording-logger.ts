@@ -1,5 +1,5 @@
 import { pino } from 'pino';
-import type { Logger } from '../src/observability/logger.ts';
+import type { Logger } from '../src/instrumentation/logger.ts';
 
 /** Returns a logger that appends each line at `level` or above to `lines`, as JSON. */
 export function recordingLogger(lines: string[], level: 'warn' | 'info' = 'warn'): Logger {

@@ -11,8 +11,8 @@ import {
   type ApiVersionsRequest,
   type ApiVersionsResponse,
 } from '@moldau/protocol/messages/api-versions';
-import { SUPPORTED_FEATURES } from '../metadata/image/features.ts';
-import type { MetadataImage } from '../metadata/image/image.ts';
+import { SUPPORTED_FEATURES } from '../metadata-image/features.ts';
+import type { MetadataImage } from '../metadata-image/image.ts';
 import type { AnyApi } from './context.ts';
 import { defineApi } from './define-api.ts';
 

@@ -3,7 +3,7 @@
 import { ErrorCode } from '@moldau/protocol';
 import { createTopics, type TopicToCreate } from '../metadata/controller/topics.ts';
 import { INTERNAL_TOPICS, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC } from '../config/internal-topics.ts';
-import { validateTopicName } from '../metadata/image/topic-name.ts';
+import { validateTopicName } from '../metadata-image/topic-name.ts';
 import type { MutationQuota } from '../security/quotas/mutation-quotas.ts';
 import type { BrokerConfig } from '../config/broker-config.ts';
 import { propose } from './propose.ts';

@@ -16,12 +16,12 @@ import type { GroupCoordinator } from '../coordinator/group/group-coordinator.ts
 import type { PartitionVerifier } from '../coordinator/transaction/partition-verifier.ts';
 import type { TransactionCoordinator } from '../coordinator/transaction/transaction-coordinator.ts';
 import type { MembershipConfirmation, MetadataStore } from '../metadata/metadata-store.ts';
-import type { AuditLog } from '../observability/audit-log.ts';
-import type { ClientTelemetry } from '../observability/client-metrics/client-telemetry.ts';
-import type { Logger } from '../observability/logger.ts';
-import type { BrokerMetrics } from '../observability/metrics/catalog.ts';
-import type { RequestMetrics } from '../observability/metrics/request-metrics.ts';
-import type { ProducerRates } from '../observability/producer-rates.ts';
+import type { AuditLog } from '../instrumentation/audit-log.ts';
+import type { ClientTelemetry } from '../instrumentation/client-metrics/client-telemetry.ts';
+import type { Logger } from '../instrumentation/logger.ts';
+import type { BrokerMetrics } from '../instrumentation/metrics/catalog.ts';
+import type { RequestMetrics } from '../instrumentation/metrics/request-metrics.ts';
+import type { ProducerRates } from '../instrumentation/producer-rates.ts';
 import type { PartitionManager } from '../partition/partition-manager.ts';
 import type { Peers } from '../peers/peers.ts';
 import type { Decompressor } from '../resources/decompressor.ts';

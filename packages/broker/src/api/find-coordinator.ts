@@ -16,7 +16,7 @@ import {
   SHARE_STATE_TOPIC,
   TRANSACTION_STATE_TOPIC,
 } from '../config/internal-topics.ts';
-import { findBrokerNode } from '../metadata/image/image.ts';
+import { findBrokerNode } from '../metadata-image/image.ts';
 import { ensureInternalTopic } from './auto-create-topic.ts';
 import { defineApi } from './define-api.ts';
 import {

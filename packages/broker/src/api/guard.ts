@@ -12,7 +12,7 @@
 // - A denial produces a response and never closes the connection.
 import { ErrorCode } from '@moldau/protocol';
 import { AclOperation, CLUSTER_NAME, ResourceType } from '@moldau/protocol/acls';
-import { type Actor, type AuditLog, enumName } from '../observability/audit-log.ts';
+import { type Actor, type AuditLog, enumName } from '../instrumentation/audit-log.ts';
 import type { ApiHandler, RequestContext, BrokerContext } from './context.ts';
 
 /**

@@ -1,7 +1,7 @@
 // Resolves a topic partition to the Partition that this broker leads, or to the error for the client.
 import { ErrorCode } from '@moldau/protocol';
 import type { LeaderIdAndEpoch, NodeEndpoint } from '@moldau/protocol/messages/produce';
-import { findBrokerNode, type PartitionImage, type TopicImage } from '../metadata/image/image.ts';
+import { findBrokerNode, type PartitionImage, type TopicImage } from '../metadata-image/image.ts';
 import type { Partition } from '../partition/partition.ts';
 import type { RequestContext, BrokerContext } from './context.ts';
 

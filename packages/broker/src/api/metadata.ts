@@ -14,7 +14,7 @@ import {
   newMetadataResponseTopic,
 } from '@moldau/protocol/messages/metadata';
 import { AclOperation } from '@moldau/protocol/acls';
-import { listBrokerNodes, type MetadataImage, type TopicImage } from '../metadata/image/image.ts';
+import { listBrokerNodes, type MetadataImage, type TopicImage } from '../metadata-image/image.ts';
 import { autoCreateTopic } from './auto-create-topic.ts';
 import { defineApi } from './define-api.ts';
 import {

@@ -1,7 +1,7 @@
 // Applies a metadata change on behalf of a request.
 import { ErrorCode } from '@moldau/protocol';
-import type { MetadataChange } from '../metadata/image/change.ts';
-import type { MetadataImage } from '../metadata/image/image.ts';
+import type { MetadataChange } from '../metadata-image/change.ts';
+import type { MetadataImage } from '../metadata-image/image.ts';
 import { MetadataError } from '../metadata/metadata-store.ts';
 import { errorOutcome, type Outcome } from '../config/outcome.ts';
 import type { BrokerContext } from './context.ts';

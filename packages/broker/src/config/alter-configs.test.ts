@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
-import { applyChanges, emptyImage } from '../metadata/image/apply-change.ts';
-import type { MetadataImage } from '../metadata/image/image.ts';
+import { applyChanges, emptyImage } from '../metadata-image/apply-change.ts';
+import type { MetadataImage } from '../metadata-image/image.ts';
 import { alterConfigs, type AlterConfigsResult } from './alter-configs.ts';
 import { parseBrokerConfig } from './broker-config.ts';
 import { AlterOperation, ConfigResourceType } from './config-resource.ts';

@@ -5,9 +5,9 @@
 // codes and messages match Kafka's, including Kafka's inconsistencies. For example, an invalid broker config
 // gets INVALID_REQUEST, but an invalid topic config gets INVALID_CONFIG.
 import { ErrorCode } from '@moldau/protocol';
-import type { ConfigResource, MetadataChange } from '../metadata/image/change.ts';
-import type { ConfigOverrides, MetadataImage } from '../metadata/image/image.ts';
-import { validateTopicName } from '../metadata/image/topic-name.ts';
+import type { ConfigResource, MetadataChange } from '../metadata-image/change.ts';
+import type { ConfigOverrides, MetadataImage } from '../metadata-image/image.ts';
+import { validateTopicName } from '../metadata-image/topic-name.ts';
 import type { BrokerConfig } from './broker-config.ts';
 import { validateClientMetricsConfig } from './client-metrics-config.ts';
 import {

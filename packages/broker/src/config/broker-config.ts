@@ -3,10 +3,10 @@
 //
 // `withDynamicConfigs` applies dynamic broker configs (KIP-226) on top of this static config. Topic overrides
 // are applied in topic-config.ts.
-import { validateTopicName } from '../metadata/image/topic-name.ts';
+import { validateTopicName } from '../metadata-image/topic-name.ts';
 import { type Environment, parseProperties } from '@moldau/primitives/config';
 import { normalizeAddress } from '@moldau/protocol/acls';
-import type { ConfigOverrides } from '../metadata/image/image.ts';
+import type { ConfigOverrides } from '../metadata-image/image.ts';
 import type { ConfigOf, ConfigValue } from './config-definition.ts';
 import { type ConfigError, ConfigValues, findBrokerDefinition, unprefixedName } from './config-lookup.ts';
 import { ConfigPlaceholders, isProviderConfig } from './config-placeholders.ts';

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { RE2JS } from 're2js';
-import { applyChange, emptyImage } from '../metadata/image/apply-change.ts';
-import type { MetadataImage } from '../metadata/image/image.ts';
-import { resolveSubscription, type ClientIdentity } from '../observability/client-metrics/subscription.ts';
+import { applyChange, emptyImage } from '../metadata-image/apply-change.ts';
+import type { MetadataImage } from '../metadata-image/image.ts';
+import { resolveSubscription, type ClientIdentity } from '../instrumentation/client-metrics/subscription.ts';
 import { ClientMetricsSubscriptions } from './client-metrics-config.ts';
 
 const subscribed = (image: MetadataImage, name: string): MetadataImage =>

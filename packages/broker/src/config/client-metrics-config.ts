@@ -3,13 +3,13 @@
 import { ErrorCode } from '@moldau/protocol';
 import { RE2JS } from 're2js';
 import { compileBoundedPattern } from '../resources/bounded-pattern.ts';
-import type { ConfigOverrides, MetadataImage } from '../metadata/image/image.ts';
+import type { ConfigOverrides, MetadataImage } from '../metadata-image/image.ts';
 import {
   CLIENT_SELECTORS,
   type ClientMetricsSubscription,
   type ClientSelector,
   type TextPattern,
-} from '../observability/client-metrics/subscription.ts';
+} from '../instrumentation/client-metrics/subscription.ts';
 import { CLIENT_METRICS_CONFIG_DEFS } from './definitions/all-configs.ts';
 import { CLIENT_METRICS_CONFIGS } from './definitions/client-metrics-configs.ts';
 import { errorOutcome, type Outcome } from './outcome.ts';

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type TestContext } from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
-import type { MetadataImage } from '../metadata/image/image.ts';
+import type { MetadataImage } from '../metadata-image/image.ts';
 import { createTopic } from '../../test-support/requests/topics.ts';
 import { getConfig, setConfig, topicResource } from '../../test-support/requests/configs.ts';
 import { authenticate, handshake } from '../../test-support/requests/sasl.ts';

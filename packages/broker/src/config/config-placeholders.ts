@@ -15,7 +15,7 @@ import {
   type ConfigProviders,
   type Environment,
 } from '@moldau/primitives/config';
-import type { ConfigOverrides } from '../metadata/image/image.ts';
+import type { ConfigOverrides } from '../metadata-image/image.ts';
 import { parseConfigValue } from './config-value.ts';
 import { findBrokerDefinition } from './config-lookup.ts';
 

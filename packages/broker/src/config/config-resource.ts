@@ -1,5 +1,5 @@
 // The protocol types of the config APIs: resource types, config sources and alter operations.
-import type { ConfigResource } from '../metadata/image/change.ts';
+import type { ConfigResource } from '../metadata-image/change.ts';
 
 export const ConfigResourceType = {
   UNKNOWN: 0,

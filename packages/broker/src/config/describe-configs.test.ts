@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
-import { applyChanges, emptyImage } from '../metadata/image/apply-change.ts';
+import { applyChanges, emptyImage } from '../metadata-image/apply-change.ts';
 import { parseBrokerConfig } from './broker-config.ts';
 import { ConfigResourceType, ConfigSource, type DescribedConfig } from './config-resource.ts';
 import { BROKER_CONFIG_DEFS } from './definitions/all-configs.ts';

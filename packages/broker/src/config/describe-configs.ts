@@ -6,8 +6,8 @@
 // `log.retention.hours` omit `log.retention.ms`, although `log.retention.ms` takes precedence.
 import { hasPlaceholder } from '@moldau/primitives/config';
 import { ErrorCode } from '@moldau/protocol';
-import type { ConfigOverrides, MetadataImage } from '../metadata/image/image.ts';
-import { validateTopicName } from '../metadata/image/topic-name.ts';
+import type { ConfigOverrides, MetadataImage } from '../metadata-image/image.ts';
+import { validateTopicName } from '../metadata-image/topic-name.ts';
 import type { BrokerConfig } from './broker-config.ts';
 import { describeBrokerLogger } from './broker-logger-config.ts';
 import { type ConfigDefinition, type ConfigType, isSensitive } from './config-definition.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { applyChange, emptyImage } from '../metadata/image/apply-change.ts';
+import { applyChange, emptyImage } from '../metadata-image/apply-change.ts';
 import { parseBrokerConfig } from './broker-config.ts';
 import { DynamicBrokerConfig, findSaslErrors } from './dynamic-broker-config.ts';
 

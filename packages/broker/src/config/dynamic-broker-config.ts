@@ -1,7 +1,7 @@
 // Dynamic broker configs (KIP-226). Validates changes to the per-broker and cluster-wide dynamic configs, and
 // tracks the resulting broker config.
 import { hasPlaceholder } from '@moldau/primitives/config';
-import type { ConfigOverrides, MetadataImage } from '../metadata/image/image.ts';
+import type { ConfigOverrides, MetadataImage } from '../metadata-image/image.ts';
 import { applyDynamicConfigs, type BrokerConfig, withDynamicConfigs } from './broker-config.ts';
 import { isProviderConfig } from './config-placeholders.ts';
 import { parseConfigValue } from './config-value.ts';

@@ -1,7 +1,7 @@
 // Resolves and validates the configs of one group (KIP-848, KIP-932, KIP-1071). Like topic configs, group
 // configs fall back to broker configs. Some group configs must also be within bounds that are set by broker
 // configs.
-import type { ConfigOverrides, MetadataImage } from '../metadata/image/image.ts';
+import type { ConfigOverrides, MetadataImage } from '../metadata-image/image.ts';
 import type { BrokerConfig } from './broker-config.ts';
 import {
   type ConfigDefinition,

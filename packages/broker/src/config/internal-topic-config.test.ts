@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { applyChanges, emptyImage } from '../metadata/image/apply-change.ts';
+import { applyChanges, emptyImage } from '../metadata-image/apply-change.ts';
 import { parseBrokerConfig } from './broker-config.ts';
 import { getTopicConfig, type TopicConfig } from './topic-config.ts';
 

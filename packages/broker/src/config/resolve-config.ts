@@ -4,7 +4,7 @@
 //
 // Invariants: a stored value that does not parse is skipped and never causes an error, because another Moldau
 // version may have accepted and stored that value.
-import type { MetadataImage } from '../metadata/image/image.ts';
+import type { MetadataImage } from '../metadata-image/image.ts';
 import type { BrokerConfig } from './broker-config.ts';
 import type { ConfigDefinition, Synonym } from './config-definition.ts';
 import { type BrokerConfigLayer, ConfigSource } from './config-resource.ts';

@@ -4,7 +4,7 @@
 // Invariant: while the registry is enabled, no request can delete the topic, give it a second partition or
 // let retention delete its records.
 import { SCHEMAS_MAX_BATCH_BYTES } from '@moldau/protocol';
-import type { ConfigOverrides } from '../metadata/image/image.ts';
+import type { ConfigOverrides } from '../metadata-image/image.ts';
 import type { BrokerConfig } from './broker-config.ts';
 
 const POLICY = 'cleanup.policy';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { applyChanges, emptyImage } from '../metadata/image/apply-change.ts';
-import type { MetadataChange } from '../metadata/image/change.ts';
+import { applyChanges, emptyImage } from '../metadata-image/apply-change.ts';
+import type { MetadataChange } from '../metadata-image/change.ts';
 import { parseBrokerConfig } from './broker-config.ts';
 import { getTopicConfig, createTopicConfigLookup } from './topic-config.ts';
 

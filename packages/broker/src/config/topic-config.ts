@@ -1,7 +1,7 @@
 // Builds and validates the resolved, typed config of one topic. Partitions, logs and produce validation read
 // this config.
 import type { SchemaRules } from '@moldau/protocol/records/schema-validator';
-import type { ConfigOverrides, MetadataImage } from '../metadata/image/image.ts';
+import type { ConfigOverrides, MetadataImage } from '../metadata-image/image.ts';
 import type { LogConfig } from '../storage/partition-log.ts';
 import type { BrokerConfig } from './broker-config.ts';
 import { type ConfigDefinition, type ConfigLookup, type ConfigOf, readTable } from './config-definition.ts';

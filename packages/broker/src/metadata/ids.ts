@@ -1,7 +1,7 @@
 // Generates cluster IDs and topic IDs. The cluster ID is created when brokers first start on empty storage.
 import type { Random } from '@moldau/runtime';
-import type { MetadataChange } from './image/change.ts';
-import type { MetadataImage } from './image/image.ts';
+import type { MetadataChange } from '../metadata-image/change.ts';
+import type { MetadataImage } from '../metadata-image/image.ts';
 import { MetadataError } from './metadata-store.ts';
 
 // Cluster and topic ids: 16 random bytes as unpadded base64url, which is Kafka's UUID format.

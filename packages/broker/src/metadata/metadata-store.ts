@@ -1,8 +1,8 @@
 // The interface of a metadata store, and helpers for its implementations. A store makes changes durable and
 // then publishes a new image (an immutable snapshot of the metadata), in order.
-import type { Logger } from '../observability/logger.ts';
-import type { MetadataChange } from './image/change.ts';
-import type { MetadataImage } from './image/image.ts';
+import type { Logger } from '../instrumentation/logger.ts';
+import type { MetadataChange } from '../metadata-image/change.ts';
+import type { MetadataImage } from '../metadata-image/image.ts';
 
 /**
  * Called with each new image and the previous one.

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { testAcl } from '@moldau/protocol/test-support';
-import { emptyImage } from './image/apply-change.ts';
-import type { MetadataChange } from './image/change.ts';
+import { emptyImage } from '../metadata-image/apply-change.ts';
+import type { MetadataChange } from '../metadata-image/change.ts';
 import { evaluateProposals, createProposal, SECURITY_RESERVE_BYTES } from './proposals.ts';
 
 test('full metadata still accepts an ACL, until the security reserve is used up', () => {

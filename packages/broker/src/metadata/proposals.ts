@@ -1,9 +1,9 @@
 // Evaluates a batch of proposals for one metadata write. A proposal is one call to `MetadataStore.propose`.
 // Each proposal sees the image produced by the earlier ones, and is rejected if it would exceed the metadata
 // size limit.
-import { applyChanges } from './image/apply-change.ts';
-import type { MetadataChange } from './image/change.ts';
-import type { MetadataImage } from './image/image.ts';
+import { applyChanges } from '../metadata-image/apply-change.ts';
+import type { MetadataChange } from '../metadata-image/change.ts';
+import type { MetadataImage } from '../metadata-image/image.ts';
 import { MetadataError } from './metadata-store.ts';
 
 /**

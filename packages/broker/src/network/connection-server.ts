@@ -14,7 +14,7 @@
 // - Closing a connection releases everything it held.
 // - No client can make the broker exceed its memory limits.
 import type { Address, Clock, Connection, ConnectionHandler, Listener, Timer } from '@moldau/runtime';
-import type { ListenerMetrics } from '../observability/metrics/request-metrics.ts';
+import type { ListenerMetrics } from '../instrumentation/metrics/request-metrics.ts';
 import { ClientSession, type ConnectionContext } from './client-session.ts';
 import { ConnectionLimits } from './connection-limits.ts';
 import type { ListenerContext } from './listener-context.ts';

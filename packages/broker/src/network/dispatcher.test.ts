@@ -12,7 +12,7 @@ import { SimulatedClock } from '@moldau/runtime/simulated';
 import { defineApi } from '../api/define-api.ts';
 import { createAnonymousAuthenticator } from '../security/sasl/authenticator.ts';
 import type { BrokerContext } from '../api/context.ts';
-import { RequestMetrics } from '../observability/metrics/request-metrics.ts';
+import { RequestMetrics } from '../instrumentation/metrics/request-metrics.ts';
 import { InvalidRequestError, Dispatcher } from './dispatcher.ts';
 
 const broker = {

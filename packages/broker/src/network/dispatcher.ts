@@ -34,7 +34,7 @@ import { MAX_SYNC_ELEMENTS } from '@moldau/protocol/incremental';
 import type { Clock } from '@moldau/runtime';
 import { buildApiVersionsResponse } from '../api/api-versions.ts';
 import type { AnyApi, ClientConnection, RequestContext, BrokerContext } from '../api/context.ts';
-import { type ApiMetrics, ErrorCountingWriter } from '../observability/metrics/request-metrics.ts';
+import { type ApiMetrics, ErrorCountingWriter } from '../instrumentation/metrics/request-metrics.ts';
 import { BROKER_PRINCIPAL } from '../security/acls/access-control.ts';
 import type { ClientQuotas } from '../security/quotas/client-quotas.ts';
 import type { PooledBuffer } from '../storage/buffer-pool.ts';

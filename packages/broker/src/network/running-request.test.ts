@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Clock } from '@moldau/runtime';
-import { applyChange, emptyImage } from '../metadata/image/apply-change.ts';
+import { applyChange, emptyImage } from '../metadata-image/apply-change.ts';
 import { ClientQuotas } from '../security/quotas/client-quotas.ts';
 import { type RequestChannel, RunningRequest } from './dispatcher.ts';
 

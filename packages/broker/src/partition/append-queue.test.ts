@@ -4,7 +4,7 @@ import { CooperativeScheduler } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
 import { batchCodecId, buildBatch } from '@moldau/protocol/records';
 import { SimulatedClock } from '@moldau/runtime/simulated';
-import { emptyImage } from '../metadata/image/apply-change.ts';
+import { emptyImage } from '../metadata-image/apply-change.ts';
 import { parseBrokerConfig } from '../config/broker-config.ts';
 import { getTopicConfig, type TopicConfig } from '../config/topic-config.ts';
 import { BatchPreparer, type PreparedBatch, type ProducedBatch } from './batch-preparer.ts';

@@ -34,7 +34,7 @@ import {
 import { SimulatedClock } from '@moldau/runtime/simulated';
 import { CountingSemaphore } from '../../test-support/counting-semaphore.ts';
 import { Decompressor } from '../resources/decompressor.ts';
-import { emptyImage } from '../metadata/image/apply-change.ts';
+import { emptyImage } from '../metadata-image/apply-change.ts';
 import { parseBrokerConfig } from '../config/broker-config.ts';
 import { getTopicConfig, type TopicConfig } from '../config/topic-config.ts';
 import { BatchPreparer, type PreparedBatch } from './batch-preparer.ts';

@@ -12,10 +12,10 @@ import { KeyedMutex } from '@moldau/primitives';
 import type { Clock, Timer } from '@moldau/runtime';
 import { type BrokerConfig, withDynamicConfigs } from '../config/broker-config.ts';
 import { createTopicConfigLookup, getTopicConfig, type TopicConfig } from '../config/topic-config.ts';
-import type { MetadataImage, PartitionImage, TopicImage } from '../metadata/image/image.ts';
+import type { MetadataImage, PartitionImage, TopicImage } from '../metadata-image/image.ts';
 import type { MetadataStore } from '../metadata/metadata-store.ts';
-import type { Logger } from '../observability/logger.ts';
-import { TopicTraffic } from '../observability/metrics/topic-traffic.ts';
+import type { Logger } from '../instrumentation/logger.ts';
+import { TopicTraffic } from '../instrumentation/metrics/topic-traffic.ts';
 import {
   type FollowedLogs,
   LogError,

@@ -5,7 +5,7 @@ import { testBatch } from '../../test-support/batches.ts';
 import { DIRECTORY, LocalLogFixture, TOPIC_ID } from '../../test-support/storage/local-log-fixture.ts';
 import { parseBrokerConfig } from '../config/broker-config.ts';
 import { getTopicConfig } from '../config/topic-config.ts';
-import { emptyImage } from '../metadata/image/apply-change.ts';
+import { emptyImage } from '../metadata-image/apply-change.ts';
 import { writeCheckpoint } from '../storage/local/checkpoint-file.ts';
 import { emptyCheckpoint } from '../storage/local/wal-replay.ts';
 import { Partition } from './partition.ts';

@@ -24,7 +24,7 @@ import {
 } from '@moldau/protocol/records';
 import { type Clock, expiryNow } from '@moldau/runtime';
 import type { TopicConfig } from '../config/topic-config.ts';
-import { TopicTraffic } from '../observability/metrics/topic-traffic.ts';
+import { TopicTraffic } from '../instrumentation/metrics/topic-traffic.ts';
 import type { PooledBuffer } from '../storage/buffer-pool.ts';
 import {
   type AppendedBatch,

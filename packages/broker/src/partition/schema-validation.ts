@@ -23,8 +23,8 @@ import type {
 import type { Clock } from '@moldau/runtime';
 import { canReject } from '../config/schema-rules.ts';
 import type { TopicConfig } from '../config/topic-config.ts';
-import type { Logger } from '../observability/logger.ts';
-import { SchemaValidationCounts, type TopicTraffic } from '../observability/metrics/topic-traffic.ts';
+import type { Logger } from '../instrumentation/logger.ts';
+import { SchemaValidationCounts, type TopicTraffic } from '../instrumentation/metrics/topic-traffic.ts';
 import type { PartitionId } from '../storage/partition-log.ts';
 import type { BatchValidationError } from './append-result.ts';
 import type { BatchPreparer, PreparedBatch, Preparer, ProducedBatch } from './batch-preparer.ts';

@@ -6,7 +6,7 @@
 import type { Address } from '@moldau/runtime';
 import type { BrokerConfig } from '../config/broker-config.ts';
 import type { ListenerAddress, ListenerConfig } from '../config/listeners.ts';
-import { type BrokerImage, findEndpoint, type MetadataImage } from '../metadata/image/image.ts';
+import { type BrokerImage, findEndpoint, type MetadataImage } from '../metadata-image/image.ts';
 
 const WILDCARD_HOSTS: readonly string[] = ['', '0.0.0.0', '::'];
 

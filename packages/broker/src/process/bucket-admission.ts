@@ -12,7 +12,7 @@ import { PostgresOwnership } from '../storage/cluster/ownership/postgres-ownersh
 import { checkStoreIdentity, hasStore, hasTable } from '../storage/cluster/store-identity.ts';
 import { LogError } from '../storage/partition-log.ts';
 import { ClusterError } from '../metadata/postgres/cluster.ts';
-import type { Logger } from '../observability/logger.ts';
+import type { Logger } from '../instrumentation/logger.ts';
 import { waitForService } from './wait-for-service.ts';
 
 export interface AdmissionOptions {

@@ -1,5 +1,5 @@
 // Collects cleanup steps during startup, and runs them in reverse order at shutdown or if startup fails.
-import type { Logger } from '../observability/logger.ts';
+import type { Logger } from '../instrumentation/logger.ts';
 
 export class CleanupStack {
   readonly #logger: Logger;

@@ -9,7 +9,7 @@ import { NodeDisk } from '@moldau/runtime/node/files';
 import type { BrokerContext } from '../api/context.ts';
 import type { SaslConfig } from '../config/sasl-config.ts';
 import type { TlsConfig } from '../config/tls-config.ts';
-import { findEndpoint, type MetadataImage } from '../metadata/image/image.ts';
+import { findEndpoint, type MetadataImage } from '../metadata-image/image.ts';
 import { findCredentials } from '../security/scram-credentials.ts';
 import { listCertificates, loadCertificates } from '../security/tls/certificate-store.ts';
 import { readStoreFiles } from '../security/tls/listener-certificates.ts';

@@ -7,7 +7,7 @@ import type { CoordinatorLog } from '../coordinator/runtime/coordinator-log.ts';
 import type { MetadataStore } from '../metadata/metadata-store.ts';
 import type { PartitionManager } from '../partition/partition-manager.ts';
 import { GROUP_METADATA_TOPIC } from '../config/internal-topics.ts';
-import { silentLogger } from '../observability/logger.ts';
+import { silentLogger } from '../instrumentation/logger.ts';
 
 test('a broker becomes coordinator immediately and loads its state once the partition is open', async () => {
   const { clock } = SimulatedScheduler.fromSeed(1);

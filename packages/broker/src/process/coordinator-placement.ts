@@ -13,9 +13,9 @@ import {
   OpeningCoordinatorLog,
   PartitionCoordinatorLog,
 } from '../coordinator/runtime/partition-coordinator-log.ts';
-import type { MetadataImage } from '../metadata/image/image.ts';
+import type { MetadataImage } from '../metadata-image/image.ts';
 import type { MetadataStore } from '../metadata/metadata-store.ts';
-import type { Logger } from '../observability/logger.ts';
+import type { Logger } from '../instrumentation/logger.ts';
 import type { PartitionManager } from '../partition/partition-manager.ts';
 import type { Broker } from './broker.ts';
 

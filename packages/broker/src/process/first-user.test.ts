@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { recordingLogger } from '../../test-support/recording-logger.ts';
-import { applyChanges, emptyImage } from '../metadata/image/apply-change.ts';
-import type { MetadataChange } from '../metadata/image/change.ts';
-import type { MetadataImage } from '../metadata/image/image.ts';
+import { applyChanges, emptyImage } from '../metadata-image/apply-change.ts';
+import type { MetadataChange } from '../metadata-image/change.ts';
+import type { MetadataImage } from '../metadata-image/image.ts';
 import { validUntilMs } from '../security/revocation.ts';
 import { findCredentials } from '../security/scram-credentials.ts';
 import { ensureUser } from './first-user.ts';

@@ -6,9 +6,9 @@
 // - A reset revokes the user's connections and tokens in the commit that stores the password. A client with
 //   the old password therefore cannot undo it.
 import { randomBytes } from 'node:crypto';
-import type { MetadataChange } from '../metadata/image/change.ts';
-import { type ScramCredential, ScramMechanism } from '../metadata/image/credentials.ts';
-import type { MetadataImage } from '../metadata/image/image.ts';
+import type { MetadataChange } from '../metadata-image/change.ts';
+import { type ScramCredential, ScramMechanism } from '../metadata-image/credentials.ts';
+import type { MetadataImage } from '../metadata-image/image.ts';
 import {
   allHavePassword,
   findCredentials,

@@ -16,7 +16,7 @@ import {
   fingerprintKey,
   type IdentityTables,
 } from '../metadata/postgres/cluster-identity.ts';
-import type { IdentityProblem } from '../observability/health/health-report.ts';
+import type { IdentityProblem } from '../instrumentation/health/health-report.ts';
 import { getCommonName } from '../security/tls/certificate-authority.ts';
 import type { Certificates } from '../security/tls/certificate-store.ts';
 import { DatabaseError } from '../storage/postgres/database.ts';

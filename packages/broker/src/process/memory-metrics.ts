@@ -4,7 +4,7 @@ import type { BrokerContext, ProcessContext } from '../api/context.ts';
 import { DELAYED_FETCH_PARTITION_BYTES } from '../api/fetch/delayed-fetches.ts';
 import { TARGET_BYTES } from '../api/fetch/fetch-targets.ts';
 import type { ConnectionMemoryPools } from '../network/connection-memory-pools.ts';
-import type { BrokerCollection } from '../observability/metrics/catalog.ts';
+import type { BrokerCollection } from '../instrumentation/metrics/catalog.ts';
 import { coordinatorStateLimits, type MemoryBudget } from '../resources/memory-budget.ts';
 
 export interface MemoryUsers {

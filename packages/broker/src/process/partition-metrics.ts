@@ -7,7 +7,7 @@
 // - A process without a valid lease counts no partitions and is not the controller. Its image is stale.
 // - A topic that is not in the image has no series.
 import type { ProcessContext } from '../api/context.ts';
-import type { BrokerCollection } from '../observability/metrics/catalog.ts';
+import type { BrokerCollection } from '../instrumentation/metrics/catalog.ts';
 
 /** The number of partitions counted between two checks of the time slice. */
 const PARTITIONS_PER_STEP = 64;

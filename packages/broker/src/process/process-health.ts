@@ -4,7 +4,7 @@
 // might affect every broker, and a load balancer would then remove all of them.
 import type { Clock } from '@moldau/runtime';
 import type { ProcessContext } from '../api/context.ts';
-import { CachedProbe } from '../observability/health/cached-probe.ts';
+import { CachedProbe } from '../instrumentation/health/cached-probe.ts';
 import {
   assessHealth,
   type CertificateExpiry,
@@ -13,8 +13,8 @@ import {
   type HealthReport,
   type IdentityProblem,
   type ServiceFacts,
-} from '../observability/health/health-report.ts';
-import type { BrokerCollection } from '../observability/metrics/catalog.ts';
+} from '../instrumentation/health/health-report.ts';
+import type { BrokerCollection } from '../instrumentation/metrics/catalog.ts';
 import type { StorageService } from '../storage/partition-log.ts';
 
 /** How long the result of a probe is reused. Each probe of object storage costs a PUT and a GET. */

@@ -10,7 +10,7 @@
 // failover can have happened.
 import type { Clock, Timer } from '@moldau/runtime';
 import type { Broker } from './broker.ts';
-import type { Logger } from '../observability/logger.ts';
+import type { Logger } from '../instrumentation/logger.ts';
 
 const POLL_INTERVAL_MS = 1_000;
 

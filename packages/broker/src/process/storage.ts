@@ -2,12 +2,12 @@
 // above this interface is the same for the local and cluster engines.
 import type { Clock, Disk, Random } from '@moldau/runtime';
 import type { StorageContext } from '../api/context.ts';
-import type { BrokerImage } from '../metadata/image/image.ts';
+import type { BrokerImage } from '../metadata-image/image.ts';
 import type { SharedLogStore } from '../storage/partition-log.ts';
 import type { BrokerConfig } from '../config/broker-config.ts';
-import type { Logger } from '../observability/logger.ts';
-import type { BrokerMetrics } from '../observability/metrics/catalog.ts';
-import type { IdentityProblem } from '../observability/health/health-report.ts';
+import type { Logger } from '../instrumentation/logger.ts';
+import type { BrokerMetrics } from '../instrumentation/metrics/catalog.ts';
+import type { IdentityProblem } from '../instrumentation/health/health-report.ts';
 import type { Certificates } from '../security/tls/certificate-store.ts';
 
 /** The CA and the keys of a process. */

@@ -11,8 +11,8 @@ import { AddPartitionsToTxnManager } from '../coordinator/transaction/add-partit
 import type { PartitionVerifier } from '../coordinator/transaction/partition-verifier.ts';
 import { TransactionCoordinator } from '../coordinator/transaction/transaction-coordinator.ts';
 import { createTransactionCoordinatorConfig } from '../coordinator/transaction/transaction-coordinator-config.ts';
-import { TRANSACTION_VERSION } from '../metadata/image/features.ts';
-import type { MetadataImage } from '../metadata/image/image.ts';
+import { TRANSACTION_VERSION } from '../metadata-image/features.ts';
+import type { MetadataImage } from '../metadata-image/image.ts';
 import { GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC } from '../config/internal-topics.ts';
 import { ProducerIdManager } from '../metadata/controller/producer-ids.ts';
 import type { BrokerConfig } from '../config/broker-config.ts';

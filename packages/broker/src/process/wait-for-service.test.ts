@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { SimulatedScheduler } from '@moldau/runtime/simulated';
 import { DatabaseError } from '../storage/postgres/database.ts';
-import { silentLogger } from '../observability/logger.ts';
+import { silentLogger } from '../instrumentation/logger.ts';
 import { waitForService } from './wait-for-service.ts';
 
 describe('waitForService', () => {

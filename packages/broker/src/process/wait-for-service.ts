@@ -3,7 +3,7 @@
 // after a few attempts.
 import { sleep } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
-import type { Logger } from '../observability/logger.ts';
+import type { Logger } from '../instrumentation/logger.ts';
 
 const STARTUP_TIMEOUT_MS = 60_000;
 const RETRY_INTERVAL_MS = 1000;

@@ -7,7 +7,7 @@
 //   groups     1/8   members and their protocol metadata            coordinator/group/member-memory.ts
 //   producers  1/16  idempotent producer state                      partition/producer-state-manager.ts
 //   rates      1/32  quota rates                                    security/quotas/tracked-clients.ts
-//   metrics    1/32  pushed client metrics                          observability/client-metrics/
+//   metrics    1/32  pushed client metrics                          instrumentation/client-metrics/
 // `maxResidentBytes` is the limit on the resident set size that docs/operations/sizing.md documents and that
 // tests verify.
 import { totalmem } from 'node:os';

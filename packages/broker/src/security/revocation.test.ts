@@ -16,9 +16,9 @@ import {
   expireDelegationTokenRequest,
   expireDelegationTokenResponse,
 } from '@moldau/protocol/messages/expire-delegation-token';
-import { applyChanges, emptyImage } from '../metadata/image/apply-change.ts';
-import type { MetadataImage } from '../metadata/image/image.ts';
-import { scramKey } from '../metadata/image/credentials.ts';
+import { applyChanges, emptyImage } from '../metadata-image/apply-change.ts';
+import type { MetadataImage } from '../metadata-image/image.ts';
+import { scramKey } from '../metadata-image/credentials.ts';
 import { sendRequest } from '../../test-support/requests/send-request.ts';
 import { createTopic, fetch } from '../../test-support/requests/topics.ts';
 import {

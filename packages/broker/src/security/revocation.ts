@@ -7,8 +7,8 @@
 // - The result depends only on the current metadata image, so a broker that skips intermediate images still
 //   sees a revocation. Deleting and recreating a user revokes the old user's connections.
 // - A password change does not revoke established connections, so passwords can be rotated without an outage.
-import { type DelegationToken, type ScramCredential, scramKey } from '../metadata/image/credentials.ts';
-import type { MetadataImage } from '../metadata/image/image.ts';
+import { type DelegationToken, type ScramCredential, scramKey } from '../metadata-image/credentials.ts';
+import type { MetadataImage } from '../metadata-image/image.ts';
 
 /** A credential as it was stored in the metadata at the time the client authenticated. */
 export type StoredCredential = ScramCredential | DelegationToken;

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { pbkdf2Sync } from 'node:crypto';
 import { test } from 'node:test';
 import { ErrorCode, errorName } from '@moldau/protocol';
-import { applyChanges, emptyImage } from '../metadata/image/apply-change.ts';
-import { ScramMechanism } from '../metadata/image/credentials.ts';
-import { decodeSnapshot, encodeSnapshot } from '../metadata/image/snapshot.ts';
+import { applyChanges, emptyImage } from '../metadata-image/apply-change.ts';
+import { ScramMechanism } from '../metadata-image/credentials.ts';
+import { decodeSnapshot, encodeSnapshot } from '../metadata-image/snapshot.ts';
 import { alterCredentials, type CredentialUpsertion, describeCredentials } from './scram-credentials.ts';
 
 const { SCRAM_SHA_256, SCRAM_SHA_512 } = ScramMechanism;

@@ -8,9 +8,9 @@ import { createHash, createHmac, pbkdf2, pbkdf2Sync } from 'node:crypto';
 import { promisify } from 'node:util';
 import { ErrorCode } from '@moldau/protocol';
 import { errorOutcome, type Outcome, SUCCESS } from '../config/outcome.ts';
-import type { MetadataChange } from '../metadata/image/change.ts';
-import { type ScramCredential, scramKey, ScramMechanism } from '../metadata/image/credentials.ts';
-import type { MetadataImage } from '../metadata/image/image.ts';
+import type { MetadataChange } from '../metadata-image/change.ts';
+import { type ScramCredential, scramKey, ScramMechanism } from '../metadata-image/credentials.ts';
+import type { MetadataImage } from '../metadata-image/image.ts';
 import { removeTokensOfUsers } from './tokens/delegation-tokens.ts';
 
 export interface CredentialDeletion {

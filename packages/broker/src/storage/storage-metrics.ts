@@ -1,6 +1,6 @@
 // The counters of a log store. The store updates them once per group commit or maintenance run.
 import { Histogram } from '@moldau/metrics';
-import type { BrokerCollection } from '../observability/metrics/catalog.ts';
+import type { BrokerCollection } from '../instrumentation/metrics/catalog.ts';
 
 /** 1 KiB to 64 MiB. */
 const COMMIT_BYTES_BUCKETS = Array.from({ length: 9 }, (_, i) => 1024 * 4 ** i);

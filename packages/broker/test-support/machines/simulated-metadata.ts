@@ -12,9 +12,9 @@ import assert from 'node:assert/strict';
 import { sleep } from '@moldau/primitives';
 import type { SeededRandom, SimulatedScheduler } from '@moldau/runtime/simulated';
 import { planMembershipChange } from '../../src/metadata/controller/membership.ts';
-import { applyChanges, emptyImage } from '../../src/metadata/image/apply-change.ts';
-import type { MetadataChange } from '../../src/metadata/image/change.ts';
-import type { BrokerImage, MetadataImage } from '../../src/metadata/image/image.ts';
+import { applyChanges, emptyImage } from '../../src/metadata-image/apply-change.ts';
+import type { MetadataChange } from '../../src/metadata-image/change.ts';
+import type { BrokerImage, MetadataImage } from '../../src/metadata-image/image.ts';
 import {
   getChangedTopics,
   ImagePublisher,

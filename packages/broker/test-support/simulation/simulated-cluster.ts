@@ -21,7 +21,7 @@ import {
 } from '@moldau/runtime/simulated';
 import { parseBrokerConfig } from '../../src/config/broker-config.ts';
 import { startBrokers, type RunningBrokers } from '../../src/process/start-brokers.ts';
-import { silentLogger, type Logger } from '../../src/observability/logger.ts';
+import { silentLogger, type Logger } from '../../src/instrumentation/logger.ts';
 import type { ReadUrl } from '../../src/security/sasl/jwt-validator.ts';
 import { recordingLogger } from '../recording-logger.ts';
 import { SimulatedClient } from './simulated-client.ts';

@@ -7,7 +7,7 @@ import { sleep } from '@moldau/primitives';
 import { type SimulatedProcessClock, SimulatedScheduler } from '@moldau/runtime/simulated';
 import { Heartbeat } from '../../src/metadata/postgres/heartbeat.ts';
 import type { EndReason, KnownSession, SessionConnection } from '../../src/metadata/postgres/sessions.ts';
-import { silentLogger } from '../../src/observability/logger.ts';
+import { silentLogger } from '../../src/instrumentation/logger.ts';
 import { DatabaseError } from '../../src/storage/postgres/database.ts';
 
 export const LEASE_MS = 6000;

@@ -15,8 +15,8 @@ import {
   type PushTelemetryResponse,
 } from '@moldau/protocol/messages/push-telemetry';
 import type { Random } from '@moldau/runtime';
-import { ACCEPTED_COMPRESSION_TYPES } from '../../observability/client-metrics/client-telemetry.ts';
-import type { ClientIdentity } from '../../observability/client-metrics/subscription.ts';
+import { ACCEPTED_COMPRESSION_TYPES } from '../../instrumentation/client-metrics/client-telemetry.ts';
+import type { ClientIdentity } from '../../instrumentation/client-metrics/subscription.ts';
 import type { RequestContext } from '../context.ts';
 import { defineApi } from '../define-api.ts';
 

@@ -52,7 +52,7 @@ import {
   updateFeatures as decideUpdateFeatures,
   UpgradeType,
 } from '../../metadata/controller/update-features.ts';
-import { listEndpoints, listBrokerNodes, type MetadataImage } from '../../metadata/image/image.ts';
+import { listEndpoints, listBrokerNodes, type MetadataImage } from '../../metadata-image/image.ts';
 import { defineApi, succeeded } from '../define-api.ts';
 import {
   authorizedClusterOperations,

@@ -48,8 +48,8 @@ import {
   type DescribedResource,
 } from '../../config/describe-configs.ts';
 import { errorOutcome, type Outcome, SUCCESS } from '../../config/outcome.ts';
-import { listEndpoints, type MetadataImage } from '../../metadata/image/image.ts';
-import { enumName } from '../../observability/audit-log.ts';
+import { listEndpoints, type MetadataImage } from '../../metadata-image/image.ts';
+import { enumName } from '../../instrumentation/audit-log.ts';
 import { encodeGrantor, findMissingDeadLetterPermission } from '../../security/acls/dead-letter-access.ts';
 import { type AuditExtractor, checkArrayLengths, defineApi, succeeded } from '../define-api.ts';
 import {

@@ -17,7 +17,7 @@ import {
   newDescribeActivityResponse,
 } from '@moldau/protocol/messages/describe-activity';
 import { AclOperation, CLUSTER_NAME, ResourceType } from '@moldau/protocol/acls';
-import { enumName } from '../../observability/audit-log.ts';
+import { enumName } from '../../instrumentation/audit-log.ts';
 import { defineApi } from '../define-api.ts';
 
 /** Returns the operations on the cluster that the requested sections need. */

@@ -11,8 +11,8 @@ import {
   type DescribeTopicPartitionsResponse,
 } from '@moldau/protocol/messages/describe-topic-partitions';
 import { AclOperation } from '@moldau/protocol/acls';
-import type { TopicImage } from '../../metadata/image/image.ts';
-import { validateTopicName } from '../../metadata/image/topic-name.ts';
+import type { TopicImage } from '../../metadata-image/image.ts';
+import { validateTopicName } from '../../metadata-image/topic-name.ts';
 import { defineApi } from '../define-api.ts';
 import { authorizedTopicOperations, splitByAccess, TOPIC_DENIAL, TOPIC_OPERATIONS } from '../guard.ts';
 import { offlineReplicas } from '../metadata.ts';

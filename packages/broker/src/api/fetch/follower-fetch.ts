@@ -5,7 +5,7 @@
 // notified of compaction. A follower could otherwise report aborted transactions whose markers have been
 // removed. A follower could also serve cached records of an aborted transaction without reporting the abort.
 import { ErrorCode } from '@moldau/protocol';
-import type { MetadataImage, PartitionImage } from '../../metadata/image/image.ts';
+import type { MetadataImage, PartitionImage } from '../../metadata-image/image.ts';
 import { getTopicConfig } from '../../config/topic-config.ts';
 import { findLeaderPartition, type LeaderLookup } from '../leader-partition.ts';
 import type { BrokerContext } from '../context.ts';

@@ -1,5 +1,5 @@
 // Decides whether the APIs of a group protocol are enabled. Disabled APIs return UNSUPPORTED_VERSION.
-import { GROUP_VERSION, SHARE_VERSION, STREAMS_VERSION } from '../../metadata/image/features.ts';
+import { GROUP_VERSION, SHARE_VERSION, STREAMS_VERSION } from '../../metadata-image/features.ts';
 import type { BrokerContext } from '../context.ts';
 
 const FEATURES = { consumer: GROUP_VERSION, share: SHARE_VERSION, streams: STREAMS_VERSION } as const;

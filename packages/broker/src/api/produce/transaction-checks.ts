@@ -11,7 +11,7 @@ import {
   batchProducerEpoch,
   batchProducerId,
 } from '@moldau/protocol/records';
-import type { PartitionImage } from '../../metadata/image/image.ts';
+import type { PartitionImage } from '../../metadata-image/image.ts';
 import type { TransactionGate } from '../../partition/transaction-verifications.ts';
 import { findLeaderPartition } from '../leader-partition.ts';
 import type { BrokerContext } from '../context.ts';

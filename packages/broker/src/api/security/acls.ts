@@ -37,7 +37,7 @@ import {
   ResourceType,
 } from '@moldau/protocol/acls';
 import { errorOutcome, type Outcome } from '../../config/outcome.ts';
-import { enumName } from '../../observability/audit-log.ts';
+import { enumName } from '../../instrumentation/audit-log.ts';
 import { type AclFilter, matchesFilter, validateAclFilter } from '../../security/acls/acl-filter.ts';
 import {
   createAcls as decideCreateAcls,

@@ -38,8 +38,8 @@ import {
 } from '@moldau/protocol/messages/renew-delegation-token';
 import { expiryNow } from '@moldau/runtime';
 import { AclOperation, CLUSTER_NAME, ResourceType } from '@moldau/protocol/acls';
-import type { DelegationToken } from '../../metadata/image/credentials.ts';
-import type { MetadataImage } from '../../metadata/image/image.ts';
+import type { DelegationToken } from '../../metadata-image/credentials.ts';
+import type { MetadataImage } from '../../metadata-image/image.ts';
 import { newUuid } from '../../metadata/ids.ts';
 import { BROKER_PRINCIPAL } from '../../security/acls/access-control.ts';
 import { ANONYMOUS } from '../../security/sasl/authenticator.ts';

@@ -21,7 +21,7 @@ import { ErrorCode } from '@moldau/protocol';
 import { AclOperation } from '@moldau/protocol/acls';
 import type { BrokerConfig } from '../../config/broker-config.ts';
 import { errorOutcome, type Outcome } from '../../config/outcome.ts';
-import type { ScramCredential } from '../../metadata/image/credentials.ts';
+import type { ScramCredential } from '../../metadata-image/credentials.ts';
 import {
   alterCredentials,
   type CredentialUpsertion,

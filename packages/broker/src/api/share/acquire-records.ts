@@ -18,7 +18,7 @@ import {
   batchProducerId,
   batchSizeInBytes,
 } from '@moldau/protocol/records';
-import type { PartitionImage } from '../../metadata/image/image.ts';
+import type { PartitionImage } from '../../metadata-image/image.ts';
 import type { AcquiredRange, OffsetRange, ReadBatch } from '../../share/delivery.ts';
 import type { SharePartition } from '../../share/share-partition.ts';
 import type { SessionPartition, ShareSession } from '../../share/share-session-cache.ts';

@@ -10,7 +10,7 @@ import {
   type ShareFetchResponse,
 } from '@moldau/protocol/messages/share-fetch';
 import { AclOperation } from '@moldau/protocol/acls';
-import type { PartitionImage } from '../../metadata/image/image.ts';
+import type { PartitionImage } from '../../metadata-image/image.ts';
 import {
   FINAL_EPOCH,
   INITIAL_EPOCH,

@@ -1,7 +1,7 @@
 // The logic common to ShareFetch and ShareAcknowledge: session lookup and acknowledgements.
 import { ErrorCode, uuidToString } from '@moldau/protocol';
 import { AclOperation, ResourceType } from '@moldau/protocol/acls';
-import type { PartitionImage } from '../../metadata/image/image.ts';
+import type { PartitionImage } from '../../metadata-image/image.ts';
 import { AcknowledgeType, type AcknowledgedBatch, type AcknowledgeError } from '../../share/delivery.ts';
 import { INITIAL_EPOCH, type SessionPartition, type ShareSession } from '../../share/share-session-cache.ts';
 import { findLeaderPartition, type LeaderLookup } from '../leader-partition.ts';

@@ -1,6 +1,6 @@
 // The group coordinator's view of topic metadata, and validation of the partitions in an offset commit.
 import { ErrorCode, type ErrorName } from '@moldau/protocol';
-import type { MetadataImage, TopicImage } from '../../metadata/image/image.ts';
+import type { MetadataImage, TopicImage } from '../../metadata-image/image.ts';
 import { topicHash } from './topic-hash.ts';
 
 /** The topic metadata that the group coordinator needs. */

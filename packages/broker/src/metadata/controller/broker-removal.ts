@@ -9,9 +9,9 @@
 // - The replication factor does not change. Without a substitute, the absent broker stays in the list.
 import { ErrorCode } from '@moldau/protocol';
 import { errorOutcome, type Outcome, SUCCESS } from '../../config/outcome.ts';
-import { applyChanges } from '../image/apply-change.ts';
-import type { MetadataChange } from '../image/change.ts';
-import type { MetadataImage } from '../image/image.ts';
+import { applyChanges } from '../../metadata-image/apply-change.ts';
+import type { MetadataChange } from '../../metadata-image/change.ts';
+import type { MetadataImage } from '../../metadata-image/image.ts';
 
 /** Returns the IDs of the brokers that are in a replica list but are not running. */
 export function absentReplicas(image: MetadataImage): Set<number> {

@@ -5,9 +5,9 @@ import { ErrorCode } from '@moldau/protocol';
 import { SeededRandom } from '@moldau/runtime/simulated';
 import fc from 'fast-check';
 import { parseBrokerConfig } from '../../config/broker-config.ts';
-import { applyChanges, emptyImage } from '../image/apply-change.ts';
+import { applyChanges, emptyImage } from '../../metadata-image/apply-change.ts';
 import { createTopics, type CreatedTopic, type TopicToCreate } from './topics.ts';
-import type { BrokerImage, MetadataImage } from '../image/image.ts';
+import type { BrokerImage, MetadataImage } from '../../metadata-image/image.ts';
 
 const broker = (id: number): BrokerImage => ({ id, host: 'h', port: 9092 + id, rack: null });
 const createCluster = (brokers: number): MetadataImage =>

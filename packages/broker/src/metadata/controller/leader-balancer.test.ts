@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import { applyChanges, emptyImage } from '../image/apply-change.ts';
-import type { BrokerImage, MetadataImage, PartitionImage } from '../image/image.ts';
+import { applyChanges, emptyImage } from '../../metadata-image/apply-change.ts';
+import type { BrokerImage, MetadataImage, PartitionImage } from '../../metadata-image/image.ts';
 import { planMembershipChange } from './membership.ts';
 import { ReplicaPlacer } from './replica-placement.ts';
 

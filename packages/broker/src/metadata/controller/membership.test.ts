@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import { applyChanges, emptyImage } from '../image/apply-change.ts';
+import { applyChanges, emptyImage } from '../../metadata-image/apply-change.ts';
 import { planMembershipChange } from './membership.ts';
-import type { BrokerImage, MetadataImage, PartitionImage } from '../image/image.ts';
+import type { BrokerImage, MetadataImage, PartitionImage } from '../../metadata-image/image.ts';
 
 const brokers = (count: number): BrokerImage[] =>
   Array.from({ length: count }, (_, id) => ({ id, host: 'h', port: id, rack: null }));

@@ -15,8 +15,8 @@
 // do not change.
 // Invariant: the leader epoch increases when the leader changes, and also when the leader's broker ID returns
 // after being absent. This fences in-flight writes from the broker's previous process.
-import type { MetadataChange } from '../image/change.ts';
-import type { BrokerImage, MetadataImage, PartitionImage } from '../image/image.ts';
+import type { MetadataChange } from '../../metadata-image/change.ts';
+import type { BrokerImage, MetadataImage, PartitionImage } from '../../metadata-image/image.ts';
 import { chooseReplicas, interleaveRacks } from './replica-placement.ts';
 
 // Tracks how many partitions each broker leads, and moves leadership so that new brokers reach the target

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
 import { parseBrokerConfig } from '../../config/broker-config.ts';
-import { emptyImage } from '../image/apply-change.ts';
+import { emptyImage } from '../../metadata-image/apply-change.ts';
 import { PartitionLimits } from './partition-limits.ts';
 
 it('caps partitions at the memory limit regardless of config, except for internal topics', () => {

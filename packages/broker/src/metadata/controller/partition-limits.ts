@@ -4,7 +4,7 @@ import { ErrorCode } from '@moldau/protocol';
 import { maxPartitionsForHeap } from '../../resources/memory-budget.ts';
 import type { BrokerConfig } from '../../config/broker-config.ts';
 import { errorOutcome, type Outcome } from '../../config/outcome.ts';
-import type { MetadataImage } from '../image/image.ts';
+import type { MetadataImage } from '../../metadata-image/image.ts';
 import { INTERNAL_TOPICS } from '../../config/internal-topics.ts';
 
 /** Returns an error if one request asks for too many partitions. */

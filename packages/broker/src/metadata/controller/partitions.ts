@@ -5,8 +5,8 @@
 // for a partition without a leader.
 import { ErrorCode, errorMessage } from '@moldau/protocol';
 import { errorOutcome, type Outcome, SUCCESS } from '../../config/outcome.ts';
-import type { MetadataChange } from '../image/change.ts';
-import type { MetadataImage, PartitionImage } from '../image/image.ts';
+import type { MetadataChange } from '../../metadata-image/change.ts';
+import type { MetadataImage, PartitionImage } from '../../metadata-image/image.ts';
 import { validateManualAssignment } from './replica-placement.ts';
 
 export const ElectionType = { PREFERRED: 0, UNCLEAN: 1 } as const;

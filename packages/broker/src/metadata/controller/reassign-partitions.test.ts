@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
-import { applyChanges, emptyImage } from '../image/apply-change.ts';
-import type { PartitionImage } from '../image/image.ts';
+import { applyChanges, emptyImage } from '../../metadata-image/apply-change.ts';
+import type { PartitionImage } from '../../metadata-image/image.ts';
 import { reassignPartitions } from './partitions.ts';
 import { unregisterBroker } from './broker-removal.ts';
 

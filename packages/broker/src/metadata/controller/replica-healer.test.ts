@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { SimulatedDisk, SimulatedScheduler } from '@moldau/runtime/simulated';
-import { silentLogger } from '../../observability/logger.ts';
+import { silentLogger } from '../../instrumentation/logger.ts';
 import { recordingLogger } from '../../../test-support/recording-logger.ts';
 import { logLeaderChanges } from '../metadata-store.ts';
 import { planMembershipChange } from './membership.ts';

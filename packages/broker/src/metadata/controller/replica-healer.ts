@@ -7,7 +7,7 @@
 // - A broker's absence is measured on the monotonic clock, from when this process first noticed the absence.
 // - No timer runs while all replicas are present.
 import type { Clock, Timer } from '@moldau/runtime';
-import type { Logger } from '../../observability/logger.ts';
+import type { Logger } from '../../instrumentation/logger.ts';
 import { MetadataError, type MetadataStore } from '../metadata-store.ts';
 import { absentReplicas, replaceReplicas } from './broker-removal.ts';
 

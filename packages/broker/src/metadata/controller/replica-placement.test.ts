@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { applyChanges, emptyImage } from '../image/apply-change.ts';
-import type { PartitionImage } from '../image/image.ts';
+import { applyChanges, emptyImage } from '../../metadata-image/apply-change.ts';
+import type { PartitionImage } from '../../metadata-image/image.ts';
 import { ReplicaPlacer } from './replica-placement.ts';
 
 /** Places partitions on brokers 0, 1, ... that are in these racks. */

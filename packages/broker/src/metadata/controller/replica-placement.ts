@@ -13,7 +13,7 @@
 // replica.
 import { ErrorCode } from '@moldau/protocol';
 import { errorOutcome, type Outcome } from '../../config/outcome.ts';
-import type { BrokerImage, MetadataImage, PartitionImage } from '../image/image.ts';
+import type { BrokerImage, MetadataImage, PartitionImage } from '../../metadata-image/image.ts';
 
 /** Places the partitions of one request. Each placement takes the earlier ones into account. */
 export class ReplicaPlacer {

@@ -4,9 +4,9 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { ErrorCode, errorMessage } from '@moldau/protocol';
 import { parseBrokerConfig } from '../../config/broker-config.ts';
-import { applyChanges, emptyImage } from '../image/apply-change.ts';
-import type { MetadataChange } from '../image/change.ts';
-import type { PartitionImage } from '../image/image.ts';
+import { applyChanges, emptyImage } from '../../metadata-image/apply-change.ts';
+import type { MetadataChange } from '../../metadata-image/change.ts';
+import type { PartitionImage } from '../../metadata-image/image.ts';
 import { ElectionType, electLeaders } from './partitions.ts';
 import { addPartitions, deleteTopics, type PartitionsToAdd, type TopicToDelete } from './topics.ts';
 

@@ -19,9 +19,9 @@ import {
 import { validateTopicConfigs } from '../../config/topic-config.ts';
 import type { MutationQuota } from '../../security/quotas/mutation-quotas.ts';
 import { newTopicId } from '../ids.ts';
-import type { MetadataChange } from '../image/change.ts';
-import type { MetadataImage, PartitionImage, TopicImage } from '../image/image.ts';
-import { unifiedName, validateTopicName } from '../image/topic-name.ts';
+import type { MetadataChange } from '../../metadata-image/change.ts';
+import type { MetadataImage, PartitionImage, TopicImage } from '../../metadata-image/image.ts';
+import { unifiedName, validateTopicName } from '../../metadata-image/topic-name.ts';
 import { PartitionLimits } from './partition-limits.ts';
 import { newPartition, ReplicaPlacer, validateManualAssignment } from './replica-placement.ts';
 

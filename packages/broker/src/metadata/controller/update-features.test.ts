@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
-import { applyChanges, emptyImage } from '../image/apply-change.ts';
-import type { MetadataImage } from '../image/image.ts';
+import { applyChanges, emptyImage } from '../../metadata-image/apply-change.ts';
+import type { MetadataImage } from '../../metadata-image/image.ts';
 import { updateFeatures, UpgradeType } from './update-features.ts';
 
 const { UPGRADE, SAFE_DOWNGRADE, UNSAFE_DOWNGRADE } = UpgradeType;

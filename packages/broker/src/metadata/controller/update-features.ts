@@ -6,9 +6,9 @@
 //   unsafe downgrade  to a lower level even if metadata is lost (no downgrade in Moldau loses metadata)
 import { ErrorCode } from '@moldau/protocol';
 import { errorOutcome, SUCCESS, type Outcome } from '../../config/outcome.ts';
-import type { MetadataChange } from '../image/change.ts';
-import { KRAFT_VERSION, METADATA_VERSION, SUPPORTED_FEATURES } from '../image/features.ts';
-import type { MetadataImage } from '../image/image.ts';
+import type { MetadataChange } from '../../metadata-image/change.ts';
+import { KRAFT_VERSION, METADATA_VERSION, SUPPORTED_FEATURES } from '../../metadata-image/features.ts';
+import type { MetadataImage } from '../../metadata-image/image.ts';
 
 export const UpgradeType = { UPGRADE: 1, SAFE_DOWNGRADE: 2, UNSAFE_DOWNGRADE: 3 } as const;
 const UPGRADE_TYPES: ReadonlySet<number> = new Set(Object.values(UpgradeType));

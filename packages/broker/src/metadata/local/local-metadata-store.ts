@@ -19,9 +19,9 @@
 //   with UNAVAILABLE, and `onFatal` is called once.
 // Invariant: `image` and everything reported to subscribers and proposers is durable.
 import { type Disk, DiskError, type DiskFile, makeDurableDirectory } from '@moldau/runtime';
-import { emptyImage } from '../image/apply-change.ts';
-import type { MetadataChange } from '../image/change.ts';
-import type { MetadataImage } from '../image/image.ts';
+import { emptyImage } from '../../metadata-image/apply-change.ts';
+import type { MetadataChange } from '../../metadata-image/change.ts';
+import type { MetadataImage } from '../../metadata-image/image.ts';
 import {
   getChangedTopics,
   ImagePublisher,

@@ -12,11 +12,11 @@
 // - Durable data is never truncated.
 // - The file is not modified until it has been read completely without finding corruption.
 import type { Disk, DiskFile } from '@moldau/runtime';
-import type { MetadataChange } from '../image/change.ts';
-import type { MetadataImage } from '../image/image.ts';
-import { ImageDraft } from '../image/apply-change.ts';
+import type { MetadataChange } from '../../metadata-image/change.ts';
+import type { MetadataImage } from '../../metadata-image/image.ts';
+import { ImageDraft } from '../../metadata-image/apply-change.ts';
 import { MetadataError } from '../metadata-store.ts';
-import { decodeSnapshot, encodeSnapshotChunks } from '../image/snapshot.ts';
+import { decodeSnapshot, encodeSnapshotChunks } from '../../metadata-image/snapshot.ts';
 import {
   FILE_HEADER_BYTES,
   FRAME_HEADER_BYTES,

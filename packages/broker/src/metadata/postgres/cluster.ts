@@ -10,9 +10,9 @@
 // other processes may take over its partitions. The process then rejoins automatically.
 import type { Clock, Disk, Random } from '@moldau/runtime';
 import type { Database } from '../../storage/postgres/database.ts';
-import type { BrokerImage } from '../image/image.ts';
+import type { BrokerImage } from '../../metadata-image/image.ts';
 import type { BrokerConfig } from '../../config/broker-config.ts';
-import type { Logger } from '../../observability/logger.ts';
+import type { Logger } from '../../instrumentation/logger.ts';
 import type { Membership } from '../../security/sasl/peer-authentication.ts';
 import type { MembershipConfirmation, MetadataStore } from '../metadata-store.ts';
 import type { ConfigCipher } from './config-cipher.ts';

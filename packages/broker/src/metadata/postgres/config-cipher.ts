@@ -13,11 +13,11 @@
 import { createCipheriv, createDecipheriv, createHmac } from 'node:crypto';
 import { ObjectStoreError, type ObjectStore, type Random } from '@moldau/runtime';
 import type { Database, Queries, Statement } from '../../storage/postgres/database.ts';
-import type { MetadataChange } from '../image/change.ts';
-import type { MetadataImage } from '../image/image.ts';
+import type { MetadataChange } from '../../metadata-image/change.ts';
+import type { MetadataImage } from '../../metadata-image/image.ts';
 import { findBrokerDefinition } from '../../config/config-lookup.ts';
 import { isSensitive } from '../../config/config-definition.ts';
-import { decodeSnapshot, encodeSnapshot } from '../image/snapshot.ts';
+import { decodeSnapshot, encodeSnapshot } from '../../metadata-image/snapshot.ts';
 import { MetadataError } from '../metadata-store.ts';
 import { fingerprintKey, IdentityTables } from './cluster-identity.ts';
 import { readSnapshot } from './metadata-tables.ts';

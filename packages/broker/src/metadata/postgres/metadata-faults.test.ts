@@ -7,7 +7,7 @@ import { SeededRandom } from '@moldau/runtime/simulated';
 import { TcpProxy } from '@moldau/runtime/test-support';
 import { migrate } from '../../storage/postgres/migrate.ts';
 import { openPostgres } from '../../storage/postgres/postgres-database.ts';
-import { silentLogger } from '../../observability/logger.ts';
+import { silentLogger } from '../../instrumentation/logger.ts';
 import { createTopicOnce } from '../../../test-support/metadata-store-contract.ts';
 import { testDatabase } from '../../../test-support/test-database.ts';
 import { MetadataError } from '../metadata-store.ts';

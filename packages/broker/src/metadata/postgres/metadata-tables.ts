@@ -11,7 +11,7 @@
 // - Rows are always locked in this table order: `metadata`, `writers`, `partitions`. Within a table, they are
 //   locked by ascending ID.
 import type { Queries, Statement } from '../../storage/postgres/database.ts';
-import type { MetadataImage, TopicImage } from '../image/image.ts';
+import type { MetadataImage, TopicImage } from '../../metadata-image/image.ts';
 
 // Computes the updates to the `partitions` table for a metadata change. That table holds each partition's
 // leader epoch next to its offsets, so that a commit from a stale leader can be rejected.

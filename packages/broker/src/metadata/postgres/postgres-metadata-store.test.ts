@@ -5,10 +5,10 @@ import { TcpProxy } from '@moldau/runtime/test-support';
 import type { Database } from '../../storage/postgres/database.ts';
 import { migrate } from '../../storage/postgres/migrate.ts';
 import { openPostgres } from '../../storage/postgres/postgres-database.ts';
-import type { MetadataChange } from '../image/change.ts';
-import type { PartitionImage } from '../image/image.ts';
+import type { MetadataChange } from '../../metadata-image/change.ts';
+import type { PartitionImage } from '../../metadata-image/image.ts';
 import type { MetadataStore } from '../metadata-store.ts';
-import { silentLogger } from '../../observability/logger.ts';
+import { silentLogger } from '../../instrumentation/logger.ts';
 import {
   createTopic,
   createTopicOnce,

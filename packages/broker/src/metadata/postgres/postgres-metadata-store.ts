@@ -22,13 +22,13 @@ import assert from 'node:assert/strict';
 import { isDeepStrictEqual } from 'node:util';
 import { sleep } from '@moldau/primitives';
 import type { Clock, Random } from '@moldau/runtime';
-import type { Logger } from '../../observability/logger.ts';
+import type { Logger } from '../../instrumentation/logger.ts';
 import { type Database, DatabaseError, type Queries } from '../../storage/postgres/database.ts';
 import { newUuid } from '../ids.ts';
-import { emptyImage, ImageDraft } from '../image/apply-change.ts';
-import type { MetadataChange } from '../image/change.ts';
-import type { MetadataImage } from '../image/image.ts';
-import { decodeSnapshot, encodeSnapshot } from '../image/snapshot.ts';
+import { emptyImage, ImageDraft } from '../../metadata-image/apply-change.ts';
+import type { MetadataChange } from '../../metadata-image/change.ts';
+import type { MetadataImage } from '../../metadata-image/image.ts';
+import { decodeSnapshot, encodeSnapshot } from '../../metadata-image/snapshot.ts';
 import {
   getChangedTopics,
   ImagePublisher,

@@ -7,7 +7,7 @@
 //   clock.
 // - An unsafe config stops the process. A PostgreSQL outage does not.
 import type { Clock, Timer } from '@moldau/runtime';
-import type { Logger } from '../../observability/logger.ts';
+import type { Logger } from '../../instrumentation/logger.ts';
 import { type ConnectionLimit, CONNECTIONS_PER_PROCESS } from '../../storage/postgres/connection-check.ts';
 import { type Database, DatabaseError, type Statement } from '../../storage/postgres/database.ts';
 import { ClusterClock } from '../../storage/time/cluster-clock.ts';

@@ -9,8 +9,8 @@ import {
   type AclBinding,
 } from '@moldau/protocol/acls';
 import { testAcl } from '@moldau/protocol/test-support';
-import { applyChanges, emptyImage } from '../../metadata/image/apply-change.ts';
-import { decodeSnapshot, encodeSnapshot } from '../../metadata/image/snapshot.ts';
+import { applyChanges, emptyImage } from '../../metadata-image/apply-change.ts';
+import { decodeSnapshot, encodeSnapshot } from '../../metadata-image/snapshot.ts';
 import { createAcls, deleteAcls } from './alter-acls.ts';
 
 const ACL = testAcl();

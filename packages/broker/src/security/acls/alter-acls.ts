@@ -11,8 +11,8 @@ import {
   ResourceType,
   type AclBinding,
 } from '@moldau/protocol/acls';
-import type { MetadataChange } from '../../metadata/image/change.ts';
-import type { MetadataImage } from '../../metadata/image/image.ts';
+import type { MetadataChange } from '../../metadata-image/change.ts';
+import type { MetadataImage } from '../../metadata-image/image.ts';
 import { errorOutcome, SUCCESS, type Outcome } from '../../config/outcome.ts';
 import { validateAclFilter, isKnownCode, matchesFilter, type AclFilter } from './acl-filter.ts';
 

@@ -5,7 +5,7 @@ import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
 import { AclOperation, ResourceType, type AclBinding } from '@moldau/protocol/acls';
 import { testAcl } from '@moldau/protocol/test-support';
-import type { MetadataChange } from '../../metadata/image/change.ts';
+import type { MetadataChange } from '../../metadata-image/change.ts';
 import { ConfigResourceType } from '../../config/config-resource.ts';
 import { DEAD_LETTER_GRANTOR } from '../../config/group-config.ts';
 import { testBatch } from '../../../test-support/batches.ts';

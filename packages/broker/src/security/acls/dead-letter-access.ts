@@ -7,7 +7,7 @@
 // grantor needs WRITE on the dead-letter topic, CREATE if the broker creates that topic, and READ on the
 // source topic if records are copied.
 import { AclOperation, PatternType, PermissionType, ResourceType } from '@moldau/protocol/acls';
-import type { MetadataImage } from '../../metadata/image/image.ts';
+import type { MetadataImage } from '../../metadata-image/image.ts';
 import { DEAD_LETTER_GRANTOR } from '../../config/group-config.ts';
 import type { AccessControl, Client } from './access-control.ts';
 import { matchesFilter } from './acl-filter.ts';

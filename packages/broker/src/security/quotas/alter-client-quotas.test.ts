@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
-import { applyChanges, emptyImage } from '../../metadata/image/apply-change.ts';
-import type { MetadataImage } from '../../metadata/image/image.ts';
+import { applyChanges, emptyImage } from '../../metadata-image/apply-change.ts';
+import type { MetadataImage } from '../../metadata-image/image.ts';
 import { alterClientQuotas, MAX_QUOTA_ENTITIES } from './alter-client-quotas.ts';
 
 type Names = Readonly<Record<string, string | null>>;

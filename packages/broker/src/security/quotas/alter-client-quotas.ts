@@ -2,14 +2,14 @@
 // atomically, independently of the others. Error codes, messages and the order of checks follow Kafka.
 import { isIP } from 'node:net';
 import { ErrorCode } from '@moldau/protocol';
-import type { MetadataChange } from '../../metadata/image/change.ts';
+import type { MetadataChange } from '../../metadata-image/change.ts';
 import {
   isQuotaEntityType,
   quotaEntityKey,
   type QuotaEntity,
   type QuotaEntityType,
-} from '../../metadata/image/client-quota-entity.ts';
-import type { MetadataImage } from '../../metadata/image/image.ts';
+} from '../../metadata-image/client-quota-entity.ts';
+import type { MetadataImage } from '../../metadata-image/image.ts';
 import { errorOutcome, SUCCESS, type Outcome } from '../../config/outcome.ts';
 import { validateQuotaValue } from './quota-limits.ts';
 

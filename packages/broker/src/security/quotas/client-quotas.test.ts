@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { applyChange, emptyImage } from '../../metadata/image/apply-change.ts';
-import type { QuotaEntity } from '../../metadata/image/client-quota-entity.ts';
+import { applyChange, emptyImage } from '../../metadata-image/apply-change.ts';
+import type { QuotaEntity } from '../../metadata-image/client-quota-entity.ts';
 import { ClientQuotas } from './client-quotas.ts';
 
 const CLIENT = { principal: 'ANONYMOUS', clientId: 'c' };

@@ -10,7 +10,7 @@
 // - A quota change takes effect with the next request. Usage measured before the change counts against the
 //   new limit.
 import { normalizeAddress } from '@moldau/protocol/acls';
-import type { MetadataImage } from '../../metadata/image/image.ts';
+import type { MetadataImage } from '../../metadata-image/image.ts';
 import {
   CONSUMER_BYTE_RATE,
   PRODUCER_BYTE_RATE,

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
-import { applyChanges, emptyImage } from '../../metadata/image/apply-change.ts';
+import { applyChanges, emptyImage } from '../../metadata-image/apply-change.ts';
 import { describeClientQuotas } from './describe-client-quotas.ts';
 
 const EXACT = 0;

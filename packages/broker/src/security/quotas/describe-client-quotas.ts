@@ -4,8 +4,8 @@ import {
   isQuotaEntityType,
   type QuotaEntity,
   type QuotaEntityType,
-} from '../../metadata/image/client-quota-entity.ts';
-import type { EntityQuotas, MetadataImage } from '../../metadata/image/image.ts';
+} from '../../metadata-image/client-quota-entity.ts';
+import type { EntityQuotas, MetadataImage } from '../../metadata-image/image.ts';
 import { errorOutcome, type Outcome } from '../../config/outcome.ts';
 
 const MATCH_EXACT = 0;

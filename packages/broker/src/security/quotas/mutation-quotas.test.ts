@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
 import type { Clock } from '@moldau/runtime';
-import { applyChange, emptyImage } from '../../metadata/image/apply-change.ts';
+import { applyChange, emptyImage } from '../../metadata-image/apply-change.ts';
 import { MutationQuotas } from './mutation-quotas.ts';
 
 const CLIENT = { principal: 'ANONYMOUS', clientId: 'c' };

@@ -13,7 +13,7 @@
 import { ErrorCode } from '@moldau/protocol';
 import type { Clock } from '@moldau/runtime';
 import { errorOutcome, type Outcome } from '../../config/outcome.ts';
-import type { MetadataImage } from '../../metadata/image/image.ts';
+import type { MetadataImage } from '../../metadata-image/image.ts';
 import type { QuotaWindows } from './client-quotas.ts';
 import { CONTROLLER_MUTATION_RATE, type QuotaClient, QuotaLimits } from './quota-limits.ts';
 import { TokenBucket } from './token-bucket.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { applyChanges, emptyImage } from '../../metadata/image/apply-change.ts';
-import type { QuotaEntity } from '../../metadata/image/client-quota-entity.ts';
+import { applyChanges, emptyImage } from '../../metadata-image/apply-change.ts';
+import type { QuotaEntity } from '../../metadata-image/client-quota-entity.ts';
 import { QuotaLimits } from './quota-limits.ts';
 
 /** Entities in order of precedence. */

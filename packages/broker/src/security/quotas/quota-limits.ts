@@ -12,8 +12,8 @@
 //
 // For a connection without a client ID, only rows 3 and 6 apply.
 import { normalizeAddress } from '@moldau/protocol/acls';
-import type { QuotaEntity } from '../../metadata/image/client-quota-entity.ts';
-import type { MetadataImage } from '../../metadata/image/image.ts';
+import type { QuotaEntity } from '../../metadata-image/client-quota-entity.ts';
+import type { MetadataImage } from '../../metadata-image/image.ts';
 
 /** Bytes per second that a client may produce. */
 export const PRODUCER_BYTE_RATE = 'producer_byte_rate';

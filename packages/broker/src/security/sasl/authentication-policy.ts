@@ -1,8 +1,8 @@
 // Builds a listener's SASL mechanisms from its config and the stored credentials.
 import type { Clock } from '@moldau/runtime';
 import type { MechanismConfig, OauthConfig, SaslConfig } from '../../config/sasl-config.ts';
-import { scramKey, ScramMechanism } from '../../metadata/image/credentials.ts';
-import type { Logger } from '../../observability/logger.ts';
+import { scramKey, ScramMechanism } from '../../metadata-image/credentials.ts';
+import type { Logger } from '../../instrumentation/logger.ts';
 import { saltedPassword } from '../scram-credentials.ts';
 import { type TokenCredentialDeps, TokenCredentials } from '../tokens/token-credentials.ts';
 import type { AuthenticationPolicy, EnabledMechanism } from './authenticator.ts';

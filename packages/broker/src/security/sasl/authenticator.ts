@@ -4,8 +4,8 @@
 // differences.
 import { sleep } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
-import { emptyImage } from '../../metadata/image/apply-change.ts';
-import type { MetadataImage } from '../../metadata/image/image.ts';
+import { emptyImage } from '../../metadata-image/apply-change.ts';
+import type { MetadataImage } from '../../metadata-image/image.ts';
 import { canAuthenticate, validUntilMs, type StoredCredential } from '../revocation.ts';
 import { rejected, type SaslExchange } from './exchange.ts';
 import {

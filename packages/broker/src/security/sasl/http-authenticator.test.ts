@@ -6,8 +6,8 @@ import { SeededRandom } from '@moldau/runtime/simulated';
 import { exportJWK, generateKeyPair, SignJWT } from 'jose';
 import { recordingLogger } from '../../../test-support/recording-logger.ts';
 import { parseBrokerConfig } from '../../config/broker-config.ts';
-import { applyChanges, emptyImage } from '../../metadata/image/apply-change.ts';
-import { ScramMechanism } from '../../metadata/image/credentials.ts';
+import { applyChanges, emptyImage } from '../../metadata-image/apply-change.ts';
+import { ScramMechanism } from '../../metadata-image/credentials.ts';
 import { toScramCredential } from '../scram-credentials.ts';
 import { HttpAuthenticator } from './http-authenticator.ts';
 

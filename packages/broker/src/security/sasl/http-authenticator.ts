@@ -7,10 +7,10 @@
 import { sleep } from '@moldau/primitives';
 import type { Clock, Random } from '@moldau/runtime';
 import type { SaslConfig } from '../../config/sasl-config.ts';
-import { ScramMechanism } from '../../metadata/image/credentials.ts';
-import type { MetadataImage } from '../../metadata/image/image.ts';
-import type { AuditLog } from '../../observability/audit-log.ts';
-import type { Logger } from '../../observability/logger.ts';
+import { ScramMechanism } from '../../metadata-image/credentials.ts';
+import type { MetadataImage } from '../../metadata-image/image.ts';
+import type { AuditLog } from '../../instrumentation/audit-log.ts';
+import type { Logger } from '../../instrumentation/logger.ts';
 import { canAuthenticate } from '../revocation.ts';
 import { saltedPassword } from '../scram-credentials.ts';
 import { ANONYMOUS } from './authenticator.ts';

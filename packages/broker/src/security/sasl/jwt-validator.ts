@@ -8,7 +8,7 @@
 import type { Clock } from '@moldau/runtime';
 import { createLocalJWKSet, errors, jwtVerify, type JSONWebKeySet, type JWTPayload } from 'jose';
 import type { OauthConfig } from '../../config/sasl-config.ts';
-import type { Logger } from '../../observability/logger.ts';
+import type { Logger } from '../../instrumentation/logger.ts';
 import type { TokenValidator } from './oauth-bearer.ts';
 
 /** Fetches the text at a URL. */

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { pbkdf2Sync } from 'node:crypto';
 import { test } from 'node:test';
 import { SeededRandom } from '@moldau/runtime/simulated';
-import { applyChanges, emptyImage } from '../../metadata/image/apply-change.ts';
-import { ScramMechanism } from '../../metadata/image/credentials.ts';
-import type { MetadataImage } from '../../metadata/image/image.ts';
+import { applyChanges, emptyImage } from '../../metadata-image/apply-change.ts';
+import { ScramMechanism } from '../../metadata-image/credentials.ts';
+import type { MetadataImage } from '../../metadata-image/image.ts';
 import { saltedPassword, type Salting, toScramCredential } from '../scram-credentials.ts';
 import { createStaticPasswordCheck, StoredPasswordVerifier } from './plain.ts';
 

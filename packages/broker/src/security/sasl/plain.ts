@@ -3,8 +3,8 @@
 //   [authorization ID, may be empty] NUL [user] NUL [password]
 import { createHash, createHmac, timingSafeEqual } from 'node:crypto';
 import type { Random } from '@moldau/runtime';
-import { type ScramCredential, scramKey, ScramMechanism } from '../../metadata/image/credentials.ts';
-import type { MetadataImage } from '../../metadata/image/image.ts';
+import { type ScramCredential, scramKey, ScramMechanism } from '../../metadata-image/credentials.ts';
+import type { MetadataImage } from '../../metadata-image/image.ts';
 import { FairSemaphore } from '../../resources/fair-semaphore.ts';
 import type { StoredCredential } from '../revocation.ts';
 import { type Salting, toSalting, toScramCredential } from '../scram-credentials.ts';

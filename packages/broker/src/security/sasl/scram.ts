@@ -7,7 +7,7 @@
 // Invariant: an unknown user gets a normal challenge with a stable fake salt, and is rejected only when the
 // proof is checked. This prevents user enumeration.
 import { createHash, createHmac, timingSafeEqual } from 'node:crypto';
-import type { DelegationToken, ScramCredential } from '../../metadata/image/credentials.ts';
+import type { DelegationToken, ScramCredential } from '../../metadata-image/credentials.ts';
 import type { TokenCredential } from '../tokens/token-credentials.ts';
 import { rejected, type SaslExchange, type SaslStep } from './exchange.ts';
 

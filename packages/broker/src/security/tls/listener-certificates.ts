@@ -9,7 +9,7 @@ import { type Clock, type Disk, readFileIfExists, type Timer } from '@moldau/run
 import type { SecureContext } from 'node:tls';
 import { isDeepStrictEqual } from 'node:util';
 import type { TlsConfig } from '../../config/tls-config.ts';
-import type { Logger } from '../../observability/logger.ts';
+import type { Logger } from '../../instrumentation/logger.ts';
 import {
   CertificateError,
   convertToPem,

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ErrorCode, errorName } from '@moldau/protocol';
-import { applyChanges, emptyImage } from '../../metadata/image/apply-change.ts';
-import type { MetadataImage } from '../../metadata/image/image.ts';
-import { decodeSnapshot, encodeSnapshot } from '../../metadata/image/snapshot.ts';
+import { applyChanges, emptyImage } from '../../metadata-image/apply-change.ts';
+import type { MetadataImage } from '../../metadata-image/image.ts';
+import { decodeSnapshot, encodeSnapshot } from '../../metadata-image/snapshot.ts';
 import {
   createToken,
   expireToken,

@@ -8,9 +8,9 @@
 // - An administrator can shorten the lifetime of another user's token, but can never extend it.
 // - A small number of principals cannot use up the cluster's token capacity.
 import { ErrorCode } from '@moldau/protocol';
-import type { MetadataChange } from '../../metadata/image/change.ts';
-import type { DelegationToken } from '../../metadata/image/credentials.ts';
-import type { MetadataImage } from '../../metadata/image/image.ts';
+import type { MetadataChange } from '../../metadata-image/change.ts';
+import type { DelegationToken } from '../../metadata-image/credentials.ts';
+import type { MetadataImage } from '../../metadata-image/image.ts';
 import type { DelegationTokenConfig } from '../../config/definitions/security-configs.ts';
 
 /**

@@ -4,8 +4,8 @@
 // which makes deriving a credential expensive. A credential is therefore derived on first use and then
 // cached.
 import type { Clock, Random } from '@moldau/runtime';
-import type { DelegationToken, ScramCredential } from '../../metadata/image/credentials.ts';
-import type { MetadataImage } from '../../metadata/image/image.ts';
+import type { DelegationToken, ScramCredential } from '../../metadata-image/credentials.ts';
+import type { MetadataImage } from '../../metadata-image/image.ts';
 import { saltedPassword, toScramCredential } from '../scram-credentials.ts';
 import { isValid } from './delegation-tokens.ts';
 import { computeTokenHmac } from './token-hmac.ts';

@@ -23,7 +23,7 @@ import {
   type RequestOptions,
   type StoredObject,
 } from '@moldau/runtime';
-import type { BrokerCollection } from '../../observability/metrics/catalog.ts';
+import type { BrokerCollection } from '../../instrumentation/metrics/catalog.ts';
 
 const HEDGES_PER_SUCCESS = 0.05;
 /** The capacity of the hedge budget. */

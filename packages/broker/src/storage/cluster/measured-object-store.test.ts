@@ -3,7 +3,7 @@ import { it } from 'node:test';
 import { MetricRegistry } from '@moldau/metrics';
 import { SimulatedObjectStore, SimulatedScheduler } from '@moldau/runtime/simulated';
 import { scrape } from '../../../test-support/scrape.ts';
-import { BROKER_METRICS } from '../../observability/metrics/catalog.ts';
+import { BROKER_METRICS } from '../../instrumentation/metrics/catalog.ts';
 import { MeasuredObjectStore } from './measured-object-store.ts';
 
 it('counts requests, bytes, errors and cost, and does not count a missing object as an error', async () => {

@@ -12,7 +12,7 @@ import {
   type RequestOptions,
   type StoredObject,
 } from '@moldau/runtime';
-import type { BrokerCollection } from '../../observability/metrics/catalog.ts';
+import type { BrokerCollection } from '../../instrumentation/metrics/catalog.ts';
 
 /** Prices in dollars per 1,000 requests. As in S3, a list costs as much as a put, and a delete is free. */
 export interface RequestPrices {

@@ -12,7 +12,7 @@
 // - On a full disk, the store rejects producers' batches, but can still delete records and partitions.
 // - After a failed write or fsync, the store rejects all appends.
 import { type Clock, type Disk, expiryNow, type Timer } from '@moldau/runtime';
-import type { BrokerCollection } from '../../observability/metrics/catalog.ts';
+import type { BrokerCollection } from '../../instrumentation/metrics/catalog.ts';
 import { type CleanerConfig, Compactor, DEFAULT_CLEANER_CONFIG } from '../compaction/compactor.ts';
 import {
   type LogConfig,

@@ -4,7 +4,7 @@ import { MetricRegistry } from '@moldau/metrics';
 import { NodeClock } from '@moldau/runtime/node';
 import { scrape } from '../../../test-support/scrape.ts';
 import { testDatabase } from '../../../test-support/test-database.ts';
-import { BROKER_METRICS } from '../../observability/metrics/catalog.ts';
+import { BROKER_METRICS } from '../../instrumentation/metrics/catalog.ts';
 import { openPostgres } from './postgres-database.ts';
 import { PostgresMetrics } from './postgres-metrics.ts';
 

@@ -2,7 +2,7 @@
 // connection, so pooled, pipelined and listening connections are all covered.
 import { Histogram } from '@moldau/metrics';
 import type { Clock } from '@moldau/runtime';
-import type { BrokerCollection } from '../../observability/metrics/catalog.ts';
+import type { BrokerCollection } from '../../instrumentation/metrics/catalog.ts';
 import { type Connect, DatabaseError, type DatabaseErrorCode } from './database.ts';
 
 export interface PoolUsage {

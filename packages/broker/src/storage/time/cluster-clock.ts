@@ -6,7 +6,7 @@
 // Invariants: now() differs from PostgreSQL's clock by at most the last round trip plus AGREEMENT_MS,
 // whatever the local wall clock does.
 import type { Clock, Timer } from '@moldau/runtime';
-import type { Logger } from '../../observability/logger.ts';
+import type { Logger } from '../../instrumentation/logger.ts';
 
 /**
  * The largest difference from PostgreSQL's clock at which the local wall clock is still used. The local clock

@@ -9,7 +9,7 @@
 // Invariants: expiryLagMs() samples both clocks itself, so no deletion can run between a jump and its
 // detection. A hold is measured in monotonic time.
 import type { Clock, Timer } from '@moldau/runtime';
-import type { Logger } from '../../observability/logger.ts';
+import type { Logger } from '../../instrumentation/logger.ts';
 
 /** The maximum number of holds. Further jumps are merged into the newest hold. */
 const MAX_HOLDS = 64;

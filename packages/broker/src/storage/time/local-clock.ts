@@ -13,7 +13,7 @@ import {
   replaceFileAtomically,
   type Timer,
 } from '@moldau/runtime';
-import type { Logger } from '../../observability/logger.ts';
+import type { Logger } from '../../instrumentation/logger.ts';
 import { JumpGuard, type ClockCheckpoint, type JumpLimits } from './jump-guard.ts';
 
 /**

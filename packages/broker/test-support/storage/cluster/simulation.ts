@@ -14,7 +14,7 @@ import {
 } from '@moldau/protocol/records';
 import type { Clock } from '@moldau/runtime';
 import type { SeededRandom, SimulatedObjectStore } from '@moldau/runtime/simulated';
-import { silentLogger } from '../../../src/observability/logger.ts';
+import { silentLogger } from '../../../src/instrumentation/logger.ts';
 import type { FollowedPartitionLog, Followers } from '../../../src/storage/cluster/followers.ts';
 import {
   type AppendedBatch,

@@ -24,7 +24,7 @@ import {
 } from '@moldau/protocol/messages/streams-group-topology-description-update';
 import { INTERNAL_TOPICS } from '../../../config/internal-topics.ts';
 import { STICKY_ASSIGNOR } from '../../../config/definitions/group-configs.ts';
-import { validateTopicName } from '../../../metadata/image/topic-name.ts';
+import { validateTopicName } from '../../../metadata-image/topic-name.ts';
 import { toKafkaError } from '../../runtime/coordinator-error.ts';
 import type { ClientContext } from '../classic/classic-requests.ts';
 import { LEAVE_GROUP_MEMBER_EPOCH, LEAVE_GROUP_STATIC_MEMBER_EPOCH } from '../consumer/consumer-member.ts';

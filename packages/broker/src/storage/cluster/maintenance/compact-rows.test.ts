@@ -12,7 +12,7 @@ import {
   writeRandomly,
   type CompactedRun,
 } from '../../../../test-support/storage/compaction-fixture.ts';
-import { silentLogger } from '../../../observability/logger.ts';
+import { silentLogger } from '../../../instrumentation/logger.ts';
 import { JumpGuard } from '../../time/jump-guard.ts';
 import type { PartitionLog } from '../../partition-log.ts';
 import {

@@ -7,7 +7,7 @@ import {
   SimulatedSequencer,
 } from '../../../../test-support/storage/cluster/simulated-sequencer.ts';
 import { CONFIG_KEY_OBJECT } from '../../../metadata/postgres/config-cipher.ts';
-import { silentLogger } from '../../../observability/logger.ts';
+import { silentLogger } from '../../../instrumentation/logger.ts';
 import { JumpGuard } from '../../time/jump-guard.ts';
 import { DEFAULT_CLUSTER_LOG_CONFIG } from '../config.ts';
 import { newObjectId, objectKey } from '../object-ids.ts';

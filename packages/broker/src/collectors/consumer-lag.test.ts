@@ -3,7 +3,7 @@ import { it } from 'node:test';
 import { SimulatedScheduler } from '@moldau/runtime/simulated';
 import type { GroupSummary } from '../coordinator/group/group-summaries.ts';
 import type { OffsetAndMetadata } from '../coordinator/group/offsets/committed-offsets.ts';
-import { applyChanges, emptyImage } from '../metadata/image/apply-change.ts';
+import { applyChanges, emptyImage } from '../metadata-image/apply-change.ts';
 import { ConsumerLagTracker, MAX_LOOKUPS_PER_LEADER } from './consumer-lag.ts';
 
 const PARTITIONS = MAX_LOOKUPS_PER_LEADER + 50;

@@ -18,7 +18,7 @@ import { GROUP_STALLED_AFTER_MS } from '@moldau/protocol';
 import type { Clock } from '@moldau/runtime';
 import type { GroupType } from '../coordinator/group/group-decision.ts';
 import type { GroupSummary } from '../coordinator/group/group-summaries.ts';
-import type { MetadataImage, TopicImage } from '../metadata/image/image.ts';
+import type { MetadataImage, TopicImage } from '../metadata-image/image.ts';
 import { AppendHistory, type NextRecord } from './append-history.ts';
 import { BackgroundTasks } from './background-tasks.ts';
 

@@ -22,9 +22,9 @@ import type {
 } from '@moldau/protocol/messages/describe-activity';
 import type { Timer } from '@moldau/runtime';
 import type { ActivitySource, BrokerContext, GroupHistory } from '../api/context.ts';
-import type { HealthReport } from '../observability/health/health-report.ts';
-import type { TopicTraffic } from '../observability/metrics/topic-traffic.ts';
-import { truncateClientId } from '../observability/producer-rates.ts';
+import type { HealthReport } from '../instrumentation/health/health-report.ts';
+import type { TopicTraffic } from '../instrumentation/metrics/topic-traffic.ts';
+import { truncateClientId } from '../instrumentation/producer-rates.ts';
 import { appendSample, GroupHistories, quantileSince } from './activity-history.ts';
 import { findLocalPartition } from './leader-queries.ts';
 import type { StateMetrics } from './state-metrics.ts';
