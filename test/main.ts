@@ -1,206 +1,362 @@
-// `npm run suite` lists the integration suites. `npm run suite -- NAME [FLAG...]` runs one of them.
-
-interface Suite {
-  /** Path of the suite's program, relative to this directory. */
-  readonly program: string;
-  readonly description: string;
-  /** What the suite needs in addition to Node.js. */
-  readonly needs?: string;
-  /** Flags for a run of a few minutes at most. Empty if the full run is that short. */
-  readonly short: string;
-}
+// The table of all suites, and the command that runs them.
+//
+//   npm run suite                                    lists the suites
+//   npm run suite -- NAME [FLAG...]                  runs one suite
+//   npm run suite -- --tier TIER [--shard 1/4]       runs a tier; --list only prints its steps
+//
+// | Tier    | Runs                       | Needs                           | Limit on two cores |
+// | quick   | npm test                   | Node.js                         | 3 minutes          |
+// | ci      | .ci/run, for every change  | see .ci/run                     | 15 minutes         |
+// | nightly | a scheduled workflow       | the same, and a C++ compiler    | none               |
+import { join } from 'node:path';
+import { parseArgs } from 'node:util';
+import { npmArguments, selectShard, selectSteps, type Step, type Suite, TIERS } from './harness/tiers.ts';
 
 const JAVA = 'Java 17, Maven';
 const SERVICES = 'PostgreSQL, S3';
+const CLIENT_ON_CLUSTER =
+  '--only consumer/ --only transactions/ --only producer/ --only group/membership --only admin/';
+/** See docs/reference/client-kafka-versions.md. */
+const CLIENT_ON_OLDEST_KAFKA =
+  '--only connection/requests --only producer/producer --only consumer/group-consumer ' +
+  '--only transactions/transactions --only admin/topics';
 
 const SUITES: Readonly<Record<string, Suite>> = {
+  unit: {
+    program: '../tools/test.ts',
+    script: 'test',
+    description: 'The test files beside the sources. A slow file names its tier in its first line.',
+    needs: `for --tier ci: Python 3, ${SERVICES}; for --tier nightly: ${JAVA}`,
+    short: '',
+    runs: [
+      ['quick', 280, ''],
+      ['ci', 300, '--tier ci'],
+      ['nightly', 150, '--tier nightly'],
+    ],
+  },
+  check: {
+    program: '../tools/check.ts',
+    script: 'check',
+    description: 'Formatting, lint, types, layers, unused code and generated files',
+    short: '',
+    runs: [['ci', 150, '']],
+  },
+  docs: {
+    program: '../tools/site/main.ts',
+    script: 'docs',
+    description: 'The documentation site builds',
+    short: '',
+    runs: [['ci', 80, '']],
+  },
   client: {
     program: 'client/main.ts',
     description: 'The client and the CLI, against Moldau and Apache Kafka',
     needs: `${JAVA}, ${SERVICES}`,
     short: '--on moldau',
+    runs: [
+      ['ci', 155, '--on moldau --limit 400'],
+      ['nightly', 300, '--on kafka --limit 400'],
+      ['nightly', 200, '--on isolated --limit 400'],
+      ['nightly', 80, `--on cluster --limit 400 ${CLIENT_ON_CLUSTER}`],
+      ['nightly', 45, `--kafka-version 2.1.1 ${CLIENT_ON_OLDEST_KAFKA}`],
+    ],
   },
   'client-faults': {
     program: 'client/faults/main.ts',
     description: 'The client while connections break and brokers restart',
     short: '--seconds 30',
+    runs: [['nightly', 200, '']],
   },
   'client-long-run': {
     program: 'client/long-run/main.ts',
     description: 'Each kind of consumer for 30 minutes with default configs, on Moldau and Apache Kafka',
     needs: JAVA,
     short: '--minutes 1 --on moldau',
+    runs: [['nightly', 2000, '']],
   },
   interop: {
     program: 'interop/main.ts',
     description: 'Third-party clients against Moldau',
     needs: `${JAVA}, Go, Python 3`,
     short: '--client kafkajs',
+    runs: [
+      ['ci', 70, '--client kafkajs --client confluent-kafka'],
+      ['nightly', 380, ''],
+      ['nightly', 400, '--on cluster'],
+      ['nightly', 70, '--secured'],
+    ],
   },
   conformance: {
     program: 'conformance/main.ts',
     description: "Apache Kafka's own integration tests, unchanged",
     needs: JAVA,
     short: '--short --jobs 2',
+    runs: [
+      ['ci', 65, '--short --jobs 2'],
+      ['nightly', 2400, '--jobs 2'],
+    ],
   },
   librdkafka: {
     program: 'conformance/librdkafka/main.ts',
     description: "librdkafka's own integration tests",
     needs: `${JAVA}, a C++ compiler (see test/conformance/librdkafka/README.md)`,
     short: '--tests 0012,0103',
+    runs: [['nightly', 2400, '']],
   },
   oracle: {
     program: 'oracle/main.ts',
     description: "Sends the same requests to Moldau and Apache Kafka and compares the responses' fields",
     needs: 'a running Moldau and a running Kafka (KAFKA_VERSION=4.4.0 test/services/kafka.sh start)',
     short: '--moldau 127.0.0.1:9092 --kafka 127.0.0.1:19092',
+    runs: [],
   },
   'java-api': {
     program: 'oracle/java-api/main.ts',
     description: "Compares every method of Java's Admin and consumers on Moldau and Apache Kafka",
     needs: JAVA,
     short: '',
+    runs: [['nightly', 300, '']],
   },
   crash: {
     program: 'crash/main.ts',
     description: 'Acknowledged data survives simulated power loss and SIGKILL',
     needs: `${JAVA}, Python 3`,
     short: '--seeds 200 --worlds 10 --kills 10 --records 20000 --copy-kills 3',
+    runs: [
+      ['ci', 110, '--seeds 200 --worlds 5 --kills 4 --records 10000 --copy-kills 2'],
+      ['nightly', 900, ''],
+      ['nightly', 300, '--only readers'],
+    ],
   },
   applications: {
     program: 'simulation/applications/main.ts',
     description: 'Whole applications keep working for months of simulated time, with default configs',
     short: '--seeds 100',
+    runs: [['ci', 25, '--first-seed 1067275491 --seeds 20']],
   },
   cluster: {
     program: 'cluster/main.ts',
     description: 'Cluster mode under broker, database, object storage and network faults',
     needs: `${JAVA}, ${SERVICES}`,
     short: '--short --rate 20',
+    runs: [
+      ['ci', 150, '--short --rate 20'],
+      ['nightly', 1500, ''],
+    ],
   },
   operations: {
     program: 'cluster/operations/main.ts',
     description: 'Backup, restore, upgrade, failover and operator mistakes in cluster mode',
     needs: SERVICES,
     short: '--short',
+    runs: [['nightly', 1200, '']],
   },
   procedures: {
     program: 'procedures/main.ts',
     description: 'The commands of the operations guide have their promised effect',
     needs: `Debian, root, ${SERVICES}; for the full form: ${JAVA}, micromamba`,
     short: '--short',
+    runs: [
+      ['ci', 120, '--short'],
+      ['nightly', 2400, ''],
+    ],
   },
   deploy: {
     program: 'deploy/main.ts',
     description: 'The Helm chart on a real Kubernetes control plane, and the systemd unit',
     needs: `micromamba, ${SERVICES}`,
     short: '',
+    runs: [['nightly', 120, '']],
   },
   monitoring: {
     program: 'monitoring/main.ts',
     description: 'Prometheus scrapes correct metrics, and each fault raises the right alert',
     needs: `${JAVA}, ${SERVICES}, Prometheus`,
     short: '--short',
+    runs: [['nightly', 1200, '']],
   },
   registry: {
     program: 'registry/main.ts',
     description: 'The schema registry, with third-party clients and while its processes are killed',
     needs: `${JAVA}, Go, Python 3, ${SERVICES}`,
     short: '--short',
+    runs: [
+      ['ci', 55, '--short --only avro,command-line,validation'],
+      ['nightly', 900, ''],
+    ],
   },
   streams: {
     program: 'streams/main.ts',
     description: 'Kafka Streams is exactly-once while the broker is killed',
     needs: JAVA,
     short: '--records 6000 --kills 2',
+    runs: [
+      ['nightly', 600, ''],
+      ['nightly', 90, '--protocol streams --only word-count --records 2000 --kills 2 --brokers 1'],
+    ],
   },
   connect: {
     program: 'connect/main.ts',
     description: 'Kafka Connect is exactly-once while the broker and the worker are killed',
     needs: JAVA,
     short: '--lines 3000',
+    runs: [['nightly', 300, '']],
   },
   'connect-rest': {
     program: 'connect/rest/main.ts',
     description: "Compares the connector worker's REST API with Kafka Connect's",
     needs: JAVA,
     short: '',
+    runs: [['ci', 20, '']],
   },
   'connect-parity': {
     program: 'connect/parity/main.ts',
     description: "Compares the converters and transforms with Kafka Connect's",
     needs: JAVA,
     short: '--seed 1',
+    runs: [['nightly', 40, '']],
   },
   'connect-fuzz': {
     program: 'connect/fuzz/main.ts',
     description: 'Sends fuzzed records into every sink',
     needs: `Python 3, ${SERVICES}, OpenSearch, HDFS`,
     short: '--seconds 5 --sinks json,csv,parquet,avro,lines,webhook',
+    runs: [['nightly', 600, '']],
   },
   fidelity: {
     program: 'connect-fidelity/main.ts',
     description: 'Sends every data type through every converter into every sink',
     needs: 'Python 3, PostgreSQL, OpenSearch',
     short: '--random 3',
+    runs: [['nightly', 600, '']],
   },
   pipeline: {
     program: 'pipeline/main.ts',
     description: 'Connectors write to real services while each component is killed in turn',
     needs: `Python 3, ${SERVICES}, OpenSearch, HDFS`,
     short: '--clicks 6000 --targets table,bucket',
+    runs: [
+      ['ci', 45, '--clicks 6000 --targets table,bucket'],
+      ['nightly', 600, ''],
+    ],
   },
   console: {
     program: 'console/main.ts',
     description: 'Walks every view and action of the web console in a browser',
     needs: `Chromium; for --on cluster and --on kafka: ${JAVA}, ${SERVICES}`,
     short: '--on local',
+    runs: [
+      ['ci', 70, '--only overview --only topics --only groups'],
+      ['nightly', 900, '--on local --on cluster --on kafka'],
+    ],
   },
   migration: {
     program: 'migration/main.ts',
     description: 'The migration guide: MirrorMaker 2 moves a live Kafka to Moldau without losing records',
     needs: JAVA,
     short: '',
+    runs: [['nightly', 80, '']],
   },
   release: {
     program: 'release/main.ts',
     description: 'The release archive, the npm packages (also on Node.js 22), the checksums and the SBOM',
     needs: 'tar, shasum, openssl',
     short: '',
+    runs: [['nightly', 240, '']],
   },
   image: {
     program: 'image/main.ts',
     description: 'Builds the container image and runs it, also with Docker Compose and Testcontainers',
     needs: 'Debian, root, micromamba (see test/image/README.md)',
     short: '--short',
+    runs: [['nightly', 600, '']],
   },
   fuzz: {
     program: 'fuzz/main.ts',
     description: 'Sends malformed requests to a running broker',
     short: '--seconds 10',
+    runs: [
+      ['ci', 15, '--seconds 10'],
+      ['nightly', 310, '--seconds 300'],
+    ],
   },
   hostile: {
     program: 'hostile/main.ts',
     description: 'Expensive but valid requests must not stall other clients',
     short: '--short',
+    runs: [['nightly', 1000, '--minutes 15']],
+    // It measures latency.
+    runsAlone: true,
   },
 };
 
+const USAGE = `usage: npm run suite -- NAME [FLAG...]
+       npm run suite -- --tier ${TIERS.join('|')} [--shard INDEX/COUNT] [--list]
+`;
+/** On a slow machine with empty caches, even a short step can need 15 minutes to install its tools. */
+const MIN_TIMEOUT_SECONDS = 1500;
+
 function listSuites(): string {
   const entries = Object.entries(SUITES).map(
-    ([name, { description, needs = 'only Node.js', short }]) =>
-      `${name}\n  ${description}\n  needs:      ${needs}\n` +
-      `  short form: ${`npm run suite -- ${name} ${short}`.trimEnd()}\n`,
+    ([name, suite]) =>
+      `${name}\n  ${suite.description}\n  needs:      ${suite.needs ?? 'only Node.js'}\n` +
+      `  tiers:      ${[...new Set(suite.runs.map(([tier]) => tier))].join(', ')}\n` +
+      `  short form: npm ${npmArguments(name, suite, suite.short).join(' ')}\n`,
   );
   return (
-    `usage: npm run suite -- NAME [FLAG...]\n\n${entries.join('\n')}\n` +
+    `${USAGE}\n${entries.join('\n')}\n` +
     'Suites start PostgreSQL, S3, OpenSearch and HDFS themselves. See test/services/README.md.\n'
   );
+}
+
+/** @throws if the command line is invalid */
+function parseTier(): { readonly steps: readonly Step[]; readonly tier: string; readonly list: boolean } {
+  const { values } = parseArgs({
+    options: {
+      tier: { type: 'string' },
+      shard: { type: 'string', default: '1/1' },
+      list: { type: 'boolean', default: false },
+    },
+  });
+  const tier = TIERS.find((known) => known === values.tier);
+  if (tier === undefined) throw new Error(`--tier must be one of ${TIERS.join(', ')}.`);
+  const [, shard = 0, count = 0] = /^(\d{1,3})\/(\d{1,3})$/.exec(values.shard)?.map(Number) ?? [];
+  if (shard < 1 || shard > count) throw new Error(`--shard ${values.shard}: expected a value such as 2/4.`);
+  return { steps: selectShard(selectSteps(SUITES, tier), shard, count), tier, list: values.list };
+}
+
+/** Returns the exit status. */
+async function runTier(): Promise<number> {
+  let selected;
+  try {
+    selected = parseTier();
+  } catch (error) {
+    process.stderr.write(`${(error as Error).message}\n${USAGE}`);
+    return 2;
+  }
+  const print = (text: string): void => void process.stdout.write(`${text}\n`);
+  if (selected.list) {
+    for (const { seconds, args } of selected.steps)
+      print(`${String(seconds).padStart(5)} s  npm ${args.join(' ')}`);
+    return 0;
+  }
+  // Exiting stops the steps, which have their own process groups.
+  for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1));
+  const { runSteps } = await import('./harness/run-steps.ts');
+  const passed = await runSteps(selected.steps, {
+    command: ['npm', '--silent'],
+    directory: join(import.meta.dirname, '..', '.cache', selected.tier),
+    timeoutMs: ({ seconds }) => 1000 * Math.max(MIN_TIMEOUT_SECONDS, 3 * seconds),
+    print,
+  });
+  return passed ? 0 : 1;
 }
 
 const name = process.argv[2];
 if (name === undefined || name === '--help') {
   process.stdout.write(listSuites());
+} else if (name.startsWith('--')) {
+  process.exitCode = await runTier();
 } else if (Object.hasOwn(SUITES, name)) {
   const program = `${import.meta.dirname}/${SUITES[name]!.program}`;
   process.argv.splice(1, 2, program);

@@ -4,11 +4,13 @@
 // `x.isolated.test.ts` gets its own process, because it tests what a process does for the first time.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { availableParallelism } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { FileReport } from './test-reporter.ts';
 
-const PROCESSES = 2;
+/** Many tests wait for a child process or a socket, so even one core gets two processes. */
+const PROCESSES = Math.max(2, availableParallelism());
 
 export interface TestRun {
   /** Absolute, or relative to the repository root. */

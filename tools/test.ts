@@ -1,14 +1,20 @@
-// `npm test [-- PATTERN...]`: runs the unit and simulation tests through test-files.ts. Prints one line per
-// file, then the failures.
-import { globSync } from 'node:fs';
-import { dirname } from 'node:path';
+// `npm test [-- --tier TIER] [-- PATTERN...]`: runs the unit and simulation tests through test-files.ts.
+// Prints one line per file, then the failures.
+//
+// A file is in the quick tier unless its first line names another, as in `// Tier: ci, because it is slow.`
+// Without arguments, the quick tier runs. A pattern selects files of every tier.
+import { globSync, readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { runTestFiles } from './test-files.ts';
 
 const FILE_TIMEOUT_MS = 240_000;
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
-const patterns = process.argv.slice(2);
+const args = process.argv.slice(2);
+const tier = args[0] === '--tier' ? args.splice(0, 2)[1] : args.length === 0 ? 'quick' : undefined;
+const tierOf = (file: string): string =>
+  /^\/\/ Tier: (ci|nightly)\b/.exec(readFileSync(join(root, file), 'utf8'))?.[1] ?? 'quick';
 const all = globSync(
   [
     'packages/*/{src,gen,test-support}/**/*.test.ts',
@@ -21,10 +27,14 @@ const all = globSync(
 )
   .filter((file) => !file.includes('node_modules'))
   .sort();
-const files =
-  patterns.length === 0 ? all : all.filter((file) => patterns.some((pattern) => file.includes(pattern)));
+const files = all
+  .filter((file) => args.length === 0 || args.some((pattern) => file.includes(pattern)))
+  .filter((file) => tier === undefined || tierOf(file) === tier);
 if (files.length === 0) {
-  process.stderr.write(`no test file matches ${patterns.join(' ')}\n`);
+  process.stderr.write(
+    `No test file matches "${process.argv.slice(2).join(' ')}".\n` +
+      'usage: npm test -- [--tier quick|ci|nightly] [PATTERN...]\n',
+  );
   process.exit(1);
 }
 

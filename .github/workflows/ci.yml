@@ -4,14 +4,24 @@ on:
   push:
     branches: [main]
   pull_request:
-  # The release workflow runs CI for a tag.
+  # The release and nightly workflows call this one.
   workflow_call:
+    inputs:
+      tier:
+        type: string
+        default: ci
+      shard:
+        type: number
+        default: 1
+      shards:
+        type: number
+        default: 1
 
 permissions:
   contents: read
 
 concurrency:
-  group: ${{ github.workflow }}-${{ github.ref }}
+  group: ${{ github.workflow }}-${{ github.ref }}-${{ inputs.shard }}
   cancel-in-progress: true
 
 jobs:
@@ -22,7 +32,10 @@ jobs:
       image: node:22-bookworm
       # The deploy suite creates user and mount namespaces.
       options: --init --privileged
-    timeout-minutes: 120
+    timeout-minutes: ${{ inputs.tier == 'nightly' && 350 || 60 }}
+    env:
+      TIER: ${{ inputs.tier || 'ci' }}
+      SHARD: ${{ inputs.shard || 1 }}/${{ inputs.shards || 1 }}
     defaults:
       run:
         shell: bash
@@ -46,10 +59,10 @@ jobs:
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
-      - run: .ci/run
+      - run: .ci/run --tier "$TIER" --shard "$SHARD"
       - uses: actions/upload-artifact@v4
         if: failure()
         with:
-          name: ci-logs
-          path: .cache/ci/
+          name: logs-${{ inputs.shard || 1 }}
+          path: .cache/${{ env.TIER }}/
           include-hidden-files: true

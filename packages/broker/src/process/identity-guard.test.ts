@@ -1,3 +1,4 @@
+// Tier: ci, because it needs PostgreSQL.
 import assert from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
 import { after, before, beforeEach, describe, it } from 'node:test';

@@ -1,3 +1,4 @@
+// Tier: ci, because it is slow.
 // Runs `moldau serve` as a process that is configured by its environment.
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';

@@ -1,3 +1,4 @@
+// Tier: ci, because it is slow.
 // Tests the console of `moldau serve` and `moldau console` as processes.
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';

@@ -1,3 +1,4 @@
+// Tier: ci, because it is slow.
 // Tests the HTTP listener of `moldau serve`, and `moldau health`, as processes.
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';

@@ -1,3 +1,4 @@
+// Tier: ci, because it is slow.
 // Tests the schema registry of `moldau serve` as a process.
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';

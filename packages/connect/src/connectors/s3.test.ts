@@ -1,3 +1,4 @@
+// Tier: ci, because it needs S3.
 // Tests the `s3` sink against a real object store.
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';

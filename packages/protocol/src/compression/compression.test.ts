@@ -1,3 +1,4 @@
+// Tier: ci, because it is slow.
 // Tests all codecs for round trips, the size limit, and typed errors on invalid input.
 
 import assert from 'node:assert/strict';

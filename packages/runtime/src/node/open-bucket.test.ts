@@ -1,3 +1,4 @@
+// Tier: ci, because it needs S3.
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,3 +1,4 @@
+// Tier: ci, because it needs PostgreSQL and S3.
 // Migrates from a data directory to a cluster and back, in simulation and once with real services.
 import assert from 'node:assert/strict';
 import { after, describe, it } from 'node:test';

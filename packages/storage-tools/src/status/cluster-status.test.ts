@@ -1,3 +1,4 @@
+// Tier: ci, because it needs PostgreSQL.
 import assert from 'node:assert/strict';
 import { after, describe, it } from 'node:test';
 import { NodeClock, NodeRandom } from '@moldau/runtime/node';

@@ -1,3 +1,4 @@
+// Tier: ci, because it needs PostgreSQL.
 // Three processes change the metadata concurrently while their connections are reset, lose responses or hang.
 // All must end up with the same history, and every reported outcome must be true.
 import assert from 'node:assert/strict';

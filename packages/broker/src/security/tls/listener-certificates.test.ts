@@ -1,3 +1,4 @@
+// Tier: ci, because it is slow.
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
 import { once } from 'node:events';

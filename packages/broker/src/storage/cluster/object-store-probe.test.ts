@@ -1,3 +1,4 @@
+// Tier: ci, because it needs S3.
 // Each simulated store violates exactly one guarantee.
 import assert from 'node:assert/strict';
 import { after, describe, it } from 'node:test';

@@ -1,3 +1,4 @@
+// Tier: ci, because it is slow.
 // Checks over many seeds that no acknowledged batch is lost, duplicated or moved. Also disables each safety
 // check in turn, to prove that the checker detects the result. Set `SEEDS=500` and `FIRST_SEED` to run more
 // seeds.

@@ -1,3 +1,4 @@
+// Tier: ci, because it needs PostgreSQL.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, describe, it } from 'node:test';
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';

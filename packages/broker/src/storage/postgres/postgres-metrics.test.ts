@@ -1,3 +1,4 @@
+// Tier: ci, because it needs PostgreSQL.
 import assert from 'node:assert/strict';
 import { after, it } from 'node:test';
 import { MetricRegistry } from '@moldau/metrics';

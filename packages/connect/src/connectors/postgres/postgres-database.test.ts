@@ -1,3 +1,4 @@
+// Tier: ci, because it needs PostgreSQL.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';

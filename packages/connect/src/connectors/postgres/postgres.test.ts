@@ -1,3 +1,4 @@
+// Tier: ci, because it needs PostgreSQL.
 // Tests the PostgreSQL sinks against a real server.
 import assert from 'node:assert/strict';
 import { after, describe, test } from 'node:test';

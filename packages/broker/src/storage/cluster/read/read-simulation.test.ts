@@ -1,3 +1,4 @@
+// Tier: ci, because it is slow.
 // Set `SEEDS=500` and `FIRST_SEED` to run more seeds.
 import assert from 'node:assert/strict';
 import { it } from 'node:test';

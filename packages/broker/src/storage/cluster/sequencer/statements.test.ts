@@ -1,3 +1,4 @@
+// Tier: ci, because it needs PostgreSQL.
 // Journal statements must take linear time, even if PostgreSQL's statistics say that the journal is empty.
 import assert from 'node:assert/strict';
 import { it } from 'node:test';

@@ -1,3 +1,4 @@
+// Tier: ci, because it is slow.
 // Compacts random histories of records, tombstones and transactions, and compares the result with a model.
 // Also injects power failures and process crashes at random disk operations.
 import assert from 'node:assert/strict';

@@ -1,0 +1,45 @@
+import assert from 'node:assert/strict';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { runSteps } from './run-steps.ts';
+
+const HANG = 'setInterval(() => {}, 1000)';
+
+/** Runs each script as a step. */
+async function run(t: TestContext, ...scripts: string[]) {
+  const directory = mkdtempSync(join(tmpdir(), 'moldau-steps-'));
+  t.after(() => rmSync(directory, { recursive: true }));
+  const printed: string[] = [];
+  const passed = await runSteps(
+    scripts.map((script) => ({ suite: 'x', args: [script], seconds: 1, runsAlone: true })),
+    {
+      command: [process.execPath, '-e'],
+      directory,
+      timeoutMs: ({ args }) => (args[0] === HANG ? 1 : 600_000),
+      print: (text) => printed.push(text),
+    },
+  );
+  const { steps } = JSON.parse(readFileSync(join(directory, 'report.json'), 'utf8')) as {
+    steps: { failure?: string; report?: unknown }[];
+  };
+  return { passed, steps, printed };
+}
+
+test("passes if every step passes, and includes each suite's report", async (t) => {
+  const { passed, steps } = await run(t, 'fs.writeFileSync(process.env.MOLDAU_SUITE_REPORT, "[1]")');
+  assert.equal(passed, true);
+  assert.deepEqual(steps[0]!.report, [1]);
+});
+
+test('runs the remaining steps after one has hung or failed, and summarizes the failure', async (t) => {
+  const fail = String.raw`console.log("FAILED seed 7\n" + "noise\n".repeat(99) + "end"); process.exitCode = 3`;
+  const { passed, steps, printed } = await run(t, HANG, fail, '0');
+  assert.equal(passed, false);
+  assert.deepEqual(
+    steps.map(({ failure }) => failure),
+    ['timed out after 0.001 s', 'status 3', undefined],
+  );
+  assert.match(printed.at(-1)!, /\nFAILED seed 7\n(?:noise\n){5}end$/);
+});

@@ -1,0 +1,139 @@
+// Runs the steps of a tier as child processes, and reports their results.
+//
+//   DIRECTORY/NN-SUITE.log    the output of one step
+//   DIRECTORY/report.json     the status, duration, command and cases of each step
+//
+// Invariants:
+// - Every step runs, even if another has failed.
+// - A step that hangs is killed with its process group, and fails.
+// - The outputs of concurrent steps do not interleave.
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { closeSync, existsSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { forEachConcurrent } from '@moldau/primitives';
+import type { Step } from './tiers.ts';
+
+/** Most steps spend much of their time waiting. More would need more ports and memory. */
+const CONCURRENCY = 2;
+/** Shared by all failed steps. */
+const MAX_SUMMARY_LINES = 60;
+const KILL_AFTER_MS = 30_000;
+
+export interface RunStepsOptions {
+  /** The program that gets each step's arguments, with its own first arguments. */
+  readonly command: readonly [string, ...string[]];
+  /** Receives the logs and the report. It is emptied first. */
+  readonly directory: string;
+  readonly timeoutMs: (step: Step) => number;
+  readonly print: (text: string) => void;
+}
+
+interface StepResult {
+  readonly suite: string;
+  readonly replay: string;
+  readonly ms: number;
+  /** Why the step failed. Absent if it passed. */
+  readonly failure?: string;
+  readonly log: string;
+  /** The suite's own report. See suite.ts. */
+  readonly report?: unknown;
+}
+
+/** Returns true if all steps passed. */
+export async function runSteps(steps: readonly Step[], options: RunStepsOptions): Promise<boolean> {
+  const { directory, print } = options;
+  rmSync(directory, { recursive: true, force: true });
+  mkdirSync(directory, { recursive: true });
+  const startMs = performance.now();
+  const elapsed = (): string => formatSeconds(performance.now() - startMs);
+  const results: StepResult[] = [];
+  const run = async (step: Step): Promise<void> => {
+    print(`${elapsed()}: starting npm ${step.args.join(' ')}`);
+    const number = String(steps.indexOf(step) + 1).padStart(2, '0');
+    const result = await runStep(step, join(directory, `${number}-${step.suite}`), options);
+    results.push(result);
+    print(`\n=== ${result.replay}\n${readFileSync(result.log, 'utf8')}${formatResult(result)}`);
+    writeFileSync(join(directory, 'report.json'), `${JSON.stringify({ steps: results }, undefined, 2)}\n`);
+  };
+  const concurrent = steps.filter((step) => !step.runsAlone);
+  await forEachConcurrent(concurrent, CONCURRENCY, run);
+  for (const step of steps) if (step.runsAlone) await run(step);
+
+  const failed = results.filter(({ failure }) => failure !== undefined);
+  print(`\n${results.map(formatResult).join('\n')}\ntotal   ${elapsed()}`);
+  print(`${results.length - failed.length} passed, ${failed.length} failed`);
+  for (const { replay, log } of failed) {
+    const summary = summarizeFailure(readFileSync(log, 'utf8'), MAX_SUMMARY_LINES / failed.length);
+    print(`\n=== ${replay}, from ${log}\n${summary.join('\n')}`);
+  }
+  return failed.length === 0;
+}
+
+async function runStep(step: Step, path: string, options: RunStepsOptions): Promise<StepResult> {
+  const [log, reportFile] = [`${path}.log`, `${path}.json`];
+  const [program, ...args] = options.command;
+  const startMs = performance.now();
+  // A pipe would stay open as long as the services that the step has started.
+  const output = openSync(log, 'w');
+  const child = spawn(program, [...args, ...step.args], {
+    detached: true,
+    stdio: ['ignore', output, output],
+    env: { ...process.env, MOLDAU_SUITE_REPORT: reportFile },
+  });
+  closeSync(output);
+  const kill = (signal: NodeJS.Signals): void => {
+    try {
+      process.kill(-child.pid!, signal);
+    } catch {
+      // The process group has already ended.
+    }
+  };
+  const stop = (): void => kill('SIGTERM');
+  process.once('exit', stop);
+  let failure: string | undefined;
+  const timer = setTimeout(() => {
+    failure = `timed out after ${options.timeoutMs(step) / 1000} s`;
+    stop();
+    setTimeout(() => kill('SIGKILL'), KILL_AFTER_MS).unref();
+  }, options.timeoutMs(step));
+  const [status, signal] = (await once(child, 'exit')) as [number | null, string | null];
+  clearTimeout(timer);
+  process.off('exit', stop);
+  if (status !== 0) failure ??= signal ?? `status ${status}`;
+  return {
+    suite: step.suite,
+    replay: `npm ${step.args.join(' ')}`,
+    ms: Math.round(performance.now() - startMs),
+    ...(failure !== undefined && { failure }),
+    log,
+    report: existsSync(reportFile) ? JSON.parse(readFileSync(reportFile, 'utf8')) : undefined,
+  };
+}
+
+const formatSeconds = (ms: number): string => `${(ms / 1000).toFixed(0).padStart(4)} s`;
+
+function formatResult({ failure, ms, replay }: StepResult): string {
+  const line = `${formatSeconds(ms)}  ${replay}`;
+  return failure === undefined ? `ok      ${line}` : `FAILED  ${line} (${failure})`;
+}
+
+/**
+ * Returns about `maxLines` lines of a log at most: those that mention a failure, the list of failed tests
+ * from node:test, and the last lines, where a suite reports why it stopped.
+ */
+function summarizeFailure(log: string, maxLines: number): string[] {
+  const lines = log.split('\n').filter((line) => !/^\s*$|^\s+at .*[:(]/.test(line));
+  const last = lines.splice(-Math.min(6, Math.ceil(maxLines / 2)));
+  let isInList = false;
+  const mentions = lines.filter((line) => {
+    // The client suite prints one status line per file, followed by the file's output if it failed.
+    if (/^(?:ok|skip|FAILED|===) /.test(line)) isInList = false;
+    isInList ||= line.includes('✖ failing tests:');
+    return isInList || /^(?:FAIL|fail|DIFFERENT|NO LONGER DIFFERENT) |FAILED|[a-z]Error[: ]/.test(line);
+  });
+  const omitted = mentions.splice(Math.max(0, maxLines - last.length)).length;
+  return [...mentions, ...(omitted > 0 ? [`[${omitted} more lines]`] : []), ...last].map((line) =>
+    line.slice(0, 500),
+  );
+}
