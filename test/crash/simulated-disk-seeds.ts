@@ -2,7 +2,7 @@
 // command.
 import { availableParallelism } from 'node:os';
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads';
-import { runSimulatedCrash } from './simulated-disk.ts';
+import { runSimulatedCrash } from '../simulation/disk/disk-simulation.ts';
 
 interface SeedRange {
   readonly first: number;

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
-import { type RemovedSync, runSimulatedCrash, STORE_VARIANTS } from './simulated-disk.ts';
+import { type RemovedSync, runSimulatedCrash, STORE_VARIANTS } from './disk-simulation.ts';
 
 describe('the log store on a failing disk', () => {
   it('keeps all acknowledged data', async () => {
