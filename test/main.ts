@@ -119,20 +119,24 @@ const SUITES: Readonly<Record<string, Suite>> = {
   },
   crash: {
     program: 'crash/main.ts',
-    description: 'Acknowledged data survives simulated power loss and SIGKILL',
+    description: 'Acknowledged data survives SIGKILL',
     needs: `${JAVA}, Python 3`,
-    short: '--seeds 200 --worlds 10 --kills 10 --records 20000 --copy-kills 3',
+    short: '--kills 10 --records 20000 --copy-kills 3',
     runs: [
-      ['ci', 110, '--seeds 200 --worlds 5 --kills 4 --records 10000 --copy-kills 2'],
+      ['ci', 50, '--kills 4 --records 10000 --copy-kills 2'],
       ['nightly', 900, ''],
       ['nightly', 300, '--only readers'],
     ],
   },
-  applications: {
-    program: 'simulation/applications/main.ts',
-    description: 'Whole applications keep working for months of simulated time, with default configs',
-    short: '--seeds 100',
-    runs: [['ci', 25, '--first-seed 1067275491 --seeds 20']],
+  simulate: {
+    program: 'simulation/main.ts',
+    script: 'simulate',
+    description: 'All deterministic simulations, with fresh seeds',
+    short: '--regressions',
+    runs: [
+      ['ci', 60, '--regressions'],
+      ['nightly', 1200, '--minutes 20'],
+    ],
   },
   cluster: {
     program: 'cluster/main.ts',

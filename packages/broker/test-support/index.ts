@@ -12,11 +12,8 @@ export {
 export { authenticate, authenticateWithScram, computeScramProof, handshake } from './requests/sasl.ts';
 export { buildMessage, type RequestSender, sendRequest } from './requests/send-request.ts';
 export { createTopic, describeTopic, fetch, produce, readAll } from './requests/topics.ts';
-export { type ClusterSimulationResult, runClusterSimulation } from './simulation/cluster-simulation.ts';
+export { runClusterSimulation } from './simulation/cluster-simulation.ts';
 export { runShareSimulation } from './simulation/share-simulation.ts';
 export { DisconnectedError, SimulatedClient } from './simulation/simulated-client.ts';
 export { BROKER_HOST, simulate, SimulatedCluster } from './simulation/simulated-cluster.ts';
-export {
-  runTransactionSimulation,
-  type TransactionSimulationResult,
-} from './simulation/transaction-simulation.ts';
+export { runTransactionSimulation } from './simulation/transaction-simulation.ts';

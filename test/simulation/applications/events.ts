@@ -2,6 +2,7 @@
 // often hits it while it is still rebalancing, retrying or replaying.
 //
 // Invariant: when an event returns, every process is meant to run again, and the network is healthy.
+import type { Swarm } from '@moldau/broker/test-support/swarm';
 import { DAY, HOUR, MINUTE, SECOND } from '../world.ts';
 import type { Deployment } from './deployment.ts';
 import { formatDuration } from './journal.ts';
@@ -25,10 +26,11 @@ const DURATIONS = [
 ] as const;
 
 /** Runs a random sequence of the events that the plan enables, between sends and idle gaps. */
-export async function runEvents(system: System): Promise<void> {
+export async function runEvents(system: System, swarm: Swarm): Promise<void> {
   const { world, plan } = system;
   for (let step = 0; step < STEPS; step++) {
     const kind = world.random.integer(plan.events.length === 0 ? 2 : 4);
+    if (!swarm.runs(`${step}`)) continue;
     if (kind === 0) await sendSome(system);
     else if (kind === 1) await passTime(system, 'idle', chooseDuration(system));
     else {

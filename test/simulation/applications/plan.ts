@@ -1,7 +1,5 @@
 // Derives from a seed which roles run and which events can happen. Each seed enables only a few of each. That
 // keeps a seed cheap, and it finds more, because one kind of event cannot hide the effects of another.
-//
-// Invariant: the engine does not affect the other choices, so a seed can be replayed on either engine.
 import { SeededRandom } from '@moldau/runtime/simulated';
 import { type Engine, ENGINES } from '../brokers.ts';
 import { DAY, HOUR, SECOND } from '../world.ts';
@@ -66,12 +64,12 @@ export function pick<T>(random: SeededRandom, items: readonly T[]): T {
   return items[random.integer(Math.max(1, items.length))]!;
 }
 
-export function choosePlan(seed: number, engine?: Engine): Plan {
+export function choosePlan(seed: number): Plan {
   // The world draws from a generator with the same seed. Skip its first forks, to be independent of them.
   const root = new SeededRandom(seed);
   root.bytes(1000);
   const random = root.fork();
-  const chosenEngine = pick(random, ENGINES);
+  const engine = pick(random, ENGINES);
   const hasMoreBrokers = random.chance(0.25);
   const writer = pick<WriterName>(random, ['producer', 'producer', 'producer', 'transactional', ...WRITERS]);
   const hasSerdes = writer === 'producer' || writer === 'transactional';
@@ -87,8 +85,8 @@ export function choosePlan(seed: number, engine?: Engine): Plan {
   ]);
   const plan: Plan = {
     seed,
-    engine: engine ?? chosenEngine,
-    brokers: ((engine ?? chosenEngine) === 'local' ? 1 : 2) + Number(hasMoreBrokers),
+    engine,
+    brokers: (engine === 'local' ? 1 : 2) + Number(hasMoreBrokers),
     writer,
     readers: [...new Set(readers)],
     replicas: random.chance(0.3) ? 2 : 1,

@@ -1,6 +1,7 @@
 // Tier: ci, because it is slow.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { Swarm } from '@moldau/broker/test-support/swarm';
 import { choosePlan, type Plan } from './plan.ts';
 import { runSeed } from './run-seed.ts';
 
@@ -21,7 +22,7 @@ for (const [name, matches] of Object.entries(PLANS)) {
     let seed = 0;
     while (!matches(choosePlan(seed)) || !isCheap(choosePlan(seed))) seed++;
     // The first run loads modules on demand, and the second does not.
-    const [first, second] = [await runSeed(seed), await runSeed(seed)];
+    const [first, second] = [await runSeed(new Swarm(seed)), await runSeed(new Swarm(seed))];
     assert.ifError(first.failure);
     assert.deepEqual(second, first);
   });

@@ -1,8 +1,8 @@
 // Runs the simulation of whole applications for one seed. See docs/internals/simulation.md.
 //
-// Invariant: the same seed and engine give the same history.
+// Invariant: the same seed gives the same history.
 import { mock } from 'node:test';
-import type { Engine } from '../brokers.ts';
+import type { Swarm } from '@moldau/broker/test-support/swarm';
 import { useSynchronousCrypto } from '../synchronous-crypto.ts';
 import { simulate } from '../world.ts';
 import { securityOptions } from './credentials.ts';
@@ -15,7 +15,7 @@ import { System } from './system.ts';
 /** Several times the rate of the busiest healthy seeds. */
 const MAX_CALLBACKS_PER_MINUTE = 300_000;
 
-export interface SeedResult {
+interface SeedResult {
   readonly plan: Plan;
   readonly history: readonly string[];
   /** The warnings and errors of the brokers. */
@@ -24,8 +24,9 @@ export interface SeedResult {
   readonly failure: Error | undefined;
 }
 
-export async function runSeed(seed: number, engine?: Engine): Promise<SeedResult> {
-  const plan = choosePlan(seed, engine);
+export async function runSeed(swarm: Swarm): Promise<SeedResult> {
+  const { seed } = swarm;
+  const plan = choosePlan(seed);
   let journal: Journal | undefined;
   let brokerLog: readonly string[] = [];
   let failure: Error | undefined;
@@ -41,7 +42,7 @@ export async function runSeed(seed: number, engine?: Engine): Promise<SeedResult
         journal = new Journal(world.clock);
         world.maxCallbacksPerMinute = MAX_CALLBACKS_PER_MINUTE;
         brokerLog = world.brokers.cluster.logged;
-        return Promise.race([journal.failed, operate(new System(plan, world, journal))]);
+        return Promise.race([journal.failed, operate(new System(plan, world, journal), swarm)]);
       },
     );
   } catch (error) {
@@ -54,9 +55,9 @@ export async function runSeed(seed: number, engine?: Engine): Promise<SeedResult
   return { plan, history: journal?.lines ?? [], brokerLog, failure };
 }
 
-async function operate(system: System): Promise<void> {
+async function operate(system: System, swarm: Swarm): Promise<void> {
   await system.start();
-  await runEvents(system);
+  await runEvents(system, swarm);
   await system.settle();
   if (system.plan.checksLeaks) await checkLeaks(system);
   for (const deployment of system.deployments.toReversed()) await deployment.stop();

@@ -1,6 +1,6 @@
 // Tier: ci, because it is slow.
 // Runs a few seeds of the simulated crash test as a quick check, and verifies that the test can detect a bug.
-// `npm run suite -- crash` runs a thousand seeds.
+// `npm run simulate` runs more seeds.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { runMachinesSimulation, runMachinesTransactions } from './machines-simulation.ts';
 
-/** `npm run suite -- crash` runs more seeds. */
+/** `npm run simulate` runs more seeds. */
 const SEEDS = 2;
 /**
  * Regression seeds: a process described a partition that it had released to the next leader, without its open

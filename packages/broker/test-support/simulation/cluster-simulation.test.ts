@@ -3,7 +3,7 @@ import test from 'node:test';
 import { runClusterSimulation } from './cluster-simulation.ts';
 import { withoutSync } from './without-sync.ts';
 
-/** `npm run suite -- crash` runs more seeds. */
+/** `npm run simulate` runs more seeds. */
 const SEEDS = 2;
 
 for (let seed = 1; seed <= SEEDS; seed++) {

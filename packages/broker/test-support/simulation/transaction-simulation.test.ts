@@ -5,7 +5,7 @@ import { withoutSync } from './without-sync.ts';
 import { runTransactionSimulation } from './transaction-simulation.ts';
 
 /**
- * Regression seeds. `npm run suite -- crash` runs more.
+ * Regression seeds. `npm run simulate` runs more.
  *
  * - 8 and 23: setting the clock back before a restart kept transactions open.
  * - 56: a metadata log frame was trusted although its sync had failed.

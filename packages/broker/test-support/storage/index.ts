@@ -1,8 +1,10 @@
 // Storage fixtures for the tests of other packages.
 
 export { testBatch } from '../batches.ts';
+export { simulateCopies } from './cluster/copy-simulation.ts';
 export { databaseFaults, FaultyConnection } from './cluster/faulty-connection.ts';
+export { simulateReads } from './cluster/read-simulation.ts';
 export { SimulatedMaintenance, SimulatedSequencer } from './cluster/simulated-sequencer.ts';
-export { batchWithId } from './cluster/simulation.ts';
+export { batchWithId, simulate as simulateLeaderChanges } from './cluster/simulation.ts';
 export { appendMany, DIRECTORY, LocalLogFixture, range, readAll, TEST_CONFIG } from './local-log-fixture.ts';
 export { batchAt, RecordingObserver, TOPIC_ID } from './log-fixture.ts';

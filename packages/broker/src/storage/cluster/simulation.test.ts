@@ -1,14 +1,12 @@
 // Tier: ci, because it is slow.
 // Checks over many seeds that no acknowledged batch is lost, duplicated or moved. Also disables each safety
-// check in turn, to prove that the checker detects the result. Set `SEEDS=500` and `FIRST_SEED` to run more
-// seeds.
+// check in turn, to prove that the checker detects the result. `npm run simulate` runs more seeds.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
 import { simulate, type SimulationOptions } from '../../../test-support/storage/cluster/simulation.ts';
 
-const FIRST_SEED = Number(process.env['FIRST_SEED'] ?? 1);
-const SEEDS = Number(process.env['SEEDS'] ?? 6);
+const SEEDS = 6;
 
 /** Tries seeds until the checker reports a matching problem. */
 async function detects(
@@ -24,7 +22,7 @@ async function detects(
 
 describe('cluster simulation with leader changes and faults', () => {
   it('keeps every acknowledged batch exactly once, at its offset', async () => {
-    for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
+    for (let seed = 1; seed <= SEEDS; seed++) {
       const { problems, badReads, hedgesWon } = await simulate({ seed });
       assert.ok(badReads > 0);
       assert.ok(hedgesWon.put > 0 && hedgesWon.get > 0, `seed ${seed} hedges no request`);

@@ -1,16 +1,15 @@
 // Tier: ci, because it is slow.
-// Set `SEEDS=500` and `FIRST_SEED` to run more seeds.
+// `npm run simulate` runs more seeds.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { simulateCopies } from '../../../../test-support/storage/cluster/copy-simulation.ts';
 
-const FIRST_SEED = Number(process.env['FIRST_SEED'] ?? 1);
-const SEEDS = Number(process.env['SEEDS'] ?? 3);
+const SEEDS = 3;
 
 describe('a simulated cluster whose database is copied, restored and failed over', () => {
   it('never deletes a needed object, and never loses a batch silently', async (t) => {
     const totals = new Map<string, number>();
-    for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
+    for (let seed = 1; seed <= SEEDS; seed++) {
       const { problems, counts } = await simulateCopies({ seed });
       assert.deepEqual(problems, [], `seed ${seed}`);
       for (const [event, count] of Object.entries(counts))

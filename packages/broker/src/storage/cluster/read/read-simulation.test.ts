@@ -1,16 +1,15 @@
 // Tier: ci, because it is slow.
-// Set `SEEDS=500` and `FIRST_SEED` to run more seeds.
+// `npm run simulate` runs more seeds.
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 
 import { simulateReads } from '../../../../test-support/storage/cluster/read-simulation.ts';
 
-const FIRST_SEED = Number(process.env['FIRST_SEED'] ?? 1);
-const SEEDS = Number(process.env['SEEDS'] ?? 2);
+const SEEDS = 2;
 
 it('reads ahead correctly during merges, compaction, retention, faults and leader changes', async () => {
   const exercised = new Set<string>();
-  for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
+  for (let seed = 1; seed <= SEEDS; seed++) {
     const counts = await simulateReads(seed).catch((cause: unknown) => {
       throw new Error(`seed ${seed} failed`, { cause });
     });

@@ -1,0 +1,69 @@
+// Swarm testing: each seed enables its own subset of faults and operations, and chooses its own limits. One
+// kind of fault then cannot hide the effects of another, and rare states become common.
+//
+// Every choice and step has a name. To shrink a failure, `npm run simulate` repeats the seed without some of
+// those names.
+//
+// Invariants:
+// - A choice depends only on the seed and its name, so adding or removing one does not change the others.
+// - A seed below FIRST_SWARM_SEED enables everything and uses the usual limits. Unit tests rely on that.
+import { createHash } from 'node:crypto';
+
+export class Swarm {
+  readonly seed: number;
+  /** The enabled features and the unusual limits, by name. */
+  readonly choices = new Map<string, unknown>();
+  /** The names of the steps that have run. */
+  readonly steps: string[] = [];
+  /** What happened, oldest first. */
+  readonly history: string[] = [];
+  readonly #without: ReadonlySet<string>;
+  readonly #drawn = new Map<string, number>();
+
+  /** @param without the names of the features to disable, the limits to reset and the steps to skip */
+  constructor(seed: number, without: readonly string[] = []) {
+    this.seed = seed;
+    this.#without = new Set(without);
+  }
+
+  /** Returns whether this run uses a fault or an operation. */
+  enables(name: string, probability = 0.5): boolean {
+    return this.#choose(name, this.seed < FIRST_SWARM_SEED || this.#draw(name) < probability, false);
+  }
+
+  /** Returns this run's value of a limit: the usual value in half of the seeds, or else one of the others. */
+  limit<T>(name: string, usual: T, ...others: T[]): T {
+    if (this.seed < FIRST_SWARM_SEED) return usual;
+    return this.#choose(name, others[Math.floor(this.#draw(name) * 2 * others.length)] ?? usual, usual);
+  }
+
+  /** Returns whether to run a step. Its name must be unique, and the same in each replay. */
+  runs(name: string): boolean {
+    if (this.#without.has(name)) return false;
+    this.steps.push(name);
+    return true;
+  }
+
+  /** Adds a line to the history. */
+  note(timeMs: number, text: string): void {
+    this.history.push(`${timeMs.toFixed(2).padStart(9)} ms  ${text}`);
+  }
+
+  #choose<T>(name: string, chosen: T, usual: T): T {
+    if (chosen === usual || this.#without.has(name)) return usual;
+    this.choices.set(name, chosen);
+    return chosen;
+  }
+
+  /** Returns a number from 0 up to 1. */
+  #draw(name: string): number {
+    let drawn = this.#drawn.get(name);
+    if (drawn === undefined) {
+      drawn = createHash('sha256').update(`${this.seed} ${name}`).digest().readUInt32BE() / 2 ** 32;
+      this.#drawn.set(name, drawn);
+    }
+    return drawn;
+  }
+}
+
+export const FIRST_SWARM_SEED = 1_000_000;

@@ -1,0 +1,58 @@
+// `npm run simulate` runs all simulations on all cores with fresh seeds, until it is stopped. See
+// docs/internals/simulation.md.
+import { availableParallelism } from 'node:os';
+import { flag } from '../harness/flags.ts';
+import { print, Suite } from '../harness/suite.ts';
+import { Search } from './runner/search.ts';
+import { type Kind, SIMULATIONS } from './simulations.ts';
+
+const suite = new Suite('simulate', {
+  minutes: flag.number('starts no seed after this time (default: runs until it is stopped)', undefined),
+  only: flag.choices('the simulations', Object.keys(SIMULATIONS) as Kind[]),
+  seed: flag.integer('replays one seed, and prints its history', undefined, 0),
+  without: flag.text('with --seed: the choices and steps to leave out, separated by commas', 'NAMES'),
+  regressions: flag.boolean('runs the seeds that once failed, instead of fresh ones'),
+  jobs: flag.integer('the number of worker processes', availableParallelism()),
+  'stop-at-failure': flag.boolean('stops at the first failure'),
+  'shrink-seconds': flag.integer('the time for shrinking a failure', 20, 0),
+});
+const { minutes, only: kinds, seed, regressions, jobs } = suite.flags;
+const without = suite.flags.without?.split(',') ?? [];
+const isFresh = !regressions && seed === undefined;
+const seedsOf = (kind: Kind) => (seed === undefined ? SIMULATIONS[kind].regressions : [seed]);
+
+await suite.run(async () => {
+  const search = new Search({
+    kinds,
+    runs: isFresh
+      ? undefined
+      : kinds.flatMap((kind) => seedsOf(kind).map((n) => ({ kind, seed: n, without }))),
+    minutes: minutes ?? Infinity,
+    jobs,
+    stopsAtFailure: suite.flags['stop-at-failure'],
+    shrinkSeconds: suite.flags['shrink-seconds'],
+    printsHistory: seed !== undefined,
+    env: {},
+    print,
+    onFailure: ({ run, outcome }) => {
+      const replay = { only: run.kind, seed: run.seed, minutes: undefined, regressions: undefined };
+      suite.record(`${run.kind} seed ${run.seed}`, 'failed', {
+        detail: outcome.violations[0]!.split('\n')[0]!,
+        replay,
+      });
+    },
+  });
+  suite.cleanup.defer(() => search.stop());
+  // A signal is the regular end of an endless run.
+  if (isFresh && minutes === undefined)
+    for (const signal of ['SIGINT', 'SIGTERM'])
+      process.removeAllListeners(signal).on(signal, () => search.stop());
+  await search.run();
+  for (const [kind, { passed, failed, ms }] of search.totals)
+    if (failed === 0)
+      suite.record(kind, passed > 0 ? 'passed' : 'skipped', {
+        ms,
+        detail: `${passed} seeds`,
+        replay: { only: kind },
+      });
+});

@@ -1,0 +1,43 @@
+// The program of a worker process. It runs the seeds that seed-process.ts sends, one at a time.
+import { inspect } from 'node:util';
+import { Swarm } from '@moldau/broker/test-support/swarm';
+import { type Simulation, SIMULATIONS } from '../simulations.ts';
+import type { Outcome, SeedRun } from './seed-process.ts';
+
+/** Killed processes of earlier seeds stay in memory, so a worker is replaced at this size. */
+const MAX_RESIDENT_BYTES = 2 ** 30;
+
+let isUsed = false;
+
+process.on('message', (run: SeedRun) => {
+  // If the seed waits for something that cannot happen, the event loop is empty and the process exits.
+  process.channel!.unref();
+  void runSeed(run).then((outcome) => {
+    process.channel?.ref();
+    if (process.connected) process.send!(outcome);
+  });
+});
+// A terminal signals the whole process group. The parent must not mistake that for a crash.
+process.on('SIGINT', () => {});
+process.on('disconnect', () => process.exit());
+
+async function runSeed({ kind, seed, without }: SeedRun): Promise<Outcome | 'replace'> {
+  const simulation: Simulation = SIMULATIONS[kind];
+  if (
+    isUsed &&
+    (process.memoryUsage.rss() > MAX_RESIDENT_BYTES || (await simulation.needsNewProcess?.(seed)))
+  )
+    return 'replace';
+  isUsed = true;
+  const swarm = new Swarm(seed, without);
+  const violations = await simulation.run(swarm).catch((error: unknown) => [inspect(error, { depth: 1 })]);
+  const choices = [...swarm.choices].map(([name, value]) =>
+    value === true ? name : `${name}=${String(value)}`,
+  );
+  return {
+    violations,
+    choices,
+    removable: [...swarm.choices.keys(), ...swarm.steps],
+    history: swarm.history,
+  };
+}

@@ -1,0 +1,108 @@
+// The table of all simulations. Each loads its code on first use, because only worker processes run it. See
+// docs/internals/simulation.md.
+import type { Swarm } from '@moldau/broker/test-support/swarm';
+
+export const SIMULATIONS = {
+  disk: {
+    description: 'The local log store under power failures, failed calls, a full disk and bit flips',
+    weight: 6,
+    regressions: [564, 1728, 5134, 9500, 10229, 10372, 10433, 19842],
+    run: async ({ seed }) => {
+      await (await import('./disk/disk-simulation.ts')).runSimulatedCrash(seed);
+      return [];
+    },
+  },
+  cluster: {
+    description: 'Idempotent producers and a consumer group on the local engine',
+    weight: 1,
+    regressions: [1_000_001, 1_000_002],
+    run: async ({ seed }) => (await (await loadBroker()).runClusterSimulation(seed)).violations,
+  },
+  transactions: {
+    description: 'Transactional copiers and their zombies on the local engine',
+    weight: 1,
+    regressions: [7, 8, 23, 56, 1_000_001],
+    run: async ({ seed }) => (await (await loadBroker()).runTransactionSimulation(seed)).violations,
+  },
+  shares: {
+    description: 'A share group on the local engine',
+    weight: 0.5,
+    regressions: [1_000_001, 1_000_002],
+    run: async ({ seed }) => (await (await loadBroker()).runShareSimulation(seed)).violations,
+  },
+  machines: {
+    description: 'The workload of `cluster` on three machines with the cluster engine',
+    weight: 1,
+    regressions: [900_019, 1_000_001],
+    run: async ({ seed }) => (await (await loadBroker()).runMachinesSimulation(seed)).violations,
+  },
+  'machines-transactions': {
+    description: 'The workload of `transactions` on three machines with the cluster engine',
+    weight: 1,
+    regressions: [10, 18, 1_000_001],
+    run: async ({ seed }) => (await (await loadBroker()).runMachinesTransactions(seed)).violations,
+  },
+  sequencer: {
+    description: 'The cluster log store with deposed leaders, wrong clocks and corrupt responses',
+    weight: 0.5,
+    regressions: [1_000_001],
+    run: async ({ seed }) => (await (await loadStorage()).simulateLeaderChanges({ seed })).problems,
+  },
+  'read-ahead': {
+    description: 'Reads from object storage during merges, compaction and retention',
+    weight: 0.5,
+    regressions: [1_000_001],
+    run: async ({ seed }) => {
+      await (await loadStorage()).simulateReads(seed);
+      return [];
+    },
+  },
+  'database-copies': {
+    description: 'A cluster whose database is copied, restored and failed over',
+    weight: 0.5,
+    regressions: [128],
+    run: async ({ seed }) => (await (await loadStorage()).simulateCopies({ seed })).problems,
+  },
+  applications: {
+    description: 'Clients, the registry and connectors for months, with default configs',
+    weight: 3,
+    regressions: [
+      493_399_171,
+      1_234_658_896,
+      2_216_776_211,
+      2_219_318_051,
+      2_443_810_750,
+      3_483_076_337,
+      // These seeds include every role, and are cheap.
+      ...Array.from({ length: 20 }, (_, i) => 1_067_275_491 + i),
+    ],
+    // A snapshot of a used heap would be too large: Node.js keeps the abort listeners of killed applications,
+    // and with them earlier simulations.
+    needsNewProcess: async (seed) => (await import('./applications/plan.ts')).choosePlan(seed).checksHeap,
+    run: async (swarm) => {
+      const { plan, history, brokerLog, failure } = await (
+        await import('./applications/run-seed.ts')
+      ).runSeed(swarm);
+      const warnings = brokerLog.slice(-10).map((line) => `broker: ${line.slice(0, 300)}`);
+      swarm.history.push(JSON.stringify(plan), ...history, ...warnings);
+      if (failure !== undefined) throw failure;
+      return [];
+    },
+  },
+} satisfies Record<string, Simulation>;
+
+export type Kind = keyof typeof SIMULATIONS;
+
+export interface Simulation {
+  readonly description: string;
+  /** Its portion of the time, relative to the other simulations. */
+  readonly weight: number;
+  /** The seeds that once failed, and a few others, so that every simulation has some. */
+  readonly regressions: readonly number[];
+  readonly needsNewProcess?: (seed: number) => Promise<boolean>;
+  /** Runs one seed. Returns the violated guarantees, or throws the first one. */
+  readonly run: (swarm: Swarm) => Promise<readonly string[]>;
+}
+
+const loadBroker = () => import('@moldau/broker/test-support');
+const loadStorage = () => import('@moldau/broker/test-support/storage');
