@@ -53,20 +53,6 @@ const TELEMETRY_APIS: ReadonlySet<number> = new Set([ApiKey.GetTelemetrySubscrip
  */
 const OWN_CLIENT_NAME = 'moldau';
 
-/** Builds a response that advertises exactly `apis`. */
-export function buildApiVersionsResponse(apis: Iterable<AnyApi>, error: ErrorCode): ApiVersionsResponse {
-  const apiKeys = [...apis]
-    .map(({ request: { apiKey, lowestVersion, highestVersion } }) => {
-      const { minVersion, maxVersion } = ADVERTISED_VERSION_OVERRIDES.get(apiKey) ?? {
-        minVersion: lowestVersion,
-        maxVersion: highestVersion,
-      };
-      return newApiVersion({ apiKey, minVersion, maxVersion });
-    })
-    .sort((a, b) => a.apiKey - b.apiKey);
-  return newApiVersionsResponse({ errorCode: error, apiKeys, finalizedFeaturesEpoch: -1 });
-}
-
 export function apiVersions(apis: () => Iterable<AnyApi>): AnyApi {
   return defineApi<ApiVersionsRequest, ApiVersionsResponse>({
     request: apiVersionsRequest,
@@ -103,6 +89,20 @@ export function apiVersions(apis: () => Iterable<AnyApi>): AnyApi {
       };
     },
   });
+}
+
+/** Builds a response that advertises exactly `apis`. */
+export function buildApiVersionsResponse(apis: Iterable<AnyApi>, error: ErrorCode): ApiVersionsResponse {
+  const apiKeys = [...apis]
+    .map(({ request: { apiKey, lowestVersion, highestVersion } }) => {
+      const { minVersion, maxVersion } = ADVERTISED_VERSION_OVERRIDES.get(apiKey) ?? {
+        minVersion: lowestVersion,
+        maxVersion: highestVersion,
+      };
+      return newApiVersion({ apiKey, minVersion, maxVersion });
+    })
+    .sort((a, b) => a.apiKey - b.apiKey);
+  return newApiVersionsResponse({ errorCode: error, apiKeys, finalizedFeaturesEpoch: -1 });
 }
 
 /**

@@ -65,25 +65,6 @@ const ELEMENTS_PER_STEP = 500;
 const INNER_ITEMS_PER_ELEMENT = 20;
 
 /**
- * An element that has nested elements, such as a topic with its partitions. The children are deduplicated.
- */
-class Parent {
-  readonly element: Struct;
-  readonly children: Elements = new Map();
-  constructor(element: Struct) {
-    this.element = element;
-  }
-}
-class Duplicate {
-  readonly element: unknown;
-  constructor(element: unknown) {
-    this.element = element;
-  }
-}
-/** Elements by key. */
-type Elements = Map<unknown, unknown>;
-
-/**
  * Wraps an API so that its requests are handled in chunks.
  *
  * @param specs one spec for each layout that the request has across its versions. The first spec whose
@@ -110,6 +91,25 @@ export function withChunking(api: AnyApi, specs: readonly ChunkSpec[]): AnyApi {
     },
   };
 }
+
+/**
+ * An element that has nested elements, such as a topic with its partitions. The children are deduplicated.
+ */
+class Parent {
+  readonly element: Struct;
+  readonly children: Elements = new Map();
+  constructor(element: Struct) {
+    this.element = element;
+  }
+}
+class Duplicate {
+  readonly element: unknown;
+  constructor(element: unknown) {
+    this.element = element;
+  }
+}
+/** Elements by key. */
+type Elements = Map<unknown, unknown>;
 
 /** Calls `handle` for each chunk of the request and merges the responses. */
 export function handleInChunks(

@@ -3,6 +3,10 @@
 //   dispatcher -> audit -> chunking or length check -> guard -> handler
 //
 // Chunking splits a large request into smaller ones, so that the broker can yield between them.
+//
+// Some requests must be processed as a whole, such as those that carry a subscription, an assignment or a
+// filter. They cannot be split into chunks, so their arrays are limited to a length far above what any client
+// sends.
 import { ErrorCode } from '@moldau/protocol';
 import { errorOutcome, type Outcome } from '../config/outcome.ts';
 import { BROKER_PRINCIPAL } from '../security/acls/access-control.ts';
@@ -32,27 +36,11 @@ export type AuditExtractor<Request, Response> = (
 export const succeeded = ({ errorCode }: { readonly errorCode: number }): boolean =>
   errorCode === ErrorCode.NONE;
 
-// Some requests must be processed as a whole, such as those that carry a subscription, an assignment or a
-// filter. They cannot be split into chunks, so their arrays are limited to a length far above what any client
-// sends.
-
 /**
  * The maximum array length in a request that cannot be chunked. Sorting an array of this many strings takes
  * about 10 ms.
  */
 export const MAX_UNCHUNKED_ELEMENTS = 20_000;
-
-/** Returns an error if a top-level array of the request is too long, else undefined. */
-export function checkArrayLengths(request: object): Outcome | undefined {
-  for (const [name, list] of Object.entries(request)) {
-    if (Array.isArray(list) && list.length > MAX_UNCHUNKED_ELEMENTS)
-      return errorOutcome(
-        ErrorCode.INVALID_REQUEST,
-        `The request has ${list.length} ${name}; the limit is ${MAX_UNCHUNKED_ELEMENTS}.`,
-      );
-  }
-  return undefined;
-}
 
 /** The definition of one API. */
 export interface Api<Request, Response> extends ApiHandler<Request, Response> {
@@ -82,6 +70,18 @@ export function defineApi<Request, Response>(api: Api<Request, Response>): AnyAp
   if (chunking !== undefined) wrapped = withChunking(wrapped, [chunking].flat());
   else if (onArrayTooLong !== undefined) wrapped = withLengthCheck(wrapped, onArrayTooLong);
   return audit === undefined ? wrapped : withAudit(wrapped, audit as AuditExtractor<unknown, unknown>);
+}
+
+/** Returns an error if a top-level array of the request is too long, else undefined. */
+export function checkArrayLengths(request: object): Outcome | undefined {
+  for (const [name, list] of Object.entries(request)) {
+    if (Array.isArray(list) && list.length > MAX_UNCHUNKED_ELEMENTS)
+      return errorOutcome(
+        ErrorCode.INVALID_REQUEST,
+        `The request has ${list.length} ${name}; the limit is ${MAX_UNCHUNKED_ELEMENTS}.`,
+      );
+  }
+  return undefined;
 }
 
 function withLengthCheck(api: AnyApi, onArrayTooLong: (error: Outcome) => unknown): AnyApi {

@@ -1,5 +1,8 @@
 // Metadata: returns the brokers and the partition leaders of the requested topics. Creates missing topics if
 // both the request and the broker config allow it.
+//
+// A topic that the client may not describe is denied if the request names it, and omitted if the request asks
+// for all topics. Auto-creating a topic needs CREATE on the cluster or on the topic.
 import { ErrorCode, isZeroUuid, uuidFromString, uuidToString } from '@moldau/protocol';
 import {
   type MetadataRequest,
@@ -27,9 +30,6 @@ import {
   TOPIC_OPERATIONS,
 } from './guard.ts';
 import type { RequestContext, BrokerContext } from './context.ts';
-
-// ACLs: a topic that the client may not describe is denied if the request names it, and omitted if the
-// request asks for all topics. Auto-creating a topic needs CREATE on the cluster or on the topic.
 
 /**
  * The first version that can look up topics by id. Versions 10 and 11 have a `topicId` field, but brokers
@@ -89,23 +89,6 @@ const metadataGuard: Guard<MetadataRequest, MetadataResponse> = (acl, request) =
 
 const canDescribeTopic = (acl: RequestAuthorizer, name: string): boolean =>
   acl.allowsTopic(AclOperation.DESCRIBE, name);
-
-function isTopicRequestAllowed(
-  acl: RequestAuthorizer,
-  request: MetadataRequest,
-  topic: MetadataRequestTopic,
-): boolean {
-  const name = requestedName(topic);
-  const { image } = acl.broker.metadata;
-  if (name === null) {
-    const known = image.topicNamesById.get(uuidToString(topic.topicId));
-    return known === undefined || canDescribeTopic(acl, known);
-  }
-  if (!canDescribeTopic(acl, name)) return false;
-  const wouldCreate =
-    request.allowAutoTopicCreation && acl.broker.config.autoCreateTopicsEnable && !image.topics.has(name);
-  return !wouldCreate || acl.allowsCluster(AclOperation.CREATE) || acl.allowsTopic(AclOperation.CREATE, name);
-}
 
 /**
  * From this version, an empty topic list means no topics, and only null means all topics. In version 0, an
@@ -237,4 +220,21 @@ export function offlineReplicas({ partitions }: BrokerContext, topic: TopicImage
 /** Returns the lowest broker ID, which is reported as the controller, or -1 if no broker is registered. */
 export function getControllerId(image: MetadataImage): number {
   return image.brokers.size === 0 ? -1 : Math.min(...image.brokers.keys());
+}
+
+function isTopicRequestAllowed(
+  acl: RequestAuthorizer,
+  request: MetadataRequest,
+  topic: MetadataRequestTopic,
+): boolean {
+  const name = requestedName(topic);
+  const { image } = acl.broker.metadata;
+  if (name === null) {
+    const known = image.topicNamesById.get(uuidToString(topic.topicId));
+    return known === undefined || canDescribeTopic(acl, known);
+  }
+  if (!canDescribeTopic(acl, name)) return false;
+  const wouldCreate =
+    request.allowAutoTopicCreation && acl.broker.config.autoCreateTopicsEnable && !image.topics.has(name);
+  return !wouldCreate || acl.allowsCluster(AclOperation.CREATE) || acl.allowsTopic(AclOperation.CREATE, name);
 }

@@ -25,17 +25,6 @@ import type { LeaderQueries, TopicPartition } from './consumer-lag.ts';
 
 const LIST_OFFSETS = { request: listOffsetsRequest, response: listOffsetsResponse };
 
-/** Returns the partition if one of `brokerIds` leads it and it is open and online. */
-export function findLocalPartition(
-  { partitions }: Pick<ProcessContext, 'partitions'>,
-  brokerIds: ReadonlySet<number>,
-  { topic, partition: index }: TopicPartition,
-): Partition | undefined {
-  if (!brokerIds.has(topic.partitions[index]?.leader ?? -1)) return undefined;
-  const partition = partitions.get(topic.id, index);
-  return partition?.closed === false && partition.log.offlineError === undefined ? partition : undefined;
-}
-
 /**
  * @param brokerIds the brokers of this process
  * @param peers must not share connections with other traffic. Responses arrive in order, so a lookup that
@@ -71,6 +60,17 @@ export function createLeaderQueries(
     nextRecord: (leader, id, offset) => query(leader, id, nextRecordTimestamp(offset)),
     maxTimestamp: async (leader, id) => (await query(leader, id, MAX_TIMESTAMP))?.timestamp,
   };
+}
+
+/** Returns the partition if one of `brokerIds` leads it and it is open and online. */
+export function findLocalPartition(
+  { partitions }: Pick<ProcessContext, 'partitions'>,
+  brokerIds: ReadonlySet<number>,
+  { topic, partition: index }: TopicPartition,
+): Partition | undefined {
+  if (!brokerIds.has(topic.partitions[index]?.leader ?? -1)) return undefined;
+  const partition = partitions.get(topic.id, index);
+  return partition?.closed === false && partition.log.offlineError === undefined ? partition : undefined;
 }
 
 /** Returns one result for each of `ids`, in which the partitions of a topic must be adjacent. */

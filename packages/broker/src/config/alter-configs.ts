@@ -4,6 +4,10 @@
 // The changes to one resource succeed or fail together, independently of the request's other resources. Error
 // codes and messages match Kafka's, including Kafka's inconsistencies. For example, an invalid broker config
 // gets INVALID_REQUEST, but an invalid topic config gets INVALID_CONFIG.
+//
+// Invariants:
+// - A limit on the total size of configs never rejects a change that adds nothing to that total, so configs
+//   that already exceed a limit can still be changed and removed.
 import { ErrorCode } from '@moldau/protocol';
 import type { ConfigResource, MetadataChange } from '../metadata-image/change.ts';
 import type { ConfigOverrides, MetadataImage } from '../metadata-image/image.ts';
@@ -26,21 +30,6 @@ import { brokerLayers } from './resolve-config.ts';
 import { findSchemasConfigError, isSchemasTopic } from './schemas-topic.ts';
 import { validateTopicConfigs } from './topic-config.ts';
 
-// Limits on the total size of group configs and client metrics subscriptions. A client can create them under
-// arbitrary names, and they cost more than their stored size suggests. A group config of 50 bytes takes 300
-// bytes in memory, and every subscription is matched against each client.
-//
-// Invariants: a limit never rejects a change that adds nothing to the limited total, so configs that already
-// exceed a limit can still be changed and removed.
-
-interface Limit {
-  readonly resource: ConfigResource;
-  readonly description: string;
-  readonly max: number;
-  readonly measure: (configs: ConfigOverrides) => number;
-  readonly used: (image: MetadataImage) => number;
-}
-
 /**
  * The total length of the regular expressions in all subscriptions' `match` configs is limited. An expression
  * with a counted repetition or a Unicode class is expensive even if it is short, so it counts as at least
@@ -62,6 +51,11 @@ const subscriptionLimit = (description: string, max: number, measure: Limit['mea
   used: (image) => image.clientMetricsConfigs.values().reduce((sum, configs) => sum + measure(configs), 0),
 });
 
+/**
+ * Limits on the total size of group configs and client metrics subscriptions. A client can create them under
+ * arbitrary names, and they cost more than their stored size suggests. A group config of 50 bytes takes 300
+ * bytes in memory, and every subscription is matched against each client.
+ */
 const LIMITS: readonly Limit[] = [
   {
     resource: 'group',
@@ -87,38 +81,6 @@ const LIMITS: readonly Limit[] = [
     (configs) => getList(configs, 'match').reduce((sum, pattern) => sum + patternCost(pattern), 0),
   ),
 ];
-
-/** Checks the changes of one request against `LIMITS`, and tracks their combined usage. */
-class ConfigLimits {
-  readonly #image: MetadataImage;
-  readonly #used = new Map<Limit, number>();
-
-  constructor(image: MetadataImage) {
-    this.#image = image;
-  }
-
-  /**
-   * Counts a change towards the limits, or returns an error if the change would exceed a limit. Call this
-   * before `validate`, because `validate` compiles the regular expressions in `match`, which is expensive.
-   */
-  reserve(resource: ConfigResource, current: ConfigOverrides, next: ConfigOverrides): Outcome | undefined {
-    const reservations: [Limit, number][] = [];
-    for (const limit of LIMITS) {
-      const added = limit.resource === resource ? limit.measure(next) - limit.measure(current) : 0;
-      if (added <= 0) continue;
-      const used = this.#used.get(limit) ?? limit.used(this.#image);
-      this.#used.set(limit, used);
-      if (used + added > limit.max)
-        return errorOutcome(
-          ErrorCode.POLICY_VIOLATION,
-          `The change would result in ${used + added} ${limit.description}, but the limit is ${limit.max}.`,
-        );
-      reservations.push([limit, used + added]);
-    }
-    for (const [limit, used] of reservations) this.#used.set(limit, used);
-    return undefined;
-  }
-}
 
 const MAX_CONFIG_VALUE_BYTES = 32_767;
 
@@ -183,6 +145,46 @@ export function alterConfigs(
     return { ...identity, ...SUCCESS };
   });
   return { changes, response };
+}
+
+interface Limit {
+  readonly resource: ConfigResource;
+  readonly description: string;
+  readonly max: number;
+  readonly measure: (configs: ConfigOverrides) => number;
+  readonly used: (image: MetadataImage) => number;
+}
+
+/** Checks the changes of one request against `LIMITS`, and tracks their combined usage. */
+class ConfigLimits {
+  readonly #image: MetadataImage;
+  readonly #used = new Map<Limit, number>();
+
+  constructor(image: MetadataImage) {
+    this.#image = image;
+  }
+
+  /**
+   * Counts a change towards the limits, or returns an error if the change would exceed a limit. Call this
+   * before `validate`, because `validate` compiles the regular expressions in `match`, which is expensive.
+   */
+  reserve(resource: ConfigResource, current: ConfigOverrides, next: ConfigOverrides): Outcome | undefined {
+    const reservations: [Limit, number][] = [];
+    for (const limit of LIMITS) {
+      const added = limit.resource === resource ? limit.measure(next) - limit.measure(current) : 0;
+      if (added <= 0) continue;
+      const used = this.#used.get(limit) ?? limit.used(this.#image);
+      this.#used.set(limit, used);
+      if (used + added > limit.max)
+        return errorOutcome(
+          ErrorCode.POLICY_VIOLATION,
+          `The change would result in ${used + added} ${limit.description}, but the limit is ${limit.max}.`,
+        );
+      reservations.push([limit, used + added]);
+    }
+    for (const [limit, used] of reservations) this.#used.set(limit, used);
+    return undefined;
+  }
 }
 
 interface ResourceChange {

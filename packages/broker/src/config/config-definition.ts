@@ -5,8 +5,12 @@
 //     type Config = ConfigOf<typeof CONFIGS>;      // { readonly numPartitions: number }
 //     const config = readTable(CONFIGS, lookup);
 //
-// Invariants: each config name is declared once per resource type. Other code refers to the key, not to its
-// name, so the compiler checks the spelling and the type.
+// Each function that declares a key, such as `int`, takes the name, the default (null for none) and the
+// options.
+//
+// Invariants:
+// - Each config name is declared once per resource type. Other code refers to the key, not to its name, so
+//   the compiler checks the spelling and the type.
 import assert from 'node:assert/strict';
 
 export type ConfigType =
@@ -139,8 +143,6 @@ export function indexByName(definitions: readonly ConfigDefinition[]): ConfigDef
   }
   return index;
 }
-
-// The functions that declare keys. Each takes the name, the default (null for none) and the options.
 
 interface KeyOptions<Default, Valid> {
   readonly doc: string;

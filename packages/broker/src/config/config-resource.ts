@@ -29,8 +29,7 @@ export function toConfigResource(type: number): ConfigResource | undefined {
   }
 }
 
-// The source of a config value, as DescribeConfigs and CreateTopics report it.
-
+/** The source of a config value, as DescribeConfigs and CreateTopics report it. */
 export const ConfigSource = {
   UNKNOWN: 0,
   DYNAMIC_TOPIC_CONFIG: 1,
@@ -70,12 +69,11 @@ export interface BrokerConfigLayer {
   readonly configs: ReadonlyMap<string, string>;
 }
 
-// One resource of an AlterConfigs or IncrementalAlterConfigs request, and the checks of its structure.
-
 export const AlterOperation = { SET: 0, DELETE: 1, APPEND: 2, SUBTRACT: 3 } as const;
 /** The names of the operations, indexed by operation code. */
 export const OPERATION_NAMES = ['SET', 'DELETE', 'APPEND', 'SUBTRACT'];
 
+/** One resource of an AlterConfigs or IncrementalAlterConfigs request. */
 export interface AlterConfigsResource {
   /** A `ConfigResourceType` code. */
   readonly resourceType: number;

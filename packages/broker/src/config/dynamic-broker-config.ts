@@ -10,6 +10,36 @@ import { BROKER_CONFIG_DEFS } from './definitions/all-configs.ts';
 const LISTENER_PREFIX = /^listener\.name\.[^.]+\.(.+)$/;
 
 /**
+ * The current broker config: the static config, overridden by the cluster-wide and per-broker dynamic configs
+ * (KIP-226).
+ */
+export class DynamicBrokerConfig {
+  readonly #staticConfig: BrokerConfig;
+  readonly #image: () => MetadataImage;
+  readonly #brokerId: string;
+  #configs: ReadonlyMap<string, ConfigOverrides> | undefined;
+  #current: BrokerConfig;
+
+  /** @param image returns the current metadata image */
+  constructor(staticConfig: BrokerConfig, image: () => MetadataImage, brokerId: number) {
+    this.#staticConfig = staticConfig;
+    this.#image = image;
+    this.#brokerId = String(brokerId);
+    this.#current = staticConfig;
+  }
+
+  /** The current config. It is recomputed only when the dynamic broker configs have changed. */
+  get current(): BrokerConfig {
+    const configs = this.#image().brokerConfigs;
+    if (configs !== this.#configs) {
+      this.#configs = configs;
+      this.#current = withDynamicConfigs(this.#staticConfig, configs.get(''), configs.get(this.#brokerId));
+    }
+    return this.#current;
+  }
+}
+
+/**
  * Validates the dynamic configs that a broker resource would have after a change, and returns the first error
  * message. The message is sent to the client, so it never contains the resolved value of a config provider
  * placeholder.
@@ -108,33 +138,4 @@ function isSecurityConfig(name: string): boolean {
 
 function isPerBroker(name: string): boolean {
   return LISTENER_PREFIX.test(name) || BROKER_CONFIG_DEFS.get(name)?.dynamic === 'per-broker';
-}
-
-// The current broker config: the static config, overridden by the cluster-wide and per-broker dynamic configs
-// (KIP-226).
-
-export class DynamicBrokerConfig {
-  readonly #staticConfig: BrokerConfig;
-  readonly #image: () => MetadataImage;
-  readonly #brokerId: string;
-  #configs: ReadonlyMap<string, ConfigOverrides> | undefined;
-  #current: BrokerConfig;
-
-  /** @param image returns the current metadata image */
-  constructor(staticConfig: BrokerConfig, image: () => MetadataImage, brokerId: number) {
-    this.#staticConfig = staticConfig;
-    this.#image = image;
-    this.#brokerId = String(brokerId);
-    this.#current = staticConfig;
-  }
-
-  /** The current config. It is recomputed only when the dynamic broker configs have changed. */
-  get current(): BrokerConfig {
-    const configs = this.#image().brokerConfigs;
-    if (configs !== this.#configs) {
-      this.#configs = configs;
-      this.#current = withDynamicConfigs(this.#staticConfig, configs.get(''), configs.get(this.#brokerId));
-    }
-    return this.#current;
-  }
 }

@@ -19,39 +19,8 @@ const SYNONYM_GROUPS = [...TOPIC_CONFIG_DEFS.values()]
   .map(({ synonyms = [] }) => synonyms.map(({ name }) => name))
   .filter((names) => names.length > 1);
 
-/** Returns the synonyms that DescribeConfigs lists for the broker config `name`. */
-export function brokerSynonyms(name: string): readonly string[] {
-  const group = SYNONYM_GROUPS.find((names) => names.includes(name));
-  // log.flush.scheduler.interval.ms is listed as a synonym of other configs, but its own list contains only
-  // itself.
-  return group === undefined || name === 'log.flush.scheduler.interval.ms' ? [name] : group;
-}
-
 export interface ResolvedConfig extends ParsedConfigValue {
   readonly source: ConfigSource;
-}
-
-/**
- * Returns the sources of broker configs in order of precedence: per-broker dynamic, cluster-wide dynamic,
- * static.
- */
-export function brokerLayers(
-  image: MetadataImage,
-  config: BrokerConfig,
-  brokerId: number = config.nodeId,
-): readonly BrokerConfigLayer[] {
-  const dynamic = (resourceName: string): ReadonlyMap<string, string> => {
-    const configs = image.brokerConfigs.get(resourceName);
-    return configs === undefined ? new Map() : config.placeholders.resolve(configs).configs;
-  };
-  return [
-    {
-      source: ConfigSource.DYNAMIC_BROKER_CONFIG,
-      configs: dynamic(String(brokerId)),
-    },
-    { source: ConfigSource.DYNAMIC_DEFAULT_BROKER_CONFIG, configs: dynamic('') },
-    { source: ConfigSource.STATIC_BROKER_CONFIG, configs: config.originals },
-  ];
 }
 
 /**
@@ -86,6 +55,37 @@ export function resolveBrokerConfig(
 ): ResolvedConfig | undefined {
   const none = { configs: undefined, source: ConfigSource.UNKNOWN };
   return resolveConfig({ ...definition, synonyms: [{ ...definition, factor: 1 }] }, none, layers);
+}
+
+/** Returns the synonyms that DescribeConfigs lists for the broker config `name`. */
+export function brokerSynonyms(name: string): readonly string[] {
+  const group = SYNONYM_GROUPS.find((names) => names.includes(name));
+  // log.flush.scheduler.interval.ms is listed as a synonym of other configs, but its own list contains only
+  // itself.
+  return group === undefined || name === 'log.flush.scheduler.interval.ms' ? [name] : group;
+}
+
+/**
+ * Returns the sources of broker configs in order of precedence: per-broker dynamic, cluster-wide dynamic,
+ * static.
+ */
+export function brokerLayers(
+  image: MetadataImage,
+  config: BrokerConfig,
+  brokerId: number = config.nodeId,
+): readonly BrokerConfigLayer[] {
+  const dynamic = (resourceName: string): ReadonlyMap<string, string> => {
+    const configs = image.brokerConfigs.get(resourceName);
+    return configs === undefined ? new Map() : config.placeholders.resolve(configs).configs;
+  };
+  return [
+    {
+      source: ConfigSource.DYNAMIC_BROKER_CONFIG,
+      configs: dynamic(String(brokerId)),
+    },
+    { source: ConfigSource.DYNAMIC_DEFAULT_BROKER_CONFIG, configs: dynamic('') },
+    { source: ConfigSource.STATIC_BROKER_CONFIG, configs: config.originals },
+  ];
 }
 
 function parseSynonym(synonym: Synonym, text: string | undefined): ParsedConfigValue | undefined {

@@ -1,16 +1,65 @@
 // The SASL configs of a listener: the enabled mechanisms, and the configs of each mechanism.
-import type { ConfigOf } from './config-definition.ts';
-import type { ConfigValues } from './config-lookup.ts';
-import { SASL_CONFIGS } from './definitions/security-configs.ts';
-
-// Parses `sasl.jaas.config`:
+//
+// `sasl.jaas.config` has this form:
 //
 //   org.apache.kafka.common.security.plain.PlainLoginModule required user_alice="secret" user_bob='other';
 //
 // Kafka reads this text with java.io.StreamTokenizer, so quoting, escapes and comments follow that class.
 // test/oracle/security-configs compares both parsers.
 //
-// Invariants: an error never quotes the text, because it contains passwords.
+// Invariants:
+// - An error never quotes `sasl.jaas.config`, because it contains passwords.
+import type { ConfigOf } from './config-definition.ts';
+import type { ConfigValues } from './config-lookup.ts';
+import { SASL_CONFIGS } from './definitions/security-configs.ts';
+
+const CONTROL_FLAG = /^(?:required|requisite|sufficient|optional)$/i;
+
+/**
+ * The OAUTHBEARER configs of a listener: the source of the signing keys, and the claims that a JWT must have.
+ */
+export type OauthConfig = ConfigOf<typeof SASL_CONFIGS.oauth>;
+
+const JWKS_URL = /^(?:https?|file):\/\//;
+
+const SASL_MECHANISMS = ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512', 'OAUTHBEARER'] as const;
+type SaslMechanism = (typeof SASL_MECHANISMS)[number];
+
+export interface MechanismConfig {
+  readonly name: SaslMechanism;
+  /** The session lifetime in ms, within which the client must reauthenticate (KIP-368). 0 means unlimited. */
+  readonly maxReauthMs: number;
+}
+
+export interface SaslConfig {
+  readonly mechanisms: readonly MechanismConfig[];
+  /**
+   * The PLAIN users and passwords from `sasl.jaas.config`. If undefined, PLAIN checks the stored SCRAM
+   * credentials.
+   */
+  readonly plainUsers: ReadonlyMap<string, string> | undefined;
+  /** Undefined if OAUTHBEARER is not enabled. */
+  readonly oauth: OauthConfig | undefined;
+}
+
+export function parseSaslConfig(listener: string, values: ConfigValues): SaslConfig {
+  const names = values.forListener(listener).get(SASL_CONFIGS.mechanisms);
+  const known = SASL_MECHANISMS.filter((mechanism) => names.includes(mechanism));
+  values.require(
+    SASL_CONFIGS.mechanisms,
+    known.length === names.length && known.length > 0,
+    `sasl.enabled.mechanisms of the listener ${listener} is ${names.join(',') || 'empty'}. The ` +
+      `supported mechanisms are ${SASL_MECHANISMS.join(', ')}.`,
+  );
+  return {
+    mechanisms: known.map((name) => ({
+      name,
+      maxReauthMs: values.forMechanism(listener, name).get(SASL_CONFIGS.maxReauthMs),
+    })),
+    plainUsers: known.includes('PLAIN') ? plainUsers(values.forMechanism(listener, 'PLAIN')) : undefined,
+    oauth: known.includes('OAUTHBEARER') ? parseOauthConfig(listener, values) : undefined,
+  };
+}
 
 /** The JAAS config is malformed. */
 class JaasError extends Error {
@@ -45,7 +94,6 @@ const ESCAPES: Readonly<Record<string, string>> = {
   t: '\t',
   v: '\v',
 };
-const CONTROL_FLAG = /^(?:required|requisite|sufficient|optional)$/i;
 
 /**
  * Returns the options of the config's single login module.
@@ -91,12 +139,6 @@ function unescape(quoted: string): string {
   );
 }
 
-// The OAUTHBEARER configs of a listener: the source of the signing keys, and the claims that a JWT must have.
-
-export type OauthConfig = ConfigOf<typeof SASL_CONFIGS.oauth>;
-
-const JWKS_URL = /^(?:https?|file):\/\//;
-
 function parseOauthConfig(listener: string, brokerValues: ConfigValues): OauthConfig {
   const values = brokerValues.forMechanism(listener, 'OAUTHBEARER');
   const config = values.getAll(SASL_CONFIGS.oauth);
@@ -119,45 +161,6 @@ function parseOauthConfig(listener: string, brokerValues: ConfigValues): OauthCo
       `Listener ${listener} would accept a JWT with any ${claim}. Set sasl.oauthbearer.expected.${claim}, or opt out with sasl.oauthbearer.allow.unverified.${claim}=true.`,
     );
   return config;
-}
-
-const SASL_MECHANISMS = ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512', 'OAUTHBEARER'] as const;
-type SaslMechanism = (typeof SASL_MECHANISMS)[number];
-
-export interface MechanismConfig {
-  readonly name: SaslMechanism;
-  /** The session lifetime in ms, within which the client must reauthenticate (KIP-368). 0 means unlimited. */
-  readonly maxReauthMs: number;
-}
-
-export interface SaslConfig {
-  readonly mechanisms: readonly MechanismConfig[];
-  /**
-   * The PLAIN users and passwords from `sasl.jaas.config`. If undefined, PLAIN checks the stored SCRAM
-   * credentials.
-   */
-  readonly plainUsers: ReadonlyMap<string, string> | undefined;
-  /** Undefined if OAUTHBEARER is not enabled. */
-  readonly oauth: OauthConfig | undefined;
-}
-
-export function parseSaslConfig(listener: string, values: ConfigValues): SaslConfig {
-  const names = values.forListener(listener).get(SASL_CONFIGS.mechanisms);
-  const known = SASL_MECHANISMS.filter((mechanism) => names.includes(mechanism));
-  values.require(
-    SASL_CONFIGS.mechanisms,
-    known.length === names.length && known.length > 0,
-    `sasl.enabled.mechanisms of the listener ${listener} is ${names.join(',') || 'empty'}. The ` +
-      `supported mechanisms are ${SASL_MECHANISMS.join(', ')}.`,
-  );
-  return {
-    mechanisms: known.map((name) => ({
-      name,
-      maxReauthMs: values.forMechanism(listener, name).get(SASL_CONFIGS.maxReauthMs),
-    })),
-    plainUsers: known.includes('PLAIN') ? plainUsers(values.forMechanism(listener, 'PLAIN')) : undefined,
-    oauth: known.includes('OAUTHBEARER') ? parseOauthConfig(listener, values) : undefined,
-  };
 }
 
 const USER_PREFIX = 'user_';

@@ -1,5 +1,10 @@
 // Builds and validates the resolved, typed config of one topic. Partitions, logs and produce validation read
 // this config.
+//
+// Internal topics hold the state of all groups and transactions, so some topic and broker configs must not
+// affect them. Their cleanup policy is fixed and retention never deletes their records, because a wrong
+// `retention.ms` would lose offsets. Their `max.message.bytes` has a lower bound, because a small value would
+// block commits. Other configs apply as usual.
 import type { SchemaRules } from '@moldau/protocol/records/schema-validator';
 import type { ConfigOverrides, MetadataImage } from '../metadata-image/image.ts';
 import type { LogConfig } from '../storage/partition-log.ts';
@@ -13,31 +18,11 @@ import { INTERNAL_TOPICS, SHARE_STATE_TOPIC } from './internal-topics.ts';
 import { brokerLayers, resolveConfig, type ResolvedConfig } from './resolve-config.ts';
 import { findSchemaRulesError, readSchemaRules, type RulesTarget } from './schema-rules.ts';
 
-// Internal topics hold the state of all groups and transactions, so some topic and broker configs must not
-// affect them. Their cleanup policy is fixed and retention never deletes their records, because a wrong
-// `retention.ms` would lose offsets. Their `max.message.bytes` has a lower bound, because a small value would
-// block commits. Other configs apply as usual.
-
 /**
  * The lowest `max.message.bytes` of an internal topic. It is Kafka's default, and the coordinators are tested
  * with batches of this size.
  */
 const MIN_BATCH_BYTES = 1_048_588;
-
-/**
- * Returns `config` with the values that are enforced for an internal topic.
- *
- * @param compacts whether the topic is compacted. Pass false if a record of the topic can depend on earlier
- *   records. The topic's coordinator then deletes obsolete records itself.
- */
-function internalTopicConfig(config: TopicConfig, compacts: boolean): TopicConfig {
-  return {
-    ...config,
-    log: { ...config.log, deletes: false, compacts },
-    cleanupPolicy: new Set([compacts ? 'compact' : 'delete']),
-    maxMessageBytes: Math.max(config.maxMessageBytes, MIN_BATCH_BYTES),
-  };
-}
 
 export interface TopicConfig extends ConfigOf<typeof TOPIC_CONFIGS> {
   /** The configs of the storage layer. */
@@ -145,4 +130,19 @@ export function validateTopicConfigs(
     if (rulesError !== undefined) errors.push(rulesError);
   }
   return errors;
+}
+
+/**
+ * Returns `config` with the values that are enforced for an internal topic.
+ *
+ * @param compacts whether the topic is compacted. Pass false if a record of the topic can depend on earlier
+ *   records. The topic's coordinator then deletes obsolete records itself.
+ */
+function internalTopicConfig(config: TopicConfig, compacts: boolean): TopicConfig {
+  return {
+    ...config,
+    log: { ...config.log, deletes: false, compacts },
+    cleanupPolicy: new Set([compacts ? 'compact' : 'delete']),
+    maxMessageBytes: Math.max(config.maxMessageBytes, MIN_BATCH_BYTES),
+  };
 }

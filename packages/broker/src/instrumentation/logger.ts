@@ -1,14 +1,18 @@
 // Structured logging with pino: one JSON object per line on stderr, or human-readable lines on a terminal.
-import type { Clock } from '@moldau/runtime';
-import { type Logger as PinoLogger, type LoggerOptions, pino, type SerializedError } from 'pino';
-import type { LogLevel } from './log-level.ts';
-
-// Rate-limits repeated warnings and errors. Rejected clients retry immediately, often thousands of times a
-// minute. Without a limit, the resulting log lines would fill the disk and hide everything else.
+//
+// A line on a terminal has the time, level and message, and then the fields as key=value:
+//
+//   11:20:01 WARN  connection rejected  remote=127.0.0.1:5123 limit=max.connections=10
+//
+// Repeated warnings and errors are rate-limited. Rejected clients retry immediately, often thousands of times
+// a minute. Without a limit, the resulting log lines would fill the disk and hide everything else.
 //
 // Invariants:
 // - At most 20 warnings or errors with the same message are written per minute.
 // - The number of suppressed lines is logged before the first line of the next minute.
+import type { Clock } from '@moldau/runtime';
+import { type Logger as PinoLogger, type LoggerOptions, pino, type SerializedError } from 'pino';
+import type { LogLevel } from './log-level.ts';
 
 const PERIOD_MS = 60_000;
 const MAX_LINES_PER_PERIOD = 20;
@@ -18,66 +22,7 @@ const MAX_LINES_PER_PERIOD = 20;
  */
 const WARN = 40;
 const ERROR = 50;
-
-type LogMethod = NonNullable<NonNullable<LoggerOptions['hooks']>['logMethod']>;
-
-/** Returns a pino `logMethod` hook that suppresses repeated lines. */
-export function createRateLimitHook(clock: Pick<Clock, 'monotonic'>): LogMethod {
-  const counts = new Map<string, number>();
-  let periodEndMs = clock.monotonic() + PERIOD_MS;
-  return function (args, write, level) {
-    if (clock.monotonic() >= periodEndMs) {
-      for (const [line, times] of counts) {
-        if (times > MAX_LINES_PER_PERIOD)
-          write.apply(this, [
-            { event: 'log.suppressed', line, times: times - MAX_LINES_PER_PERIOD },
-            'repeated log lines suppressed',
-          ]);
-      }
-      counts.clear();
-      periodEndMs = clock.monotonic() + PERIOD_MS;
-    }
-    if (level === WARN || level === ERROR) {
-      const [first, second] = args as unknown[];
-      const line = String(typeof first === 'string' ? first : second);
-      const times = (counts.get(line) ?? 0) + 1;
-      counts.set(line, times);
-      if (times > MAX_LINES_PER_PERIOD) return;
-    }
-    write.apply(this, args);
-  };
-}
-
-// Formats log lines for a terminal: time, level, message, then the fields as key=value.
-//
-//   11:20:01 WARN  connection rejected  remote=127.0.0.1:5123 limit=max.connections=10
-
-const HEADER_FIELDS: ReadonlySet<string> = new Set(['level', 'time', 'msg']);
 const LEVEL_WIDTH = 5;
-
-/** Formats one JSON line from pino. Returns other input unchanged. */
-export function formatForTerminal(json: string): string {
-  let entry: Record<string, unknown>;
-  try {
-    entry = JSON.parse(json) as Record<string, unknown>;
-  } catch {
-    return json;
-  }
-  const time = formatValue(entry['time']).slice(11, 19);
-  const level = formatValue(entry['level']).toUpperCase().padEnd(LEVEL_WIDTH);
-  const details = Object.entries(entry)
-    .filter(([key]) => !HEADER_FIELDS.has(key))
-    .map(([key, value]) => ` ${key}=${formatValue(value)}`);
-  return `${time} ${level} ${formatValue(entry['msg'])}${details.length === 0 ? '' : ` ${details.join('')}`}\n`;
-}
-
-function formatValue(value: unknown): string {
-  if (typeof value === 'string') return value;
-  if (typeof value !== 'object' || value === null) return String(value);
-  const { host, port, message } = value as { host?: unknown; port?: unknown; message?: unknown };
-  if (host !== undefined && port !== undefined) return `${formatValue(host)}:${formatValue(port)}`;
-  return typeof message === 'string' ? message : JSON.stringify(value);
-}
 
 /**
  * The broker's logger. Use a constant message and put variables into fields. tools/log-lines.test.ts enforces
@@ -126,4 +71,59 @@ export function serializeError(error: Error): SerializedError {
 /** A logger that discards everything, for tests. */
 export function silentLogger(): Logger {
   return pino({ level: 'silent' });
+}
+
+type LogMethod = NonNullable<NonNullable<LoggerOptions['hooks']>['logMethod']>;
+
+/** Returns a pino `logMethod` hook that suppresses repeated lines. */
+export function createRateLimitHook(clock: Pick<Clock, 'monotonic'>): LogMethod {
+  const counts = new Map<string, number>();
+  let periodEndMs = clock.monotonic() + PERIOD_MS;
+  return function (args, write, level) {
+    if (clock.monotonic() >= periodEndMs) {
+      for (const [line, times] of counts) {
+        if (times > MAX_LINES_PER_PERIOD)
+          write.apply(this, [
+            { event: 'log.suppressed', line, times: times - MAX_LINES_PER_PERIOD },
+            'repeated log lines suppressed',
+          ]);
+      }
+      counts.clear();
+      periodEndMs = clock.monotonic() + PERIOD_MS;
+    }
+    if (level === WARN || level === ERROR) {
+      const [first, second] = args as unknown[];
+      const line = String(typeof first === 'string' ? first : second);
+      const times = (counts.get(line) ?? 0) + 1;
+      counts.set(line, times);
+      if (times > MAX_LINES_PER_PERIOD) return;
+    }
+    write.apply(this, args);
+  };
+}
+
+const HEADER_FIELDS: ReadonlySet<string> = new Set(['level', 'time', 'msg']);
+
+/** Formats one JSON line from pino. Returns other input unchanged. */
+export function formatForTerminal(json: string): string {
+  let entry: Record<string, unknown>;
+  try {
+    entry = JSON.parse(json) as Record<string, unknown>;
+  } catch {
+    return json;
+  }
+  const time = formatValue(entry['time']).slice(11, 19);
+  const level = formatValue(entry['level']).toUpperCase().padEnd(LEVEL_WIDTH);
+  const details = Object.entries(entry)
+    .filter(([key]) => !HEADER_FIELDS.has(key))
+    .map(([key, value]) => ` ${key}=${formatValue(value)}`);
+  return `${time} ${level} ${formatValue(entry['msg'])}${details.length === 0 ? '' : ` ${details.join('')}`}\n`;
+}
+
+function formatValue(value: unknown): string {
+  if (typeof value === 'string') return value;
+  if (typeof value !== 'object' || value === null) return String(value);
+  const { host, port, message } = value as { host?: unknown; port?: unknown; message?: unknown };
+  if (host !== undefined && port !== undefined) return `${formatValue(host)}:${formatValue(port)}`;
+  return typeof message === 'string' ? message : JSON.stringify(value);
 }

@@ -26,66 +26,6 @@ import type {
 } from './image.ts';
 import { unifiedName } from './topic-name.ts';
 
-// Indexes derived from all topics. The image stores them so that creating a topic or partition does not scan
-// every topic.
-
-type TopicIndexes = Pick<MetadataImage, 'partitionsByLeader' | 'topicNamesByUnified'>;
-
-export function buildTopicIndexes(topics: Iterable<TopicImage>): TopicIndexes {
-  const partitionsByLeader = new Map<number, number>();
-  const topicNamesByUnified = new Map<string, string>();
-  for (const { name, partitions } of topics) {
-    countPartitions(partitionsByLeader, partitions, 1);
-    const unified = unifiedName(name);
-    if (unified !== undefined) topicNamesByUnified.set(unified, name);
-  }
-  return { partitionsByLeader, topicNamesByUnified };
-}
-
-/**
- * Updates the partition counts per preferred leader.
- * @param delta 1 for added partitions, -1 for removed ones
- */
-function countPartitions(
-  byLeader: Map<number, number>,
-  partitions: readonly PartitionImage[],
-  delta: 1 | -1,
-): void {
-  for (const { replicas } of partitions) {
-    const leader = replicas[0] as number;
-    const count = (byLeader.get(leader) ?? 0) + delta;
-    if (count === 0) byLeader.delete(leader);
-    else byLeader.set(leader, count);
-  }
-}
-
-/**
- * Returns the image before the first change: version 0, no cluster id, and only the default feature levels.
- */
-export function emptyImage(): MetadataImage {
-  return {
-    version: 0,
-    clusterId: '',
-    brokers: new Map(),
-    topics: new Map(),
-    topicNamesById: new Map(),
-    ...buildTopicIndexes([]),
-    topicConfigs: new Map(),
-    brokerConfigs: new Map(),
-    groupConfigs: new Map(),
-    clientMetricsConfigs: new Map(),
-    features: DEFAULT_FEATURES,
-    runs: 0,
-    clientQuotas: new Map(),
-    acls: new Map(),
-    scramCredentials: new Map(),
-    startupUsers: new Set(),
-    delegationTokens: new Map(),
-    logouts: new Map(),
-    nextProducerId: 0,
-  };
-}
-
 /**
  * Returns the image after one change.
  * @throws AssertionError if the change is inconsistent with the image
@@ -382,4 +322,65 @@ class DraftMap<Key, Value> {
     this.#current = this.#copy;
     return this.#copy;
   }
+}
+
+/**
+ * Indexes derived from all topics. The image stores them so that creating a topic or partition does not scan
+ * every topic.
+ */
+type TopicIndexes = Pick<MetadataImage, 'partitionsByLeader' | 'topicNamesByUnified'>;
+
+export function buildTopicIndexes(topics: Iterable<TopicImage>): TopicIndexes {
+  const partitionsByLeader = new Map<number, number>();
+  const topicNamesByUnified = new Map<string, string>();
+  for (const { name, partitions } of topics) {
+    countPartitions(partitionsByLeader, partitions, 1);
+    const unified = unifiedName(name);
+    if (unified !== undefined) topicNamesByUnified.set(unified, name);
+  }
+  return { partitionsByLeader, topicNamesByUnified };
+}
+
+/**
+ * Updates the partition counts per preferred leader.
+ * @param delta 1 for added partitions, -1 for removed ones
+ */
+function countPartitions(
+  byLeader: Map<number, number>,
+  partitions: readonly PartitionImage[],
+  delta: 1 | -1,
+): void {
+  for (const { replicas } of partitions) {
+    const leader = replicas[0] as number;
+    const count = (byLeader.get(leader) ?? 0) + delta;
+    if (count === 0) byLeader.delete(leader);
+    else byLeader.set(leader, count);
+  }
+}
+
+/**
+ * Returns the image before the first change: version 0, no cluster id, and only the default feature levels.
+ */
+export function emptyImage(): MetadataImage {
+  return {
+    version: 0,
+    clusterId: '',
+    brokers: new Map(),
+    topics: new Map(),
+    topicNamesById: new Map(),
+    ...buildTopicIndexes([]),
+    topicConfigs: new Map(),
+    brokerConfigs: new Map(),
+    groupConfigs: new Map(),
+    clientMetricsConfigs: new Map(),
+    features: DEFAULT_FEATURES,
+    runs: 0,
+    clientQuotas: new Map(),
+    acls: new Map(),
+    scramCredentials: new Map(),
+    startupUsers: new Set(),
+    delegationTokens: new Map(),
+    logouts: new Map(),
+    nextProducerId: 0,
+  };
 }

@@ -2,7 +2,10 @@
 //
 // A stored SCRAM credential (RFC 5802) is sufficient to verify a client's proof, but not to create one.
 //
-// Invariant: neither the password nor the salted password is stored.
+// Invariants:
+// - Neither the password nor the salted password is stored.
+// - A token's secret is not stored. It is derived from the token's ID and a key that exists only in the
+//   broker config (`security/tokens/token-hmac.ts`).
 import type { RevocationList } from '@moldau/primitives';
 
 /** Kafka's SCRAM mechanism codes. */
@@ -27,12 +30,10 @@ export interface ScramCredential {
 /** Returns the key of a credential. A user has at most one credential per mechanism. */
 export const scramKey = (user: string, mechanism: number): string => `${mechanism} ${user}`;
 
-// A delegation token (KIP-48). A client that has the token's secret can authenticate as the token's owner
-// until the token expires.
-//
-// Invariant: the secret is not stored. It is derived from the id and a key that exists only in the broker
-// config (`security/tokens/token-hmac.ts`).
-
+/**
+ * A delegation token (KIP-48). A client that has the token's secret can authenticate as the token's owner
+ * until the token expires.
+ */
 export interface DelegationToken {
   /** 16 random bytes as base64url. The id is not secret. */
   readonly id: string;

@@ -111,8 +111,6 @@ export interface MetadataImage {
   readonly nextProducerId: number;
 }
 
-// Resolves the advertised endpoint of a broker for a listener.
-
 export interface Endpoint {
   readonly host: string;
   readonly port: number;

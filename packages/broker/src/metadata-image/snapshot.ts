@@ -3,6 +3,9 @@
 //
 //   [leader, leaderEpoch, replicas, isr]      `isr` is omitted if it equals `replicas`
 //
+// The JSON is encoded lazily, one element at a time, so that the caller can yield to the event loop while it
+// writes a large snapshot.
+//
 // Invariants:
 // - decode(encode(image)) equals the image.
 // - Invalid input is rejected, never partially decoded.
@@ -20,37 +23,6 @@ import type {
   PartitionImage,
   TopicImage,
 } from './image.ts';
-
-// Encodes JSON lazily, one element at a time, so that the caller can yield to the event loop while it writes
-// a large document.
-
-/** Fragments that form valid JSON when concatenated. */
-type JsonFragments = Iterable<string>;
-
-function jsonValue(value: unknown): JsonFragments {
-  return [JSON.stringify(value)];
-}
-
-function* jsonArray(elements: Iterable<unknown>): JsonFragments {
-  yield '[';
-  let comma = '';
-  for (const element of elements) {
-    yield comma + JSON.stringify(element);
-    comma = ',';
-  }
-  yield ']';
-}
-
-function* jsonObject(members: Iterable<readonly [string, JsonFragments]>): JsonFragments {
-  yield '{';
-  let comma = '';
-  for (const [name, fragments] of members) {
-    yield `${comma}${JSON.stringify(name)}:`;
-    yield* fragments;
-    comma = ',';
-  }
-  yield '}';
-}
 
 type PartitionRow = [
   leader: number,
@@ -239,4 +211,32 @@ function encodeConfigs(configs: ReadonlyMap<string, ConfigOverrides>): JsonFragm
 
 function decodeConfigs(rows: ConfigRows): ReadonlyMap<string, ConfigOverrides> {
   return new Map(Object.entries(rows).map(([name, overrides]) => [name, new Map(Object.entries(overrides))]));
+}
+
+/** Fragments that form valid JSON when concatenated. */
+type JsonFragments = Iterable<string>;
+
+function jsonValue(value: unknown): JsonFragments {
+  return [JSON.stringify(value)];
+}
+
+function* jsonArray(elements: Iterable<unknown>): JsonFragments {
+  yield '[';
+  let comma = '';
+  for (const element of elements) {
+    yield comma + JSON.stringify(element);
+    comma = ',';
+  }
+  yield ']';
+}
+
+function* jsonObject(members: Iterable<readonly [string, JsonFragments]>): JsonFragments {
+  yield '{';
+  let comma = '';
+  for (const [name, fragments] of members) {
+    yield `${comma}${JSON.stringify(name)}:`;
+    yield* fragments;
+    comma = ',';
+  }
+  yield '}';
 }

@@ -1,10 +1,9 @@
-// Generates cluster IDs and topic IDs. The cluster ID is created when brokers first start on empty storage.
+// Generates cluster IDs and topic IDs: 16 random bytes as unpadded base64url, which is Kafka's UUID format.
+// The cluster ID is created when brokers first start on empty storage.
 import type { Random } from '@moldau/runtime';
 import type { MetadataChange } from '../metadata-image/change.ts';
 import type { MetadataImage } from '../metadata-image/image.ts';
 import { MetadataError } from './metadata-store.ts';
-
-// Cluster and topic ids: 16 random bytes as unpadded base64url, which is Kafka's UUID format.
 
 const UUID_BYTES = 16;
 

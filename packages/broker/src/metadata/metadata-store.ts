@@ -55,9 +55,10 @@ export class MetadataError extends Error {
   }
 }
 
-// Holds the current image and notifies listeners of new ones. Both the local store and the PostgreSQL store
-// use it.
-
+/**
+ * Holds the current image and notifies listeners of new ones. Both the local store and the PostgreSQL store
+ * use it.
+ */
 export class ImagePublisher {
   readonly #listeners = new Set<MetadataListener>();
   readonly #onListenerError: (error: unknown) => void;

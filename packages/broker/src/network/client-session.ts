@@ -18,13 +18,8 @@ import {
   type ListenerContext,
   type ListenerTlsContext,
 } from './listener-context.ts';
-import {
-  type Dispatcher,
-  type Fail,
-  InvalidRequestError,
-  type RequestChannel,
-  type RequestInterceptor,
-} from './dispatcher.ts';
+import { type Dispatcher, type Fail, InvalidRequestError, type RequestInterceptor } from './dispatcher.ts';
+import type { RequestChannel } from './running-request.ts';
 import { FrameReader } from './frame-reader.ts';
 import { type ConnectionMemoryPools, RequestMemory } from './connection-memory-pools.ts';
 import { RequestPipeline, isProduce, type EncodedResponse, type ReceivedFrame } from './request-pipeline.ts';

@@ -4,6 +4,10 @@
 //   requests therefore never block small ones.
 // - Decoded large requests: only a few are in memory at a time (LargeRequestLimiter).
 // - Responses: records read for a fetch, and responses that the client has not read yet.
+//
+// Invariants:
+// - Each request frame is counted exactly once, from its first byte until it is finished, even if the
+//   connection closes first.
 import type { Clock } from '@moldau/runtime';
 import type { MemoryBudget } from '../resources/memory-budget.ts';
 import { type MemoryOwner, MemoryPool, type MemoryReservation } from '../resources/memory-pool.ts';
@@ -43,16 +47,14 @@ export function perConnectionLimit(pool: MemoryPool): number {
   return pool.maxBytes / 8;
 }
 
-// Accounts for one connection's complete and partial requests in the shared request memory pools.
-//
-// - A frame (one request) that arrives in a single socket read is counted on arrival.
-// - A frame that spans several reads reserves its full size when it begins. Reading pauses until the
-//   reservation is granted.
-// - The memory is released when the request completes or is dropped.
-//
-// Invariants: each frame is counted exactly once, from its first byte until it is finished, even if the
-// connection closes first.
-
+/**
+ * Accounts for one connection's complete and partial requests in the shared request memory pools.
+ *
+ * - A frame (one request) that arrives in a single socket read is counted on arrival.
+ * - A frame that spans several reads reserves its full size when it begins. Reading pauses until the
+ *   reservation is granted.
+ * - The memory is released when the request completes or is dropped.
+ */
 export class RequestMemory {
   readonly #memoryPools: ConnectionMemoryPools;
   readonly #owner: MemoryOwner;

@@ -19,42 +19,6 @@ import { ClientSession, type ConnectionContext } from './client-session.ts';
 import { ConnectionLimits } from './connection-limits.ts';
 import type { ListenerContext } from './listener-context.ts';
 
-// A connection that exceeded the connection creation rate of its IP address (KIP-612). It is never served. It
-// stays open for the throttle time and is then closed, because an immediate rejection would make the client
-// reconnect immediately.
-
-export class ThrottledConnection implements ConnectionHandler {
-  readonly #connection: Connection;
-  readonly #release: () => void;
-  readonly #timer: Timer;
-  #isClosed = false;
-
-  /** @param release called once, when the connection closes */
-  constructor(connection: Connection, clock: Clock, delayMs: number, release: () => void) {
-    this.#connection = connection;
-    this.#release = release;
-    this.#timer = clock.setTimer(delayMs, () => this.end());
-  }
-
-  end(): void {
-    this.#timer.cancel();
-    this.#connection.destroy();
-    this.closed();
-  }
-
-  /** Incoming data is discarded. */
-  data(): void {}
-
-  drain(): void {}
-
-  closed(): void {
-    if (this.#isClosed) return;
-    this.#isClosed = true;
-    this.#timer.cancel();
-    this.#release();
-  }
-}
-
 const IDLE_CHECK_INTERVAL_MS = 10_000;
 
 export class ConnectionServer {
@@ -233,5 +197,42 @@ export class ConnectionServer {
       }
       this.#scheduleIdleCheck();
     });
+  }
+}
+
+/**
+ * A connection that exceeded the connection creation rate of its IP address (KIP-612). It is never served. It
+ * stays open for the throttle time and is then closed, because an immediate rejection would make the client
+ * reconnect immediately.
+ */
+export class ThrottledConnection implements ConnectionHandler {
+  readonly #connection: Connection;
+  readonly #release: () => void;
+  readonly #timer: Timer;
+  #isClosed = false;
+
+  /** @param release called once, when the connection closes */
+  constructor(connection: Connection, clock: Clock, delayMs: number, release: () => void) {
+    this.#connection = connection;
+    this.#release = release;
+    this.#timer = clock.setTimer(delayMs, () => this.end());
+  }
+
+  end(): void {
+    this.#timer.cancel();
+    this.#connection.destroy();
+    this.closed();
+  }
+
+  /** Incoming data is discarded. */
+  data(): void {}
+
+  drain(): void {}
+
+  closed(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#timer.cancel();
+    this.#release();
   }
 }

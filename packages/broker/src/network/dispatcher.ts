@@ -11,6 +11,10 @@
 // Trailing bytes after a request are ignored, as in Kafka. librdkafka sends three extra bytes when it
 // requests all topics with Metadata v9+, because it reserves four bytes for a one-byte null array length.
 //
+// Tests can put an interceptor before the handlers, to inject errors, delays and disconnects:
+//
+//   dispatcher --message--> interceptor --handle()--> handler
+//
 // Invariants:
 // - Every request completes exactly once.
 // - A bug in a handler closes one connection and does not crash the broker.
@@ -19,7 +23,6 @@ import {
   type Codec,
   DecodeError,
   ErrorCode,
-  MAX_INT32,
   Reader,
   requestHeaderVersion,
   responseHeaderVersion,
@@ -31,22 +34,13 @@ import { apiVersionsResponse } from '@moldau/protocol/messages/api-versions';
 import { INCREMENTAL_CODECS } from '@moldau/protocol/messages/incremental-codecs';
 import { requestHeader } from '@moldau/protocol/messages/request-header';
 import { MAX_SYNC_ELEMENTS } from '@moldau/protocol/incremental';
-import type { Clock } from '@moldau/runtime';
 import { buildApiVersionsResponse } from '../api/api-versions.ts';
-import type { AnyApi, ClientConnection, RequestContext, BrokerContext } from '../api/context.ts';
+import type { AnyApi, ClientConnection, BrokerContext } from '../api/context.ts';
 import { type ApiMetrics, ErrorCountingWriter } from '../instrumentation/metrics/request-metrics.ts';
 import { BROKER_PRINCIPAL } from '../security/acls/access-control.ts';
-import type { ClientQuotas } from '../security/quotas/client-quotas.ts';
-import type { PooledBuffer } from '../storage/buffer-pool.ts';
 import { LargeRequestLimiter } from './large-request-limiter.ts';
 import type { EncodedResponse, ReceivedFrame } from './request-pipeline.ts';
-
-// A test hook between the dispatcher and the handlers, used to inject errors, delays and disconnects.
-//
-//   dispatcher --message--> interceptor --handle()--> handler
-//
-// An interceptor may return its own response (or undefined for no response), delay the response, or throw to
-// close the connection. Production brokers have no interceptor.
+import { type RequestChannel, RunningRequest } from './running-request.ts';
 
 /** A decoded request that has not been handled yet. */
 export interface InterceptedRequest {
@@ -62,243 +56,19 @@ export interface InterceptedRequest {
 }
 
 /**
+ * A test hook between the dispatcher and the handlers. It may return its own response (or undefined for no
+ * response), delay the response, or throw to close the connection. Production brokers have no interceptor.
+ *
  * Returns the response or a promise of it. Must call `handle` synchronously or not at all, because a
  * connection's requests must be handled in order.
  */
 export type RequestInterceptor = (request: InterceptedRequest, handle: () => unknown) => unknown;
-
-// Incremental decoding and encoding of messages with very many array elements. The incremental codecs are
-// loaded on first use.
-
-interface TimedResult<Result> {
-  readonly result: Result;
-  /** The processing time, excluding time spent yielding to other tasks. */
-  readonly workedMs: number;
-}
-
-/**
- * Decodes the request at the reader's position.
- *
- * @throws DecodeError
- */
-async function decodeIncrementally(
-  codec: Codec<unknown>,
-  reader: Reader,
-  version: number,
-  broker: BrokerContext,
-  owner: object,
-): Promise<TimedResult<unknown>> {
-  const incremental = await INCREMENTAL_CODECS[codec.apiKey]?.();
-  // An API without arrays has no incremental codec, so use its normal codec.
-  if (incremental?.readRequest === undefined) return { result: codec.decode(reader, version), workedMs: 0 };
-  try {
-    return await runTimeSliced(incremental.readRequest(reader, version), broker, owner);
-  } catch (error) {
-    throw withMessageName(error, codec.name, version);
-  }
-}
-
-/**
- * Appends the response to the writer and returns the processing time in ms.
- *
- * @throws EncodeError
- */
-async function encodeIncrementally(
-  codec: Codec<unknown>,
-  writer: Writer,
-  message: unknown,
-  version: number,
-  broker: BrokerContext,
-  owner: object,
-): Promise<number> {
-  const incremental = await INCREMENTAL_CODECS[codec.apiKey]?.();
-  if (incremental?.writeResponse === undefined) {
-    codec.encode(writer, message, version);
-    return 0;
-  }
-  try {
-    const steps = incremental.writeResponse(writer, message as never, version);
-    return (await runTimeSliced(steps, broker, owner)).workedMs;
-  } catch (error) {
-    throw withMessageName(error, codec.name, version);
-  }
-}
-
-async function runTimeSliced<Result>(
-  steps: Generator<undefined, Result>,
-  { scheduler, clock }: BrokerContext,
-  owner: object,
-): Promise<TimedResult<Result>> {
-  let workedMs = 0;
-  let sinceMs = clock.monotonic();
-  for (;;) {
-    const step = steps.next();
-    if (step.done === true) return { result: step.value, workedMs: workedMs + clock.monotonic() - sinceMs };
-    const yielded = scheduler.yieldIfNeeded(owner);
-    if (yielded === undefined) continue;
-    workedMs += clock.monotonic() - sinceMs;
-    await yielded;
-    sinceMs = clock.monotonic();
-  }
-}
-
-// The RequestContext of a request in progress. It also measures the request's event loop time for the
-// request_percentage quota.
-//   [ decode, handler up to its first await ]   ...waiting...   [ encode response ]
-//   startWork                       pauseWork                   startWork  finishWork
-// Nothing is measured while no quotas are defined.
-
-export class RunningRequest implements RequestContext {
-  readonly apiVersion: number;
-  readonly clientId: string;
-  readonly memory: PooledBuffer | undefined;
-  readonly requestBytes: number;
-  /** Callbacks to run once the response has been sent. */
-  readonly sentCallbacks: (() => void)[] = [];
-  /**
-   * Releases the request's permit from LargeRequestLimiter, which limits how many decoded large requests are
-   * in memory. Undefined if the request holds no permit.
-   */
-  permit: (() => void) | undefined;
-  /** How long to mute the connection for exceeding a quota, in ms. 0 if the request is not throttled. */
-  throttleMs = 0;
-  readonly #channel: RequestChannel;
-  readonly #clock: Clock;
-  /** The client quotas, or undefined if none apply to this request. */
-  readonly #quotas: ClientQuotas | undefined;
-  /**
-   * When the request last started or resumed running on the event loop. Undefined while the request waits.
-   */
-  #workingSinceMs: number | undefined;
-  #unrecordedMs = 0;
-  #quotaChecked = false;
-
-  /** @param quotas the client quotas, or undefined if none apply to this request */
-  constructor(
-    { frame, memory }: ReceivedFrame,
-    channel: RequestChannel,
-    header: { readonly apiVersion: number; readonly clientId: string },
-    clock: Clock,
-    quotas: ClientQuotas | undefined,
-  ) {
-    this.apiVersion = header.apiVersion;
-    this.clientId = header.clientId;
-    this.memory = memory;
-    this.requestBytes = frame.length;
-    this.#channel = channel;
-    this.#clock = clock;
-    this.#quotas = quotas;
-  }
-
-  get principal(): string {
-    return this.#channel.principal;
-  }
-
-  get connection(): ClientConnection {
-    return this.#channel.connection;
-  }
-
-  get clientHost(): string {
-    return this.#channel.clientHost;
-  }
-
-  reserveResponseBytes(requestedBytes: number): number | Promise<number> {
-    if (requestedBytes === 0) this.releasePermit();
-    return this.#channel.reserveResponseBytes(requestedBytes, this.permit !== undefined);
-  }
-
-  releasePermit(): void {
-    this.permit?.();
-    this.permit = undefined;
-  }
-
-  onClosed(callback: () => void): () => void {
-    return this.#channel.onClosed(callback);
-  }
-
-  onSent(callback: () => void): void {
-    this.sentCallbacks.push(callback);
-  }
-
-  throttle(ms: number): void {
-    // A tiny quota can yield a time that the response cannot encode.
-    this.throttleMs = Math.min(Math.max(this.throttleMs, ms), MAX_INT32);
-  }
-
-  applyRequestQuota(): number {
-    if (this.#quotas === undefined || this.#quotaChecked) return 0;
-    this.#quotaChecked = true;
-    this.#accumulate();
-    const ms = this.#quotas.recordRequestTime(this, this.#takeUnrecordedMs(), this.#clock.monotonic());
-    this.throttle(ms);
-    return ms;
-  }
-
-  /**
-   * Starts measuring event loop time.
-   * @param sinceMs the monotonic time at which the work began (default: now)
-   */
-  startWork(sinceMs?: number): void {
-    if (this.#quotas !== undefined) this.#workingSinceMs = sinceMs ?? this.#clock.monotonic();
-  }
-
-  /** Stops measuring event loop time. Called when the handler returns or starts waiting. */
-  pauseWork(): void {
-    this.#accumulate();
-    this.#workingSinceMs = undefined;
-  }
-
-  /**
-   * Charges the remaining processing time to the client's quota after the response has been encoded. The
-   * response's throttle time is fixed by then, so this time can throttle only the client's next request. As
-   * in Kafka, requests without a response do not count towards the quota.
-   */
-  finishWork(): void {
-    if (this.#quotas === undefined || !this.#quotaChecked) return;
-    this.pauseWork();
-    this.#quotas.recordRequestTimeUnthrottled(this, this.#takeUnrecordedMs(), this.#clock.monotonic());
-  }
-
-  #accumulate(): void {
-    if (this.#workingSinceMs === undefined) return;
-    const nowMs = this.#clock.monotonic();
-    this.#unrecordedMs += nowMs - this.#workingSinceMs;
-    this.#workingSinceMs = nowMs;
-  }
-
-  #takeUnrecordedMs(): number {
-    const ms = this.#unrecordedMs;
-    this.#unrecordedMs = 0;
-    return ms;
-  }
-}
 
 const LENGTH_SIZE = 4;
 /** The API key, version and correlation ID, which are the same in all header versions. */
 const FIXED_HEADER_SIZE = 8;
 /** A request up to this size is decoded even if the time slice is used up. */
 const MAX_UNSCHEDULED_BYTES = 8 * 1024;
-
-/** The client sent an invalid request. The connection must be closed. */
-export class InvalidRequestError extends Error {
-  override readonly name = 'InvalidRequestError';
-}
-
-/** The connection that a request arrived on, as the dispatcher sees it. */
-export interface RequestChannel {
-  readonly clientHost: string;
-  readonly connection: ClientConnection;
-  /** The user name, or `ANONYMOUS` if the client has not authenticated. */
-  readonly principal: string;
-  /** Mutes the connection for `ms` milliseconds: no request is read or started. Responses are still sent. */
-  mute(ms: number): void;
-  /**
-   * Reserves memory for a response (see RequestContext). With `force`, the call never waits, even if the
-   * reservation exceeds the pool's limit.
-   */
-  reserveResponseBytes(requestedBytes: number, force: boolean): number | Promise<number>;
-  onClosed(callback: () => void): () => void;
-}
 
 type Respond = (encoded: EncodedResponse | undefined) => void;
 export type Fail = (error: Error) => void;
@@ -556,6 +326,83 @@ export class Dispatcher {
       receivedMs: this.#broker.clock.monotonic(),
     };
   }
+}
+
+interface TimedResult<Result> {
+  readonly result: Result;
+  /** The processing time, excluding time spent yielding to other tasks. */
+  readonly workedMs: number;
+}
+
+/**
+ * Decodes the request at the reader's position.
+ *
+ * @throws DecodeError
+ */
+async function decodeIncrementally(
+  codec: Codec<unknown>,
+  reader: Reader,
+  version: number,
+  broker: BrokerContext,
+  owner: object,
+): Promise<TimedResult<unknown>> {
+  const incremental = await INCREMENTAL_CODECS[codec.apiKey]?.();
+  // An API without arrays has no incremental codec, so use its normal codec.
+  if (incremental?.readRequest === undefined) return { result: codec.decode(reader, version), workedMs: 0 };
+  try {
+    return await runTimeSliced(incremental.readRequest(reader, version), broker, owner);
+  } catch (error) {
+    throw withMessageName(error, codec.name, version);
+  }
+}
+
+/**
+ * Appends the response to the writer and returns the processing time in ms.
+ *
+ * @throws EncodeError
+ */
+async function encodeIncrementally(
+  codec: Codec<unknown>,
+  writer: Writer,
+  message: unknown,
+  version: number,
+  broker: BrokerContext,
+  owner: object,
+): Promise<number> {
+  const incremental = await INCREMENTAL_CODECS[codec.apiKey]?.();
+  if (incremental?.writeResponse === undefined) {
+    codec.encode(writer, message, version);
+    return 0;
+  }
+  try {
+    const steps = incremental.writeResponse(writer, message as never, version);
+    return (await runTimeSliced(steps, broker, owner)).workedMs;
+  } catch (error) {
+    throw withMessageName(error, codec.name, version);
+  }
+}
+
+async function runTimeSliced<Result>(
+  steps: Generator<undefined, Result>,
+  { scheduler, clock }: BrokerContext,
+  owner: object,
+): Promise<TimedResult<Result>> {
+  let workedMs = 0;
+  let sinceMs = clock.monotonic();
+  for (;;) {
+    const step = steps.next();
+    if (step.done === true) return { result: step.value, workedMs: workedMs + clock.monotonic() - sinceMs };
+    const yielded = scheduler.yieldIfNeeded(owner);
+    if (yielded === undefined) continue;
+    workedMs += clock.monotonic() - sinceMs;
+    await yielded;
+    sinceMs = clock.monotonic();
+  }
+}
+
+/** The client sent an invalid request. The connection must be closed. */
+export class InvalidRequestError extends Error {
+  override readonly name = 'InvalidRequestError';
 }
 
 /** The header of a request whose API and version are supported. */

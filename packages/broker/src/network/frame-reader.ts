@@ -34,19 +34,6 @@ export interface FrameLimits {
   readonly configName?: string | undefined;
 }
 
-export class FrameTooLargeError extends Error {
-  override readonly name = 'FrameTooLargeError';
-  readonly size: number;
-  constructor(size: number, { maxFrameBytes, configName = 'socket.request.max.bytes' }: FrameLimits) {
-    super(
-      size < 0
-        ? `invalid frame size ${size}`
-        : `frame size ${size} exceeds the limit of ${maxFrameBytes} bytes (${configName})`,
-    );
-    this.size = size;
-  }
-}
-
 export class FrameReader {
   readonly #limits: FrameLimits;
   readonly #bufferPool: BufferPool;
@@ -165,5 +152,18 @@ export class FrameReader {
       );
     this.#filled += count;
     return start + count;
+  }
+}
+
+export class FrameTooLargeError extends Error {
+  override readonly name = 'FrameTooLargeError';
+  readonly size: number;
+  constructor(size: number, { maxFrameBytes, configName = 'socket.request.max.bytes' }: FrameLimits) {
+    super(
+      size < 0
+        ? `invalid frame size ${size}`
+        : `frame size ${size} exceeds the limit of ${maxFrameBytes} bytes (${configName})`,
+    );
+    this.size = size;
   }
 }

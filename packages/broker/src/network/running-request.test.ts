@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import type { Clock } from '@moldau/runtime';
 import { applyChange, emptyImage } from '../metadata-image/apply-change.ts';
 import { ClientQuotas } from '../security/quotas/client-quotas.ts';
-import { type RequestChannel, RunningRequest } from './dispatcher.ts';
+import { type RequestChannel, RunningRequest } from './running-request.ts';
 
 /** A client with request_percentage=1, which allows 100 ms in the first ten seconds. */
 class Fixture {

@@ -25,29 +25,6 @@ export const FAST_READ_MS = 100;
 /** The window halves if reading a response takes longer than this. */
 export const SLOW_READ_MS = 1000;
 
-export class ResponseWindow {
-  readonly #maxBytes: number;
-  #bytes = MIN_WINDOW_BYTES;
-
-  constructor(maxBytes: number) {
-    this.#maxBytes = maxBytes;
-  }
-
-  get bytes(): number {
-    return this.#bytes;
-  }
-
-  /**
-   * Records that a response of `bytes` bytes took `ms` milliseconds to send. A response smaller than half the
-   * window does not grow the window.
-   */
-  recordSent(bytes: number, ms: number): void {
-    if (ms > SLOW_READ_MS) this.#bytes = Math.max(MIN_WINDOW_BYTES, this.#bytes / 2);
-    else if (ms <= FAST_READ_MS && bytes >= this.#bytes / 2)
-      this.#bytes = Math.max(MIN_WINDOW_BYTES, Math.min(this.#maxBytes, this.#bytes * 2));
-  }
-}
-
 /** While a connection has more unsent response bytes than this, its next request does not start. */
 const MAX_UNSENT_BYTES = 1024 * 1024;
 
@@ -158,5 +135,28 @@ export class UnsentResponses {
       this.#window.recordSent(bytes, this.#clock.monotonic() - writtenAtMs);
       this.#onFlushed();
     };
+  }
+}
+
+export class ResponseWindow {
+  readonly #maxBytes: number;
+  #bytes = MIN_WINDOW_BYTES;
+
+  constructor(maxBytes: number) {
+    this.#maxBytes = maxBytes;
+  }
+
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /**
+   * Records that a response of `bytes` bytes took `ms` milliseconds to send. A response smaller than half the
+   * window does not grow the window.
+   */
+  recordSent(bytes: number, ms: number): void {
+    if (ms > SLOW_READ_MS) this.#bytes = Math.max(MIN_WINDOW_BYTES, this.#bytes / 2);
+    else if (ms <= FAST_READ_MS && bytes >= this.#bytes / 2)
+      this.#bytes = Math.max(MIN_WINDOW_BYTES, Math.min(this.#maxBytes, this.#bytes * 2));
   }
 }

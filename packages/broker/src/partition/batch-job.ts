@@ -92,7 +92,6 @@ export function runInMemory(job: BatchJob, maxBytes: number): BatchOutcome | und
 
 // A worker thread runs its jobs one after another. These limits keep a decompression bomb from delaying the
 // jobs after it. They also limit the thread's memory.
-
 const MAX_WORKER_SCAN_BYTES = 16 * 1024 * 1024;
 const MAX_WORKER_SCAN_MS = 50;
 const MAX_WORKER_IN_MEMORY_BYTES = 2 * 1024 * 1024;

@@ -1,5 +1,9 @@
 // Validates produced batches, like Kafka's LogValidator. The header and size are checked first, and then the
 // records. This file also has the helpers that recompress a batch with the topic's codec.
+//
+// Record validation scans a batch without decoding it. The records must match the header, have keys if the
+// topic is compacted, and have timestamps within the topic's bounds. Invalid records are reported
+// individually (KIP-467).
 import { codecId, type CodecName } from '@moldau/protocol/compression';
 import { ErrorCode } from '@moldau/protocol';
 import {
@@ -25,10 +29,11 @@ import { type RecordRules, RecordValidator, type RecordViolation } from '@moldau
 import type { TopicConfig } from '../config/topic-config.ts';
 import type { BatchValidationError, InvalidRecord } from './append-result.ts';
 
-// The codec and level to recompress a batch with. Recompression applies when `compression.type` is not
-// `producer`. In the batch header, it changes only the codec, size, max timestamp and CRC. A batch that
-// already uses the topic's codec is left as is, whatever its compression level.
-
+/**
+ * The codec and level to recompress a batch with. Recompression applies when `compression.type` is not
+ * `producer`. In the batch header, it changes only the codec, size, max timestamp and CRC. A batch that
+ * already uses the topic's codec is left as is, whatever its compression level.
+ */
 export interface Recompression {
   readonly codec: CodecName;
   /** The compression level, or undefined for the codec's default. */
@@ -162,10 +167,6 @@ export function validateSegmentSize(size: number, config: TopicConfig): BatchVal
     message: `The record batch has ${size} bytes, more than the topic's segment.bytes of ${config.log.segmentBytes}.`,
   };
 }
-
-// Record validation scans a batch without decoding it. The records must match the header, have keys if the
-// topic is compacted, and have timestamps within the topic's bounds. Invalid records are reported
-// individually (KIP-467).
 
 /**
  * Maximum number of invalid records listed in one error. Even a tiny compressed batch can hold millions of

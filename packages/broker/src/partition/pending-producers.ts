@@ -5,8 +5,13 @@
 // - the list has reached the per-partition limit; or
 // - the limit for all lists is reached and this list is at least of average size. A client that floods one
 //   partition therefore cannot evict entries in other partitions.
+//
 // After an eviction, the partition treats the producer like any unknown producer.
-// Invariant: the counts equal the actual sizes of the lists.
+//
+// Invariants:
+// - The counts equal the actual sizes of the lists.
+// - Memory is bounded. Once a producer's rejected sequence is evicted, the producer may again start at any
+//   sequence.
 
 /** Maximum number of entries in one list. */
 export const MAX_PENDING_PER_PARTITION = 1000;
@@ -42,22 +47,19 @@ export class PendingProducerLimit {
   }
 }
 
-// RejectedSequences remembers the sequence of a batch that the log rejected or discarded (for example, on a
-// full disk) if the batch came from an unknown producer. A producer is unknown if the partition has no state
-// for it.
-//
-// An unknown producer may start at any sequence. If the rejected sequence were not remembered, a later
-// in-flight batch could be appended before the retry of the rejected batch. The rejected batch would then be
-// lost.
-//
-// Invariant: memory is bounded. Once a producer's entry is evicted, the producer may again start at any
-// sequence.
-
 interface RejectedSequence {
   readonly epoch: number;
   readonly sequence: number;
 }
 
+/**
+ * Remembers the sequence of a batch that the log rejected or discarded (for example, on a full disk) if the
+ * batch came from an unknown producer. A producer is unknown if the partition has no state for it.
+ *
+ * An unknown producer may start at any sequence. If the rejected sequence were not remembered, a later
+ * in-flight batch could be appended before the retry of the rejected batch. The rejected batch would then be
+ * lost.
+ */
 export class RejectedSequences {
   readonly #byProducer = new Map<number, RejectedSequence>();
   readonly #limit: PendingProducerLimit;

@@ -11,6 +11,8 @@
 // - A producer with an open transaction is never removed, because its marker must find it.
 // - The schema registry's producer is never removed, because its sequence fences a paused registry process.
 // - Non-durable appends can be undone completely, in reverse order.
+// - The byte count of ProducerMemory equals the total of all producer states.
+// - One eviction scan covers at most one slice, because it blocks the event loop.
 import { addToSequence, SCHEMA_REGISTRY_PRODUCER_ID } from '@moldau/protocol/records';
 import type { Clock } from '@moldau/runtime';
 import type { AbortedTransaction } from '../storage/aborted-transaction.ts';
@@ -31,25 +33,6 @@ import {
   type ProducerStateEntry,
 } from './producer-validation.ts';
 
-// ProducerMemory limits the memory used by the producer state of all partitions in the process.
-//
-// A client can create any number of producer IDs, and each ID is retained for a day in every partition that
-// the producer wrote to. Near the limit, the quarter of the entries with the highest weight is evicted, where
-//
-//   weight = idle time x number of entries owned by the same connection
-//
-// A client that creates thousands of producers therefore evicts its own entries, not those of others. An
-// entry with an open transaction or a non-durable append is never evicted. An evicted producer is treated
-// like one that expired after `producer.id.expiration.ms`, so any sequence is accepted.
-//
-// Eviction scans the entries round-robin, one slice of `SCAN_SLICE_ENTRIES` entries at a time. The weight
-// threshold comes from a sample of the recently scanned entries, so nothing is evicted from a slice that has
-// only low-weight entries.
-//
-// Invariants:
-// - The byte count equals the total of all producer states.
-// - One scan covers at most one slice, because it blocks the event loop.
-
 /** Measured heap sizes of a producer entry and of one retained batch, in bytes. */
 const ENTRY_BYTES = 350;
 const BATCH_BYTES = 150;
@@ -58,15 +41,6 @@ const BATCH_BYTES = 150;
  * written by a coordinator.
  */
 export const NO_CLIENT = 0;
-
-function producerBytes(entry: ProducerStateEntry | undefined): number {
-  return entry === undefined ? 0 : ENTRY_BYTES + entry.batches.length * BATCH_BYTES;
-}
-
-/** Whether the entry must be neither expired nor evicted. */
-function isPinned(producerId: number, entry: ProducerStateEntry): boolean {
-  return entry.transactionFirstOffset >= 0 || producerId === SCHEMA_REGISTRY_PRODUCER_ID;
-}
 
 /** The number of entries examined in one scan. */
 const SCAN_SLICE_ENTRIES = 1024;
@@ -81,122 +55,6 @@ const SAMPLE_COUNT = 2048;
  * evicted.
  */
 const SCAN_INTERVAL_BYTES = 8192;
-
-type ScannedEntry = readonly [state: ProducerStateManager, producerId: number, entry: ProducerStateEntry];
-
-export class ProducerMemory {
-  /**
-   * Limits the entries that partitions hold for producers that have not appended yet. Those entries may use
-   * one sixteenth of `maxBytes`.
-   */
-  readonly pendingLimit: PendingProducerLimit;
-  readonly #clock: Clock;
-  /**
-   * Eviction starts when the entries use this many bytes. The threshold is far enough below the memory limit
-   * that all entries are scanned before the limit is reached.
-   */
-  readonly #evictionThresholdBytes: number;
-  readonly #states = new Set<ProducerStateManager>();
-  readonly #clients = new WeakMap<object, number>();
-  #lastClient = NO_CLIENT;
-  /** The number of entries per connection, keyed by the ID from `getClientId`. */
-  readonly #entryCountByClient = new Map<number, number>();
-  #bytes = 0;
-  #nextScanBytes: number;
-  #scanIterator = this.#entries();
-  readonly #samples: number[] = [];
-  #scanned = 0;
-
-  constructor(clock: Clock, maxBytes: number) {
-    this.#clock = clock;
-    this.pendingLimit = new PendingProducerLimit(maxBytes / 16 / PENDING_ENTRY_BYTES);
-    this.#evictionThresholdBytes = maxBytes * (15 / 16) * (31 / 32);
-    this.#nextScanBytes = this.#evictionThresholdBytes;
-  }
-
-  get bytes(): number {
-    return this.#bytes;
-  }
-
-  /**
-   * Returns a numeric ID for the connection, so that entries do not keep the connection object alive. This ID
-   * is unrelated to Kafka's `client.id`.
-   */
-  getClientId(connection: object): number {
-    let client = this.#clients.get(connection);
-    if (client === undefined) {
-      client = this.#lastClient += 1;
-      this.#clients.set(connection, client);
-    }
-    return client;
-  }
-
-  /** Called by ProducerStateManager whenever an entry is added, replaced or removed. */
-  onEntryChanged(
-    state: ProducerStateManager,
-    before: ProducerStateEntry | undefined,
-    after: ProducerStateEntry | undefined,
-  ): void {
-    if (before?.client !== after?.client) {
-      if (before !== undefined) this.#count(before.client, -1);
-      if (after !== undefined) this.#count(after.client, 1);
-    }
-    const bytes = producerBytes(after) - producerBytes(before);
-    if (bytes === 0) return;
-    this.#bytes += bytes;
-    if (state.size === 0) this.#states.delete(state);
-    else this.#states.add(state);
-    if (bytes > 0 && this.#bytes > this.#nextScanBytes) this.#evictSome();
-  }
-
-  #count(client: number, delta: number): void {
-    const count = (this.#entryCountByClient.get(client) ?? 0) + delta;
-    if (count === 0) this.#entryCountByClient.delete(client);
-    else this.#entryCountByClient.set(client, count);
-  }
-
-  /** Iterates once over all entries. Tolerates concurrent additions and removals. */
-  *#entries(): Generator<ScannedEntry, void> {
-    for (const state of this.#states)
-      for (const [producerId, entry] of state.entries()) yield [state, producerId, entry];
-  }
-
-  #evictSome(): void {
-    const nowMs = this.#clock.now();
-    const weight = ({ client, lastSeenMs }: ProducerStateEntry): number =>
-      Math.max(1, nowMs - lastSeenMs) *
-      (client === NO_CLIENT ? 1 : (this.#entryCountByClient.get(client) ?? 1));
-    const slice = this.#nextSlice();
-    for (const [, , entry] of slice) {
-      if (this.#scanned % SAMPLE_INTERVAL === 0)
-        this.#samples[(this.#scanned / SAMPLE_INTERVAL) % SAMPLE_COUNT] = weight(entry);
-      this.#scanned += 1;
-    }
-    const sorted = Float64Array.from(this.#samples).sort();
-    const weightThreshold = sorted[Math.floor(sorted.length * (3 / 4))] ?? 0;
-    const pending = new Map<ProducerStateManager, ReadonlySet<number>>();
-    for (const [state, producerId, entry] of slice) {
-      if (weight(entry) < weightThreshold || isPinned(producerId, entry)) continue;
-      let pendingIds = pending.get(state);
-      if (pendingIds === undefined) pending.set(state, (pendingIds = state.pendingProducerIds()));
-      if (!pendingIds.has(producerId)) state.remove(producerId);
-    }
-    this.#nextScanBytes = Math.max(this.#evictionThresholdBytes, this.#bytes + SCAN_INTERVAL_BYTES);
-  }
-
-  #nextSlice(): ScannedEntry[] {
-    const slice: ScannedEntry[] = [];
-    while (slice.length < SCAN_SLICE_ENTRIES) {
-      const { value } = this.#scanIterator.next();
-      if (value === undefined) {
-        this.#scanIterator = this.#entries();
-        break;
-      }
-      slice.push(value);
-    }
-    return slice;
-  }
-}
 
 interface UndoRecord {
   readonly lastOffset: number;
@@ -455,6 +313,147 @@ export class ProducerStateManager {
       transactionFirstOffset,
       client,
     });
+  }
+}
+
+function producerBytes(entry: ProducerStateEntry | undefined): number {
+  return entry === undefined ? 0 : ENTRY_BYTES + entry.batches.length * BATCH_BYTES;
+}
+
+/** Whether the entry must be neither expired nor evicted. */
+function isPinned(producerId: number, entry: ProducerStateEntry): boolean {
+  return entry.transactionFirstOffset >= 0 || producerId === SCHEMA_REGISTRY_PRODUCER_ID;
+}
+
+type ScannedEntry = readonly [state: ProducerStateManager, producerId: number, entry: ProducerStateEntry];
+
+/**
+ * Limits the memory used by the producer state of all partitions in the process.
+ *
+ * A client can create any number of producer IDs, and each ID is retained for a day in every partition that
+ * the producer wrote to. Near the limit, the quarter of the entries with the highest weight is evicted, where
+ *
+ *   weight = idle time x number of entries owned by the same connection
+ *
+ * A client that creates thousands of producers therefore evicts its own entries, not those of others. An
+ * entry with an open transaction or a non-durable append is never evicted. An evicted producer is treated
+ * like one that expired after `producer.id.expiration.ms`, so any sequence is accepted.
+ *
+ * Eviction scans the entries round-robin, one slice of `SCAN_SLICE_ENTRIES` entries at a time. The weight
+ * threshold comes from a sample of the recently scanned entries, so nothing is evicted from a slice that has
+ * only low-weight entries.
+ */
+export class ProducerMemory {
+  /**
+   * Limits the entries that partitions hold for producers that have not appended yet. Those entries may use
+   * one sixteenth of `maxBytes`.
+   */
+  readonly pendingLimit: PendingProducerLimit;
+  readonly #clock: Clock;
+  /**
+   * Eviction starts when the entries use this many bytes. The threshold is far enough below the memory limit
+   * that all entries are scanned before the limit is reached.
+   */
+  readonly #evictionThresholdBytes: number;
+  readonly #states = new Set<ProducerStateManager>();
+  readonly #clients = new WeakMap<object, number>();
+  #lastClient = NO_CLIENT;
+  /** The number of entries per connection, keyed by the ID from `getClientId`. */
+  readonly #entryCountByClient = new Map<number, number>();
+  #bytes = 0;
+  #nextScanBytes: number;
+  #scanIterator = this.#entries();
+  readonly #samples: number[] = [];
+  #scanned = 0;
+
+  constructor(clock: Clock, maxBytes: number) {
+    this.#clock = clock;
+    this.pendingLimit = new PendingProducerLimit(maxBytes / 16 / PENDING_ENTRY_BYTES);
+    this.#evictionThresholdBytes = maxBytes * (15 / 16) * (31 / 32);
+    this.#nextScanBytes = this.#evictionThresholdBytes;
+  }
+
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /**
+   * Returns a numeric ID for the connection, so that entries do not keep the connection object alive. This ID
+   * is unrelated to Kafka's `client.id`.
+   */
+  getClientId(connection: object): number {
+    let client = this.#clients.get(connection);
+    if (client === undefined) {
+      client = this.#lastClient += 1;
+      this.#clients.set(connection, client);
+    }
+    return client;
+  }
+
+  /** Called by ProducerStateManager whenever an entry is added, replaced or removed. */
+  onEntryChanged(
+    state: ProducerStateManager,
+    before: ProducerStateEntry | undefined,
+    after: ProducerStateEntry | undefined,
+  ): void {
+    if (before?.client !== after?.client) {
+      if (before !== undefined) this.#count(before.client, -1);
+      if (after !== undefined) this.#count(after.client, 1);
+    }
+    const bytes = producerBytes(after) - producerBytes(before);
+    if (bytes === 0) return;
+    this.#bytes += bytes;
+    if (state.size === 0) this.#states.delete(state);
+    else this.#states.add(state);
+    if (bytes > 0 && this.#bytes > this.#nextScanBytes) this.#evictSome();
+  }
+
+  #count(client: number, delta: number): void {
+    const count = (this.#entryCountByClient.get(client) ?? 0) + delta;
+    if (count === 0) this.#entryCountByClient.delete(client);
+    else this.#entryCountByClient.set(client, count);
+  }
+
+  /** Iterates once over all entries. Tolerates concurrent additions and removals. */
+  *#entries(): Generator<ScannedEntry, void> {
+    for (const state of this.#states)
+      for (const [producerId, entry] of state.entries()) yield [state, producerId, entry];
+  }
+
+  #evictSome(): void {
+    const nowMs = this.#clock.now();
+    const weight = ({ client, lastSeenMs }: ProducerStateEntry): number =>
+      Math.max(1, nowMs - lastSeenMs) *
+      (client === NO_CLIENT ? 1 : (this.#entryCountByClient.get(client) ?? 1));
+    const slice = this.#nextSlice();
+    for (const [, , entry] of slice) {
+      if (this.#scanned % SAMPLE_INTERVAL === 0)
+        this.#samples[(this.#scanned / SAMPLE_INTERVAL) % SAMPLE_COUNT] = weight(entry);
+      this.#scanned += 1;
+    }
+    const sorted = Float64Array.from(this.#samples).sort();
+    const weightThreshold = sorted[Math.floor(sorted.length * (3 / 4))] ?? 0;
+    const pending = new Map<ProducerStateManager, ReadonlySet<number>>();
+    for (const [state, producerId, entry] of slice) {
+      if (weight(entry) < weightThreshold || isPinned(producerId, entry)) continue;
+      let pendingIds = pending.get(state);
+      if (pendingIds === undefined) pending.set(state, (pendingIds = state.pendingProducerIds()));
+      if (!pendingIds.has(producerId)) state.remove(producerId);
+    }
+    this.#nextScanBytes = Math.max(this.#evictionThresholdBytes, this.#bytes + SCAN_INTERVAL_BYTES);
+  }
+
+  #nextSlice(): ScannedEntry[] {
+    const slice: ScannedEntry[] = [];
+    while (slice.length < SCAN_SLICE_ENTRIES) {
+      const { value } = this.#scanIterator.next();
+      if (value === undefined) {
+        this.#scanIterator = this.#entries();
+        break;
+      }
+      slice.push(value);
+    }
+    return slice;
   }
 }
 

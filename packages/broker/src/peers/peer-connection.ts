@@ -32,46 +32,6 @@ import {
 } from '../security/sasl/peer-authentication.ts';
 import { type InProcessConnections, PeerError, type PeerErrorCode } from './peers.ts';
 
-// Sends one request of the SASL exchange between broker processes (see security/sasl/peer-authentication.ts).
-
-export type MemberCredentials = Omit<Membership, 'findSecret'>;
-
-type SendRequest = <Request, Response>(
-  requestCodec: Codec<Request>,
-  responseCodec: Codec<Response>,
-  message: Request,
-) => Promise<Response>;
-
-/**
- * Runs the client side of mutual authentication. Rejects if either side cannot prove that it belongs to the
- * cluster.
- */
-export async function authenticateToPeer(
-  send: SendRequest,
-  { id, secret, storedSecret = secret }: MemberCredentials,
-  random: Random,
-  binding: Uint8Array,
-): Promise<void> {
-  const handshake = newSaslHandshakeRequest({ mechanism: PEER_MECHANISM });
-  const { errorCode } = await send(saslHandshakeRequest, saslHandshakeResponse, handshake);
-  if (errorCode !== 0)
-    throw new Error("peer authentication failed: the peer does not support the cluster's SASL mechanism");
-  const exchange = async (message: string): Promise<string> => {
-    const request = newSaslAuthenticateRequest({ authBytes: Buffer.from(message) });
-    const response = await send(saslAuthenticateRequest, saslAuthenticateResponse, request);
-    if (response.errorCode !== 0)
-      throw new Error("peer authentication failed: the peer rejected this process's cluster credentials");
-    return Buffer.from(response.authBytes).toString('latin1');
-  };
-  const nonce = newNonce(random);
-  const [peerNonce = '', proof = ''] = (await exchange(`${id} ${nonce}`)).split(' ');
-  const transcript = { nonces: [nonce, peerNonce] as const, binding };
-  const proven = [secret, storedSecret].find((each) => verifyPeerProof(proof, 'asked', each, transcript));
-  if (proven === undefined)
-    throw new Error('peer authentication failed: the peer did not prove that it belongs to this cluster');
-  await exchange(computePeerProof('asks', proven, transcript));
-}
-
 const MAX_RESPONSE_BYTES = 16 * 1024 * 1024;
 /** Maximum number of pending requests. Further requests are rejected as UNREACHABLE. */
 const MAX_PENDING_REQUESTS = 1_000;
@@ -363,4 +323,45 @@ export class ResponseReader {
     this.#chunks = [joined];
     return joined;
   }
+}
+
+export type MemberCredentials = Omit<Membership, 'findSecret'>;
+
+/**
+ * Sends one request of the SASL exchange between broker processes (see security/sasl/peer-authentication.ts).
+ */
+type SendRequest = <Request, Response>(
+  requestCodec: Codec<Request>,
+  responseCodec: Codec<Response>,
+  message: Request,
+) => Promise<Response>;
+
+/**
+ * Runs the client side of mutual authentication. Rejects if either side cannot prove that it belongs to the
+ * cluster.
+ */
+export async function authenticateToPeer(
+  send: SendRequest,
+  { id, secret, storedSecret = secret }: MemberCredentials,
+  random: Random,
+  binding: Uint8Array,
+): Promise<void> {
+  const handshake = newSaslHandshakeRequest({ mechanism: PEER_MECHANISM });
+  const { errorCode } = await send(saslHandshakeRequest, saslHandshakeResponse, handshake);
+  if (errorCode !== 0)
+    throw new Error("peer authentication failed: the peer does not support the cluster's SASL mechanism");
+  const exchange = async (message: string): Promise<string> => {
+    const request = newSaslAuthenticateRequest({ authBytes: Buffer.from(message) });
+    const response = await send(saslAuthenticateRequest, saslAuthenticateResponse, request);
+    if (response.errorCode !== 0)
+      throw new Error("peer authentication failed: the peer rejected this process's cluster credentials");
+    return Buffer.from(response.authBytes).toString('latin1');
+  };
+  const nonce = newNonce(random);
+  const [peerNonce = '', proof = ''] = (await exchange(`${id} ${nonce}`)).split(' ');
+  const transcript = { nonces: [nonce, peerNonce] as const, binding };
+  const proven = [secret, storedSecret].find((each) => verifyPeerProof(proof, 'asked', each, transcript));
+  if (proven === undefined)
+    throw new Error('peer authentication failed: the peer did not prove that it belongs to this cluster');
+  await exchange(computePeerProof('asks', proven, transcript));
 }

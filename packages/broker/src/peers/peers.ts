@@ -1,9 +1,12 @@
 // The interface for broker-to-broker requests. These requests carry transaction markers, partition
 // verifications, share partition state, dead letters and cluster membership checks. A broker can also send a
 // request to itself. Such a request needs no connection.
+//
 // Invariants:
 // - Every request gets either a response or a PeerError.
 // - Requests are never retried here. A caller that retries must know that the request is idempotent.
+// - A connection counts as in-process only if both of its endpoints match. One endpoint is not enough,
+//   because another process on the machine can use the same local port to reach a different address.
 import type { Codec } from '@moldau/protocol';
 import type { Address, Connection } from '@moldau/runtime';
 
@@ -43,14 +46,12 @@ export class PeerError extends Error {
   }
 }
 
-// InProcessConnections tracks the connections between brokers of this process, so that the accepting broker
-// can trust them without authentication. A pair of addresses identifies at most one TCP connection.
-//
-// Invariant: both endpoints of a connection are compared. One endpoint is not enough, because another process
-// on the machine can use the same local port to reach a different address.
-
 type Endpoints = Pick<Connection, 'local' | 'remote'>;
 
+/**
+ * Tracks the connections between brokers of this process, so that the accepting broker can trust them without
+ * authentication. A pair of addresses identifies at most one TCP connection.
+ */
 export class InProcessConnections {
   readonly #keys = new Set<string>();
 

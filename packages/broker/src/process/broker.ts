@@ -38,45 +38,6 @@ import { findPeerAddress } from './broker-addresses.ts';
 import { createShareServices } from './share-services.ts';
 import { createPartitionVerifier, createTransactionCoordinator } from './transaction-services.ts';
 
-/**
- * Handles a request from the broker to itself, in the API's highest version, without encoding it. Throws if
- * the API is unknown.
- */
-async function handleLocalRequest(
-  broker: BrokerContext,
-  apis: ReadonlyMap<number, AnyApi>,
-  apiKey: number,
-  request: unknown,
-): Promise<unknown> {
-  const api = apis.get(apiKey);
-  if (api === undefined) throw new TypeError(`unsupported API key ${apiKey}`);
-  return api.handle(broker, createLocalContext(broker, api.request.highestVersion), request);
-}
-
-/**
- * Creates the context for a request that has no connection. The request is never throttled, and `onClosed`
- * never fires.
- */
-const createLocalContext = (broker: BrokerContext, apiVersion: number): RequestContext => ({
-  apiVersion,
-  clientId: `broker-${broker.brokerId}`,
-  principal: BROKER_PRINCIPAL,
-  requestBytes: 0,
-  clientHost: '/127.0.0.1',
-  connection: {
-    port: 0,
-    listener: '',
-    authenticator: createAnonymousAuthenticator(broker.clock),
-    software: undefined,
-  },
-  memory: undefined,
-  throttle: () => {},
-  applyRequestQuota: () => 0,
-  reserveResponseBytes: (requested) => requested,
-  onClosed: () => () => {},
-  onSent: (callback) => callback(),
-});
-
 const METADATA = { request: metadataRequest, response: metadataResponse };
 
 export class Broker {
@@ -273,3 +234,42 @@ function createListenerContexts(broker: BrokerContext, network: NetworkContext):
 function offsetsPartitionCount(image: MetadataImage, config: BrokerConfig): number {
   return image.topics.get(GROUP_METADATA_TOPIC)?.partitions.length ?? config.offsetsTopicNumPartitions;
 }
+
+/**
+ * Handles a request from the broker to itself, in the API's highest version, without encoding it. Throws if
+ * the API is unknown.
+ */
+async function handleLocalRequest(
+  broker: BrokerContext,
+  apis: ReadonlyMap<number, AnyApi>,
+  apiKey: number,
+  request: unknown,
+): Promise<unknown> {
+  const api = apis.get(apiKey);
+  if (api === undefined) throw new TypeError(`unsupported API key ${apiKey}`);
+  return api.handle(broker, createLocalContext(broker, api.request.highestVersion), request);
+}
+
+/**
+ * Creates the context for a request that has no connection. The request is never throttled, and `onClosed`
+ * never fires.
+ */
+const createLocalContext = (broker: BrokerContext, apiVersion: number): RequestContext => ({
+  apiVersion,
+  clientId: `broker-${broker.brokerId}`,
+  principal: BROKER_PRINCIPAL,
+  requestBytes: 0,
+  clientHost: '/127.0.0.1',
+  connection: {
+    port: 0,
+    listener: '',
+    authenticator: createAnonymousAuthenticator(broker.clock),
+    software: undefined,
+  },
+  memory: undefined,
+  throttle: () => {},
+  applyRequestQuota: () => 0,
+  reserveResponseBytes: (requested) => requested,
+  onClosed: () => () => {},
+  onSent: (callback) => callback(),
+});

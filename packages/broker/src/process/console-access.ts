@@ -44,25 +44,6 @@ export interface UserAccess {
 
 const toUserName = (principal: string): string => principal.replace(/^User:/, '');
 
-function describeLogin({ mechanisms, oauth }: SaslConfig, context: BrokerContext, fallbackSecret: string) {
-  const { tokens, console } = context.staticConfig;
-  const { clientId, clientSecret, parameters } = console.oidc;
-  const issuer = oauth?.expectedIssuer;
-  const shared = context.clusterSecret ?? (tokens.secretKey || fallbackSecret);
-  return {
-    mechanisms: mechanisms.map(({ name }): string => name),
-    secret: createHmac('sha256', shared).update('console sessions').digest('base64url'),
-    oidc: issuer && clientId ? { issuer, clientId, clientSecret, parameters } : undefined,
-    userClaim: oauth?.userClaim,
-  };
-}
-
-async function describeTls(tls: TlsConfig): Promise<BrokerAccess['tls']> {
-  const files = await readStoreFiles(tls, new NodeDisk());
-  const { own } = await loadCertificates(tls, files);
-  return { trusted: await listCertificates(tls, files), own: own?.toString() };
-}
-
 export class ConsoleAccess {
   readonly #running: RunningBrokers;
   readonly #context: BrokerContext;
@@ -126,4 +107,23 @@ export class ConsoleAccess {
     }
     return this.#restricted.users;
   }
+}
+
+function describeLogin({ mechanisms, oauth }: SaslConfig, context: BrokerContext, fallbackSecret: string) {
+  const { tokens, console } = context.staticConfig;
+  const { clientId, clientSecret, parameters } = console.oidc;
+  const issuer = oauth?.expectedIssuer;
+  const shared = context.clusterSecret ?? (tokens.secretKey || fallbackSecret);
+  return {
+    mechanisms: mechanisms.map(({ name }): string => name),
+    secret: createHmac('sha256', shared).update('console sessions').digest('base64url'),
+    oidc: issuer && clientId ? { issuer, clientId, clientSecret, parameters } : undefined,
+    userClaim: oauth?.userClaim,
+  };
+}
+
+async function describeTls(tls: TlsConfig): Promise<BrokerAccess['tls']> {
+  const files = await readStoreFiles(tls, new NodeDisk());
+  const { own } = await loadCertificates(tls, files);
+  return { trusted: await listCertificates(tls, files), own: own?.toString() };
 }

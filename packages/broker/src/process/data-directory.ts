@@ -21,21 +21,6 @@ const DATA_FORMAT = 1;
 
 const MAX_VERSION_FILE_BYTES = 4096;
 
-/**
- * The data directory cannot be used. `code` gives the reason:
- * - `LOCKED`: another process holds the lock on the directory.
- * - `FORMAT`: the format version is unsupported or unreadable.
- * - `ENGINE`: the directory was created by a different storage engine (local or cluster).
- */
-export class DataDirectoryError extends Error {
-  override readonly name = 'DataDirectoryError';
-  readonly code: 'LOCKED' | 'FORMAT' | 'ENGINE';
-  constructor(code: 'LOCKED' | 'FORMAT' | 'ENGINE', message: string, options?: { cause?: unknown }) {
-    super(message, options);
-    this.code = code;
-  }
-}
-
 export interface DataDirectory {
   readonly metadata: string;
   readonly logs: string;
@@ -66,6 +51,21 @@ export async function openDataDirectory(
   } catch (error) {
     await lock.release();
     throw error;
+  }
+}
+
+/**
+ * The data directory cannot be used. `code` gives the reason:
+ * - `LOCKED`: another process holds the lock on the directory.
+ * - `FORMAT`: the format version is unsupported or unreadable.
+ * - `ENGINE`: the directory was created by a different storage engine (local or cluster).
+ */
+export class DataDirectoryError extends Error {
+  override readonly name = 'DataDirectoryError';
+  readonly code: 'LOCKED' | 'FORMAT' | 'ENGINE';
+  constructor(code: 'LOCKED' | 'FORMAT' | 'ENGINE', message: string, options?: { cause?: unknown }) {
+    super(message, options);
+    this.code = code;
   }
 }
 

@@ -12,14 +12,6 @@ import type { BrokerCollection } from '../instrumentation/metrics/catalog.ts';
 /** The number of partitions counted between two checks of the time slice. */
 const PARTITIONS_PER_STEP = 64;
 
-class BrokerCounts {
-  leaders = 0;
-  replicas = 0;
-  underReplicated = 0;
-  underMinIsr = 0;
-  atMinIsr = 0;
-}
-
 /** @param brokerIds the brokers of this process */
 export async function collectPartitionMetrics(
   out: BrokerCollection,
@@ -87,4 +79,12 @@ export async function collectPartitionMetrics(
   out.set('kafka_controller_kafkacontroller_preferredreplicaimbalancecount', once(cluster.imbalanced));
   out.set('kafka_controller_controllerstats_uncleanleaderelections_total', 0);
   out.set('kafka_log_logmanager_offlinelogdirectorycount', 0);
+}
+
+class BrokerCounts {
+  leaders = 0;
+  replicas = 0;
+  underReplicated = 0;
+  underMinIsr = 0;
+  atMinIsr = 0;
 }

@@ -36,66 +36,6 @@ const TIMEOUT_MS = 10_000;
 /** An upper bound on the size of a Produce request for one partition, without its records. */
 const PRODUCE_OVERHEAD_BYTES = 1024;
 
-/**
- * Returns the group's dead-letter topic (KIP-1191), and creates it first if auto-creation is enabled. Returns
- * a string with the reason if the topic is unusable, or undefined if the group has no dead-letter topic
- * configured.
- */
-async function resolveDeadLetterTopic(
-  broker: BrokerContext,
-  groupId: string,
-  sourceTopic: string,
-): Promise<DeadLetterTopic | string | undefined> {
-  const { metadata, access, audit, config, shares } = broker;
-  const { deadLetterTopic: name, copiesToDeadLetters: copiesRecords } = shares.getConfig(groupId);
-  if (name === '') return undefined;
-  const { deadLetterPrefix, createsDeadLetterTopics } = config.share;
-  if (name.startsWith('__') || !name.startsWith(deadLetterPrefix))
-    return (
-      `the topic name ${name} must begin with errors.deadletterqueue.topic.name.prefix (${deadLetterPrefix}) ` +
-      'and must not begin with __'
-    );
-  const createsTopic = createsDeadLetterTopics && !metadata.image.topics.has(name);
-  const write = { topic: name, createsTopic, copiedTopic: copiesRecords ? sourceTopic : undefined };
-  for (const grantor of findGrantors(access, metadata.image, groupId)) {
-    const missing = findMissingDeadLetterPermission(access, grantor, write);
-    if (missing === undefined) continue;
-    audit.denied(grantor, missing.operation, `topic ${missing.topic}`);
-    return `User:${grantor.principal} has no ${missing.operation.toUpperCase()} permission on topic ${missing.topic}. Grant it, or set the group's errors.deadletterqueue.topic.name again as a principal that has it`;
-  }
-  if (createsTopic) await createDeadLetterTopic(broker, name);
-  const topic = metadata.image.topics.get(name);
-  if (topic === undefined) return `topic ${name} does not exist`;
-  const { acceptsDeadLetters, maxMessageBytes } = getTopicConfig(metadata.image, config, name);
-  const maxBatchBytes = Math.min(maxMessageBytes, config.socketRequestMaxBytes - PRODUCE_OVERHEAD_BYTES);
-  return acceptsDeadLetters
-    ? { name, partitions: topic.partitions.length, copiesRecords, maxBatchBytes }
-    : `${name} does not have errors.deadletterqueue.group.enable=true`;
-}
-
-async function produceToLeader(
-  { metadata, peers }: BaseBrokerContext,
-  name: string,
-  index: number,
-  records: Uint8Array,
-): Promise<Outcome> {
-  const topic = metadata.image.topics.get(name);
-  const leader = topic?.partitions[index]?.leader;
-  if (topic === undefined || leader === undefined)
-    return errorOutcome(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, 'The topic was deleted.');
-  const topicData = [{ name, topicId: uuidFromString(topic.id), partitionData: [{ index, records }] }];
-  const request = newProduceRequest({ acks: ALL_REPLICAS, timeoutMs: TIMEOUT_MS, topicData });
-  try {
-    const { responses } = await peers.send(leader, PRODUCE, request);
-    const { errorCode = ErrorCode.UNKNOWN_SERVER_ERROR, errorMessage = null } =
-      responses[0]?.partitionResponses[0] ?? {};
-    return { errorCode: errorCode as ErrorCode, errorMessage };
-  } catch (error) {
-    if (error instanceof PeerError) return errorOutcome(ErrorCode.NOT_LEADER_OR_FOLLOWER, error.message);
-    throw error;
-  }
-}
-
 const LIST_OFFSETS = { request: listOffsetsRequest, response: listOffsetsResponse };
 
 /**
@@ -250,3 +190,63 @@ const formatRanges = (ranges: readonly OffsetRange[]): string =>
       firstOffset === lastOffset ? `${firstOffset}` : `${firstOffset}-${lastOffset}`,
     )
     .join(', ') + (ranges.length > MAX_LOGGED_RANGES ? ', ...' : '');
+
+/**
+ * Returns the group's dead-letter topic (KIP-1191), and creates it first if auto-creation is enabled. Returns
+ * a string with the reason if the topic is unusable, or undefined if the group has no dead-letter topic
+ * configured.
+ */
+async function resolveDeadLetterTopic(
+  broker: BrokerContext,
+  groupId: string,
+  sourceTopic: string,
+): Promise<DeadLetterTopic | string | undefined> {
+  const { metadata, access, audit, config, shares } = broker;
+  const { deadLetterTopic: name, copiesToDeadLetters: copiesRecords } = shares.getConfig(groupId);
+  if (name === '') return undefined;
+  const { deadLetterPrefix, createsDeadLetterTopics } = config.share;
+  if (name.startsWith('__') || !name.startsWith(deadLetterPrefix))
+    return (
+      `the topic name ${name} must begin with errors.deadletterqueue.topic.name.prefix (${deadLetterPrefix}) ` +
+      'and must not begin with __'
+    );
+  const createsTopic = createsDeadLetterTopics && !metadata.image.topics.has(name);
+  const write = { topic: name, createsTopic, copiedTopic: copiesRecords ? sourceTopic : undefined };
+  for (const grantor of findGrantors(access, metadata.image, groupId)) {
+    const missing = findMissingDeadLetterPermission(access, grantor, write);
+    if (missing === undefined) continue;
+    audit.denied(grantor, missing.operation, `topic ${missing.topic}`);
+    return `User:${grantor.principal} has no ${missing.operation.toUpperCase()} permission on topic ${missing.topic}. Grant it, or set the group's errors.deadletterqueue.topic.name again as a principal that has it`;
+  }
+  if (createsTopic) await createDeadLetterTopic(broker, name);
+  const topic = metadata.image.topics.get(name);
+  if (topic === undefined) return `topic ${name} does not exist`;
+  const { acceptsDeadLetters, maxMessageBytes } = getTopicConfig(metadata.image, config, name);
+  const maxBatchBytes = Math.min(maxMessageBytes, config.socketRequestMaxBytes - PRODUCE_OVERHEAD_BYTES);
+  return acceptsDeadLetters
+    ? { name, partitions: topic.partitions.length, copiesRecords, maxBatchBytes }
+    : `${name} does not have errors.deadletterqueue.group.enable=true`;
+}
+
+async function produceToLeader(
+  { metadata, peers }: BaseBrokerContext,
+  name: string,
+  index: number,
+  records: Uint8Array,
+): Promise<Outcome> {
+  const topic = metadata.image.topics.get(name);
+  const leader = topic?.partitions[index]?.leader;
+  if (topic === undefined || leader === undefined)
+    return errorOutcome(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, 'The topic was deleted.');
+  const topicData = [{ name, topicId: uuidFromString(topic.id), partitionData: [{ index, records }] }];
+  const request = newProduceRequest({ acks: ALL_REPLICAS, timeoutMs: TIMEOUT_MS, topicData });
+  try {
+    const { responses } = await peers.send(leader, PRODUCE, request);
+    const { errorCode = ErrorCode.UNKNOWN_SERVER_ERROR, errorMessage = null } =
+      responses[0]?.partitionResponses[0] ?? {};
+    return { errorCode: errorCode as ErrorCode, errorMessage };
+  } catch (error) {
+    if (error instanceof PeerError) return errorOutcome(ErrorCode.NOT_LEADER_OR_FOLLOWER, error.message);
+    throw error;
+  }
+}

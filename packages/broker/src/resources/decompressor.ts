@@ -24,28 +24,6 @@ const MAX_CONCURRENT_DECOMPRESSIONS = 2;
  */
 const MAX_INLINE_DECOMPRESSION_BYTES = 64 * 1024;
 
-/**
- * Decompresses the data synchronously. Returns undefined if the compressed or decompressed size exceeds
- * `maxBytes`.
- *
- * @throws CompressionError if the data is invalid
- */
-export function decompressSmall(
-  codec: number,
-  bytes: Uint8Array,
-  maxBytes = MAX_INLINE_DECOMPRESSION_BYTES,
-): Uint8Array | undefined {
-  if (bytes.length > maxBytes) return undefined;
-  const limit = Math.max(1, Math.min(maxBytes, MAX_DECOMPRESSED_SIZE));
-  try {
-    return decompress(codec, bytes, limit);
-  } catch (error) {
-    const isLarge = error instanceof CompressionError && error.code === 'TOO_LARGE';
-    if (isLarge && limit < MAX_DECOMPRESSED_SIZE) return undefined;
-    throw error;
-  }
-}
-
 export class Decompressor {
   /** Limits concurrent jobs on the thread pool. Public for callers that decompress incrementally. */
   readonly semaphore: FairSemaphore;
@@ -84,5 +62,27 @@ export class Decompressor {
     } finally {
       this.semaphore.release();
     }
+  }
+}
+
+/**
+ * Decompresses the data synchronously. Returns undefined if the compressed or decompressed size exceeds
+ * `maxBytes`.
+ *
+ * @throws CompressionError if the data is invalid
+ */
+export function decompressSmall(
+  codec: number,
+  bytes: Uint8Array,
+  maxBytes = MAX_INLINE_DECOMPRESSION_BYTES,
+): Uint8Array | undefined {
+  if (bytes.length > maxBytes) return undefined;
+  const limit = Math.max(1, Math.min(maxBytes, MAX_DECOMPRESSED_SIZE));
+  try {
+    return decompress(codec, bytes, limit);
+  } catch (error) {
+    const isLarge = error instanceof CompressionError && error.code === 'TOO_LARGE';
+    if (isLarge && limit < MAX_DECOMPRESSED_SIZE) return undefined;
+    throw error;
   }
 }

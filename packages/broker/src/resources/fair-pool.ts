@@ -30,27 +30,6 @@ export const toHolderPath = ({ principal, clientHost, connection }: PoolClient):
  */
 const DOMINANT_SHARE = 1 / 16;
 
-class Holder<Item> {
-  weight = 0;
-  readonly children = new Map<unknown, Holder<Item>>();
-  /** The items of this holder, least recently used first. Empty unless the holder is a leaf. */
-  readonly items = new Set<Item>();
-
-  get largestChild(): Holder<Item> | undefined {
-    let largest: Holder<Item> | undefined;
-    for (const child of this.children.values()) if (child.weight > (largest?.weight ?? -1)) largest = child;
-    return largest;
-  }
-
-  /**
-   * The item to evict: the least recently used item of the leaf that is reached by following the largest
-   * child at each level.
-   */
-  get victim(): Item | undefined {
-    return this.largestChild?.victim ?? this.items.values().next().value;
-  }
-}
-
 interface Entry<Item> {
   readonly path: HolderPath;
   readonly weight: number;
@@ -140,5 +119,26 @@ export class FairPool<Item> {
     return largest !== undefined && largest.weight > this.weight * DOMINANT_SHARE
       ? largest.victim
       : this.#entries.keys().next().value;
+  }
+}
+
+class Holder<Item> {
+  weight = 0;
+  readonly children = new Map<unknown, Holder<Item>>();
+  /** The items of this holder, least recently used first. Empty unless the holder is a leaf. */
+  readonly items = new Set<Item>();
+
+  get largestChild(): Holder<Item> | undefined {
+    let largest: Holder<Item> | undefined;
+    for (const child of this.children.values()) if (child.weight > (largest?.weight ?? -1)) largest = child;
+    return largest;
+  }
+
+  /**
+   * The item to evict: the least recently used item of the leaf that is reached by following the largest
+   * child at each level.
+   */
+  get victim(): Item | undefined {
+    return this.largestChild?.victim ?? this.items.values().next().value;
   }
 }

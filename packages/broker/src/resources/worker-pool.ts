@@ -31,17 +31,6 @@ const MAX_DEFAULT_THREADS = 4;
 /** A thread that recompresses can hold about this much garbage, so a small container gets fewer threads. */
 const MEMORY_PER_DEFAULT_THREAD = 128 * 1024 * 1024;
 
-/**
- * Returns the maximum number of worker threads.
- * @param configured `moldau.worker.threads`
- * @param cores the number of cores that the process may use
- * @param memoryBytes the effective `moldau.memory.max.bytes`
- */
-export function maxWorkerThreads(configured: number, cores: number, memoryBytes: number): number {
-  if (configured >= 0) return configured;
-  return Math.min(cores - 1, Math.floor(memoryBytes / MEMORY_PER_DEFAULT_THREAD), MAX_DEFAULT_THREADS);
-}
-
 /** Runs one job on the thread that `WorkerPool.find` has chosen. Rejects if the thread exits first. */
 export type RunJob<Job, Result> = (job: Job, transfer: ArrayBuffer[]) => Promise<Result>;
 
@@ -181,4 +170,15 @@ export class WorkerPool<Job, Result> {
     this.#members.delete(member);
     return member.thread.stop();
   }
+}
+
+/**
+ * Returns the maximum number of worker threads.
+ * @param configured `moldau.worker.threads`
+ * @param cores the number of cores that the process may use
+ * @param memoryBytes the effective `moldau.memory.max.bytes`
+ */
+export function maxWorkerThreads(configured: number, cores: number, memoryBytes: number): number {
+  if (configured >= 0) return configured;
+  return Math.min(cores - 1, Math.floor(memoryBytes / MEMORY_PER_DEFAULT_THREAD), MAX_DEFAULT_THREADS);
 }

@@ -53,68 +53,6 @@ const unaccepted = (reason: ArchivedRange['reason'], { deadLetterTopic = '' }: D
 
 const isAvailable = ({ state, change }: Span): boolean => state === 'available' && change === undefined;
 
-/** Collects the state changes of acknowledgements and coalesces them into state batches for one write. */
-class StateChangeBuilder implements StateChange {
-  readonly stored: StateBatch[] = [];
-  readonly archived: ArchivedRange[] = [];
-  readonly #writeId: number;
-  readonly #limits: DeliveryLimits;
-
-  constructor(writeId: number, limits: DeliveryLimits) {
-    this.#writeId = writeId;
-    this.#limits = limits;
-  }
-
-  /** Records the acknowledgement and returns the span with its pending change. */
-  acknowledge(span: Span, type: number, deliveryCount: number): Span {
-    const { firstOffset, lastOffset } = span;
-    const isExhausted = type === AcknowledgeType.RELEASE && deliveryCount >= this.#limits.deliveryCountLimit;
-    const reason = isExhausted ? 'exhausted' : type === AcknowledgeType.REJECT ? 'rejected' : undefined;
-    if (reason !== undefined) this.archived.push({ firstOffset, lastOffset, deliveryCount, reason });
-    const { to, deliveryState } = reason === undefined ? outcomeOf(type) : unaccepted(reason, this.#limits);
-    const last = this.stored.at(-1);
-    if (
-      last?.lastOffset === firstOffset - 1 &&
-      last.deliveryState === deliveryState &&
-      last.deliveryCount === deliveryCount
-    )
-      this.stored[this.stored.length - 1] = { ...last, lastOffset };
-    else this.stored.push({ firstOffset, lastOffset, deliveryState, deliveryCount });
-    return { ...span, change: { writeId: this.#writeId, to, deliveryCount } };
-  }
-}
-
-function outcomeOf(type: number): { readonly to: SettledState; readonly deliveryState: StoredDeliveryState } {
-  if (type === AcknowledgeType.RELEASE)
-    return { to: 'available', deliveryState: StoredDeliveryState.AVAILABLE };
-  const isAccepted = type === AcknowledgeType.ACCEPT;
-  return { to: 'done', deliveryState: StoredDeliveryState[isAccepted ? 'ACKNOWLEDGED' : 'ARCHIVED'] };
-}
-
-/** The reason for archiving is not stored, so it is inferred from the delivery count. */
-function loadedState({ deliveryState, deliveryCount }: StateBatch, deliveryCountLimit: number): SettledState {
-  if (deliveryState === StoredDeliveryState.AVAILABLE) return 'available';
-  if (deliveryState !== StoredDeliveryState.ARCHIVING) return 'done';
-  return deliveryCount >= deliveryCountLimit ? 'exhausted' : 'rejected';
-}
-
-/** Splits an acknowledgement batch into runs of offsets with the same type. */
-function splitIntoRuns({
-  firstOffset,
-  lastOffset,
-  acknowledgeTypes,
-}: AcknowledgedBatch): (OffsetRange & { readonly type: number })[] {
-  const [singleType = AcknowledgeType.GAP] = acknowledgeTypes;
-  if (acknowledgeTypes.length <= 1) return [{ firstOffset, lastOffset, type: singleType }];
-  const runs: { firstOffset: number; lastOffset: number; type: number }[] = [];
-  for (const [index, type] of acknowledgeTypes.entries()) {
-    const last = runs.at(-1);
-    if (last?.type === type) last.lastOffset++;
-    else runs.push({ firstOffset: firstOffset + index, lastOffset: firstOffset + index, type });
-  }
-  return runs;
-}
-
 export class InFlightRecords {
   readonly #spans = new SpanList();
   #start: number;
@@ -430,6 +368,68 @@ export class InFlightRecords {
     this.#spans.removeFirst();
     this.#start = first.lastOffset + 1;
   }
+}
+
+/** Collects the state changes of acknowledgements and coalesces them into state batches for one write. */
+class StateChangeBuilder implements StateChange {
+  readonly stored: StateBatch[] = [];
+  readonly archived: ArchivedRange[] = [];
+  readonly #writeId: number;
+  readonly #limits: DeliveryLimits;
+
+  constructor(writeId: number, limits: DeliveryLimits) {
+    this.#writeId = writeId;
+    this.#limits = limits;
+  }
+
+  /** Records the acknowledgement and returns the span with its pending change. */
+  acknowledge(span: Span, type: number, deliveryCount: number): Span {
+    const { firstOffset, lastOffset } = span;
+    const isExhausted = type === AcknowledgeType.RELEASE && deliveryCount >= this.#limits.deliveryCountLimit;
+    const reason = isExhausted ? 'exhausted' : type === AcknowledgeType.REJECT ? 'rejected' : undefined;
+    if (reason !== undefined) this.archived.push({ firstOffset, lastOffset, deliveryCount, reason });
+    const { to, deliveryState } = reason === undefined ? outcomeOf(type) : unaccepted(reason, this.#limits);
+    const last = this.stored.at(-1);
+    if (
+      last?.lastOffset === firstOffset - 1 &&
+      last.deliveryState === deliveryState &&
+      last.deliveryCount === deliveryCount
+    )
+      this.stored[this.stored.length - 1] = { ...last, lastOffset };
+    else this.stored.push({ firstOffset, lastOffset, deliveryState, deliveryCount });
+    return { ...span, change: { writeId: this.#writeId, to, deliveryCount } };
+  }
+}
+
+function outcomeOf(type: number): { readonly to: SettledState; readonly deliveryState: StoredDeliveryState } {
+  if (type === AcknowledgeType.RELEASE)
+    return { to: 'available', deliveryState: StoredDeliveryState.AVAILABLE };
+  const isAccepted = type === AcknowledgeType.ACCEPT;
+  return { to: 'done', deliveryState: StoredDeliveryState[isAccepted ? 'ACKNOWLEDGED' : 'ARCHIVED'] };
+}
+
+/** The reason for archiving is not stored, so it is inferred from the delivery count. */
+function loadedState({ deliveryState, deliveryCount }: StateBatch, deliveryCountLimit: number): SettledState {
+  if (deliveryState === StoredDeliveryState.AVAILABLE) return 'available';
+  if (deliveryState !== StoredDeliveryState.ARCHIVING) return 'done';
+  return deliveryCount >= deliveryCountLimit ? 'exhausted' : 'rejected';
+}
+
+/** Splits an acknowledgement batch into runs of offsets with the same type. */
+function splitIntoRuns({
+  firstOffset,
+  lastOffset,
+  acknowledgeTypes,
+}: AcknowledgedBatch): (OffsetRange & { readonly type: number })[] {
+  const [singleType = AcknowledgeType.GAP] = acknowledgeTypes;
+  if (acknowledgeTypes.length <= 1) return [{ firstOffset, lastOffset, type: singleType }];
+  const runs: { firstOffset: number; lastOffset: number; type: number }[] = [];
+  for (const [index, type] of acknowledgeTypes.entries()) {
+    const last = runs.at(-1);
+    if (last?.type === type) last.lastOffset++;
+    else runs.push({ firstOffset: firstOffset + index, lastOffset: firstOffset + index, type });
+  }
+  return runs;
 }
 
 /**

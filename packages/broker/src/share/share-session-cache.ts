@@ -31,43 +31,6 @@ export interface ShareSessionLimits {
   readonly maxPartitions: number;
 }
 
-export class ShareSession {
-  readonly groupId: string;
-  readonly memberId: string;
-  /**
-   * The session's partitions, keyed by topic ID and partition index, in the order in which the next fetch
-   * reads them.
-   */
-  readonly partitions = new Map<string, SessionPartition>();
-  /** The epoch expected in the next request. */
-  epoch = 1;
-  /** True once the session has been closed, replaced or evicted, or its connection has closed. */
-  ended = false;
-  /**
-   * Set when the session ends, unless a new session replaced it. Resolves once the member's records have been
-   * released.
-   */
-  released: Promise<void> | undefined;
-  /** The client (principal, host and connection) that the session counts against when limits are enforced. */
-  holder: HolderPath = [];
-  unsubscribeFromClose: () => void = () => {};
-
-  constructor(groupId: string, memberId: string) {
-    this.groupId = groupId;
-    this.memberId = memberId;
-  }
-
-  has(partition: SessionPartition): boolean {
-    return this.partitions.has(partitionKey(partition));
-  }
-
-  /** Moves the partition to the end of the fetch order. */
-  rotate(partition: SessionPartition): void {
-    const key = partitionKey(partition);
-    if (this.partitions.delete(key)) this.partitions.set(key, partition);
-  }
-}
-
 const partitionKey = ({ topicId, partition }: SessionPartition): string => `${topicId}:${partition}`;
 
 export class ShareSessionCache {
@@ -181,5 +144,42 @@ export class ShareSessionCache {
     if (members?.size === 0) this.#sessions.delete(groupId);
     this.#sessionPool.delete(session);
     this.#partitionPool.delete(session);
+  }
+}
+
+export class ShareSession {
+  readonly groupId: string;
+  readonly memberId: string;
+  /**
+   * The session's partitions, keyed by topic ID and partition index, in the order in which the next fetch
+   * reads them.
+   */
+  readonly partitions = new Map<string, SessionPartition>();
+  /** The epoch expected in the next request. */
+  epoch = 1;
+  /** True once the session has been closed, replaced or evicted, or its connection has closed. */
+  ended = false;
+  /**
+   * Set when the session ends, unless a new session replaced it. Resolves once the member's records have been
+   * released.
+   */
+  released: Promise<void> | undefined;
+  /** The client (principal, host and connection) that the session counts against when limits are enforced. */
+  holder: HolderPath = [];
+  unsubscribeFromClose: () => void = () => {};
+
+  constructor(groupId: string, memberId: string) {
+    this.groupId = groupId;
+    this.memberId = memberId;
+  }
+
+  has(partition: SessionPartition): boolean {
+    return this.partitions.has(partitionKey(partition));
+  }
+
+  /** Moves the partition to the end of the fetch order. */
+  rotate(partition: SessionPartition): void {
+    const key = partitionKey(partition);
+    if (this.partitions.delete(key)) this.partitions.set(key, partition);
   }
 }

@@ -1,4 +1,7 @@
-// Helpers that validate and inspect stored record batches.
+// Validates and inspects stored record batches, and builds filler batches.
+//
+// Filler batches are empty batches that cover offset ranges which were lost or compacted away, so that the
+// log has no gaps. Consumers skip them.
 import { CompressionError } from '@moldau/protocol/compression';
 import {
   BATCH_MAGIC,
@@ -64,9 +67,6 @@ export function recordsMaxTimestamp(bytes: Uint8Array, position: number): number
   return batchRecordCount(bytes, position) === 0 ? -1 : batchMaxTimestamp(bytes, position);
 }
 
-// Filler batches are empty batches that cover offset ranges which were lost or compacted away, so that the
-// log has no gaps. Consumers skip them.
-
 /** The largest number of offsets that one batch can span. */
 const MAX_OFFSETS = 0x7fffffff;
 
@@ -101,8 +101,7 @@ export function isEmptyBatch(bytes: Uint8Array, position: number): boolean {
   return batchRecordCount(bytes, position) === 0 && batchProducerId(bytes, position) === NO_PRODUCER_ID;
 }
 
-// A transaction marker, as stored in a control batch.
-
+/** A transaction marker, as stored in a control batch. */
 export interface LoggedMarker {
   readonly producerId: number;
   readonly producerEpoch: number;

@@ -5,24 +5,24 @@
 // There are four size classes per doubling, so at most a fifth of a buffer is unused. When the idle buffers
 // exceed `maxIdleBytes`, the pool drops buffers of the least recently used class. This lets the pool adapt to
 // a changed workload.
-import assert from 'node:assert';
-
-// A PooledBuffer is a reference-counted buffer that holds record batches. It returns to its pool after the
-// last release.
-//
-// Without pooling, allocating a buffer per request would be the largest cost on a busy broker. The kernel
-// zeroes every new page, and the garbage collector frees the memory late.
-//
-// These users hold a reference:
-// - a produce request, until its response is sent;
-// - a log, until the batch is evicted from the log's in-memory tail;
-// - a fetch that read the batch, until its response is sent.
 //
 // Invariants:
-// - Code that stores or passes on a view of the buffer holds a reference.
+// - Code that stores or passes on a view of a PooledBuffer holds a reference.
 // - Each reference is released once, after its last use. A missed release is harmless, because the buffer is
 //   garbage collected. An early release corrupts data.
+import assert from 'node:assert';
 
+/**
+ * A reference-counted buffer that holds record batches. It returns to its pool after the last release.
+ *
+ * Without pooling, allocating a buffer per request would be the largest cost on a busy broker. The kernel
+ * zeroes every new page, and the garbage collector frees the memory late.
+ *
+ * These users hold a reference:
+ * - a produce request, until its response is sent;
+ * - a log, until the batch is evicted from the log's in-memory tail;
+ * - a fetch that read the batch, until its response is sent.
+ */
 export interface PooledBuffer {
   /** Adds a reference. Must not be called after the last reference has been released. */
   retain(): void;

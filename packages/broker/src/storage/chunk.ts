@@ -2,7 +2,10 @@
 // buffer. `ChunkCache` stores chunks, `sliceChunk` returns parts of a chunk to readers, and `ReadAhead`
 // prefetches the next chunks.
 //
-// Invariants: an engine verifies a chunk before it inserts the chunk into the cache.
+// Invariants:
+// - An engine verifies a chunk before it inserts the chunk into the cache.
+// - Prefetched chunks use at most half the size of the read cache.
+// - The buffer of a dropped chunk is released.
 import { batchLastOffset } from '@moldau/protocol/records';
 import type { PoolAllocation } from './buffer-pool.ts';
 import type { LogSlice, ReadLimits } from './partition-log.ts';
@@ -138,22 +141,20 @@ export class ChunkCache<Source, Chunk extends BatchChunk> {
   }
 }
 
-// ReadAhead prefetches at most one chunk per log or segment.
-//
-// With many partitions, there might not be enough memory to prefetch a chunk for each partition. Consumers
-// read partitions round-robin, so the oldest prefetched chunk is the next one needed. Always evicting the
-// oldest chunk would cause every chunk to be read twice. The oldest chunk is still evicted occasionally, in
-// case its consumer has stopped reading.
-// Invariants:
-// - Prefetched chunks use at most half the size of the read cache.
-// - The buffer of a dropped chunk is released.
-
 /**
  * When the maximum number of chunks has been prefetched, only one in this many prefetches evicts the oldest
  * chunk. The other prefetches are skipped, which limits the number of wasted reads.
  */
 const EVICT_OLDEST_EVERY = 32;
 
+/**
+ * Prefetches at most one chunk per log or segment.
+ *
+ * With many partitions, there might not be enough memory to prefetch a chunk for each partition. Consumers
+ * read partitions round-robin, so the oldest prefetched chunk is the next one needed. Always evicting the
+ * oldest chunk would cause every chunk to be read twice. The oldest chunk is still evicted occasionally, in
+ * case its consumer has stopped reading.
+ */
 export class ReadAhead<Source, Chunk extends BatchChunk> {
   readonly #maxChunks: number;
   /** The prefetched chunk of each source, oldest first. */

@@ -9,6 +9,11 @@
 // Batches have consecutive indexes. Each cursor is such an index. Batches below `taken` have been picked up
 // by a group commit.
 //
+// The tails of all partitions have one memory budget, TailMemory, which evicts batches in commit order:
+//
+//   commits, oldest first:   [p1: 3 batches][p2: 1][p1: 2] ... [p7: 4]
+//                             ^ evicted first, once written     ^ caught-up consumers read here
+//
 // Invariants:
 // - evicted <= written <= durable <= taken <= end
 // - Only batches below `durable` are read.
@@ -157,14 +162,6 @@ export function readTail(tail: Tail, from: number, limits: ReadLimits): LogSlice
   return { buffers, byteLength, memory };
 }
 
-// TailMemory is the memory budget that the tails of all partitions share. It tracks usage, evicts batches and
-// signals backpressure.
-//
-//   commits, oldest first:   [p1: 3 batches][p2: 1][p1: 2] ... [p7: 4]
-//                             ^ evicted first, once written     ^ caught-up consumers read here
-//
-// While `pressure` is true, the network layer stops reading from producers.
-
 export interface TailLimits {
   /**
    * Limit on the batches in memory, across all partitions. This covers unwritten batches and recent batches
@@ -200,6 +197,11 @@ interface CommitEntry<Owner extends TailOwner> {
  */
 const QUEUE_TRIM_THRESHOLD = 1024;
 
+/**
+ * The memory budget of all tails. It tracks usage, evicts batches and signals backpressure.
+ *
+ * While `pressure` is true, the network layer stops reading from producers.
+ */
 export class TailMemory<Owner extends TailOwner> {
   readonly #limits: TailLimits;
   #queue: CommitEntry<Owner>[] = [];

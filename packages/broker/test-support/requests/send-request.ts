@@ -10,11 +10,34 @@ import {
 } from '@moldau/protocol/test-support';
 import type { SimulatedClient } from '../simulation/simulated-client.ts';
 
-// Completes partial messages with their schema defaults, for any API, without naming its generated builders.
-
 const roots: ReadonlyMap<string, StructSchema> = new Map(
   (await loadGeneratedCodecs()).map(({ message }) => [message.name, message.root]),
 );
+
+/** Anything that can send a request. */
+export type RequestSender = Pick<SimulatedClient, 'request'>;
+
+/** A deeply partial message. */
+export type Fields<T> = T extends Uint8Array | string | number | boolean | null
+  ? T
+  : T extends readonly (infer E)[]
+    ? readonly Fields<E>[]
+    : { readonly [K in keyof T]?: Fields<T[K]> };
+
+export function sendRequest<Request, Response>(
+  client: RequestSender,
+  request: Codec<Request>,
+  response: Codec<Response>,
+  fields: Fields<NoInfer<Request>>,
+  version: number = request.highestVersion,
+): Promise<Response> {
+  return client.request(
+    request,
+    response,
+    buildMessage(request.name, fields as Record<string, unknown>) as Request,
+    version,
+  );
+}
 
 /**
  * Builds the message called `name` (such as `FetchRequest`) from the given fields. Throws on an unknown
@@ -51,30 +74,5 @@ export function errorCodesIn(value: unknown): number[] {
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return [];
   return Object.entries(value).flatMap(([key, item]) =>
     /^(errorCode|partitionErrorCode|topicConfigErrorCode)$/.test(key) ? [item as number] : errorCodesIn(item),
-  );
-}
-
-/** Anything that can send a request. */
-export type RequestSender = Pick<SimulatedClient, 'request'>;
-
-/** A deeply partial message. */
-export type Fields<T> = T extends Uint8Array | string | number | boolean | null
-  ? T
-  : T extends readonly (infer E)[]
-    ? readonly Fields<E>[]
-    : { readonly [K in keyof T]?: Fields<T[K]> };
-
-export function sendRequest<Request, Response>(
-  client: RequestSender,
-  request: Codec<Request>,
-  response: Codec<Response>,
-  fields: Fields<NoInfer<Request>>,
-  version: number = request.highestVersion,
-): Promise<Response> {
-  return client.request(
-    request,
-    response,
-    buildMessage(request.name, fields as Record<string, unknown>) as Request,
-    version,
   );
 }

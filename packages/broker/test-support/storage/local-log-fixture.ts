@@ -168,11 +168,10 @@ function recordingFile(file: DiskFile, onCall: (call: string) => void): DiskFile
   });
 }
 
-// A compacted log with small segments on the simulated disk, for tests.
-
 /** Flushes and evicts every batch immediately, so that reads come from files. */
 export const FILES_ONLY = { flushBytes: 0, tailMaxBytes: 0 };
 
+/** Creates a compacted log with small segments on the simulated disk. */
 export async function createCompactedLog(
   config: LogConfig = COMPACTED,
   seed = 1,

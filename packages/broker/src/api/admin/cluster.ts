@@ -104,15 +104,16 @@ export const describeCluster = defineApi<DescribeClusterRequest, DescribeCluster
   },
 });
 
-// DescribeQuorum (KIP-595). Moldau has no quorum, so the broker with the lowest ID is reported as the leader
-// and only voter. The other brokers are reported as observers. All brokers share one metadata image, so they
-// are always caught up.
-
 const METADATA_PARTITION = 0;
 const FETCH_TIMESTAMPS_VERSION = 1;
 const QUORUM_NODES_VERSION = 2;
 const NOT_HOSTED = 'This server does not host this topic-partition.';
 
+/**
+ * DescribeQuorum (KIP-595). Moldau has no quorum, so the broker with the lowest ID is reported as the leader
+ * and only voter. The other brokers are reported as observers. All brokers share one metadata image, so they
+ * are always caught up.
+ */
 export const describeQuorum = defineApi<DescribeQuorumRequest, DescribeQuorumResponse>({
   request: describeQuorumRequest,
   response: describeQuorumResponse,
@@ -184,12 +185,11 @@ function getVoterNodes(image: MetadataImage) {
   ];
 }
 
-// UpdateFeatures (KIP-584).
-
 const UPGRADE_TYPE_VERSION = 1;
 /** From this version, a successful response has no per-feature results. */
 const NO_FEATURE_RESULTS_VERSION = 2;
 
+/** UpdateFeatures (KIP-584). */
 export const updateFeatures = defineApi<UpdateFeaturesRequest, UpdateFeaturesResponse>({
   request: updateFeaturesRequest,
   response: updateFeaturesResponse,
@@ -244,11 +244,12 @@ export const unregisterBroker = defineApi<UnregisterBrokerRequest, UnregisterBro
   },
 });
 
-// UnregisterController (Kafka 4.4) removes the registration of a decommissioned KRaft controller.
-//
-// Moldau has no controller registrations. DescribeQuorum reports one broker as the only voter, so this API
-// responds like a Kafka cluster with one controller. Every request fails, so there is no change to audit.
-
+/**
+ * UnregisterController (Kafka 4.4) removes the registration of a decommissioned KRaft controller.
+ *
+ * Moldau has no controller registrations. DescribeQuorum reports one broker as the only voter, so this API
+ * responds like a Kafka cluster with one controller. Every request fails, so there is no change to audit.
+ */
 export const unregisterController = defineApi<UnregisterControllerRequest, UnregisterControllerResponse>({
   request: unregisterControllerRequest,
   response: unregisterControllerResponse,

@@ -8,8 +8,12 @@
 //   id 7, epoch -1                 -------->   closes the session    --> all partitions
 //
 // Invariants:
-// - A partition that returned data moves to the back of the read order, so no partition starves.
-// - Each epoch is accepted once.
+// - A partition that returned data moves to the back of its session's read order, so no partition starves.
+// - A session accepts each epoch once.
+// - There are never more sessions than slots.
+// - When all slots are taken, a new session evicts a larger session that was used within the last two minutes
+//   only if the larger session's client holds more than a fair share of the slots (resources/fair-pool.ts).
+// - When there are too many partitions, the largest session is evicted first.
 import { ErrorCode } from '@moldau/protocol';
 import type { FetchRequest } from '@moldau/protocol/messages/fetch';
 import type { Random } from '@moldau/runtime';
@@ -49,20 +53,6 @@ export class FetchSession {
   }
 }
 
-// The fetch sessions of one broker. Sessions are only an optimization: a client without a session sends full
-// fetches, and a client whose session is evicted creates a new one. The broker can therefore drop a session
-// when the session's connection closes, and can limit the cache:
-// - The number of sessions is limited to `max.incremental.fetch.session.cache.slots` in total, and to
-//   MAX_SESSIONS_PER_CONNECTION for each connection.
-// - The number of partitions in all sessions is limited to a total derived from `moldau.memory.max.bytes`.
-//   One session may hold at most a quarter of that total.
-//
-// Invariants:
-// - There are never more sessions than slots.
-// - When all slots are taken, a new session evicts a larger session that was used within the last two minutes
-//   only if the larger session's client holds more than a fair share of the slots (resources/fair-pool.ts).
-// - When there are too many partitions, the largest session is evicted first.
-
 /**
  * Kafka's `min.incremental.fetch.session.eviction.ms`. When all slots are taken, any new session may evict a
  * session that has been idle for longer than this.
@@ -90,6 +80,15 @@ export interface SessionLimits {
   readonly maxPartitions: number;
 }
 
+/**
+ * The fetch sessions of one broker. Sessions are only an optimization: a client without a session sends full
+ * fetches, and a client whose session is evicted creates a new one. The broker can therefore drop a session
+ * when the session's connection closes, and can limit the cache:
+ * - The number of sessions is limited to `max.incremental.fetch.session.cache.slots` in total, and to
+ *   MAX_SESSIONS_PER_CONNECTION for each connection.
+ * - The number of partitions in all sessions is limited to a total derived from `moldau.memory.max.bytes`.
+ *   One session may hold at most a quarter of that total.
+ */
 export class FetchSessionCache {
   readonly #limits: SessionLimits;
   readonly #random: Random;

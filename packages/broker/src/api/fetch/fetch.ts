@@ -1,6 +1,10 @@
 // Fetch: reads records from many partitions, with or without a fetch session (KIP-227). The request waits
 // until `minBytes` are available or `maxWaitMs` expires. It returns early if a partition has an error, a
 // diverging epoch or a preferred read replica to report.
+//
+// A response that would exceed the client's quota is replaced by an empty response with a throttle time
+// (KIP-219), so a client cannot exceed its rate with large fetches. The withheld bytes are not counted, and
+// the client fetches them again.
 import { ErrorCode, Writer } from '@moldau/protocol';
 import {
   fetchRequest,
@@ -25,46 +29,8 @@ import {
   type TargetRead,
 } from './read-targets.ts';
 
-// Fetch quotas. A response that would exceed the quota is replaced by an empty response with a throttle time
-// (KIP-219), so a client cannot exceed its rate with large fetches. The withheld bytes are not counted, and
-// the client fetches them again.
-
 /** The size of the response's length prefix, which Kafka also counts towards the quota. */
 const LENGTH_SIZE = 4;
-
-/** Returns the size in bytes of the largest response that the client's quota could ever allow. */
-function maxFetchBytesForQuota({ quotas }: BrokerContext, context: RequestContext): number {
-  return quotas.active ? Math.trunc(quotas.maxFetchBytes(context)) : Number.POSITIVE_INFINITY;
-}
-
-/**
- * Charges the response to the client's quotas. If the request quota or the byte rate quota is exceeded,
- * throttles the client, leaves the response's bytes uncharged and returns true. The caller must then withhold
- * the response.
- */
-function chargeQuotaOrThrottle(
-  { quotas, clock }: BrokerContext,
-  context: RequestContext,
-  response: FetchResponse,
-): boolean {
-  if (!quotas.active) return false;
-  const requestThrottleMs = context.applyRequestQuota();
-  // Without a byte rate quota, there is no need to compute the response size.
-  if (quotas.maxFetchBytes(context) === Number.POSITIVE_INFINITY) return requestThrottleMs > 0;
-  const bytes = encodedResponseSize(response, context.apiVersion);
-  const nowMs = clock.monotonic();
-  const byteRateThrottleMs = quotas.recordFetch(context, bytes, nowMs);
-  if (requestThrottleMs === 0 && byteRateThrottleMs === 0) return false;
-  quotas.unrecordFetch(context, bytes, nowMs);
-  context.throttle(byteRateThrottleMs);
-  return true;
-}
-
-function encodedResponseSize(response: FetchResponse, version: number): number {
-  const writer = new Writer();
-  fetchResponse.encode(writer, response, version);
-  return writer.length + LENGTH_SIZE;
-}
 
 /** The `isolationLevel` value for read_committed. */
 const READ_COMMITTED = 1;
@@ -220,4 +186,38 @@ function getReadPartitions(pass: FetchPass): Set<Partition> {
   for (const read of pass.reads)
     if (read.resolved.partition !== undefined) partitions.add(read.resolved.partition);
   return partitions;
+}
+
+/** Returns the size in bytes of the largest response that the client's quota could ever allow. */
+function maxFetchBytesForQuota({ quotas }: BrokerContext, context: RequestContext): number {
+  return quotas.active ? Math.trunc(quotas.maxFetchBytes(context)) : Number.POSITIVE_INFINITY;
+}
+
+/**
+ * Charges the response to the client's quotas. If the request quota or the byte rate quota is exceeded,
+ * throttles the client, leaves the response's bytes uncharged and returns true. The caller must then withhold
+ * the response.
+ */
+function chargeQuotaOrThrottle(
+  { quotas, clock }: BrokerContext,
+  context: RequestContext,
+  response: FetchResponse,
+): boolean {
+  if (!quotas.active) return false;
+  const requestThrottleMs = context.applyRequestQuota();
+  // Without a byte rate quota, there is no need to compute the response size.
+  if (quotas.maxFetchBytes(context) === Number.POSITIVE_INFINITY) return requestThrottleMs > 0;
+  const bytes = encodedResponseSize(response, context.apiVersion);
+  const nowMs = clock.monotonic();
+  const byteRateThrottleMs = quotas.recordFetch(context, bytes, nowMs);
+  if (requestThrottleMs === 0 && byteRateThrottleMs === 0) return false;
+  quotas.unrecordFetch(context, bytes, nowMs);
+  context.throttle(byteRateThrottleMs);
+  return true;
+}
+
+function encodedResponseSize(response: FetchResponse, version: number): number {
+  const writer = new Writer();
+  fetchResponse.encode(writer, response, version);
+  return writer.length + LENGTH_SIZE;
 }

@@ -1,5 +1,7 @@
 // The classic group protocol (JoinGroup, SyncGroup, Heartbeat, LeaveGroup) and group administration
 // (DescribeGroups, ListGroups, DeleteGroups), with their ACL checks.
+//
+// Members need READ on their group. Describing a group needs DESCRIBE, and deleting it needs DELETE.
 import {
   type DeleteGroupsRequest,
   deleteGroupsRequest,
@@ -54,9 +56,6 @@ import { AclOperation, ResourceType } from '@moldau/protocol/acls';
 import { defineApi, succeeded } from '../define-api.ts';
 import { GROUP_DENIED_MESSAGE, GROUP_OPERATIONS, type Guard, splitByAccess } from '../guard.ts';
 import type { RequestContext } from '../context.ts';
-
-// ACL checks. Members need READ on their group. Describing a group needs DESCRIBE, and deleting it needs
-// DELETE.
 
 const errorCode = ErrorCode.GROUP_AUTHORIZATION_FAILED;
 

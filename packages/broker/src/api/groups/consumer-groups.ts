@@ -1,4 +1,6 @@
 // ConsumerGroupHeartbeat and ConsumerGroupDescribe (KIP-848), with their ACL checks.
+//
+// Members need READ on their group and DESCRIBE on the topics that they subscribe to.
 import {
   type ConsumerGroupDescribeRequest,
   consumerGroupDescribeRequest,
@@ -21,8 +23,6 @@ import { defineApi } from '../define-api.ts';
 import { GROUP_DENIED_MESSAGE, GROUP_OPERATIONS, GROUP_TOPICS_DENIED_MESSAGE } from '../guard.ts';
 import { createGroupDescribeGuard } from './describe-guard.ts';
 import { isGroupProtocolEnabled } from './group-protocols.ts';
-
-// Members need READ on their group and DESCRIBE on the topics that they subscribe to.
 
 const errorCode = ErrorCode.GROUP_AUTHORIZATION_FAILED;
 

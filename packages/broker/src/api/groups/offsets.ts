@@ -1,5 +1,7 @@
 // Committed offsets: OffsetCommit, TxnOffsetCommit, OffsetFetch and OffsetDelete (KIP-496), with their ACL
 // checks.
+//
+// The ACL checks test the group before the topics. TxnOffsetCommit first tests the transactional ID.
 import { ErrorCode, uuidToString } from '@moldau/protocol';
 import {
   newOffsetCommitResponse,
@@ -40,8 +42,6 @@ import { GROUP_METADATA_TOPIC } from '../../config/internal-topics.ts';
 import { defineApi, succeeded } from '../define-api.ts';
 import { type Guard, type RequestAuthorizer, splitByAccess } from '../guard.ts';
 import type { BrokerContext } from '../context.ts';
-
-// The ACL checks test the group before the topics. TxnOffsetCommit first tests the transactional ID.
 
 /** From these versions, topics are identified by ID. */
 const COMMIT_BY_ID_VERSION = 10;

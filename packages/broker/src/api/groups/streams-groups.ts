@@ -1,5 +1,7 @@
 // StreamsGroupHeartbeat and StreamsGroupDescribe (KIP-1071), and StreamsGroupTopologyDescriptionUpdate
 // (KIP-1331), with their ACL checks.
+//
+// Members need READ on their group and DESCRIBE on every topic in their topology.
 import { ErrorCode } from '@moldau/protocol';
 import {
   type DescribedGroup,
@@ -41,8 +43,6 @@ import { propose } from '../propose.ts';
 import type { RequestContext, BrokerContext } from '../context.ts';
 import { createGroupDescribeGuard } from './describe-guard.ts';
 import { isGroupProtocolEnabled } from './group-protocols.ts';
-
-// Members need READ on their group and DESCRIBE on every topic in their topology.
 
 const MAX_REPORTED_FAILURES = 3;
 

@@ -1,4 +1,5 @@
-// CreateAcls, DeleteAcls and DescribeAcls.
+// CreateAcls, DeleteAcls and DescribeAcls. They require an authorizer and the matching permission on the
+// cluster.
 import {
   createAclsRequest,
   type CreateAclsRequest,
@@ -48,30 +49,6 @@ import { defineApi, succeeded } from '../define-api.ts';
 import { CLUSTER_DENIED_MESSAGE } from '../guard.ts';
 import { propose } from '../propose.ts';
 import type { RequestContext, BrokerContext } from '../context.ts';
-
-// Managing ACLs requires an authorizer and the matching permission on the cluster.
-
-/** Returns the error, or undefined if the client may alter ACLs. */
-function checkAlterAcls(broker: BrokerContext, context: RequestContext): Outcome | undefined {
-  return checkAclAccess(broker, context, AclOperation.ALTER, 'No Authorizer is configured.');
-}
-
-/** Returns the error, or undefined if the client may describe ACLs. */
-function checkDescribeAcls(broker: BrokerContext, context: RequestContext): Outcome | undefined {
-  return checkAclAccess(broker, context, AclOperation.DESCRIBE, 'No Authorizer is configured on the broker');
-}
-
-function checkAclAccess(
-  { access, audit }: BrokerContext,
-  context: RequestContext,
-  operation: number,
-  disabledMessage: string,
-): Outcome | undefined {
-  if (!access.enabled) return errorOutcome(ErrorCode.SECURITY_DISABLED, disabledMessage);
-  if (access.isAllowed(context, operation, ResourceType.CLUSTER, CLUSTER_NAME)) return undefined;
-  audit.denied(context, enumName(AclOperation, operation), `cluster ${CLUSTER_NAME}`);
-  return errorOutcome(ErrorCode.CLUSTER_AUTHORIZATION_FAILED, CLUSTER_DENIED_MESSAGE);
-}
 
 export const createAcls = defineApi<CreateAclsRequest, CreateAclsResponse>({
   request: createAclsRequest,
@@ -196,4 +173,26 @@ function formatAcl(acl: AclBinding): string {
     'from',
     acl.host,
   ].join(' ');
+}
+
+/** Returns the error, or undefined if the client may alter ACLs. */
+function checkAlterAcls(broker: BrokerContext, context: RequestContext): Outcome | undefined {
+  return checkAclAccess(broker, context, AclOperation.ALTER, 'No Authorizer is configured.');
+}
+
+/** Returns the error, or undefined if the client may describe ACLs. */
+function checkDescribeAcls(broker: BrokerContext, context: RequestContext): Outcome | undefined {
+  return checkAclAccess(broker, context, AclOperation.DESCRIBE, 'No Authorizer is configured on the broker');
+}
+
+function checkAclAccess(
+  { access, audit }: BrokerContext,
+  context: RequestContext,
+  operation: number,
+  disabledMessage: string,
+): Outcome | undefined {
+  if (!access.enabled) return errorOutcome(ErrorCode.SECURITY_DISABLED, disabledMessage);
+  if (access.isAllowed(context, operation, ResourceType.CLUSTER, CLUSTER_NAME)) return undefined;
+  audit.denied(context, enumName(AclOperation, operation), `cluster ${CLUSTER_NAME}`);
+  return errorOutcome(ErrorCode.CLUSTER_AUTHORIZATION_FAILED, CLUSTER_DENIED_MESSAGE);
 }

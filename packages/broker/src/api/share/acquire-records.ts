@@ -28,69 +28,6 @@ import { didNotFit, MAX_OVERSIZED_READS, readSlice } from '../fetch/read-targets
 import type { RequestContext, BrokerContext } from '../context.ts';
 import { findAuthorizedPartition } from './share-session-request.ts';
 
-// Helpers that iterate over fetched batches and select those that contain acquired records.
-
-/**
- * Yields the offset range of each batch in `buffers`, and whether the batch is deliverable. The iteration is
- * lazy, because a member usually needs only the first few batches.
- */
-function* iterateBatches(
-  buffers: readonly Uint8Array[],
-  aborted: readonly AbortedTransaction[],
-): Generator<ReadBatch> {
-  for (const buffer of buffers) {
-    for (let position = 0; position < buffer.length; position += batchSizeInBytes(buffer, position)) {
-      const firstOffset = batchBaseOffset(buffer, position);
-      const deliverable =
-        batchIsControl(buffer, position) || !isAborted(buffer, position, firstOffset, aborted);
-      yield { firstOffset, lastOffset: batchLastOffset(buffer, position), deliverable };
-    }
-  }
-}
-
-function isAborted(
-  buffer: Uint8Array,
-  position: number,
-  offset: number,
-  aborted: readonly AbortedTransaction[],
-): boolean {
-  if (aborted.length === 0 || !batchIsTransactional(buffer, position)) return false;
-  const producerId = batchProducerId(buffer, position);
-  return aborted.some(
-    (transaction) =>
-      transaction.producerId === producerId &&
-      transaction.firstOffset <= offset &&
-      offset <= transaction.lastOffset,
-  );
-}
-
-/**
- * Returns the bytes of the batches that overlap any of the ranges. Adjacent batches in the same buffer are
- * returned as one view. Both inputs must be in offset order.
- */
-function selectBatchBytes(buffers: readonly Uint8Array[], ranges: readonly OffsetRange[]): Uint8Array[] {
-  const views: Uint8Array[] = [];
-  let next = 0;
-  for (const buffer of buffers) {
-    let from = -1;
-    let position = 0;
-    while (position < buffer.length && next < ranges.length) {
-      const first = batchBaseOffset(buffer, position);
-      const last = batchLastOffset(buffer, position);
-      while (next < ranges.length && (ranges[next] as OffsetRange).lastOffset < first) next++;
-      const isWanted = next < ranges.length && (ranges[next] as OffsetRange).firstOffset <= last;
-      if (isWanted && from < 0) from = position;
-      if (!isWanted && from >= 0) {
-        views.push(buffer.subarray(from, position));
-        from = -1;
-      }
-      position += batchSizeInBytes(buffer, position);
-    }
-    if (from >= 0) views.push(buffer.subarray(from, position));
-  }
-  return views;
-}
-
 export interface AcquireLimits {
   readonly maxWaitMs: number;
   readonly minBytes: number;
@@ -266,4 +203,65 @@ function acquireFromPass(
 function releaseReads<Result>({ reads }: ReadPass, result: Result): Result {
   for (const { slice } of reads) for (const memory of slice.memory ?? []) memory.release();
   return result;
+}
+
+/**
+ * Yields the offset range of each batch in `buffers`, and whether the batch is deliverable. The iteration is
+ * lazy, because a member usually needs only the first few batches.
+ */
+function* iterateBatches(
+  buffers: readonly Uint8Array[],
+  aborted: readonly AbortedTransaction[],
+): Generator<ReadBatch> {
+  for (const buffer of buffers) {
+    for (let position = 0; position < buffer.length; position += batchSizeInBytes(buffer, position)) {
+      const firstOffset = batchBaseOffset(buffer, position);
+      const deliverable =
+        batchIsControl(buffer, position) || !isAborted(buffer, position, firstOffset, aborted);
+      yield { firstOffset, lastOffset: batchLastOffset(buffer, position), deliverable };
+    }
+  }
+}
+
+function isAborted(
+  buffer: Uint8Array,
+  position: number,
+  offset: number,
+  aborted: readonly AbortedTransaction[],
+): boolean {
+  if (aborted.length === 0 || !batchIsTransactional(buffer, position)) return false;
+  const producerId = batchProducerId(buffer, position);
+  return aborted.some(
+    (transaction) =>
+      transaction.producerId === producerId &&
+      transaction.firstOffset <= offset &&
+      offset <= transaction.lastOffset,
+  );
+}
+
+/**
+ * Returns the bytes of the batches that overlap any of the ranges. Adjacent batches in the same buffer are
+ * returned as one view. Both inputs must be in offset order.
+ */
+function selectBatchBytes(buffers: readonly Uint8Array[], ranges: readonly OffsetRange[]): Uint8Array[] {
+  const views: Uint8Array[] = [];
+  let next = 0;
+  for (const buffer of buffers) {
+    let from = -1;
+    let position = 0;
+    while (position < buffer.length && next < ranges.length) {
+      const first = batchBaseOffset(buffer, position);
+      const last = batchLastOffset(buffer, position);
+      while (next < ranges.length && (ranges[next] as OffsetRange).lastOffset < first) next++;
+      const isWanted = next < ranges.length && (ranges[next] as OffsetRange).firstOffset <= last;
+      if (isWanted && from < 0) from = position;
+      if (!isWanted && from >= 0) {
+        views.push(buffer.subarray(from, position));
+        from = -1;
+      }
+      position += batchSizeInBytes(buffer, position);
+    }
+    if (from >= 0) views.push(buffer.subarray(from, position));
+  }
+  return views;
 }

@@ -1,5 +1,8 @@
 // DescribeShareGroupOffsets, AlterShareGroupOffsets and DeleteShareGroupOffsets (KIP-932), with their ACL
 // checks.
+//
+// Describing offsets needs DESCRIBE on the group and on each topic. Altering offsets needs READ on the group,
+// and deleting them needs DELETE on the group. Altering and deleting also need READ on each topic.
 import {
   type AlterShareGroupOffsetsRequest,
   alterShareGroupOffsetsRequest,
@@ -29,10 +32,6 @@ import type { ChunkLevel } from '../chunking.ts';
 import { defineApi, succeeded } from '../define-api.ts';
 import { isGroupProtocolEnabled } from '../groups/group-protocols.ts';
 import { GROUP_DENIED_MESSAGE, type Guard, splitByAccess, TOPIC_DENIED_MESSAGE } from '../guard.ts';
-
-// ACL checks. Describing offsets needs DESCRIBE on the group and on each topic. Altering offsets needs READ
-// on the group, and deleting them needs DELETE on the group. Altering and deleting also need READ on each
-// topic.
 
 const errorCode = ErrorCode.GROUP_AUTHORIZATION_FAILED;
 const TOPIC_DENIAL = { errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED, errorMessage: TOPIC_DENIED_MESSAGE };

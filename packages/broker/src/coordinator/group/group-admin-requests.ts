@@ -36,13 +36,32 @@ import type { Persister } from './share/persister.ts';
 import { deleteShareState } from './share/share-group-requests.ts';
 import { SHARE_GROUP_SERDE } from './share/share-group.ts';
 
-// DeleteGroups removes empty groups and all their offsets, including pending transactional offsets.
-
 /** One error name per group, in the order of the group IDs. NONE means that the group was deleted. */
 type DeleteGroupsResult = readonly ErrorName[];
 
 /**
+ * From this version on, an unknown group is reported with GROUP_ID_NOT_FOUND in addition to the `Dead` state.
+ */
+const DESCRIBE_NOT_FOUND_VERSION = 6;
+
+export async function handleDescribeGroups(
+  shards: GroupShards,
+  message: DescribeGroupsRequest,
+  client: ClientContext,
+): Promise<DescribeGroupsResponse> {
+  const groups = await describeGroupsByShard(
+    shards,
+    message.groups,
+    (state, groupId) => describe(state, groupId, client),
+    newDescribedGroup,
+  );
+  return newDescribeGroupsResponse({ groups });
+}
+
+/**
  * Returns the tombstones that delete the groups, and the result for each group.
+ *
+ * Only an empty group can be deleted. All its offsets are removed, including pending transactional offsets.
  *
  * @param groupIds must not contain duplicates
  */
@@ -77,25 +96,6 @@ export function deleteGroups(
     return 'NONE';
   });
   return respondWith(context, response, records);
-}
-
-/**
- * From this version on, an unknown group is reported with GROUP_ID_NOT_FOUND in addition to the `Dead` state.
- */
-const DESCRIBE_NOT_FOUND_VERSION = 6;
-
-export async function handleDescribeGroups(
-  shards: GroupShards,
-  message: DescribeGroupsRequest,
-  client: ClientContext,
-): Promise<DescribeGroupsResponse> {
-  const groups = await describeGroupsByShard(
-    shards,
-    message.groups,
-    (state, groupId) => describe(state, groupId, client),
-    newDescribedGroup,
-  );
-  return newDescribeGroupsResponse({ groups });
 }
 
 function describe(state: GroupMetadataManager, groupId: string, client: ClientContext): DescribedGroup {

@@ -1,5 +1,5 @@
-// The result types of consumer, share and streams group heartbeats. These APIs return a message with each
-// error.
+// The result types and common errors of consumer, share and streams group heartbeats. These APIs return a
+// message with each error. The messages are Kafka's, except that of `MEMORY_LIMIT_ERROR`.
 import type { ErrorName } from '@moldau/protocol';
 import type { OwnedPartitions } from './member-partitions.ts';
 
@@ -21,9 +21,6 @@ export type HeartbeatResult =
 export const groupError = (error: ErrorName, message: string): GroupError => ({ error, message });
 
 export const isGroupError = (result: object): result is GroupError => 'error' in result;
-
-// Errors shared by consumer, share and streams groups. The messages are Kafka's, except that of
-// `MEMORY_LIMIT_ERROR`.
 
 export const MEMORY_LIMIT_ERROR: GroupError = groupError(
   'GROUP_MAX_SIZE_REACHED',

@@ -2,6 +2,16 @@
 // common. A group is an immutable value. Elsewhere, "modern group" means any non-classic group and so
 // includes consumer groups (KIP-848). Consumer groups do not use this module, and are implemented in
 // `consumer/`.
+//
+// A group is stored as several records of `__consumer_offsets`, and an update writes only the records whose
+// values changed.
+//
+//   per member   metadata | target assignment | current assignment
+//   per group    group epoch | target assignment epoch | records specific to the group type
+//
+// Invariants:
+// - A tombstone never recreates a deleted group.
+// - The tombstone for the group epoch record deletes the group.
 import { type Codec, Reader } from '@moldau/protocol';
 import type { CoordinatorRecord } from '../runtime/coordinator-log.ts';
 import { type UndoLog, UndoMap } from '../runtime/undo-log.ts';
@@ -59,16 +69,6 @@ export function withoutMembers<Group extends ModernGroup<unknown>>(
   const assignment = members.size === 0 ? { assignmentEpoch: groupEpoch, assignedAtMs: 0 } : {};
   return { ...group, members, targets, groupEpoch, ...assignment };
 }
-
-// Serializes share groups and streams groups to `__consumer_offsets`. A group is stored as several records,
-// and an update writes only the records whose values changed.
-//
-//   per member   metadata | target assignment | current assignment
-//   per group    group epoch | target assignment epoch | records specific to the group type
-//
-// Invariants:
-// - A tombstone never recreates a deleted group.
-// - The tombstone for the group epoch record deletes the group.
 
 /** The version of every key and value. */
 const VERSION = 0;

@@ -2,19 +2,21 @@
 //
 // Kafka 4.1 and later store this hash in the group's record. Moldau must compute the same value, so that a
 // group imported from Kafka continues without a rebalance.
+//
 //   topic hash   0 | ID | name | partition count | per partition: index | sorted replica racks
 //   group hash   the topic hashes, sorted by topic name; 0 if there are no topics
+//
 // Numbers are little-endian. A string is its UTF-16 code units followed by its length. A rack is also
 // preceded by its length.
-import assert from 'node:assert/strict';
-import { uuidFromString } from '@moldau/protocol';
-
-// Unseeded 64-bit XXH3, which Kafka uses for topic hashes. It runs only once per topic change, so it uses
-// bigints for simplicity. Inputs must be at least 4 bytes long.
+//
+// The hash function is unseeded 64-bit XXH3. It runs only once per topic change, so it uses bigints for
+// simplicity. Its algorithm depends on the length of the input:
 //
 //   4-8, 9-16 bytes   two possibly overlapping reads, mixed
 //   17-240 bytes      16-byte pairs from both ends, each multiplied with part of the secret
 //   longer            eight accumulators over 64-byte stripes, scrambled every 1024 bytes
+import assert from 'node:assert/strict';
+import { uuidFromString } from '@moldau/protocol';
 
 const SECRET = Buffer.from(
   'b8fe6c3923a44bbe7c01812cf721ad1cded46de9839097db7240a4a4b7b3671fcb79e64eccc0e578825ad07dccff7221' +
@@ -38,6 +40,38 @@ const u64 = (value: bigint): bigint => BigInt.asUintN(64, value);
 const secret = (offset: number): bigint => SECRET.readBigUInt64LE(offset);
 const rotateLeft = (value: bigint, bits: bigint): bigint => u64((value << bits) | (value >> (64n - bits)));
 
+export interface HashedTopic {
+  readonly name: string;
+  /** The topic ID, in base64url. */
+  readonly id: string;
+  /** The replica racks of each partition. Replicas without a rack are omitted. */
+  readonly racks: readonly (readonly string[])[];
+}
+
+export function topicHash({ name, id, racks }: HashedTopic): bigint {
+  const parts = [
+    Buffer.of(0),
+    Buffer.from(uuidFromString(id)).swap64(),
+    encodeString(name),
+    int32(racks.length),
+  ];
+  for (const [partition, replicaRacks] of racks.entries()) {
+    parts.push(int32(partition));
+    for (const rack of replicaRacks.toSorted()) parts.push(int32(rack.length), encodeString(rack));
+  }
+  return xxh3(Buffer.concat(parts));
+}
+
+/** @param hashes topic hashes by topic name */
+export function groupHash(hashes: ReadonlyMap<string, bigint>): bigint {
+  if (hashes.size === 0) return 0n;
+  const sorted = [...hashes].toSorted(([left], [right]) => (left < right ? -1 : 1));
+  const bytes = Buffer.alloc(8 * sorted.length);
+  for (const [at, [, hash]] of sorted.entries()) bytes.writeBigUInt64LE(hash, 8 * at);
+  // The group's record stores the hash as a signed integer.
+  return BigInt.asIntN(64, xxh3(bytes));
+}
+
 function multiplyFold(left: bigint, right: bigint): bigint {
   const product = left * right;
   return u64(product) ^ (product >> 64n);
@@ -48,6 +82,7 @@ function avalanche(value: bigint): bigint {
   return mixed ^ (mixed >> 32n);
 }
 
+/** Returns the unseeded 64-bit XXH3 hash. The input must be at least 4 bytes long. */
 export function xxh3(input: Buffer): bigint {
   const { length } = input;
   assert(length >= 4, 'xxh3 requires at least 4 bytes of input');
@@ -116,38 +151,6 @@ function hashLong(input: Buffer): bigint {
       (sums[lane + 1] ?? 0n) ^ secret(11 + 8 * lane + 8),
     );
   return avalanche(u64(hash));
-}
-
-export interface HashedTopic {
-  readonly name: string;
-  /** The topic ID, in base64url. */
-  readonly id: string;
-  /** The replica racks of each partition. Replicas without a rack are omitted. */
-  readonly racks: readonly (readonly string[])[];
-}
-
-export function topicHash({ name, id, racks }: HashedTopic): bigint {
-  const parts = [
-    Buffer.of(0),
-    Buffer.from(uuidFromString(id)).swap64(),
-    encodeString(name),
-    int32(racks.length),
-  ];
-  for (const [partition, replicaRacks] of racks.entries()) {
-    parts.push(int32(partition));
-    for (const rack of replicaRacks.toSorted()) parts.push(int32(rack.length), encodeString(rack));
-  }
-  return xxh3(Buffer.concat(parts));
-}
-
-/** @param hashes topic hashes by topic name */
-export function groupHash(hashes: ReadonlyMap<string, bigint>): bigint {
-  if (hashes.size === 0) return 0n;
-  const sorted = [...hashes].toSorted(([left], [right]) => (left < right ? -1 : 1));
-  const bytes = Buffer.alloc(8 * sorted.length);
-  for (const [at, [, hash]] of sorted.entries()) bytes.writeBigUInt64LE(hash, 8 * at);
-  // The group's record stores the hash as a signed integer.
-  return BigInt.asIntN(64, xxh3(bytes));
 }
 
 function int32(value: number): Buffer {

@@ -32,85 +32,6 @@ import {
 import { EarliestTimer } from './earliest-timer.ts';
 import { UndoLog } from './undo-log.ts';
 
-/**
- * Groups a decision's records into batches. Only a `splittable` decision can produce more than one batch.
- * @throws CoordinatorError TOO_LARGE if records that must be atomic do not fit in one batch
- */
-function splitIntoBatches(
-  { records, splittable, effects = [] }: Pick<Decision<never>, 'records' | 'splittable' | 'effects'>,
-  maxBatchBytes: number,
-): readonly (readonly CoordinatorRecord[])[] {
-  if (records.length === 0) return [];
-  const size = batchSizeBound(records);
-  if (size <= maxBatchBytes) return [records];
-  const tooLarge = (): CoordinatorError =>
-    new CoordinatorError(
-      'TOO_LARGE',
-      `${records.length} records totaling ${size} bytes exceed the maximum batch size of ${maxBatchBytes} bytes`,
-    );
-  if (splittable !== true) throw tooLarge();
-  assert(effects.length === 0, 'a splittable decision must put its effects in parts');
-  const batches: CoordinatorRecord[][] = [];
-  let remainingBytes = 0;
-  for (const record of records) {
-    if (recordSizeBound(record) > remainingBytes) {
-      batches.push([]);
-      remainingBytes = maxBatchBytes - batchSizeBound([]);
-      if (recordSizeBound(record) > remainingBytes) throw tooLarge();
-    }
-    batches.at(-1)?.push(record);
-    remainingBytes -= recordSizeBound(record);
-  }
-  return batches;
-}
-
-/**
- * Holds requests for a limited time while the coordinator loads its state. If they failed immediately, the
- * application would see the error, because most clients stop retrying after about 300 ms.
- */
-export class DeferredRequests {
-  readonly #max: number;
-  /** Undefined when requests are not being deferred. */
-  #timeout: { readonly clock: Clock; readonly ms: number } | undefined;
-  /** Set while any request is held. */
-  #timer: Timer | undefined;
-  #waiting: (() => void)[] = [];
-
-  constructor(max: number) {
-    this.#max = max;
-  }
-
-  /**
-   * Starts deferring requests. Each request is held for at most `ms` milliseconds. Does nothing if `ms` is 0.
-   */
-  begin(clock: Clock, ms: number): void {
-    if (ms > 0) this.#timeout = { clock, ms };
-  }
-
-  /**
-   * Holds a request, and calls `submit` when loading ends or the wait times out. Returns undefined if
-   * requests are not being deferred or the queue is full.
-   */
-  hold<Response>(submit: () => Promise<Response>): Promise<Response> | undefined {
-    const timeout = this.#timeout;
-    if (timeout === undefined || this.#waiting.length >= this.#max) return undefined;
-    this.#timer ??= timeout.clock.setTimer(timeout.ms, () => {
-      // end() resubmits the held requests, which now fail with LOADING. Restoring `#timeout` lets the next
-      // request start a new wait.
-      this.end();
-      this.#timeout = timeout;
-    });
-    return new Promise((resolve) => this.#waiting.push(() => resolve(submit())));
-  }
-
-  end(): void {
-    this.#timer?.cancel();
-    this.#timer = undefined;
-    this.#timeout = undefined;
-    for (const resume of this.#waiting.splice(0)) resume();
-  }
-}
-
 /** Identifies a pending request. IDs increase within a shard. The state may store an ID and reply later. */
 export type ReplyId = number;
 
@@ -169,15 +90,6 @@ export interface Decision<Change> {
    * fails.
    */
   readonly parts?: readonly Decision<Change>[];
-}
-
-/** Creates a decision that appends `records`, if any, and responds to the current request. */
-export function respondWith(
-  context: DecisionContext,
-  response: unknown,
-  records: readonly CoordinatorRecord[] = [],
-): Decision<never> {
-  return { records, changes: [], replies: [{ to: context.reply, response }] };
 }
 
 /**
@@ -550,4 +462,92 @@ export class CoordinatorRuntime<Change, State extends CoordinatorState<Change>> 
     }
     this.#scheduleTimer();
   }
+}
+
+/**
+ * Groups a decision's records into batches. Only a `splittable` decision can produce more than one batch.
+ * @throws CoordinatorError TOO_LARGE if records that must be atomic do not fit in one batch
+ */
+function splitIntoBatches(
+  { records, splittable, effects = [] }: Pick<Decision<never>, 'records' | 'splittable' | 'effects'>,
+  maxBatchBytes: number,
+): readonly (readonly CoordinatorRecord[])[] {
+  if (records.length === 0) return [];
+  const size = batchSizeBound(records);
+  if (size <= maxBatchBytes) return [records];
+  const tooLarge = (): CoordinatorError =>
+    new CoordinatorError(
+      'TOO_LARGE',
+      `${records.length} records totaling ${size} bytes exceed the maximum batch size of ${maxBatchBytes} bytes`,
+    );
+  if (splittable !== true) throw tooLarge();
+  assert(effects.length === 0, 'a splittable decision must put its effects in parts');
+  const batches: CoordinatorRecord[][] = [];
+  let remainingBytes = 0;
+  for (const record of records) {
+    if (recordSizeBound(record) > remainingBytes) {
+      batches.push([]);
+      remainingBytes = maxBatchBytes - batchSizeBound([]);
+      if (recordSizeBound(record) > remainingBytes) throw tooLarge();
+    }
+    batches.at(-1)?.push(record);
+    remainingBytes -= recordSizeBound(record);
+  }
+  return batches;
+}
+
+/**
+ * Holds requests for a limited time while the coordinator loads its state. If they failed immediately, the
+ * application would see the error, because most clients stop retrying after about 300 ms.
+ */
+export class DeferredRequests {
+  readonly #max: number;
+  /** Undefined when requests are not being deferred. */
+  #timeout: { readonly clock: Clock; readonly ms: number } | undefined;
+  /** Set while any request is held. */
+  #timer: Timer | undefined;
+  #waiting: (() => void)[] = [];
+
+  constructor(max: number) {
+    this.#max = max;
+  }
+
+  /**
+   * Starts deferring requests. Each request is held for at most `ms` milliseconds. Does nothing if `ms` is 0.
+   */
+  begin(clock: Clock, ms: number): void {
+    if (ms > 0) this.#timeout = { clock, ms };
+  }
+
+  /**
+   * Holds a request, and calls `submit` when loading ends or the wait times out. Returns undefined if
+   * requests are not being deferred or the queue is full.
+   */
+  hold<Response>(submit: () => Promise<Response>): Promise<Response> | undefined {
+    const timeout = this.#timeout;
+    if (timeout === undefined || this.#waiting.length >= this.#max) return undefined;
+    this.#timer ??= timeout.clock.setTimer(timeout.ms, () => {
+      // end() resubmits the held requests, which now fail with LOADING. Restoring `#timeout` lets the next
+      // request start a new wait.
+      this.end();
+      this.#timeout = timeout;
+    });
+    return new Promise((resolve) => this.#waiting.push(() => resolve(submit())));
+  }
+
+  end(): void {
+    this.#timer?.cancel();
+    this.#timer = undefined;
+    this.#timeout = undefined;
+    for (const resume of this.#waiting.splice(0)) resume();
+  }
+}
+
+/** Creates a decision that appends `records`, if any, and responds to the current request. */
+export function respondWith(
+  context: DecisionContext,
+  response: unknown,
+  records: readonly CoordinatorRecord[] = [],
+): Decision<never> {
+  return { records, changes: [], replies: [{ to: context.reply, response }] };
 }

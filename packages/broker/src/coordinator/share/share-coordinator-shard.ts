@@ -1,7 +1,11 @@
 // The state machine of one `__share_group_state` partition, run by CoordinatorRuntime. It holds the delivery
 // state of the share partitions whose keys hash to that partition. Partition leaders write the state, and the
 // group coordinator initializes and deletes it.
+//
 //   initialize (snapshot) --> write (update, periodically a snapshot) ... --> delete (tombstone)
+//
+// Each request handler is a pure function that takes the state and the request for one partition. It returns
+// a decision: the records to append and the response.
 //
 // Invariants:
 // - A replaced leader cannot write. Every write carries a leader epoch, and the stored epoch is raised when a
@@ -28,8 +32,6 @@ import {
   updateRecord,
 } from './share-records.ts';
 import { combineBatches, type StateBatch } from './state-batches.ts';
-
-// The share coordinator's config and limits.
 
 export interface ShareCoordinatorConfig {
   /**
@@ -211,9 +213,6 @@ export class ShareCoordinatorShard implements CoordinatorState<ShareChange> {
 
 const entryBytes = (entry: ShareEntry | undefined): number =>
   entry === undefined ? 0 : ENTRY_BYTES + entry.groupId.length * 2 + entry.batches.length * BATCH_BYTES;
-
-// The share coordinator's request handlers. Each is a pure function that takes the state and the request for
-// one partition. It returns a decision: the records to append and the response.
 
 export interface ShareStateResult {
   readonly errorCode: ErrorCode;

@@ -50,9 +50,6 @@ import {
 } from './share-coordinator-shard.ts';
 import { shareKey, type SharePartitionId } from './share-records.ts';
 
-// Holds one shard (a ShareCoordinatorShard and its runtime) for each partition of `__share_group_state` that
-// this broker leads.
-
 export interface ShareShardsOptions {
   readonly clock: Clock;
   readonly random: Random;
@@ -66,73 +63,6 @@ export interface ShareShardsOptions {
 }
 
 export type DecideShare = (state: ShareCoordinatorShard, context: DecisionContext) => ShareDecision;
-
-export class ShareShards {
-  readonly #options: ShareShardsOptions;
-  readonly #shards = new ShardRegistry<CoordinatorRuntime<ShareChange, ShareCoordinatorShard>>(
-    '__share_group_state',
-  );
-
-  constructor(options: ShareShardsOptions) {
-    this.#options = options;
-  }
-
-  partitionFor(key: string): number {
-    return coordinatorPartition(key, this.#options.partitions());
-  }
-
-  /**
-   * Loads the partition for leader epoch `epoch`. While it loads, requests can fail with
-   * COORDINATOR_LOAD_IN_PROGRESS.
-   */
-  onElection(partition: number, epoch: number, log: CoordinatorLog): Promise<void> {
-    const { clock, random, config, onError } = this.#options;
-    const { maxPendingRequests, retryDelayMs, loadWaitMs } = config;
-    const onEffect = (effect: unknown): void => {
-      // If this fails, a later prune deletes the records.
-      log.deleteBefore?.((effect as PruneLog).beforeOffset).catch(onError);
-    };
-    return this.#shards.load(
-      partition,
-      epoch,
-      () =>
-        new CoordinatorRuntime(
-          { log, clock, random, maxPendingRequests, retryDelayMs, loadWaitMs, onError, onEffect },
-          (undo) =>
-            new ShareCoordinatorShard(config, undo, (topicId, partition) =>
-              this.#options.hasPartition(topicId, partition),
-            ),
-        ),
-    );
-  }
-
-  onResignation(partition: number): void {
-    this.#shards.unload(partition);
-  }
-
-  /** Whether the stored state is below the memory limit. */
-  get hasCapacity(): boolean {
-    return this.#shards.storedBytes < this.#options.config.maxStoredBytes;
-  }
-
-  /** The estimated memory used by the state of all shards, in bytes. */
-  get storedBytes(): number {
-    return this.#shards.storedBytes;
-  }
-
-  /**
-   * Runs `decide` on the shard that holds the share partition, and resolves with its response. Returns
-   * undefined if this broker is not the coordinator. Rejects with a CoordinatorError if the shard cannot
-   * complete the request.
-   */
-  decide<Response>(id: SharePartitionId, decide: DecideShare): Promise<Response> | undefined {
-    return this.#shards.get(this.partitionFor(shareKey(id)))?.request<Response>(decide);
-  }
-
-  close(): void {
-    this.#shards.close();
-  }
-}
 
 /** The fields that all five share state requests have in common. */
 interface StateRequest<Partition> {
@@ -256,6 +186,77 @@ export class ShareCoordinator {
     } catch (error) {
       return { errorCode: ErrorCode[toKafkaError(error)], errorMessage: (error as Error).message };
     }
+  }
+}
+
+/**
+ * Holds one shard (a ShareCoordinatorShard and its runtime) for each partition of `__share_group_state` that
+ * this broker leads.
+ */
+export class ShareShards {
+  readonly #options: ShareShardsOptions;
+  readonly #shards = new ShardRegistry<CoordinatorRuntime<ShareChange, ShareCoordinatorShard>>(
+    '__share_group_state',
+  );
+
+  constructor(options: ShareShardsOptions) {
+    this.#options = options;
+  }
+
+  partitionFor(key: string): number {
+    return coordinatorPartition(key, this.#options.partitions());
+  }
+
+  /**
+   * Loads the partition for leader epoch `epoch`. While it loads, requests can fail with
+   * COORDINATOR_LOAD_IN_PROGRESS.
+   */
+  onElection(partition: number, epoch: number, log: CoordinatorLog): Promise<void> {
+    const { clock, random, config, onError } = this.#options;
+    const { maxPendingRequests, retryDelayMs, loadWaitMs } = config;
+    const onEffect = (effect: unknown): void => {
+      // If this fails, a later prune deletes the records.
+      log.deleteBefore?.((effect as PruneLog).beforeOffset).catch(onError);
+    };
+    return this.#shards.load(
+      partition,
+      epoch,
+      () =>
+        new CoordinatorRuntime(
+          { log, clock, random, maxPendingRequests, retryDelayMs, loadWaitMs, onError, onEffect },
+          (undo) =>
+            new ShareCoordinatorShard(config, undo, (topicId, partition) =>
+              this.#options.hasPartition(topicId, partition),
+            ),
+        ),
+    );
+  }
+
+  onResignation(partition: number): void {
+    this.#shards.unload(partition);
+  }
+
+  /** Whether the stored state is below the memory limit. */
+  get hasCapacity(): boolean {
+    return this.#shards.storedBytes < this.#options.config.maxStoredBytes;
+  }
+
+  /** The estimated memory used by the state of all shards, in bytes. */
+  get storedBytes(): number {
+    return this.#shards.storedBytes;
+  }
+
+  /**
+   * Runs `decide` on the shard that holds the share partition, and resolves with its response. Returns
+   * undefined if this broker is not the coordinator. Rejects with a CoordinatorError if the shard cannot
+   * complete the request.
+   */
+  decide<Response>(id: SharePartitionId, decide: DecideShare): Promise<Response> | undefined {
+    return this.#shards.get(this.partitionFor(shareKey(id)))?.request<Response>(decide);
+  }
+
+  close(): void {
+    this.#shards.close();
   }
 }
 

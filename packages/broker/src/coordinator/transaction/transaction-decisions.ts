@@ -3,6 +3,9 @@
 //
 // InitProducerId with a transactional ID returns a producer ID and epoch. It fences the previous producer
 // that used this transactional ID and aborts that producer's open transaction.
+//
+// AddPartitionsToTxn adds partitions to a transaction before the producer writes to them, or verifies that
+// they were added.
 import type { ErrorName } from '@moldau/protocol';
 import { type DecisionContext, respondWith } from '../runtime/coordinator-runtime.ts';
 import type { TransactionCoordinatorConfig } from './transaction-coordinator-config.ts';
@@ -117,9 +120,6 @@ function respondWithProducer(
     producerEpoch,
   } satisfies ProducerResult);
 }
-
-// AddPartitionsToTxn adds partitions to a transaction before the producer writes to them, or verifies that
-// they were added.
 
 export interface PartitionsToAdd {
   readonly transactionalId: string;

@@ -1,4 +1,16 @@
-// The immutable state of a transactional ID: its producer and its current transaction.
+// The immutable state of a transactional ID: its producer and its current transaction. The transitions are
+// pure functions that mirror Kafka's TransactionMetadata. They assert that a transition is legal, so callers
+// must validate the request.
+//
+//   (none), Empty, Complete*     --InitProducerId-------------------->  Empty
+//   Empty, Ongoing, Complete*    --AddPartitionsToTxn---------------->  Ongoing
+//   Ongoing                      --EndTxn (commit)------------------->  PrepareCommit
+//   Ongoing                      --EndTxn (abort), timeout, fencing-->  PrepareAbort
+//   Empty, Complete*             --EndTxn (abort), v5 and later------>  PrepareAbort
+//   PrepareCommit, PrepareAbort  --all markers durable--------------->  CompleteCommit, CompleteAbort
+//
+// Dead and PrepareEpochFence are transient states in Kafka. Moldau never enters them, because it needs only
+// one step to expire an ID or to fence a producer. They are still valid ListTransactions filters.
 import assert from 'node:assert/strict';
 
 /** The immutable set of a transaction's partitions, by topic, in insertion order. */
@@ -31,19 +43,7 @@ export function withPartitions(
   return all;
 }
 
-// The states of a transaction. Their names and their positions in the array match Kafka's names and state
-// IDs.
-//
-//   (none), Empty, Complete*     --InitProducerId-------------------->  Empty
-//   Empty, Ongoing, Complete*    --AddPartitionsToTxn---------------->  Ongoing
-//   Ongoing                      --EndTxn (commit)------------------->  PrepareCommit
-//   Ongoing                      --EndTxn (abort), timeout, fencing-->  PrepareAbort
-//   Empty, Complete*             --EndTxn (abort), v5 and later------>  PrepareAbort
-//   PrepareCommit, PrepareAbort  --all markers durable--------------->  CompleteCommit, CompleteAbort
-//
-// Dead and PrepareEpochFence are transient states in Kafka. Moldau never enters them, because it needs only
-// one step to expire an ID or to fence a producer. They are still valid ListTransactions filters.
-
+/** The states of a transaction. Their names and positions match Kafka's names and state IDs. */
 export const TRANSACTION_STATUSES = [
   'Empty',
   'Ongoing',
@@ -147,9 +147,6 @@ export const isEpochExhausted = (epoch: number): boolean => epoch >= MAX_PRODUCE
 
 /** The highest epoch that a producer can have before its ID is replaced. */
 export const LAST_USABLE_EPOCH: number = MAX_PRODUCER_EPOCH - 1;
-
-// The state transitions of a transaction, as pure functions that mirror Kafka's TransactionMetadata. They
-// assert that a transition is legal. Callers validate the request.
 
 const VALID_PREVIOUS_STATUSES: Readonly<Record<TransactionStatus, readonly TransactionStatus[]>> = {
   Empty: ['Empty', 'CompleteCommit', 'CompleteAbort'],

@@ -321,8 +321,6 @@ async function addOrVerify(
   return buildResults(() => error);
 }
 
-// Handles DescribeTransactions and ListTransactions.
-
 export async function handleDescribeTransactions(
   shards: TransactionShards,
   request: DescribeTransactionsRequest,

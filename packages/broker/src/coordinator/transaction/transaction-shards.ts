@@ -2,8 +2,14 @@
 // Routes each transactional ID to its shard and drives prepared transactions to completion:
 //
 //   Prepare record is durable --> MarkerSender --all markers durable--> write the Complete record
+//
 // If writing the Complete record fails, it is retried after `retryDelayMs` for as long as this broker leads
 // the partition.
+//
+// Invariants:
+// - No request waits longer than its timeout for a transaction to complete.
+// - The first completion wakes all waiters for the transactional ID. Each waiter must then check the state
+//   again.
 import type { Clock, Random } from '@moldau/runtime';
 import { CoordinatorError } from '../runtime/coordinator-error.ts';
 import type { CoordinatorLog } from '../runtime/coordinator-log.ts';
@@ -21,59 +27,6 @@ import {
   type TransactionEnvironment,
   TransactionStateManager,
 } from './transaction-state-manager.ts';
-
-// Lets a request wait for the previous transaction of its transactional ID to complete.
-//
-// If a producer starts a transaction right after a commit, its request arrives a few milliseconds before the
-// markers are durable. Responding with CONCURRENT_TRANSACTIONS would make the producer back off for 20 to 100
-// ms. Instead, the coordinator holds the request and evaluates it again after the transaction completes.
-//
-// Invariants:
-// - No caller waits longer than its timeout.
-// - The first completion wakes all waiters for the ID. Each waiter must then check the state again.
-
-export class CompletionWaiters {
-  readonly #clock: Clock;
-  readonly #waiting = new Map<string, Set<() => void>>();
-
-  constructor(clock: Clock) {
-    this.#clock = clock;
-  }
-
-  /**
-   * Resolves with true if a transaction with this transactional ID completes within `waitMs`, and otherwise
-   * with false.
-   */
-  waitForCompletion(transactionalId: string, waitMs: number): Promise<boolean> {
-    if (waitMs <= 0) return Promise.resolve(false);
-    return new Promise((resolve) => {
-      const waiting = this.#waiting.get(transactionalId) ?? new Set();
-      this.#waiting.set(transactionalId, waiting);
-      const onCompleted = (): void => {
-        timer.cancel();
-        resolve(true);
-      };
-      const timer = this.#clock.setTimer(waitMs, () => {
-        waiting.delete(onCompleted);
-        if (waiting.size === 0) this.#removeIfCurrent(transactionalId, waiting);
-        resolve(false);
-      });
-      waiting.add(onCompleted);
-    });
-  }
-
-  /** Wakes the requests that are waiting for the ID's transaction to complete. */
-  notifyCompleted(transactionalId: string): void {
-    const waiting = this.#waiting.get(transactionalId);
-    if (waiting === undefined) return;
-    this.#waiting.delete(transactionalId);
-    for (const wake of waiting) wake();
-  }
-
-  #removeIfCurrent(transactionalId: string, waiting: Set<() => void>): void {
-    if (this.#waiting.get(transactionalId) === waiting) this.#waiting.delete(transactionalId);
-  }
-}
 
 type TransactionShard = CoordinatorRuntime<TransactionChange, TransactionStateManager>;
 
@@ -271,5 +224,55 @@ export class TransactionShards {
     // `request` appends the Complete record synchronously, so the records of the waiting requests follow it
     // in the log. If the append failed, those requests find the transaction still prepared.
     this.#completions.notifyCompleted(transaction.transactionalId);
+  }
+}
+
+/**
+ * Lets a request wait for the previous transaction of its transactional ID to complete.
+ *
+ * If a producer starts a transaction right after a commit, its request arrives a few milliseconds before the
+ * markers are durable. Responding with CONCURRENT_TRANSACTIONS would make the producer back off for 20 to 100
+ * ms. Instead, the coordinator holds the request and evaluates it again after the transaction completes.
+ */
+export class CompletionWaiters {
+  readonly #clock: Clock;
+  readonly #waiting = new Map<string, Set<() => void>>();
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /**
+   * Resolves with true if a transaction with this transactional ID completes within `waitMs`, and otherwise
+   * with false.
+   */
+  waitForCompletion(transactionalId: string, waitMs: number): Promise<boolean> {
+    if (waitMs <= 0) return Promise.resolve(false);
+    return new Promise((resolve) => {
+      const waiting = this.#waiting.get(transactionalId) ?? new Set();
+      this.#waiting.set(transactionalId, waiting);
+      const onCompleted = (): void => {
+        timer.cancel();
+        resolve(true);
+      };
+      const timer = this.#clock.setTimer(waitMs, () => {
+        waiting.delete(onCompleted);
+        if (waiting.size === 0) this.#removeIfCurrent(transactionalId, waiting);
+        resolve(false);
+      });
+      waiting.add(onCompleted);
+    });
+  }
+
+  /** Wakes the requests that are waiting for the ID's transaction to complete. */
+  notifyCompleted(transactionalId: string): void {
+    const waiting = this.#waiting.get(transactionalId);
+    if (waiting === undefined) return;
+    this.#waiting.delete(transactionalId);
+    for (const wake of waiting) wake();
+  }
+
+  #removeIfCurrent(transactionalId: string, waiting: Set<() => void>): void {
+    if (this.#waiting.get(transactionalId) === waiting) this.#waiting.delete(transactionalId);
   }
 }

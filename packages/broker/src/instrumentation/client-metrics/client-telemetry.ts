@@ -5,6 +5,7 @@
 // - The number of client instances is bounded. At the limit, one instance is evicted from the source address
 //   that has the most instances.
 // - Invalid data in a push fails only that request.
+// - A throttled request does not restart the push interval.
 import { CODEC_NAMES, codecName, CompressionError } from '@moldau/protocol/compression';
 import { ErrorCode } from '@moldau/protocol';
 import type { Clock } from '@moldau/runtime';
@@ -20,82 +21,11 @@ import {
   resolveSubscription,
 } from './subscription.ts';
 
-// The rate limits for one telemetry client instance (KIP-714):
-//
-// - The client is allowed to request its subscription once per push interval. It need not wait if its last
-//   push failed because of a changed subscription or unsupported compression.
-// - The first push after receiving the subscription is accepted at any time. Later pushes are accepted once
-//   per interval.
-// - After a terminating push, the next push is rejected.
-//
-// Invariant: a throttled request does not restart the interval.
-
-/** The metadata of a PushTelemetry request. */
-export interface PushInfo {
-  readonly subscriptionId: number;
-  readonly terminating: boolean;
-  readonly compressionType: number;
-  readonly bytes: number;
-}
-
-export interface PushLimits {
-  /** `telemetry.max.bytes`, which applies to the compressed size. */
-  readonly maxBytes: number;
-  readonly supportsCompression: (type: number) => boolean;
-}
-
 /** After these errors, the client may request its subscription again immediately. */
 const RESUBSCRIBE_ERRORS: ReadonlySet<ErrorCode> = new Set([
   ErrorCode.UNKNOWN_SUBSCRIPTION_ID,
   ErrorCode.UNSUPPORTED_COMPRESSION_TYPE,
 ]);
-
-export class ClientInstance {
-  readonly subscription: ResolvedSubscription;
-  #lastGetMs = -Infinity;
-  #lastPushMs = -Infinity;
-  #lastError: ErrorCode = ErrorCode.NONE;
-  #terminating = false;
-
-  constructor(subscription: ResolvedSubscription) {
-    this.subscription = subscription;
-  }
-
-  /**
-   * Rate-limits a GetTelemetrySubscriptions request. If the request is allowed, records its time and returns
-   * NONE.
-   *
-   * @param nowMs monotonic time
-   */
-  onGetSubscriptions(nowMs: number): ErrorCode {
-    const last = Math.max(this.#lastGetMs, this.#lastPushMs);
-    const due = nowMs - last >= this.subscription.pushIntervalMs;
-    if (!due && !RESUBSCRIBE_ERRORS.has(this.#lastError)) return ErrorCode.THROTTLING_QUOTA_EXCEEDED;
-    this.#lastGetMs = nowMs;
-    this.#lastError = ErrorCode.NONE;
-    return ErrorCode.NONE;
-  }
-
-  /** Validates and rate-limits a PushTelemetry request, and records its outcome for later requests. */
-  onPush(push: PushInfo, nowMs: number, limits: PushLimits): ErrorCode {
-    this.#lastError = this.#pushError(push, nowMs, limits);
-    this.#terminating = push.terminating;
-    return this.#lastError;
-  }
-
-  #pushError(push: PushInfo, nowMs: number, { maxBytes, supportsCompression }: PushLimits): ErrorCode {
-    if (this.#terminating) return ErrorCode.INVALID_REQUEST;
-    // The first push after GetTelemetrySubscriptions may come at any time, because clients delay it by a
-    // random amount.
-    const due =
-      this.#lastGetMs > this.#lastPushMs || nowMs - this.#lastPushMs >= this.subscription.pushIntervalMs;
-    if (due) this.#lastPushMs = nowMs;
-    else if (!push.terminating) return ErrorCode.THROTTLING_QUOTA_EXCEEDED;
-    if (push.subscriptionId !== this.subscription.subscriptionId) return ErrorCode.UNKNOWN_SUBSCRIPTION_ID;
-    if (!supportsCompression(push.compressionType)) return ErrorCode.UNSUPPORTED_COMPRESSION_TYPE;
-    return push.bytes > maxBytes ? ErrorCode.TELEMETRY_TOO_LARGE : ErrorCode.NONE;
-  }
-}
 
 /** Estimated memory used to track one client instance, in bytes. */
 export const INSTANCE_BYTES = 600;
@@ -104,14 +34,6 @@ export const MAX_DECOMPRESSED_PUSH_BYTES = 16 * 1024 * 1024;
 const MAX_POINTS_PER_PUSH = 10_000;
 /** Values become stale this many push intervals after the last push. */
 const STALE_AFTER_INTERVALS = 3;
-
-/**
- * The compression types offered to clients, in Kafka's order of preference. `none` is always accepted and is
- * not listed.
- */
-export const ACCEPTED_COMPRESSION_TYPES: readonly number[] = ['zstd', 'lz4', 'gzip', 'snappy'].map((name) =>
-  (CODEC_NAMES as readonly string[]).indexOf(name),
-);
 
 export interface ClientTelemetryOptions {
   readonly clock: Clock;
@@ -268,3 +190,81 @@ export class ClientTelemetry {
     return entry.instance;
   }
 }
+
+/** The metadata of a PushTelemetry request. */
+export interface PushInfo {
+  readonly subscriptionId: number;
+  readonly terminating: boolean;
+  readonly compressionType: number;
+  readonly bytes: number;
+}
+
+export interface PushLimits {
+  /** `telemetry.max.bytes`, which applies to the compressed size. */
+  readonly maxBytes: number;
+  readonly supportsCompression: (type: number) => boolean;
+}
+
+/**
+ * The rate limits for one telemetry client instance (KIP-714):
+ *
+ * - The client is allowed to request its subscription once per push interval. It need not wait if its last
+ *   push failed because of a changed subscription or unsupported compression.
+ * - The first push after receiving the subscription is accepted at any time. Later pushes are accepted once
+ *   per interval.
+ * - After a terminating push, the next push is rejected.
+ */
+export class ClientInstance {
+  readonly subscription: ResolvedSubscription;
+  #lastGetMs = -Infinity;
+  #lastPushMs = -Infinity;
+  #lastError: ErrorCode = ErrorCode.NONE;
+  #terminating = false;
+
+  constructor(subscription: ResolvedSubscription) {
+    this.subscription = subscription;
+  }
+
+  /**
+   * Rate-limits a GetTelemetrySubscriptions request. If the request is allowed, records its time and returns
+   * NONE.
+   *
+   * @param nowMs monotonic time
+   */
+  onGetSubscriptions(nowMs: number): ErrorCode {
+    const last = Math.max(this.#lastGetMs, this.#lastPushMs);
+    const due = nowMs - last >= this.subscription.pushIntervalMs;
+    if (!due && !RESUBSCRIBE_ERRORS.has(this.#lastError)) return ErrorCode.THROTTLING_QUOTA_EXCEEDED;
+    this.#lastGetMs = nowMs;
+    this.#lastError = ErrorCode.NONE;
+    return ErrorCode.NONE;
+  }
+
+  /** Validates and rate-limits a PushTelemetry request, and records its outcome for later requests. */
+  onPush(push: PushInfo, nowMs: number, limits: PushLimits): ErrorCode {
+    this.#lastError = this.#pushError(push, nowMs, limits);
+    this.#terminating = push.terminating;
+    return this.#lastError;
+  }
+
+  #pushError(push: PushInfo, nowMs: number, { maxBytes, supportsCompression }: PushLimits): ErrorCode {
+    if (this.#terminating) return ErrorCode.INVALID_REQUEST;
+    // The first push after GetTelemetrySubscriptions may come at any time, because clients delay it by a
+    // random amount.
+    const due =
+      this.#lastGetMs > this.#lastPushMs || nowMs - this.#lastPushMs >= this.subscription.pushIntervalMs;
+    if (due) this.#lastPushMs = nowMs;
+    else if (!push.terminating) return ErrorCode.THROTTLING_QUOTA_EXCEEDED;
+    if (push.subscriptionId !== this.subscription.subscriptionId) return ErrorCode.UNKNOWN_SUBSCRIPTION_ID;
+    if (!supportsCompression(push.compressionType)) return ErrorCode.UNSUPPORTED_COMPRESSION_TYPE;
+    return push.bytes > maxBytes ? ErrorCode.TELEMETRY_TOO_LARGE : ErrorCode.NONE;
+  }
+}
+
+/**
+ * The compression types offered to clients, in Kafka's order of preference. `none` is always accepted and is
+ * not listed.
+ */
+export const ACCEPTED_COMPRESSION_TYPES: readonly number[] = ['zstd', 'lz4', 'gzip', 'snappy'].map((name) =>
+  (CODEC_NAMES as readonly string[]).indexOf(name),
+);

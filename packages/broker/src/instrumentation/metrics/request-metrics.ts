@@ -7,6 +7,42 @@ import { Histogram } from '@moldau/metrics';
 import { ApiKey, errorName, Writer } from '@moldau/protocol';
 import type { BrokerCollection } from './catalog.ts';
 
+export class RequestMetrics {
+  /** Indexed by API key. An entry is created by the API's first request. */
+  readonly #apis: (ApiMetrics | undefined)[] = [];
+  readonly #listeners = new Map<string, ListenerMetrics>();
+
+  constructor() {
+    // Alert rules divide by the request rates of these APIs, so their series exist from the start.
+    this.api(ApiKey.Produce);
+    this.api(ApiKey.Fetch);
+  }
+
+  api(apiKey: number): ApiMetrics {
+    return (this.#apis[apiKey] ??= new ApiMetrics());
+  }
+
+  listener(name: string): ListenerMetrics {
+    let metrics = this.#listeners.get(name);
+    if (metrics === undefined) this.#listeners.set(name, (metrics = new ListenerMetrics()));
+    return metrics;
+  }
+
+  collect(out: BrokerCollection): void {
+    for (const [api, apiKey] of Object.entries(ApiKey)) {
+      const metrics = this.#apis[apiKey];
+      if (metrics !== undefined) collectApi(out, api, metrics);
+    }
+    for (const [name, { opened, closed, rejected, authenticationFailures }] of this.#listeners) {
+      out.set('kafka_server_socket_server_metrics_connection_count', opened - closed, name);
+      out.set('kafka_server_socket_server_metrics_connection_creation_total', opened, name);
+      out.set('kafka_server_socket_server_metrics_connection_close_total', closed, name);
+      out.set('moldau_connections_rejected_total', rejected, name);
+      out.set('moldau_authentication_failures_total', authenticationFailures, name);
+    }
+  }
+}
+
 /** A Writer that counts the error codes it encodes, so that no second pass over the response is needed. */
 export class ErrorCountingWriter extends Writer {
   /** The number of occurrences of each error code other than NONE. Undefined if there is none. */
@@ -59,42 +95,6 @@ export class ListenerMetrics {
   /** Connections that were closed immediately because of a limit. They are not included in `opened`. */
   rejected = 0;
   authenticationFailures = 0;
-}
-
-export class RequestMetrics {
-  /** Indexed by API key. An entry is created by the API's first request. */
-  readonly #apis: (ApiMetrics | undefined)[] = [];
-  readonly #listeners = new Map<string, ListenerMetrics>();
-
-  constructor() {
-    // Alert rules divide by the request rates of these APIs, so their series exist from the start.
-    this.api(ApiKey.Produce);
-    this.api(ApiKey.Fetch);
-  }
-
-  api(apiKey: number): ApiMetrics {
-    return (this.#apis[apiKey] ??= new ApiMetrics());
-  }
-
-  listener(name: string): ListenerMetrics {
-    let metrics = this.#listeners.get(name);
-    if (metrics === undefined) this.#listeners.set(name, (metrics = new ListenerMetrics()));
-    return metrics;
-  }
-
-  collect(out: BrokerCollection): void {
-    for (const [api, apiKey] of Object.entries(ApiKey)) {
-      const metrics = this.#apis[apiKey];
-      if (metrics !== undefined) collectApi(out, api, metrics);
-    }
-    for (const [name, { opened, closed, rejected, authenticationFailures }] of this.#listeners) {
-      out.set('kafka_server_socket_server_metrics_connection_count', opened - closed, name);
-      out.set('kafka_server_socket_server_metrics_connection_creation_total', opened, name);
-      out.set('kafka_server_socket_server_metrics_connection_close_total', closed, name);
-      out.set('moldau_connections_rejected_total', rejected, name);
-      out.set('moldau_authentication_failures_total', authenticationFailures, name);
-    }
-  }
 }
 
 function collectApi(out: BrokerCollection, api: string, metrics: ApiMetrics): void {

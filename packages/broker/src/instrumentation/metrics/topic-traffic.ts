@@ -8,32 +8,6 @@ import type { BrokerCollection } from './catalog.ts';
 const isBrokerFailure = (error: ErrorCode): boolean =>
   error === ErrorCode.KAFKA_STORAGE_ERROR || error === ErrorCode.UNKNOWN_SERVER_ERROR;
 
-/** The results of schema validation for one topic. */
-export class SchemaValidationCounts {
-  records = 0;
-  readonly uncheckedBatches = { retry: 0, skip: 0 };
-  /** The monotonic times of the topic's latest log lines. */
-  violationLoggedMs = Number.NEGATIVE_INFINITY;
-  unavailableLoggedMs = Number.NEGATIVE_INFINITY;
-  /** Keyed by part, reason and action, which each have a few fixed values. */
-  readonly #violations = new Map<string, number>();
-
-  addViolations(part: string, reason: string, action: string, count: number): void {
-    const key = `${part} ${reason} ${action}`;
-    this.#violations.set(key, (this.#violations.get(key) ?? 0) + count);
-  }
-
-  collect(out: BrokerCollection, topic: string): void {
-    out.set('moldau_schema_validation_records_total', this.records, topic);
-    for (const [action, count] of Object.entries(this.uncheckedBatches))
-      out.set('moldau_schema_validation_unchecked_batches_total', count, topic, action);
-    for (const [key, count] of this.#violations) {
-      const [part, reason, action] = key.split(' ') as [string, string, string];
-      out.set('moldau_schema_validation_failures_total', count, topic, part, reason, action);
-    }
-  }
-}
-
 export class TopicTraffic {
   bytesIn = 0;
   messagesIn = 0;
@@ -78,5 +52,31 @@ export class TopicTraffic {
     out.set('kafka_server_brokertopicmetrics_totalfetchrequests_total', this.fetchRequests, topic);
     out.set('kafka_server_brokertopicmetrics_failedfetchrequests_total', this.failedFetchRequests, topic);
     this.schemaValidation?.collect(out, topic);
+  }
+}
+
+/** The results of schema validation for one topic. */
+export class SchemaValidationCounts {
+  records = 0;
+  readonly uncheckedBatches = { retry: 0, skip: 0 };
+  /** The monotonic times of the topic's latest log lines. */
+  violationLoggedMs = Number.NEGATIVE_INFINITY;
+  unavailableLoggedMs = Number.NEGATIVE_INFINITY;
+  /** Keyed by part, reason and action, which each have a few fixed values. */
+  readonly #violations = new Map<string, number>();
+
+  addViolations(part: string, reason: string, action: string, count: number): void {
+    const key = `${part} ${reason} ${action}`;
+    this.#violations.set(key, (this.#violations.get(key) ?? 0) + count);
+  }
+
+  collect(out: BrokerCollection, topic: string): void {
+    out.set('moldau_schema_validation_records_total', this.records, topic);
+    for (const [action, count] of Object.entries(this.uncheckedBatches))
+      out.set('moldau_schema_validation_unchecked_batches_total', count, topic, action);
+    for (const [key, count] of this.#violations) {
+      const [part, reason, action] = key.split(' ') as [string, string, string];
+      out.set('moldau_schema_validation_failures_total', count, topic, part, reason, action);
+    }
   }
 }

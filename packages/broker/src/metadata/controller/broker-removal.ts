@@ -4,9 +4,21 @@
 // replica moves no data. The substitute comes from the rack with the fewest replicas of the partition. Within
 // that rack, it is the broker with the fewest replicas overall.
 //
-// Invariants of `replaceReplicas`:
-// - Leaders and leader epochs do not change.
-// - The replication factor does not change. Without a substitute, the absent broker stays in the list.
+// UnregisterBroker permanently removes a stopped broker:
+//
+// - A running broker is rejected, because it would register again immediately.
+// - A stopped broker's configs are deleted, and running brokers replace it in replica lists. If no broker can
+//   replace it, the replication factor shrinks, but a partition never loses its only replica.
+// - A broker that the metadata does not mention gets BROKER_ID_NOT_REGISTERED.
+//
+// A stopped broker leaves the live broker list automatically (`planMembershipChange`). Its configs remain
+// until it is unregistered. It stays in replica lists until it is unregistered or replaced (see
+// replica-healer.ts).
+//
+// Invariants:
+// - `replaceReplicas` changes no leader and no leader epoch.
+// - `replaceReplicas` keeps the replication factor. Without a substitute, the absent broker stays in the
+//   list.
 import { ErrorCode } from '@moldau/protocol';
 import { errorOutcome, type Outcome, SUCCESS } from '../../config/outcome.ts';
 import { applyChanges } from '../../metadata-image/apply-change.ts';
@@ -59,17 +71,6 @@ export function replaceReplicas(image: MetadataImage, departed: ReadonlySet<numb
   }
   return changes;
 }
-
-// Validates UnregisterBroker requests, which permanently remove a stopped broker.
-//
-// - A running broker is rejected, because it would register again immediately.
-// - A stopped broker's configs are deleted, and running brokers replace it in replica lists. If no broker can
-//   replace it, the replication factor shrinks, but a partition never loses its only replica.
-// - A broker that the metadata does not mention gets BROKER_ID_NOT_REGISTERED.
-//
-// A stopped broker leaves the live broker list automatically (`planMembershipChange`). Its configs remain
-// until it is unregistered. It stays in replica lists until it is unregistered or replaced (see
-// replica-healer.ts).
 
 /**
  * Returns the changes and the response for an UnregisterBroker request, for use in `MetadataStore.propose`.

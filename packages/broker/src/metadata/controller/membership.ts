@@ -13,20 +13,60 @@
 //
 // Only new brokers trigger balancing. A placement chosen by an administrator is kept as long as the brokers
 // do not change.
-// Invariant: the leader epoch increases when the leader changes, and also when the leader's broker ID returns
-// after being absent. This fences in-flight writes from the broker's previous process.
-import type { MetadataChange } from '../../metadata-image/change.ts';
-import type { BrokerImage, MetadataImage, PartitionImage } from '../../metadata-image/image.ts';
-import { chooseReplicas, interleaveRacks } from './replica-placement.ts';
-
-// Tracks how many partitions each broker leads, and moves leadership so that new brokers reach the target
-// count. For example:
+//
+// For example, when broker C joins:
 //
 //   loads        A 6  B 6  C 0 (new)        target: 12 / 3 = 4
 //   transfers    A gives 2, B gives 2, C takes 4
 //
-// Moves that spread a topic's leaders more evenly are made first.
-// Invariant: no more partitions move than the balancing requires.
+// Invariants:
+// - The leader epoch increases when the leader changes, and also when the leader's broker ID returns after
+//   being absent. This fences in-flight writes from the broker's previous process.
+// - No more partitions move than the balancing requires.
+import type { MetadataChange } from '../../metadata-image/change.ts';
+import type { BrokerImage, MetadataImage, PartitionImage } from '../../metadata-image/image.ts';
+import { chooseReplicas, interleaveRacks } from './replica-placement.ts';
+
+/**
+ * Balancing makes one pass per threshold. A pass moves a partition only if the source broker leads at least
+ * `threshold` more partitions of that topic than the destination broker does.
+ */
+const IMBALANCE_THRESHOLDS = [2, 1, -Infinity];
+
+export interface MembershipChangeOptions {
+  /**
+   * Whether to rebalance leadership (`auto.leader.rebalance.enable`). If true, a preferred leader that is
+   * below the target count regains leadership when it comes back, and `newcomers` are brought to the target
+   * count. Default: true.
+   */
+  readonly rebalance?: boolean;
+  /** The brokers to bring to the target count. Default: the brokers that are not yet in the image. */
+  readonly newcomers?: readonly number[];
+}
+
+/**
+ * Returns the changes that make `brokers` the live brokers of the image and reassign leadership accordingly.
+ */
+export function planMembershipChange(
+  image: MetadataImage,
+  brokers: readonly BrokerImage[],
+  options: MembershipChangeOptions = {},
+): MetadataChange[] {
+  const changes: MetadataChange[] = [{ kind: 'brokers-set', brokers }];
+  // With no live broker, keep the recorded leaders. They are replaced when the next broker starts.
+  if (brokers.length === 0) return changes;
+  const assignments = assignLeaders(image, brokers, options);
+  const liveIds = new Set(brokers.map(({ id }) => id));
+  for (const { topic, index, before, leader, replicas } of assignments) {
+    const sameLeader = leader === before.leader && image.brokers.has(leader);
+    const leaderEpoch = before.leaderEpoch + (sameLeader ? 0 : 1);
+    const state = { leader, leaderEpoch, replicas, isr: replicas.filter((id) => liveIds.has(id)) };
+    if (!sameState(state, before)) {
+      changes.push({ kind: 'partition-changed', topic, partition: index, state });
+    }
+  }
+  return changes;
+}
 
 /** A partition whose leader is being determined. */
 interface LeaderAssignment {
@@ -37,18 +77,16 @@ interface LeaderAssignment {
   replicas: readonly number[];
 }
 
-/**
- * Balancing makes one pass per threshold. A pass moves a partition only if the source broker leads at least
- * `threshold` more partitions of that topic than the destination broker does.
- */
-const IMBALANCE_THRESHOLDS = [2, 1, -Infinity];
-
 /** The number of partition leaderships that each broker hands over (`gives`) or receives (`takes`). */
 interface Transfers {
   readonly gives: Map<number, number>;
   readonly takes: Map<number, number>;
 }
 
+/**
+ * Tracks how many partitions each broker leads, and moves leadership so that new brokers reach the target
+ * count. Moves that spread a topic's leaders more evenly are made first.
+ */
 class LeaderBalancer {
   readonly #racks: ReadonlyMap<number, string | null>;
   readonly #loads: Map<number, number>;
@@ -196,41 +234,6 @@ function decrement(counts: Map<number, number>, id: number): void {
   const left = (counts.get(id) as number) - 1;
   if (left === 0) counts.delete(id);
   else counts.set(id, left);
-}
-
-export interface MembershipChangeOptions {
-  /**
-   * Whether to rebalance leadership (`auto.leader.rebalance.enable`). If true, a preferred leader that is
-   * below the target count regains leadership when it comes back, and `newcomers` are brought to the target
-   * count. Default: true.
-   */
-  readonly rebalance?: boolean;
-  /** The brokers to bring to the target count. Default: the brokers that are not yet in the image. */
-  readonly newcomers?: readonly number[];
-}
-
-/**
- * Returns the changes that make `brokers` the live brokers of the image and reassign leadership accordingly.
- */
-export function planMembershipChange(
-  image: MetadataImage,
-  brokers: readonly BrokerImage[],
-  options: MembershipChangeOptions = {},
-): MetadataChange[] {
-  const changes: MetadataChange[] = [{ kind: 'brokers-set', brokers }];
-  // With no live broker, keep the recorded leaders. They are replaced when the next broker starts.
-  if (brokers.length === 0) return changes;
-  const assignments = assignLeaders(image, brokers, options);
-  const liveIds = new Set(brokers.map(({ id }) => id));
-  for (const { topic, index, before, leader, replicas } of assignments) {
-    const sameLeader = leader === before.leader && image.brokers.has(leader);
-    const leaderEpoch = before.leaderEpoch + (sameLeader ? 0 : 1);
-    const state = { leader, leaderEpoch, replicas, isr: replicas.filter((id) => liveIds.has(id)) };
-    if (!sameState(state, before)) {
-      changes.push({ kind: 'partition-changed', topic, partition: index, state });
-    }
-  }
-  return changes;
 }
 
 function assignLeaders(

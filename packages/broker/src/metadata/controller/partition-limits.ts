@@ -7,17 +7,6 @@ import { errorOutcome, type Outcome } from '../../config/outcome.ts';
 import type { MetadataImage } from '../../metadata-image/image.ts';
 import { INTERNAL_TOPICS } from '../../config/internal-topics.ts';
 
-/** Returns an error if one request asks for too many partitions. */
-export function checkPartitionsPerRequest(requested: number, config: BrokerConfig): Outcome | undefined {
-  const limit = config.maxPartitionsPerRequest;
-  return requested <= limit
-    ? undefined
-    : errorOutcome(
-        ErrorCode.POLICY_VIOLATION,
-        `Excessively large number of partitions per request. (${requested}; moldau.max.partitions.per.request is ${limit}.)`,
-      );
-}
-
 /** Checks the partitions that one request adds against the per-request and cluster-wide limits. */
 export class PartitionLimits {
   readonly #config: BrokerConfig;
@@ -55,4 +44,15 @@ export class PartitionLimits {
   add(count: number): void {
     this.#partitions += count;
   }
+}
+
+/** Returns an error if one request asks for too many partitions. */
+export function checkPartitionsPerRequest(requested: number, config: BrokerConfig): Outcome | undefined {
+  const limit = config.maxPartitionsPerRequest;
+  return requested <= limit
+    ? undefined
+    : errorOutcome(
+        ErrorCode.POLICY_VIOLATION,
+        `Excessively large number of partitions per request. (${requested}; moldau.max.partitions.per.request is ${limit}.)`,
+      );
 }

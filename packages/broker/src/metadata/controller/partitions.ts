@@ -3,6 +3,16 @@
 //
 // Replicas share their storage, so an unclean election never loses data. An unclean election is needed only
 // for a partition without a leader.
+//
+// New replicas are in sync immediately. A reassignment completes as soon as it is committed, so it can never
+// be cancelled.
+//
+//   replicas 0 1, leader 0   -- to 1 2 -->   replicas 1 2, leader 1, new leader epoch
+//                            -- to 2 0 -->   replicas 2 0, leader 0 until ElectLeaders makes 2 the leader
+//
+// Invariants:
+// - As in Kafka, a reassignment keeps the leader if it is among the new replicas.
+// - As in Kafka, a reassignment increases the leader epoch if the leader changes or any replica is removed.
 import { ErrorCode, errorMessage } from '@moldau/protocol';
 import { errorOutcome, type Outcome, SUCCESS } from '../../config/outcome.ts';
 import type { MetadataChange } from '../../metadata-image/change.ts';
@@ -96,15 +106,6 @@ function elect(
 function toOutcome(code: ErrorCode): Outcome {
   return errorOutcome(code, errorMessage(code));
 }
-
-// Validates AlterPartitionReassignments requests (KIP-455). Brokers share their storage, so new replicas are
-// in sync immediately. A reassignment completes as soon as it is committed, so it can never be cancelled.
-//
-//   replicas 0 1, leader 0   -- to 1 2 -->   replicas 1 2, leader 1, new leader epoch
-//                            -- to 2 0 -->   replicas 2 0, leader 0 until ElectLeaders makes 2 the leader
-// Invariants, as in Kafka:
-// - The leader stays if it is among the new replicas.
-// - The leader epoch increases if the leader changes or any replica is removed.
 
 export interface ReassignmentRequest {
   /** If false, the replication factor must not change (KIP-860). */

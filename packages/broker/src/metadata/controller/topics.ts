@@ -316,9 +316,6 @@ class TopicCreation {
   }
 }
 
-// Validates CreatePartitions requests. The partition count can only grow, because removing a partition would
-// lose its records and remap keys.
-
 /** One topic of the request. */
 export interface PartitionsToAdd {
   readonly name: string;
@@ -342,6 +339,8 @@ export interface AddedPartitions extends Outcome {
 /**
  * Returns the changes and the results for a CreatePartitions request, for use in `MetadataStore.propose`.
  * Results are in request order.
+ *
+ * The partition count can only grow, because removing a partition would lose its records and remap keys.
  */
 export function addPartitions(
   image: MetadataImage,
@@ -440,9 +439,6 @@ export function countAddedPartitions(
   );
 }
 
-// Validates DeleteTopics requests, by name or by id (KIP-516). Error codes and messages match Kafka's. Unlike
-// Kafka, Moldau does not allow deleting internal topics, because they hold group and transaction state.
-
 /** One topic of the request. Exactly one of the two fields must be non-null. */
 export interface TopicToDelete {
   readonly name: string | null;
@@ -458,6 +454,9 @@ export interface DeletedTopic extends Outcome {
 /**
  * Returns the changes and the results for a DeleteTopics request, for use in `MetadataStore.propose`. Results
  * are in request order. Each deleted partition is charged to `quota`, if there is one.
+ *
+ * A request identifies a topic by name or by ID (KIP-516). Unlike Kafka, Moldau does not allow deleting
+ * internal topics, because they hold group and transaction state.
  */
 export function deleteTopics(
   image: MetadataImage,

@@ -31,6 +31,39 @@ import {
 const FILE_NAME_PATTERN = /^(\d{20})\.metadata$/;
 const TEMP_SUFFIX = '.new';
 
+/**
+ * Creates a file that starts with a snapshot of `image`. Writes and syncs a temporary file, renames that file
+ * and syncs the directory.
+ * @param beforeRename called just before the rename. If a failure occurs after this call, it is unknown
+ *   whether a restart will find the old file or the new one.
+ */
+export async function createMetadataFile(
+  disk: Disk,
+  directory: string,
+  image: MetadataImage,
+  beforeRename?: () => void,
+): Promise<{ file: DiskFile; end: number }> {
+  const path = `${directory}/${metadataFileName(image.version)}`;
+  const tempPath = `${path}${TEMP_SUFFIX}`;
+  await disk.remove(tempPath);
+  let end: number;
+  // Only the owner may read the file, because the metadata contains SCRAM credentials and password configs.
+  const tempFile = await disk.open(tempPath, { mode: 'create', ownerOnly: true });
+  try {
+    end = await writeSnapshot(tempFile, image);
+    await tempFile.close();
+  } catch (error) {
+    await tempFile.close().catch(() => undefined);
+    await disk.remove(tempPath).catch(() => undefined);
+    throw error;
+  }
+  beforeRename?.();
+  await disk.rename(tempPath, path);
+  await disk.syncDirectory(directory);
+  const file = await disk.open(path, { mode: 'write' });
+  return { file, end };
+}
+
 /** A file is named after the version of its snapshot, so names sort by age. */
 function metadataFileName(version: number): string {
   return `${String(version).padStart(20, '0')}.metadata`;
@@ -179,39 +212,6 @@ function readChanges(
  */
 export function encodeChanges(changes: readonly string[], sequence: number): Uint8Array {
   return encodeFrame('changes', sequence, Buffer.from(`[${changes.join(',')}]`));
-}
-
-/**
- * Creates a file that starts with a snapshot of `image`. Writes and syncs a temporary file, renames that file
- * and syncs the directory.
- * @param beforeRename called just before the rename. If a failure occurs after this call, it is unknown
- *   whether a restart will find the old file or the new one.
- */
-export async function createMetadataFile(
-  disk: Disk,
-  directory: string,
-  image: MetadataImage,
-  beforeRename?: () => void,
-): Promise<{ file: DiskFile; end: number }> {
-  const path = `${directory}/${metadataFileName(image.version)}`;
-  const tempPath = `${path}${TEMP_SUFFIX}`;
-  await disk.remove(tempPath);
-  let end: number;
-  // Only the owner may read the file, because the metadata contains SCRAM credentials and password configs.
-  const tempFile = await disk.open(tempPath, { mode: 'create', ownerOnly: true });
-  try {
-    end = await writeSnapshot(tempFile, image);
-    await tempFile.close();
-  } catch (error) {
-    await tempFile.close().catch(() => undefined);
-    await disk.remove(tempPath).catch(() => undefined);
-    throw error;
-  }
-  beforeRename?.();
-  await disk.rename(tempPath, path);
-  await disk.syncDirectory(directory);
-  const file = await disk.open(path, { mode: 'write' });
-  return { file, end };
 }
 
 /**

@@ -14,28 +14,6 @@
 import type { Clock } from '@moldau/runtime';
 import type { DisconnectedSession, ProbeResult } from './sessions.ts';
 
-/** Tracks how long a series of events has continued without a gap. */
-class UnbrokenSeries {
-  readonly #maxGapMs: number;
-  #startedAt = 0;
-  #lastAt = -Infinity;
-
-  constructor(maxGapMs: number) {
-    this.#maxGapMs = maxGapMs;
-  }
-
-  /** Records an event. Returns the duration of the series so far, in ms. */
-  extend(now: number): number {
-    if (now - this.#lastAt > this.#maxGapMs) this.#startedAt = now;
-    this.#lastAt = now;
-    return now - this.#startedAt;
-  }
-
-  interrupt(): void {
-    this.#lastAt = -Infinity;
-  }
-}
-
 interface Suspect {
   readonly renewals: number;
   /** When the session's reconnect period ends, in monotonic time. */
@@ -85,5 +63,27 @@ export class FailureDetector {
     this.#suspects = suspects;
     if (!isSteady || disconnected.length > sessionCount / 2) return [];
     return disconnected.filter(({ id }) => suspects.get(id)!.deadline <= now);
+  }
+}
+
+/** Tracks how long a series of events has continued without a gap. */
+class UnbrokenSeries {
+  readonly #maxGapMs: number;
+  #startedAt = 0;
+  #lastAt = -Infinity;
+
+  constructor(maxGapMs: number) {
+    this.#maxGapMs = maxGapMs;
+  }
+
+  /** Records an event. Returns the duration of the series so far, in ms. */
+  extend(now: number): number {
+    if (now - this.#lastAt > this.#maxGapMs) this.#startedAt = now;
+    this.#lastAt = now;
+    return now - this.#startedAt;
+  }
+
+  interrupt(): void {
+    this.#lastAt = -Infinity;
   }
 }

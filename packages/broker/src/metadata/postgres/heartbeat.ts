@@ -31,35 +31,6 @@ const PROBES_PER_RECONNECT_PERIOD = 3;
 /** The longest wait in `waitForConfirmation`. It covers a slow commit or a reconnect, but not an outage. */
 const CONFIRMATION_WAIT_MS = 2000;
 
-/** Logs once when lease renewal starts to fail, and once when it works again. */
-class LeaseOutageLogger {
-  readonly #options: Pick<ClusterOptions, 'clock' | 'logger'>;
-  /** When the outage began, in monotonic time. */
-  #since: number | undefined;
-
-  constructor(options: Pick<ClusterOptions, 'clock' | 'logger'>) {
-    this.#options = options;
-  }
-
-  onFailure(error: unknown): void {
-    if (this.#since !== undefined) return;
-    const { clock, logger } = this.#options;
-    this.#since = clock.monotonic();
-    logger.error(
-      { event: 'cluster.lease_renewal_failed', err: error },
-      'lease renewal in PostgreSQL failed, will retry',
-    );
-  }
-
-  onSuccess(): void {
-    if (this.#since === undefined) return;
-    const { clock, logger } = this.#options;
-    const ms = Math.round(clock.monotonic() - this.#since);
-    this.#since = undefined;
-    logger.info({ event: 'cluster.lease_renewed', ms }, 'lease renewal works again');
-  }
-}
-
 export interface HeartbeatDeps {
   readonly connection: SessionConnection;
   /** The name of the database, for messages. */
@@ -272,5 +243,34 @@ export class Heartbeat {
     if (unreachable === this.#unreachable) return;
     this.#unreachable = unreachable;
     this.onUnreachable(unreachable);
+  }
+}
+
+/** Logs once when lease renewal starts to fail, and once when it works again. */
+class LeaseOutageLogger {
+  readonly #options: Pick<ClusterOptions, 'clock' | 'logger'>;
+  /** When the outage began, in monotonic time. */
+  #since: number | undefined;
+
+  constructor(options: Pick<ClusterOptions, 'clock' | 'logger'>) {
+    this.#options = options;
+  }
+
+  onFailure(error: unknown): void {
+    if (this.#since !== undefined) return;
+    const { clock, logger } = this.#options;
+    this.#since = clock.monotonic();
+    logger.error(
+      { event: 'cluster.lease_renewal_failed', err: error },
+      'lease renewal in PostgreSQL failed, will retry',
+    );
+  }
+
+  onSuccess(): void {
+    if (this.#since === undefined) return;
+    const { clock, logger } = this.#options;
+    const ms = Math.round(clock.monotonic() - this.#since);
+    this.#since = undefined;
+    logger.info({ event: 'cluster.lease_renewed', ms }, 'lease renewal works again');
   }
 }

@@ -1,4 +1,5 @@
 // The SQL for the metadata tables, which form an append-only chain:
+//
 //   metadata_snapshot        changes                                          metadata (one row)
 //   [version 40] <----- [41..43 | id b, after a] <----- [44 | id c, after b] <----- version 44, id c
 //
@@ -6,25 +7,17 @@
 // it expects, and does nothing if the head has moved. All processes therefore share one history, and every
 // change was validated against all earlier ones.
 //
+// The `partitions` table holds each partition's leader epoch next to its offsets, so that a commit from a
+// stale leader can be rejected.
+//
 // Invariants:
 // - One statement moves the head, inserts the changes and updates the partitions' leader epochs.
 // - Rows are always locked in this table order: `metadata`, `writers`, `partitions`. Within a table, they are
 //   locked by ascending ID.
-import type { Queries, Statement } from '../../storage/postgres/database.ts';
-import type { MetadataImage, TopicImage } from '../../metadata-image/image.ts';
-
-// Computes the updates to the `partitions` table for a metadata change. That table holds each partition's
-// leader epoch next to its offsets, so that a commit from a stale leader can be rejected.
-//
-// Invariants:
 // - A partition row has the same leader epoch as the metadata image.
 // - Deleting a partition raises its leader epoch, which fences its last leader.
-
-interface PartitionRow {
-  readonly topicId: string;
-  readonly partition: number;
-  readonly epoch: number;
-}
+import type { Queries, Statement } from '../../storage/postgres/database.ts';
+import type { MetadataImage, TopicImage } from '../../metadata-image/image.ts';
 
 export interface PartitionRows {
   readonly added: readonly PartitionRow[];
@@ -32,50 +25,11 @@ export interface PartitionRows {
   readonly deleted: readonly PartitionRow[];
 }
 
-/**
- * Returns the rows to add, the rows whose leader epoch is raised and the rows to mark as deleted.
- * @param topics the names of the topics that differ between `before` and `next`
- */
-export function diffPartitionRows(
-  before: MetadataImage,
-  next: MetadataImage,
-  topics: Iterable<string>,
-): PartitionRows {
-  const rows = { added: [] as PartitionRow[], raised: [] as PartitionRow[], deleted: [] as PartitionRow[] };
-  for (const name of topics) {
-    const oldTopic = before.topics.get(name);
-    const newTopic = next.topics.get(name);
-    const isSameTopic = oldTopic?.id === newTopic?.id;
-    if (oldTopic !== undefined && !isSameTopic) addAll(rows.deleted, oldTopic, 0, 1);
-    if (newTopic !== undefined)
-      addAll(rows.added, newTopic, isSameTopic ? (oldTopic as TopicImage).partitions.length : 0, 0);
-    if (oldTopic !== undefined && newTopic !== undefined && isSameTopic)
-      addRaised(rows.raised, oldTopic, newTopic);
-  }
-  return rows;
-}
-
-function addAll(rows: PartitionRow[], topic: TopicImage, from: number, epochIncrement: 0 | 1): void {
-  for (let partition = from; partition < topic.partitions.length; partition++) {
-    const epoch = (topic.partitions[partition]?.leaderEpoch ?? 0) + epochIncrement;
-    rows.push({ topicId: topic.id, partition, epoch });
-  }
-}
-
-function addRaised(rows: PartitionRow[], oldTopic: TopicImage, newTopic: TopicImage): void {
-  for (const [partition, { leaderEpoch }] of oldTopic.partitions.entries()) {
-    const epoch = newTopic.partitions[partition]?.leaderEpoch ?? leaderEpoch;
-    if (epoch !== leaderEpoch) rows.push({ topicId: newTopic.id, partition, epoch });
-  }
-}
-
 /** A position in the chain. */
 export interface ChainPosition {
   readonly version: number;
   readonly id: string;
 }
-
-export const CHAIN_START: ChainPosition = { version: 0, id: '' };
 
 /** The total size of the changes since the last snapshot, and the size of that snapshot, in characters. */
 export interface MetadataSizes {
@@ -230,6 +184,51 @@ export async function append(
   ]);
   return sizes;
 }
+
+interface PartitionRow {
+  readonly topicId: string;
+  readonly partition: number;
+  readonly epoch: number;
+}
+
+/**
+ * Returns the rows to add, the rows whose leader epoch is raised and the rows to mark as deleted.
+ * @param topics the names of the topics that differ between `before` and `next`
+ */
+export function diffPartitionRows(
+  before: MetadataImage,
+  next: MetadataImage,
+  topics: Iterable<string>,
+): PartitionRows {
+  const rows = { added: [] as PartitionRow[], raised: [] as PartitionRow[], deleted: [] as PartitionRow[] };
+  for (const name of topics) {
+    const oldTopic = before.topics.get(name);
+    const newTopic = next.topics.get(name);
+    const isSameTopic = oldTopic?.id === newTopic?.id;
+    if (oldTopic !== undefined && !isSameTopic) addAll(rows.deleted, oldTopic, 0, 1);
+    if (newTopic !== undefined)
+      addAll(rows.added, newTopic, isSameTopic ? (oldTopic as TopicImage).partitions.length : 0, 0);
+    if (oldTopic !== undefined && newTopic !== undefined && isSameTopic)
+      addRaised(rows.raised, oldTopic, newTopic);
+  }
+  return rows;
+}
+
+function addAll(rows: PartitionRow[], topic: TopicImage, from: number, epochIncrement: 0 | 1): void {
+  for (let partition = from; partition < topic.partitions.length; partition++) {
+    const epoch = (topic.partitions[partition]?.leaderEpoch ?? 0) + epochIncrement;
+    rows.push({ topicId: topic.id, partition, epoch });
+  }
+}
+
+function addRaised(rows: PartitionRow[], oldTopic: TopicImage, newTopic: TopicImage): void {
+  for (const [partition, { leaderEpoch }] of oldTopic.partitions.entries()) {
+    const epoch = newTopic.partitions[partition]?.leaderEpoch ?? leaderEpoch;
+    if (epoch !== leaderEpoch) rows.push({ topicId: newTopic.id, partition, epoch });
+  }
+}
+
+export const CHAIN_START: ChainPosition = { version: 0, id: '' };
 
 function toColumns(rows: readonly PartitionRow[]): [string[], number[], number[]] {
   return [

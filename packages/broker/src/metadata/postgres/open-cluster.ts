@@ -1,5 +1,18 @@
 // Opens a process's cluster membership. Checks that PostgreSQL is configured safely, that the data directory
 // belongs to this cluster and that no committed data is missing. Then acquires the broker IDs.
+//
+// `cluster.json` in the data directory records this process's identity in the cluster:
+//
+// - `cluster`: the cluster ID. The directory cannot be used with another cluster.
+// - `folder`: the directory's own ID, which lets the cluster assign the same broker IDs after a restart.
+// - `seen`: the latest metadata version that the process has seen.
+// - `session`: the ID of the process's row in the `sessions` table, with a recent count of its lease
+//   renewals.
+//
+// If PostgreSQL has an older metadata version or a lower renewal count, it has lost committed data.
+//
+// Invariants:
+// - The directory ID is durable before it is sent to the cluster.
 import { hostname } from 'node:os';
 import {
   type Disk,
@@ -17,64 +30,6 @@ import { type ChainPosition, containsPosition } from './metadata-tables.ts';
 import { openPostgresMetadataStore, type PostgresMetadataStore } from './postgres-metadata-store.ts';
 import { checkServer } from './server-monitor.ts';
 import { type KnownSession, wasRolledBack } from './sessions.ts';
-
-// `cluster.json` in the data directory, which records this process's identity in the cluster:
-//
-// - `cluster`: the cluster ID. The directory cannot be used with another cluster.
-// - `folder`: the directory's own ID, which lets the cluster assign the same broker IDs after a restart.
-// - `seen`: the latest metadata version that the process has seen.
-// - `session`: the ID of the process's row in the `sessions` table, with a recent count of its lease
-//   renewals.
-//
-// If PostgreSQL has an older metadata version or a lower renewal count, it has lost committed data.
-//
-// Invariant: the directory ID is durable before it is sent to the cluster.
-
-interface DirectoryIdentity {
-  /** The cluster id, or '' before the directory has joined a cluster. */
-  readonly cluster: string;
-  /** The data directory's ID (not its path). */
-  readonly folder: string;
-  readonly seen: ChainPosition;
-  readonly session?: KnownSession | undefined;
-  /**
-   * The generation number of the latest disaster recovery (`moldau cluster takeover`) at the time that `seen`
-   * was written. Absent in files from earlier releases.
-   */
-  readonly takeover?: number;
-}
-
-class IdentityFile {
-  readonly #disk: Disk;
-  readonly #directory: string;
-
-  constructor(disk: Disk, directory: string) {
-    this.#disk = disk;
-    this.#directory = directory;
-  }
-
-  get path(): string {
-    return `${this.#directory}/cluster.json`;
-  }
-
-  /**
-   * Reads the identity, or creates a new one.
-   * @throws DiskError, SyntaxError (rejects)
-   */
-  async read(random: Random): Promise<DirectoryIdentity> {
-    await makeDurableDirectory(this.#disk, this.#directory);
-    const bytes = await readFileIfExists(this.#disk, this.path);
-    if (bytes !== undefined) return JSON.parse(Buffer.from(bytes).toString()) as DirectoryIdentity;
-    const identity = { cluster: '', folder: newUuid(random), seen: { version: 0, id: '' } };
-    await this.write(identity);
-    return identity;
-  }
-
-  async write(identity: DirectoryIdentity): Promise<void> {
-    await replaceFileAtomically(this.#disk, this.path, Buffer.from(`${JSON.stringify(identity)}\n`));
-    await this.#disk.syncDirectory(this.#directory);
-  }
-}
 
 /**
  * How often the lease renewal count is saved to `cluster.json`, in ms. If PostgreSQL is restored from a
@@ -120,6 +75,52 @@ export async function openCluster(options: ClusterOptions): Promise<Cluster> {
   } catch (error) {
     await metadata.close();
     throw error;
+  }
+}
+
+interface DirectoryIdentity {
+  /** The cluster id, or '' before the directory has joined a cluster. */
+  readonly cluster: string;
+  /** The data directory's ID (not its path). */
+  readonly folder: string;
+  readonly seen: ChainPosition;
+  readonly session?: KnownSession | undefined;
+  /**
+   * The generation number of the latest disaster recovery (`moldau cluster takeover`) at the time that `seen`
+   * was written. Absent in files from earlier releases.
+   */
+  readonly takeover?: number;
+}
+
+class IdentityFile {
+  readonly #disk: Disk;
+  readonly #directory: string;
+
+  constructor(disk: Disk, directory: string) {
+    this.#disk = disk;
+    this.#directory = directory;
+  }
+
+  get path(): string {
+    return `${this.#directory}/cluster.json`;
+  }
+
+  /**
+   * Reads the identity, or creates a new one.
+   * @throws DiskError, SyntaxError (rejects)
+   */
+  async read(random: Random): Promise<DirectoryIdentity> {
+    await makeDurableDirectory(this.#disk, this.#directory);
+    const bytes = await readFileIfExists(this.#disk, this.path);
+    if (bytes !== undefined) return JSON.parse(Buffer.from(bytes).toString()) as DirectoryIdentity;
+    const identity = { cluster: '', folder: newUuid(random), seen: { version: 0, id: '' } };
+    await this.write(identity);
+    return identity;
+  }
+
+  async write(identity: DirectoryIdentity): Promise<void> {
+    await replaceFileAtomically(this.#disk, this.path, Buffer.from(`${JSON.stringify(identity)}\n`));
+    await this.#disk.syncDirectory(this.#directory);
   }
 }
 

@@ -61,21 +61,6 @@ import {
   type StoredChanges,
 } from './metadata-tables.ts';
 
-/**
- * Returns the topics that differ between two images. Needed after catching up from a snapshot, when the
- * individual changes are not available.
- */
-function diffTopics(before: MetadataImage, next: MetadataImage): ReadonlySet<string> {
-  const names = new Set([...before.topics.keys(), ...next.topics.keys()]);
-  for (const name of names) {
-    const same =
-      isDeepStrictEqual(before.topics.get(name), next.topics.get(name)) &&
-      isDeepStrictEqual(before.topicConfigs.get(name), next.topicConfigs.get(name));
-    if (same) names.delete(name);
-  }
-  return names;
-}
-
 export interface PostgresMetadataStoreOptions {
   /** The cluster's database. Its schema must already be migrated. */
   readonly database: Database;
@@ -131,33 +116,6 @@ const RETRY_MS = 200;
  * reveals whether the first attempt was committed.
  */
 const APPEND_TIMEOUT_MS = 4000;
-
-/**
- * Opens the store and reads the current metadata.
- * @throws DatabaseError, MetadataError (rejects)
- */
-export async function openPostgresMetadataStore(
-  options: PostgresMetadataStoreOptions,
-): Promise<PostgresMetadataStore> {
-  const { database } = options;
-  let snapshot = await tables.readSnapshot(database);
-  if (snapshot === undefined) {
-    // Store the empty image as the first snapshot, so that all processes start from the same image.
-    // `emptyImage()` can differ between releases.
-    await tables.writeSnapshot(database, tables.CHAIN_START, encodeStoredSnapshot(emptyImage(), options));
-    snapshot = await tables.readSnapshot(database);
-  }
-  assert(snapshot !== undefined, 'the metadata snapshot is missing');
-  const store = new PostgresMetadataStore(options, snapshot, decodeStoredSnapshot(snapshot.image, options));
-  await store.start();
-  const configs = options.cipher === undefined ? [] : undecryptedConfigs(store.image);
-  if (configs.length > 0)
-    options.logger.error(
-      { event: 'config.decryption_failed', configs, keyObject: CONFIG_KEY_OBJECT },
-      'dynamic configs cannot be decrypted, restore the key object in the bucket or set them again',
-    );
-  return store;
-}
 
 export class PostgresMetadataStore implements MetadataStore {
   readonly #options: PostgresMetadataStoreOptions;
@@ -475,6 +433,48 @@ export class PostgresMetadataStore implements MetadataStore {
     this.#options.onFatal(this.#fatalError);
     return this.#fatalError;
   }
+}
+
+/**
+ * Returns the topics that differ between two images. Needed after catching up from a snapshot, when the
+ * individual changes are not available.
+ */
+function diffTopics(before: MetadataImage, next: MetadataImage): ReadonlySet<string> {
+  const names = new Set([...before.topics.keys(), ...next.topics.keys()]);
+  for (const name of names) {
+    const same =
+      isDeepStrictEqual(before.topics.get(name), next.topics.get(name)) &&
+      isDeepStrictEqual(before.topicConfigs.get(name), next.topicConfigs.get(name));
+    if (same) names.delete(name);
+  }
+  return names;
+}
+
+/**
+ * Opens the store and reads the current metadata.
+ * @throws DatabaseError, MetadataError (rejects)
+ */
+export async function openPostgresMetadataStore(
+  options: PostgresMetadataStoreOptions,
+): Promise<PostgresMetadataStore> {
+  const { database } = options;
+  let snapshot = await tables.readSnapshot(database);
+  if (snapshot === undefined) {
+    // Store the empty image as the first snapshot, so that all processes start from the same image.
+    // `emptyImage()` can differ between releases.
+    await tables.writeSnapshot(database, tables.CHAIN_START, encodeStoredSnapshot(emptyImage(), options));
+    snapshot = await tables.readSnapshot(database);
+  }
+  assert(snapshot !== undefined, 'the metadata snapshot is missing');
+  const store = new PostgresMetadataStore(options, snapshot, decodeStoredSnapshot(snapshot.image, options));
+  await store.start();
+  const configs = options.cipher === undefined ? [] : undecryptedConfigs(store.image);
+  if (configs.length > 0)
+    options.logger.error(
+      { event: 'config.decryption_failed', configs, keyObject: CONFIG_KEY_OBJECT },
+      'dynamic configs cannot be decrypted, restore the key object in the bucket or set them again',
+    );
+  return store;
 }
 
 /** Runs `append`. If there is a condition, it runs first, in the same transaction. */

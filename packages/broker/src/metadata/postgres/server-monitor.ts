@@ -14,36 +14,11 @@ import { ClusterClock } from '../../storage/time/cluster-clock.ts';
 import { JumpGuard, type JumpLimits } from '../../storage/time/jump-guard.ts';
 import { ClusterError } from './cluster.ts';
 
-// Checks the PostgreSQL configs that durability depends on and that a session cannot override.
-//
-// `synchronous_commit` is not checked here: every session pins it (postgres/postgres-connection.ts).
-
-export interface ServerState {
-  readonly fsync: string;
-  readonly fullPageWrites: string;
-  /** The server's clock, in milliseconds since the Unix epoch. */
-  readonly nowMs: number;
-}
-
 const SERVER_STATE: Statement = {
   name: 'server_state',
   text: `select current_setting('fsync') as fsync, current_setting('full_page_writes') as "fullPageWrites",
     (extract(epoch from clock_timestamp()) * 1000)::float8 as "nowMs"`,
 };
-
-/**
- * Checks that the server's configs are safe, and returns them together with the server's time.
- * @throws ClusterError `UNSAFE` if the server can lose acknowledged commits
- * @throws DatabaseError if the query fails
- */
-export async function checkServer(database: Database): Promise<ServerState> {
-  const [state] = await database.query<ServerState>(SERVER_STATE);
-  if (state!.fsync === 'on') return state!;
-  throw new ClusterError(
-    'UNSAFE',
-    `PostgreSQL ${database.name} runs with fsync off, so a power failure can lose acknowledged records. Set fsync = on, reload PostgreSQL and start the broker again.`,
-  );
-}
 
 const POLL_MS = 1000;
 
@@ -137,5 +112,30 @@ export async function warnOfConnectionLimit(
   logger.warn(
     { event: 'postgres.connection_limit_low', limit: limit.name, allowed: limit.value, needed },
     'PostgreSQL connection limit is too low for all processes of the cluster under load',
+  );
+}
+
+export interface ServerState {
+  readonly fsync: string;
+  readonly fullPageWrites: string;
+  /** The server's clock, in milliseconds since the Unix epoch. */
+  readonly nowMs: number;
+}
+
+/**
+ * Checks that the server's configs are safe, and returns them together with the server's time.
+ *
+ * Only the configs that a session cannot override are checked. Every session pins `synchronous_commit`
+ * (postgres/postgres-connection.ts).
+ *
+ * @throws ClusterError `UNSAFE` if the server can lose acknowledged commits
+ * @throws DatabaseError if the query fails
+ */
+export async function checkServer(database: Database): Promise<ServerState> {
+  const [state] = await database.query<ServerState>(SERVER_STATE);
+  if (state!.fsync === 'on') return state!;
+  throw new ClusterError(
+    'UNSAFE',
+    `PostgreSQL ${database.name} runs with fsync off, so a power failure can lose acknowledged records. Set fsync = on, reload PostgreSQL and start the broker again.`,
   );
 }

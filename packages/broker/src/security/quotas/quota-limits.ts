@@ -33,8 +33,6 @@ export type ClientQuotaKey =
   | typeof REQUEST_PERCENTAGE
   | typeof CONTROLLER_MUTATION_RATE;
 
-type QuotaType = 'INT' | 'LONG' | 'DOUBLE';
-
 const CLIENT_QUOTAS: ReadonlyMap<string, QuotaType> = new Map<string, QuotaType>([
   [PRODUCER_BYTE_RATE, 'LONG'],
   [CONSUMER_BYTE_RATE, 'LONG'],
@@ -57,18 +55,6 @@ const MAX_VALUE_BY_TYPE: Readonly<Record<QuotaType, number>> = {
 /** The tolerance for treating a double as an integer. */
 const INTEGER_TOLERANCE = 1e-6;
 
-/** Returns the error message if the quota is invalid for the entity, else undefined. */
-export function validateQuotaValue(entity: QuotaEntity, key: string, value: number): string | undefined {
-  const type = (entity.ip === undefined ? CLIENT_QUOTAS : ADDRESS_QUOTAS).get(key);
-  if (type === undefined) return `Invalid configuration key ${key}`;
-  if (value <= 0) return `Quota ${key} must be greater than 0`;
-  if (Number.isNaN(value)) return `Quota ${key} must be a number`;
-  if (value > MAX_VALUE_BY_TYPE[type])
-    return `Proposed value for ${key} is too large for ${type === 'INT' ? 'an' : 'a'} ${type}.`;
-  if (type !== 'DOUBLE' && value % 1 > INTEGER_TOLERANCE) return `${key} cannot be a fractional value.`;
-  return undefined;
-}
-
 /** The attributes of a client that quotas depend on. */
 export interface QuotaClient {
   /** The name of the authenticated user. */
@@ -80,6 +66,61 @@ export interface ResolvedLimit {
   readonly limit: number;
   /** A key that is equal for all clients that share the limit. */
   readonly sharingKey: string;
+}
+
+export class QuotaLimits {
+  readonly #keys: Readonly<Record<ClientQuotaKey, KeyLimits | undefined>>;
+  /**
+   * The connection rate limits, in connections per second, by address. The key null stands for the default
+   * entity.
+   */
+  readonly #addresses = new Map<string | null, number>();
+
+  constructor(quotas: MetadataImage['clientQuotas']) {
+    const buildKeyLimits = (key: ClientQuotaKey): KeyLimits | undefined => {
+      let limits: KeyLimits | undefined;
+      for (const { entity, values } of quotas.values()) {
+        const limit = values.get(key);
+        if (limit !== undefined) (limits ??= new KeyLimits()).set(entity, limit);
+      }
+      return limits;
+    };
+    this.#keys = {
+      [PRODUCER_BYTE_RATE]: buildKeyLimits(PRODUCER_BYTE_RATE),
+      [CONSUMER_BYTE_RATE]: buildKeyLimits(CONSUMER_BYTE_RATE),
+      [REQUEST_PERCENTAGE]: buildKeyLimits(REQUEST_PERCENTAGE),
+      [CONTROLLER_MUTATION_RATE]: buildKeyLimits(CONTROLLER_MUTATION_RATE),
+    };
+    for (const { entity, values } of quotas.values()) {
+      const limit = values.get(CONNECTION_CREATION_RATE);
+      if (entity.ip !== undefined && limit !== undefined)
+        this.#addresses.set(entity.ip === null ? null : normalizeAddress(entity.ip), limit);
+    }
+  }
+
+  /** Returns the limit that applies to the client, or undefined if there is none. */
+  find(key: ClientQuotaKey, client: QuotaClient): ResolvedLimit | undefined {
+    return this.#keys[key]?.find(client);
+  }
+
+  /** Returns the address's limit in connections per second, or undefined if there is none. */
+  connectionRate(address: string): number | undefined {
+    return this.#addresses.get(normalizeAddress(address)) ?? this.#addresses.get(null);
+  }
+}
+
+type QuotaType = 'INT' | 'LONG' | 'DOUBLE';
+
+/** Returns the error message if the quota is invalid for the entity, else undefined. */
+export function validateQuotaValue(entity: QuotaEntity, key: string, value: number): string | undefined {
+  const type = (entity.ip === undefined ? CLIENT_QUOTAS : ADDRESS_QUOTAS).get(key);
+  if (type === undefined) return `Invalid configuration key ${key}`;
+  if (value <= 0) return `Quota ${key} must be greater than 0`;
+  if (Number.isNaN(value)) return `Quota ${key} must be a number`;
+  if (value > MAX_VALUE_BY_TYPE[type])
+    return `Proposed value for ${key} is too large for ${type === 'INT' ? 'an' : 'a'} ${type}.`;
+  if (type !== 'DOUBLE' && value % 1 > INTEGER_TOLERANCE) return `${key} cannot be a fractional value.`;
+  return undefined;
 }
 
 interface UserLimits {
@@ -136,45 +177,4 @@ function userSharingKey(principal: string): string {
 /** Builds the sharing key for a user and client ID. The length prefix makes the key unambiguous. */
 function userClientSharingKey(principal: string, clientId: string): string {
   return `b${principal.length}:${principal}${clientId}`;
-}
-
-export class QuotaLimits {
-  readonly #keys: Readonly<Record<ClientQuotaKey, KeyLimits | undefined>>;
-  /**
-   * The connection rate limits, in connections per second, by address. The key null stands for the default
-   * entity.
-   */
-  readonly #addresses = new Map<string | null, number>();
-
-  constructor(quotas: MetadataImage['clientQuotas']) {
-    const buildKeyLimits = (key: ClientQuotaKey): KeyLimits | undefined => {
-      let limits: KeyLimits | undefined;
-      for (const { entity, values } of quotas.values()) {
-        const limit = values.get(key);
-        if (limit !== undefined) (limits ??= new KeyLimits()).set(entity, limit);
-      }
-      return limits;
-    };
-    this.#keys = {
-      [PRODUCER_BYTE_RATE]: buildKeyLimits(PRODUCER_BYTE_RATE),
-      [CONSUMER_BYTE_RATE]: buildKeyLimits(CONSUMER_BYTE_RATE),
-      [REQUEST_PERCENTAGE]: buildKeyLimits(REQUEST_PERCENTAGE),
-      [CONTROLLER_MUTATION_RATE]: buildKeyLimits(CONTROLLER_MUTATION_RATE),
-    };
-    for (const { entity, values } of quotas.values()) {
-      const limit = values.get(CONNECTION_CREATION_RATE);
-      if (entity.ip !== undefined && limit !== undefined)
-        this.#addresses.set(entity.ip === null ? null : normalizeAddress(entity.ip), limit);
-    }
-  }
-
-  /** Returns the limit that applies to the client, or undefined if there is none. */
-  find(key: ClientQuotaKey, client: QuotaClient): ResolvedLimit | undefined {
-    return this.#keys[key]?.find(client);
-  }
-
-  /** Returns the address's limit in connections per second, or undefined if there is none. */
-  connectionRate(address: string): number | undefined {
-    return this.#addresses.get(normalizeAddress(address)) ?? this.#addresses.get(null);
-  }
 }

@@ -3,11 +3,13 @@
 //
 // The rate is always computed over at least `windows - 1` full windows, so a client that has been idle can
 // send a burst without being throttled.
-// Invariant: at most `windows + 1` samples are stored. The extra sample covers the window that has only
-// partly expired.
-
+//
 // Samples are stored in a flat number array, which needs a third as much memory as one object per sample.
 // This matters because a broker can track thousands of rates.
+//
+// Invariants:
+// - At most `windows + 1` samples are stored. The extra sample covers the window that has only partly
+//   expired.
 
 /**
  * The positions of a sample's fields, relative to the sample's first array element: start time, time of the

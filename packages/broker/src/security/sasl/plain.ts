@@ -1,6 +1,21 @@
 // SASL/PLAIN (RFC 4616). The client sends a single message:
 //
 //   [authorization ID, may be empty] NUL [user] NUL [password]
+//
+// The password is verified against the users in `sasl.jaas.config`. If that config defines no users, it is
+// verified against the stored SCRAM credentials.
+//
+// Checking a SCRAM credential is deliberately expensive. The check runs on the thread pool, which disk I/O
+// also needs, so only one password is checked at a time. Waiting checks are served round-robin by client
+// address, so an attacker delays only itself.
+//
+// A verified password is cached as an HMAC under a random per-process key. Later attempts with the same
+// password, including those already waiting, skip the expensive check.
+//
+// Invariants:
+// - The password of an unknown user is hashed with the algorithm and iteration count of a real user, so the
+//   response time does not reveal whether a user exists.
+// - A password change takes effect immediately.
 import { createHash, createHmac, timingSafeEqual } from 'node:crypto';
 import type { Random } from '@moldau/runtime';
 import { type ScramCredential, scramKey, ScramMechanism } from '../../metadata-image/credentials.ts';
@@ -44,21 +59,6 @@ export function plainExchange(check: CheckPassword): SaslExchange {
     },
   };
 }
-
-// The code below verifies PLAIN passwords against the users in `sasl.jaas.config`. If that config defines no
-// users, passwords are verified against the stored SCRAM credentials.
-//
-// Checking a SCRAM credential is deliberately expensive. The check runs on the thread pool, which disk I/O
-// also needs, so only one password is checked at a time. Waiting checks are served round-robin by client
-// address, so an attacker delays only itself.
-//
-// A verified password is cached as an HMAC under a random per-process key. Later attempts with the same
-// password, including those already waiting, skip the expensive check.
-//
-// Invariants:
-// - The password of an unknown user is hashed with the algorithm and iteration count of a real user, so the
-//   response time does not reveal whether a user exists.
-// - A password change takes effect immediately.
 
 /** The maximum number of waiting password checks per client address. Further attempts fail immediately. */
 const MAX_WAITING = 1000;

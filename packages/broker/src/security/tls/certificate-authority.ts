@@ -4,6 +4,9 @@
 // structure around them (RFC 5280), and OpenSSL parses every certificate before it is returned. See
 // docs/decisions/certificates.md for why no library is used.
 //
+// A DER value consists of a tag, a length and the content. A length below 128 takes one byte. A larger length
+// starts with a byte that holds 0x80 plus the number of length bytes, followed by the length bytes.
+//
 // Invariants:
 // - The CA cannot issue intermediate CAs (pathlen 0).
 // - Private keys never appear in log messages or errors.
@@ -19,32 +22,10 @@ import {
 } from 'node:crypto';
 import { isIP, isIPv4 } from 'node:net';
 
-// A minimal DER encoder follows. Decoding is left to OpenSSL.
-//
-// A DER value consists of a tag, a length and the content. A length below 128 takes one byte. A larger length
-// starts with a byte that holds 0x80 plus the number of length bytes, followed by the length bytes.
-
 const SEQUENCE = 0x30;
 const SET = 0x31;
 const CONSTRUCTED_CONTEXT = 0xa0;
 const CONTEXT = 0x80;
-
-function tagged(tag: number, ...content: readonly Uint8Array[]): Buffer {
-  const body = Buffer.concat(content);
-  return Buffer.concat([Buffer.from([tag]), encodeLength(body.length), body]);
-}
-
-function encodeLength(length: number): Buffer {
-  if (length < 0x80) return Buffer.from([length]);
-  const bytes = toBigEndianBytes(length);
-  return Buffer.from([0x80 | bytes.length, ...bytes]);
-}
-
-function toBigEndianBytes(number: number): number[] {
-  const bytes: number[] = [];
-  for (let rest = number; rest > 0; rest = Math.floor(rest / 256)) bytes.unshift(rest % 256);
-  return bytes.length === 0 ? [0] : bytes;
-}
 
 const sequence = (...items: readonly Uint8Array[]): Buffer => tagged(SEQUENCE, ...items);
 const set = (...items: readonly Uint8Array[]): Buffer => tagged(SET, ...items);
@@ -54,41 +35,12 @@ const explicit = (n: number, ...items: readonly Uint8Array[]): Buffer =>
 /** An implicit context tag `[n]`, which replaces the value's own tag. */
 const implicit = (n: number, content: Uint8Array): Buffer => tagged(CONTEXT | n, content);
 
-/** Encodes a non-negative big-endian integer. */
-function integer(bytes: Uint8Array): Buffer {
-  let start = 0;
-  while (start < bytes.length - 1 && bytes[start] === 0) start += 1;
-  const trimmed = bytes.subarray(start);
-  // Prepend a zero if the high bit is set, to keep the value positive.
-  return tagged(0x02, ...((trimmed[0] ?? 0) >= 0x80 ? [Buffer.from([0]), trimmed] : [trimmed]));
-}
-
 const TRUE = tagged(0x01, Buffer.from([0xff]));
 const octetString = (content: Uint8Array): Buffer => tagged(0x04, content);
 const utf8String = (value: string): Buffer => tagged(0x0c, Buffer.from(value, 'utf8'));
 
 /** @param unused the number of unused bits in the last byte */
 const bitString = (content: Uint8Array, unused = 0): Buffer => tagged(0x03, Buffer.from([unused]), content);
-
-/** Encodes a dotted object identifier such as `2.5.29.17`. */
-function oid(dotted: string): Buffer {
-  const [first = 0, second = 0, ...rest] = dotted.split('.').map(Number);
-  const encoded = [first * 40 + second, ...rest].flatMap((part) => {
-    const groups = [part % 128];
-    for (let remaining = Math.floor(part / 128); remaining > 0; remaining = Math.floor(remaining / 128))
-      groups.unshift(0x80 | (remaining % 128));
-    return groups;
-  });
-  return tagged(0x06, Buffer.from(encoded));
-}
-
-/** Encodes UTCTime up to 2049 and GeneralizedTime after that, as RFC 5280 requires. */
-function time(ms: number): Buffer {
-  const digits = new Date(ms).toISOString().replace(/\.\d+Z$|[-:T]/g, '');
-  return new Date(ms).getUTCFullYear() < 2050
-    ? tagged(0x17, Buffer.from(`${digits.slice(2)}Z`))
-    : tagged(0x18, Buffer.from(`${digits}Z`));
-}
 
 /** A certificate and its private key, both in PEM format. */
 export interface CertificateWithKey {
@@ -239,4 +191,50 @@ function addressBytes(address: string): Buffer {
   const [before, after] = [groups(head), groups(tail ?? '')];
   const all = [...before, ...Array<number>(8 - before.length - after.length).fill(0), ...after];
   return Buffer.from(all.flatMap((group) => [group >> 8, group & 0xff]));
+}
+
+function tagged(tag: number, ...content: readonly Uint8Array[]): Buffer {
+  const body = Buffer.concat(content);
+  return Buffer.concat([Buffer.from([tag]), encodeLength(body.length), body]);
+}
+
+function encodeLength(length: number): Buffer {
+  if (length < 0x80) return Buffer.from([length]);
+  const bytes = toBigEndianBytes(length);
+  return Buffer.from([0x80 | bytes.length, ...bytes]);
+}
+
+function toBigEndianBytes(number: number): number[] {
+  const bytes: number[] = [];
+  for (let rest = number; rest > 0; rest = Math.floor(rest / 256)) bytes.unshift(rest % 256);
+  return bytes.length === 0 ? [0] : bytes;
+}
+
+/** Encodes a non-negative big-endian integer. */
+function integer(bytes: Uint8Array): Buffer {
+  let start = 0;
+  while (start < bytes.length - 1 && bytes[start] === 0) start += 1;
+  const trimmed = bytes.subarray(start);
+  // Prepend a zero if the high bit is set, to keep the value positive.
+  return tagged(0x02, ...((trimmed[0] ?? 0) >= 0x80 ? [Buffer.from([0]), trimmed] : [trimmed]));
+}
+
+/** Encodes a dotted object identifier such as `2.5.29.17`. */
+function oid(dotted: string): Buffer {
+  const [first = 0, second = 0, ...rest] = dotted.split('.').map(Number);
+  const encoded = [first * 40 + second, ...rest].flatMap((part) => {
+    const groups = [part % 128];
+    for (let remaining = Math.floor(part / 128); remaining > 0; remaining = Math.floor(remaining / 128))
+      groups.unshift(0x80 | (remaining % 128));
+    return groups;
+  });
+  return tagged(0x06, Buffer.from(encoded));
+}
+
+/** Encodes UTCTime up to 2049 and GeneralizedTime after that, as RFC 5280 requires. */
+function time(ms: number): Buffer {
+  const digits = new Date(ms).toISOString().replace(/\.\d+Z$|[-:T]/g, '');
+  return new Date(ms).getUTCFullYear() < 2050
+    ? tagged(0x17, Buffer.from(`${digits.slice(2)}Z`))
+    : tagged(0x18, Buffer.from(`${digits}Z`));
 }

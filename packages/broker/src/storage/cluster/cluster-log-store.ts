@@ -53,79 +53,7 @@ import { StorageHealth } from './storage-health.ts';
 import { replay } from './stored-batches.ts';
 import { UploadQueue } from './uploads.ts';
 
-// OpenBatcher opens many partitions with one SQL statement, by combining concurrent requests. This matters
-// after a broker failure, when this process can become the leader of thousands of partitions.
-
-interface OpenRequest {
-  readonly requested: PartitionToOpen;
-  readonly resolve: (opened: OpenedPartition | undefined) => void;
-  readonly reject: (reason: unknown) => void;
-}
-
-export interface OpenBatcherDeps {
-  readonly clock: Clock;
-  readonly sequencer: Sequencer;
-  readonly database: OutageTracker;
-}
-
 const MAX_PARTITIONS_PER_STATEMENT = 1000;
-
-export class OpenBatcher {
-  readonly #deps: OpenBatcherDeps;
-  #requests: OpenRequest[] = [];
-  #running = false;
-  #stopped = false;
-
-  constructor(deps: OpenBatcherDeps) {
-    this.#deps = deps;
-  }
-
-  /**
-   * Queues a partition to be opened by the next SQL statement. Retries for as long as PostgreSQL is
-   * unavailable. Resolves to undefined if this process is not the leader in the requested epoch.
-   * @throws LogError `CLOSED`
-   */
-  enqueue(requested: PartitionToOpen): Promise<OpenedPartition | undefined> {
-    return new Promise((resolve, reject) => {
-      this.#requests.push({ requested, resolve, reject });
-      if (this.#running) return;
-      this.#running = true;
-      this.#deps.clock.defer(() => void this.#run());
-    });
-  }
-
-  stop(): void {
-    this.#stopped = true;
-  }
-
-  async #run(): Promise<void> {
-    while (this.#requests.length > 0) {
-      const requests = this.#requests.splice(0, MAX_PARTITIONS_PER_STATEMENT);
-      try {
-        const opened = await this.#open(requests.map(({ requested }) => requested));
-        for (const [i, { resolve }] of requests.entries()) resolve(opened[i]);
-      } catch (error) {
-        for (const { reject } of requests) reject(error);
-      }
-    }
-    this.#running = false;
-  }
-
-  async #open(requested: readonly PartitionToOpen[]): Promise<readonly (OpenedPartition | undefined)[]> {
-    const { sequencer, database } = this.#deps;
-    for (let attempt = 1; !this.#stopped; attempt++) {
-      try {
-        const opened = await sequencer.open(requested);
-        database.recordSuccess();
-        return opened;
-      } catch (error) {
-        if (!(error instanceof DatabaseError)) throw error;
-        await database.backOff(attempt, error);
-      }
-    }
-    throw new LogError('CLOSED', 'The log store is closed.');
-  }
-}
 
 const RETENTION_CONCURRENCY = 4;
 
@@ -146,24 +74,6 @@ export interface ClusterLogStoreOptions {
   readonly readOnly?: boolean;
   /** Called once if PostgreSQL has lost data that it had reported as committed. The process must stop. */
   readonly onFatal: (reason: LogError) => void;
-}
-
-/**
- * Opens the log store. The database schema must already exist. The caller closes the database and the object
- * store after closing the log store.
- */
-export async function openClusterLogStore(
-  options: ClusterLogStoreOptions & { readonly database: Database },
-): Promise<ClusterLogStore> {
-  const { database } = options;
-  const sequencer = new PostgresSequencer(database);
-  return new ClusterLogStore(options, {
-    sequencer,
-    maintenance: new PostgresMaintenance(database),
-    database,
-    supportsIdChecksums: () => lockOutOlder(database, HEALTH_VERSION),
-    close: () => sequencer.close(),
-  });
 }
 
 /** The database interfaces that the store uses. */
@@ -476,6 +386,97 @@ export class ClusterLogStore implements SharedLogStore {
     if (this.#failure !== undefined) throw this.#failure;
     if (this.#closing !== undefined) throw new LogError('CLOSED', 'The log store is closed.');
   }
+}
+
+interface OpenRequest {
+  readonly requested: PartitionToOpen;
+  readonly resolve: (opened: OpenedPartition | undefined) => void;
+  readonly reject: (reason: unknown) => void;
+}
+
+export interface OpenBatcherDeps {
+  readonly clock: Clock;
+  readonly sequencer: Sequencer;
+  readonly database: OutageTracker;
+}
+
+/**
+ * Opens many partitions with one SQL statement, by combining concurrent requests. This matters after a broker
+ * failure, when this process can become the leader of thousands of partitions.
+ */
+export class OpenBatcher {
+  readonly #deps: OpenBatcherDeps;
+  #requests: OpenRequest[] = [];
+  #running = false;
+  #stopped = false;
+
+  constructor(deps: OpenBatcherDeps) {
+    this.#deps = deps;
+  }
+
+  /**
+   * Queues a partition to be opened by the next SQL statement. Retries for as long as PostgreSQL is
+   * unavailable. Resolves to undefined if this process is not the leader in the requested epoch.
+   * @throws LogError `CLOSED`
+   */
+  enqueue(requested: PartitionToOpen): Promise<OpenedPartition | undefined> {
+    return new Promise((resolve, reject) => {
+      this.#requests.push({ requested, resolve, reject });
+      if (this.#running) return;
+      this.#running = true;
+      this.#deps.clock.defer(() => void this.#run());
+    });
+  }
+
+  stop(): void {
+    this.#stopped = true;
+  }
+
+  async #run(): Promise<void> {
+    while (this.#requests.length > 0) {
+      const requests = this.#requests.splice(0, MAX_PARTITIONS_PER_STATEMENT);
+      try {
+        const opened = await this.#open(requests.map(({ requested }) => requested));
+        for (const [i, { resolve }] of requests.entries()) resolve(opened[i]);
+      } catch (error) {
+        for (const { reject } of requests) reject(error);
+      }
+    }
+    this.#running = false;
+  }
+
+  async #open(requested: readonly PartitionToOpen[]): Promise<readonly (OpenedPartition | undefined)[]> {
+    const { sequencer, database } = this.#deps;
+    for (let attempt = 1; !this.#stopped; attempt++) {
+      try {
+        const opened = await sequencer.open(requested);
+        database.recordSuccess();
+        return opened;
+      } catch (error) {
+        if (!(error instanceof DatabaseError)) throw error;
+        await database.backOff(attempt, error);
+      }
+    }
+    throw new LogError('CLOSED', 'The log store is closed.');
+  }
+}
+
+/**
+ * Opens the log store. The database schema must already exist. The caller closes the database and the object
+ * store after closing the log store.
+ */
+export async function openClusterLogStore(
+  options: ClusterLogStoreOptions & { readonly database: Database },
+): Promise<ClusterLogStore> {
+  const { database } = options;
+  const sequencer = new PostgresSequencer(database);
+  return new ClusterLogStore(options, {
+    sequencer,
+    maintenance: new PostgresMaintenance(database),
+    database,
+    supportsIdChecksums: () => lockOutOlder(database, HEALTH_VERSION),
+    close: () => sequencer.close(),
+  });
 }
 
 function partitionKey({ topicId, partition }: PartitionId): string {

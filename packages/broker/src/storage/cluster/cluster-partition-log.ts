@@ -46,136 +46,8 @@ import type { SnapshotManager, SnapshotMember } from './snapshots.ts';
 import { readChunks } from './stored-batches.ts';
 import type { CommitMember } from './uploads.ts';
 
-// Retention treats the rows of the `batches` table the way Kafka treats segments. The oldest row is deleted
-// if the log still has at least `retention.bytes` without it, or if all of the row's records are older than
-// `retention.ms`.
-
 /** A retention check stops querying for more rows once it has found this many to delete. */
 const MAX_RETENTION_ROWS = 10_000;
-
-interface RetainedLog {
-  readonly logId: number;
-  readonly startOffset: number;
-  readonly durableEndOffset: number;
-  readonly sizeInBytes: number;
-  /** When the log was opened. Retention uses this time for rows that have no timestamp. */
-  readonly openedMs: number;
-}
-
-/**
- * Returns the log start offset that retention requires, and the number of rows that lie before that offset.
- *
- * @throws DatabaseError
- */
-async function findRetentionStart(
-  sequencer: Pick<Sequencer, 'spans'>,
-  log: RetainedLog,
-  { retentionBytes, retentionMs }: Pick<LogConfig, 'retentionBytes' | 'retentionMs'>,
-  nowMs: number,
-): Promise<{ readonly startOffset: number; readonly rows: number }> {
-  let excessBytes = retentionBytes < 0 ? -1 : log.sizeInBytes - retentionBytes;
-  const isExpired = ({ maxTimestamp }: Span): boolean =>
-    retentionMs >= 0 && nowMs - (maxTimestamp >= 0 ? maxTimestamp : log.openedMs) > retentionMs;
-  let startOffset = log.startOffset;
-  let rows = 0;
-  if (excessBytes < 0 && retentionMs < 0) return { startOffset, rows };
-  for (let limit = 1; rows < MAX_RETENTION_ROWS; limit = MAX_RETENTION_ROWS) {
-    // Query a single row first, because most logs have nothing to delete.
-    const spans = await sequencer.spans(log.logId, startOffset, limit);
-    for (const span of spans) {
-      excessBytes -= span.length;
-      if ((excessBytes < 0 && !isExpired(span)) || span.nextOffset > log.durableEndOffset)
-        return { startOffset, rows };
-      startOffset = span.nextOffset;
-      rows += 1;
-    }
-    if (spans.length < limit) break;
-  }
-  return { startOffset, rows };
-}
-
-// A timestamp lookup has two steps. A query finds the row by its max timestamp, and then the batch headers in
-// that row identify the batch.
-
-interface TimeSearchDeps {
-  readonly sequencer: Pick<Sequencer, 'findByTimestamp' | 'findMaxTimestamp'>;
-  readonly stored: ReadScheduler;
-}
-
-interface SearchedLog {
-  readonly logId: number;
-  readonly startOffset: number;
-  readonly durableEndOffset: number;
-}
-
-/**
- * Returns the first batch at or after `fromOffset` that has a record whose timestamp is at least `timestamp`.
- *
- * @throws LogError or DatabaseError
- */
-async function findByTimestamp(
-  { sequencer, stored }: TimeSearchDeps,
-  log: SearchedLog,
-  timestamp: number,
-  fromOffset: number,
-): Promise<FoundBatch | undefined> {
-  for (let from = Math.max(log.startOffset, fromOffset); from < log.durableEndOffset;) {
-    const row = await sequencer.findByTimestamp(log.logId, from, timestamp);
-    if (row === undefined) return undefined;
-    const found = await findInRow(
-      stored,
-      log.logId,
-      Math.max(from, row.baseOffset),
-      row.nextOffset,
-      timestamp,
-    );
-    if (found !== undefined) return found;
-    from = row.nextOffset;
-  }
-  return undefined;
-}
-
-/**
- * Returns the first batch with the largest timestamp.
- * @throws LogError or DatabaseError
- */
-async function findMaxTimestamp(
-  { sequencer, stored }: TimeSearchDeps,
-  log: SearchedLog,
-  fromOffset: number,
-): Promise<FoundBatch | undefined> {
-  const start = Math.max(log.startOffset, fromOffset);
-  const row = await sequencer.findMaxTimestamp(log.logId, start);
-  if (row === undefined || row.maxTimestamp < 0) return undefined;
-  const from = Math.max(start, row.baseOffset);
-  const found = await findInRow(stored, log.logId, from, row.nextOffset, row.maxTimestamp);
-  if (found !== undefined) return found;
-  // The row's max timestamp belongs to a batch before `start`, so it does not count. Search the rest of this
-  // row, and all later rows.
-  let largest = (await sequencer.findMaxTimestamp(log.logId, row.nextOffset))?.maxTimestamp ?? -1;
-  for await (const { bytes, starts } of readChunks(stored, log.logId, from, row.nextOffset))
-    for (const at of starts) largest = Math.max(largest, recordsMaxTimestamp(bytes, at));
-  return largest < 0 ? undefined : findByTimestamp({ sequencer, stored }, log, largest, start);
-}
-
-async function findInRow(
-  stored: ReadScheduler,
-  logId: number,
-  from: number,
-  end: number,
-  timestamp: number,
-): Promise<FoundBatch | undefined> {
-  for await (const { bytes, starts, byteLength } of readChunks(stored, logId, from, end)) {
-    const index = starts.findIndex(
-      (at) => recordsMaxTimestamp(bytes, at) >= timestamp && batchLastOffset(bytes, at) >= from,
-    );
-    if (index >= 0) {
-      const batch = bytes.subarray(starts[index], starts[index + 1] ?? byteLength);
-      return { bytes: batch, baseOffset: batchBaseOffset(batch, 0) };
-    }
-  }
-  return undefined;
-}
 
 /** The components shared by all logs of a store. */
 export interface ClusterLogContext extends CompactionDeps {
@@ -516,4 +388,131 @@ export class ClusterPartitionLog
   #fencedError(): LogError {
     return new LogError('FENCED', `This broker is no longer the leader of ${this.name} in this epoch.`);
   }
+}
+
+interface RetainedLog {
+  readonly logId: number;
+  readonly startOffset: number;
+  readonly durableEndOffset: number;
+  readonly sizeInBytes: number;
+  /** When the log was opened. Retention uses this time for rows that have no timestamp. */
+  readonly openedMs: number;
+}
+
+/**
+ * Returns the log start offset that retention requires, and the number of rows that lie before that offset.
+ *
+ * Retention treats the rows of the `batches` table the way Kafka treats segments. The oldest row is deleted
+ * if the log still has at least `retention.bytes` without it, or if all of the row's records are older than
+ * `retention.ms`.
+ *
+ * @throws DatabaseError
+ */
+async function findRetentionStart(
+  sequencer: Pick<Sequencer, 'spans'>,
+  log: RetainedLog,
+  { retentionBytes, retentionMs }: Pick<LogConfig, 'retentionBytes' | 'retentionMs'>,
+  nowMs: number,
+): Promise<{ readonly startOffset: number; readonly rows: number }> {
+  let excessBytes = retentionBytes < 0 ? -1 : log.sizeInBytes - retentionBytes;
+  const isExpired = ({ maxTimestamp }: Span): boolean =>
+    retentionMs >= 0 && nowMs - (maxTimestamp >= 0 ? maxTimestamp : log.openedMs) > retentionMs;
+  let startOffset = log.startOffset;
+  let rows = 0;
+  if (excessBytes < 0 && retentionMs < 0) return { startOffset, rows };
+  for (let limit = 1; rows < MAX_RETENTION_ROWS; limit = MAX_RETENTION_ROWS) {
+    // Query a single row first, because most logs have nothing to delete.
+    const spans = await sequencer.spans(log.logId, startOffset, limit);
+    for (const span of spans) {
+      excessBytes -= span.length;
+      if ((excessBytes < 0 && !isExpired(span)) || span.nextOffset > log.durableEndOffset)
+        return { startOffset, rows };
+      startOffset = span.nextOffset;
+      rows += 1;
+    }
+    if (spans.length < limit) break;
+  }
+  return { startOffset, rows };
+}
+
+interface TimeSearchDeps {
+  readonly sequencer: Pick<Sequencer, 'findByTimestamp' | 'findMaxTimestamp'>;
+  readonly stored: ReadScheduler;
+}
+
+interface SearchedLog {
+  readonly logId: number;
+  readonly startOffset: number;
+  readonly durableEndOffset: number;
+}
+
+/**
+ * Returns the first batch at or after `fromOffset` that has a record whose timestamp is at least `timestamp`.
+ *
+ * A query finds the row by its max timestamp, and then the batch headers in that row identify the batch.
+ *
+ * @throws LogError or DatabaseError
+ */
+async function findByTimestamp(
+  { sequencer, stored }: TimeSearchDeps,
+  log: SearchedLog,
+  timestamp: number,
+  fromOffset: number,
+): Promise<FoundBatch | undefined> {
+  for (let from = Math.max(log.startOffset, fromOffset); from < log.durableEndOffset;) {
+    const row = await sequencer.findByTimestamp(log.logId, from, timestamp);
+    if (row === undefined) return undefined;
+    const found = await findInRow(
+      stored,
+      log.logId,
+      Math.max(from, row.baseOffset),
+      row.nextOffset,
+      timestamp,
+    );
+    if (found !== undefined) return found;
+    from = row.nextOffset;
+  }
+  return undefined;
+}
+
+/**
+ * Returns the first batch with the largest timestamp.
+ * @throws LogError or DatabaseError
+ */
+async function findMaxTimestamp(
+  { sequencer, stored }: TimeSearchDeps,
+  log: SearchedLog,
+  fromOffset: number,
+): Promise<FoundBatch | undefined> {
+  const start = Math.max(log.startOffset, fromOffset);
+  const row = await sequencer.findMaxTimestamp(log.logId, start);
+  if (row === undefined || row.maxTimestamp < 0) return undefined;
+  const from = Math.max(start, row.baseOffset);
+  const found = await findInRow(stored, log.logId, from, row.nextOffset, row.maxTimestamp);
+  if (found !== undefined) return found;
+  // The row's max timestamp belongs to a batch before `start`, so it does not count. Search the rest of this
+  // row, and all later rows.
+  let largest = (await sequencer.findMaxTimestamp(log.logId, row.nextOffset))?.maxTimestamp ?? -1;
+  for await (const { bytes, starts } of readChunks(stored, log.logId, from, row.nextOffset))
+    for (const at of starts) largest = Math.max(largest, recordsMaxTimestamp(bytes, at));
+  return largest < 0 ? undefined : findByTimestamp({ sequencer, stored }, log, largest, start);
+}
+
+async function findInRow(
+  stored: ReadScheduler,
+  logId: number,
+  from: number,
+  end: number,
+  timestamp: number,
+): Promise<FoundBatch | undefined> {
+  for await (const { bytes, starts, byteLength } of readChunks(stored, logId, from, end)) {
+    const index = starts.findIndex(
+      (at) => recordsMaxTimestamp(bytes, at) >= timestamp && batchLastOffset(bytes, at) >= from,
+    );
+    if (index >= 0) {
+      const batch = bytes.subarray(starts[index], starts[index + 1] ?? byteLength);
+      return { bytes: batch, baseOffset: batchBaseOffset(batch, 0) };
+    }
+  }
+  return undefined;
 }

@@ -1,5 +1,10 @@
 // Read-only logs of partitions that another process leads, used for follower fetching (KIP-392). `Followers`
 // opens these logs without fencing the leader, and polls PostgreSQL for all of them with one query.
+//
+// Invariants:
+// - A followed log never writes.
+// - Its `endOffset` advances only past batches that have been replayed, so the last stable offset is correct
+//   for all offsets below `endOffset`.
 import { batchBaseOffset, batchLeaderEpoch } from '@moldau/protocol/records';
 import type { AbortedTransaction } from '../aborted-transaction.ts';
 import { EMPTY_SLICE } from '../chunk.ts';
@@ -21,14 +26,6 @@ import type { ReadCache, StoredLog } from './read-cache.ts';
 import type { FollowedPartition, OffsetRange, Sequencer } from './sequencer/sequencer.ts';
 import { replay } from './stored-batches.ts';
 
-// A FollowedPartitionLog replays the leader's commits to its observer, which tracks producers, transactions
-// and the high watermark.
-//
-// Invariants:
-// - The log never writes.
-// - `endOffset` advances only past batches that have been replayed, so the last stable offset is correct for
-//   all offsets below `endOffset`.
-
 /**
  * A follower's log is reopened once it holds more than this many aborted transactions in memory. Reopening
  * frees the older entries, which the leader has saved in PostgreSQL.
@@ -40,6 +37,46 @@ export interface FollowedLogDeps {
   readonly cache: ReadCache;
 }
 
+export interface FollowersDeps extends FollowedLogDeps {
+  readonly stored: ReadScheduler;
+}
+
+export class Followers implements FollowedLogs<FollowedPartitionLog> {
+  readonly #deps: FollowersDeps;
+
+  constructor(deps: FollowersDeps) {
+    this.#deps = deps;
+  }
+
+  async open(id: PartitionId, observer: LogObserver): Promise<FollowedPartitionLog | undefined> {
+    const { sequencer, stored } = this.#deps;
+    const [found] = await wrapDatabaseErrors(() => sequencer.describe([id]));
+    if (found === undefined) return undefined;
+    const log = new FollowedPartitionLog(this.#deps, id, found, observer);
+    await replay(stored, log, { ...found, claim: 0 }, observer);
+    return log;
+  }
+
+  async catchUp(logs: readonly FollowedPartitionLog[]): Promise<readonly FollowedPartitionLog[]> {
+    const ends = await wrapDatabaseErrors(() => this.#deps.sequencer.follow(logs.map(({ logId }) => logId)));
+    const stale = logs.filter((log) => log.needsReopen || !ends.has(log.logId));
+    const changed = logs.filter(({ logId, startOffset, endOffset }) => {
+      const end = ends.get(logId);
+      return end !== undefined && (end.nextOffset > endOffset || end.startOffset > startOffset);
+    });
+    const results = await Promise.allSettled(changed.map((log) => log.follow(ends.get(log.logId)!)));
+    return [...stale, ...changed.filter((_, i) => results[i]!.status === 'rejected')];
+  }
+
+  close(log: FollowedPartitionLog): void {
+    this.#deps.cache.invalidate(log);
+  }
+}
+
+/**
+ * A read-only log that replays the leader's commits to its observer, which tracks producers, transactions and
+ * the high watermark.
+ */
 export class FollowedPartitionLog implements PartitionLog, StoredLog {
   readonly id: PartitionId;
   readonly logId: number;
@@ -187,41 +224,5 @@ async function wrapDatabaseErrors<Result>(work: () => Promise<Result>): Promise<
     throw new LogError('IO', `Cannot read the leader's commits from PostgreSQL: ${error.message}`, {
       cause: error,
     });
-  }
-}
-
-export interface FollowersDeps extends FollowedLogDeps {
-  readonly stored: ReadScheduler;
-}
-
-export class Followers implements FollowedLogs<FollowedPartitionLog> {
-  readonly #deps: FollowersDeps;
-
-  constructor(deps: FollowersDeps) {
-    this.#deps = deps;
-  }
-
-  async open(id: PartitionId, observer: LogObserver): Promise<FollowedPartitionLog | undefined> {
-    const { sequencer, stored } = this.#deps;
-    const [found] = await wrapDatabaseErrors(() => sequencer.describe([id]));
-    if (found === undefined) return undefined;
-    const log = new FollowedPartitionLog(this.#deps, id, found, observer);
-    await replay(stored, log, { ...found, claim: 0 }, observer);
-    return log;
-  }
-
-  async catchUp(logs: readonly FollowedPartitionLog[]): Promise<readonly FollowedPartitionLog[]> {
-    const ends = await wrapDatabaseErrors(() => this.#deps.sequencer.follow(logs.map(({ logId }) => logId)));
-    const stale = logs.filter((log) => log.needsReopen || !ends.has(log.logId));
-    const changed = logs.filter(({ logId, startOffset, endOffset }) => {
-      const end = ends.get(logId);
-      return end !== undefined && (end.nextOffset > endOffset || end.startOffset > startOffset);
-    });
-    const results = await Promise.allSettled(changed.map((log) => log.follow(ends.get(log.logId)!)));
-    return [...stale, ...changed.filter((_, i) => results[i]!.status === 'rejected')];
-  }
-
-  close(log: FollowedPartitionLog): void {
-    this.#deps.cache.invalidate(log);
   }
 }

@@ -42,6 +42,62 @@ const SLOW_QUANTILE = 0.95;
 const SLOW_MEDIAN_FACTOR = 1.5;
 const MIN_HEDGE_DELAY_MS = 25;
 
+export class HedgedObjectStore implements ObjectStore {
+  readonly name: string;
+  readonly #store: ObjectStore;
+  readonly #put: Hedger;
+  readonly #get: Hedger;
+
+  constructor(store: ObjectStore, clock: Clock) {
+    this.name = store.name;
+    this.#store = store;
+    this.#put = new Hedger(clock, MAX_CONCURRENT_HEDGES.put);
+    this.#get = new Hedger(clock, MAX_CONCURRENT_HEDGES.get);
+  }
+
+  /** The number of slow requests since startup, by operation and by the outcome of the hedge. */
+  get hedges(): Record<'put' | 'get', Readonly<Hedger['outcomes']>> {
+    return { put: this.#put.outcomes, get: this.#get.outcomes };
+  }
+
+  put(key: string, body: readonly Uint8Array[], options: PutOptions = {}): Promise<void> {
+    // The second of two conditional writes would fail with EXISTS.
+    if (options.ifAbsent === true) return this.#store.put(key, body, options);
+    const bytes = body.reduce((sum, chunk) => sum + chunk.length, 0);
+    return this.#put.run(bytes, options.signal, (signal) => this.#store.put(key, body, { signal }));
+  }
+
+  async get(key: string, range?: ObjectRange, options: RequestOptions = {}): Promise<Uint8Array> {
+    if (range === undefined) return this.#store.get(key, range, options);
+    const { start, length, into } = range;
+    // The hedge reads into its own buffer, because the first request might still write to `into`.
+    const bytes = await this.#get.run(length, options.signal, (signal, isHedge) =>
+      this.#store.get(key, isHedge ? { start, length } : range, { signal }),
+    );
+    if (into === undefined || bytes.buffer === into.buffer) return bytes;
+    into.set(bytes);
+    return into.subarray(0, bytes.length);
+  }
+
+  remove(keys: readonly string[]): Promise<void> {
+    return this.#store.remove(keys);
+  }
+
+  list(prefix: string, after?: string): Promise<readonly StoredObject[]> {
+    return this.#store.list(prefix, after);
+  }
+
+  close(): void {
+    this.#store.close();
+  }
+
+  collect(out: BrokerCollection): void {
+    for (const [operation, outcomes] of Object.entries(this.hedges))
+      for (const [outcome, count] of Object.entries(outcomes))
+        out.set('moldau_objectstore_hedges_total', count, operation, outcome);
+  }
+}
+
 /** The latencies of the most recent successful requests. */
 class LatencyTracker {
   readonly #samples: number[][] = SIZE_CLASSES.map(() => []);
@@ -141,61 +197,5 @@ class Hedger {
     this.#budget -= 1;
     this.#hedgesInFlight += 1;
     return true;
-  }
-}
-
-export class HedgedObjectStore implements ObjectStore {
-  readonly name: string;
-  readonly #store: ObjectStore;
-  readonly #put: Hedger;
-  readonly #get: Hedger;
-
-  constructor(store: ObjectStore, clock: Clock) {
-    this.name = store.name;
-    this.#store = store;
-    this.#put = new Hedger(clock, MAX_CONCURRENT_HEDGES.put);
-    this.#get = new Hedger(clock, MAX_CONCURRENT_HEDGES.get);
-  }
-
-  /** The number of slow requests since startup, by operation and by the outcome of the hedge. */
-  get hedges(): Record<'put' | 'get', Readonly<Hedger['outcomes']>> {
-    return { put: this.#put.outcomes, get: this.#get.outcomes };
-  }
-
-  put(key: string, body: readonly Uint8Array[], options: PutOptions = {}): Promise<void> {
-    // The second of two conditional writes would fail with EXISTS.
-    if (options.ifAbsent === true) return this.#store.put(key, body, options);
-    const bytes = body.reduce((sum, chunk) => sum + chunk.length, 0);
-    return this.#put.run(bytes, options.signal, (signal) => this.#store.put(key, body, { signal }));
-  }
-
-  async get(key: string, range?: ObjectRange, options: RequestOptions = {}): Promise<Uint8Array> {
-    if (range === undefined) return this.#store.get(key, range, options);
-    const { start, length, into } = range;
-    // The hedge reads into its own buffer, because the first request might still write to `into`.
-    const bytes = await this.#get.run(length, options.signal, (signal, isHedge) =>
-      this.#store.get(key, isHedge ? { start, length } : range, { signal }),
-    );
-    if (into === undefined || bytes.buffer === into.buffer) return bytes;
-    into.set(bytes);
-    return into.subarray(0, bytes.length);
-  }
-
-  remove(keys: readonly string[]): Promise<void> {
-    return this.#store.remove(keys);
-  }
-
-  list(prefix: string, after?: string): Promise<readonly StoredObject[]> {
-    return this.#store.list(prefix, after);
-  }
-
-  close(): void {
-    this.#store.close();
-  }
-
-  collect(out: BrokerCollection): void {
-    for (const [operation, outcomes] of Object.entries(this.hedges))
-      for (const [outcome, count] of Object.entries(outcomes))
-        out.set('moldau_objectstore_hedges_total', count, operation, outcome);
   }
 }

@@ -20,12 +20,6 @@ export interface RequestPrices {
   readonly get: number;
 }
 
-class OperationMetrics {
-  readonly seconds = new Histogram();
-  readonly errors = { UNAVAILABLE: 0, REFUSED: 0 };
-  bytes = 0;
-}
-
 export class MeasuredObjectStore implements ObjectStore {
   readonly name: string;
   readonly #store: ObjectStore;
@@ -98,4 +92,10 @@ export class MeasuredObjectStore implements ObjectStore {
       metrics.seconds.observe((this.#clock.monotonic() - startMs) / 1000);
     }
   }
+}
+
+class OperationMetrics {
+  readonly seconds = new Histogram();
+  readonly errors = { UNAVAILABLE: 0, REFUSED: 0 };
+  bytes = 0;
 }

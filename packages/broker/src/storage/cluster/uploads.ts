@@ -15,9 +15,6 @@ import type { Tail } from '../tail.ts';
 import { type ObjectId, type ObjectIdAllocator, writeObject } from './object-ids.ts';
 import type { OutageTracker } from './outage-tracker.ts';
 
-// A section is taken from a partition's tail (its newest batches, held in memory) and becomes one row in
-// PostgreSQL.
-
 /** The view of a partition that the group commit needs. */
 export interface CommitMember {
   readonly logId: number;
@@ -43,6 +40,7 @@ export interface CommitMember {
   fenced(): void;
 }
 
+/** Consecutive batches from a partition's tail, which become one row in PostgreSQL. */
 export interface Section {
   readonly member: CommitMember;
   /** The section covers the tail indexes [from, upTo). */
@@ -53,38 +51,6 @@ export interface Section {
   readonly maxTimestamp: number;
   readonly buffers: readonly Uint8Array[];
   readonly length: number;
-}
-
-/**
- * Builds a section from the partition's pending batches. The section holds at most `maxBytes`, but always at
- * least one batch. The partition must have a pending batch.
- */
-export function takeSection(member: CommitMember, maxBytes: number): Section {
-  const { tail } = member;
-  const from = tail.taken;
-  const buffers: Uint8Array[] = [];
-  let length = 0;
-  let maxTimestamp = -1;
-  let upTo = from;
-  for (; upTo < tail.end; upTo++) {
-    const batch = tail.at(upTo);
-    if (upTo > from && length + batch.bytes.length > maxBytes) break;
-    buffers.push(batch.bytes);
-    length += batch.bytes.length;
-    if (batch.maxTimestamp > maxTimestamp) maxTimestamp = batch.maxTimestamp;
-  }
-  tail.taken = upTo;
-  member.untakenBytes -= length;
-  return {
-    member,
-    from,
-    upTo,
-    baseOffset: tail.at(from).baseOffset,
-    nextOffset: tail.at(upTo - 1).lastOffset + 1,
-    maxTimestamp,
-    buffers,
-    length,
-  };
 }
 
 export interface Upload {
@@ -203,4 +169,36 @@ export class UploadQueue {
       }
     }
   }
+}
+
+/**
+ * Builds a section from the partition's pending batches. The section holds at most `maxBytes`, but always at
+ * least one batch. The partition must have a pending batch.
+ */
+export function takeSection(member: CommitMember, maxBytes: number): Section {
+  const { tail } = member;
+  const from = tail.taken;
+  const buffers: Uint8Array[] = [];
+  let length = 0;
+  let maxTimestamp = -1;
+  let upTo = from;
+  for (; upTo < tail.end; upTo++) {
+    const batch = tail.at(upTo);
+    if (upTo > from && length + batch.bytes.length > maxBytes) break;
+    buffers.push(batch.bytes);
+    length += batch.bytes.length;
+    if (batch.maxTimestamp > maxTimestamp) maxTimestamp = batch.maxTimestamp;
+  }
+  tail.taken = upTo;
+  member.untakenBytes -= length;
+  return {
+    member,
+    from,
+    upTo,
+    baseOffset: tail.at(from).baseOffset,
+    nextOffset: tail.at(upTo - 1).lastOffset + 1,
+    maxTimestamp,
+    buffers,
+    length,
+  };
 }

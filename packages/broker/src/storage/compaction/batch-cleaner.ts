@@ -5,7 +5,7 @@
 // unchanged, and its keys are not added to the map.
 //
 // Invariants:
-// - The caller supplies batches in offset order.
+// - The caller supplies batches in offset order. TransactionOutcomes gets each batch and marker once.
 // - The cleaner yields to the event loop regularly.
 import { CompressionError } from '@moldau/protocol/compression';
 import {
@@ -21,84 +21,6 @@ import { readMarker } from '../batches.ts';
 import { filterBatch, type FilterResult, type FilterRules, loadRecords, openCursor } from './batch-filter.ts';
 import type { KeyMap } from './key-map.ts';
 import type { Throttler } from './throttler.ts';
-
-// TransactionOutcomes tracks transactions while a log is read in order, like Kafka's
-// CleanedTransactionMetadata. It reports whether a batch was aborted, and whether a marker's transaction
-// still has data batches.
-//
-// A marker is removable only if no data batch of its transaction was seen, which means that an earlier
-// compaction removed them all.
-//
-// Invariant: the caller supplies each batch and marker once, in offset order.
-
-interface OpenAbortedTransaction {
-  readonly transaction: AbortedTransaction;
-  /** True once a batch of the transaction has been seen. */
-  seen: boolean;
-}
-
-export class TransactionOutcomes {
-  /** The aborted transactions, sorted by first offset. */
-  readonly #upcoming: AbortedTransaction[];
-  #nextUpcoming = 0;
-  readonly #openAborted = new Map<number, OpenAbortedTransaction>();
-  readonly #openCommitted = new Set<number>();
-
-  constructor(aborted: readonly AbortedTransaction[]) {
-    this.#upcoming = [...aborted].sort((a, b) => a.firstOffset - b.firstOffset);
-  }
-
-  /** Processes a data batch. Returns true if it belongs to an aborted transaction. */
-  onData(bytes: Uint8Array, at: number): boolean {
-    this.#openAbortedUpTo(batchLastOffset(bytes, at));
-    if (!batchIsTransactional(bytes, at)) return false;
-    const producerId = batchProducerId(bytes, at);
-    const aborted = this.#openAborted.get(producerId);
-    if (aborted === undefined) {
-      this.#openCommitted.add(producerId);
-      return false;
-    }
-    aborted.seen = true;
-    return true;
-  }
-
-  /**
-   * Processes a control batch. In the result:
-   * - `removable` is true if no data batch of the marker's transaction remains.
-   * - `aborted` is set if the marker aborts a transaction that still has data batches. Consumers need this
-   *   entry to skip those batches.
-   */
-  onControl(
-    bytes: Uint8Array,
-    at: number,
-  ): { readonly removable: boolean; readonly aborted: AbortedTransaction | undefined } {
-    this.#openAbortedUpTo(batchLastOffset(bytes, at));
-    // An earlier compaction has removed the marker record.
-    if (batchRecordCount(bytes, at) === 0) return { removable: true, aborted: undefined };
-    const marker = readMarker(bytes, at);
-    const producerId = batchProducerId(bytes, at);
-    if (marker?.committed === false) {
-      const open = this.#openAborted.get(producerId);
-      this.#openAborted.delete(producerId);
-      return open?.seen === true
-        ? { removable: false, aborted: open.transaction }
-        : { removable: true, aborted: undefined };
-    }
-    if (marker?.committed === true)
-      return { removable: !this.#openCommitted.delete(producerId), aborted: undefined };
-    return { removable: false, aborted: undefined };
-  }
-
-  #openAbortedUpTo(offset: number): void {
-    for (; this.#nextUpcoming < this.#upcoming.length; this.#nextUpcoming++) {
-      const transaction = this.#upcoming[this.#nextUpcoming]!;
-      if (transaction.firstOffset > offset) return;
-      const open = this.#openAborted.get(transaction.producerId);
-      if (open === undefined || open.transaction.lastOffset < transaction.firstOffset)
-        this.#openAborted.set(transaction.producerId, { transaction, seen: false });
-    }
-  }
-}
 
 export interface BatchCleanerDeps {
   readonly throttler: Throttler;
@@ -196,5 +118,81 @@ export class BatchCleaner {
     await throttler.throttle(bytes);
     await throttler.yieldIfNeeded();
     throwIfAborted();
+  }
+}
+
+interface OpenAbortedTransaction {
+  readonly transaction: AbortedTransaction;
+  /** True once a batch of the transaction has been seen. */
+  seen: boolean;
+}
+
+/**
+ * Tracks transactions while a log is read in order, like Kafka's CleanedTransactionMetadata. Reports whether
+ * a batch was aborted, and whether a marker's transaction still has data batches.
+ *
+ * A marker is removable only if no data batch of its transaction was seen, which means that an earlier
+ * compaction removed them all.
+ */
+export class TransactionOutcomes {
+  /** The aborted transactions, sorted by first offset. */
+  readonly #upcoming: AbortedTransaction[];
+  #nextUpcoming = 0;
+  readonly #openAborted = new Map<number, OpenAbortedTransaction>();
+  readonly #openCommitted = new Set<number>();
+
+  constructor(aborted: readonly AbortedTransaction[]) {
+    this.#upcoming = [...aborted].sort((a, b) => a.firstOffset - b.firstOffset);
+  }
+
+  /** Processes a data batch. Returns true if it belongs to an aborted transaction. */
+  onData(bytes: Uint8Array, at: number): boolean {
+    this.#openAbortedUpTo(batchLastOffset(bytes, at));
+    if (!batchIsTransactional(bytes, at)) return false;
+    const producerId = batchProducerId(bytes, at);
+    const aborted = this.#openAborted.get(producerId);
+    if (aborted === undefined) {
+      this.#openCommitted.add(producerId);
+      return false;
+    }
+    aborted.seen = true;
+    return true;
+  }
+
+  /**
+   * Processes a control batch. In the result:
+   * - `removable` is true if no data batch of the marker's transaction remains.
+   * - `aborted` is set if the marker aborts a transaction that still has data batches. Consumers need this
+   *   entry to skip those batches.
+   */
+  onControl(
+    bytes: Uint8Array,
+    at: number,
+  ): { readonly removable: boolean; readonly aborted: AbortedTransaction | undefined } {
+    this.#openAbortedUpTo(batchLastOffset(bytes, at));
+    // An earlier compaction has removed the marker record.
+    if (batchRecordCount(bytes, at) === 0) return { removable: true, aborted: undefined };
+    const marker = readMarker(bytes, at);
+    const producerId = batchProducerId(bytes, at);
+    if (marker?.committed === false) {
+      const open = this.#openAborted.get(producerId);
+      this.#openAborted.delete(producerId);
+      return open?.seen === true
+        ? { removable: false, aborted: open.transaction }
+        : { removable: true, aborted: undefined };
+    }
+    if (marker?.committed === true)
+      return { removable: !this.#openCommitted.delete(producerId), aborted: undefined };
+    return { removable: false, aborted: undefined };
+  }
+
+  #openAbortedUpTo(offset: number): void {
+    for (; this.#nextUpcoming < this.#upcoming.length; this.#nextUpcoming++) {
+      const transaction = this.#upcoming[this.#nextUpcoming]!;
+      if (transaction.firstOffset > offset) return;
+      const open = this.#openAborted.get(transaction.producerId);
+      if (open === undefined || open.transaction.lastOffset < transaction.firstOffset)
+        this.#openAborted.set(transaction.producerId, { transaction, seen: false });
+    }
   }
 }

@@ -14,8 +14,7 @@ import {
 } from '../partition-log.ts';
 import type { StorageMetrics } from '../storage-metrics.ts';
 
-// The log cleaner config, which applies to all logs of a store. Per-log options are in LogConfig.
-
+/** The log cleaner config, which applies to all logs of a store. Per-log options are in LogConfig. */
 export interface CleanerConfig {
   /** `log.cleaner.enable`. */
   readonly enabled: boolean;

@@ -44,31 +44,6 @@ import { emptyCheckpoint, partitionKey, RECOVERY_CONFIG } from './wal-replay.ts'
 import { type CommitMember, GroupCommit } from './wal/group-commit.ts';
 import { WalFiles } from './wal/wal-files.ts';
 
-/**
- * Removes a partition directory. First renames it with the suffix `-delete`, which makes the removal durable,
- * then deletes its files. The empty directory remains as a marker that stops recovery from replaying the
- * partition's batches from the WAL. The caller must keep the marker until a checkpoint records the removal.
- * @throws DiskError
- */
-async function removePartitionDirectory(disk: Disk, storeDirectory: string, id: PartitionId): Promise<void> {
-  const path = `${storeDirectory}/${partitionDirectoryName(id)}`;
-  const removed = `${storeDirectory}/${removedDirectoryName(id)}`;
-  if (await disk.exists(path)) {
-    await disk.rename(path, removed);
-  } else if (await disk.exists(storeDirectory)) {
-    await disk.makeDirectory(removed);
-  } else {
-    return;
-  }
-  await disk.syncDirectory(storeDirectory);
-  try {
-    for (const entry of await disk.list(removed)) await disk.remove(`${removed}/${entry.name}`);
-  } catch (error) {
-    // Each startup retries deleting inaccessible files.
-    if (!isAccessError(error)) throw error;
-  }
-}
-
 /** The delay between startup and the background check of partition files. */
 const FILE_CHECK_DELAY_MS = 1000;
 /** An estimate of one partition's entry in the checkpoint file. */
@@ -89,32 +64,6 @@ export interface LocalLogOptions {
   readonly logger?: StorageLogger;
   /** Called once if a write or fsync fails. The broker must stop and recover by restarting. */
   readonly onFatal: (reason: LogError) => void;
-}
-
-/**
- * Opens the store and recovers the WAL.
- * @throws LogError `CORRUPT` or `IO`
- */
-export async function openLocalLogStore(options: LocalLogOptions): Promise<LocalLogStore> {
-  const config = { ...DEFAULT_LOCAL_LOG_CONFIG, ...options.config };
-  const recover = async () => {
-    const reserve =
-      options.reserve ?? (await SpaceReserve.open(options.disk, options.directory, config.reserveBytes));
-    const recovered = await recoverStore({ ...options, disk: reserve.dataDisk, config }, reserve.controlDisk);
-    const store = new LocalLogStore(options, config, recovered, reserve);
-    await store.prepareReserve().catch(async (error: unknown) => {
-      await store.close().catch(() => {});
-      throw error;
-    });
-    return store;
-  };
-  return recover().catch((error: unknown) => {
-    throw error instanceof LogError
-      ? error
-      : new LogError('IO', `Cannot recover the log in ${options.directory}: ${(error as Error).message}`, {
-          cause: error,
-        });
-  });
 }
 
 export class LocalLogStore implements LogStore {
@@ -541,4 +490,55 @@ export class LocalLogStore implements LogStore {
     });
     await Promise.all(work);
   }
+}
+
+/**
+ * Removes a partition directory. First renames it with the suffix `-delete`, which makes the removal durable,
+ * then deletes its files. The empty directory remains as a marker that stops recovery from replaying the
+ * partition's batches from the WAL. The caller must keep the marker until a checkpoint records the removal.
+ * @throws DiskError
+ */
+async function removePartitionDirectory(disk: Disk, storeDirectory: string, id: PartitionId): Promise<void> {
+  const path = `${storeDirectory}/${partitionDirectoryName(id)}`;
+  const removed = `${storeDirectory}/${removedDirectoryName(id)}`;
+  if (await disk.exists(path)) {
+    await disk.rename(path, removed);
+  } else if (await disk.exists(storeDirectory)) {
+    await disk.makeDirectory(removed);
+  } else {
+    return;
+  }
+  await disk.syncDirectory(storeDirectory);
+  try {
+    for (const entry of await disk.list(removed)) await disk.remove(`${removed}/${entry.name}`);
+  } catch (error) {
+    // Each startup retries deleting inaccessible files.
+    if (!isAccessError(error)) throw error;
+  }
+}
+
+/**
+ * Opens the store and recovers the WAL.
+ * @throws LogError `CORRUPT` or `IO`
+ */
+export async function openLocalLogStore(options: LocalLogOptions): Promise<LocalLogStore> {
+  const config = { ...DEFAULT_LOCAL_LOG_CONFIG, ...options.config };
+  const recover = async () => {
+    const reserve =
+      options.reserve ?? (await SpaceReserve.open(options.disk, options.directory, config.reserveBytes));
+    const recovered = await recoverStore({ ...options, disk: reserve.dataDisk, config }, reserve.controlDisk);
+    const store = new LocalLogStore(options, config, recovered, reserve);
+    await store.prepareReserve().catch(async (error: unknown) => {
+      await store.close().catch(() => {});
+      throw error;
+    });
+    return store;
+  };
+  return recover().catch((error: unknown) => {
+    throw error instanceof LogError
+      ? error
+      : new LogError('IO', `Cannot recover the log in ${options.directory}: ${(error as Error).message}`, {
+          cause: error,
+        });
+  });
 }

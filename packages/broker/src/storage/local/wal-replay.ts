@@ -43,96 +43,6 @@ import {
   type WalScanResult,
 } from './wal/wal-scan.ts';
 
-function deferTruncation({ segments }: LogState): void {
-  if (segments.active !== undefined) segments.active.trimLater = true;
-}
-
-/**
- * Applies a batch from the WAL while the WAL is still being scanned. If the batch starts a new segment,
- * defers the truncation of that segment.
- */
-function recoverBatch(
-  log: LocalPartitionLog,
-  batch: AppendedBatch,
-  beginsSegment: boolean,
-  sequence: number,
-): void {
-  const { segments } = log.state;
-  const { active } = segments;
-  addDurableBatch(log, batch, beginsSegment, sequence);
-  if (segments.active !== active) deferTruncation(log.state);
-}
-
-/** Advances the end offset of an offline log to `offset`, skipping any missing offsets. */
-function resumeAt(log: LogState, offset: number): void {
-  log.endOffset = Math.max(log.endOffset, offset);
-  log.durableEndOffset = log.endOffset;
-}
-
-/**
- * Applies verified batches that were written directly to the active segment.
- * @throws DiskError, or LogError `CORRUPT`
- */
-async function recoverDirectWrite(
-  log: LocalPartitionLog,
-  section: SegmentSection,
-  maxTimestamps: readonly number[],
-  sequence: number,
-): Promise<void> {
-  const last = section.batches.at(-1);
-  if (last === undefined || last.lastOffset < log.endOffset) return;
-  await log.flush();
-  const { state } = log;
-  const segment = state.segments.active;
-  if (
-    segment?.baseOffset !== section.segmentBase ||
-    segment.written.size !== section.position ||
-    section.batches[0]!.baseOffset !== log.endOffset
-  ) {
-    throw new LogError(
-      'CORRUPT',
-      `${segment?.log.path ?? state.directory} ends at byte ${segment?.written.size ?? 0} and offset ${log.endOffset}, but WAL frame ${sequence} ` +
-        `expects segment ${section.segmentBase}, byte ${section.position}, offset ${section.batches[0]!.baseOffset}.`,
-    );
-  }
-  await segment.prepareToWrite();
-  const batches = section.batches.map((batch, i) => ({ ...batch, maxTimestamp: maxTimestamps[i]! }));
-  const { indexIntervalBytes } = state.config;
-  for (const batch of batches) {
-    state.epochs.assign(batch.leaderEpoch, batch.baseOffset);
-    segment.planned.advance(batch, batch.length, indexIntervalBytes);
-    state.sizeInBytes += batch.length;
-  }
-  segment.commitWrite(batches, indexIntervalBytes);
-  // The data may be only in the page cache, if the process died between the write and the fsync.
-  segment.log.dirty = true;
-  state.endOffset = last.lastOffset + 1;
-  state.durableEndOffset = state.endOffset;
-  state.directoryChanged = true;
-  state.markDirtySince(sequence);
-}
-
-/**
- * Reads the batches of a direct write from the segment and writes them again. After a failed fsync, the
- * kernel can treat pages as clean although they are not on disk. Another fsync alone would not write those
- * pages.
- * @throws DiskError
- */
-async function rewriteDirectWrite(log: LogState, section: SegmentSection): Promise<void> {
-  const segment = log.segments.active;
-  if (segment?.baseOffset !== section.segmentBase) return;
-  const bytes = new Uint8Array(section.batches.reduce((sum, batch) => sum + batch.length, 0));
-  await segment.log.read(bytes, section.position);
-  await segment.log.write([bytes], section.position);
-}
-
-/** Writes a frame again, for the same reason as `rewriteDirectWrite`. */
-async function rewriteFrame({ file, position, length }: FrameLocation): Promise<void> {
-  const bytes = new Uint8Array(length);
-  await file.read(bytes, position);
-  await file.write([bytes], position);
-}
-
 /** Flushing is mostly waiting for the disk, so several partitions are flushed concurrently. */
 const FLUSH_CONCURRENCY = 16;
 
@@ -163,10 +73,6 @@ export const RECOVERY_CONFIG: LogConfig = {
   maxCompactionLagMs: Infinity,
   minCleanableDirtyRatio: 0.5,
 };
-
-export function partitionKey(id: PartitionId): string {
-  return `${id.topicId}-${id.partition}`;
-}
 
 export class WalReplay {
   readonly partitions = new Map<string, PartitionCheckpoint>();
@@ -493,4 +399,98 @@ export function emptyCheckpoint(id: PartitionId): PartitionCheckpoint {
     epochs: [],
     snapshot: undefined,
   };
+}
+
+function deferTruncation({ segments }: LogState): void {
+  if (segments.active !== undefined) segments.active.trimLater = true;
+}
+
+/**
+ * Applies a batch from the WAL while the WAL is still being scanned. If the batch starts a new segment,
+ * defers the truncation of that segment.
+ */
+function recoverBatch(
+  log: LocalPartitionLog,
+  batch: AppendedBatch,
+  beginsSegment: boolean,
+  sequence: number,
+): void {
+  const { segments } = log.state;
+  const { active } = segments;
+  addDurableBatch(log, batch, beginsSegment, sequence);
+  if (segments.active !== active) deferTruncation(log.state);
+}
+
+/** Advances the end offset of an offline log to `offset`, skipping any missing offsets. */
+function resumeAt(log: LogState, offset: number): void {
+  log.endOffset = Math.max(log.endOffset, offset);
+  log.durableEndOffset = log.endOffset;
+}
+
+/**
+ * Applies verified batches that were written directly to the active segment.
+ * @throws DiskError, or LogError `CORRUPT`
+ */
+async function recoverDirectWrite(
+  log: LocalPartitionLog,
+  section: SegmentSection,
+  maxTimestamps: readonly number[],
+  sequence: number,
+): Promise<void> {
+  const last = section.batches.at(-1);
+  if (last === undefined || last.lastOffset < log.endOffset) return;
+  await log.flush();
+  const { state } = log;
+  const segment = state.segments.active;
+  if (
+    segment?.baseOffset !== section.segmentBase ||
+    segment.written.size !== section.position ||
+    section.batches[0]!.baseOffset !== log.endOffset
+  ) {
+    throw new LogError(
+      'CORRUPT',
+      `${segment?.log.path ?? state.directory} ends at byte ${segment?.written.size ?? 0} and offset ${log.endOffset}, but WAL frame ${sequence} ` +
+        `expects segment ${section.segmentBase}, byte ${section.position}, offset ${section.batches[0]!.baseOffset}.`,
+    );
+  }
+  await segment.prepareToWrite();
+  const batches = section.batches.map((batch, i) => ({ ...batch, maxTimestamp: maxTimestamps[i]! }));
+  const { indexIntervalBytes } = state.config;
+  for (const batch of batches) {
+    state.epochs.assign(batch.leaderEpoch, batch.baseOffset);
+    segment.planned.advance(batch, batch.length, indexIntervalBytes);
+    state.sizeInBytes += batch.length;
+  }
+  segment.commitWrite(batches, indexIntervalBytes);
+  // The data may be only in the page cache, if the process died between the write and the fsync.
+  segment.log.dirty = true;
+  state.endOffset = last.lastOffset + 1;
+  state.durableEndOffset = state.endOffset;
+  state.directoryChanged = true;
+  state.markDirtySince(sequence);
+}
+
+/**
+ * Reads the batches of a direct write from the segment and writes them again. After a failed fsync, the
+ * kernel can treat pages as clean although they are not on disk. Another fsync alone would not write those
+ * pages.
+ * @throws DiskError
+ */
+async function rewriteDirectWrite(log: LogState, section: SegmentSection): Promise<void> {
+  const segment = log.segments.active;
+  if (segment?.baseOffset !== section.segmentBase) return;
+  const bytes = new Uint8Array(section.batches.reduce((sum, batch) => sum + batch.length, 0));
+  await segment.log.read(bytes, section.position);
+  await segment.log.write([bytes], section.position);
+}
+
+/** Writes a frame again, for the same reason as `rewriteDirectWrite`. */
+async function rewriteFrame({ file, position, length }: FrameLocation): Promise<void> {
+  const bytes = new Uint8Array(length);
+  await file.read(bytes, position);
+  await file.write([bytes], position);
+}
+
+export function partitionKey(id: PartitionId): string {
+  return `${id.topicId}-${id.partition}`;
 }

@@ -107,8 +107,7 @@ export class DatabaseError extends Error {
   }
 }
 
-// The interface of a single database connection.
-
+/** A single database connection. */
 export interface Connection extends Queries {
   /** True once the connection is closed or has failed. */
   readonly ended: boolean;

@@ -1,9 +1,17 @@
 // A single connection to the first PostgreSQL server that is not a standby. The connection cannot be reused
 // after a failure.
 //
-// Invariant: a statement succeeds only after the server, and its synchronous standby if any, has committed.
-// If the wait for the standby is canceled, PostgreSQL reports success and only sends a notice. This module
-// then throws a DatabaseError with code `UNKNOWN`.
+// Errors are classified by SQLSTATE, never by their messages, which are localized.
+//
+// Lists of byte strings are sent in PostgreSQL's binary `bytea[]` format, which avoids escaping. All numbers
+// are big-endian int32:
+//
+//   dimensions 1 | has nulls 0 | element type 17 | count | lower bound 1 | length, bytes | length, bytes ...
+//
+// Invariants:
+// - A statement succeeds only after the server, and its synchronous standby if any, has committed. If the
+//   wait for the standby is canceled, PostgreSQL reports success and only sends a notice. This module then
+//   throws a DatabaseError with code `UNKNOWN`.
 import type { Clock } from '@moldau/runtime';
 import { Client, type CustomTypesConfig, type QueryResult, types } from 'pg';
 import {
@@ -15,101 +23,11 @@ import {
 } from './database.ts';
 import type { PostgresAddress } from './postgres-address.ts';
 
-// `encodeByteArrays` encodes byte strings in PostgreSQL's binary `bytea[]` format, which avoids escaping. All
-// numbers are big-endian int32.
-//
-//   dimensions 1 | has nulls 0 | element type 17 | count | lower bound 1 | length, bytes | length, bytes ...
-
 const HEADER_BYTES = 20;
 const BYTEA = 17;
 
-function encodeByteArrays(list: readonly Uint8Array[]): Buffer {
-  const size = list.reduce((sum, bytes) => sum + 4 + bytes.length, HEADER_BYTES);
-  const encoded = Buffer.allocUnsafe(size);
-  let at = 0;
-  for (const value of [1, 0, BYTEA, list.length, 1]) at = encoded.writeInt32BE(value, at);
-  for (const bytes of list) {
-    at = encoded.writeInt32BE(bytes.length, at);
-    encoded.set(bytes, at);
-    at += bytes.length;
-  }
-  return encoded;
-}
-
-// The following code classifies PostgreSQL and connection errors by SQLSTATE. It never inspects message
-// texts, because they are localized.
-
-/** Error codes by SQLSTATE prefix. The longest matching prefix wins. Unlisted states are `REFUSED`. */
-const CODES_BY_SQLSTATE: Readonly<Record<string, DatabaseErrorCode>> = {
-  // The connection or server failed during the statement, possibly after the commit.
-  '08': 'UNKNOWN',
-  '57P': 'UNKNOWN',
-  '40003': 'UNKNOWN',
-  // Serialization failure, deadlock, lock timeout, or a statement that must be prepared again.
-  '40': 'CONFLICT',
-  '55P03': 'CONFLICT',
-  '26000': 'CONFLICT',
-  // The server is out of memory, disk space or connections, had an I/O error, hit a timeout, or has become a
-  // standby.
-  '53': 'UNAVAILABLE',
-  '58': 'UNAVAILABLE',
-  '57014': 'UNAVAILABLE',
-  '25006': 'UNAVAILABLE',
-  '25P03': 'UNAVAILABLE',
-};
-
 /** Connection errors that need an operator: wrong credentials, missing permission or an unknown database. */
 const PERMANENT_CONNECT_ERRORS = /^(28|3D|42501)/;
-
-/** Returns the SQLSTATE if the error came from the server. */
-function getSqlState(error: unknown): string | undefined {
-  const code = (error as { code?: unknown } | null)?.code;
-  // Node's own codes, such as EPIPE, contain no digits.
-  return typeof code === 'string' && /^(?=.*\d)[0-9A-Z]{5}$/.test(code) ? code : undefined;
-}
-
-/** Classifies the error of a statement that was sent. */
-export function statementError(database: string, statement: string, error: unknown): DatabaseError {
-  if (error instanceof DatabaseError) return error;
-  const sqlState = getSqlState(error);
-  const code = sqlState === undefined ? 'UNKNOWN' : classifySqlState(sqlState);
-  const subject = statement === '' ? 'a statement' : `the statement ${statement}`;
-  const outcome = sqlState === undefined ? 'got no response' : 'failed';
-  return new DatabaseError(code, `${subject} ${outcome} at PostgreSQL ${database}: ${errorText(error)}`, {
-    cause: error,
-    sqlState,
-  });
-}
-
-/** Classifies the error of a connection attempt. */
-export function connectionError(database: string, error: unknown): DatabaseError {
-  if (error instanceof DatabaseError) return error;
-  const sqlState = getSqlState(error);
-  const isPermanent = sqlState !== undefined && PERMANENT_CONNECT_ERRORS.test(sqlState);
-  return new DatabaseError(
-    isPermanent ? 'REFUSED' : 'UNAVAILABLE',
-    `PostgreSQL ${database} ${isPermanent ? 'refused the connection' : 'is unreachable'}: ${errorText(error)}`,
-    { cause: error, sqlState },
-  );
-}
-
-function classifySqlState(sqlState: string): DatabaseErrorCode {
-  return (
-    CODES_BY_SQLSTATE[sqlState] ??
-    CODES_BY_SQLSTATE[sqlState.slice(0, 3)] ??
-    CODES_BY_SQLSTATE[sqlState.slice(0, 2)] ??
-    'REFUSED'
-  );
-}
-
-/**
- * Returns the error's message. If all addresses of a host name fail, Node throws an AggregateError with an
- * empty message, so the messages of its inner errors are joined.
- */
-function errorText(error: unknown): string {
-  if (error instanceof AggregateError && error.message === '') return error.errors.map(errorText).join('; ');
-  return error instanceof Error ? error.message : String(error);
-}
 
 export interface ConnectionConfig {
   /** The last password from the password file that the server accepted. Connecting updates it. */
@@ -182,6 +100,88 @@ export async function connectPostgres(
   const [first] = failures;
   if (first !== undefined && failures.length === 1) throw first;
   throw new DatabaseError('UNAVAILABLE', failures.map(({ message }) => message).join('; '), { cause: first });
+}
+
+function encodeByteArrays(list: readonly Uint8Array[]): Buffer {
+  const size = list.reduce((sum, bytes) => sum + 4 + bytes.length, HEADER_BYTES);
+  const encoded = Buffer.allocUnsafe(size);
+  let at = 0;
+  for (const value of [1, 0, BYTEA, list.length, 1]) at = encoded.writeInt32BE(value, at);
+  for (const bytes of list) {
+    at = encoded.writeInt32BE(bytes.length, at);
+    encoded.set(bytes, at);
+    at += bytes.length;
+  }
+  return encoded;
+}
+
+/** Error codes by SQLSTATE prefix. The longest matching prefix wins. Unlisted states are `REFUSED`. */
+const CODES_BY_SQLSTATE: Readonly<Record<string, DatabaseErrorCode>> = {
+  // The connection or server failed during the statement, possibly after the commit.
+  '08': 'UNKNOWN',
+  '57P': 'UNKNOWN',
+  '40003': 'UNKNOWN',
+  // Serialization failure, deadlock, lock timeout, or a statement that must be prepared again.
+  '40': 'CONFLICT',
+  '55P03': 'CONFLICT',
+  '26000': 'CONFLICT',
+  // The server is out of memory, disk space or connections, had an I/O error, hit a timeout, or has become a
+  // standby.
+  '53': 'UNAVAILABLE',
+  '58': 'UNAVAILABLE',
+  '57014': 'UNAVAILABLE',
+  '25006': 'UNAVAILABLE',
+  '25P03': 'UNAVAILABLE',
+};
+
+/** Returns the SQLSTATE if the error came from the server. */
+function getSqlState(error: unknown): string | undefined {
+  const code = (error as { code?: unknown } | null)?.code;
+  // Node's own codes, such as EPIPE, contain no digits.
+  return typeof code === 'string' && /^(?=.*\d)[0-9A-Z]{5}$/.test(code) ? code : undefined;
+}
+
+/** Classifies the error of a statement that was sent. */
+export function statementError(database: string, statement: string, error: unknown): DatabaseError {
+  if (error instanceof DatabaseError) return error;
+  const sqlState = getSqlState(error);
+  const code = sqlState === undefined ? 'UNKNOWN' : classifySqlState(sqlState);
+  const subject = statement === '' ? 'a statement' : `the statement ${statement}`;
+  const outcome = sqlState === undefined ? 'got no response' : 'failed';
+  return new DatabaseError(code, `${subject} ${outcome} at PostgreSQL ${database}: ${errorText(error)}`, {
+    cause: error,
+    sqlState,
+  });
+}
+
+/** Classifies the error of a connection attempt. */
+export function connectionError(database: string, error: unknown): DatabaseError {
+  if (error instanceof DatabaseError) return error;
+  const sqlState = getSqlState(error);
+  const isPermanent = sqlState !== undefined && PERMANENT_CONNECT_ERRORS.test(sqlState);
+  return new DatabaseError(
+    isPermanent ? 'REFUSED' : 'UNAVAILABLE',
+    `PostgreSQL ${database} ${isPermanent ? 'refused the connection' : 'is unreachable'}: ${errorText(error)}`,
+    { cause: error, sqlState },
+  );
+}
+
+function classifySqlState(sqlState: string): DatabaseErrorCode {
+  return (
+    CODES_BY_SQLSTATE[sqlState] ??
+    CODES_BY_SQLSTATE[sqlState.slice(0, 3)] ??
+    CODES_BY_SQLSTATE[sqlState.slice(0, 2)] ??
+    'REFUSED'
+  );
+}
+
+/**
+ * Returns the error's message. If all addresses of a host name fail, Node throws an AggregateError with an
+ * empty message, so the messages of its inner errors are joined.
+ */
+function errorText(error: unknown): string {
+  if (error instanceof AggregateError && error.message === '') return error.errors.map(errorText).join('; ');
+  return error instanceof Error ? error.message : String(error);
 }
 
 /**

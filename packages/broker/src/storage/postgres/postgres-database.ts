@@ -2,6 +2,13 @@
 // dedicated connection for each ordered pipeline and each notification listener.
 //
 // The pg libraries are imported on first use, so a broker in local mode does not load them.
+//
+// Invariants:
+// - A notification listener's callback also runs after every connect, in case a notification was missed while
+//   disconnected.
+// - Waiting for a pooled connection times out.
+// - When a pooled connection fails, all idle connections are closed too. Their server is probably down, and a
+//   caller that took one of them would have to wait for a timeout.
 import type { Clock, Timer } from '@moldau/runtime';
 import { checkConnections, type ConnectionLimit } from './connection-check.ts';
 import {
@@ -16,16 +23,55 @@ import {
 } from './database.ts';
 import type { PoolUsage, PostgresMetrics } from './postgres-metrics.ts';
 
-// NotificationListener subscribes to one LISTEN/NOTIFY channel on a dedicated connection, and reconnects when
-// that connection fails. A periodic ping detects a connection that has died silently.
-//
-// Invariants: the callback also runs after every connect, in case a notification was missed while
-// disconnected.
-
 const RETRY_MS = 500;
 const PING_INTERVAL_MS = 10_000;
 const PING = { name: 'still_there', text: 'select 1 as one', limitMs: 3000 };
 
+const IDLE_TIMEOUT_MS = 60_000;
+
+export interface PostgresOptions {
+  /** `postgres://user@host:port/database`. To list several hosts, separate them with commas. */
+  readonly url: string;
+  readonly clock: Clock;
+  /**
+   * The schema that holds all tables: a lowercase letter, then lowercase letters, digits and `_`. Default
+   * `moldau`.
+   */
+  readonly schema?: string;
+  /** The pool size, excluding dedicated connections. Default 5. */
+  readonly connections?: number;
+  /** The connect timeout in milliseconds. Default 3,000. */
+  readonly connectMs?: number;
+  /** The default statement timeout in milliseconds. Default 8,000. */
+  readonly statementMs?: number;
+  readonly metrics?: PostgresMetrics;
+}
+
+const SCHEMA = /^[a-z][a-z0-9_]{0,62}$/;
+/** The maximum number of attempts for a transaction that keeps conflicting. */
+const MAX_ATTEMPTS = 10;
+const STATEMENT_MS = 8000;
+const BEGIN = { name: '', text: 'begin' };
+const ROLLBACK = { name: '', text: 'rollback' };
+
+/**
+ * Opens the database. Connects once to verify the options.
+ * @throws DatabaseError
+ */
+export async function openPostgres(options: PostgresOptions): Promise<Database> {
+  const { clock, connections = 5, statementMs = STATEMENT_MS, metrics } = options;
+  const { name, connect } = await createConnectFunction(options);
+  const onTimeout = (error: DatabaseError): void => metrics?.recordError(error);
+  const pool = new ConnectionPool(clock, connect, { connections, waitMs: statementMs, onTimeout });
+  if (metrics !== undefined) metrics.pool = pool;
+  await pool.use(async () => undefined);
+  return new PostgresDatabase(name, clock, connect, pool);
+}
+
+/**
+ * Subscribes to one LISTEN/NOTIFY channel on a dedicated connection, and reconnects when that connection
+ * fails. A periodic ping detects a connection that has died silently.
+ */
 class NotificationListener {
   readonly #clock: Clock;
   readonly #connect: Connect;
@@ -87,16 +133,6 @@ class NotificationListener {
   }
 }
 
-// ConnectionPool provides the connections for statements and transactions. Connections are opened on demand
-// and closed when unused, because each one costs PostgreSQL a process.
-//
-// Invariants:
-// - Waiting for a connection times out.
-// - When a connection fails, all idle connections are closed too. Their server is probably down, and a caller
-//   that took one of them would have to wait for a timeout.
-
-const IDLE_TIMEOUT_MS = 60_000;
-
 interface IdleConnection {
   readonly connection: Connection;
   readonly since: number;
@@ -110,6 +146,10 @@ export interface PoolConfig {
   readonly onTimeout?: (error: DatabaseError) => void;
 }
 
+/**
+ * Provides the connections for statements and transactions. Connections are opened on demand and closed when
+ * unused, because each one costs PostgreSQL a process.
+ */
 export class ConnectionPool {
   readonly #clock: Clock;
   readonly #connect: Connect;
@@ -224,45 +264,6 @@ export class ConnectionPool {
       this.#waiting.add(waiter);
     });
   }
-}
-
-export interface PostgresOptions {
-  /** `postgres://user@host:port/database`. To list several hosts, separate them with commas. */
-  readonly url: string;
-  readonly clock: Clock;
-  /**
-   * The schema that holds all tables: a lowercase letter, then lowercase letters, digits and `_`. Default
-   * `moldau`.
-   */
-  readonly schema?: string;
-  /** The pool size, excluding dedicated connections. Default 5. */
-  readonly connections?: number;
-  /** The connect timeout in milliseconds. Default 3,000. */
-  readonly connectMs?: number;
-  /** The default statement timeout in milliseconds. Default 8,000. */
-  readonly statementMs?: number;
-  readonly metrics?: PostgresMetrics;
-}
-
-const SCHEMA = /^[a-z][a-z0-9_]{0,62}$/;
-/** The maximum number of attempts for a transaction that keeps conflicting. */
-const MAX_ATTEMPTS = 10;
-const STATEMENT_MS = 8000;
-const BEGIN = { name: '', text: 'begin' };
-const ROLLBACK = { name: '', text: 'rollback' };
-
-/**
- * Opens the database. Connects once to verify the options.
- * @throws DatabaseError
- */
-export async function openPostgres(options: PostgresOptions): Promise<Database> {
-  const { clock, connections = 5, statementMs = STATEMENT_MS, metrics } = options;
-  const { name, connect } = await createConnectFunction(options);
-  const onTimeout = (error: DatabaseError): void => metrics?.recordError(error);
-  const pool = new ConnectionPool(clock, connect, { connections, waitMs: statementMs, onTimeout });
-  if (metrics !== undefined) metrics.pool = pool;
-  await pool.use(async () => undefined);
-  return new PostgresDatabase(name, clock, connect, pool);
 }
 
 /**

@@ -20,15 +20,6 @@
 // Invariants:
 // - A released migration is never changed.
 // - Statements list their columns, because a newer version may have added some.
-
-// The journal tables. A writer is a broker process that leads partitions. A commit of many partitions writes
-// one `journal` row and advances `writers.turn`, the writer's fencing token. A later step, called
-// materialization, moves many commits into `batches` and updates `partitions`.
-// The token also advances when the writer loses a partition or a partition's leader epoch changes. A writer
-// that commits with the current token has therefore seen every change to its partitions. See
-// `FencedSequencer`.
-//
-// Invariants:
 // - Rows are locked in this order: `writers`, `journal`, `partitions`. Within a table, they are locked in ID
 //   order.
 // - `writers` rows are never deleted, and tokens only increase. Otherwise a paused process could recreate its
@@ -36,9 +27,18 @@
 // - Fencing advances a token by a random amount. If PostgreSQL fails over to a standby that lacks some
 //   commits, fencing therefore does not reissue the tokens of those commits. The writer's next commit then
 //   has a token that does not match, which reveals the loss.
+
 /** The SQL expression for a writer's token after it is fenced. */
 export const FENCED_TOKEN = 'turn + 1 + floor(random() * 1e9)::bigint';
 
+/**
+ * The journal tables. A writer is a broker process that leads partitions. A commit of many partitions writes
+ * one `journal` row and advances `writers.turn`, the writer's fencing token. A later step, called
+ * materialization, moves many commits into `batches` and updates `partitions`.
+ * The token also advances when the writer loses a partition or a partition's leader epoch changes. A writer
+ * that commits with the current token has therefore seen every change to its partitions. See
+ * `FencedSequencer`.
+ */
 const JOURNAL_SCHEMA = `
   -- One row per broker process incarnation. The column turn is its fencing token.
   create table writers (
@@ -75,9 +75,10 @@ const JOURNAL_SCHEMA = `
     when (old.leader_epoch <> new.leader_epoch or old.deleted <> new.deleted) execute function end_turn();
 `;
 
-// The tables for bucket ownership. Only one database, the owner, is allowed to use an object storage bucket.
-// See docs/internals/bucket-ownership.md for the protocol.
-
+/**
+ * The tables for bucket ownership. Only one database, the owner, is allowed to use an object storage bucket.
+ * See docs/internals/bucket-ownership.md for the protocol.
+ */
 const OWNERSHIP_SCHEMA = `
   create table ownership (
     only_row    boolean primary key default true check (only_row),

@@ -5,8 +5,7 @@
 import type { GroupCoordinatorConfig } from '../../../src/coordinator/group/group-coordinator-config.ts';
 import type { GroupTranscript } from './classic-transcript.ts';
 
-// Scenarios for transactional offset commits.
-
+/** Scenarios for transactional offset commits. */
 const TRANSACTION_SCENARIOS: Readonly<Record<string, Scenario>> = {
   'transactional offsets become visible when the transaction commits': async (t) => {
     await t.init('p');

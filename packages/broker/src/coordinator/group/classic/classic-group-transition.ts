@@ -8,15 +8,13 @@ import type { GroupCoordinatorConfig } from '../group-coordinator-config.ts';
 import { groupMetadataRecord, rebalancingGroupRecord } from '../group-records.ts';
 import type { ClassicGroup, ClassicGroupState, ClassicMember } from './classic-group.ts';
 
-// Results of JoinGroup and SyncGroup, before conversion to wire responses. Omitted fields take their
-// defaults.
-
 export interface JoinedMember {
   readonly memberId: string;
   readonly groupInstanceId: string | null;
   readonly metadata: Uint8Array;
 }
 
+/** The result of JoinGroup, before conversion to a wire response. Omitted fields take their defaults. */
 export interface JoinGroupResult {
   readonly error?: ErrorName;
   /** The member's ID, or an empty string if the client has no valid member ID. */
@@ -31,6 +29,7 @@ export interface JoinGroupResult {
   readonly members?: readonly JoinedMember[];
 }
 
+/** The result of SyncGroup, before conversion to a wire response. Omitted fields take their defaults. */
 export interface SyncGroupResult {
   readonly error?: ErrorName;
   readonly protocolType?: string | null;

@@ -15,6 +15,20 @@
 // in memory. After a restart, members of the last stable generation continue without rejoining, and members
 // that were rebalancing retry.
 //
+// Every join, sync and leave creates a new GroupMembers, so a rebalance of n members creates about 3n of
+// them. Structural sharing avoids an O(n) copy each time:
+//
+//   base      an immutable Map that many collections share
+//   changes   a small overlay, copied on each update and merged into a new base when it grows
+//
+// The coordinator needs the members' subscribed topics only to decide which offsets may be deleted. It reads
+// just the prefix that all versions of ConsumerProtocolSubscription share, so it also accepts future
+// versions:
+//
+//   version int16 | topic count int32 | per topic: length int16, UTF-8 | fields of later versions
+//
+// Members can send arbitrary bytes. If the metadata cannot be parsed, the topics are treated as unknown.
+//
 // Invariants:
 // - The leader is a member, unless the group has no members.
 // - A member ID is either pending or joined, never both. An instance ID belongs to one member.
@@ -57,16 +71,6 @@ export interface ClassicMember {
   readonly awaitingSync: ReplyId | undefined;
 }
 
-// An immutable collection of a classic group's members.
-//
-// Every join, sync and leave creates a new collection, so a rebalance of n members creates about 3n of them.
-// Structural sharing avoids an O(n) copy each time:
-//
-//   base      an immutable Map that many collections share
-//   changes   a small overlay, copied on each update and merged into a new base when it grows
-//
-// Aggregates that the protocol needs often, such as the number of waiting members, are updated incrementally.
-
 /**
  * The overlay of changes is merged into a new base map when the overlay's size exceeds both this value and
  * the square root of the base's size.
@@ -86,6 +90,10 @@ interface Counts {
 
 type Changes = ReadonlyMap<string, ClassicMember | undefined>;
 
+/**
+ * An immutable collection of a classic group's members. Aggregates that the protocol needs often, such as the
+ * number of waiting members, are updated incrementally.
+ */
 export class GroupMembers {
   static readonly EMPTY = new GroupMembers(new Map(), new Map(), 0, {
     awaitingJoin: 0,
@@ -404,15 +412,6 @@ export function sameProtocols(left: readonly MemberProtocol[], right: readonly M
 function sameBytes(left: Uint8Array, right: Uint8Array): boolean {
   return left.length === right.length && left.every((byte, index) => byte === right[index]);
 }
-
-// Extracts the subscribed topics from a classic member's metadata (ConsumerProtocolSubscription).
-//
-// The coordinator needs the topics only to decide which offsets may be deleted. It reads just the prefix that
-// all versions share, so it also accepts future versions:
-//
-//   version int16 | topic count int32 | per topic: length int16, UTF-8 | fields of later versions
-//
-// Members can send arbitrary bytes. If the metadata cannot be parsed, the topics are treated as unknown.
 
 export const CONSUMER_PROTOCOL_TYPE = 'consumer';
 

@@ -41,6 +41,47 @@ const MAX_PREFIX_LENGTH = 8_192;
 const newMemberId = (random: Random, prefix: string): string =>
   `${prefix.slice(0, MAX_PREFIX_LENGTH)}-${newUuid(random)}`;
 
+/** From this version on, the response can instruct the leader to skip the assignment (KIP-814). */
+const SKIP_ASSIGNMENT_VERSION = 9;
+
+/** A JoinGroup request and the client's identity. */
+export interface JoinRequest {
+  readonly apiVersion: number;
+  readonly clientId: string;
+  readonly clientHost: string;
+  readonly memberId: string;
+  readonly groupInstanceId: string | null;
+  readonly sessionTimeoutMs: number;
+  readonly rebalanceTimeoutMs: number;
+  readonly protocolType: string;
+  readonly protocols: readonly MemberProtocol[];
+}
+
+/**
+ * Adds the client to the group, or handles the rejoin of an existing member.
+ *
+ * @param isNewGroup true if this request creates the group. The group is then stored, so that it survives a
+ *   restart even if no join completes.
+ */
+export function joinGroup(
+  transition: ClassicGroupTransition,
+  request: JoinRequest,
+  isNewGroup: boolean,
+): void {
+  const error = validateJoin(transition, request);
+  if (error !== undefined) {
+    // Remove the rejected member so that the rebalance does not wait for it.
+    if (error === 'GROUP_MAX_SIZE_REACHED') transition.remove(new Set([request.memberId]));
+    transition.reply({ error, memberId: error === 'GROUP_MAX_SIZE_REACHED' ? '' : request.memberId });
+  } else if (isNewGroup) {
+    transition.store();
+    joinWithoutId(transition, request);
+  } else if (request.memberId === '') joinWithoutId(transition, request);
+  else if (request.groupInstanceId === null && transition.group.pendingJoin.has(request.memberId))
+    addMember(transition, request, request.memberId);
+  else rejoin(transition, request);
+}
+
 /** Generates a version 4 UUID in the 8-4-4-4-12 hexadecimal form. */
 export function newUuid(random: Random): string {
   const bytes = random.bytes(16);
@@ -50,16 +91,13 @@ export function newUuid(random: Random): string {
   return `${hex.slice(0, 8)}-${hex.slice(8, 12)}-${hex.slice(12, 16)}-${hex.slice(16, 20)}-${hex.slice(20)}`;
 }
 
-// Static membership (KIP-345). A restarted client joins with its instance ID but no member ID. The client
-// gets a new member ID, replaces the old member and inherits the old member's assignment. The old member ID
-// is fenced.
-
-/** From this version on, the response can instruct the leader to skip the assignment (KIP-814). */
-const SKIP_ASSIGNMENT_VERSION = 9;
-
 /**
  * Replaces `oldMember`, which holds the instance ID, with the joining client. `memberId` is the client's new
  * member ID.
+ *
+ * Static membership (KIP-345). A restarted client joins with its instance ID but no member ID. The client
+ * gets a new member ID, replaces the old member and inherits the old member's assignment. The old member ID
+ * is fenced.
  */
 function replaceStaticMember(
   transition: ClassicGroupTransition,
@@ -145,46 +183,8 @@ function keepGeneration(
   });
 }
 
-/** A JoinGroup request and the client's identity. */
-export interface JoinRequest {
-  readonly apiVersion: number;
-  readonly clientId: string;
-  readonly clientHost: string;
-  readonly memberId: string;
-  readonly groupInstanceId: string | null;
-  readonly sessionTimeoutMs: number;
-  readonly rebalanceTimeoutMs: number;
-  readonly protocolType: string;
-  readonly protocols: readonly MemberProtocol[];
-}
-
 /** From this version on, a new dynamic member must retry with the member ID that it is given. */
 export const MEMBER_ID_REQUIRED_VERSION = 4;
-
-/**
- * Adds the client to the group, or handles the rejoin of an existing member.
- *
- * @param isNewGroup true if this request creates the group. The group is then stored, so that it survives a
- *   restart even if no join completes.
- */
-export function joinGroup(
-  transition: ClassicGroupTransition,
-  request: JoinRequest,
-  isNewGroup: boolean,
-): void {
-  const error = validateJoin(transition, request);
-  if (error !== undefined) {
-    // Remove the rejected member so that the rebalance does not wait for it.
-    if (error === 'GROUP_MAX_SIZE_REACHED') transition.remove(new Set([request.memberId]));
-    transition.reply({ error, memberId: error === 'GROUP_MAX_SIZE_REACHED' ? '' : request.memberId });
-  } else if (isNewGroup) {
-    transition.store();
-    joinWithoutId(transition, request);
-  } else if (request.memberId === '') joinWithoutId(transition, request);
-  else if (request.groupInstanceId === null && transition.group.pendingJoin.has(request.memberId))
-    addMember(transition, request, request.memberId);
-  else rejoin(transition, request);
-}
 
 function validateJoin(transition: ClassicGroupTransition, request: JoinRequest): ErrorName | undefined {
   const { group, config } = transition;

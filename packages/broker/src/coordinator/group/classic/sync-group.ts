@@ -107,13 +107,6 @@ export function heartbeat(transition: ClassicGroupTransition, request: ClassicHe
   return group.state === 'PreparingRebalance' ? 'REBALANCE_IN_PROGRESS' : 'NONE';
 }
 
-// LeaveGroup removes one or more members and triggers a single rebalance. An administrator may identify a
-// static member by its instance ID alone.
-//
-// Unlike Kafka, the coordinator writes the group's record as soon as a member leaves, unless the group is
-// large (see `MAX_STORED_MEMBERS`). Without that record, a restart during the rebalance would restore the
-// member, and the group would wait for the member's session to expire.
-
 /**
  * The coordinator writes a record when a member leaves only if the group had at most this many members. Each
  * record lists all members, so the bytes written would be quadratic in the group size if all members left one
@@ -130,6 +123,14 @@ export interface LeaveGroupResult extends LeavingMember {
   readonly error: ErrorName;
 }
 
+/**
+ * Removes one or more members and triggers a single rebalance. An administrator may identify a static member
+ * by its instance ID alone.
+ *
+ * Unlike Kafka, the coordinator writes the group's record as soon as a member leaves, unless the group is
+ * large (see `MAX_STORED_MEMBERS`). Without that record, a restart during the rebalance would restore the
+ * member, and the group would wait for the member's session to expire.
+ */
 export function leaveGroup(
   transition: ClassicGroupTransition,
   leaving: readonly LeavingMember[],

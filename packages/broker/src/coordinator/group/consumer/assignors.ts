@@ -2,7 +2,52 @@
 //
 // As in Kafka 4.3, they are not rack-aware. A rack change still triggers a new assignment, because racks are
 // part of the topic metadata hash that the group uses to detect changes.
+//
+// The `uniform` assignor balances partition counts as far as subscriptions allow, and otherwise keeps
+// existing assignments.
+//
+// It balances one topic at a time by "water-filling". The topic's partitions go to the subscribers with the
+// lowest total load first, which raises those subscribers to a common level. Rounds over all topics repeat
+// until no partition moves.
+//
+//      partitions      ~~~~~~~~~~~~~~~~   level
+//                      |    |####|    |   this topic
+//                      |####|####|####|
+//                      +----+####+####+   other topics
+//                        a    b    c
 import type { TargetPartitions } from '../member-partitions.ts';
+
+const compare = (left: string, right: string): number => (left < right ? -1 : left > right ? 1 : 0);
+
+/**
+ * The maximum number of balancing rounds of the `uniform` assignor. If members have different subscriptions,
+ * the moves of one round can make further moves possible in the next round. Two or three rounds usually
+ * suffice.
+ */
+const MAX_ROUNDS = 16;
+
+/** The assignor's view of a member. */
+export interface MemberSubscription {
+  readonly memberId: string;
+  readonly groupInstanceId: string | null;
+  /** IDs of the subscribed topics that exist. */
+  readonly topicIds: ReadonlySet<string>;
+  /** The member's previous target assignment. */
+  readonly current: TargetPartitions;
+}
+
+/** Returns the target assignment by member ID. Every partition of every subscribed topic is assigned. */
+export type Assignor = (
+  members: readonly MemberSubscription[],
+  partitionCount: (topicId: string) => number,
+) => ReadonlyMap<string, TargetPartitions>;
+
+export type AssignorName = 'uniform' | 'range';
+
+export const ASSIGNORS: Readonly<Record<AssignorName, Assignor>> = {
+  uniform: assignUniformly,
+  range: assignRanges,
+};
 
 /**
  * The `range` assignor. Splits each topic's partitions into one contiguous range per subscriber, in member
@@ -49,28 +94,6 @@ function byInstanceThenId(left: MemberSubscription, right: MemberSubscription): 
   if (left.groupInstanceId === null) return 1;
   return right.groupInstanceId === null ? -1 : compare(left.groupInstanceId, right.groupInstanceId);
 }
-
-const compare = (left: string, right: string): number => (left < right ? -1 : left > right ? 1 : 0);
-
-// The `uniform` assignor balances partition counts as far as subscriptions allow, and otherwise keeps
-// existing assignments.
-//
-// It balances one topic at a time by "water-filling". The topic's partitions go to the subscribers with the
-// lowest total load first, which raises those subscribers to a common level. Rounds over all topics repeat
-// until no partition moves.
-//
-//      partitions      ~~~~~~~~~~~~~~~~   level
-//                      |    |####|    |   this topic
-//                      |####|####|####|
-//                      +----+####+####+   other topics
-//                        a    b    c
-
-/**
- * The maximum number of balancing rounds of the `uniform` assignor. If members have different subscriptions,
- * the moves of one round can make further moves possible in the next round. Two or three rounds usually
- * suffice.
- */
-const MAX_ROUNDS = 16;
 
 interface MemberLoad {
   readonly memberId: string;
@@ -184,26 +207,3 @@ function computeQuotas(topicId: string, topicSubscribers: readonly MemberLoad[],
   }
   return quotas;
 }
-
-/** The assignor's view of a member. */
-export interface MemberSubscription {
-  readonly memberId: string;
-  readonly groupInstanceId: string | null;
-  /** IDs of the subscribed topics that exist. */
-  readonly topicIds: ReadonlySet<string>;
-  /** The member's previous target assignment. */
-  readonly current: TargetPartitions;
-}
-
-/** Returns the target assignment by member ID. Every partition of every subscribed topic is assigned. */
-export type Assignor = (
-  members: readonly MemberSubscription[],
-  partitionCount: (topicId: string) => number,
-) => ReadonlyMap<string, TargetPartitions>;
-
-export type AssignorName = 'uniform' | 'range';
-
-export const ASSIGNORS: Readonly<Record<AssignorName, Assignor>> = {
-  uniform: assignUniformly,
-  range: assignRanges,
-};

@@ -10,6 +10,14 @@
 //
 // An UNREVOKED member keeps its epoch until it acknowledges the revocation. A member that uses the classic
 // protocol differs only in having `classic` metadata.
+//
+// Reconciliation moves a member's current assignment towards its target, like Kafka's
+// CurrentAssignmentBuilder. A member revokes partitions before it gets new ones, and gets a partition only
+// after its previous owner has released it. Streams groups use the same logic for tasks.
+//
+//   UNREVOKED    must revoke partitions; keeps its epoch until a later heartbeat confirms the revocation
+//   UNRELEASED   has the new epoch and all unowned target partitions; waits for the rest to be released
+//   STABLE       has the new epoch and all its target partitions
 import { type MemberProtocol, sameProtocols } from '../classic/classic-group.ts';
 import { protocolBytes, textBytes } from '../member-memory.ts';
 import {
@@ -121,8 +129,6 @@ export const sameAssignment = (left: CurrentAssignment, right: CurrentAssignment
   sameOwned(left.assigned, right.assigned) &&
   sameOwned(left.revoking, right.revoking);
 
-// Memory estimates for consumer group members, assignments and regular expressions.
-
 const CONSUMER_MEMBER_BYTES = 2000;
 /** The number of maps that hold each owned partition: the member's assignment and the group's owner index. */
 const MAPS_PER_OWNED_PARTITION = 2;
@@ -146,14 +152,6 @@ export function consumerMemberBytes(member: ConsumerMember | undefined): number 
 /** Estimates the memory used by a resolved regular expression. */
 export const patternBytes = (resolved: { readonly topics: readonly string[] } | undefined): number =>
   resolved === undefined ? 0 : textBytes(resolved);
-
-// Reconciliation moves a member's current assignment towards its target, like Kafka's
-// CurrentAssignmentBuilder. A member revokes partitions before it gets new ones, and gets a partition only
-// after its previous owner has released it. Streams groups use the same logic for tasks.
-//
-//   UNREVOKED    must revoke partitions; keeps its epoch until a later heartbeat confirms the revocation
-//   UNRELEASED   has the new epoch and all unowned target partitions; waits for the rest to be released
-//   STABLE       has the new epoch and all its target partitions
 
 export interface ReconcileInput {
   readonly assignmentEpoch: number;

@@ -10,6 +10,13 @@
 //   Heartbeat     returns REBALANCE_IN_PROGRESS while another reconciliation step is due
 //
 // A member that does not send JoinGroup or SyncGroup in time is removed, as if its session had expired.
+//
+// Subscriptions and assignments use the embedded consumer protocol. As in Kafka's clients, an unknown newer
+// version is read as the highest known version.
+//
+// Invariants:
+// - After a downgrade, the classic group skips the rebalance only if every member already owns its target
+//   assignment.
 import { type Codec, DecodeError, type ErrorName, Reader } from '@moldau/protocol';
 import {
   consumerProtocolAssignment,
@@ -53,9 +60,6 @@ import { type ConsumerMember, isReconciledTo, newConsumerMember } from './consum
 import { consumerGroupTombstones } from './consumer-records.ts';
 import { computeMetadataHash, maybeUpdateTargetAssignment } from './target-assignment.ts';
 
-// Encodes and decodes the embedded consumer protocol: the subscriptions in JoinGroup and the assignments in
-// SyncGroup. As in Kafka's clients, an unknown newer version is read as the highest known version.
-
 /** Decodes a subscription. Returns undefined if the bytes are malformed. */
 const readSubscription = (bytes: Uint8Array): ConsumerProtocolSubscription | undefined =>
   decodeEmbedded(consumerProtocolSubscription, bytes);
@@ -67,47 +71,6 @@ export const readAssignment = (bytes: Uint8Array): ConsumerProtocolAssignment | 
   bytes.byteLength === 0
     ? { assignedPartitions: [], userData: null }
     : decodeEmbedded(consumerProtocolAssignment, bytes);
-
-function decodeEmbedded<Message>(codec: Codec<Message>, bytes: Uint8Array): Message | undefined {
-  try {
-    const reader = new Reader(bytes);
-    const version = reader.int16('version');
-    return version < 0 ? undefined : codec.decode(reader, Math.min(version, codec.highestVersion));
-  } catch (error) {
-    if (error instanceof DecodeError) return undefined;
-    throw error;
-  }
-}
-
-/** Encodes the assignment in the same version as the member's subscription. Omits deleted topics. */
-function writeAssignment(
-  topics: TopicCatalog,
-  partitions: ReadonlyMap<string, { keys(): Iterable<number> }>,
-  subscription: Uint8Array,
-): Uint8Array {
-  const version = Math.min(
-    new Reader(subscription).int16('version'),
-    consumerProtocolAssignment.highestVersion,
-  );
-  const assignedPartitions = [...partitions].flatMap(([topicId, topicPartitions]) => {
-    const topic = topics.topicName(topicId);
-    return topic === undefined ? [] : [{ topic, partitions: [...topicPartitions.keys()] }];
-  });
-  return encode(consumerProtocolAssignment, version, version, { assignedPartitions, userData: null });
-}
-
-/** Keys the partitions by topic ID. Omits unknown topics. */
-function byTopicId(
-  topics: TopicCatalog,
-  partitions: readonly { readonly topic: string; readonly partitions: readonly number[] }[],
-): TargetPartitions {
-  const partitionsById = new Map<string, ReadonlySet<number>>();
-  for (const { topic, partitions: topicPartitions } of partitions) {
-    const id = topics.topic(topic)?.id;
-    if (id !== undefined) partitionsById.set(id, new Set(topicPartitions));
-  }
-  return partitionsById;
-}
 
 /**
  * Handles a classic JoinGroup for a consumer group.
@@ -267,11 +230,11 @@ const scheduleJoinTimeout = (
 ): void =>
   transition.startTimer({ memberId, kind: 'join', timeoutMs: rebalanceTimeoutMs, unlessRunning: true });
 
-// Online upgrade converts a non-empty classic group to a consumer group when the first consumer-protocol
-// member joins. Existing members keep their assignments and continue to use the classic protocol. Pending
-// JoinGroup and SyncGroup requests fail with REBALANCE_IN_PROGRESS.
-
-/** Converts the classic group to a consumer group. Returns an error if the group cannot be upgraded. */
+/**
+ * Converts a non-empty classic group to a consumer group when the first consumer-protocol member joins.
+ * Existing members keep their assignments and continue to use the classic protocol. Pending JoinGroup and
+ * SyncGroup requests fail with REBALANCE_IN_PROGRESS. Returns an error if the group cannot be upgraded.
+ */
 export function upgrade(transition: ConsumerGroupTransition, classic: ClassicGroup): GroupError | undefined {
   const { groupId, config } = transition;
   const upgradeError = (reason: string): GroupError =>
@@ -370,11 +333,9 @@ function* failPendingRequests(classic: ClassicGroup): Generator<Reply> {
   }
 }
 
-// Converts a consumer group back to a classic group when only classic members remain.
-//
-// Invariants: the classic group skips the rebalance only if every member already owns its target assignment.
-
 /**
+ * Converts a consumer group back to a classic group when only classic members remain.
+ *
  * Returns the transition that creates the classic group, or undefined if the group must remain a consumer
  * group.
  *
@@ -435,3 +396,44 @@ const toClassicMember = (
     awaitingSync: undefined,
   };
 };
+
+function decodeEmbedded<Message>(codec: Codec<Message>, bytes: Uint8Array): Message | undefined {
+  try {
+    const reader = new Reader(bytes);
+    const version = reader.int16('version');
+    return version < 0 ? undefined : codec.decode(reader, Math.min(version, codec.highestVersion));
+  } catch (error) {
+    if (error instanceof DecodeError) return undefined;
+    throw error;
+  }
+}
+
+/** Encodes the assignment in the same version as the member's subscription. Omits deleted topics. */
+function writeAssignment(
+  topics: TopicCatalog,
+  partitions: ReadonlyMap<string, { keys(): Iterable<number> }>,
+  subscription: Uint8Array,
+): Uint8Array {
+  const version = Math.min(
+    new Reader(subscription).int16('version'),
+    consumerProtocolAssignment.highestVersion,
+  );
+  const assignedPartitions = [...partitions].flatMap(([topicId, topicPartitions]) => {
+    const topic = topics.topicName(topicId);
+    return topic === undefined ? [] : [{ topic, partitions: [...topicPartitions.keys()] }];
+  });
+  return encode(consumerProtocolAssignment, version, version, { assignedPartitions, userData: null });
+}
+
+/** Keys the partitions by topic ID. Omits unknown topics. */
+function byTopicId(
+  topics: TopicCatalog,
+  partitions: readonly { readonly topic: string; readonly partitions: readonly number[] }[],
+): TargetPartitions {
+  const partitionsById = new Map<string, ReadonlySet<number>>();
+  for (const { topic, partitions: topicPartitions } of partitions) {
+    const id = topics.topic(topic)?.id;
+    if (id !== undefined) partitionsById.set(id, new Set(topicPartitions));
+  }
+  return partitionsById;
+}

@@ -4,6 +4,12 @@
 // A member of a classic group may commit only in its current generation. For consumer and streams groups, see
 // offset-group.ts. An OffsetCommit with generation -1, from an administrator or a consumer with manual
 // assignment, is allowed only while the group is empty.
+//
+// OffsetFetch returns a group's committed offsets. An unknown group has none.
+//
+// A member that is newly assigned a partition requests stable offsets (KIP-447). It receives no offset while
+// an open transaction has a pending offset for that partition. Otherwise the member would reprocess records
+// that the transaction is about to commit.
 import type { ErrorName } from '@moldau/protocol';
 import type { CoordinatorRecord, TransactionalProducer } from '../../runtime/coordinator-log.ts';
 import { type DecisionContext, respondWith } from '../../runtime/coordinator-runtime.ts';
@@ -167,10 +173,6 @@ const toOffsetAndMetadata = (
   topicId: partition.topicId,
 });
 
-// TxnOffsetCommit validates the member as OffsetCommit does (KIP-447), so a member that lost its partitions
-// cannot commit for them. Unlike OffsetCommit, it is accepted during a rebalance. Versions 0 to 2 carry no
-// member ID, so they skip the member check.
-
 export type TxnCommitRequest = Pick<
   CommitRequest,
   'groupId' | 'memberId' | 'groupInstanceId' | 'generationId' | 'partitions'
@@ -183,6 +185,11 @@ export type TxnCommitRequest = Pick<
   readonly supportsGroupIdNotFound: boolean;
 };
 
+/**
+ * TxnOffsetCommit validates the member as OffsetCommit does (KIP-447), so a member that lost its partitions
+ * cannot commit for them. Unlike OffsetCommit, it is accepted during a rebalance. Versions 0 to 2 carry no
+ * member ID, so they skip the member check.
+ */
 export function commitTransactionalOffsets(
   state: GroupMetadataManager,
   context: DecisionContext,
@@ -222,12 +229,6 @@ function validateClassicTxnCommit(group: ClassicGroup, request: TxnCommitRequest
   if (typeof member === 'string') return member;
   return generationId === group.generationId ? 'NONE' : 'ILLEGAL_GENERATION';
 }
-
-// OffsetFetch returns a group's committed offsets. An unknown group has none.
-//
-// A member that is newly assigned a partition requests stable offsets (KIP-447). It receives no offset while
-// an open transaction has a pending offset for that partition. Otherwise the member would reprocess records
-// that the transaction is about to commit.
 
 export interface FetchTopic {
   readonly topic: string;
@@ -292,9 +293,6 @@ const ifCurrentTopic = (
 ): OffsetAndMetadata | undefined =>
   offset?.topicId !== undefined && topicId !== undefined && offset.topicId !== topicId ? undefined : offset;
 
-// Offset deletion. OffsetDelete removes the requested offsets, unless the group subscribes to their topic.
-// Deleting a topic removes its offsets from all groups.
-
 export interface DeleteTopic {
   readonly topic: string;
   readonly partitions: readonly number[];
@@ -303,6 +301,7 @@ export interface DeleteTopic {
 /** One error for the whole request, or one result per topic ('NONE' means success). */
 export type OffsetDeleteResult = ErrorName | readonly ErrorName[];
 
+/** Removes the offsets that OffsetDelete requests, unless the group subscribes to their topic. */
 export function deleteOffsets(
   state: GroupMetadataManager,
   context: DecisionContext,

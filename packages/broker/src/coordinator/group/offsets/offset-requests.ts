@@ -58,15 +58,6 @@ const FETCH_GROUPS_VERSION = 8;
 /** From this version on, OffsetFetch has a top-level error code. */
 const FETCH_ERROR_VERSION = 2;
 
-/** Returns the name of a requested topic, or undefined if its ID is unknown. */
-function resolveTopicName(
-  catalog: TopicCatalog,
-  topic: { readonly name: string; readonly topicId: Uint8Array },
-  byId: boolean,
-): string | undefined {
-  return byId ? catalog.topicName(uuidToString(topic.topicId)) : topic.name;
-}
-
 export async function handleOffsetCommit(
   shards: GroupShards,
   catalog: TopicCatalog,
@@ -308,4 +299,13 @@ export async function handleOffsetDelete(
     })),
   }));
   return newOffsetDeleteResponse({ topics });
+}
+
+/** Returns the name of a requested topic, or undefined if its ID is unknown. */
+function resolveTopicName(
+  catalog: TopicCatalog,
+  topic: { readonly name: string; readonly topicId: Uint8Array },
+  byId: boolean,
+): string | undefined {
+  return byId ? catalog.topicName(uuidToString(topic.topicId)) : topic.name;
 }

@@ -1,13 +1,17 @@
 // Tracks the offsets committed in open transactions, and the verification of those commits. The offsets are
 // not visible until the transaction commits.
+//
 //   TxnOffsetCommit --> pending --commit marker--> committed, unless a later commit exists in the log
 //                        |   |
 //                        |   +----abort marker---> discarded
 //                        +--deleted with its group or topic, or by OffsetDelete
+//
 // Invariants:
 // - A producer has an entry from its first commit until its marker, even if all of its offsets are deleted in
 //   between.
 // - `#producers` lists a producer under every group for which it has a pending offset.
+// - Verifications are not part of the log and are never rolled back. An invalidated verification stays
+//   invalid.
 import type { TransactionalProducer } from '../../runtime/coordinator-log.ts';
 import { type UndoLog, UndoMap } from '../../runtime/undo-log.ts';
 import { CommittedOffsets, type OffsetAndMetadata } from './committed-offsets.ts';
@@ -154,20 +158,18 @@ export class TransactionalOffsets {
   }
 }
 
-// Tracks verifications for transactional offset commits. A verification asks the transaction coordinator
-// whether this partition of `__consumer_offsets` is part of the transaction (KIP-890).
-//
-// A marker appended between the transaction coordinator's response and the commit invalidates the
-// verification. Otherwise the commit would open a hanging transaction.
-//
-// Invariant: this state is not part of the log and is never rolled back. An invalidated verification stays
-// invalid.
-
 /** A verification that is in flight, or whose result has not been used yet. */
 export interface Verification {
   readonly producerId: number;
 }
 
+/**
+ * Tracks verifications for transactional offset commits. A verification asks the transaction coordinator
+ * whether this partition of `__consumer_offsets` is part of the transaction (KIP-890).
+ *
+ * A marker appended between the transaction coordinator's response and the commit invalidates the
+ * verification. Otherwise the commit would open a hanging transaction.
+ */
 export class OffsetCommitVerifications {
   readonly #valid = new Map<number, Set<Verification>>();
 

@@ -48,25 +48,6 @@ const createShareContext = (
   assignmentIntervalMs: share.forGroup(groupId).assignmentIntervalMs,
 });
 
-function toShareDecision(
-  context: DecisionContext,
-  groups: {
-    readonly groupId: string;
-    readonly before?: ShareGroup | undefined;
-    readonly after?: ShareGroup | undefined;
-  },
-  response: unknown,
-  timers: readonly TimerStart[] = [],
-): GroupDecision {
-  const { groupId, before, after } = groups;
-  const change: GroupChange = { kind: 'share', groupId, timers, nowMs: context.monotonicMs };
-  return {
-    records: before === after ? [] : SHARE_GROUP_SERDE.diff(groupId, before, after),
-    changes: [change],
-    replies: [{ to: context.reply, response }],
-  };
-}
-
 export function decideShareHeartbeat(
   state: GroupStateView,
   context: DecisionContext,
@@ -248,4 +229,23 @@ export function decideOffsetReset(
     return respondWith(context, groupError('NON_EMPTY_GROUP', 'The group is not empty.'));
   const after = { ...group, groupEpoch: group.groupEpoch + 1 };
   return toShareDecision(context, { groupId, before, after }, { stateEpoch: after.groupEpoch });
+}
+
+function toShareDecision(
+  context: DecisionContext,
+  groups: {
+    readonly groupId: string;
+    readonly before?: ShareGroup | undefined;
+    readonly after?: ShareGroup | undefined;
+  },
+  response: unknown,
+  timers: readonly TimerStart[] = [],
+): GroupDecision {
+  const { groupId, before, after } = groups;
+  const change: GroupChange = { kind: 'share', groupId, timers, nowMs: context.monotonicMs };
+  return {
+    records: before === after ? [] : SHARE_GROUP_SERDE.diff(groupId, before, after),
+    changes: [change],
+    replies: [{ to: context.reply, response }],
+  };
 }

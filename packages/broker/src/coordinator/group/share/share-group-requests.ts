@@ -238,8 +238,6 @@ function describeShareGroup(state: GroupMetadataManager, groupId: string): Descr
   });
 }
 
-// Handles DescribeShareGroupOffsets, AlterShareGroupOffsets and DeleteShareGroupOffsets.
-
 const UNKNOWN_PARTITION_MESSAGE = 'This server does not host this topic-partition.';
 
 export async function handleDescribeShareGroupOffsets(

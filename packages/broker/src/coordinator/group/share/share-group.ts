@@ -1,10 +1,23 @@
 // The immutable state of a share group (KIP-932), with its record formats, config and in-memory store.
 // Several members can consume the same partition. The partition leader decides which member gets which
 // records.
+//
 //   members, subscriptions or topics change, or partitions are initialized   -> group epoch + 1
 //   the coordinator computes a new assignment                 -> assignment epoch = group epoch
 //   a member's next heartbeat (there is no revocation step)   -> member epoch = assignment epoch
-// Invariant: a partition is assigned only after the share coordinator has initialized its state.
+//
+// The records in `__consumer_offsets` use Kafka's formats, version 0:
+//
+//   type   key fields      value                                      contents
+//   10     group, member   ShareGroupMemberMetadataValue              member metadata
+//   11     group           ShareGroupMetadataValue                    group epoch
+//   12     group           ShareGroupTargetAssignmentMetadataValue    assignment epoch
+//   13     group, member   ShareGroupTargetAssignmentMemberValue      target assignment
+//   14     group, member   ShareGroupCurrentMemberAssignmentValue     current assignment
+//   15     group           ShareGroupStatePartitionMetadataValue      initialized partitions
+//
+// Invariants:
+// - A partition is assigned only after the share coordinator has initialized its state.
 import {
   newShareGroupCurrentMemberAssignmentValue,
   shareGroupCurrentMemberAssignmentKey,
@@ -123,16 +136,6 @@ export function withoutTopics(topics: ShareTopics, removed: ShareTopics): ShareT
   }
   return remaining;
 }
-
-// The share group records of `__consumer_offsets`. They use Kafka's formats, version 0.
-//
-//   type   key fields      value                                      contents
-//   10     group, member   ShareGroupMemberMetadataValue              member metadata
-//   11     group           ShareGroupMetadataValue                    group epoch
-//   12     group           ShareGroupTargetAssignmentMetadataValue    assignment epoch
-//   13     group, member   ShareGroupTargetAssignmentMemberValue      target assignment
-//   14     group, member   ShareGroupCurrentMemberAssignmentValue     current assignment
-//   15     group           ShareGroupStatePartitionMetadataValue      initialized partitions
 
 /** The value of the `state` field in current assignment records. A share group member is always stable. */
 const STABLE = 0;

@@ -34,52 +34,10 @@ import {
 } from './streams-membership.ts';
 import { isDescriptionDue } from './topology-description.ts';
 
-// Maps members' endpoints to the partitions that they host, for interactive queries. Heartbeat responses
-// distribute this mapping to all members.
-
 export interface EndpointTasks {
   readonly userEndpoint: Endpoint;
   readonly activePartitions: { topic: string; partitions: number[] }[];
   readonly standbyPartitions: { topic: string; partitions: number[] }[];
-}
-
-export function listEndpointTasks(group: StreamsGroup, configured: ConfiguredTopology): EndpointTasks[] {
-  const members = [...group.members.values()].filter(({ userEndpoint }) => userEndpoint !== null);
-  if (members.length === 0) return [];
-  const topicsRead = new Map(
-    group.topology?.subtopologies.map(({ subtopologyId, sourceTopics, repartitionSourceTopics }) => [
-      subtopologyId,
-      [...new Set([...sourceTopics, ...repartitionSourceTopics.map(({ name }) => name)])],
-    ]),
-  );
-  return members.map((member) => ({
-    userEndpoint: member.userEndpoint as Endpoint,
-    activePartitions: hostedPartitions(topicsRead, configured, member, 'active'),
-    standbyPartitions: hostedPartitions(topicsRead, configured, member, 'standby'),
-  }));
-}
-
-/**
- * Returns the input partitions of the member's tasks with the given role.
- * @param topicsRead the input topics, by subtopology ID
- */
-function hostedPartitions(
-  topicsRead: ReadonlyMap<string, readonly string[]>,
-  { partitions }: ConfiguredTopology,
-  { assigned }: StreamsMember,
-  taskRole: TaskRole,
-): { topic: string; partitions: number[] }[] {
-  return [...assigned].flatMap(([key, tasks]) => {
-    const { role, subtopologyId } = readTaskKey(key);
-    if (role !== taskRole) return [];
-    const sorted = [...tasks.keys()].toSorted((a, b) => a - b);
-    return (topicsRead.get(subtopologyId) ?? []).map((topic) => {
-      // Task N reads partition N. Omit the tasks for which this topic has no partition.
-      const count = partitions.get(topic) ?? 0;
-      const end = sorted.findIndex((task) => task >= count);
-      return { topic, partitions: sorted.slice(0, end < 0 ? undefined : end) };
-    });
-  });
 }
 
 export interface StreamsHeartbeatResult {
@@ -102,45 +60,6 @@ export interface StreamsHeartbeatResult {
 
 /** The member ID under which group-level timers are stored. */
 const GROUP_TIMER_ID = '';
-
-function createStreamsContext(
-  { config: { streams }, topics }: GroupStateView,
-  { nowMs }: DecisionContext,
-  groupId: string,
-  isDelayed: boolean,
-): StreamsGroupContext {
-  const { assignmentIntervalMs, standbyReplicas, rackAwareTags } = streams.forGroup(groupId);
-  return {
-    nowMs,
-    topics,
-    maxSize: streams.maxSize,
-    assignmentIntervalMs,
-    standbyReplicas,
-    rackAwareTags,
-    isDelayed,
-  };
-}
-
-function toStreamsDecision(
-  context: DecisionContext,
-  before: StreamsGroup | undefined,
-  after: StreamsGroup,
-  timers: readonly TimerStart[] = [],
-  deadlinesHandled = false,
-): Omit<GroupDecision, 'replies'> {
-  const { groupId, endpointEpoch, shutdownRequestedBy, reportedOffsets, descriptionRequestedAtMs } = after;
-  const transient = { endpointEpoch, shutdownRequestedBy, reportedOffsets, descriptionRequestedAtMs };
-  const change: GroupChange = {
-    kind: 'streams',
-    groupId,
-    timers,
-    nowMs: context.monotonicMs,
-    deadlinesHandled,
-    ...(before === after ? {} : { transient }),
-  };
-  const records = before === after ? [] : STREAMS_GROUP_SERDE.diff(groupId, before, after);
-  return { records, changes: [change] };
-}
 
 export function decideStreamsHeartbeat(
   state: GroupStateView,
@@ -204,6 +123,88 @@ export function decideStreamsHeartbeat(
       ? decision.records
       : [groupTombstone(groupId), ...decision.records];
   return { ...decision, records, replies: [{ to: context.reply, response: result }] };
+}
+
+/**
+ * Maps members' endpoints to the partitions that they host, for interactive queries. Heartbeat responses
+ * distribute this mapping to all members.
+ */
+export function listEndpointTasks(group: StreamsGroup, configured: ConfiguredTopology): EndpointTasks[] {
+  const members = [...group.members.values()].filter(({ userEndpoint }) => userEndpoint !== null);
+  if (members.length === 0) return [];
+  const topicsRead = new Map(
+    group.topology?.subtopologies.map(({ subtopologyId, sourceTopics, repartitionSourceTopics }) => [
+      subtopologyId,
+      [...new Set([...sourceTopics, ...repartitionSourceTopics.map(({ name }) => name)])],
+    ]),
+  );
+  return members.map((member) => ({
+    userEndpoint: member.userEndpoint as Endpoint,
+    activePartitions: hostedPartitions(topicsRead, configured, member, 'active'),
+    standbyPartitions: hostedPartitions(topicsRead, configured, member, 'standby'),
+  }));
+}
+
+/**
+ * Returns the input partitions of the member's tasks with the given role.
+ * @param topicsRead the input topics, by subtopology ID
+ */
+function hostedPartitions(
+  topicsRead: ReadonlyMap<string, readonly string[]>,
+  { partitions }: ConfiguredTopology,
+  { assigned }: StreamsMember,
+  taskRole: TaskRole,
+): { topic: string; partitions: number[] }[] {
+  return [...assigned].flatMap(([key, tasks]) => {
+    const { role, subtopologyId } = readTaskKey(key);
+    if (role !== taskRole) return [];
+    const sorted = [...tasks.keys()].toSorted((a, b) => a - b);
+    return (topicsRead.get(subtopologyId) ?? []).map((topic) => {
+      // Task N reads partition N. Omit the tasks for which this topic has no partition.
+      const count = partitions.get(topic) ?? 0;
+      const end = sorted.findIndex((task) => task >= count);
+      return { topic, partitions: sorted.slice(0, end < 0 ? undefined : end) };
+    });
+  });
+}
+
+function createStreamsContext(
+  { config: { streams }, topics }: GroupStateView,
+  { nowMs }: DecisionContext,
+  groupId: string,
+  isDelayed: boolean,
+): StreamsGroupContext {
+  const { assignmentIntervalMs, standbyReplicas, rackAwareTags } = streams.forGroup(groupId);
+  return {
+    nowMs,
+    topics,
+    maxSize: streams.maxSize,
+    assignmentIntervalMs,
+    standbyReplicas,
+    rackAwareTags,
+    isDelayed,
+  };
+}
+
+function toStreamsDecision(
+  context: DecisionContext,
+  before: StreamsGroup | undefined,
+  after: StreamsGroup,
+  timers: readonly TimerStart[] = [],
+  deadlinesHandled = false,
+): Omit<GroupDecision, 'replies'> {
+  const { groupId, endpointEpoch, shutdownRequestedBy, reportedOffsets, descriptionRequestedAtMs } = after;
+  const transient = { endpointEpoch, shutdownRequestedBy, reportedOffsets, descriptionRequestedAtMs };
+  const change: GroupChange = {
+    kind: 'streams',
+    groupId,
+    timers,
+    nowMs: context.monotonicMs,
+    deadlinesHandled,
+    ...(before === after ? {} : { transient }),
+  };
+  const records = before === after ? [] : STREAMS_GROUP_SERDE.diff(groupId, before, after);
+  return { records, changes: [change] };
 }
 
 function validateMissingGroup(

@@ -1,5 +1,15 @@
 // The in-memory store for the streams groups of one `__consumer_offsets` partition, with their record
 // formats, config and memory estimates.
+//
+// The records use Kafka's formats, version 0:
+//
+//   type   key fields      value                                        contents
+//   17     group           StreamsGroupMetadataValue                    group epoch and assignment configs
+//   19     group, member   StreamsGroupMemberMetadataValue              member metadata
+//   20     group           StreamsGroupTargetAssignmentMetadataValue    assignment epoch
+//   21     group, member   StreamsGroupTargetAssignmentMemberValue      target tasks
+//   22     group, member   StreamsGroupCurrentMemberAssignmentValue     current tasks
+//   23     group           StreamsGroupTopologyValue                    topology
 import {
   newStreamsGroupCurrentMemberAssignmentValue,
   streamsGroupCurrentMemberAssignmentKey,
@@ -60,16 +70,6 @@ import {
   taskKey,
   type Topology,
 } from './streams-group.ts';
-
-// The streams group records of `__consumer_offsets`. They use Kafka's formats, version 0.
-//
-//   type   key fields      value                                        contents
-//   17     group           StreamsGroupMetadataValue                    group epoch and assignment configs
-//   19     group, member   StreamsGroupMemberMetadataValue              member metadata
-//   20     group           StreamsGroupTargetAssignmentMetadataValue    assignment epoch
-//   21     group, member   StreamsGroupTargetAssignmentMemberValue      target tasks
-//   22     group, member   StreamsGroupCurrentMemberAssignmentValue     current tasks
-//   23     group           StreamsGroupTopologyValue                    topology
 
 const STATE_CODES: Readonly<Record<MemberState, number>> = { STABLE: 1, UNREVOKED: 2, UNRELEASED: 3 };
 const decodeMemberState = (value: number): MemberState =>

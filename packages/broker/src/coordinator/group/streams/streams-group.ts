@@ -15,6 +15,15 @@
 //   Reconciling   some member has not reached its target
 //   Stable        all members have reached their targets
 //
+// A task is one partition of a subtopology, and a member holds it in one of three roles:
+//
+//   active    processes records
+//   standby   replicates the state of an active task, for failover
+//   warmup    catches up before a planned move; defined in Kafka 4.4's protocol but never assigned
+//
+// A member's tasks use the same map type as a consumer's partitions, with the key `role subtopology` in place
+// of the topic ID. This lets streams groups reuse the ownership and reconciliation code of consumer groups.
+//
 // Invariants:
 // - A task is active in at most one process.
 // - No process has the same task in two roles.
@@ -23,15 +32,6 @@ import type { TopologyDescription } from '@moldau/protocol/messages/streams-grou
 import { type CurrentAssignment, isReconciledTo } from '../consumer/consumer-member.ts';
 import { NO_PARTITIONS, type OwnedPartitions, type TargetPartitions } from '../member-partitions.ts';
 import { type ModernGroup, NEW_MODERN_GROUP } from '../modern-group.ts';
-
-// Kafka Streams tasks. A task is one partition of a subtopology, and a member holds it in one of three roles:
-//
-//   active    processes records
-//   standby   replicates the state of an active task, for failover
-//   warmup    catches up before a planned move; defined in Kafka 4.4's protocol but never assigned
-//
-// A member's tasks use the same map type as a consumer's partitions, with the key `role subtopology` in place
-// of the topic ID. This lets streams groups reuse the ownership and reconciliation code of consumer groups.
 
 export type TaskRole = 'active' | 'standby' | 'warmup';
 

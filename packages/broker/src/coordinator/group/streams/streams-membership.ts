@@ -5,6 +5,22 @@
 // - Bump the group epoch if the member, the topology, the topics or the config have changed.
 // - Compute a new target assignment if the current one is older than the group epoch.
 // - Reconcile the member's tasks one step towards its target.
+//
+// Reconciliation works as in a consumer group (consumer/consumer-member.ts). In addition, as in Kafka 4.4, a
+// task changes its role in place, so that the member does not close and reopen the state store:
+//
+//   active -> standby    the member gets the standby task while it revokes the active one
+//   standby -> active    the member keeps the standby task until it gets the active one
+//
+// With static membership (Kafka 4.4), an instance that restarts within its session timeout gets its tasks
+// back without a rebalance. The error messages match Kafka's.
+//
+//   heartbeat with epoch -2            the member stays in the group and keeps its tasks
+//   join with the same instance ID     the new member replaces the old one and inherits its tasks and target
+//
+// Invariants:
+// - A task is active in at most one member. No two members of a process hold the same task.
+// - An instance ID belongs to at most one member.
 import { isDeepStrictEqual } from 'node:util';
 import { resetAssignmentEpochs } from '../consumer/consumer-leave.ts';
 import { isReconciledTo, LEAVE_GROUP_STATIC_MEMBER_EPOCH, reconcile } from '../consumer/consumer-member.ts';
@@ -42,173 +58,6 @@ import {
   type Topology,
 } from './streams-group.ts';
 import { assignTasks } from './task-assignor.ts';
-
-// Static membership in streams groups (Kafka 4.4): an instance that restarts within its session timeout gets
-// its tasks back without a rebalance.
-//
-//   heartbeat with epoch -2            the member stays in the group and keeps its tasks
-//   join with the same instance ID     the new member replaces the old one and inherits its tasks and target
-//
-// Invariant: an instance ID belongs to at most one member. The error messages match Kafka's.
-
-function findInstance({ members }: StreamsGroup, instanceId: string): StreamsMember | undefined {
-  for (const member of members.values()) if (member.instanceId === instanceId) return member;
-  return undefined;
-}
-
-/**
- * Returns the member that owns the instance ID. Returns an error if the ID is unknown or its owner is not
- * `memberId`.
- */
-export function validateStaticMember(
-  group: StreamsGroup,
-  memberId: string,
-  instanceId: string,
-): StreamsMember | GroupError {
-  const owner = findInstance(group, instanceId);
-  if (owner === undefined) return groupError('UNKNOWN_MEMBER_ID', `Instance id ${instanceId} is unknown.`);
-  return owner.memberId === memberId
-    ? owner
-    : groupError(
-        'FENCED_INSTANCE_ID',
-        `Static member ${memberId} with instance id ${instanceId} was fenced by member ${owner.memberId}.`,
-      );
-}
-
-/**
- * Replaces the instance's previous member, if any, with the joining member, which inherits its tasks. Returns
- * an error if the previous member has not left.
- */
-function withRejoinedInstance(
-  group: StreamsGroup,
-  memberId: string,
-  instanceId: string,
-): StreamsGroup | GroupError {
-  const previous = findInstance(group, instanceId);
-  if (previous === undefined) return group;
-  if (previous.memberEpoch !== LEAVE_GROUP_STATIC_MEMBER_EPOCH)
-    return groupError(
-      'UNRELEASED_INSTANCE_ID',
-      `Static member ${memberId} with instance id ${instanceId} cannot join the group because the instance id is owned by ${previous.memberId} member.`,
-    );
-  const members = new Map(group.members);
-  const targets = new Map(group.targets);
-  const reportedOffsets = new Map(group.reportedOffsets);
-  for (const byMember of [members, targets, reportedOffsets]) byMember.delete(previous.memberId);
-  members.set(memberId, { ...previous, memberId, memberEpoch: 0, previousMemberEpoch: 0 });
-  targets.set(memberId, group.targets.get(previous.memberId) ?? NO_PARTITIONS);
-  return { ...group, members, targets, reportedOffsets };
-}
-
-/** Marks a static member as temporarily absent. The tasks that it was revoking are released. */
-export function withAbsentMember(group: StreamsGroup, member: StreamsMember): StreamsGroup {
-  // Reset the tasks' assignment epochs. The member that rejoins with this instance ID starts at epoch 0 and
-  // must be able to commit offsets for these tasks.
-  const assigned = resetAssignmentEpochs(member.assigned);
-  const absent = {
-    ...member,
-    memberEpoch: LEAVE_GROUP_STATIC_MEMBER_EPOCH,
-    assigned,
-    revoking: NO_PARTITIONS,
-  };
-  return { ...group, members: new Map(group.members).set(member.memberId, absent) };
-}
-
-// Moves one member of a streams group a step towards its target assignment.
-//
-// The steps are those of a consumer group (consumer/consumer-member.ts). In addition, as in Kafka 4.4, a task
-// changes its role in place, so that the member does not close and reopen the state store:
-//
-//   active -> standby    the member gets the standby task while it revokes the active one
-//   standby -> active    the member keeps the standby task until it gets the active one
-//
-// Invariants: a task is active in at most one member. No two members of a process hold the same task.
-
-const keyWithRole = (role: TaskRole, key: string): string => taskKey(role, readTaskKey(key).subtopologyId);
-
-/**
- * Returns the member after one reconciliation step.
- * @param stored the group as it was before this heartbeat, used to find the tasks that members hold
- * @param reported the tasks that the member reports as owned, if the request includes them
- * @param isDelayed true during the initial rebalance delay, when no tasks are assigned
- */
-function reconcileTasks(
-  stored: StreamsGroup,
-  { assignmentEpoch, targets }: StreamsGroup,
-  member: StreamsMember,
-  reported: TargetPartitions | undefined,
-  isDelayed: boolean,
-): StreamsMember {
-  if (isReconciledTo(member, assignmentEpoch)) return member;
-  const target = isDelayed ? NO_PARTITIONS : (targets.get(member.memberId) ?? NO_PARTITIONS);
-  const isTaken = createIsTaken(stored, member);
-  const changesRole = (from: TaskRole, to: TaskRole) => (key: string, partition: number) =>
-    readTaskKey(key).role === from && hasPartition(target, keyWithRole(to, key), partition);
-  const isPromoted = changesRole('standby', 'active');
-  const isDemoted = changesRole('active', 'standby');
-
-  const current = {
-    ...member,
-    assigned: filterOwned(member.assigned, (key, partitionId) => !isPromoted(key, partitionId)),
-  };
-  const next = reconcile(current, {
-    assignmentEpoch,
-    target,
-    subscribes: () => true,
-    subscriptionChanged: false,
-    isTaken,
-    reported,
-    ...(member.state === 'UNREVOKED' ? { revokingEpoch: member.memberEpoch + 1 } : {}),
-  });
-  if (next === current) return member;
-
-  const awaitingPromotion = filterOwned(
-    member.assigned,
-    (key, partitionId) =>
-      isPromoted(key, partitionId) && !hasPartition(next.assigned, keyWithRole('active', key), partitionId),
-  );
-  const demoted: OwnedPartitions = new Map(
-    [
-      ...filterOwned(
-        next.revoking,
-        (key, partitionId) =>
-          isDemoted(key, partitionId) && !isTaken(keyWithRole('standby', key), partitionId),
-      ),
-    ].map(([key, partitions]) => [keyWithRole('standby', key), partitions]),
-  );
-  return { ...next, assigned: mergeOwned(mergeOwned(next.assigned, awaitingPromotion), demoted) };
-}
-
-/**
- * Returns a predicate that checks whether a task is taken, which means that the member `self` must wait for
- * its release.
- * - An active task is taken while it is active on another member.
- * - A task in any role is taken while another member of the same process holds it, or while `self` is
- *   revoking it.
- *
- * Being assigned to `self` does not make a task taken, so `self` does not have to release a task to change
- * its role.
- */
-function createIsTaken(
-  { members }: StreamsGroup,
-  self: StreamsMember,
-): (key: string, partition: number) => boolean {
-  const taken = new Map<string, Set<number>>();
-  const markTaken = (key: string, partitions: Iterable<number>): void => {
-    const all = taken.get(key) ?? new Set();
-    for (const partition of partitions) all.add(partition);
-    taken.set(key, all);
-  };
-  for (const { memberId, processId, assigned, revoking } of members.values())
-    for (const owned of memberId === self.memberId ? [revoking] : [assigned, revoking])
-      for (const [key, partitions] of owned) {
-        if (processId === self.processId)
-          for (const role of ['active', 'standby', 'warmup'] as const)
-            markTaken(keyWithRole(role, key), partitions.keys());
-        else if (readTaskKey(key).role === 'active') markTaken(key, partitions.keys());
-      }
-  return (key, partition) => hasPartition(taken, key, partition);
-}
 
 /**
  * A heartbeat from a member that is joining or staying in the group. A field that is undefined has not
@@ -330,6 +179,155 @@ export function streamsHeartbeat(
     statuses,
     topology: configured,
   };
+}
+
+function findInstance({ members }: StreamsGroup, instanceId: string): StreamsMember | undefined {
+  for (const member of members.values()) if (member.instanceId === instanceId) return member;
+  return undefined;
+}
+
+/**
+ * Returns the member that owns the instance ID. Returns an error if the ID is unknown or its owner is not
+ * `memberId`.
+ */
+export function validateStaticMember(
+  group: StreamsGroup,
+  memberId: string,
+  instanceId: string,
+): StreamsMember | GroupError {
+  const owner = findInstance(group, instanceId);
+  if (owner === undefined) return groupError('UNKNOWN_MEMBER_ID', `Instance id ${instanceId} is unknown.`);
+  return owner.memberId === memberId
+    ? owner
+    : groupError(
+        'FENCED_INSTANCE_ID',
+        `Static member ${memberId} with instance id ${instanceId} was fenced by member ${owner.memberId}.`,
+      );
+}
+
+/**
+ * Replaces the instance's previous member, if any, with the joining member, which inherits its tasks. Returns
+ * an error if the previous member has not left.
+ */
+function withRejoinedInstance(
+  group: StreamsGroup,
+  memberId: string,
+  instanceId: string,
+): StreamsGroup | GroupError {
+  const previous = findInstance(group, instanceId);
+  if (previous === undefined) return group;
+  if (previous.memberEpoch !== LEAVE_GROUP_STATIC_MEMBER_EPOCH)
+    return groupError(
+      'UNRELEASED_INSTANCE_ID',
+      `Static member ${memberId} with instance id ${instanceId} cannot join the group because the instance id is owned by ${previous.memberId} member.`,
+    );
+  const members = new Map(group.members);
+  const targets = new Map(group.targets);
+  const reportedOffsets = new Map(group.reportedOffsets);
+  for (const byMember of [members, targets, reportedOffsets]) byMember.delete(previous.memberId);
+  members.set(memberId, { ...previous, memberId, memberEpoch: 0, previousMemberEpoch: 0 });
+  targets.set(memberId, group.targets.get(previous.memberId) ?? NO_PARTITIONS);
+  return { ...group, members, targets, reportedOffsets };
+}
+
+/** Marks a static member as temporarily absent. The tasks that it was revoking are released. */
+export function withAbsentMember(group: StreamsGroup, member: StreamsMember): StreamsGroup {
+  // Reset the tasks' assignment epochs. The member that rejoins with this instance ID starts at epoch 0 and
+  // must be able to commit offsets for these tasks.
+  const assigned = resetAssignmentEpochs(member.assigned);
+  const absent = {
+    ...member,
+    memberEpoch: LEAVE_GROUP_STATIC_MEMBER_EPOCH,
+    assigned,
+    revoking: NO_PARTITIONS,
+  };
+  return { ...group, members: new Map(group.members).set(member.memberId, absent) };
+}
+
+const keyWithRole = (role: TaskRole, key: string): string => taskKey(role, readTaskKey(key).subtopologyId);
+
+/**
+ * Returns the member after one reconciliation step.
+ * @param stored the group as it was before this heartbeat, used to find the tasks that members hold
+ * @param reported the tasks that the member reports as owned, if the request includes them
+ * @param isDelayed true during the initial rebalance delay, when no tasks are assigned
+ */
+function reconcileTasks(
+  stored: StreamsGroup,
+  { assignmentEpoch, targets }: StreamsGroup,
+  member: StreamsMember,
+  reported: TargetPartitions | undefined,
+  isDelayed: boolean,
+): StreamsMember {
+  if (isReconciledTo(member, assignmentEpoch)) return member;
+  const target = isDelayed ? NO_PARTITIONS : (targets.get(member.memberId) ?? NO_PARTITIONS);
+  const isTaken = createIsTaken(stored, member);
+  const changesRole = (from: TaskRole, to: TaskRole) => (key: string, partition: number) =>
+    readTaskKey(key).role === from && hasPartition(target, keyWithRole(to, key), partition);
+  const isPromoted = changesRole('standby', 'active');
+  const isDemoted = changesRole('active', 'standby');
+
+  const current = {
+    ...member,
+    assigned: filterOwned(member.assigned, (key, partitionId) => !isPromoted(key, partitionId)),
+  };
+  const next = reconcile(current, {
+    assignmentEpoch,
+    target,
+    subscribes: () => true,
+    subscriptionChanged: false,
+    isTaken,
+    reported,
+    ...(member.state === 'UNREVOKED' ? { revokingEpoch: member.memberEpoch + 1 } : {}),
+  });
+  if (next === current) return member;
+
+  const awaitingPromotion = filterOwned(
+    member.assigned,
+    (key, partitionId) =>
+      isPromoted(key, partitionId) && !hasPartition(next.assigned, keyWithRole('active', key), partitionId),
+  );
+  const demoted: OwnedPartitions = new Map(
+    [
+      ...filterOwned(
+        next.revoking,
+        (key, partitionId) =>
+          isDemoted(key, partitionId) && !isTaken(keyWithRole('standby', key), partitionId),
+      ),
+    ].map(([key, partitions]) => [keyWithRole('standby', key), partitions]),
+  );
+  return { ...next, assigned: mergeOwned(mergeOwned(next.assigned, awaitingPromotion), demoted) };
+}
+
+/**
+ * Returns a predicate that checks whether a task is taken, which means that the member `self` must wait for
+ * its release.
+ * - An active task is taken while it is active on another member.
+ * - A task in any role is taken while another member of the same process holds it, or while `self` is
+ *   revoking it.
+ *
+ * Being assigned to `self` does not make a task taken, so `self` does not have to release a task to change
+ * its role.
+ */
+function createIsTaken(
+  { members }: StreamsGroup,
+  self: StreamsMember,
+): (key: string, partition: number) => boolean {
+  const taken = new Map<string, Set<number>>();
+  const markTaken = (key: string, partitions: Iterable<number>): void => {
+    const all = taken.get(key) ?? new Set();
+    for (const partition of partitions) all.add(partition);
+    taken.set(key, all);
+  };
+  for (const { memberId, processId, assigned, revoking } of members.values())
+    for (const owned of memberId === self.memberId ? [revoking] : [assigned, revoking])
+      for (const [key, partitions] of owned) {
+        if (processId === self.processId)
+          for (const role of ['active', 'standby', 'warmup'] as const)
+            markTaken(keyWithRole(role, key), partitions.keys());
+        else if (readTaskKey(key).role === 'active') markTaken(key, partitions.keys());
+      }
+  return (key, partition) => hasPartition(taken, key, partition);
 }
 
 function withReportedOffsets(group: StreamsGroup, request: StreamsHeartbeat): StreamsGroup {

@@ -50,9 +50,6 @@ import {
 import type { StreamsHeartbeat } from './streams-membership.ts';
 import { decideDescriptionUpdate, describedTopologyFields } from './topology-description.ts';
 
-// Validates the fields of a StreamsGroupHeartbeat that do not depend on the group's state. Messages match
-// Kafka's.
-
 /**
  * Maximum combined number of subtopologies and topics in a topology. Kafka limits only the size of the
  * topology record, which allows about 50,000 of them. Validating that many would block the event loop.
@@ -63,6 +60,49 @@ const isBlank = (text: string | null): boolean => text?.trim() === '';
 const isSet = (value: unknown): boolean => value !== null;
 const invalid = (text: string): GroupError => groupError('INVALID_REQUEST', text);
 
+export interface StreamsHeartbeatOutcome {
+  readonly response: StreamsGroupHeartbeatResponse;
+  /**
+   * The internal topics that do not exist yet. The caller creates them if the client is authorized to do so.
+   */
+  readonly missing: readonly InternalTopic[];
+}
+
+export async function handleStreamsGroupHeartbeat(
+  shards: GroupShards,
+  message: StreamsGroupHeartbeatRequest,
+  client: ClientContext,
+): Promise<StreamsHeartbeatOutcome> {
+  const { groupId, memberId, memberEpoch } = message;
+  const validationError = validateStreamsHeartbeat(message);
+  if (validationError !== undefined) return errorOutcome(validationError);
+  const request = toStreamsHeartbeat(message, client);
+  try {
+    if (memberEpoch === LEAVE_GROUP_MEMBER_EPOCH || memberEpoch === LEAVE_GROUP_STATIC_MEMBER_EPOCH) {
+      const leaveError = await shards.decide<GroupError | undefined>(groupId, (state, context) =>
+        decideStreamsLeave(state, context, groupId, request),
+      );
+      if (leaveError !== undefined) return errorOutcome(leaveError);
+      return {
+        response: newStreamsGroupHeartbeatResponse({ memberId, memberEpoch, status: [] }),
+        missing: [],
+      };
+    }
+    const result = await shards.decide<StreamsHeartbeatResult | GroupError>(groupId, (state, context) =>
+      decideStreamsHeartbeat(state, context, groupId, request),
+    );
+    return isGroupError(result)
+      ? errorOutcome(result)
+      : { response: toHeartbeatResponse(result), missing: result.missing };
+  } catch (error) {
+    return errorOutcome(groupError(toKafkaError(error), ''));
+  }
+}
+
+/**
+ * Validates the fields of a StreamsGroupHeartbeat that do not depend on the group's state. Messages match
+ * Kafka's.
+ */
 export function validateStreamsHeartbeat(message: StreamsGroupHeartbeatRequest): GroupError | undefined {
   const { topology, memberEpoch, activeTasks, standbyTasks, warmupTasks } = message;
   const error = (topology === null ? undefined : validateTopicNames(topology)) ?? rejectUnsupported(message);
@@ -176,45 +216,6 @@ export const topologyTopicNames = ({
     ]),
   );
 
-export interface StreamsHeartbeatOutcome {
-  readonly response: StreamsGroupHeartbeatResponse;
-  /**
-   * The internal topics that do not exist yet. The caller creates them if the client is authorized to do so.
-   */
-  readonly missing: readonly InternalTopic[];
-}
-
-export async function handleStreamsGroupHeartbeat(
-  shards: GroupShards,
-  message: StreamsGroupHeartbeatRequest,
-  client: ClientContext,
-): Promise<StreamsHeartbeatOutcome> {
-  const { groupId, memberId, memberEpoch } = message;
-  const validationError = validateStreamsHeartbeat(message);
-  if (validationError !== undefined) return errorOutcome(validationError);
-  const request = toStreamsHeartbeat(message, client);
-  try {
-    if (memberEpoch === LEAVE_GROUP_MEMBER_EPOCH || memberEpoch === LEAVE_GROUP_STATIC_MEMBER_EPOCH) {
-      const leaveError = await shards.decide<GroupError | undefined>(groupId, (state, context) =>
-        decideStreamsLeave(state, context, groupId, request),
-      );
-      if (leaveError !== undefined) return errorOutcome(leaveError);
-      return {
-        response: newStreamsGroupHeartbeatResponse({ memberId, memberEpoch, status: [] }),
-        missing: [],
-      };
-    }
-    const result = await shards.decide<StreamsHeartbeatResult | GroupError>(groupId, (state, context) =>
-      decideStreamsHeartbeat(state, context, groupId, request),
-    );
-    return isGroupError(result)
-      ? errorOutcome(result)
-      : { response: toHeartbeatResponse(result), missing: result.missing };
-  } catch (error) {
-    return errorOutcome(groupError(toKafkaError(error), ''));
-  }
-}
-
 function toStreamsHeartbeat(message: StreamsGroupHeartbeatRequest, client: ClientContext): StreamsHeartbeat {
   const { activeTasks, standbyTasks, warmupTasks, userEndpoint, clientTags, rebalanceTimeoutMs } = message;
   const reportsTasks = activeTasks !== null && standbyTasks !== null && warmupTasks !== null;
@@ -264,8 +265,7 @@ const toHeartbeatResponse = (result: StreamsHeartbeatResult): StreamsGroupHeartb
       result.endpoints?.map((entry) => ({ ...entry, userEndpoint: { ...entry.userEndpoint } })) ?? null,
   });
 
-// StreamsGroupDescribe returns the topology, members and task assignments of streams groups.
-
+/** Returns the topology, members and task assignments of streams groups. */
 export async function handleStreamsGroupDescribe(
   shards: GroupShards,
   message: StreamsGroupDescribeRequest,

@@ -11,10 +11,6 @@ import type { TargetPartitions } from '../member-partitions.ts';
 import type { Subtopology } from './configured-topology.ts';
 import { readTaskKey, taskKey, type TaskOffset, type TaskRole } from './streams-group.ts';
 
-// Tracks the load of members and processes during task assignment. Load is balanced first across processes,
-// because a process's members share disk and memory, and then across members. A group can have thousands of
-// processes and members, so min-heaps are used to find the least loaded ones.
-
 /**
  * A task and its assignment state. For efficiency with many thousands of tasks, the state is stored in the
  * task object instead of in separate maps.
@@ -49,6 +45,66 @@ interface Worker {
   taskCount: number;
 }
 
+export interface AssignableMember {
+  readonly memberId: string;
+  readonly processId: string;
+  /** The member's previous target assignment. */
+  readonly current: TargetPartitions;
+  /**
+   * The offsets of the state stores on the member's disk, including those of tasks that it no longer runs.
+   */
+  readonly taskOffsets?: readonly TaskOffset[];
+}
+
+/**
+ * Computes the target assignment, by member ID.
+ * @param standbyReplicas standbys per stateful task. Fewer are assigned if there are not enough processes.
+ */
+export function assignTasks(
+  members: readonly AssignableMember[],
+  subtopologies: ReadonlyMap<string, Subtopology>,
+  standbyReplicas: number,
+): Map<string, TargetPartitions> {
+  const bySubtopologyId = createTasks(subtopologies);
+  const tasks = [...bySubtopologyId.values()].flat();
+  const stateful = tasks.filter(({ subtopologyId }) => subtopologies.get(subtopologyId)?.isStateful === true);
+  const workers = new Workers(members);
+  recordPreviousOwners(members, workers, bySubtopologyId);
+  rankByLocalState(members, workers, bySubtopologyId);
+  const activeQuota = new TaskQuota(tasks.length, members.length);
+  const totalQuota = new TaskQuota(tasks.length + stateful.length * standbyReplicas, members.length);
+
+  let unassigned = tasks.toSorted(byPartition);
+  for (const role of ['active', 'standby'] as const)
+    unassigned = unassigned.filter((task) => {
+      const holder = minLoaded(task.previousOwners[role]);
+      if (holder === undefined || holder.taskCount >= activeQuota.perMember) return true;
+      const count = workers.assign(holder, task, 'active');
+      activeQuota.onAssigned(count);
+      totalQuota.onAssigned(count);
+      return false;
+    });
+  for (const task of unassigned.toSorted(bySubtopology))
+    totalQuota.onAssigned(workers.assignToLeastLoaded(task, 'active'));
+
+  const unassignedStandbys: Task[] = [];
+  for (const task of stateful.toSorted(byPartition).toReversed())
+    for (let replica = 0; replica < standbyReplicas; replica++) {
+      const holder =
+        findStandbyCandidate(task, 'active', totalQuota) ?? findStandbyCandidate(task, 'standby', totalQuota);
+      if (holder === undefined) unassignedStandbys.push(task);
+      else totalQuota.onAssigned(workers.assign(holder, task, 'standby'));
+    }
+  for (const task of unassignedStandbys.toSorted(bySubtopology).toReversed())
+    totalQuota.onAssigned(workers.assignToLeastLoaded(task, 'standby'));
+  return workers.targets();
+}
+
+/**
+ * Tracks the load of members and processes during task assignment. Load is balanced first across processes,
+ * because a process's members share disk and memory, and then across members. A group can have thousands of
+ * processes and members, so min-heaps are used to find the least loaded ones.
+ */
 class Workers {
   readonly #workers = new Map<string, Worker>();
   readonly #processes = new PriorityQueue<Process>();
@@ -111,61 +167,6 @@ class Workers {
   targets(): Map<string, TargetPartitions> {
     return new Map([...this.#workers].map(([memberId, { tasks }]) => [memberId, tasks]));
   }
-}
-
-export interface AssignableMember {
-  readonly memberId: string;
-  readonly processId: string;
-  /** The member's previous target assignment. */
-  readonly current: TargetPartitions;
-  /**
-   * The offsets of the state stores on the member's disk, including those of tasks that it no longer runs.
-   */
-  readonly taskOffsets?: readonly TaskOffset[];
-}
-
-/**
- * Computes the target assignment, by member ID.
- * @param standbyReplicas standbys per stateful task. Fewer are assigned if there are not enough processes.
- */
-export function assignTasks(
-  members: readonly AssignableMember[],
-  subtopologies: ReadonlyMap<string, Subtopology>,
-  standbyReplicas: number,
-): Map<string, TargetPartitions> {
-  const bySubtopologyId = createTasks(subtopologies);
-  const tasks = [...bySubtopologyId.values()].flat();
-  const stateful = tasks.filter(({ subtopologyId }) => subtopologies.get(subtopologyId)?.isStateful === true);
-  const workers = new Workers(members);
-  recordPreviousOwners(members, workers, bySubtopologyId);
-  rankByLocalState(members, workers, bySubtopologyId);
-  const activeQuota = new TaskQuota(tasks.length, members.length);
-  const totalQuota = new TaskQuota(tasks.length + stateful.length * standbyReplicas, members.length);
-
-  let unassigned = tasks.toSorted(byPartition);
-  for (const role of ['active', 'standby'] as const)
-    unassigned = unassigned.filter((task) => {
-      const holder = minLoaded(task.previousOwners[role]);
-      if (holder === undefined || holder.taskCount >= activeQuota.perMember) return true;
-      const count = workers.assign(holder, task, 'active');
-      activeQuota.onAssigned(count);
-      totalQuota.onAssigned(count);
-      return false;
-    });
-  for (const task of unassigned.toSorted(bySubtopology))
-    totalQuota.onAssigned(workers.assignToLeastLoaded(task, 'active'));
-
-  const unassignedStandbys: Task[] = [];
-  for (const task of stateful.toSorted(byPartition).toReversed())
-    for (let replica = 0; replica < standbyReplicas; replica++) {
-      const holder =
-        findStandbyCandidate(task, 'active', totalQuota) ?? findStandbyCandidate(task, 'standby', totalQuota);
-      if (holder === undefined) unassignedStandbys.push(task);
-      else totalQuota.onAssigned(workers.assign(holder, task, 'standby'));
-    }
-  for (const task of unassignedStandbys.toSorted(bySubtopology).toReversed())
-    totalQuota.onAssigned(workers.assignToLeastLoaded(task, 'standby'));
-  return workers.targets();
 }
 
 /**

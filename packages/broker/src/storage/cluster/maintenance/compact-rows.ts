@@ -41,8 +41,82 @@ import type { OwnedPartition, Sequencer, Span } from '../sequencer/sequencer.ts'
 import { readChunks } from '../stored-batches.ts';
 import type { Maintenance, Replacement } from './maintenance.ts';
 
-// Builds the compacted row that replaces one or more rows.
+export interface CompactionDeps {
+  readonly clock: Clock;
+  readonly sequencer: Sequencer;
+  readonly maintenance: Maintenance;
+  readonly database: OutageTracker;
+  readonly objects: ObjectStore;
+  readonly ids: ObjectIdAllocator;
+  readonly stored: ReadScheduler;
+  readonly config: Pick<ClusterLogConfig, 'mergedMaxBytes' | 'mergedInlineMaxBytes' | 'compactMinBytes'>;
+  readonly logger: StorageLogger | undefined;
+  cleaner(): CleanerConfig;
+}
 
+/** The view of a log that compaction needs. */
+export interface CompactableRows extends OwnedPartition {
+  readonly name: string;
+  readonly config: LogConfig;
+  readonly closed: boolean;
+  readonly startOffset: number;
+  /** The log start offset, including an advance that is still in progress. */
+  readonly firstOffset: number;
+  readonly openedMs: number;
+  /**
+   * The offset up to which the log can be compacted. It is at most the last stable offset, and at most the
+   * offset of the latest saved producer snapshot.
+   */
+  readonly compactableEnd: number;
+  readonly aborted: AbortedTransactions;
+  lastOfProducer(producerId: number): ProducerLastRecord | undefined;
+  /**
+   * Called after the rows in [from, to) were replaced. `markers` lists the offsets of the surviving abort
+   * markers, and `bytes` is the change in size.
+   */
+  onCompacted(from: number, to: number, markers: readonly number[], bytes: number): void;
+}
+
+const MAX_SPANS = 100_000;
+/**
+ * If the keys of a single row do not fit in the key map, the map is allowed to grow to this multiple of its
+ * configured size.
+ */
+const MAX_GROWTH = 8;
+/**
+ * The maximum number of attempts per compaction. An attempt fails if the background merge of small rows
+ * replaces rows while they are being compacted. Compaction and merging both run on timers, so without
+ * immediate retries they could conflict on every run.
+ */
+const ATTEMPTS = 3;
+
+/**
+ * Compacts the log's cleanable rows. After an error, the log is either unchanged or partially compacted.
+ * @throws LogError, DatabaseError or ObjectStoreError
+ */
+export async function compactRows(
+  deps: CompactionDeps,
+  log: CompactableRows,
+  nowMs: number,
+  attempts = ATTEMPTS,
+): Promise<CompactionResult> {
+  const { startOffset } = log;
+  const cleanable = await findCleanableRows(deps, log, nowMs);
+  const compaction = new RowCompaction(deps, log, nowMs);
+  let rowsUnchanged = true;
+  try {
+    rowsUnchanged = await compaction.run(cleanable);
+  } catch (error) {
+    // Ignore read errors if retention deleted rows during the compaction. If the data is really corrupt, the
+    // next run reports it.
+    const startAdvanced = error instanceof LogError && log.firstOffset > startOffset;
+    if (!(error instanceof CompactionAbortedError) && !log.closed && !startAdvanced) throw error;
+  }
+  if (!rowsUnchanged && attempts > 1) return compactRows(deps, log, nowMs, attempts - 1);
+  return compaction.result(cleanable.firstDirty);
+}
+
+/** Builds the compacted row that replaces one or more rows. */
 class CompactedRow {
   readonly baseOffset: number;
   nextOffset: number;
@@ -105,55 +179,6 @@ class CompactedRow {
   }
 }
 
-export interface CompactionDeps {
-  readonly clock: Clock;
-  readonly sequencer: Sequencer;
-  readonly maintenance: Maintenance;
-  readonly database: OutageTracker;
-  readonly objects: ObjectStore;
-  readonly ids: ObjectIdAllocator;
-  readonly stored: ReadScheduler;
-  readonly config: Pick<ClusterLogConfig, 'mergedMaxBytes' | 'mergedInlineMaxBytes' | 'compactMinBytes'>;
-  readonly logger: StorageLogger | undefined;
-  cleaner(): CleanerConfig;
-}
-
-/** The view of a log that compaction needs. */
-export interface CompactableRows extends OwnedPartition {
-  readonly name: string;
-  readonly config: LogConfig;
-  readonly closed: boolean;
-  readonly startOffset: number;
-  /** The log start offset, including an advance that is still in progress. */
-  readonly firstOffset: number;
-  readonly openedMs: number;
-  /**
-   * The offset up to which the log can be compacted. It is at most the last stable offset, and at most the
-   * offset of the latest saved producer snapshot.
-   */
-  readonly compactableEnd: number;
-  readonly aborted: AbortedTransactions;
-  lastOfProducer(producerId: number): ProducerLastRecord | undefined;
-  /**
-   * Called after the rows in [from, to) were replaced. `markers` lists the offsets of the surviving abort
-   * markers, and `bytes` is the change in size.
-   */
-  onCompacted(from: number, to: number, markers: readonly number[], bytes: number): void;
-}
-
-const MAX_SPANS = 100_000;
-/**
- * If the keys of a single row do not fit in the key map, the map is allowed to grow to this multiple of its
- * configured size.
- */
-const MAX_GROWTH = 8;
-/**
- * The maximum number of attempts per compaction. An attempt fails if the background merge of small rows
- * replaces rows while they are being compacted. Compaction and merging both run on timers, so without
- * immediate retries they could conflict on every run.
- */
-const ATTEMPTS = 3;
-
 interface CleanableRows extends Dirtiness {
   readonly spans: readonly Span[];
   readonly firstDirty: number;
@@ -197,32 +222,6 @@ export async function findCleanableRows(
 
 /** Thrown to stop a compaction when the log is closed or compaction is disabled. */
 class CompactionAbortedError extends Error {}
-
-/**
- * Compacts the log's cleanable rows. After an error, the log is either unchanged or partially compacted.
- * @throws LogError, DatabaseError or ObjectStoreError
- */
-export async function compactRows(
-  deps: CompactionDeps,
-  log: CompactableRows,
-  nowMs: number,
-  attempts = ATTEMPTS,
-): Promise<CompactionResult> {
-  const { startOffset } = log;
-  const cleanable = await findCleanableRows(deps, log, nowMs);
-  const compaction = new RowCompaction(deps, log, nowMs);
-  let rowsUnchanged = true;
-  try {
-    rowsUnchanged = await compaction.run(cleanable);
-  } catch (error) {
-    // Ignore read errors if retention deleted rows during the compaction. If the data is really corrupt, the
-    // next run reports it.
-    const startAdvanced = error instanceof LogError && log.firstOffset > startOffset;
-    if (!(error instanceof CompactionAbortedError) && !log.closed && !startAdvanced) throw error;
-  }
-  if (!rowsUnchanged && attempts > 1) return compactRows(deps, log, nowMs, attempts - 1);
-  return compaction.result(cleanable.firstDirty);
-}
 
 class RowCompaction {
   readonly #deps: CompactionDeps;

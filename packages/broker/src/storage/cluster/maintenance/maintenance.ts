@@ -124,9 +124,6 @@ export interface GcLimits {
   readonly redeleteMs: number;
 }
 
-// The PostgreSQL implementation of storage maintenance. Each statement locks rows before it checks them, and
-// fails atomically if they differ from what the caller expects.
-
 const MAX_OBJECTS = 1000;
 
 /** $1: log IDs. $2: each partition's `fromOffset`. */
@@ -156,54 +153,6 @@ const INLINE_BYTES: Statement = {
     where b.bytes is not null
     order by asked.ordinality`,
 };
-
-/**
- * Builds a statement that replaces rows. If the number of old rows is not as expected, the statement
- * deliberately divides by zero, which rolls it back.
- *
- * Arrays with one element per new row: $1 log ID, $2 leader epoch, $3 base offset, $4 next offset, $5 number
- * of rows replaced, $6 max timestamp, $7 object, $8 position, $9 length, $10 and $11 position and length of
- * the row's sparse index in $14 (null length if it has none), $15 level.
- *
- * Shared by all rows: $12 all objects, $13 the inline bytes, $14 the concatenated sparse indexes
- * (row-parts.ts).
- */
-function buildReplaceSql(lock: string, extraClauses: string): string {
-  return `
-    with wanted as materialized (
-      select * from unnest($1::int[], $2::int[], $3::bigint[], $4::bigint[], $5::int[], $6::bigint[], $7::uuid[], $8::int[], $9::int[],
-          $10::int[], $11::int[], $15::int[])
-        as w (id, leader_epoch, base_offset, next_offset, replaces, max_timestamp, object_id, position, length, parts_at, parts_length, level)
-    ), intents as materialized (
-      select id from objects where id = any ($12::uuid[]) and state = 'intent' for update
-    ), held as materialized (
-      select p.id
-      from wanted join partitions p using (id)
-      where (select count(*) from intents) = cardinality($12::uuid[])
-        and p.leader_epoch = wanted.leader_epoch and not p.deleted
-      order by p.id
-      for ${lock} of p
-    ), gone as (
-      delete from batches b using held join wanted using (id)
-      where b.partition_id = held.id and b.base_offset >= wanted.base_offset and b.base_offset < wanted.next_offset
-        and b.next_offset <= wanted.next_offset and b.level <= wanted.level
-      returning b.partition_id, b.length
-    ), counted as materialized (
-      select partition_id as id, count(*) as found, sum(length) as bytes from gone group by partition_id
-    ), used as (
-      update objects set state = 'used', since = now()
-      where id in (select id from intents) and exists (select from held)
-    )${extraClauses}, stored as (
-      insert into batches (partition_id, base_offset, next_offset, max_timestamp, object_id, position, length, bytes, level, parts)
-      select id, base_offset, next_offset, max_timestamp, object_id, case when object_id is null then 0 else position end,
-             length / (coalesce(found, 0) = replaces)::int,
-             case when object_id is null then substring($13::bytea from position + 1 for length) end,
-             level,
-             case when parts_length is not null then substring($14::bytea from parts_at + 1 for parts_length) end
-      from held join wanted using (id) left join counted using (id)
-    )
-    select count(*) as intents from intents`;
-}
 
 /**
  * A merge does not change the batches, so it stays correct even if leadership moves during the merge,
@@ -326,6 +275,10 @@ interface UnmergedDatabaseRow {
   readonly level: RowLevel;
 }
 
+/**
+ * The PostgreSQL implementation of storage maintenance. Each statement locks rows before it checks them, and
+ * fails atomically if they differ from what the caller expects.
+ */
 export class PostgresMaintenance implements Maintenance {
   readonly #database: Database;
 
@@ -418,4 +371,52 @@ export class PostgresMaintenance implements Maintenance {
   async dropPartitions(partitions: readonly number[]): Promise<void> {
     await this.#database.query(DROP_PARTITIONS, [partitions]);
   }
+}
+
+/**
+ * Builds a statement that replaces rows. If the number of old rows is not as expected, the statement
+ * deliberately divides by zero, which rolls it back.
+ *
+ * Arrays with one element per new row: $1 log ID, $2 leader epoch, $3 base offset, $4 next offset, $5 number
+ * of rows replaced, $6 max timestamp, $7 object, $8 position, $9 length, $10 and $11 position and length of
+ * the row's sparse index in $14 (null length if it has none), $15 level.
+ *
+ * Shared by all rows: $12 all objects, $13 the inline bytes, $14 the concatenated sparse indexes
+ * (row-parts.ts).
+ */
+function buildReplaceSql(lock: string, extraClauses: string): string {
+  return `
+    with wanted as materialized (
+      select * from unnest($1::int[], $2::int[], $3::bigint[], $4::bigint[], $5::int[], $6::bigint[], $7::uuid[], $8::int[], $9::int[],
+          $10::int[], $11::int[], $15::int[])
+        as w (id, leader_epoch, base_offset, next_offset, replaces, max_timestamp, object_id, position, length, parts_at, parts_length, level)
+    ), intents as materialized (
+      select id from objects where id = any ($12::uuid[]) and state = 'intent' for update
+    ), held as materialized (
+      select p.id
+      from wanted join partitions p using (id)
+      where (select count(*) from intents) = cardinality($12::uuid[])
+        and p.leader_epoch = wanted.leader_epoch and not p.deleted
+      order by p.id
+      for ${lock} of p
+    ), gone as (
+      delete from batches b using held join wanted using (id)
+      where b.partition_id = held.id and b.base_offset >= wanted.base_offset and b.base_offset < wanted.next_offset
+        and b.next_offset <= wanted.next_offset and b.level <= wanted.level
+      returning b.partition_id, b.length
+    ), counted as materialized (
+      select partition_id as id, count(*) as found, sum(length) as bytes from gone group by partition_id
+    ), used as (
+      update objects set state = 'used', since = now()
+      where id in (select id from intents) and exists (select from held)
+    )${extraClauses}, stored as (
+      insert into batches (partition_id, base_offset, next_offset, max_timestamp, object_id, position, length, bytes, level, parts)
+      select id, base_offset, next_offset, max_timestamp, object_id, case when object_id is null then 0 else position end,
+             length / (coalesce(found, 0) = replaces)::int,
+             case when object_id is null then substring($13::bytea from position + 1 for length) end,
+             level,
+             case when parts_length is not null then substring($14::bytea from parts_at + 1 for parts_length) end
+      from held join wanted using (id) left join counted using (id)
+    )
+    select count(*) as intents from intents`;
 }

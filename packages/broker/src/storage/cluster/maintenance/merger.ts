@@ -12,6 +12,13 @@
 // Input is read with one request per range of an object, not one per row. A crash leaves the log unchanged.
 // At worst it leaves an orphaned object, which the garbage collector removes.
 //
+// A merge takes the small rows from recent commits. Working backwards, it then adds each preceding merged row
+// that is no larger than the total selected so far. Data is therefore rewritten only when its row at least
+// doubles in size, and a partition has only a few rows below the maximum size.
+//
+//   [32 MB][32 MB][ 9 MB ][2 MB][30 KB][1][1][1][1][1]...     1 = a row from one commit
+//                               ^------ merged into one ----^
+//
 // Invariants:
 // - Memory use is limited to one merge: `mergedMaxBytes` plus the gaps read between rows.
 // - Every batch is verified before its source row is deleted.
@@ -27,12 +34,6 @@ import { coalesce } from '../read/range-downloader.ts';
 import { fetchVerifiedRow } from '../read/row-verification.ts';
 import { RowPartsBuilder } from '../row-parts.ts';
 import { type Maintenance, MAX_UNMERGED, type ReplacingRow, type UnmergedRow } from './maintenance.ts';
-
-// How rows are selected: a merge takes the small rows from recent commits. Working backwards, it then adds
-// each preceding merged row that is no larger than the total selected so far. Data is therefore rewritten
-// only when its row at least doubles in size, and a partition has only a few rows below the maximum size.
-//   [32 MB][32 MB][ 9 MB ][2 MB][30 KB][1][1][1][1][1]...     1 = a row from one commit
-//                               ^------ merged into one ----^
 
 const IDLE_MIN_ROWS = 4;
 /** Rows above this size are already efficient to read. */
@@ -52,119 +53,7 @@ type Rows = readonly UnmergedRow[];
 /** Limits the rows that a small `segment.ms` keeps apart within one retention time. */
 const MAX_PERIODS = 1000;
 
-/**
- * Returns a function that maps a timestamp to its period. Rows of different periods are not merged, because a
- * row expires only with its newest record. A period lasts `segment.ms`, but at most `retention.ms`.
- */
-function mergePeriods(
-  { deletes, retentionMs, segmentMs }: Pick<LogConfig, 'deletes' | 'retentionMs' | 'segmentMs'>,
-  nowMs: number,
-): (timestamp: number) => number {
-  if (!deletes || retentionMs < 0) return () => 0;
-  const periodMs = Math.max(Math.min(segmentMs, retentionMs), retentionMs / MAX_PERIODS, 1);
-  const clamp = (timestamp: number): number => Math.min(Math.max(timestamp, nowMs - retentionMs), nowMs);
-  return (timestamp) => Math.floor(clamp(timestamp) / periodMs);
-}
-
-/**
- * Returns the next rows of one partition to merge, or undefined if there are none.
- * @param rows the partition's rows in offset order, so merged rows come first
- * @param isIdle true if the partition is no longer being written, so waiting for more rows is pointless
- * @param periodOf see `mergePeriods`
- */
-export function rowsToMerge(
-  rows: Rows,
-  limits: MergeLimits,
-  isIdle = false,
-  periodOf: (timestamp: number) => number = () => 0,
-): Rows | undefined {
-  // A row cannot expire before the rows that precede it, so periods never decrease.
-  let latest = -Infinity;
-  const periods = Map.groupBy(rows, (row) => (latest = Math.max(latest, periodOf(row.maxTimestamp))));
-  const lastMergedOffset = rows.findLast(({ level }) => level > 0)?.baseOffset ?? -1;
-  for (const [period, periodRows] of periods) {
-    if (periodRows.at(-1)!.baseOffset <= lastMergedOffset) continue;
-    const chosen = chooseRows(periodRows, limits, isIdle || period < latest);
-    if (chosen !== undefined) return chosen;
-  }
-  return undefined;
-}
-
-function chooseRows(rows: Rows, limits: MergeLimits, isIdle: boolean): Rows | undefined {
-  const firstUnmerged = rows.findLastIndex(({ level }) => level > 0) + 1;
-  for (let from = firstUnmerged; from < rows.length; from++) {
-    const fitting = fittingFrom(rows, from, limits);
-    const hasEnoughRows = fitting.length >= limits.mergeMinRows;
-    const mayGrow = !isIdle && from + fitting.length === rows.length;
-    if (!hasEnoughRows && mayGrow) return undefined;
-    const chosen = hasEnoughRows ? fitting : chooseFromShortRun(fitting, limits, isIdle);
-    if (chosen === undefined) continue;
-    return from === firstUnmerged ? includeEarlierRows(rows.slice(0, from), chosen, limits) : chosen;
-  }
-  return undefined;
-}
-
-function fittingFrom(rows: Rows, from: number, { mergedMaxBytes }: MergeLimits): Rows {
-  let to = from;
-  for (let bytes = 0; to < rows.length && bytes + rows[to]!.length <= mergedMaxBytes; to++)
-    bytes += rows[to]!.length;
-  return rows.slice(from, to);
-}
-
-/**
- * Chooses the rows to merge from a sequence that will never grow to `mergeMinRows` rows. Only the rows before
- * the first large row (see `SMALL_ROW_BYTES`) are considered. They are merged in either of these cases:
- *
- * - Their inline bytes exceed `mergedInlineMaxBytes`.
- * - The partition is idle, and there are at least `IDLE_MIN_ROWS` such rows.
- */
-function chooseFromShortRun(
-  rows: Rows,
-  { mergedInlineMaxBytes }: MergeLimits,
-  isIdle: boolean,
-): Rows | undefined {
-  const firstLarge = rows.findIndex(({ length }) => length > SMALL_ROW_BYTES);
-  const small = firstLarge === -1 ? rows : rows.slice(0, firstLarge);
-  const inlineBytes = totalRowBytes(small.filter(({ object }) => object === undefined));
-  return inlineBytes > mergedInlineMaxBytes || (isIdle && small.length >= IDLE_MIN_ROWS) ? small : undefined;
-}
-
-function includeEarlierRows(earlier: Rows, chosen: Rows, { mergedMaxBytes }: MergeLimits): Rows {
-  let bytes = totalRowBytes(chosen);
-  let first = earlier.length;
-  for (; first > 0; first--) {
-    const { length, level } = earlier[first - 1]!;
-    // Never merge compacted rows with uncompacted ones.
-    if (level === 2 || length > bytes || bytes + length > mergedMaxBytes) break;
-    bytes += length;
-  }
-  return [...earlier.slice(first), ...chosen];
-}
-
 const totalRowBytes = (rows: Rows): number => rows.reduce((sum, { length }) => sum + length, 0);
-
-/**
- * Splits `items` into consecutive groups of at most `maxBytes`. An item larger than that forms its own group.
- */
-export function packBySize<Item extends { readonly length: number }>(
-  items: readonly Item[],
-  maxBytes: number,
-): Item[][] {
-  const packs: Item[][] = [];
-  let bytes = Infinity;
-  for (const item of items) {
-    if (bytes + item.length > maxBytes) {
-      packs.push([]);
-      bytes = 0;
-    }
-    packs.at(-1)!.push(item);
-    bytes += item.length;
-  }
-  return packs;
-}
-
-// `readSources` reads the input rows of a merge from PostgreSQL and object storage. Rows that are close
-// together in one object are read with one request.
 
 const READ_CONCURRENCY = 4;
 /**
@@ -172,32 +61,6 @@ const READ_CONCURRENCY = 4;
  * responses are kept small to let commits run between them.
  */
 const INLINE_BYTES_PER_QUERY = 512 * 1024;
-
-/**
- * Returns the bytes of each row, or undefined if a row was replaced concurrently.
- * @throws DatabaseError or ObjectStoreError
- */
-async function readSources(
-  rows: readonly UnmergedRow[],
-  { maintenance, objects }: { readonly maintenance: Maintenance; readonly objects: ObjectStore },
-): Promise<ReadonlyMap<UnmergedRow, Uint8Array> | undefined> {
-  const found = new Map<UnmergedRow, Uint8Array>();
-  const inline = rows.filter(({ object }) => object === undefined);
-  for (const group of packBySize(inline, INLINE_BYTES_PER_QUERY)) {
-    const bytes = await maintenance.inlineBytes(group);
-    if (group.some(({ length }, i) => bytes[i]?.length !== length)) return undefined;
-    for (const [i, row] of group.entries()) found.set(row, bytes[i]!);
-  }
-  const requests = [...Map.groupBy(rows, ({ object }) => object)].flatMap(([object, objectRows]) =>
-    object === undefined ? [] : coalesce(objectRows, Infinity).map((request) => ({ object, ...request })),
-  );
-  await forEachConcurrent(requests, READ_CONCURRENCY, async ({ object, position: start, length, ranges }) => {
-    const bytes = await objects.get(objectKey(object), { start, length });
-    for (const row of ranges)
-      found.set(row, bytes.subarray(row.position - start, row.position - start + row.length));
-  });
-  return found;
-}
 
 /** The log of one partition, as the merger sees it. */
 export interface MergeMember {
@@ -446,3 +309,142 @@ const runEndOffset = ({ rows }: MergeRun): number => rows.at(-1)!.nextOffset;
 const isCorruptOrMissing = (error: unknown): boolean =>
   (error instanceof ObjectStoreError && error.code === 'NOT_FOUND') ||
   (error instanceof LogError && error.code === 'CORRUPT');
+
+/**
+ * Returns a function that maps a timestamp to its period. Rows of different periods are not merged, because a
+ * row expires only with its newest record. A period lasts `segment.ms`, but at most `retention.ms`.
+ */
+function mergePeriods(
+  { deletes, retentionMs, segmentMs }: Pick<LogConfig, 'deletes' | 'retentionMs' | 'segmentMs'>,
+  nowMs: number,
+): (timestamp: number) => number {
+  if (!deletes || retentionMs < 0) return () => 0;
+  const periodMs = Math.max(Math.min(segmentMs, retentionMs), retentionMs / MAX_PERIODS, 1);
+  const clamp = (timestamp: number): number => Math.min(Math.max(timestamp, nowMs - retentionMs), nowMs);
+  return (timestamp) => Math.floor(clamp(timestamp) / periodMs);
+}
+
+/**
+ * Returns the next rows of one partition to merge, or undefined if there are none.
+ * @param rows the partition's rows in offset order, so merged rows come first
+ * @param isIdle true if the partition is no longer being written, so waiting for more rows is pointless
+ * @param periodOf see `mergePeriods`
+ */
+export function rowsToMerge(
+  rows: Rows,
+  limits: MergeLimits,
+  isIdle = false,
+  periodOf: (timestamp: number) => number = () => 0,
+): Rows | undefined {
+  // A row cannot expire before the rows that precede it, so periods never decrease.
+  let latest = -Infinity;
+  const periods = Map.groupBy(rows, (row) => (latest = Math.max(latest, periodOf(row.maxTimestamp))));
+  const lastMergedOffset = rows.findLast(({ level }) => level > 0)?.baseOffset ?? -1;
+  for (const [period, periodRows] of periods) {
+    if (periodRows.at(-1)!.baseOffset <= lastMergedOffset) continue;
+    const chosen = chooseRows(periodRows, limits, isIdle || period < latest);
+    if (chosen !== undefined) return chosen;
+  }
+  return undefined;
+}
+
+function chooseRows(rows: Rows, limits: MergeLimits, isIdle: boolean): Rows | undefined {
+  const firstUnmerged = rows.findLastIndex(({ level }) => level > 0) + 1;
+  for (let from = firstUnmerged; from < rows.length; from++) {
+    const fitting = fittingFrom(rows, from, limits);
+    const hasEnoughRows = fitting.length >= limits.mergeMinRows;
+    const mayGrow = !isIdle && from + fitting.length === rows.length;
+    if (!hasEnoughRows && mayGrow) return undefined;
+    const chosen = hasEnoughRows ? fitting : chooseFromShortRun(fitting, limits, isIdle);
+    if (chosen === undefined) continue;
+    return from === firstUnmerged ? includeEarlierRows(rows.slice(0, from), chosen, limits) : chosen;
+  }
+  return undefined;
+}
+
+function fittingFrom(rows: Rows, from: number, { mergedMaxBytes }: MergeLimits): Rows {
+  let to = from;
+  for (let bytes = 0; to < rows.length && bytes + rows[to]!.length <= mergedMaxBytes; to++)
+    bytes += rows[to]!.length;
+  return rows.slice(from, to);
+}
+
+/**
+ * Chooses the rows to merge from a sequence that will never grow to `mergeMinRows` rows. Only the rows before
+ * the first large row (see `SMALL_ROW_BYTES`) are considered. They are merged in either of these cases:
+ *
+ * - Their inline bytes exceed `mergedInlineMaxBytes`.
+ * - The partition is idle, and there are at least `IDLE_MIN_ROWS` such rows.
+ */
+function chooseFromShortRun(
+  rows: Rows,
+  { mergedInlineMaxBytes }: MergeLimits,
+  isIdle: boolean,
+): Rows | undefined {
+  const firstLarge = rows.findIndex(({ length }) => length > SMALL_ROW_BYTES);
+  const small = firstLarge === -1 ? rows : rows.slice(0, firstLarge);
+  const inlineBytes = totalRowBytes(small.filter(({ object }) => object === undefined));
+  return inlineBytes > mergedInlineMaxBytes || (isIdle && small.length >= IDLE_MIN_ROWS) ? small : undefined;
+}
+
+function includeEarlierRows(earlier: Rows, chosen: Rows, { mergedMaxBytes }: MergeLimits): Rows {
+  let bytes = totalRowBytes(chosen);
+  let first = earlier.length;
+  for (; first > 0; first--) {
+    const { length, level } = earlier[first - 1]!;
+    // Never merge compacted rows with uncompacted ones.
+    if (level === 2 || length > bytes || bytes + length > mergedMaxBytes) break;
+    bytes += length;
+  }
+  return [...earlier.slice(first), ...chosen];
+}
+
+/**
+ * Splits `items` into consecutive groups of at most `maxBytes`. An item larger than that forms its own group.
+ */
+export function packBySize<Item extends { readonly length: number }>(
+  items: readonly Item[],
+  maxBytes: number,
+): Item[][] {
+  const packs: Item[][] = [];
+  let bytes = Infinity;
+  for (const item of items) {
+    if (bytes + item.length > maxBytes) {
+      packs.push([]);
+      bytes = 0;
+    }
+    packs.at(-1)!.push(item);
+    bytes += item.length;
+  }
+  return packs;
+}
+
+/**
+ * Reads the input rows of a merge from PostgreSQL and object storage. Rows that are close together in one
+ * object are read with one request.
+ *
+ * Returns the bytes of each row, or undefined if a row was replaced concurrently.
+ *
+ * @throws DatabaseError or ObjectStoreError
+ */
+async function readSources(
+  rows: readonly UnmergedRow[],
+  { maintenance, objects }: { readonly maintenance: Maintenance; readonly objects: ObjectStore },
+): Promise<ReadonlyMap<UnmergedRow, Uint8Array> | undefined> {
+  const found = new Map<UnmergedRow, Uint8Array>();
+  const inline = rows.filter(({ object }) => object === undefined);
+  for (const group of packBySize(inline, INLINE_BYTES_PER_QUERY)) {
+    const bytes = await maintenance.inlineBytes(group);
+    if (group.some(({ length }, i) => bytes[i]?.length !== length)) return undefined;
+    for (const [i, row] of group.entries()) found.set(row, bytes[i]!);
+  }
+  const requests = [...Map.groupBy(rows, ({ object }) => object)].flatMap(([object, objectRows]) =>
+    object === undefined ? [] : coalesce(objectRows, Infinity).map((request) => ({ object, ...request })),
+  );
+  await forEachConcurrent(requests, READ_CONCURRENCY, async ({ object, position: start, length, ranges }) => {
+    const bytes = await objects.get(objectKey(object), { start, length });
+    for (const row of ranges)
+      found.set(row, bytes.subarray(row.position - start, row.position - start + row.length));
+  });
+  return found;
+}

@@ -15,6 +15,40 @@ import { highestEnds, type LogEnd, type OwnershipState, type OwnershipTables } f
  */
 const CLAIM_ATTEMPTS = 20;
 
+/**
+ * Writes a generation above the head, which fences every other database. The caller must first mark the
+ * database as blocked, so that no broker starts on it. Afterwards, the caller must pass the result to
+ * `finishTakeover`. If the process crashes between these steps, the takeover can be repeated.
+ *
+ * @throws DatabaseError, ObjectStoreError
+ */
+export async function claimBucket(
+  tables: OwnershipTables,
+  generations: Generations,
+  random: Random,
+): Promise<Generation> {
+  const state = await tables.read();
+  let head = await generations.head();
+  for (let attempt = 0; attempt < CLAIM_ATTEMPTS; attempt++) {
+    const claim: Generation = {
+      generation: Math.max(head?.generation ?? 0, state.generation) + 1,
+      token: newToken(random),
+      server: state.server,
+      intervalMs: head?.intervalMs ?? 0,
+      idle: true,
+      endsDue: 0,
+    };
+    await generations.create(claim);
+    head = await generations.head();
+    if (head?.token === claim.token) return claim;
+  }
+  throw new ObjectStoreError(
+    'UNAVAILABLE',
+    `Cannot take over ${generations.bucketName}: another cluster renewed its ownership during each ` +
+      `of ${CLAIM_ATTEMPTS} attempts. Stop its brokers and retry.`,
+  );
+}
+
 /** A range of offsets that were acknowledged to producers but are missing from the database. */
 export interface LostRange {
   readonly topicId: string;
@@ -79,38 +113,4 @@ export async function assessTakeover(
     lost,
     known,
   };
-}
-
-/**
- * Writes a generation above the head, which fences every other database. The caller must first mark the
- * database as blocked, so that no broker starts on it. Afterwards, the caller must pass the result to
- * `finishTakeover`. If the process crashes between these steps, the takeover can be repeated.
- *
- * @throws DatabaseError, ObjectStoreError
- */
-export async function claimBucket(
-  tables: OwnershipTables,
-  generations: Generations,
-  random: Random,
-): Promise<Generation> {
-  const state = await tables.read();
-  let head = await generations.head();
-  for (let attempt = 0; attempt < CLAIM_ATTEMPTS; attempt++) {
-    const claim: Generation = {
-      generation: Math.max(head?.generation ?? 0, state.generation) + 1,
-      token: newToken(random),
-      server: state.server,
-      intervalMs: head?.intervalMs ?? 0,
-      idle: true,
-      endsDue: 0,
-    };
-    await generations.create(claim);
-    head = await generations.head();
-    if (head?.token === claim.token) return claim;
-  }
-  throw new ObjectStoreError(
-    'UNAVAILABLE',
-    `Cannot take over ${generations.bucketName}: another cluster renewed its ownership during each ` +
-      `of ${CLAIM_ATTEMPTS} attempts. Stop its brokers and retry.`,
-  );
 }

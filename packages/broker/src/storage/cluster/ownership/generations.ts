@@ -58,15 +58,6 @@ export interface Generation {
 }
 
 /**
- * Returns true if `head` was written by the database whose state is `state`. This includes the case that a
- * broker wrote `head` but has not confirmed it in the database, for example because the broker crashed.
- */
-export function isWrittenBy(head: Generation, state: OwnershipState): boolean {
-  if (head.generation === state.generation) return head.token === state.token;
-  return head.generation === state.generation + 1 && head.token === state.nextToken;
-}
-
-/**
  * Reads and writes the generations of one cluster. Every method rejects with an ObjectStoreError on failure.
  */
 export class Generations {
@@ -151,4 +142,13 @@ export class Generations {
       cause,
     });
   }
+}
+
+/**
+ * Returns true if `head` was written by the database whose state is `state`. This includes the case that a
+ * broker wrote `head` but has not confirmed it in the database, for example because the broker crashed.
+ */
+export function isWrittenBy(head: Generation, state: OwnershipState): boolean {
+  if (head.generation === state.generation) return head.token === state.token;
+  return head.generation === state.generation + 1 && head.token === state.nextToken;
 }

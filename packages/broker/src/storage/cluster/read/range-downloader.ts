@@ -37,25 +37,6 @@ export interface CoalescedRange<Range extends ByteRange> extends ByteRange {
   readonly ranges: readonly Range[];
 }
 
-/** Combines ranges of one object into requests. A request exceeds `maxBytes` only if a single range does. */
-export function coalesce<Range extends ByteRange>(
-  ranges: readonly Range[],
-  maxBytes: number,
-): CoalescedRange<Range>[] {
-  const requests: { position: number; length: number; ranges: Range[] }[] = [];
-  for (const range of ranges.toSorted((a, b) => a.position - b.position)) {
-    const last = requests.at(-1);
-    const length = range.position + range.length - (last?.position ?? 0);
-    if (last !== undefined && length - range.length - last.length <= GAP_BYTES && length <= maxBytes) {
-      last.length = Math.max(last.length, length);
-      last.ranges.push(range);
-    } else {
-      requests.push({ position: range.position, length: range.length, ranges: [range] });
-    }
-  }
-  return requests;
-}
-
 export interface RangeDownloaderDeps {
   readonly clock: Clock;
   readonly objects: Pick<ObjectStore, 'get'>;
@@ -128,4 +109,23 @@ export class RangeDownloader {
     // Limit the sample, so that one very slow request does not enlarge all windows.
     this.#latencyMs = average + SAMPLE_WEIGHT * (Math.min(ms, 3 * this.latencyMs) - average);
   }
+}
+
+/** Combines ranges of one object into requests. A request exceeds `maxBytes` only if a single range does. */
+export function coalesce<Range extends ByteRange>(
+  ranges: readonly Range[],
+  maxBytes: number,
+): CoalescedRange<Range>[] {
+  const requests: { position: number; length: number; ranges: Range[] }[] = [];
+  for (const range of ranges.toSorted((a, b) => a.position - b.position)) {
+    const last = requests.at(-1);
+    const length = range.position + range.length - (last?.position ?? 0);
+    if (last !== undefined && length - range.length - last.length <= GAP_BYTES && length <= maxBytes) {
+      last.length = Math.max(last.length, length);
+      last.ranges.push(range);
+    } else {
+      requests.push({ position: range.position, length: range.length, ranges: [range] });
+    }
+  }
+  return requests;
 }

@@ -80,11 +80,6 @@ interface RowCursor {
 
 const NO_BYTES = new Uint8Array(0);
 
-export function allocatePieceBuffer(pool: BufferPool, length: number): PieceBuffer {
-  const memory = pool.allocate(length);
-  return { bytes: memory?.bytes ?? Buffer.allocUnsafeSlow(length), memory };
-}
-
 export class ReadStream {
   readonly source: StreamSource;
   /** The offset after the last verified batch. */
@@ -414,4 +409,9 @@ export class ReadStream {
       head.buffer!.memory?.release();
     } while (remaining > 0);
   }
+}
+
+export function allocatePieceBuffer(pool: BufferPool, length: number): PieceBuffer {
+  const memory = pool.allocate(length);
+  return { bytes: memory?.bytes ?? Buffer.allocUnsafeSlow(length), memory };
 }

@@ -3,9 +3,21 @@
 // bytes, which are the batches that were not uploaded to object storage. Materialization later moves the rows
 // into the table `batches`, which is indexed by partition.
 // Each row is encoded in 36 bytes, big-endian:
+//
 //   log ID u32 | base offset f64 | offset count u32 | max timestamp f64 |
 //   object u32 | position u32 | length u32
+//
 // `object` is a 1-based index into the commit's objects. 0 means that the bytes are inline.
+//
+// A materialization combines many commits into a few rows:
+//
+//   commit 7   [p1: ab][p2: x][p3: in object o]         p1   [ab cd]
+//   commit 8   [p1: cd]       [p3: in object q]  --->   p2   [x y]
+//   commit 9           [p2: y]                          p3   [in o][in q]
+//
+// Consecutive inline rows of a partition are combined into one "run", which becomes one new row. Rows in
+// objects are unchanged. A run's bytes normally stay inline. Alternatively, the caller uploads all large runs
+// together as one new object.
 import { RowPartsBuilder } from '../row-parts.ts';
 import type { CommitHead, CommitRow, StoredRow } from './sequencer.ts';
 
@@ -94,15 +106,6 @@ export function toStoredRow(row: CommitRow, bytes: Uint8Array | undefined): Stor
     level: 0,
   };
 }
-
-// The code below plans a materialization, which combines many commits into a few rows.
-//   commit 7   [p1: ab][p2: x][p3: in object o]         p1   [ab cd]
-//   commit 8   [p1: cd]       [p3: in object q]  --->   p2   [x y]
-//   commit 9           [p2: y]                          p3   [in o][in q]
-//
-// Consecutive inline rows of a partition are combined into one "run", which becomes one new row. Rows in
-// objects are unchanged. A run's bytes normally stay inline. Alternatively, the caller uploads all large runs
-// together as one new object.
 
 /**
  * The size at which a run of inline rows is split. Inline rows are kept small because they are always read in

@@ -70,8 +70,7 @@ import {
   SPANS,
 } from './statements.ts';
 
-// A result row of the statements that open or describe partitions.
-
+/** A result row of the statements that open or describe partitions. */
 interface OpenedRow {
   readonly topic_id: string;
   readonly partition: number;
@@ -84,52 +83,6 @@ interface OpenedRow {
   readonly epochs: string | null;
   readonly content: Uint8Array | null;
   readonly last_aborted: number | null;
-}
-
-/** Returns one result per requested partition, in request order. */
-function inRequestOrder(
-  requested: readonly PartitionToFollow[],
-  rows: readonly OpenedRow[],
-): readonly (OpenedPartition | undefined)[] {
-  const found = new Map(rows.map((row) => [`${row.partition} ${row.topic_id}`, row]));
-  return requested.map(({ topicId, partition }) => {
-    const row = found.get(`${partition} ${topicId}`);
-    return row === undefined ? undefined : toOpenedPartition(row);
-  });
-}
-
-function toOpenedPartition(row: OpenedRow): OpenedPartition {
-  return {
-    logId: row.id,
-    claim: row.claim,
-    startOffset: row.start_offset,
-    nextOffset: row.next_offset,
-    sizeInBytes: row.bytes,
-    abortedEnd: (row.last_aborted ?? -1) + 1,
-    snapshot:
-      row.snapshot_offset === null
-        ? undefined
-        : {
-            offset: row.snapshot_offset,
-            epochs: parseEpochs(row.epochs ?? ''),
-            content: row.content ?? undefined,
-          },
-  };
-}
-
-/** Formats `epoch:startOffset` pairs, such as `3:0 7:1500`. */
-function formatEpochs(epochs: readonly EpochEntry[]): string {
-  return epochs.map(({ epoch, startOffset }) => `${epoch}:${startOffset}`).join(' ');
-}
-
-function parseEpochs(text: string): EpochEntry[] {
-  return text
-    .split(' ')
-    .filter((entry) => entry !== '')
-    .map((entry) => {
-      const [epoch, startOffset] = entry.split(':');
-      return { epoch: Number(epoch), startOffset: Number(startOffset) };
-    });
 }
 
 interface ClaimRow {
@@ -462,4 +415,50 @@ function toAbortedParams(snapshots: readonly SnapshotToSave[]): number[][] {
     all.map(({ producerId }) => producerId),
     all.map(({ lastStableOffset }) => lastStableOffset),
   ];
+}
+
+/** Returns one result per requested partition, in request order. */
+function inRequestOrder(
+  requested: readonly PartitionToFollow[],
+  rows: readonly OpenedRow[],
+): readonly (OpenedPartition | undefined)[] {
+  const found = new Map(rows.map((row) => [`${row.partition} ${row.topic_id}`, row]));
+  return requested.map(({ topicId, partition }) => {
+    const row = found.get(`${partition} ${topicId}`);
+    return row === undefined ? undefined : toOpenedPartition(row);
+  });
+}
+
+function toOpenedPartition(row: OpenedRow): OpenedPartition {
+  return {
+    logId: row.id,
+    claim: row.claim,
+    startOffset: row.start_offset,
+    nextOffset: row.next_offset,
+    sizeInBytes: row.bytes,
+    abortedEnd: (row.last_aborted ?? -1) + 1,
+    snapshot:
+      row.snapshot_offset === null
+        ? undefined
+        : {
+            offset: row.snapshot_offset,
+            epochs: parseEpochs(row.epochs ?? ''),
+            content: row.content ?? undefined,
+          },
+  };
+}
+
+/** Formats `epoch:startOffset` pairs, such as `3:0 7:1500`. */
+function formatEpochs(epochs: readonly EpochEntry[]): string {
+  return epochs.map(({ epoch, startOffset }) => `${epoch}:${startOffset}`).join(' ');
+}
+
+function parseEpochs(text: string): EpochEntry[] {
+  return text
+    .split(' ')
+    .filter((entry) => entry !== '')
+    .map((entry) => {
+      const [epoch, startOffset] = entry.split(':');
+      return { epoch: Number(epoch), startOffset: Number(startOffset) };
+    });
 }

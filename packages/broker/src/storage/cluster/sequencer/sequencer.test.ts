@@ -13,7 +13,8 @@ import {
 import { TOPIC_ID } from '../../../../test-support/storage/log-fixture.ts';
 import { DatabaseError } from '../../postgres/database.ts';
 import { newObjectId } from '../object-ids.ts';
-import { FencedSequencer, FollowedJournal } from './fenced-sequencer.ts';
+import { FencedSequencer } from './fenced-sequencer.ts';
+import { FollowedJournal } from './followed-journal.ts';
 import type { SequencerTables } from './sequencer-tables.ts';
 import type { OpenedPartition, RowRequest, Sequencer } from './sequencer.ts';
 

@@ -10,10 +10,18 @@
 // records that these segments are complete and that offset gaps in them are valid. Recovery from the
 // write-ahead log then no longer depends on these segments.
 //
+// The cleanable range follows Kafka's rules:
+//
+//   log start            first dirty                 first uncleanable              end
+//       |------ clean -------|------- cleanable ----------|------ uncleanable ------|
+//
 // Invariants:
 // - Memory use is limited to the key map, a few I/O buffers and one batch.
 // - The log can be read, appended to, truncated from the start and closed during compaction.
 // - A rewritten segment has no effect on the log until it is swapped in.
+// - Once `CleanedSegmentWriter.finish` resolves, the file's contents are durable. The directory has not been
+//   synced yet.
+// - A merged segment respects the segment and index size limits, and its relative offsets fit in 31 bits.
 import { batchBaseOffset, batchLastOffset, batchLeaderEpoch } from '@moldau/protocol/records';
 import { DiskError } from '@moldau/runtime';
 import type { AbortedTransaction } from '../../aborted-transaction.ts';
@@ -33,20 +41,6 @@ import { Segment } from '../segment/segment.ts';
 import { writeAborted } from '../segment/transaction-index.ts';
 import { swapIn, type SwapOutcome } from './swap.ts';
 
-// `findCleanableRange` determines the cleanable range of a log and whether compaction is due, using Kafka's
-// rules.
-//
-//   log start            first dirty                 first uncleanable              end
-//       |------ clean -------|------- cleanable ----------|------ uncleanable ------|
-//
-// - A segment is uncleanable if it is active, extends past the last stable offset, or has a record younger
-//   than `min.compaction.lag.ms`.
-// - Compaction is due if cleanable / (clean + cleanable) bytes exceeds `min.cleanable.dirty.ratio`, or if a
-//   cleanable record is older than `max.compaction.lag.ms`.
-//
-// All boundaries are segment boundaries. Durable batches that are not yet flushed are included, because
-// compaction flushes them first.
-
 export interface CleanableRange {
   readonly log: LogState;
   readonly firstDirty: number;
@@ -58,7 +52,34 @@ export interface CleanableRange {
   readonly isDue: boolean;
 }
 
-/** @throws DiskError or LogError */
+const BLOCK_BYTES = 1024 * 1024;
+/** The maximum number of buffers per write (IOV_MAX). */
+const BLOCK_BATCHES = 1024;
+
+const MAX_RELATIVE_OFFSET = 0x7fffffff;
+
+/**
+ * Compacts the cleanable range of the log.
+ * @throws LogError `CORRUPT`, `IO` or `NO_SPACE` (the log is unchanged or partially compacted), or `FAILED`
+ *   (the engine has stopped)
+ */
+export function compactLog(log: LogState, nowMs: number): Promise<CompactionResult> {
+  return log.compaction.run(() => compactNow(log, nowMs));
+}
+
+/**
+ * Determines the cleanable range of a log, and whether compaction is due.
+ *
+ * - A segment is uncleanable if it is active, extends past the last stable offset, or has a record younger
+ *   than `min.compaction.lag.ms`.
+ * - Compaction is due if cleanable / (clean + cleanable) bytes exceeds `min.cleanable.dirty.ratio`, or if a
+ *   cleanable record is older than `max.compaction.lag.ms`.
+ *
+ * All boundaries are segment boundaries. Durable batches that are not yet flushed are included, because
+ * compaction flushes them first.
+ *
+ * @throws DiskError or LogError
+ */
 export async function findCleanableRange(log: LogState, nowMs: number): Promise<CleanableRange> {
   const firstDirty = Math.max(log.startOffset, log.compaction.cleanedTo);
   // Most logs have nothing to clean. Return without listing their segments.
@@ -111,15 +132,7 @@ async function isTooRecent(log: LogState, segment: Segment, nowMs: number): Prom
   return (timestamp >= 0 ? timestamp : log.openedMs) > nowMs - lag;
 }
 
-// CleanedSegmentWriter writes the surviving batches of one or more segments to a `.log.cleaned` file, in
-// large blocks.
-//
-// Invariants: once `finish` resolves, the file contents are durable. The directory has not been synced yet.
-
-const BLOCK_BYTES = 1024 * 1024;
-/** The maximum number of buffers per write (IOV_MAX). */
-const BLOCK_BATCHES = 1024;
-
+/** Writes the surviving batches of one or more segments to a `.log.cleaned` file, in large blocks. */
 class CleanedSegmentWriter {
   readonly segment: Segment;
   /** True if a batch was removed or rewritten. */
@@ -207,18 +220,6 @@ class CleanedSegmentWriter {
   }
 }
 
-// `canMerge` decides whether compaction appends a source segment to the current output segment. Merging
-// avoids many small files.
-//
-// A source segment is appended only if it would fit even uncompacted, because its compacted size is known
-// only after reading it. For the source segments that are already in the output, `canMerge` uses the
-// compacted size. Kafka uses the uncompacted size, so it needs one more compaction to merge the same
-// segments.
-// Invariants: a merged segment respects the segment and index size limits, and its relative offsets fit in 31
-// bits.
-
-const MAX_RELATIVE_OFFSET = 0x7fffffff;
-
 /** A segment that no longer accepts appends. */
 export interface SealedSegment {
   readonly segment: Segment;
@@ -229,6 +230,14 @@ export interface SealedSegment {
 type SegmentLimits = Pick<LogConfig, 'segmentBytes' | 'segmentIndexBytes' | 'indexIntervalBytes'>;
 
 /**
+ * Decides whether compaction appends a source segment to the current output segment. Merging avoids many
+ * small files.
+ *
+ * A source segment is appended only if it would fit even uncompacted, because its compacted size is known
+ * only after reading it. For the source segments that are already in the output, `canMerge` uses the
+ * compacted size. Kafka uses the uncompacted size, so it needs one more compaction to merge the same
+ * segments.
+ *
  * @param bytes the current size of the output segment
  * @param baseOffset the base offset of the output segment
  */
@@ -256,15 +265,6 @@ function indexBytes(size: number, limits: SegmentLimits): number {
 
 /** Thrown to stop a compaction when the log is closed or compaction is disabled. */
 class CompactionAbortedError extends Error {}
-
-/**
- * Compacts the cleanable range of the log.
- * @throws LogError `CORRUPT`, `IO` or `NO_SPACE` (the log is unchanged or partially compacted), or `FAILED`
- *   (the engine has stopped)
- */
-export function compactLog(log: LogState, nowMs: number): Promise<CompactionResult> {
-  return log.compaction.run(() => compactNow(log, nowMs));
-}
 
 async function compactNow(log: LogState, nowMs: number): Promise<CompactionResult> {
   const cleanable = await findCleanableRange(log, nowMs);

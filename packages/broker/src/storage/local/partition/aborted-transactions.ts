@@ -29,50 +29,6 @@ import { countAborted, walkAborted, writeAborted } from '../segment/transaction-
 import type { SegmentList } from './segment-list.ts';
 
 /**
- * Returns the aborted transactions whose markers are in `segment` and below `endOffset`. Used to rebuild a
- * missing or corrupt transaction index. A transaction may have started in any earlier segment, so the scan
- * starts at the oldest segment. This is slow but rare.
- * @throws LogError `CORRUPT` if the log itself is corrupt
- */
-async function scanAborted(
-  segments: SegmentList,
-  segment: Segment,
-  endOffset: number,
-): Promise<AbortedTransaction[]> {
-  const openTransactions = new Map<number, number>();
-  const aborted: AbortedTransaction[] = [];
-  const visit = (bytes: Uint8Array, at: number): boolean => {
-    const offset = batchBaseOffset(bytes, at);
-    if (offset >= endOffset) return false;
-    const producerId = batchProducerId(bytes, at);
-    if (!batchIsTransactional(bytes, at) || producerId < 0) return true;
-    if (!batchIsControl(bytes, at)) {
-      if (!openTransactions.has(producerId)) openTransactions.set(producerId, offset);
-      return true;
-    }
-    const marker = readMarker(bytes, at);
-    const firstOffset = openTransactions.get(producerId);
-    if (marker === undefined || firstOffset === undefined) return true;
-    openTransactions.delete(producerId);
-    if (!marker.committed && offset >= segment.baseOffset) {
-      // The map is in offset order, so its first value is the lowest.
-      const lastStableOffset = openTransactions.values().next().value ?? offset + 1;
-      aborted.push({ producerId, firstOffset, lastOffset: offset, lastStableOffset });
-    }
-    return true;
-  };
-  for (const current of await segments.load()) {
-    if (current.baseOffset > segment.baseOffset) break;
-    await scanSegment(current, {
-      from: { position: 0, lastOffset: undefined, baseOffset: current.baseOffset },
-      verify: true,
-      onBatch: visit,
-    });
-  }
-  return aborted;
-}
-
-/**
  * The number of stored entries to keep in memory, so that reads near the end of the log need no file access.
  */
 const RECENT_ENTRIES = 256;
@@ -325,4 +281,48 @@ export class AbortedTransactions {
       this.#newest = { segment: segment.baseOffset, entries: entries.length };
     return entries.length;
   }
+}
+
+/**
+ * Returns the aborted transactions whose markers are in `segment` and below `endOffset`. Used to rebuild a
+ * missing or corrupt transaction index. A transaction may have started in any earlier segment, so the scan
+ * starts at the oldest segment. This is slow but rare.
+ * @throws LogError `CORRUPT` if the log itself is corrupt
+ */
+async function scanAborted(
+  segments: SegmentList,
+  segment: Segment,
+  endOffset: number,
+): Promise<AbortedTransaction[]> {
+  const openTransactions = new Map<number, number>();
+  const aborted: AbortedTransaction[] = [];
+  const visit = (bytes: Uint8Array, at: number): boolean => {
+    const offset = batchBaseOffset(bytes, at);
+    if (offset >= endOffset) return false;
+    const producerId = batchProducerId(bytes, at);
+    if (!batchIsTransactional(bytes, at) || producerId < 0) return true;
+    if (!batchIsControl(bytes, at)) {
+      if (!openTransactions.has(producerId)) openTransactions.set(producerId, offset);
+      return true;
+    }
+    const marker = readMarker(bytes, at);
+    const firstOffset = openTransactions.get(producerId);
+    if (marker === undefined || firstOffset === undefined) return true;
+    openTransactions.delete(producerId);
+    if (!marker.committed && offset >= segment.baseOffset) {
+      // The map is in offset order, so its first value is the lowest.
+      const lastStableOffset = openTransactions.values().next().value ?? offset + 1;
+      aborted.push({ producerId, firstOffset, lastOffset: offset, lastStableOffset });
+    }
+    return true;
+  };
+  for (const current of await segments.load()) {
+    if (current.baseOffset > segment.baseOffset) break;
+    await scanSegment(current, {
+      from: { position: 0, lastOffset: undefined, baseOffset: current.baseOffset },
+      verify: true,
+      onBatch: visit,
+    });
+  }
+  return aborted;
 }

@@ -11,6 +11,10 @@
 // - State changes are synchronous.
 // - File operations are serialized by the `io` mutex.
 // - An offline log is also closed.
+// - `cleanedTo` and `gapsBelow` never decrease. During a compaction, `gapsBelow >= cleanedTo`.
+// - `gapsBelow` is durable before the first segment with gaps is installed.
+// - The log start offset never decreases, and advances only to a value that is durable.
+// - Snapshot files are written atomically and describe only durable batches. The two newest files are kept.
 import assert from 'node:assert/strict';
 import { Mutex } from '@moldau/primitives';
 import { type Disk, readFileIfExists, replaceFileAtomically } from '@moldau/runtime';
@@ -30,189 +34,7 @@ import { AbortedTransactions } from './aborted-transactions.ts';
 import { offsetName, parseOffsetName, partitionDirectoryName } from './partition-files.ts';
 import { SegmentList } from './segment-list.ts';
 
-// CompactionProgress tracks how far a log has been compacted, as stored in its checkpoint. It also runs the
-// log's compactions one at a time.
-//
-// Invariants:
-// - `cleanedTo` and `gapsBelow` never decrease. During a compaction, `gapsBelow >= cleanedTo`.
-// - `gapsBelow` is durable before the first segment with gaps is installed.
-
-export class CompactionProgress {
-  #cleanedTo: number;
-  #gapsBelow: number;
-  readonly #running = new Mutex();
-
-  constructor(mark: CompactionMark | undefined) {
-    this.#cleanedTo = mark?.cleanedTo ?? 0;
-    this.#gapsBelow = mark?.gapsBelow ?? 0;
-  }
-
-  /** All offsets below this have been compacted. */
-  get cleanedTo(): number {
-    return this.#cleanedTo;
-  }
-
-  /** The state to checkpoint, or undefined if the log was never compacted. */
-  get mark(): CompactionMark | undefined {
-    return this.#gapsBelow === 0 ? undefined : { cleanedTo: this.#cleanedTo, gapsBelow: this.#gapsBelow };
-  }
-
-  /** Notes that segments below `offset` may have gaps. The next checkpoint stores this. */
-  allowGapsBelow(offset: number): void {
-    this.#gapsBelow = Math.max(this.#gapsBelow, offset);
-  }
-
-  advanceTo(offset: number): void {
-    this.#cleanedTo = offset;
-  }
-
-  /** Runs `compaction` after any earlier ones. */
-  run<Result>(compaction: () => Promise<Result>): Promise<Result> {
-    return this.#running.run(compaction);
-  }
-}
-
-// LogStartOffset holds the durable log start offset, a pending value for the next commit, and the callers
-// that wait for the pending value to become durable.
-//
-// Invariants: the offset never decreases, and advances only to a value that is durable.
-
-interface StartOffsetWaiter {
-  readonly offset: number;
-  readonly done: (error: LogError | undefined) => void;
-}
-
-export class LogStartOffset {
-  #offset: number;
-  #pending: number | undefined;
-  #waiters: StartOffsetWaiter[] = [];
-
-  constructor(offset: number) {
-    this.#offset = offset;
-  }
-
-  get offset(): number {
-    return this.#offset;
-  }
-
-  /** The value that the next commit will make durable, if any. */
-  get pending(): number | undefined {
-    return this.#pending;
-  }
-
-  /**
-   * Resolves once the start offset is durably at least `offset` and `notifyWaiters` has been called.
-   * @throws LogError if the commit fails
-   */
-  move(offset: number): Promise<void> {
-    return new Promise((resolve, reject) => {
-      this.#pending = Math.max(offset, this.#pending ?? 0);
-      this.#waiters.push({ offset, done: (error) => (error === undefined ? resolve() : reject(error)) });
-    });
-  }
-
-  markDurable(offset: number): void {
-    this.#offset = Math.max(this.#offset, offset);
-    if (this.#pending !== undefined && this.#pending <= offset) this.#pending = undefined;
-  }
-
-  /** Resolves the waiters whose offset is durable. */
-  notifyWaiters(): void {
-    const done = this.#waiters.filter((waiter) => waiter.offset <= this.#offset);
-    this.#waiters = this.#waiters.filter((waiter) => waiter.offset > this.#offset);
-    for (const waiter of done) waiter.done(undefined);
-  }
-
-  discardPending(error: LogError): void {
-    this.#pending = undefined;
-    const waiters = this.#waiters;
-    this.#waiters = [];
-    for (const waiter of waiters) waiter.done(error);
-  }
-}
-
-// SnapshotFiles manages the producer snapshots of one partition. A snapshot is taken at each segment roll and
-// checkpoint. It is stored as `<offset>.snapshot` once all batches below its offset are in segments.
-//
-// Invariants:
-// - Files are written atomically and describe only durable batches.
-// - The two newest files are kept.
-
 const KEPT_SNAPSHOTS = 2;
-
-export interface SnapshotMark {
-  readonly offset: number;
-  /** False if the producer state was empty, so that no snapshot file was written. */
-  readonly stored: boolean;
-}
-
-export class SnapshotFiles {
-  readonly #disk: Disk;
-  readonly #directory: string;
-  #pending: { readonly offset: number; readonly content: Uint8Array | undefined }[] = [];
-  #newest: SnapshotMark | undefined;
-
-  constructor(disk: Disk, directory: string, newest: SnapshotMark | undefined) {
-    this.#disk = disk;
-    this.#directory = directory;
-    this.#newest = newest;
-  }
-
-  get newest(): SnapshotMark | undefined {
-    return this.#newest;
-  }
-
-  take(offset: number, content: Uint8Array | undefined): void {
-    if ((this.#pending.at(-1) ?? this.#newest)?.offset !== offset) this.#pending.push({ offset, content });
-  }
-
-  /** Drops pending snapshots above `offset` after a failed commit. */
-  truncate(offset: number): void {
-    this.#pending = this.#pending.filter((snapshot) => snapshot.offset <= offset);
-  }
-
-  /** Stores the pending snapshots at or below `writtenOffset`. Returns true if the directory changed. */
-  async store(writtenOffset: number): Promise<boolean> {
-    let changed = false;
-    while (this.#pending.length > 0 && this.#pending[0]!.offset <= writtenOffset) {
-      const { offset, content } = this.#pending[0]!;
-      if (content !== undefined) {
-        await replaceFileAtomically(this.#disk, `${this.#directory}/${offsetName(offset)}.snapshot`, content);
-        changed = true;
-      }
-      this.#pending.shift();
-      this.#newest = { offset, stored: content !== undefined };
-    }
-    return changed;
-  }
-
-  /** Offsets of the stored snapshots, newest first. */
-  async list(): Promise<number[]> {
-    if (!(await this.#disk.exists(this.#directory))) return [];
-    const offsets: number[] = [];
-    for (const entry of await this.#disk.list(this.#directory)) {
-      const parsed = parseOffsetName(entry.name);
-      if (parsed?.suffix === 'snapshot') offsets.push(parsed.offset);
-    }
-    return offsets.sort((a, b) => b - a);
-  }
-
-  read(offset: number): Promise<Uint8Array | undefined> {
-    return readFileIfExists(this.#disk, `${this.#directory}/${offsetName(offset)}.snapshot`);
-  }
-
-  /**
-   * Deletes all snapshots above `endOffset`. Of the remaining snapshots, keeps only the newest
-   * `KEPT_SNAPSHOTS`.
-   */
-  async prune(endOffset: number): Promise<void> {
-    let kept = 0;
-    for (const offset of await this.list()) {
-      if (offset <= endOffset && kept < KEPT_SNAPSHOTS) kept += 1;
-      else await this.#disk.remove(`${this.#directory}/${offsetName(offset)}.snapshot`);
-    }
-  }
-}
 
 export class LogState {
   readonly context: LogContext;
@@ -411,5 +233,180 @@ export class LogState {
       { cause },
     );
     return this.offlineError;
+  }
+}
+
+/**
+ * Tracks how far a log has been compacted, as stored in its checkpoint. Also runs the log's compactions one
+ * at a time.
+ */
+export class CompactionProgress {
+  #cleanedTo: number;
+  #gapsBelow: number;
+  readonly #running = new Mutex();
+
+  constructor(mark: CompactionMark | undefined) {
+    this.#cleanedTo = mark?.cleanedTo ?? 0;
+    this.#gapsBelow = mark?.gapsBelow ?? 0;
+  }
+
+  /** All offsets below this have been compacted. */
+  get cleanedTo(): number {
+    return this.#cleanedTo;
+  }
+
+  /** The state to checkpoint, or undefined if the log was never compacted. */
+  get mark(): CompactionMark | undefined {
+    return this.#gapsBelow === 0 ? undefined : { cleanedTo: this.#cleanedTo, gapsBelow: this.#gapsBelow };
+  }
+
+  /** Notes that segments below `offset` may have gaps. The next checkpoint stores this. */
+  allowGapsBelow(offset: number): void {
+    this.#gapsBelow = Math.max(this.#gapsBelow, offset);
+  }
+
+  advanceTo(offset: number): void {
+    this.#cleanedTo = offset;
+  }
+
+  /** Runs `compaction` after any earlier ones. */
+  run<Result>(compaction: () => Promise<Result>): Promise<Result> {
+    return this.#running.run(compaction);
+  }
+}
+
+interface StartOffsetWaiter {
+  readonly offset: number;
+  readonly done: (error: LogError | undefined) => void;
+}
+
+/**
+ * Holds the durable log start offset, a pending value for the next commit, and the callers that wait for the
+ * pending value to become durable.
+ */
+export class LogStartOffset {
+  #offset: number;
+  #pending: number | undefined;
+  #waiters: StartOffsetWaiter[] = [];
+
+  constructor(offset: number) {
+    this.#offset = offset;
+  }
+
+  get offset(): number {
+    return this.#offset;
+  }
+
+  /** The value that the next commit will make durable, if any. */
+  get pending(): number | undefined {
+    return this.#pending;
+  }
+
+  /**
+   * Resolves once the start offset is durably at least `offset` and `notifyWaiters` has been called.
+   * @throws LogError if the commit fails
+   */
+  move(offset: number): Promise<void> {
+    return new Promise((resolve, reject) => {
+      this.#pending = Math.max(offset, this.#pending ?? 0);
+      this.#waiters.push({ offset, done: (error) => (error === undefined ? resolve() : reject(error)) });
+    });
+  }
+
+  markDurable(offset: number): void {
+    this.#offset = Math.max(this.#offset, offset);
+    if (this.#pending !== undefined && this.#pending <= offset) this.#pending = undefined;
+  }
+
+  /** Resolves the waiters whose offset is durable. */
+  notifyWaiters(): void {
+    const done = this.#waiters.filter((waiter) => waiter.offset <= this.#offset);
+    this.#waiters = this.#waiters.filter((waiter) => waiter.offset > this.#offset);
+    for (const waiter of done) waiter.done(undefined);
+  }
+
+  discardPending(error: LogError): void {
+    this.#pending = undefined;
+    const waiters = this.#waiters;
+    this.#waiters = [];
+    for (const waiter of waiters) waiter.done(error);
+  }
+}
+
+export interface SnapshotMark {
+  readonly offset: number;
+  /** False if the producer state was empty, so that no snapshot file was written. */
+  readonly stored: boolean;
+}
+
+/**
+ * Manages the producer snapshots of one partition. A snapshot is taken at each segment roll and checkpoint.
+ * It is stored as `<offset>.snapshot` once all batches below its offset are in segments.
+ */
+export class SnapshotFiles {
+  readonly #disk: Disk;
+  readonly #directory: string;
+  #pending: { readonly offset: number; readonly content: Uint8Array | undefined }[] = [];
+  #newest: SnapshotMark | undefined;
+
+  constructor(disk: Disk, directory: string, newest: SnapshotMark | undefined) {
+    this.#disk = disk;
+    this.#directory = directory;
+    this.#newest = newest;
+  }
+
+  get newest(): SnapshotMark | undefined {
+    return this.#newest;
+  }
+
+  take(offset: number, content: Uint8Array | undefined): void {
+    if ((this.#pending.at(-1) ?? this.#newest)?.offset !== offset) this.#pending.push({ offset, content });
+  }
+
+  /** Drops pending snapshots above `offset` after a failed commit. */
+  truncate(offset: number): void {
+    this.#pending = this.#pending.filter((snapshot) => snapshot.offset <= offset);
+  }
+
+  /** Stores the pending snapshots at or below `writtenOffset`. Returns true if the directory changed. */
+  async store(writtenOffset: number): Promise<boolean> {
+    let changed = false;
+    while (this.#pending.length > 0 && this.#pending[0]!.offset <= writtenOffset) {
+      const { offset, content } = this.#pending[0]!;
+      if (content !== undefined) {
+        await replaceFileAtomically(this.#disk, `${this.#directory}/${offsetName(offset)}.snapshot`, content);
+        changed = true;
+      }
+      this.#pending.shift();
+      this.#newest = { offset, stored: content !== undefined };
+    }
+    return changed;
+  }
+
+  /** Offsets of the stored snapshots, newest first. */
+  async list(): Promise<number[]> {
+    if (!(await this.#disk.exists(this.#directory))) return [];
+    const offsets: number[] = [];
+    for (const entry of await this.#disk.list(this.#directory)) {
+      const parsed = parseOffsetName(entry.name);
+      if (parsed?.suffix === 'snapshot') offsets.push(parsed.offset);
+    }
+    return offsets.sort((a, b) => b - a);
+  }
+
+  read(offset: number): Promise<Uint8Array | undefined> {
+    return readFileIfExists(this.#disk, `${this.#directory}/${offsetName(offset)}.snapshot`);
+  }
+
+  /**
+   * Deletes all snapshots above `endOffset`. Of the remaining snapshots, keeps only the newest
+   * `KEPT_SNAPSHOTS`.
+   */
+  async prune(endOffset: number): Promise<void> {
+    let kept = 0;
+    for (const offset of await this.list()) {
+      if (offset <= endOffset && kept < KEPT_SNAPSHOTS) kept += 1;
+      else await this.#disk.remove(`${this.#directory}/${offsetName(offset)}.snapshot`);
+    }
   }
 }

@@ -1,6 +1,9 @@
 // Reads one partition, by offset or by timestamp. Batches in the tail (the newest batches, held in memory)
 // and in the read cache are returned synchronously. Other batches are read from segments in chunks (runs of
 // consecutive batches). A read by offset that finds corruption takes the partition offline.
+//
+// In a lookup by timestamp, the time index gives a starting position, and then batch headers are compared.
+// The caller decodes the batch to find the record.
 import { batchBaseOffset, batchLastOffset } from '@moldau/protocol/records';
 import { recordsMaxTimestamp } from '../../batches.ts';
 import { EMPTY_SLICE, sliceChunk } from '../../chunk.ts';
@@ -128,9 +131,6 @@ function throwOnGap(log: LogState, offset: number, next: Segment): void {
     `${log.directory} has no segment for the offsets from ${offset} to ${next.baseOffset - 1}: a file is missing.`,
   );
 }
-
-// Timestamp lookups. The time index gives a starting position, then batch headers are compared. The caller
-// decodes the batch to find the record.
 
 /**
  * Returns the first batch that has a record whose timestamp is at least `timestamp`. Ignores batches that end

@@ -4,9 +4,16 @@
 // - A direct write bypasses the WAL: it writes a large commit to the segment and syncs it. It takes effect
 //   only when the whole group commit succeeds.
 //
+// `syncPartition` prepares the partition for a checkpoint. It flushes the in-memory batches, truncates
+// uncommitted bytes, stores the leader epochs, aborted transactions and producer snapshots, and fsyncs the
+// files and the directory.
+//
 // Invariants:
 // - A file is created only for durable batches, so discarded batches never leave a file.
 // - Uncommitted bytes at the end of a segment are truncated before the segment is finished.
+// - The caller of `syncPartition` holds the log's I/O mutex.
+// - Everything that `log.checkpoint` describes is durable.
+// - If a commit happens during a sync, the log stays dirty (see `dirtyFrom`).
 import assert from 'node:assert/strict';
 import { forEachConcurrent } from '@moldau/primitives';
 import { writeFileUnsynced } from '@moldau/runtime';
@@ -193,15 +200,6 @@ function buildCheckpointEntry(log: LogState): Omit<PartitionCheckpoint, 'snapsho
     compaction: log.compaction.mark,
   };
 }
-
-// The following functions sync one partition so that a checkpoint can rely on it. They flush the in-memory
-// batches, truncate uncommitted bytes, store the leader epochs, aborted transactions and producer snapshots,
-// and fsync the files and the directory.
-//
-// Invariants:
-// - The caller holds the log's I/O mutex.
-// - Everything that `log.checkpoint` describes is durable.
-// - If a commit happens during the sync, the log stays dirty (see `dirtyFrom`).
 
 /**
  * The number of concurrent fsyncs. It leaves one thread of the thread pool free for commits. Several

@@ -6,7 +6,14 @@
 //   int32  last offset of the batch, relative to the segment's base offset
 //   int32  position of the batch in the .log file
 //
-// Invariants: both columns increase.
+// TimeIndex is the sparse time index, in Kafka's `.timeindex` format.
+//
+//   int64  the largest timestamp so far
+//   int32  last offset of the batch with that timestamp, relative to the segment's base offset
+//
+// Invariants:
+// - In each index, both columns increase.
+// - The last time index entry of a finished segment holds the segment's largest timestamp.
 
 export const OFFSET_INDEX_ENTRY_BYTES = 8;
 const INITIAL_CAPACITY = 16;
@@ -91,12 +98,6 @@ export class OffsetIndex {
   }
 }
 
-// TimeIndex is the sparse time index, in Kafka's `.timeindex` format.
-//
-//   int64  the largest timestamp so far
-//   int32  last offset of the batch with that timestamp, relative to the segment's base offset
-//
-// Invariants: both columns increase. The last entry of a finished segment holds its largest timestamp.
 export const TIME_INDEX_ENTRY_BYTES = 12;
 const INITIAL_TIME_CAPACITY = 16;
 

@@ -20,6 +20,106 @@ export interface SegmentChunk extends BatchChunk {
   readonly filePosition: number;
 }
 
+/**
+ * The number of finished segments whose indexes stay in memory. A 1 GB segment has about 5 MB of indexes by
+ * default.
+ */
+const MAX_INDEXED_SEGMENTS = 8;
+
+export class ReadCache {
+  readonly #config: LocalLogConfig;
+  readonly #memory: BufferPool;
+  readonly #cache: ChunkCache<Segment, SegmentChunk>;
+  readonly #ahead: ReadAhead<Segment, SegmentChunk>;
+  /** Segments whose indexes were loaded for reads, least recently used first. */
+  readonly #indexed = new Set<Segment>();
+
+  constructor(config: LocalLogConfig) {
+    this.#config = config;
+    this.#memory = new BufferPool(config.readCacheBytes / 4);
+    this.#cache = new ChunkCache(config.readCacheBytes);
+    this.#ahead = new ReadAhead(config);
+  }
+
+  get bytes(): number {
+    return this.#cache.bytes;
+  }
+
+  /** Returns the cached chunk that contains `offset`, if any. */
+  find(segment: Segment, offset: number): SegmentChunk | undefined {
+    for (const chunk of this.#cache.chunks(segment))
+      if (offset >= chunk.baseOffsets[0]! && offset <= chunk.lastOffset)
+        return this.#cache.touch(segment, chunk);
+    return undefined;
+  }
+
+  /**
+   * Reads the chunk that contains `offset`, or the first chunk after a compaction gap. Returns undefined if
+   * the segment ends first. The caller must release the chunk's buffer after use.
+   */
+  async load(segment: Segment, offset: number): Promise<SegmentChunk | undefined> {
+    const previous = this.#cache.chunks(segment).find((chunk) => chunk.lastOffset + 1 === offset);
+    const ahead = previous && this.#ahead.take(segment, previous.filePosition);
+    if (ahead !== undefined) {
+      const chunk = await ahead;
+      if (chunk !== undefined && chunk.lastOffset >= offset) return this.#cache.insert(segment, chunk);
+      chunk?.memory?.release();
+    }
+    const chunk =
+      previous === undefined
+        ? await this.#search(segment, offset)
+        : await this.#read(segment, positionAfter(previous), offset);
+    return chunk === undefined ? undefined : this.#cache.insert(segment, chunk);
+  }
+
+  /** Prefetches the chunk after `chunk`. */
+  readAhead(chunk: SegmentChunk): void {
+    const { segment, filePosition, lastOffset } = chunk;
+    if (filePosition >= segment.written.size || this.find(segment, lastOffset + 1) !== undefined) return;
+    this.#ahead.prefetch(segment, filePosition, () =>
+      this.#read(segment, positionAfter(chunk), lastOffset + 1),
+    );
+  }
+
+  invalidate(segment: Segment): void {
+    this.#cache.invalidate(segment);
+    this.#ahead.drop(segment);
+    this.#indexed.delete(segment);
+  }
+
+  async #search(segment: Segment, offset: number): Promise<SegmentChunk | undefined> {
+    const position = await segment.indexes.locate(offset);
+    this.#touchIndexes(segment);
+    try {
+      return await this.#read(segment, position, offset);
+    } catch (error) {
+      if (!(error instanceof LogError) || position.position === 0) throw error;
+      // The index may be corrupt, so rebuild it from the `.log` file. If that fails too, report the original
+      // error.
+      try {
+        await segment.indexes.rebuild();
+      } catch {
+        throw error;
+      }
+      return this.#read(segment, await segment.indexes.locate(offset), offset);
+    }
+  }
+
+  #read(segment: Segment, from: ScanPosition, offset: number): Promise<SegmentChunk | undefined> {
+    return readChunk(segment, from, offset, this.#config, this.#memory);
+  }
+
+  #touchIndexes(segment: Segment): void {
+    this.#indexed.delete(segment);
+    this.#indexed.add(segment);
+    for (const oldest of this.#indexed) {
+      if (this.#indexed.size <= MAX_INDEXED_SEGMENTS) break;
+      this.#indexed.delete(oldest);
+      oldest.dropIndexes();
+    }
+  }
+}
+
 type ReadConfig = Pick<LocalLogConfig, 'readAheadBytes' | 'verifyReads'>;
 
 /**
@@ -145,106 +245,6 @@ class ChunkParser {
       return undefined;
     }
     return size;
-  }
-}
-
-/**
- * The number of finished segments whose indexes stay in memory. A 1 GB segment has about 5 MB of indexes by
- * default.
- */
-const MAX_INDEXED_SEGMENTS = 8;
-
-export class ReadCache {
-  readonly #config: LocalLogConfig;
-  readonly #memory: BufferPool;
-  readonly #cache: ChunkCache<Segment, SegmentChunk>;
-  readonly #ahead: ReadAhead<Segment, SegmentChunk>;
-  /** Segments whose indexes were loaded for reads, least recently used first. */
-  readonly #indexed = new Set<Segment>();
-
-  constructor(config: LocalLogConfig) {
-    this.#config = config;
-    this.#memory = new BufferPool(config.readCacheBytes / 4);
-    this.#cache = new ChunkCache(config.readCacheBytes);
-    this.#ahead = new ReadAhead(config);
-  }
-
-  get bytes(): number {
-    return this.#cache.bytes;
-  }
-
-  /** Returns the cached chunk that contains `offset`, if any. */
-  find(segment: Segment, offset: number): SegmentChunk | undefined {
-    for (const chunk of this.#cache.chunks(segment))
-      if (offset >= chunk.baseOffsets[0]! && offset <= chunk.lastOffset)
-        return this.#cache.touch(segment, chunk);
-    return undefined;
-  }
-
-  /**
-   * Reads the chunk that contains `offset`, or the first chunk after a compaction gap. Returns undefined if
-   * the segment ends first. The caller must release the chunk's buffer after use.
-   */
-  async load(segment: Segment, offset: number): Promise<SegmentChunk | undefined> {
-    const previous = this.#cache.chunks(segment).find((chunk) => chunk.lastOffset + 1 === offset);
-    const ahead = previous && this.#ahead.take(segment, previous.filePosition);
-    if (ahead !== undefined) {
-      const chunk = await ahead;
-      if (chunk !== undefined && chunk.lastOffset >= offset) return this.#cache.insert(segment, chunk);
-      chunk?.memory?.release();
-    }
-    const chunk =
-      previous === undefined
-        ? await this.#search(segment, offset)
-        : await this.#read(segment, positionAfter(previous), offset);
-    return chunk === undefined ? undefined : this.#cache.insert(segment, chunk);
-  }
-
-  /** Prefetches the chunk after `chunk`. */
-  readAhead(chunk: SegmentChunk): void {
-    const { segment, filePosition, lastOffset } = chunk;
-    if (filePosition >= segment.written.size || this.find(segment, lastOffset + 1) !== undefined) return;
-    this.#ahead.prefetch(segment, filePosition, () =>
-      this.#read(segment, positionAfter(chunk), lastOffset + 1),
-    );
-  }
-
-  invalidate(segment: Segment): void {
-    this.#cache.invalidate(segment);
-    this.#ahead.drop(segment);
-    this.#indexed.delete(segment);
-  }
-
-  async #search(segment: Segment, offset: number): Promise<SegmentChunk | undefined> {
-    const position = await segment.indexes.locate(offset);
-    this.#touchIndexes(segment);
-    try {
-      return await this.#read(segment, position, offset);
-    } catch (error) {
-      if (!(error instanceof LogError) || position.position === 0) throw error;
-      // The index may be corrupt, so rebuild it from the `.log` file. If that fails too, report the original
-      // error.
-      try {
-        await segment.indexes.rebuild();
-      } catch {
-        throw error;
-      }
-      return this.#read(segment, await segment.indexes.locate(offset), offset);
-    }
-  }
-
-  #read(segment: Segment, from: ScanPosition, offset: number): Promise<SegmentChunk | undefined> {
-    return readChunk(segment, from, offset, this.#config, this.#memory);
-  }
-
-  #touchIndexes(segment: Segment): void {
-    this.#indexed.delete(segment);
-    this.#indexed.add(segment);
-    for (const oldest of this.#indexed) {
-      if (this.#indexed.size <= MAX_INDEXED_SEGMENTS) break;
-      this.#indexed.delete(oldest);
-      oldest.dropIndexes();
-    }
   }
 }
 

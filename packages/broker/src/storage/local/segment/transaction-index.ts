@@ -7,7 +7,11 @@
 //   int64  last offset (the marker)
 //   int64  last stable offset immediately after the marker
 //
-// Invariants: last offsets increase.
+// The file's size is unbounded, so it is read and written in blocks, and never cached.
+//
+// Invariants:
+// - Last offsets increase.
+// - An invalid entry is reported, never skipped. Skipping it would make aborted records appear committed.
 import type { AbortedTransaction } from '../../aborted-transaction.ts';
 import type { Segment } from './segment.ts';
 
@@ -53,12 +57,6 @@ export function decodeAborted(
     lastStableOffset <= lastOffset + 1;
   return plausible ? entry : undefined;
 }
-
-// The following functions read and write a segment's `.txnindex` file in blocks. The file's size is
-// unbounded, so it is never cached.
-//
-// Invariants: an invalid entry is reported, never skipped. Skipping it would make aborted records appear
-// committed.
 
 /** Entries per read (17 kB). */
 const BLOCK_ENTRIES = 512;

@@ -42,14 +42,6 @@ export interface WalFilesState {
 
 export const WAL_DIRECTORY = 'wal';
 
-export function walFileName(fileNumber: number): string {
-  return `${String(fileNumber).padStart(8, '0')}.wal`;
-}
-
-export function walFileNameOf({ path }: WalFile): string {
-  return path.slice(path.lastIndexOf('/') + 1);
-}
-
 export class WalFiles {
   readonly #disk: Disk;
   readonly #directory: string;
@@ -314,4 +306,12 @@ export class WalFiles {
     }
     return { path, file, capacity, epoch: 0, end: 0, lastSequence: 0 };
   }
+}
+
+export function walFileName(fileNumber: number): string {
+  return `${String(fileNumber).padStart(8, '0')}.wal`;
+}
+
+export function walFileNameOf({ path }: WalFile): string {
+  return path.slice(path.lastIndexOf('/') + 1);
 }
