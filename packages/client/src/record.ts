@@ -1,4 +1,4 @@
-// Public types for records, partitions and committed offsets.
+// Public types for records, partitions, committed offsets and group membership.
 
 import type { AnyTopic, Topic } from './topic.ts';
 
@@ -82,9 +82,6 @@ export interface TopicPartition {
   readonly topic: string;
   readonly partition: number;
 }
-
-// Offset and group membership types, shared by consumers and by producers that commit offsets in a
-// transaction.
 
 /** An offset to commit for one partition. */
 export interface OffsetToCommit extends TopicPartition {

@@ -1,5 +1,8 @@
 // KafkaJS instrumentation events, delivered synchronously to listeners.
 //
+// Request events are derived from the client's diagnostics channel. The channel is process-wide, so these
+// events cover all clients in the process that have the same client id.
+//
 // Invariants:
 // - An error from a listener is logged and has no other effect.
 // - An event without listeners is not created.
@@ -77,9 +80,6 @@ export class Instrumentation {
     }
   }
 }
-
-// KafkaJS request events, derived from the client's diagnostics channel. The channel is process-wide, so the
-// events cover all clients in the process that have the same client id.
 
 export type RequestEvent = InstrumentationEvent<{
   apiKey: number;

@@ -42,12 +42,6 @@ export type Logger = {
 
 type Label = 'ERROR' | 'WARN' | 'INFO' | 'DEBUG';
 
-/** Returns the level from the environment (`KAFKAJS_LOG_LEVEL=debug`), or `fallback`. */
-function levelFromEnvironment(fallback: logLevel): logLevel {
-  const name = (process.env['KAFKAJS_LOG_LEVEL'] ?? '').toUpperCase();
-  return Object.hasOwn(logLevel, name) ? logLevel[name as keyof typeof logLevel] : fallback;
-}
-
 export function createLogger(
   options: { readonly level?: logLevel | undefined; readonly creator?: logCreator | undefined } = {},
 ): Logger {
@@ -87,4 +81,10 @@ function jsonToConsole(): (entry: LogEntry) => void {
     else if (level === logLevel.INFO) console.info(line);
     else console.log(line);
   };
+}
+
+/** Returns the level from the environment (`KAFKAJS_LOG_LEVEL=debug`), or `fallback`. */
+function levelFromEnvironment(fallback: logLevel): logLevel {
+  const name = (process.env['KAFKAJS_LOG_LEVEL'] ?? '').toUpperCase();
+  return Object.hasOwn(logLevel, name) ? logLevel[name as keyof typeof logLevel] : fallback;
 }

@@ -42,8 +42,6 @@ import {
 } from '@opentelemetry/api';
 import * as conventions from './conventions.ts';
 
-// Carriers that let an OpenTelemetry propagator read and write record headers.
-
 type HeaderList = { key: string; value: Uint8Array | null }[];
 type ReadonlyHeaders = Iterable<readonly [string, Uint8Array | null]>;
 

@@ -16,59 +16,6 @@ import { createErrorResponse, isRejectable, type RejectableApi } from './error-r
 /** The request fields that contain topics, directly or nested. */
 const TOPIC_LIST_FIELDS = ['topicData', 'topics', 'topicNames', 'groups', 'transactions'] as const;
 
-/**
- * Returns the topic names in a request of any API, for comparison with a fault's `topic`.
- *
- * @param findTopicName returns the name for a topic id, or undefined if the id is unknown
- */
-function getRequestTopics(
-  message: unknown,
-  findTopicName: (id: Uint8Array) => string | undefined,
-): ReadonlySet<string> {
-  const names = new Set<string>();
-  collectTopics(message, findTopicName, names);
-  return names;
-}
-
-function collectTopics(
-  message: unknown,
-  findTopicName: (id: Uint8Array) => string | undefined,
-  names: Set<string>,
-): void {
-  if (typeof message !== 'object' || message === null) return;
-  for (const fieldName of TOPIC_LIST_FIELDS) {
-    const entries = (message as Record<string, unknown>)[fieldName];
-    if (!Array.isArray(entries)) continue;
-    for (const entry of entries as unknown[]) {
-      if (typeof entry === 'string') {
-        if (fieldName !== 'groups') names.add(entry);
-        continue;
-      }
-      if (fieldName === 'groups' || fieldName === 'transactions') collectTopics(entry, findTopicName, names);
-      else addTopic(entry as TopicEntry, findTopicName, names);
-    }
-  }
-}
-
-interface TopicEntry {
-  readonly name?: string | null;
-  readonly topic?: string;
-  readonly topicId?: Uint8Array;
-}
-
-function addTopic(
-  { name, topic, topicId }: TopicEntry,
-  findTopicName: (id: Uint8Array) => string | undefined,
-  names: Set<string>,
-): void {
-  const explicitName = name ?? topic ?? '';
-  const resolvedName =
-    explicitName !== '' || topicId === undefined || uuidEquals(topicId, ZERO_UUID)
-      ? explicitName
-      : findTopicName(topicId);
-  if (resolvedName !== undefined && resolvedName !== '') names.add(resolvedName);
-}
-
 /** The name of a Kafka protocol error code. */
 export type ErrorName = Exclude<keyof typeof ErrorCode, 'NONE'>;
 
@@ -118,35 +65,6 @@ type Effect =
   | { readonly kind: 'reject'; readonly api: RejectableApi; readonly errorCode: number }
   | { readonly kind: 'delay'; readonly ms: number }
   | { readonly kind: 'disconnect'; readonly after: 'request' | 'response' };
-
-class ActiveFault implements Fault {
-  readonly match: FaultMatch;
-  readonly effect: Effect;
-  hits = 0;
-  #remaining: number;
-
-  constructor(match: FaultMatch, effect: Effect) {
-    const { times = 1, api } = match;
-    if (!(times >= 1)) throw new RangeError(`times must be at least 1, but is ${times}`);
-    if (api !== undefined && !Object.hasOwn(ApiKey, api)) throw new TypeError(`unknown Kafka API ${api}`);
-    this.match = match;
-    this.effect = effect;
-    this.#remaining = times;
-  }
-
-  get exhausted(): boolean {
-    return this.#remaining <= 0;
-  }
-
-  recordHit(): void {
-    this.hits += 1;
-    this.#remaining -= 1;
-  }
-
-  clear(): void {
-    this.#remaining = 0;
-  }
-}
 
 /** The parts of the broker that fault injection needs. */
 export interface FaultTarget {
@@ -245,6 +163,88 @@ export class Faults {
     const response = await pending;
     await delayElapsed;
     return response;
+  }
+}
+
+/**
+ * Returns the topic names in a request of any API, for comparison with a fault's `topic`.
+ *
+ * @param findTopicName returns the name for a topic id, or undefined if the id is unknown
+ */
+function getRequestTopics(
+  message: unknown,
+  findTopicName: (id: Uint8Array) => string | undefined,
+): ReadonlySet<string> {
+  const names = new Set<string>();
+  collectTopics(message, findTopicName, names);
+  return names;
+}
+
+function collectTopics(
+  message: unknown,
+  findTopicName: (id: Uint8Array) => string | undefined,
+  names: Set<string>,
+): void {
+  if (typeof message !== 'object' || message === null) return;
+  for (const fieldName of TOPIC_LIST_FIELDS) {
+    const entries = (message as Record<string, unknown>)[fieldName];
+    if (!Array.isArray(entries)) continue;
+    for (const entry of entries as unknown[]) {
+      if (typeof entry === 'string') {
+        if (fieldName !== 'groups') names.add(entry);
+        continue;
+      }
+      if (fieldName === 'groups' || fieldName === 'transactions') collectTopics(entry, findTopicName, names);
+      else addTopic(entry as TopicEntry, findTopicName, names);
+    }
+  }
+}
+
+interface TopicEntry {
+  readonly name?: string | null;
+  readonly topic?: string;
+  readonly topicId?: Uint8Array;
+}
+
+function addTopic(
+  { name, topic, topicId }: TopicEntry,
+  findTopicName: (id: Uint8Array) => string | undefined,
+  names: Set<string>,
+): void {
+  const explicitName = name ?? topic ?? '';
+  const resolvedName =
+    explicitName !== '' || topicId === undefined || uuidEquals(topicId, ZERO_UUID)
+      ? explicitName
+      : findTopicName(topicId);
+  if (resolvedName !== undefined && resolvedName !== '') names.add(resolvedName);
+}
+
+class ActiveFault implements Fault {
+  readonly match: FaultMatch;
+  readonly effect: Effect;
+  hits = 0;
+  #remaining: number;
+
+  constructor(match: FaultMatch, effect: Effect) {
+    const { times = 1, api } = match;
+    if (!(times >= 1)) throw new RangeError(`times must be at least 1, but is ${times}`);
+    if (api !== undefined && !Object.hasOwn(ApiKey, api)) throw new TypeError(`unknown Kafka API ${api}`);
+    this.match = match;
+    this.effect = effect;
+    this.#remaining = times;
+  }
+
+  get exhausted(): boolean {
+    return this.#remaining <= 0;
+  }
+
+  recordHit(): void {
+    this.hits += 1;
+    this.#remaining -= 1;
+  }
+
+  clear(): void {
+    this.#remaining = 0;
   }
 }
 

@@ -47,15 +47,6 @@ export interface StartBrokerOptions {
   readonly log?: LogLevel;
 }
 
-/**
- * How to shut a broker down.
- *
- * - `stop`: cleanly, as on SIGTERM.
- * - `kill`: immediately, as on SIGKILL. In-flight requests are dropped.
- * - `power-cut`: like `kill`, and unsynced writes are lost. Acknowledged data survives.
- */
-export type ShutdownMode = 'stop' | 'kill' | 'power-cut';
-
 const HOST = '127.0.0.1';
 const DIRECTORY = '/data';
 
@@ -74,6 +65,41 @@ const TEST_CONFIG: Readonly<Record<string, string | number | boolean>> = {
   // data to expire after the restart.
   'moldau.clock.jump.delay.ms': 0,
 };
+
+/**
+ * Starts one or more in-memory brokers in this process, on free ports of 127.0.0.1. Any Kafka client can
+ * connect.
+ *
+ *     await using broker = await startBroker({ topics: { orders: 3 } });
+ *     await using kafka = connect({ brokers: broker.brokers });
+ *
+ * @throws TypeError if a config is invalid
+ */
+export async function startBroker(options: StartBrokerOptions = {}): Promise<TestBroker> {
+  // A JavaScript caller could pass an array, which would create topics named 0, 1, …
+  if (Array.isArray(options.topics))
+    throw new TypeError(
+      '`topics` must be an object that lists topics by name, such as { orders: 3 }, not an array',
+    );
+  const broker = new TestBroker(options);
+  try {
+    await broker.start();
+    for (const [name, topic] of Object.entries(options.topics ?? {})) await broker.createTopic(name, topic);
+  } catch (error) {
+    await broker.close();
+    throw error;
+  }
+  return broker;
+}
+
+/**
+ * How to shut a broker down.
+ *
+ * - `stop`: cleanly, as on SIGTERM.
+ * - `kill`: immediately, as on SIGKILL. In-flight requests are dropped.
+ * - `power-cut`: like `kill`, and unsynced writes are lost. Acknowledged data survives.
+ */
+export type ShutdownMode = 'stop' | 'kill' | 'power-cut';
 
 /** One run of the cluster, from startup to shutdown. */
 interface Run {
@@ -299,30 +325,4 @@ function parseTestConfig(overrides: NonNullable<StartBrokerOptions['config']>): 
   const { config, errors } = parseBrokerConfig('', all, process.env);
   if (errors.length > 0) throw new TypeError(errors.join('; '));
   return config;
-}
-
-/**
- * Starts one or more in-memory brokers in this process, on free ports of 127.0.0.1. Any Kafka client can
- * connect.
- *
- *     await using broker = await startBroker({ topics: { orders: 3 } });
- *     await using kafka = connect({ brokers: broker.brokers });
- *
- * @throws TypeError if a config is invalid
- */
-export async function startBroker(options: StartBrokerOptions = {}): Promise<TestBroker> {
-  // A JavaScript caller could pass an array, which would create topics named 0, 1, …
-  if (Array.isArray(options.topics))
-    throw new TypeError(
-      '`topics` must be an object that lists topics by name, such as { orders: 3 }, not an array',
-    );
-  const broker = new TestBroker(options);
-  try {
-    await broker.start();
-    for (const [name, topic] of Object.entries(options.topics ?? {})) await broker.createTopic(name, topic);
-  } catch (error) {
-    await broker.close();
-    throw error;
-  }
-  return broker;
 }

@@ -2,6 +2,8 @@
 //
 // DescribeCluster requires Kafka 2.8 (KIP-700). With older brokers, the client sends a Metadata request
 // instead.
+//
+// ApiVersions reports the feature levels (KIP-584), and UpdateFeatures changes them.
 
 import {
   apiVersionsRequest,
@@ -110,8 +112,6 @@ export function describeCluster(
     options,
   );
 }
-
-// Feature levels (KIP-584). ApiVersions reports them and UpdateFeatures changes them.
 
 export interface Feature {
   /** For example `metadata.version`, `group.version`, `transaction.version` or `share.version`. */

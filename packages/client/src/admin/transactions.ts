@@ -107,8 +107,6 @@ export function fenceProducers(context: AdminContext): OneOrMany<string, FencedP
   );
 }
 
-// DescribeProducers (KIP-664, Kafka 2.8) returns the producer state of a partition.
-
 export interface ActiveProducer {
   readonly producerId: number;
   readonly producerEpoch: number;
@@ -124,6 +122,7 @@ export interface ActiveProducer {
   readonly transactionStart: number | undefined;
 }
 
+/** DescribeProducers (KIP-664, Kafka 2.8) returns the producer state of a partition. */
 const describeProducersApi = { request: describeProducersRequest, response: describeProducersResponse };
 
 export interface DescribeProducersOptions extends CallOptions {
@@ -284,8 +283,6 @@ async function findProducerByStartOffset(
   });
 }
 
-// DescribeTransactions (KIP-664, Kafka 3.0).
-
 export interface TransactionDescription {
   readonly transactionalId: string;
   readonly state: string;
@@ -299,6 +296,7 @@ export interface TransactionDescription {
   readonly partitions: readonly TopicPartition[];
 }
 
+/** DescribeTransactions (KIP-664, Kafka 3.0). */
 const describeTransactionsApi = {
   request: describeTransactionsRequest,
   response: describeTransactionsResponse,

@@ -7,10 +7,21 @@
 //   request for any broker ──> the least loaded open `main` connection, or else the first to connect
 //                              (known brokers are tried in random order, then bootstrap addresses)
 //
+// A link connects on demand and reconnects with backoff:
+//
+//   idle ──request──> connecting ──> connected ──disconnect──> idle
+//                         | failure
+//                         v
+//                     backing off ──> connecting if requests are queued, else idle
+//
+// The backoff ends early when another connection to the same address succeeds.
+//
 // Invariants:
 // - Every request is submitted to a connection, queued until its link is ready, rejected, or passed to
 //   `onUnreachable`.
 // - At most one connection is in use per broker and connection key.
+// - Every request in a link's queue that has not settled is passed to a connection or to `onFailed`, or is
+//   returned by close().
 
 import { backoff, type BackoffPolicy } from '@moldau/primitives';
 import type { Clock, Random, Timer } from '@moldau/runtime';
@@ -20,154 +31,6 @@ import type { PendingRequest } from '../connection/pending-request.ts';
 import { clientError, type KafkaError } from '../errors/kafka-error.ts';
 import { sameEndpoint } from './cluster-image.ts';
 import type { BrokerInfo, RequestOptions } from './cluster.ts';
-
-// The state of a BrokerLink. A link connects on demand and reconnects with backoff.
-//
-//   idle ──request──> connecting ──> connected ──disconnect──> idle
-//                         | failure
-//                         v
-//                     backing off ──> connecting if requests are queued, else idle
-//
-// The backoff ends early when another connection to the same address succeeds.
-//
-// Invariant: every queued request that has not settled is passed to a connection or to `onFailed`, or is
-// returned by close().
-
-export type LinkState = 'idle' | 'connecting' | 'connected' | 'backing off';
-
-export interface LinkOptions {
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly reconnectBackoff: BackoffPolicy;
-  /** Opens a connection and completes the handshake. Rejects with a KafkaError. */
-  connect(): Promise<KafkaConnection>;
-  /** Called when the connection is ready. */
-  onReady(link: BrokerLink): void;
-  /** Called when connecting fails. The callback becomes responsible for the queued requests in `waiting`. */
-  onFailed(link: BrokerLink, error: KafkaError, waiting: PendingRequest[]): void;
-  /** Called when the connection closes. */
-  onDisconnected(link: BrokerLink, connection: KafkaConnection): void;
-  /** Called when the backoff ends and no request is queued. */
-  onIdle(link: BrokerLink): void;
-}
-
-export class BrokerLink {
-  readonly #options: LinkOptions;
-  #state: LinkState = 'idle';
-  #connection: KafkaConnection | undefined;
-  #waiting: PendingRequest[] = [];
-  #timer: Timer | undefined;
-  #failures = 0;
-  #lastError: KafkaError | undefined;
-  #closed = false;
-
-  constructor(options: LinkOptions) {
-    this.#options = options;
-  }
-
-  get state(): LinkState {
-    return this.#state;
-  }
-
-  get connection(): KafkaConnection | undefined {
-    return this.#connection;
-  }
-
-  /** The error of the last connection attempt, or undefined if it succeeded. */
-  get lastError(): KafkaError | undefined {
-    return this.#lastError;
-  }
-
-  /** Sends the request, or queues it until the connection is ready. */
-  submit(request: PendingRequest): void {
-    if (this.#connection !== undefined) {
-      this.#connection.submit(request);
-      return;
-    }
-    request.failure = this.#lastError;
-    this.#waiting.push(request);
-    this.start();
-  }
-
-  /** Starts connecting if the link is idle. */
-  start(): void {
-    if (this.#state !== 'idle' || this.#closed) return;
-    this.#state = 'connecting';
-    this.#options.connect().then(
-      (connection) => this.#handleConnected(connection),
-      (error: KafkaError) => this.#handleFailure(error),
-    );
-  }
-
-  /** Ends the backoff early, because another connection has reached the broker. */
-  skipBackoff(): void {
-    if (this.#state !== 'backing off') return;
-    this.#timer?.cancel();
-    this.#failures = 0;
-    this.#endBackoff();
-  }
-
-  /** Closes the link permanently. Returns the queued requests, which the caller must reject or reroute. */
-  close(error: KafkaError): PendingRequest[] {
-    this.#closed = true;
-    this.#timer?.cancel();
-    this.#state = 'idle';
-    const connection = this.#connection;
-    this.#connection = undefined;
-    connection?.close(error);
-    return this.#waiting.splice(0);
-  }
-
-  #handleConnected(connection: KafkaConnection): void {
-    if (this.#closed) {
-      connection.close(clientError('CLOSED', 'the client was closed'));
-      return;
-    }
-    if (!connection.open) {
-      this.#handleFailure(
-        clientError('CONNECTION_FAILED', 'the connection closed immediately after the handshake', {
-          retriable: true,
-        }),
-      );
-      return;
-    }
-    this.#state = 'connected';
-    this.#failures = 0;
-    this.#lastError = undefined;
-    this.#connection = connection;
-    connection.onClosed = () => this.#handleDisconnect(connection);
-    for (const request of this.#waiting.splice(0)) connection.submit(request);
-    this.#options.onReady(this);
-  }
-
-  #handleFailure(error: KafkaError): void {
-    if (this.#closed) return;
-    const { clock, random, reconnectBackoff } = this.#options;
-    this.#failures++;
-    this.#lastError = error;
-    this.#state = 'backing off';
-    this.#timer = clock.setTimer(backoff(reconnectBackoff, this.#failures, random), () => this.#endBackoff());
-    const waiting = this.#waiting.splice(0).filter((request) => !request.settled);
-    for (const request of waiting) request.failure = error;
-    this.#options.onFailed(this, error, waiting);
-  }
-
-  #endBackoff(): void {
-    this.#state = 'idle';
-    if (this.#waiting.some((request) => !request.settled)) this.start();
-    else {
-      this.#waiting = [];
-      this.#options.onIdle(this);
-    }
-  }
-
-  #handleDisconnect(connection: KafkaConnection): void {
-    if (this.#connection !== connection) return;
-    this.#connection = undefined;
-    this.#state = 'idle';
-    this.#options.onDisconnected(this, connection);
-  }
-}
 
 export type ConnectionKey = NonNullable<RequestOptions['connectionKey']>;
 
@@ -193,51 +56,6 @@ export interface BrokerPoolOptions {
   /** Called when a connection to a known broker is lost. */
   onDisconnected(broker: BrokerInfo): void;
   onConnected(connection: KafkaConnection): void;
-}
-
-export class KnownBroker {
-  /**
-   * The broker's id and address. The id is -1 for a bootstrap address that is not yet matched to a broker.
-   */
-  info: BrokerInfo;
-  /** Whether a connection to this address has ever succeeded. */
-  reached = false;
-  /** Whether the broker has ever responded at this address, even if authentication then failed. */
-  responded = false;
-  /** Monotonic time of the first failed connection attempt, in ms. */
-  failingSince = Infinity;
-  readonly main: BrokerLink;
-  readonly #links = new Map<ConnectionKey, BrokerLink>();
-  readonly #createLink: (connectionKey: ConnectionKey) => BrokerLink;
-
-  constructor(info: BrokerInfo, createLink: (connectionKey: ConnectionKey) => BrokerLink) {
-    this.info = info;
-    this.#createLink = createLink;
-    this.main = this.link('main');
-  }
-
-  /** The links for all connection keys in use. */
-  get links(): readonly BrokerLink[] {
-    return [...this.#links.values()];
-  }
-
-  /**
-   * Drops the link for this key if it is idle. The `main` link is never dropped. Each group member has its
-   * own connection key, so unused links would otherwise accumulate.
-   */
-  removeIdleLink(connectionKey: ConnectionKey): void {
-    if (connectionKey !== 'main' && this.#links.get(connectionKey)?.state === 'idle')
-      this.#links.delete(connectionKey);
-  }
-
-  link(connectionKey: ConnectionKey): BrokerLink {
-    let link = this.#links.get(connectionKey);
-    if (link === undefined) {
-      link = this.#createLink(connectionKey);
-      this.#links.set(connectionKey, link);
-    }
-    return link;
-  }
 }
 
 export class BrokerPool {
@@ -547,5 +365,186 @@ export class BrokerPool {
   #pickIdle(brokers: readonly KnownBroker[]): KnownBroker | undefined {
     const idle = brokers.filter(({ main }) => main.state === 'idle');
     return idle.length === 0 ? undefined : idle[this.#options.random.integer(idle.length)];
+  }
+}
+
+export type LinkState = 'idle' | 'connecting' | 'connected' | 'backing off';
+
+export interface LinkOptions {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly reconnectBackoff: BackoffPolicy;
+  /** Opens a connection and completes the handshake. Rejects with a KafkaError. */
+  connect(): Promise<KafkaConnection>;
+  /** Called when the connection is ready. */
+  onReady(link: BrokerLink): void;
+  /** Called when connecting fails. The callback becomes responsible for the queued requests in `waiting`. */
+  onFailed(link: BrokerLink, error: KafkaError, waiting: PendingRequest[]): void;
+  /** Called when the connection closes. */
+  onDisconnected(link: BrokerLink, connection: KafkaConnection): void;
+  /** Called when the backoff ends and no request is queued. */
+  onIdle(link: BrokerLink): void;
+}
+
+export class BrokerLink {
+  readonly #options: LinkOptions;
+  #state: LinkState = 'idle';
+  #connection: KafkaConnection | undefined;
+  #waiting: PendingRequest[] = [];
+  #timer: Timer | undefined;
+  #failures = 0;
+  #lastError: KafkaError | undefined;
+  #closed = false;
+
+  constructor(options: LinkOptions) {
+    this.#options = options;
+  }
+
+  get state(): LinkState {
+    return this.#state;
+  }
+
+  get connection(): KafkaConnection | undefined {
+    return this.#connection;
+  }
+
+  /** The error of the last connection attempt, or undefined if it succeeded. */
+  get lastError(): KafkaError | undefined {
+    return this.#lastError;
+  }
+
+  /** Sends the request, or queues it until the connection is ready. */
+  submit(request: PendingRequest): void {
+    if (this.#connection !== undefined) {
+      this.#connection.submit(request);
+      return;
+    }
+    request.failure = this.#lastError;
+    this.#waiting.push(request);
+    this.start();
+  }
+
+  /** Starts connecting if the link is idle. */
+  start(): void {
+    if (this.#state !== 'idle' || this.#closed) return;
+    this.#state = 'connecting';
+    this.#options.connect().then(
+      (connection) => this.#handleConnected(connection),
+      (error: KafkaError) => this.#handleFailure(error),
+    );
+  }
+
+  /** Ends the backoff early, because another connection has reached the broker. */
+  skipBackoff(): void {
+    if (this.#state !== 'backing off') return;
+    this.#timer?.cancel();
+    this.#failures = 0;
+    this.#endBackoff();
+  }
+
+  /** Closes the link permanently. Returns the queued requests, which the caller must reject or reroute. */
+  close(error: KafkaError): PendingRequest[] {
+    this.#closed = true;
+    this.#timer?.cancel();
+    this.#state = 'idle';
+    const connection = this.#connection;
+    this.#connection = undefined;
+    connection?.close(error);
+    return this.#waiting.splice(0);
+  }
+
+  #handleConnected(connection: KafkaConnection): void {
+    if (this.#closed) {
+      connection.close(clientError('CLOSED', 'the client was closed'));
+      return;
+    }
+    if (!connection.open) {
+      this.#handleFailure(
+        clientError('CONNECTION_FAILED', 'the connection closed immediately after the handshake', {
+          retriable: true,
+        }),
+      );
+      return;
+    }
+    this.#state = 'connected';
+    this.#failures = 0;
+    this.#lastError = undefined;
+    this.#connection = connection;
+    connection.onClosed = () => this.#handleDisconnect(connection);
+    for (const request of this.#waiting.splice(0)) connection.submit(request);
+    this.#options.onReady(this);
+  }
+
+  #handleFailure(error: KafkaError): void {
+    if (this.#closed) return;
+    const { clock, random, reconnectBackoff } = this.#options;
+    this.#failures++;
+    this.#lastError = error;
+    this.#state = 'backing off';
+    this.#timer = clock.setTimer(backoff(reconnectBackoff, this.#failures, random), () => this.#endBackoff());
+    const waiting = this.#waiting.splice(0).filter((request) => !request.settled);
+    for (const request of waiting) request.failure = error;
+    this.#options.onFailed(this, error, waiting);
+  }
+
+  #endBackoff(): void {
+    this.#state = 'idle';
+    if (this.#waiting.some((request) => !request.settled)) this.start();
+    else {
+      this.#waiting = [];
+      this.#options.onIdle(this);
+    }
+  }
+
+  #handleDisconnect(connection: KafkaConnection): void {
+    if (this.#connection !== connection) return;
+    this.#connection = undefined;
+    this.#state = 'idle';
+    this.#options.onDisconnected(this, connection);
+  }
+}
+
+export class KnownBroker {
+  /**
+   * The broker's id and address. The id is -1 for a bootstrap address that is not yet matched to a broker.
+   */
+  info: BrokerInfo;
+  /** Whether a connection to this address has ever succeeded. */
+  reached = false;
+  /** Whether the broker has ever responded at this address, even if authentication then failed. */
+  responded = false;
+  /** Monotonic time of the first failed connection attempt, in ms. */
+  failingSince = Infinity;
+  readonly main: BrokerLink;
+  readonly #links = new Map<ConnectionKey, BrokerLink>();
+  readonly #createLink: (connectionKey: ConnectionKey) => BrokerLink;
+
+  constructor(info: BrokerInfo, createLink: (connectionKey: ConnectionKey) => BrokerLink) {
+    this.info = info;
+    this.#createLink = createLink;
+    this.main = this.link('main');
+  }
+
+  /** The links for all connection keys in use. */
+  get links(): readonly BrokerLink[] {
+    return [...this.#links.values()];
+  }
+
+  /**
+   * Drops the link for this key if it is idle. The `main` link is never dropped. Each group member has its
+   * own connection key, so unused links would otherwise accumulate.
+   */
+  removeIdleLink(connectionKey: ConnectionKey): void {
+    if (connectionKey !== 'main' && this.#links.get(connectionKey)?.state === 'idle')
+      this.#links.delete(connectionKey);
+  }
+
+  link(connectionKey: ConnectionKey): BrokerLink {
+    let link = this.#links.get(connectionKey);
+    if (link === undefined) {
+      link = this.#createLink(connectionKey);
+      this.#links.set(connectionKey, link);
+    }
+    return link;
   }
 }

@@ -1,4 +1,6 @@
 // Connection status and health checks, for `kafka.status`, `kafka.health()` and `moldau doctor`.
+//
+// The health check sends one small Metadata request to any broker.
 
 import { metadataRequest, metadataResponse, newMetadataRequest } from '@moldau/protocol/messages/metadata';
 import { KafkaError } from '../errors/kafka-error.ts';
@@ -63,8 +65,6 @@ function toBrokerStatus({ info, main, links }: KnownBroker): BrokerStatus {
     lastError: links.find(({ lastError }) => lastError !== undefined)?.lastError,
   };
 }
-
-// The health check sends one small Metadata request to any broker.
 
 const metadataApi = { request: metadataRequest, response: metadataResponse };
 /** The first Metadata version that can disable topic auto-creation. */

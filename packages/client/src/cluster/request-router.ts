@@ -32,6 +32,120 @@ const FIRST_BATCHED_VERSION = 4;
 
 const findCoordinatorApi = { request: findCoordinatorRequest, response: findCoordinatorResponse };
 
+interface Route {
+  readonly target: Target;
+  readonly connectionKey: ConnectionKey;
+}
+
+export interface RequestRouterOptions {
+  readonly cluster: Pick<Cluster, 'image' | 'clock' | 'retryBackoff' | 'refreshMetadata'>;
+  readonly brokers: BrokerPool;
+  readonly coordinators: CoordinatorCache;
+}
+
+export class RequestRouter {
+  readonly #options: RequestRouterOptions;
+  readonly #routes = new WeakMap<PendingRequest, Route>();
+
+  constructor(options: RequestRouterOptions) {
+    this.#options = options;
+  }
+
+  send(request: PendingRequest, target: Target, connectionKey: ConnectionKey): void {
+    // Fast path: the broker is known and connected.
+    if (typeof target === 'number' && this.#options.brokers.submitIfConnected(target, connectionKey, request))
+      return;
+    this.#routes.set(request, { target, connectionKey });
+    this.routeRequest(request);
+  }
+
+  /** Routes or reroutes the request using the current metadata. */
+  routeRequest(request: PendingRequest): void {
+    const route = this.#routes.get(request);
+    if (request.settled || route === undefined) return;
+    const { target, connectionKey } = route;
+    const { brokers, coordinators, cluster } = this.#options;
+    // Record the pool's connection error now. If the request times out before the next connection attempt,
+    // its timeout error can then report that cause.
+    request.failure ??= brokers.unreachable;
+    if (target === 'any') {
+      brokers.submitAny(request);
+    } else if (target === 'controller') {
+      if (!brokers.submit(cluster.image.controller, connectionKey, request))
+        this.#findController(request, connectionKey);
+    } else if (typeof target === 'number') {
+      if (!brokers.submit(target, connectionKey, request)) this.#findBroker(request, target, connectionKey);
+    } else {
+      const { coordinator: type, key } = target;
+      const found = coordinators.find(type, key);
+      if (found !== undefined && brokers.submit(found, connectionKey, request)) return;
+      coordinators.invalidate(type, key);
+      coordinators.wait(type, key, request);
+    }
+  }
+
+  /** Handles the requests that were queued for a broker that could not be reached. */
+  onUnreachable(error: KafkaError, waiting: readonly PendingRequest[]): void {
+    this.#recordFailure(error, waiting);
+    // Fail immediately on a non-retriable error.
+    if (!error.retriable) for (const request of waiting) request.reject(error);
+    else if (waiting.length > 0) this.#afterRefresh(waiting, () => this.#rejectOrReroute(error, waiting));
+  }
+
+  /**
+   * Handles the requests that were queued for a broker that the metadata no longer lists at its address.
+   * The metadata is already current, so another refresh would only add a backoff.
+   */
+  onRetired(error: KafkaError, waiting: readonly PendingRequest[]): void {
+    this.#recordFailure(error, waiting);
+    // Wait until the pool and the other listeners have applied the new metadata.
+    queueMicrotask(() => this.#rejectOrReroute(error, waiting));
+  }
+
+  #recordFailure(error: KafkaError, waiting: readonly PendingRequest[]): void {
+    for (const request of waiting) {
+      request.failure = error;
+      const target = this.#routes.get(request)?.target;
+      if (typeof target === 'object') this.#options.coordinators.invalidate(target.coordinator, target.key);
+    }
+  }
+
+  /** Rejects the requests for a specific broker, whose callers choose the next one. Reroutes the others. */
+  #rejectOrReroute(error: KafkaError, waiting: readonly PendingRequest[]): void {
+    for (const request of waiting) {
+      if (typeof this.#routes.get(request)?.target === 'number') request.reject(error);
+      else this.routeRequest(request);
+    }
+  }
+
+  #findBroker(request: PendingRequest, id: number, connectionKey: ConnectionKey): void {
+    this.#afterRefresh([request], () => {
+      if (request.settled || this.#options.brokers.submit(id, connectionKey, request)) return;
+      request.reject(
+        clientError('CONNECTION_FAILED', `the cluster has no broker ${id} at the moment`, {
+          retriable: true,
+          broker: String(id),
+        }),
+      );
+    });
+  }
+
+  #findController(request: PendingRequest, connectionKey: ConnectionKey): void {
+    const { cluster, brokers } = this.#options;
+    this.#afterRefresh([request], () => {
+      if (request.settled || brokers.submit(cluster.image.controller, connectionKey, request)) return;
+      // No controller is elected at the moment.
+      cluster.clock.setTimer(cluster.retryBackoff.initial, () => this.routeRequest(request));
+    });
+  }
+
+  #afterRefresh(waiting: readonly PendingRequest[], onRefreshed: () => void): void {
+    this.#options.cluster.refreshMetadata().then(onRefreshed, (error: unknown) => {
+      for (const request of waiting) request.reject(error);
+    });
+  }
+}
+
 interface Lookup {
   readonly type: CoordinatorType;
   readonly key: string;
@@ -171,118 +285,4 @@ function buildFindCoordinatorRequest(
   return version >= FIRST_BATCHED_VERSION
     ? newFindCoordinatorRequest({ keyType, coordinatorKeys: lookups.map(({ key }) => key) })
     : newFindCoordinatorRequest({ keyType, key: lookups[0]!.key });
-}
-
-interface Route {
-  readonly target: Target;
-  readonly connectionKey: ConnectionKey;
-}
-
-export interface RequestRouterOptions {
-  readonly cluster: Pick<Cluster, 'image' | 'clock' | 'retryBackoff' | 'refreshMetadata'>;
-  readonly brokers: BrokerPool;
-  readonly coordinators: CoordinatorCache;
-}
-
-export class RequestRouter {
-  readonly #options: RequestRouterOptions;
-  readonly #routes = new WeakMap<PendingRequest, Route>();
-
-  constructor(options: RequestRouterOptions) {
-    this.#options = options;
-  }
-
-  send(request: PendingRequest, target: Target, connectionKey: ConnectionKey): void {
-    // Fast path: the broker is known and connected.
-    if (typeof target === 'number' && this.#options.brokers.submitIfConnected(target, connectionKey, request))
-      return;
-    this.#routes.set(request, { target, connectionKey });
-    this.routeRequest(request);
-  }
-
-  /** Routes or reroutes the request using the current metadata. */
-  routeRequest(request: PendingRequest): void {
-    const route = this.#routes.get(request);
-    if (request.settled || route === undefined) return;
-    const { target, connectionKey } = route;
-    const { brokers, coordinators, cluster } = this.#options;
-    // Record the pool's connection error now. If the request times out before the next connection attempt,
-    // its timeout error can then report that cause.
-    request.failure ??= brokers.unreachable;
-    if (target === 'any') {
-      brokers.submitAny(request);
-    } else if (target === 'controller') {
-      if (!brokers.submit(cluster.image.controller, connectionKey, request))
-        this.#findController(request, connectionKey);
-    } else if (typeof target === 'number') {
-      if (!brokers.submit(target, connectionKey, request)) this.#findBroker(request, target, connectionKey);
-    } else {
-      const { coordinator: type, key } = target;
-      const found = coordinators.find(type, key);
-      if (found !== undefined && brokers.submit(found, connectionKey, request)) return;
-      coordinators.invalidate(type, key);
-      coordinators.wait(type, key, request);
-    }
-  }
-
-  /** Handles the requests that were queued for a broker that could not be reached. */
-  onUnreachable(error: KafkaError, waiting: readonly PendingRequest[]): void {
-    this.#recordFailure(error, waiting);
-    // Fail immediately on a non-retriable error.
-    if (!error.retriable) for (const request of waiting) request.reject(error);
-    else if (waiting.length > 0) this.#afterRefresh(waiting, () => this.#rejectOrReroute(error, waiting));
-  }
-
-  /**
-   * Handles the requests that were queued for a broker that the metadata no longer lists at its address.
-   * The metadata is already current, so another refresh would only add a backoff.
-   */
-  onRetired(error: KafkaError, waiting: readonly PendingRequest[]): void {
-    this.#recordFailure(error, waiting);
-    // Wait until the pool and the other listeners have applied the new metadata.
-    queueMicrotask(() => this.#rejectOrReroute(error, waiting));
-  }
-
-  #recordFailure(error: KafkaError, waiting: readonly PendingRequest[]): void {
-    for (const request of waiting) {
-      request.failure = error;
-      const target = this.#routes.get(request)?.target;
-      if (typeof target === 'object') this.#options.coordinators.invalidate(target.coordinator, target.key);
-    }
-  }
-
-  /** Rejects the requests for a specific broker, whose callers choose the next one. Reroutes the others. */
-  #rejectOrReroute(error: KafkaError, waiting: readonly PendingRequest[]): void {
-    for (const request of waiting) {
-      if (typeof this.#routes.get(request)?.target === 'number') request.reject(error);
-      else this.routeRequest(request);
-    }
-  }
-
-  #findBroker(request: PendingRequest, id: number, connectionKey: ConnectionKey): void {
-    this.#afterRefresh([request], () => {
-      if (request.settled || this.#options.brokers.submit(id, connectionKey, request)) return;
-      request.reject(
-        clientError('CONNECTION_FAILED', `the cluster has no broker ${id} at the moment`, {
-          retriable: true,
-          broker: String(id),
-        }),
-      );
-    });
-  }
-
-  #findController(request: PendingRequest, connectionKey: ConnectionKey): void {
-    const { cluster, brokers } = this.#options;
-    this.#afterRefresh([request], () => {
-      if (request.settled || brokers.submit(cluster.image.controller, connectionKey, request)) return;
-      // No controller is elected at the moment.
-      cluster.clock.setTimer(cluster.retryBackoff.initial, () => this.routeRequest(request));
-    });
-  }
-
-  #afterRefresh(waiting: readonly PendingRequest[], onRefreshed: () => void): void {
-    this.#options.cluster.refreshMetadata().then(onRefreshed, (error: unknown) => {
-      for (const request of waiting) request.reject(error);
-    });
-  }
 }

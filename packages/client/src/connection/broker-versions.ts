@@ -4,9 +4,10 @@ import { APIS } from '@moldau/protocol';
 import type { ApiVersionsResponse } from '@moldau/protocol/messages/api-versions';
 import { clientError, type KafkaError } from '../errors/kafka-error.ts';
 
-// The first Kafka release that supports each API. Error hints quote these releases. APIs present in Kafka 2.1
-// are omitted.
-
+/**
+ * The first Kafka release that supports each API. Error hints quote these releases. APIs present in Kafka 2.1
+ * are omitted.
+ */
 const API_RELEASES: Readonly<Record<string, string>> = {
   ElectLeaders: '2.2',
   IncrementalAlterConfigs: '2.3',
@@ -54,19 +55,6 @@ const API_VERSION_RELEASES: Readonly<Record<string, string>> = {
   'Metadata 12': '3.1',
   'UpdateFeatures 1': '3.3',
 };
-
-/** Returns the first Kafka release with this API, such as `3.0`. Returns undefined if it is not listed. */
-function firstReleaseWithApi(api: string): string | undefined {
-  return API_RELEASES[api];
-}
-
-/**
- * Returns the first Kafka release with this API version, such as `2.5`. Returns undefined if it is not
- * listed.
- */
-function firstReleaseWithVersion(api: string, version: number): string | undefined {
-  return API_VERSION_RELEASES[`${api} ${version}`];
-}
 
 interface VersionRange {
   readonly min: number;
@@ -140,4 +128,17 @@ export class BrokerVersions {
       },
     );
   }
+}
+
+/** Returns the first Kafka release with this API, such as `3.0`. Returns undefined if it is not listed. */
+function firstReleaseWithApi(api: string): string | undefined {
+  return API_RELEASES[api];
+}
+
+/**
+ * Returns the first Kafka release with this API version, such as `2.5`. Returns undefined if it is not
+ * listed.
+ */
+function firstReleaseWithVersion(api: string, version: number): string | undefined {
+  return API_VERSION_RELEASES[`${api} ${version}`];
 }

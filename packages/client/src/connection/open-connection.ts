@@ -26,8 +26,7 @@ import { connectError } from './connection-errors.ts';
 import { KafkaConnection, type KafkaConnectionOptions, sendControlRequest } from './kafka-connection.ts';
 import type { Authenticator } from './sasl/authenticator.ts';
 
-// The software name and version that the client reports in ApiVersions (KIP-511).
-
+/** The software name that the client reports in ApiVersions (KIP-511). */
 const CLIENT_SOFTWARE_NAME = 'moldau';
 /** The client's version. It must match package.json, which a test checks. */
 export const CLIENT_SOFTWARE_VERSION = '0.1.0';
@@ -51,45 +50,6 @@ const apiVersionsResponseCodec: Codec<ApiVersionsResponse> = {
 interface ExpectedBroker {
   readonly clusterId: string;
   readonly nodeId: number;
-}
-
-/**
- * Sends ApiVersions (KIP-511) and returns the API versions that the broker supports. No other request is sent
- * before the response arrives. If the response is UNSUPPORTED_VERSION, this retries with the highest
- * ApiVersions version that the response lists.
- *
- * @param version the version of the ApiVersions request to try first
- * @param expected the broker that we expect to reach. From Kafka 4.4, any other broker rejects the request.
- * @throws KafkaError REBOOTSTRAP_REQUIRED (retriable) if another broker listens at the address
- */
-async function negotiate(
-  connection: KafkaConnection,
-  version: number,
-  expected: ExpectedBroker | undefined,
-): Promise<BrokerVersions> {
-  const message = newApiVersionsRequest({
-    ...expected,
-    clientSoftwareName: CLIENT_SOFTWARE_NAME,
-    clientSoftwareVersion: CLIENT_SOFTWARE_VERSION,
-  });
-  const send = (inVersion: number): Promise<ApiVersionsResponse> =>
-    sendControlRequest(connection, apiVersionsRequest, apiVersionsResponseCodec, message, inVersion);
-  let response = await send(version);
-  if (response.errorCode === ErrorCode.UNSUPPORTED_VERSION) {
-    const supported = response.apiKeys.find(({ apiKey }) => apiKey === ApiKey.ApiVersions);
-    response = await send(
-      supported === undefined ? 0 : Math.min(supported.maxVersion, apiVersionsRequest.highestVersion),
-    );
-  }
-  if (response.errorCode === ErrorCode.REBOOTSTRAP_REQUIRED && expected !== undefined)
-    throw brokerError(response.errorCode, {
-      message: `the broker at this address is not broker ${expected.nodeId} of cluster ${expected.clusterId}`,
-      broker: connection.name,
-      retriable: true,
-      hint: 'The client reloads its metadata. If the error persists, check advertised.listeners and any proxy.',
-    });
-  if (response.errorCode !== 0) throw brokerError(response.errorCode, { broker: connection.name });
-  return new BrokerVersions(response);
 }
 
 /**
@@ -256,4 +216,43 @@ class ConnectionAttempt {
       }),
     );
   }
+}
+
+/**
+ * Sends ApiVersions (KIP-511) and returns the API versions that the broker supports. No other request is sent
+ * before the response arrives. If the response is UNSUPPORTED_VERSION, this retries with the highest
+ * ApiVersions version that the response lists.
+ *
+ * @param version the version of the ApiVersions request to try first
+ * @param expected the broker that we expect to reach. From Kafka 4.4, any other broker rejects the request.
+ * @throws KafkaError REBOOTSTRAP_REQUIRED (retriable) if another broker listens at the address
+ */
+async function negotiate(
+  connection: KafkaConnection,
+  version: number,
+  expected: ExpectedBroker | undefined,
+): Promise<BrokerVersions> {
+  const message = newApiVersionsRequest({
+    ...expected,
+    clientSoftwareName: CLIENT_SOFTWARE_NAME,
+    clientSoftwareVersion: CLIENT_SOFTWARE_VERSION,
+  });
+  const send = (inVersion: number): Promise<ApiVersionsResponse> =>
+    sendControlRequest(connection, apiVersionsRequest, apiVersionsResponseCodec, message, inVersion);
+  let response = await send(version);
+  if (response.errorCode === ErrorCode.UNSUPPORTED_VERSION) {
+    const supported = response.apiKeys.find(({ apiKey }) => apiKey === ApiKey.ApiVersions);
+    response = await send(
+      supported === undefined ? 0 : Math.min(supported.maxVersion, apiVersionsRequest.highestVersion),
+    );
+  }
+  if (response.errorCode === ErrorCode.REBOOTSTRAP_REQUIRED && expected !== undefined)
+    throw brokerError(response.errorCode, {
+      message: `the broker at this address is not broker ${expected.nodeId} of cluster ${expected.clusterId}`,
+      broker: connection.name,
+      retriable: true,
+      hint: 'The client reloads its metadata. If the error persists, check advertised.listeners and any proxy.',
+    });
+  if (response.errorCode !== 0) throw brokerError(response.errorCode, { broker: connection.name });
+  return new BrokerVersions(response);
 }

@@ -10,6 +10,14 @@
 //
 //   committed ≤ processed ≤ position (next to deliver) ≤ fetchOffset (next to fetch)
 //
+// An OwnedPosition is a handle to an assigned partition:
+//
+//   assigned ──> OwnedPosition ──seek, rewind, truncation, topic recreated──> new OwnedPosition ──> revoked
+//
+// Code that processes records holds this handle instead of the partition. Calls with an invalidated handle
+// are ignored. Otherwise a slow handler that started before a seek could commit offsets afterwards, and the
+// records that the seek should replay would be skipped.
+//
 // Invariants:
 // - The partition is fetched only in the `ready` phase.
 // - A fetch response is discarded if `positionVersion` changed after the request was sent.
@@ -23,55 +31,6 @@ import { clientError, KafkaError } from '../errors/kafka-error.ts';
 import type { ByteBudget } from './fetch/byte-budget.ts';
 import { PartitionBuffer, type ReadRecords, type RecordSerdes } from './fetch/partition-buffer.ts';
 import type { OwnedPartition } from './record-source.ts';
-
-// A handle to an assigned partition. The handle is invalidated when the partition is revoked, or when the
-// position is moved after records were delivered through the handle.
-//
-//   assigned ──> OwnedPosition ──seek, rewind, truncation, topic recreated──> new OwnedPosition ──> revoked
-//
-// Code that processes records holds this handle instead of the partition. Calls with an invalidated handle
-// are ignored. Otherwise a slow handler that started before a seek could commit offsets afterwards, and the
-// records that the seek should replay would be skipped.
-
-export class OwnedPosition implements OwnedPartition {
-  readonly topic: string;
-  readonly partition: number;
-  readonly assigned: AssignedPartition;
-  /** Whether any record was delivered through this handle. */
-  hasDelivered = false;
-  readonly #controller = new AbortController();
-
-  constructor(assigned: AssignedPartition) {
-    this.topic = assigned.topic;
-    this.partition = assigned.partition;
-    this.assigned = assigned;
-  }
-
-  get signal(): AbortSignal {
-    return this.#controller.signal;
-  }
-
-  get topicId(): Uint8Array | undefined {
-    return this.assigned.topicId;
-  }
-
-  /** Whether this handle is still current. */
-  get valid(): boolean {
-    return !this.#controller.signal.aborted;
-  }
-
-  invalidate(reason: KafkaError): void {
-    this.#controller.abort(reason);
-  }
-}
-
-/**
- * Returns true if the handle was invalidated by a position change (a seek or reset). Returns false if it is
- * still valid or its partition was revoked.
- */
-export function hasMoved({ signal }: OwnedPartition): boolean {
-  return signal.reason instanceof KafkaError && signal.reason.code === 'POSITION_MOVED';
-}
 
 /** The target of an offset reset or seek. */
 export type StartPoint = 'earliest' | 'latest' | { readonly time: number };
@@ -479,6 +438,50 @@ export class AssignedPartition {
   #recordEpochStart(from: number, epoch: number): void {
     if (this.#epochs.at(-1)?.epoch !== epoch) this.#epochs.push({ from, epoch });
   }
+}
+
+/**
+ * A handle to an assigned partition. The handle is invalidated when the partition is revoked, or when the
+ * position is moved after records were delivered through the handle.
+ */
+export class OwnedPosition implements OwnedPartition {
+  readonly topic: string;
+  readonly partition: number;
+  readonly assigned: AssignedPartition;
+  /** Whether any record was delivered through this handle. */
+  hasDelivered = false;
+  readonly #controller = new AbortController();
+
+  constructor(assigned: AssignedPartition) {
+    this.topic = assigned.topic;
+    this.partition = assigned.partition;
+    this.assigned = assigned;
+  }
+
+  get signal(): AbortSignal {
+    return this.#controller.signal;
+  }
+
+  get topicId(): Uint8Array | undefined {
+    return this.assigned.topicId;
+  }
+
+  /** Whether this handle is still current. */
+  get valid(): boolean {
+    return !this.#controller.signal.aborted;
+  }
+
+  invalidate(reason: KafkaError): void {
+    this.#controller.abort(reason);
+  }
+}
+
+/**
+ * Returns true if the handle was invalidated by a position change (a seek or reset). Returns false if it is
+ * still valid or its partition was revoked.
+ */
+export function hasMoved({ signal }: OwnedPartition): boolean {
+  return signal.reason instanceof KafkaError && signal.reason.code === 'POSITION_MOVED';
 }
 
 export function partitionKey(topic: string, partition: number): string {

@@ -57,8 +57,7 @@ export class Subscription {
   }
 }
 
-// Errors that a consumer's status reports while subscribed topics do not exist.
-
+/** Creates the error that a consumer's status reports while a subscribed topic does not exist. */
 export function missingTopicError(topic: string): KafkaError {
   return brokerError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, {
     topic,

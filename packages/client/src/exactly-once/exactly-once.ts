@@ -38,7 +38,27 @@ import type {
 } from './exactly-once-options.ts';
 import { OpenBatch, type RangePosition, toOffsets } from './open-batch.ts';
 
-// Applies the `onFailure` policy of `exactlyOnce()`.
+export type {
+  ExactlyOnceConsumer,
+  ExactlyOnceContext,
+  ExactlyOnceHandler,
+  ExactlyOnceOptions,
+} from './exactly-once-options.ts';
+
+/**
+ * Runs until `options.signal` is aborted, the consumer closes or a permanent error occurs.
+ *
+ * @throws the handler's error after its last attempt with `onFailure: 'stop'`, or a fatal KafkaError such as
+ *   PRODUCER_FENCED
+ */
+export async function exactlyOnce<R extends ConsumerRecord>(
+  consumer: ExactlyOnceConsumer<R>,
+  options: ExactlyOnceOptions,
+  handler: ExactlyOnceHandler<R>,
+  context: ExactlyOnceContext,
+): Promise<void> {
+  await new ExactlyOnceLoop(consumer, options, handler, context).run();
+}
 
 /** A record that failed all attempts or could not be deserialized. */
 class FailedRecord {
@@ -59,6 +79,7 @@ interface DeadLetterToSend {
   readonly message: RecordToSend<Uint8Array | null, Uint8Array | null>;
 }
 
+/** Applies the `onFailure` policy of `exactlyOnce()`. */
 class FailurePolicy {
   readonly #onFailure: DeadLetter | 'skip' | 'stop';
   readonly #consumer: Pick<ExactlyOnceConsumer<ConsumerRecord>, 'groupMetadata'>;
@@ -136,28 +157,6 @@ function deadLetterError(topic: string, raw: RawRecord, cause: unknown): KafkaEr
     offset: raw.offset,
     cause,
   });
-}
-
-export type {
-  ExactlyOnceConsumer,
-  ExactlyOnceContext,
-  ExactlyOnceHandler,
-  ExactlyOnceOptions,
-} from './exactly-once-options.ts';
-
-/**
- * Runs until `options.signal` is aborted, the consumer closes or a permanent error occurs.
- *
- * @throws the handler's error after its last attempt with `onFailure: 'stop'`, or a fatal KafkaError such as
- *   PRODUCER_FENCED
- */
-export async function exactlyOnce<R extends ConsumerRecord>(
-  consumer: ExactlyOnceConsumer<R>,
-  options: ExactlyOnceOptions,
-  handler: ExactlyOnceHandler<R>,
-  context: ExactlyOnceContext,
-): Promise<void> {
-  await new ExactlyOnceLoop(consumer, options, handler, context).run();
 }
 
 const DEFAULT_MAX_RECORDS = 1_000;

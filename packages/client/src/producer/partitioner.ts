@@ -30,14 +30,15 @@ export type PartitionerFunction = (context: PartitionerContext) => number;
  */
 export type Partitioner = 'default' | 'sticky' | 'round-robin' | PartitionerFunction;
 
-// MurmurHash2 as Kafka's Java client computes it. The result must never change, because it maps keys to
-// partitions.
-
 const SEED = 0x9747b28c | 0;
 const M = 0x5bd1e995;
 const R = 24;
 
-/** Returns the same hash as the Java client's `Utils.murmur2`, as a signed 32-bit integer. */
+/**
+ * Returns the same hash as the Java client's `Utils.murmur2`, as a signed 32-bit integer.
+ *
+ * The result must never change, because it maps keys to partitions.
+ */
 export function murmur2(bytes: Uint8Array): number {
   const length = bytes.length;
   let h = SEED ^ length;
@@ -62,12 +63,13 @@ export function partitionForKey(key: Uint8Array, partitions: number): number {
   return (murmur2(key) & 0x7fff_ffff) % partitions;
 }
 
-// The uniform sticky partitioner (KIP-794). It stays on one partition for a batch's worth of bytes and then
-// picks another at random, so batches are full and evenly distributed.
-//
-// If the partitions' queues differ in length, the random choice gives a partition the weight `longest + 1 -
-// length`. A slow broker therefore gets less data, but always some.
-
+/**
+ * The uniform sticky partitioner (KIP-794). It stays on one partition for a batch's worth of bytes and then
+ * picks another at random, so batches are full and evenly distributed.
+ *
+ * If the partitions' queues differ in length, the random choice gives a partition the weight `longest + 1 -
+ * length`. A slow broker therefore gets less data, but always some.
+ */
 export class StickyPartitioner {
   readonly #random: Random;
   #partition = -1;

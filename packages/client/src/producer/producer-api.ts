@@ -101,9 +101,6 @@ export interface Producer extends AsyncDisposable {
   close(options?: CloseOptions): Promise<void>;
 }
 
-// The error that `close()` throws for undelivered records. Callers that ignore the promises from `send()`
-// learn about such records through this error.
-
 export interface UnacknowledgedTopic {
   readonly topic: string;
   readonly records: number;
@@ -111,7 +108,11 @@ export interface UnacknowledgedTopic {
   readonly possiblyStored: number;
 }
 
-/** Thrown by `close()` if records were still unacknowledged at the timeout. Its code is TIMED_OUT. */
+/**
+ * Thrown by `close()` if records were still unacknowledged at the timeout. Its code is TIMED_OUT.
+ *
+ * Callers that ignore the promises from `send()` learn about such records through this error.
+ */
 export class UnacknowledgedRecords extends KafkaError {
   override readonly name = 'UnacknowledgedRecords';
   readonly topics: readonly UnacknowledgedTopic[];

@@ -7,8 +7,21 @@
 //
 // The sender assigns sequences, and restarts them at 0 whenever the id or epoch changes.
 //
-// Invariants: the sender calls `ready()` before it sequences a batch. The batch keeps that id and epoch for
-// all retries, unless `renew()` allows resequencing.
+// An idempotent producer gets its id from any broker, and bumps its epoch locally:
+//
+//   no id ──ready()──> InitProducerId ──response──> id, epoch ──renew(false)──> id, epoch + 1
+//                        ^  │                          │
+//                        └──┴─backoff                  └──renew(true), or epochs exhausted──> no id
+//
+// Bumping the epoch needs no request. No other producer has this id, and brokers accept a higher epoch that
+// starts at sequence 0.
+//
+// Invariants:
+// - The sender calls `ready()` before it sequences a batch. The batch keeps that id and epoch for all
+//   retries, unless `renew()` allows resequencing.
+// - An old epoch is never used again.
+// - If InitProducerId fails with a fatal error, such as a missing ACL, every later send fails. Other
+//   non-retriable errors, such as failed authentication, fail only the batches that are waiting for the id.
 
 import { backoff } from '@moldau/primitives';
 import { isRetriable } from '@moldau/protocol';
@@ -78,21 +91,6 @@ export interface ProducerIdentity {
   sendError(): KafkaError | undefined;
 }
 
-// The identity of an idempotent producer. It gets its id from any broker and bumps its epoch locally
-// (KIP-360).
-//
-//   no id ──ready()──> InitProducerId ──response──> id, epoch ──renew(false)──> id, epoch + 1
-//                        ^  │                          │
-//                        └──┴─backoff                  └──renew(true), or epochs exhausted──> no id
-//
-// Bumping the epoch needs no request. No other producer has this id, and brokers accept a higher epoch that
-// starts at sequence 0.
-//
-// Invariants:
-// - An old epoch is never used again.
-// - If InitProducerId fails with a fatal error, such as a missing ACL, every later send fails. Other
-//   non-retriable errors, such as failed authentication, fail only the batches that are waiting for the id.
-
 const MAX_EPOCH = 32_767;
 /**
  * The transaction timeout for InitProducerId. It is ignored without a transactional id, but some brokers
@@ -101,6 +99,10 @@ const MAX_EPOCH = 32_767;
 const TRANSACTION_TIMEOUT_MS = 60_000;
 const API = { request: initProducerIdRequest, response: initProducerIdResponse };
 
+/**
+ * The identity of an idempotent producer. It gets its id from any broker and bumps its epoch locally
+ * (KIP-360).
+ */
 export class IdempotentIdentity implements ProducerIdentity {
   readonly transactionalId = null;
   readonly transactional = false;

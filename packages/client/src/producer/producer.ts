@@ -56,59 +56,6 @@ import { type RecordSink, recordStream, sendAll, withAbort, withConnectionError 
 import { ClusterTransport } from './sender/cluster-transport.ts';
 import { Sender } from './sender/sender.ts';
 
-// Errors for records that never reach a batch.
-
-/**
- * Creates the error for a `send()` call without a topic or record argument. Only untyped callers can make
- * such a call.
- */
-function invalidSendError(topic: unknown, record: unknown): KafkaError {
-  if (topic === undefined || topic === null)
-    return clientError('INVALID_ARGUMENT', `the topic is ${String(topic)}`, {
-      hint: 'Pass a topic name or the result of `topic(...)`.',
-    });
-  return clientError('INVALID_ARGUMENT', `the record is ${record === null ? 'null' : typeof record}`, {
-    hint: 'Pass an object such as `{ key, value }`.',
-  });
-}
-
-function unknownPartitionError(topic: string, partitions: number, partition: number): KafkaError {
-  return new KafkaError('UNKNOWN_TOPIC_OR_PARTITION', {
-    message: `the partition does not exist: the topic's partition count is ${partitions}`,
-    errorCode: 3,
-    topic,
-    partition,
-    hint: 'Partitions are numbered from 0. Add more with `moldau topics add-partitions`.',
-  });
-}
-
-function topicError(topic: string, error: unknown): KafkaError {
-  if (!(error instanceof KafkaError))
-    return clientError('INVALID_STATE', String(error), { topic, cause: error });
-  if (error.code !== 'UNKNOWN_TOPIC_OR_PARTITION') return error;
-  return new KafkaError(error.code, {
-    message: 'the topic does not exist',
-    errorCode: 3,
-    topic,
-    cause: error,
-    hint:
-      'Create it first. It was not created automatically, for example because ' +
-      'auto.create.topics.enable is off.',
-  });
-}
-
-function producerClosedError(reason: string): KafkaError {
-  return clientError('CLOSED', reason, { fatal: true });
-}
-
-/** Creates the error for a `send()` after `close()`. That record is certainly not stored. */
-function sendAfterCloseError(): KafkaError {
-  return clientError('CLOSED', 'the record was not sent because the producer is closed', {
-    fatal: true,
-    hint: 'Stop sending before you close the producer or its client.',
-  });
-}
-
 export type { Producer, Sendable, SendOptions } from './producer-api.ts';
 
 /**
@@ -537,4 +484,55 @@ export class BatchingProducer implements Producer, RecordSink {
     this.#metadata.close();
     this.#sender.stop(reason);
   }
+}
+
+/**
+ * Creates the error for a `send()` call without a topic or record argument. Only untyped callers can make
+ * such a call.
+ */
+function invalidSendError(topic: unknown, record: unknown): KafkaError {
+  if (topic === undefined || topic === null)
+    return clientError('INVALID_ARGUMENT', `the topic is ${String(topic)}`, {
+      hint: 'Pass a topic name or the result of `topic(...)`.',
+    });
+  return clientError('INVALID_ARGUMENT', `the record is ${record === null ? 'null' : typeof record}`, {
+    hint: 'Pass an object such as `{ key, value }`.',
+  });
+}
+
+function unknownPartitionError(topic: string, partitions: number, partition: number): KafkaError {
+  return new KafkaError('UNKNOWN_TOPIC_OR_PARTITION', {
+    message: `the partition does not exist: the topic's partition count is ${partitions}`,
+    errorCode: 3,
+    topic,
+    partition,
+    hint: 'Partitions are numbered from 0. Add more with `moldau topics add-partitions`.',
+  });
+}
+
+function topicError(topic: string, error: unknown): KafkaError {
+  if (!(error instanceof KafkaError))
+    return clientError('INVALID_STATE', String(error), { topic, cause: error });
+  if (error.code !== 'UNKNOWN_TOPIC_OR_PARTITION') return error;
+  return new KafkaError(error.code, {
+    message: 'the topic does not exist',
+    errorCode: 3,
+    topic,
+    cause: error,
+    hint:
+      'Create it first. It was not created automatically, for example because ' +
+      'auto.create.topics.enable is off.',
+  });
+}
+
+function producerClosedError(reason: string): KafkaError {
+  return clientError('CLOSED', reason, { fatal: true });
+}
+
+/** Creates the error for a `send()` after `close()`. That record is certainly not stored. */
+function sendAfterCloseError(): KafkaError {
+  return clientError('CLOSED', 'the record was not sent because the producer is closed', {
+    fatal: true,
+    hint: 'Stop sending before you close the producer or its client.',
+  });
 }

@@ -4,7 +4,17 @@
 //   partition's recent batches.
 // - If no memory is available, the record is not appended and the caller must wait.
 //
-// Invariants: a record is appended completely or not at all. A partition's batches are filled in order.
+// A record whose topic is unknown or whose serde is not ready first waits in the topic's own list, and so do
+// the topic's later records:
+//
+//   the topic's list ──metadata, serde──> wait queue ──memory──> batch
+//
+// Invariants:
+// - A record is appended completely or not at all. A partition's batches are filled in order.
+// - While the wait queue is not empty, every new record joins its end.
+// - A record leaves the wait queue exactly once, when it is appended to a batch, times out or is aborted.
+// - A partition's queue stays with the partition across leader changes. It is never removed, even if the
+//   topic is recreated with fewer partitions, because it might still hold batches.
 
 import { Fifo } from '@moldau/primitives';
 import { isTopicRecreated } from '@moldau/protocol';
@@ -19,251 +29,6 @@ import { type Partitioner, partitionForKey, StickyPartitioner } from './partitio
 import type { ProducerConfig } from './producer-options.ts';
 import type { DeferredPart } from './record-serialization.ts';
 import type { Sender } from './sender/sender.ts';
-
-// A FIFO queue of records that are waiting for buffer memory. It prevents starvation and preserves record
-// order. A record whose topic is unknown or whose serde is not ready first waits in the topic's own
-// list, and so do the topic's later records.
-//
-//   the topic's list ──metadata, serde──> wait queue ──memory──> batch
-//
-// Invariants:
-// - While the queue is not empty, every new record joins its end.
-// - A record leaves the queue exactly once, when it is appended to a batch, times out or is aborted.
-
-/** A record that is waiting for metadata, a serde or memory. */
-export interface WaitingRecord {
-  readonly topic: ProducerTopic;
-  readonly record: SerializedRecord;
-  /** Monotonic time at which the record was sent, in ms. */
-  readonly createdAt: number;
-  /** Monotonic time at which the record fails with BUFFER_FULL. */
-  readonly deadline: number;
-  /** Called with the batch to which the record was just appended. */
-  onAppended(batch: ProducerBatch): void;
-  onRejected(error: KafkaError): void;
-  /** Callbacks of pending flushes. */
-  watchers: ((error: KafkaError | undefined) => void)[];
-  finished: boolean;
-  /** Removes the listener from the caller's signal, which may be long-lived. */
-  removeAbortListener?: () => void;
-}
-
-export class WaitQueue {
-  readonly #clock: Clock;
-  /**
-   * Appends a record to a batch. Returns undefined if no memory is available, and throws to reject the
-   * record.
-   */
-  readonly #append: (topic: ProducerTopic, record: SerializedRecord) => ProducerBatch | undefined;
-  readonly #entries = new Fifo<WaitingRecord>();
-  #timer: Timer | undefined;
-
-  constructor(
-    clock: Clock,
-    append: (topic: ProducerTopic, record: SerializedRecord) => ProducerBatch | undefined,
-  ) {
-    this.#clock = clock;
-    this.#append = append;
-  }
-
-  get length(): number {
-    return this.#entries.length;
-  }
-
-  [Symbol.iterator](): Iterator<WaitingRecord> {
-    return this.#entries.toArray().values();
-  }
-
-  add(entry: WaitingRecord): void {
-    this.#entries.push(entry);
-    this.#setTimeoutTimer();
-  }
-
-  /** Appends queued records while memory is available. */
-  advance(): void {
-    while (this.#entries.length > 0) {
-      const entry = this.#entries.first()!;
-      if (!entry.finished) {
-        let batch: ProducerBatch | undefined;
-        try {
-          batch = this.#append(entry.topic, entry.record);
-        } catch (error) {
-          rejectRecord(entry, error as KafkaError);
-        }
-        if (batch === undefined && !entry.finished) break;
-        if (batch !== undefined) markAppended(entry, batch);
-      }
-      this.#entries.shift();
-    }
-  }
-
-  /** Rejects all queued records. */
-  clear(error: KafkaError): void {
-    const remaining = this.#entries.drain();
-    this.#timer?.cancel();
-    this.#timer = undefined;
-    for (const entry of remaining) rejectRecord(entry, error);
-  }
-
-  /**
-   * Sets the timeout timer. Deadlines increase along the queue, so one timer for the first record is enough.
-   */
-  #setTimeoutTimer(): void {
-    const first = this.#entries.first();
-    if (this.#timer !== undefined || first === undefined) return;
-    this.#timer = this.#clock.setTimer(first.deadline - this.#clock.monotonic(), () => {
-      this.#timer = undefined;
-      const now = this.#clock.monotonic();
-      while ((this.#entries.first()?.deadline ?? Infinity) <= now) {
-        const entry = this.#entries.shift()!;
-        rejectRecord(entry, bufferFullError(entry.topic.name));
-      }
-      this.#setTimeoutTimer();
-    });
-  }
-}
-
-/** Rejects the record when `signal` is aborted. */
-export function rejectOnAbort(entry: WaitingRecord, signal: AbortSignal): void {
-  const onAbort = (): void => rejectRecord(entry, abortedError(signal, 'send'));
-  signal.addEventListener('abort', onAbort, { once: true });
-  entry.removeAbortListener = () => signal.removeEventListener('abort', onAbort);
-}
-
-function markAppended(entry: WaitingRecord, batch: ProducerBatch): void {
-  entry.finished = true;
-  entry.removeAbortListener?.();
-  entry.onAppended(batch);
-  for (const watcher of entry.watchers) batch.whenSettled(watcher);
-}
-
-export function rejectRecord(entry: WaitingRecord, error: KafkaError): void {
-  if (entry.finished) return;
-  entry.finished = true;
-  entry.removeAbortListener?.();
-  entry.onRejected(error);
-  for (const watcher of entry.watchers) watcher(error);
-}
-
-function bufferFullError(topic: string): KafkaError {
-  return clientError('BUFFER_FULL', 'no buffer memory became available within maxBlock', {
-    topic,
-    retriable: true,
-    hint:
-      'Records are produced faster than the brokers accept them. Await `send()`, use `sendMany()` or ' +
-      'raise bufferMemory.',
-  });
-}
-
-// A producer's state for one topic: the partition queues and the partition selection.
-//
-// Invariants: a queue stays with its partition across leader changes. Queues are never removed, even if the
-// topic is recreated with fewer partitions, because they might still hold batches.
-
-export class ProducerTopic {
-  readonly name: string;
-  readonly queues: PartitionQueue[] = [];
-  /** The partition count, or 0 until metadata arrives. */
-  partitions = 0;
-  /** The partitions that have a leader, in ascending order. */
-  available: readonly number[] = [];
-  readonly sticky: StickyPartitioner;
-  /** Records that are waiting for the topic's metadata, for a serde, or behind such a record. */
-  waiting: WaitingRecord[] = [];
-  /** Whether a record was sent since the last idle check. */
-  used = true;
-  /** Whether the topic has been unused for so long that its metadata must be loaded again. */
-  idle = false;
-  #id: Uint8Array | undefined;
-  #allPartitions: readonly number[] = [];
-  #roundRobinCounter = 0;
-
-  constructor(name: string, random: Random) {
-    this.name = name;
-    this.sticky = new StickyPartitioner(random);
-    this.#roundRobinCounter = random.integer(2 ** 20);
-  }
-
-  /** Applies new metadata. Calls `changed` for each partition whose leader or leader epoch changed. */
-  update(
-    info: TopicInfo,
-    changed: (queue: PartitionQueue, leader: number, leaderEpoch: number) => void,
-  ): void {
-    const count = info.partitions.length;
-    // Leader epochs start over in a recreated topic.
-    if (isTopicRecreated(this.#id, info.id))
-      for (const queue of this.queues) {
-        queue.leaderEpoch = -1;
-        queue.resetBrokerState();
-      }
-    this.#id = info.id;
-    while (this.queues.length < count) this.queues.push(new PartitionQueue(this.name, this.queues.length));
-    if (count !== this.partitions) {
-      this.partitions = count;
-      // A recreated topic can have fewer partitions.
-      if (this.sticky.partition >= count) this.sticky.reset();
-      this.#allPartitions = info.partitions.map((_, partition) => partition);
-    }
-    this.available = info.partitions.filter(({ leader }) => leader >= 0).map(({ partition }) => partition);
-    for (const { partition, leader, leaderEpoch } of info.partitions) {
-      const queue = this.queues[partition]!;
-      // Ignore metadata that is older than the leader reported in a Produce response (KIP-951).
-      if (leaderEpoch >= 0 && leaderEpoch < queue.leaderEpoch) continue;
-      if (leader !== queue.leader || leaderEpoch !== queue.leaderEpoch) changed(queue, leader, leaderEpoch);
-    }
-  }
-
-  /**
-   * Chooses the partition of a record that does not specify one.
-   *
-   * @throws KafkaError INVALID_ARGUMENT if a custom partitioner returns an invalid partition
-   */
-  choose(
-    partitioner: Partitioner,
-    key: unknown,
-    keyBytes: Uint8Array | null,
-    value: unknown,
-    valueBytes: Uint8Array | null,
-  ): number {
-    const { partitions } = this;
-    if (partitioner === 'default')
-      return keyBytes === null ? this.#stickyPartition() : partitionForKey(keyBytes, partitions);
-    if (partitioner === 'sticky') return this.#stickyPartition();
-    const { available } = this;
-    if (partitioner === 'round-robin') {
-      const candidates = available.length > 0 ? available : this.#allPartitions;
-      this.#roundRobinCounter = (this.#roundRobinCounter + 1) % 2 ** 30;
-      return candidates[this.#roundRobinCounter % candidates.length]!;
-    }
-    const topic = this.name;
-    const chosen = partitioner({ topic, key, keyBytes, value, valueBytes, partitions, available });
-    if (Number.isInteger(chosen) && chosen >= 0 && chosen < partitions) return chosen;
-    throw clientError('INVALID_ARGUMENT', `the partitioner returned ${String(chosen)}`, {
-      topic,
-      hint: `It must return an integer from 0 to ${partitions - 1}.`,
-    });
-  }
-
-  #stickyPartition(): number {
-    const { sticky } = this;
-    if (sticky.partition >= 0) return sticky.partition;
-    const candidates = this.available.length > 0 ? this.available : this.#allPartitions;
-    return sticky.choose(candidates, (partition) => this.queues[partition]!.waiting.length);
-  }
-
-  /**
-   * Moves the sticky partitioner to the next available partition that has no pending batches, if there is
-   * one. Called when the sticky partition's batch was sent before it filled up. Staying would not improve
-   * batching, and a slow producer would send hours of records to one partition and thus one consumer.
-   */
-  rotateSticky(): void {
-    const { sticky, partitions, queues } = this;
-    for (let step = 1; step < partitions; step++) {
-      const queue = queues[(sticky.partition + step) % partitions]!;
-      if (queue.idle && queue.leader >= 0) return sticky.moveTo(queue.partition);
-    }
-  }
-}
 
 /** A serialized record. One instance is reused for all records, so it must not be retained. */
 export interface SerializedRecord {
@@ -389,5 +154,240 @@ export class RecordAccumulator {
         `Raise the producer's ${optionName}${optionName === 'maxRequestSize' ? ' and the topic’s max.message.bytes' : ''}, ` +
         'or send smaller records.',
     });
+  }
+}
+
+/** A record that is waiting for metadata, a serde or memory. */
+export interface WaitingRecord {
+  readonly topic: ProducerTopic;
+  readonly record: SerializedRecord;
+  /** Monotonic time at which the record was sent, in ms. */
+  readonly createdAt: number;
+  /** Monotonic time at which the record fails with BUFFER_FULL. */
+  readonly deadline: number;
+  /** Called with the batch to which the record was just appended. */
+  onAppended(batch: ProducerBatch): void;
+  onRejected(error: KafkaError): void;
+  /** Callbacks of pending flushes. */
+  watchers: ((error: KafkaError | undefined) => void)[];
+  finished: boolean;
+  /** Removes the listener from the caller's signal, which may be long-lived. */
+  removeAbortListener?: () => void;
+}
+
+/**
+ * A FIFO queue of records that are waiting for buffer memory. It prevents starvation and preserves record
+ * order.
+ */
+export class WaitQueue {
+  readonly #clock: Clock;
+  /**
+   * Appends a record to a batch. Returns undefined if no memory is available, and throws to reject the
+   * record.
+   */
+  readonly #append: (topic: ProducerTopic, record: SerializedRecord) => ProducerBatch | undefined;
+  readonly #entries = new Fifo<WaitingRecord>();
+  #timer: Timer | undefined;
+
+  constructor(
+    clock: Clock,
+    append: (topic: ProducerTopic, record: SerializedRecord) => ProducerBatch | undefined,
+  ) {
+    this.#clock = clock;
+    this.#append = append;
+  }
+
+  get length(): number {
+    return this.#entries.length;
+  }
+
+  [Symbol.iterator](): Iterator<WaitingRecord> {
+    return this.#entries.toArray().values();
+  }
+
+  add(entry: WaitingRecord): void {
+    this.#entries.push(entry);
+    this.#setTimeoutTimer();
+  }
+
+  /** Appends queued records while memory is available. */
+  advance(): void {
+    while (this.#entries.length > 0) {
+      const entry = this.#entries.first()!;
+      if (!entry.finished) {
+        let batch: ProducerBatch | undefined;
+        try {
+          batch = this.#append(entry.topic, entry.record);
+        } catch (error) {
+          rejectRecord(entry, error as KafkaError);
+        }
+        if (batch === undefined && !entry.finished) break;
+        if (batch !== undefined) markAppended(entry, batch);
+      }
+      this.#entries.shift();
+    }
+  }
+
+  /** Rejects all queued records. */
+  clear(error: KafkaError): void {
+    const remaining = this.#entries.drain();
+    this.#timer?.cancel();
+    this.#timer = undefined;
+    for (const entry of remaining) rejectRecord(entry, error);
+  }
+
+  /**
+   * Sets the timeout timer. Deadlines increase along the queue, so one timer for the first record is enough.
+   */
+  #setTimeoutTimer(): void {
+    const first = this.#entries.first();
+    if (this.#timer !== undefined || first === undefined) return;
+    this.#timer = this.#clock.setTimer(first.deadline - this.#clock.monotonic(), () => {
+      this.#timer = undefined;
+      const now = this.#clock.monotonic();
+      while ((this.#entries.first()?.deadline ?? Infinity) <= now) {
+        const entry = this.#entries.shift()!;
+        rejectRecord(entry, bufferFullError(entry.topic.name));
+      }
+      this.#setTimeoutTimer();
+    });
+  }
+}
+
+/** Rejects the record when `signal` is aborted. */
+export function rejectOnAbort(entry: WaitingRecord, signal: AbortSignal): void {
+  const onAbort = (): void => rejectRecord(entry, abortedError(signal, 'send'));
+  signal.addEventListener('abort', onAbort, { once: true });
+  entry.removeAbortListener = () => signal.removeEventListener('abort', onAbort);
+}
+
+function markAppended(entry: WaitingRecord, batch: ProducerBatch): void {
+  entry.finished = true;
+  entry.removeAbortListener?.();
+  entry.onAppended(batch);
+  for (const watcher of entry.watchers) batch.whenSettled(watcher);
+}
+
+export function rejectRecord(entry: WaitingRecord, error: KafkaError): void {
+  if (entry.finished) return;
+  entry.finished = true;
+  entry.removeAbortListener?.();
+  entry.onRejected(error);
+  for (const watcher of entry.watchers) watcher(error);
+}
+
+function bufferFullError(topic: string): KafkaError {
+  return clientError('BUFFER_FULL', 'no buffer memory became available within maxBlock', {
+    topic,
+    retriable: true,
+    hint:
+      'Records are produced faster than the brokers accept them. Await `send()`, use `sendMany()` or ' +
+      'raise bufferMemory.',
+  });
+}
+
+/** A producer's state for one topic: the partition queues and the partition selection. */
+export class ProducerTopic {
+  readonly name: string;
+  readonly queues: PartitionQueue[] = [];
+  /** The partition count, or 0 until metadata arrives. */
+  partitions = 0;
+  /** The partitions that have a leader, in ascending order. */
+  available: readonly number[] = [];
+  readonly sticky: StickyPartitioner;
+  /** Records that are waiting for the topic's metadata, for a serde, or behind such a record. */
+  waiting: WaitingRecord[] = [];
+  /** Whether a record was sent since the last idle check. */
+  used = true;
+  /** Whether the topic has been unused for so long that its metadata must be loaded again. */
+  idle = false;
+  #id: Uint8Array | undefined;
+  #allPartitions: readonly number[] = [];
+  #roundRobinCounter = 0;
+
+  constructor(name: string, random: Random) {
+    this.name = name;
+    this.sticky = new StickyPartitioner(random);
+    this.#roundRobinCounter = random.integer(2 ** 20);
+  }
+
+  /** Applies new metadata. Calls `changed` for each partition whose leader or leader epoch changed. */
+  update(
+    info: TopicInfo,
+    changed: (queue: PartitionQueue, leader: number, leaderEpoch: number) => void,
+  ): void {
+    const count = info.partitions.length;
+    // Leader epochs start over in a recreated topic.
+    if (isTopicRecreated(this.#id, info.id))
+      for (const queue of this.queues) {
+        queue.leaderEpoch = -1;
+        queue.resetBrokerState();
+      }
+    this.#id = info.id;
+    while (this.queues.length < count) this.queues.push(new PartitionQueue(this.name, this.queues.length));
+    if (count !== this.partitions) {
+      this.partitions = count;
+      // A recreated topic can have fewer partitions.
+      if (this.sticky.partition >= count) this.sticky.reset();
+      this.#allPartitions = info.partitions.map((_, partition) => partition);
+    }
+    this.available = info.partitions.filter(({ leader }) => leader >= 0).map(({ partition }) => partition);
+    for (const { partition, leader, leaderEpoch } of info.partitions) {
+      const queue = this.queues[partition]!;
+      // Ignore metadata that is older than the leader reported in a Produce response (KIP-951).
+      if (leaderEpoch >= 0 && leaderEpoch < queue.leaderEpoch) continue;
+      if (leader !== queue.leader || leaderEpoch !== queue.leaderEpoch) changed(queue, leader, leaderEpoch);
+    }
+  }
+
+  /**
+   * Chooses the partition of a record that does not specify one.
+   *
+   * @throws KafkaError INVALID_ARGUMENT if a custom partitioner returns an invalid partition
+   */
+  choose(
+    partitioner: Partitioner,
+    key: unknown,
+    keyBytes: Uint8Array | null,
+    value: unknown,
+    valueBytes: Uint8Array | null,
+  ): number {
+    const { partitions } = this;
+    if (partitioner === 'default')
+      return keyBytes === null ? this.#stickyPartition() : partitionForKey(keyBytes, partitions);
+    if (partitioner === 'sticky') return this.#stickyPartition();
+    const { available } = this;
+    if (partitioner === 'round-robin') {
+      const candidates = available.length > 0 ? available : this.#allPartitions;
+      this.#roundRobinCounter = (this.#roundRobinCounter + 1) % 2 ** 30;
+      return candidates[this.#roundRobinCounter % candidates.length]!;
+    }
+    const topic = this.name;
+    const chosen = partitioner({ topic, key, keyBytes, value, valueBytes, partitions, available });
+    if (Number.isInteger(chosen) && chosen >= 0 && chosen < partitions) return chosen;
+    throw clientError('INVALID_ARGUMENT', `the partitioner returned ${String(chosen)}`, {
+      topic,
+      hint: `It must return an integer from 0 to ${partitions - 1}.`,
+    });
+  }
+
+  #stickyPartition(): number {
+    const { sticky } = this;
+    if (sticky.partition >= 0) return sticky.partition;
+    const candidates = this.available.length > 0 ? this.available : this.#allPartitions;
+    return sticky.choose(candidates, (partition) => this.queues[partition]!.waiting.length);
+  }
+
+  /**
+   * Moves the sticky partitioner to the next available partition that has no pending batches, if there is
+   * one. Called when the sticky partition's batch was sent before it filled up. Staying would not improve
+   * batching, and a slow producer would send hours of records to one partition and thus one consumer.
+   */
+  rotateSticky(): void {
+    const { sticky, partitions, queues } = this;
+    for (let step = 1; step < partitions; step++) {
+      const queue = queues[(sticky.partition + step) % partitions]!;
+      if (queue.idle && queue.leader >= 0) return sticky.moveTo(queue.partition);
+    }
   }
 }

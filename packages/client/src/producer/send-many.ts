@@ -1,9 +1,14 @@
-// Implements `sendMany()`: sends the records of an iterable with backpressure.
+// Implements `sendMany()` and `writable()`, which send the records of an iterable or a stream with
+// backpressure.
 //
 // Invariants:
 // - Unacknowledged records never exceed the producer's buffer memory.
 // - For a synchronous iterable, `sendMany()` yields to the event loop after every YIELD_AFTER_BYTES bytes, so
 //   that responses and other work are processed.
+// - A write to the stream completes when its record is in a batch, so the producer's buffer provides the
+//   backpressure.
+// - The stream's `close()` waits for all acknowledgements.
+// - A failed record fails the stream at the next write or at `close()`.
 
 import type { Clock } from '@moldau/runtime';
 import { messageWithoutHint } from '../connection/connection-errors.ts';
@@ -11,42 +16,6 @@ import { abortedError, clientError, KafkaError } from '../errors/kafka-error.ts'
 import type { AnyTopic } from '../topic.ts';
 import type { RecordGroup } from './batch/record-group.ts';
 import type { AnyRecord } from './record-serialization.ts';
-
-/**
- * Settles like `promise`, or rejects with ABORTED when `signal` is aborted. The abort listener is removed
- * afterwards. Aborting does not cancel the send, so the records might still be stored.
- */
-export function withAbort<T>(
-  promise: Promise<T>,
-  signal: AbortSignal | undefined,
-  operation: string,
-): Promise<T> {
-  if (signal === undefined) return promise;
-  return new Promise((resolve, reject) => {
-    const onAbort = (): void => reject(abortedError(signal, operation));
-    const finish = (settle: () => void): void => {
-      signal.removeEventListener('abort', onAbort);
-      settle();
-    };
-    promise.then(
-      (value) => finish(() => resolve(value)),
-      (error: unknown) => finish(() => reject(error)),
-    );
-    if (signal.aborted) onAbort();
-    else signal.addEventListener('abort', onAbort, { once: true });
-  });
-}
-
-/**
- * Adds the last connection error, if any, to the message of an ABORTED error. The caller's signal is often a
- * timeout, and the connection error explains the delay.
- */
-export function withConnectionError(error: unknown, connectionError: KafkaError | undefined): unknown {
-  if (connectionError === undefined || !(error instanceof KafkaError) || error.code !== 'ABORTED')
-    return error;
-  const message = `${messageWithoutHint(error)}; the last attempt failed with ${messageWithoutHint(connectionError)}`;
-  return clientError('ABORTED', message, { cause: error.cause, hint: connectionError.hint });
-}
 
 /** Number of key and value bytes after which `sendMany()` yields to the event loop. */
 const YIELD_AFTER_BYTES = 1024 * 1024;
@@ -104,6 +73,42 @@ export async function sendAll(
   if (group.failure !== undefined) throw group.failure;
 }
 
+/**
+ * Settles like `promise`, or rejects with ABORTED when `signal` is aborted. The abort listener is removed
+ * afterwards. Aborting does not cancel the send, so the records might still be stored.
+ */
+export function withAbort<T>(
+  promise: Promise<T>,
+  signal: AbortSignal | undefined,
+  operation: string,
+): Promise<T> {
+  if (signal === undefined) return promise;
+  return new Promise((resolve, reject) => {
+    const onAbort = (): void => reject(abortedError(signal, operation));
+    const finish = (settle: () => void): void => {
+      signal.removeEventListener('abort', onAbort);
+      settle();
+    };
+    promise.then(
+      (value) => finish(() => resolve(value)),
+      (error: unknown) => finish(() => reject(error)),
+    );
+    if (signal.aborted) onAbort();
+    else signal.addEventListener('abort', onAbort, { once: true });
+  });
+}
+
+/**
+ * Adds the last connection error, if any, to the message of an ABORTED error. The caller's signal is often a
+ * timeout, and the connection error explains the delay.
+ */
+export function withConnectionError(error: unknown, connectionError: KafkaError | undefined): unknown {
+  if (connectionError === undefined || !(error instanceof KafkaError) || error.code !== 'ABORTED')
+    return error;
+  const message = `${messageWithoutHint(error)}; the last attempt failed with ${messageWithoutHint(connectionError)}`;
+  return clientError('ABORTED', message, { cause: error.cause, hint: connectionError.hint });
+}
+
 function isIterable(records: unknown): boolean {
   const object = Object(records) as object;
   return Symbol.asyncIterator in object || Symbol.iterator in object;
@@ -134,17 +139,13 @@ function throwIfFailed(group: RecordGroup, signal: AbortSignal | undefined): voi
   if (signal?.aborted === true) throw abortedError(signal, 'sendMany');
 }
 
-// Implements `writable()` as a web WritableStream, which `pipeTo()`, `pipeline()` and `Writable.fromWeb()`
-// all accept.
-//
-// Invariants:
-// - A write completes when its record is in a batch, so the producer's buffer provides the backpressure.
-// - `close()` waits for all acknowledgements.
-// - A failed record fails the stream at the next write or at `close()`.
-
 /** Number of records that the stream itself buffers. */
 const STREAM_HIGH_WATER_MARK = 1024;
 
+/**
+ * Implements `writable()` as a web WritableStream, which `pipeTo()`, `pipeline()` and `Writable.fromWeb()`
+ * all accept.
+ */
 export function recordStream<Record>(
   sink: RecordSink,
   topic: AnyTopic | string,

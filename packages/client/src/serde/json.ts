@@ -1,12 +1,13 @@
 // The JSON serde, with optional schema validation.
 //
-// Invariants: with a schema and `check: 'both'`, this serde can read every value that it writes.
+// The serde needs only a subset of Standard Schema v1. Any conforming validation library works, and the
+// client does not depend on any of them.
+//
+// Invariants:
+// - With a schema and `check: 'both'`, this serde can read every value that it writes.
 
 import { decodeUtf8 } from '@moldau/protocol';
 import { requireBytes, type Serde } from './serde.ts';
-
-// The subset of Standard Schema v1 that the JSON serde needs. Any conforming validation library works, and
-// the client does not depend on any of them.
 
 /** A Standard Schema v1 validator. See https://standardschema.dev */
 export interface StandardSchema<Input = unknown, Output = Input> {
@@ -38,41 +39,6 @@ export type SchemaOutput<S> = S extends {
 
 /** Maximum number of issues listed in an error. */
 const MAX_LISTED_ISSUES = 5;
-
-/**
- * Validates a value and returns the schema's output.
- *
- * @throws TypeError if the value is invalid or the schema is asynchronous
- */
-export function validateValue<Output>(schema: StandardSchema<unknown, Output>, value: unknown): Output {
-  const { vendor, validate } = schema['~standard'];
-  const result = validate(value);
-  if (result instanceof Promise) {
-    result.catch(() => {});
-    throw new TypeError(
-      `the ${vendor} schema validates asynchronously, but serdes are synchronous; remove the ` +
-        'asynchronous rules from the schema',
-    );
-  }
-  if (result.issues === undefined) return result.value;
-  const listed = result.issues.slice(0, MAX_LISTED_ISSUES).map(describeIssue);
-  const more = result.issues.length - listed.length;
-  throw new TypeError(
-    `the value does not match the schema: ${listed.join('; ')}${more > 0 ? `; and ${more} more` : ''}`,
-  );
-}
-
-function describeIssue(issue: SchemaIssue): string {
-  const path = (issue.path ?? []).map((step) => String(typeof step === 'object' ? step.key : step)).join('.');
-  return path === '' ? issue.message : `${path}: ${issue.message}`;
-}
-
-/** Whether `value` is a Standard Schema v1 validator. A validator can be a function, as in ArkType. */
-export function isStandardSchema(value: unknown): value is StandardSchema {
-  if ((typeof value !== 'object' && typeof value !== 'function') || value === null) return false;
-  const standard = (value as Partial<StandardSchema>)['~standard'];
-  return typeof standard === 'object' && standard.version === 1 && typeof standard.validate === 'function';
-}
 
 export interface JsonOptions {
   /**
@@ -120,6 +86,41 @@ const plainJsonSerde: Serde<unknown> = {
   serialize: (value) => Buffer.from(stringify(value), 'utf8'),
   deserialize: parse,
 };
+
+/**
+ * Validates a value and returns the schema's output.
+ *
+ * @throws TypeError if the value is invalid or the schema is asynchronous
+ */
+export function validateValue<Output>(schema: StandardSchema<unknown, Output>, value: unknown): Output {
+  const { vendor, validate } = schema['~standard'];
+  const result = validate(value);
+  if (result instanceof Promise) {
+    result.catch(() => {});
+    throw new TypeError(
+      `the ${vendor} schema validates asynchronously, but serdes are synchronous; remove the ` +
+        'asynchronous rules from the schema',
+    );
+  }
+  if (result.issues === undefined) return result.value;
+  const listed = result.issues.slice(0, MAX_LISTED_ISSUES).map(describeIssue);
+  const more = result.issues.length - listed.length;
+  throw new TypeError(
+    `the value does not match the schema: ${listed.join('; ')}${more > 0 ? `; and ${more} more` : ''}`,
+  );
+}
+
+function describeIssue(issue: SchemaIssue): string {
+  const path = (issue.path ?? []).map((step) => String(typeof step === 'object' ? step.key : step)).join('.');
+  return path === '' ? issue.message : `${path}: ${issue.message}`;
+}
+
+/** Whether `value` is a Standard Schema v1 validator. A validator can be a function, as in ArkType. */
+export function isStandardSchema(value: unknown): value is StandardSchema {
+  if ((typeof value !== 'object' && typeof value !== 'function') || value === null) return false;
+  const standard = (value as Partial<StandardSchema>)['~standard'];
+  return typeof standard === 'object' && standard.version === 1 && typeof standard.validate === 'function';
+}
 
 function stringify(value: unknown): string {
   const text: string | undefined = JSON.stringify(value);

@@ -1,5 +1,9 @@
 // The built-in serdes for strings, bytes, booleans, UUIDs and numbers. Their formats match Kafka's Java
-// serializers.
+// serializers, so numbers are big-endian and have a fixed size.
+//
+// Invariants:
+// - A number that does not fit, or input of the wrong length, is rejected rather than truncated. Only
+//   `float()` rounds.
 
 import { decodeUtf8 } from '@moldau/protocol';
 import { requireBytes, type Serde } from './serde.ts';
@@ -93,11 +97,6 @@ function normalizeUuid(text: string): string {
 export function uuid(): Serde<string> {
   return uuidSerde;
 }
-
-// Fixed-size big-endian numbers, compatible with Java's serializers.
-//
-// Invariants: a value that does not fit, or input of the wrong length, is rejected rather than truncated.
-// Only `float()` rounds.
 
 /** The binary layout of a number type. */
 interface NumberLayout<T> {

@@ -30,9 +30,6 @@ import type { Headers } from '../record.ts';
 import type { ShareBrokerSession } from './share-broker-session.ts';
 import { type SharePartition, sharePartitionKey } from './share-session.ts';
 
-// Extracts the acquired records from a ShareFetch response. The broker sends whole batches plus the offset
-// ranges that this member acquired. An acquired offset without a record is acknowledged as a gap.
-
 /** An acquired record before deserialization. */
 export interface RawAcquiredRecord {
   readonly offset: number;
@@ -49,69 +46,6 @@ export interface RawAcquiredRecord {
  * thousand records per partition.
  */
 const MAX_ACQUIRED = 1_000_000;
-
-/**
- * Returns the acquired records in offset order, and calls `onGap` for acquired offsets without a record.
- *
- * @throws KafkaError PROTOCOL_ERROR if a batch is corrupt or the ranges are implausibly large
- */
-export function readAcquiredRecords(
-  bytes: Uint8Array,
-  acquired: readonly AcquiredRecords[],
-  onGap: (offset: number) => void,
-): RawAcquiredRecord[] {
-  const ranges = acquired.toSorted((a, b) => a.firstOffset - b.firstOffset);
-  const count = ranges.reduce(
-    (sum, { firstOffset, lastOffset }) => sum + Math.max(0, lastOffset - firstOffset + 1),
-    0,
-  );
-  if (count > MAX_ACQUIRED)
-    throw clientError('PROTOCOL_ERROR', `the broker reported an implausible ${count} acquired records`);
-  const records: RawAcquiredRecord[] = [];
-  let rangeIndex = 0;
-  /** The next acquired offset that has been neither returned as a record nor reported as a gap. */
-  let expected = ranges[0]?.firstOffset ?? Infinity;
-  const advance = (to: number): void => {
-    while (rangeIndex < ranges.length && expected < to) {
-      if (expected > ranges[rangeIndex]!.lastOffset) {
-        rangeIndex++;
-        expected = Math.max(expected, ranges[rangeIndex]?.firstOffset ?? Infinity);
-      } else onGap(expected++);
-    }
-    while (rangeIndex < ranges.length && expected > ranges[rangeIndex]!.lastOffset) {
-      rangeIndex++;
-      expected = Math.max(expected, ranges[rangeIndex]?.firstOffset ?? Infinity);
-    }
-  };
-  const { end } = scanCompleteBatches(bytes);
-  for (let at = 0; at + RECORD_BATCH_OVERHEAD <= end; at += batchSizeInBytes(bytes, at)) {
-    const failure = checkBatch(bytes, at, end, 'log');
-    if (failure !== undefined) throw clientError('PROTOCOL_ERROR', `a fetched batch is corrupt: ${failure}`);
-    if (batchIsControl(bytes, at)) continue;
-    const cursor = openBatch(bytes, at);
-    const leaderEpoch = batchLeaderEpoch(bytes, at);
-    while (cursor.next()) {
-      advance(Math.min(cursor.offset, (ranges.at(-1)?.lastOffset ?? -1) + 1));
-      if (expected !== cursor.offset || rangeIndex >= ranges.length) continue;
-      records.push(readRecord(cursor, leaderEpoch, ranges[rangeIndex]!.deliveryCount));
-      expected++;
-    }
-  }
-  advance((ranges.at(-1)?.lastOffset ?? -1) + 1);
-  return records;
-}
-
-function readRecord(cursor: RecordCursor, leaderEpoch: number, deliveryCount: number): RawAcquiredRecord {
-  return {
-    offset: cursor.offset,
-    timestamp: cursor.timestamp,
-    key: cursor.key,
-    value: cursor.value,
-    headers: cursor.headerCount === 0 ? NO_HEADERS : new LazyHeaders(cursor.headerBytes, cursor.headerCount),
-    leaderEpoch,
-    deliveryCount,
-  };
-}
 
 export interface HeldRecord {
   readonly topic: string;
@@ -250,6 +184,72 @@ export class HeldRecords {
     const held = this.#overdue;
     return held?.state === 'processing' && now - held.deliveredAt > this.lockMs ? held : undefined;
   }
+}
+
+/**
+ * Returns the acquired records in offset order, and calls `onGap` for acquired offsets without a record.
+ *
+ * A ShareFetch response has whole batches, plus the offset ranges that this member acquired. An acquired
+ * offset without a record is acknowledged as a gap.
+ *
+ * @throws KafkaError PROTOCOL_ERROR if a batch is corrupt or the ranges are implausibly large
+ */
+export function readAcquiredRecords(
+  bytes: Uint8Array,
+  acquired: readonly AcquiredRecords[],
+  onGap: (offset: number) => void,
+): RawAcquiredRecord[] {
+  const ranges = acquired.toSorted((a, b) => a.firstOffset - b.firstOffset);
+  const count = ranges.reduce(
+    (sum, { firstOffset, lastOffset }) => sum + Math.max(0, lastOffset - firstOffset + 1),
+    0,
+  );
+  if (count > MAX_ACQUIRED)
+    throw clientError('PROTOCOL_ERROR', `the broker reported an implausible ${count} acquired records`);
+  const records: RawAcquiredRecord[] = [];
+  let rangeIndex = 0;
+  /** The next acquired offset that has been neither returned as a record nor reported as a gap. */
+  let expected = ranges[0]?.firstOffset ?? Infinity;
+  const advance = (to: number): void => {
+    while (rangeIndex < ranges.length && expected < to) {
+      if (expected > ranges[rangeIndex]!.lastOffset) {
+        rangeIndex++;
+        expected = Math.max(expected, ranges[rangeIndex]?.firstOffset ?? Infinity);
+      } else onGap(expected++);
+    }
+    while (rangeIndex < ranges.length && expected > ranges[rangeIndex]!.lastOffset) {
+      rangeIndex++;
+      expected = Math.max(expected, ranges[rangeIndex]?.firstOffset ?? Infinity);
+    }
+  };
+  const { end } = scanCompleteBatches(bytes);
+  for (let at = 0; at + RECORD_BATCH_OVERHEAD <= end; at += batchSizeInBytes(bytes, at)) {
+    const failure = checkBatch(bytes, at, end, 'log');
+    if (failure !== undefined) throw clientError('PROTOCOL_ERROR', `a fetched batch is corrupt: ${failure}`);
+    if (batchIsControl(bytes, at)) continue;
+    const cursor = openBatch(bytes, at);
+    const leaderEpoch = batchLeaderEpoch(bytes, at);
+    while (cursor.next()) {
+      advance(Math.min(cursor.offset, (ranges.at(-1)?.lastOffset ?? -1) + 1));
+      if (expected !== cursor.offset || rangeIndex >= ranges.length) continue;
+      records.push(readRecord(cursor, leaderEpoch, ranges[rangeIndex]!.deliveryCount));
+      expected++;
+    }
+  }
+  advance((ranges.at(-1)?.lastOffset ?? -1) + 1);
+  return records;
+}
+
+function readRecord(cursor: RecordCursor, leaderEpoch: number, deliveryCount: number): RawAcquiredRecord {
+  return {
+    offset: cursor.offset,
+    timestamp: cursor.timestamp,
+    key: cursor.key,
+    value: cursor.value,
+    headers: cursor.headerCount === 0 ? NO_HEADERS : new LazyHeaders(cursor.headerBytes, cursor.headerCount),
+    leaderEpoch,
+    deliveryCount,
+  };
 }
 
 function recordKey(partition: SharePartition, offset: number): string {

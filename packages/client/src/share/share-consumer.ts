@@ -16,6 +16,8 @@
 //   is always reported.
 // - While a serde loads what a record needs, the consumer acquires no records and renews the locks of the
 //   undelivered ones. Otherwise a long outage would use up their delivery attempts.
+// - If a topic id cannot be resolved, for example because the topic is new or was recreated, the lookup is
+//   retried. The partition is never dropped. Only the latest assignment is used.
 
 import { uuidToString } from '@moldau/protocol';
 import type { Timer } from '@moldau/runtime';
@@ -43,10 +45,56 @@ import {
 import { type Acknowledge, AcquiredRecord } from './share-record.ts';
 import type { SharePartition } from './share-session.ts';
 
-// Resolves the topic ids of a share group assignment to names, retrying until all are known.
-//
-// Invariants: if a topic id cannot be resolved, for example because the topic is new or was recreated, the
-// lookup is retried. The partition is never dropped. Only the latest assignment is used.
+/** Retry interval while a topic is unknown. */
+const RETRY_INTERVAL_MS = 2_000;
+
+export type ShareConsumerStatus =
+  | { readonly state: 'idle' | 'joining' | 'running' | 'closed' }
+  /** The consumer is retrying or waiting for the application. `reason` describes the cause. */
+  | { readonly state: 'stalled'; readonly reason: string; readonly error: KafkaError }
+  | { readonly state: 'failed'; readonly error: KafkaError };
+
+export interface ShareConsumer<T extends AnyTopic | string = AnyTopic | string>
+  extends AsyncIterable<ShareRecordsOf<T>>, AsyncDisposable {
+  readonly status: ShareConsumerStatus;
+  readonly memberId: string;
+  /** The partitions assigned to this member. The same partitions can also be assigned to other members. */
+  readonly assignment: readonly TopicPartition[];
+  /**
+   * Iterates over arrays of up to `maxRecords` records, waiting while none are available. With implicit
+   * acknowledgement, the records of an array are accepted when the next array is requested.
+   */
+  batches(): AsyncIterableIterator<readonly ShareRecordsOf<T>[], undefined>;
+  /**
+   * Sends all pending acknowledgements now and resolves with their results. Even with implicit
+   * acknowledgement, this call does not accept the current record. Call `accept()` on the record first to
+   * include it.
+   */
+  commit(): Promise<readonly AcknowledgeResult[]>;
+  /**
+   * Sends pending acknowledgements, releases unacknowledged records and leaves the group, within `timeout`
+   * ms.
+   */
+  close(options?: CloseOptions): Promise<void>;
+}
+
+/**
+ * Fraction of the close timeout that may be spent sending the final acknowledgements. The rest is reserved
+ * for leaving the group.
+ */
+const ACKNOWLEDGE_TIMEOUT_FRACTION = 3 / 4;
+
+/**
+ * Creates a share consumer. It joins the group on the first read.
+ *
+ * @throws KafkaError INVALID_ARGUMENT if an option is invalid
+ */
+export function createShareConsumer<T extends AnyTopic | string>(
+  cluster: Cluster,
+  options: ShareConsumerOptions<T>,
+): ShareConsumer<T> {
+  return new ShareGroupConsumer(cluster, options, resolveShareConfig(options)) as unknown as ShareConsumer<T>;
+}
 
 interface AssignmentResolverEvents {
   /** Called with the assigned partitions whose topic names are known. */
@@ -54,9 +102,7 @@ interface AssignmentResolverEvents {
   failed(error: KafkaError): void;
 }
 
-/** Retry interval while a topic is unknown. */
-const RETRY_INTERVAL_MS = 2_000;
-
+/** Resolves the topic ids of a share group assignment to names, retrying until all are known. */
 class AssignmentResolver {
   readonly #cluster: Cluster;
   readonly #topics: readonly string[];
@@ -134,9 +180,10 @@ function deserializeHeld(
   return new AcquiredRecord({ ...raw, topic, partition, key, value }, acknowledge);
 }
 
-// Publishes `moldau.process` spans for share records. A span lasts from delivery until the record is
-// acknowledged or the consumer closes.
-
+/**
+ * Publishes `moldau.process` spans for share records. A span lasts from delivery until the record is
+ * acknowledged or the consumer closes.
+ */
 class RecordTracer {
   readonly #identity: { readonly clientId: string; readonly group: string };
   readonly #open = new Set<ProcessContext>();
@@ -163,54 +210,6 @@ class RecordTracer {
     processChannel.asyncStart.publish(context);
     processChannel.asyncEnd.publish(context);
   }
-}
-
-export type ShareConsumerStatus =
-  | { readonly state: 'idle' | 'joining' | 'running' | 'closed' }
-  /** The consumer is retrying or waiting for the application. `reason` describes the cause. */
-  | { readonly state: 'stalled'; readonly reason: string; readonly error: KafkaError }
-  | { readonly state: 'failed'; readonly error: KafkaError };
-
-export interface ShareConsumer<T extends AnyTopic | string = AnyTopic | string>
-  extends AsyncIterable<ShareRecordsOf<T>>, AsyncDisposable {
-  readonly status: ShareConsumerStatus;
-  readonly memberId: string;
-  /** The partitions assigned to this member. The same partitions can also be assigned to other members. */
-  readonly assignment: readonly TopicPartition[];
-  /**
-   * Iterates over arrays of up to `maxRecords` records, waiting while none are available. With implicit
-   * acknowledgement, the records of an array are accepted when the next array is requested.
-   */
-  batches(): AsyncIterableIterator<readonly ShareRecordsOf<T>[], undefined>;
-  /**
-   * Sends all pending acknowledgements now and resolves with their results. Even with implicit
-   * acknowledgement, this call does not accept the current record. Call `accept()` on the record first to
-   * include it.
-   */
-  commit(): Promise<readonly AcknowledgeResult[]>;
-  /**
-   * Sends pending acknowledgements, releases unacknowledged records and leaves the group, within `timeout`
-   * ms.
-   */
-  close(options?: CloseOptions): Promise<void>;
-}
-
-/**
- * Fraction of the close timeout that may be spent sending the final acknowledgements. The rest is reserved
- * for leaving the group.
- */
-const ACKNOWLEDGE_TIMEOUT_FRACTION = 3 / 4;
-
-/**
- * Creates a share consumer. It joins the group on the first read.
- *
- * @throws KafkaError INVALID_ARGUMENT if an option is invalid
- */
-export function createShareConsumer<T extends AnyTopic | string>(
-  cluster: Cluster,
-  options: ShareConsumerOptions<T>,
-): ShareConsumer<T> {
-  return new ShareGroupConsumer(cluster, options, resolveShareConfig(options)) as unknown as ShareConsumer<T>;
 }
 
 /** The result of a poll. Both arrays have one entry for each record. */

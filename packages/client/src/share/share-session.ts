@@ -28,10 +28,6 @@ export interface SessionRequest {
 const INITIAL_EPOCH = 0;
 const FINAL_EPOCH = -1;
 
-export function sharePartitionKey({ topicId, partition }: SharePartition): string {
-  return `${uuidToString(topicId)}-${partition}`;
-}
-
 export class ShareSession {
   #epoch = INITIAL_EPOCH;
   #partitions = new Map<string, SharePartition>();
@@ -85,6 +81,10 @@ export class ShareSession {
     this.#partitions = new Map();
     this.#requested = undefined;
   }
+}
+
+export function sharePartitionKey({ topicId, partition }: SharePartition): string {
+  return `${uuidToString(topicId)}-${partition}`;
 }
 
 function byKey(partitions: readonly SharePartition[]): Map<string, SharePartition> {

@@ -6,11 +6,6 @@ import type { Consumer } from '../../src/consumer/consumer-api.ts';
 import type { ProcessingContext } from '../../src/consumer/run/run-options.ts';
 import type { Simulation } from '../scripted/scripted-broker.ts';
 
-/** Decodes a record value as UTF-8. */
-export function text(value: unknown): string {
-  return Buffer.from(value as Uint8Array).toString();
-}
-
 /** Starts a run whose handler calls are released by record value. */
 export class BlockingHandlers {
   /** The values passed to the handler, in order. */
@@ -61,4 +56,9 @@ export class BlockingHandlers {
     call.fail(error);
     await this.#simulation.sleep(50);
   }
+}
+
+/** Decodes a record value as UTF-8. */
+export function text(value: unknown): string {
+  return Buffer.from(value as Uint8Array).toString();
 }

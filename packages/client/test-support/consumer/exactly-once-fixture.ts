@@ -21,17 +21,6 @@ import type { ConsumerRecord, Headers } from '../../src/record.ts';
 
 const METADATA = { groupId: 'g', generationId: 1, memberId: 'm', groupInstanceId: null };
 
-export class FakePartition implements OwnedPartition {
-  readonly topic = 'in';
-  readonly partition: number;
-  readonly controller = new AbortController();
-  readonly signal = this.controller.signal;
-
-  constructor(partition: number) {
-    this.partition = partition;
-  }
-}
-
 export class ExactlyOnceFixture {
   readonly log: string[] = [];
   /** The offsets reported to the source as committed. */
@@ -164,6 +153,17 @@ export class ExactlyOnceFixture {
     const next = this.queue.shift();
     if (next instanceof KafkaError) throw next;
     return next;
+  }
+}
+
+export class FakePartition implements OwnedPartition {
+  readonly topic = 'in';
+  readonly partition: number;
+  readonly controller = new AbortController();
+  readonly signal = this.controller.signal;
+
+  constructor(partition: number) {
+    this.partition = partition;
   }
 }
 

@@ -12,33 +12,6 @@ import { Sender } from '../../src/producer/sender/sender.ts';
 import type { StoredRecord } from '../../src/record.ts';
 import { type Fault, ModelBrokers } from './model-broker.ts';
 
-/** An idempotent identity that needs no broker. */
-class TestIdentity implements ProducerIdentity {
-  readonly transactionalId = null;
-  readonly transactional = false;
-  readonly sequenced: boolean;
-  current: IdAndEpoch | undefined = { producerId: 1, producerEpoch: 0 };
-  onReady = (): void => {};
-  constructor(sequenced: boolean) {
-    this.sequenced = sequenced;
-  }
-  ready(): boolean {
-    return true;
-  }
-  acknowledged(): void {}
-  failed(): void {}
-  renew(newProducerId: boolean): boolean {
-    const { producerId, producerEpoch } = this.current!;
-    this.current = newProducerId
-      ? { producerId: producerId + 1, producerEpoch: 0 }
-      : { producerId, producerEpoch: producerEpoch + 1 };
-    return true;
-  }
-  sendError(): undefined {
-    return undefined;
-  }
-}
-
 export interface SendResult {
   readonly value: number;
   readonly partition: number;
@@ -148,5 +121,32 @@ export class SenderFixture {
 
   log(partition = 0): number[] {
     return this.brokers.partition('t', partition).log;
+  }
+}
+
+/** An idempotent identity that needs no broker. */
+class TestIdentity implements ProducerIdentity {
+  readonly transactionalId = null;
+  readonly transactional = false;
+  readonly sequenced: boolean;
+  current: IdAndEpoch | undefined = { producerId: 1, producerEpoch: 0 };
+  onReady = (): void => {};
+  constructor(sequenced: boolean) {
+    this.sequenced = sequenced;
+  }
+  ready(): boolean {
+    return true;
+  }
+  acknowledged(): void {}
+  failed(): void {}
+  renew(newProducerId: boolean): boolean {
+    const { producerId, producerEpoch } = this.current!;
+    this.current = newProducerId
+      ? { producerId: producerId + 1, producerEpoch: 0 }
+      : { producerId, producerEpoch: producerEpoch + 1 };
+    return true;
+  }
+  sendError(): undefined {
+    return undefined;
   }
 }

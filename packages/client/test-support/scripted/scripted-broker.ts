@@ -61,29 +61,6 @@ export interface Simulation {
   sleep(ms: number): Promise<void>;
 }
 
-function createSimulation(seed: number): Simulation {
-  const scheduler = SimulatedScheduler.fromSeed(seed);
-  return {
-    scheduler,
-    network: new SimulatedNetwork({ scheduler }),
-    sleep: (ms) =>
-      new Promise((resolve) => {
-        scheduler.clock.setTimer(ms, resolve);
-      }),
-  };
-}
-
-/** Runs a test once per seed. Each seed changes the network's chunking and timing. */
-export async function forEachSeed(
-  body: (simulation: Simulation) => Promise<void>,
-  seeds: readonly number[] = [1, 2, 3, 4],
-): Promise<void> {
-  for (const seed of seeds) {
-    const simulation = createSimulation(seed);
-    await simulation.scheduler.run(body(simulation));
-  }
-}
-
 export class ScriptedBroker {
   readonly address: Address;
   readonly received: ReceivedRequest[] = [];
@@ -188,5 +165,28 @@ export class ScriptedBroker {
     };
     const result = script.handler(message, requestedApis, reply, connection);
     if (result !== undefined) reply(result);
+  }
+}
+
+function createSimulation(seed: number): Simulation {
+  const scheduler = SimulatedScheduler.fromSeed(seed);
+  return {
+    scheduler,
+    network: new SimulatedNetwork({ scheduler }),
+    sleep: (ms) =>
+      new Promise((resolve) => {
+        scheduler.clock.setTimer(ms, resolve);
+      }),
+  };
+}
+
+/** Runs a test once per seed. Each seed changes the network's chunking and timing. */
+export async function forEachSeed(
+  body: (simulation: Simulation) => Promise<void>,
+  seeds: readonly number[] = [1, 2, 3, 4],
+): Promise<void> {
+  for (const seed of seeds) {
+    const simulation = createSimulation(seed);
+    await simulation.scheduler.run(body(simulation));
   }
 }

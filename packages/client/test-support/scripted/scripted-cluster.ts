@@ -91,83 +91,6 @@ export interface ScriptedClusterOptions {
   readonly features?: Readonly<Record<string, number>>;
 }
 
-export class ScriptedPartition {
-  leader: number;
-  epoch: number;
-  batches: Uint8Array[] = [];
-  logStart = 0;
-  readonly #producers = new Map<number, { epoch: number; next: number; last: Map<number, number> }>();
-
-  constructor(leader: number, epoch: number) {
-    this.leader = leader;
-    this.epoch = epoch;
-  }
-
-  get end(): number {
-    const last = this.batches.at(-1);
-    return last === undefined ? this.logStart : batchNextOffset(last, 0);
-  }
-
-  /** The values of all records in the log. */
-  get values(): string[] {
-    return this.batches.flatMap((batch) => {
-      const values: string[] = [];
-      for (const cursor = openBatch(batch); cursor.next();)
-        values.push(Buffer.from(cursor.value ?? []).toString());
-      return values;
-    });
-  }
-
-  /** Appends one batch with these values. */
-  write(...values: readonly string[]): this {
-    return this.store(
-      buildBatch({ records: values.map((value) => ({ timestamp: 1, value: Buffer.from(value) })) }),
-    );
-  }
-
-  /** Appends a batch in the current leader epoch. */
-  store(batch: Uint8Array): this {
-    const bytes = new Uint8Array(batch);
-    const view = new DataView(bytes.buffer);
-    view.setBigInt64(0, BigInt(this.end));
-    view.setInt32(12, this.epoch);
-    this.batches.push(bytes);
-    return this;
-  }
-
-  /** Truncates the log at a batch boundary, like an unclean leader election. */
-  truncate(offset: number): void {
-    this.batches = this.batches.filter((batch) => batchNextOffset(batch, 0) <= offset);
-  }
-
-  produce(batch: Uint8Array): { readonly errorCode: number; readonly baseOffset: number } {
-    const sequence = batchBaseSequence(batch, 0);
-    const baseOffset = this.end;
-    if (sequence >= 0) {
-      const id = batchProducerId(batch, 0);
-      const epoch = batchProducerEpoch(batch, 0);
-      const known = this.#producers.get(id);
-      const producer = known?.epoch === epoch ? known : { epoch, next: 0, last: new Map<number, number>() };
-      if (known !== undefined && epoch < known.epoch)
-        return { errorCode: ErrorCode.INVALID_PRODUCER_EPOCH, baseOffset: -1 };
-      const stored = producer.last.get(sequence);
-      if (stored !== undefined) return { errorCode: 0, baseOffset: stored };
-      if (sequence !== producer.next)
-        return { errorCode: ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, baseOffset: -1 };
-      producer.next += batchRecordCount(batch, 0);
-      producer.last.set(sequence, baseOffset);
-      this.#producers.set(id, producer);
-    }
-    this.store(batch);
-    return { errorCode: 0, baseOffset };
-  }
-
-  /** Returns the log from the batch that contains `offset`. */
-  from(offset: number): Uint8Array {
-    return Buffer.concat(this.batches.filter((batch) => batchNextOffset(batch, 0) > offset));
-  }
-}
-
 export class ScriptedCluster {
   readonly simulation: Simulation;
   readonly brokers: ScriptedBroker[];
@@ -373,6 +296,83 @@ export class ScriptedCluster {
         void this.simulation.sleep(request.maxWaitMs).then(() => reply(this.fetch(id, request)));
         return undefined;
       });
+  }
+}
+
+export class ScriptedPartition {
+  leader: number;
+  epoch: number;
+  batches: Uint8Array[] = [];
+  logStart = 0;
+  readonly #producers = new Map<number, { epoch: number; next: number; last: Map<number, number> }>();
+
+  constructor(leader: number, epoch: number) {
+    this.leader = leader;
+    this.epoch = epoch;
+  }
+
+  get end(): number {
+    const last = this.batches.at(-1);
+    return last === undefined ? this.logStart : batchNextOffset(last, 0);
+  }
+
+  /** The values of all records in the log. */
+  get values(): string[] {
+    return this.batches.flatMap((batch) => {
+      const values: string[] = [];
+      for (const cursor = openBatch(batch); cursor.next();)
+        values.push(Buffer.from(cursor.value ?? []).toString());
+      return values;
+    });
+  }
+
+  /** Appends one batch with these values. */
+  write(...values: readonly string[]): this {
+    return this.store(
+      buildBatch({ records: values.map((value) => ({ timestamp: 1, value: Buffer.from(value) })) }),
+    );
+  }
+
+  /** Appends a batch in the current leader epoch. */
+  store(batch: Uint8Array): this {
+    const bytes = new Uint8Array(batch);
+    const view = new DataView(bytes.buffer);
+    view.setBigInt64(0, BigInt(this.end));
+    view.setInt32(12, this.epoch);
+    this.batches.push(bytes);
+    return this;
+  }
+
+  /** Truncates the log at a batch boundary, like an unclean leader election. */
+  truncate(offset: number): void {
+    this.batches = this.batches.filter((batch) => batchNextOffset(batch, 0) <= offset);
+  }
+
+  produce(batch: Uint8Array): { readonly errorCode: number; readonly baseOffset: number } {
+    const sequence = batchBaseSequence(batch, 0);
+    const baseOffset = this.end;
+    if (sequence >= 0) {
+      const id = batchProducerId(batch, 0);
+      const epoch = batchProducerEpoch(batch, 0);
+      const known = this.#producers.get(id);
+      const producer = known?.epoch === epoch ? known : { epoch, next: 0, last: new Map<number, number>() };
+      if (known !== undefined && epoch < known.epoch)
+        return { errorCode: ErrorCode.INVALID_PRODUCER_EPOCH, baseOffset: -1 };
+      const stored = producer.last.get(sequence);
+      if (stored !== undefined) return { errorCode: 0, baseOffset: stored };
+      if (sequence !== producer.next)
+        return { errorCode: ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, baseOffset: -1 };
+      producer.next += batchRecordCount(batch, 0);
+      producer.last.set(sequence, baseOffset);
+      this.#producers.set(id, producer);
+    }
+    this.store(batch);
+    return { errorCode: 0, baseOffset };
+  }
+
+  /** Returns the log from the batch that contains `offset`. */
+  from(offset: number): Uint8Array {
+    return Buffer.concat(this.batches.filter((batch) => batchNextOffset(batch, 0) > offset));
   }
 }
 

@@ -231,8 +231,6 @@ function checkNames(names: unknown, allowDuplicates = false): asserts names is s
     );
 }
 
-// Partition reassignments.
-
 /**
  * @throws KafkaJSAggregateError with a KafkaJSAlterPartitionReassignmentsError for each partition that failed
  */

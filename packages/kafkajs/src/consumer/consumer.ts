@@ -5,6 +5,8 @@
 //    ^                           │ crash
 //    └──(no restart)── disconnected ──backoff──> joining …
 //
+// The defaults of the config match those of KafkaJS, except for DEFAULT_MAX_WAIT.
+//
 // Invariants:
 // - At most one run is active at a time.
 // - The consumer never restarts after `stop` or `disconnect`.
@@ -44,8 +46,6 @@ import { checkSelections, PausedPartitions, type TopicSelection } from './paused
 import { type BytesConsumer, ConsumerRun } from './run.ts';
 import { Subscriptions } from './subscriptions.ts';
 
-// The defaults of the consumer config. They match KafkaJS, except for DEFAULT_MAX_WAIT.
-
 const MIB = 1024 * 1024;
 const DEFAULT_SESSION_TIMEOUT = 30_000;
 const DEFAULT_HEARTBEAT_INTERVAL = 3_000;
@@ -55,68 +55,11 @@ const DEFAULT_HEARTBEAT_INTERVAL = 3_000;
  */
 const DEFAULT_MAX_WAIT = 500;
 
-/** @throws KafkaJSNonRetriableError */
-function checkConsumerConfig(config: ConsumerConfig): void {
-  const { groupId } = config;
-  if (typeof groupId !== 'string' || groupId === '')
-    throw new KafkaJSNonRetriableError('Consumer groupId must be a non-empty string.');
-  const { sessionTimeout = DEFAULT_SESSION_TIMEOUT, heartbeatInterval = DEFAULT_HEARTBEAT_INTERVAL } = config;
-  if (heartbeatInterval >= sessionTimeout)
-    throw new KafkaJSNonRetriableError(
-      `Consumer heartbeatInterval (${heartbeatInterval}) must be lower than sessionTimeout (${sessionTimeout}). It is recommended to set heartbeatInterval to approximately a third of the sessionTimeout.`,
-    );
-}
-
-/**
- * Converts the KafkaJS consumer config to the Moldau client's options. ConsumerRun commits offsets itself, so
- * the client's auto-commit is off. The classic group protocol lets consumers of the original KafkaJS library
- * join the same group.
- */
-function toConsumerOptions(config: ConsumerConfig): Omit<CommonConsumerOptions, 'assignors'> {
-  return {
-    group: config.groupId,
-    protocol: 'classic',
-    autoCommit: false,
-    isolation: config.readUncommitted === true ? 'read_uncommitted' : 'read_committed',
-    sessionTimeout: config.sessionTimeout ?? DEFAULT_SESSION_TIMEOUT,
-    rebalanceTimeout: config.rebalanceTimeout ?? 60_000,
-    heartbeatInterval: config.heartbeatInterval ?? DEFAULT_HEARTBEAT_INTERVAL,
-    fetch: {
-      minBytes: config.minBytes ?? 1,
-      maxBytes: config.maxBytes ?? 10 * MIB,
-      maxBytesPerPartition: config.maxBytesPerPartition ?? MIB,
-      maxWait: config.maxWaitTimeInMs ?? DEFAULT_MAX_WAIT,
-    },
-    topicRefresh: config.metadataMaxAge ?? 300_000,
-    ...(config.rackId === undefined || config.rackId === '' ? {} : { rack: config.rackId }),
-  };
-}
-
-// Stopping a consumer waits for its handlers, so a handler that stops its own consumer needs special
-// treatment:
-//
-// - `void consumer.disconnect().then(exit)` works as in KafkaJS. The handler returns, the offsets are
-//   committed, and then the promise resolves.
-// - `await consumer.disconnect()` deadlocks in KafkaJS. Here the promise resolves after a grace period, and
-//   the consumer stops once the handler has returned.
-//
-// The two cases differ only in whether the handler is still running after the grace period.
-
 /**
  * If a handler is still running this long after it stopped its own consumer, it is assumed to be awaiting
  * that shutdown.
  */
 const HANDLER_GRACE_MS = 1_000;
-
-/**
- * Calls `stop` for the consumer `owner`. Does not deadlock if the caller is one of that consumer's handlers.
- */
-function stopWithoutDeadlock(owner: object, clock: Clock, stop: () => Promise<void>): Promise<void> {
-  const stopping = runOutsideHandlers(stop);
-  return isInHandler(owner)
-    ? Promise.race([stopping, waitAtMost(clock, HANDLER_GRACE_MS, stopping)])
-    : stopping;
-}
 
 const JOIN_POLL_INTERVAL_MS = 20;
 
@@ -550,4 +493,61 @@ class KafkaJSConsumer {
       });
     }
   }
+}
+
+/** @throws KafkaJSNonRetriableError */
+function checkConsumerConfig(config: ConsumerConfig): void {
+  const { groupId } = config;
+  if (typeof groupId !== 'string' || groupId === '')
+    throw new KafkaJSNonRetriableError('Consumer groupId must be a non-empty string.');
+  const { sessionTimeout = DEFAULT_SESSION_TIMEOUT, heartbeatInterval = DEFAULT_HEARTBEAT_INTERVAL } = config;
+  if (heartbeatInterval >= sessionTimeout)
+    throw new KafkaJSNonRetriableError(
+      `Consumer heartbeatInterval (${heartbeatInterval}) must be lower than sessionTimeout (${sessionTimeout}). It is recommended to set heartbeatInterval to approximately a third of the sessionTimeout.`,
+    );
+}
+
+/**
+ * Converts the KafkaJS consumer config to the Moldau client's options. ConsumerRun commits offsets itself, so
+ * the client's auto-commit is off. The classic group protocol lets consumers of the original KafkaJS library
+ * join the same group.
+ */
+function toConsumerOptions(config: ConsumerConfig): Omit<CommonConsumerOptions, 'assignors'> {
+  return {
+    group: config.groupId,
+    protocol: 'classic',
+    autoCommit: false,
+    isolation: config.readUncommitted === true ? 'read_uncommitted' : 'read_committed',
+    sessionTimeout: config.sessionTimeout ?? DEFAULT_SESSION_TIMEOUT,
+    rebalanceTimeout: config.rebalanceTimeout ?? 60_000,
+    heartbeatInterval: config.heartbeatInterval ?? DEFAULT_HEARTBEAT_INTERVAL,
+    fetch: {
+      minBytes: config.minBytes ?? 1,
+      maxBytes: config.maxBytes ?? 10 * MIB,
+      maxBytesPerPartition: config.maxBytesPerPartition ?? MIB,
+      maxWait: config.maxWaitTimeInMs ?? DEFAULT_MAX_WAIT,
+    },
+    topicRefresh: config.metadataMaxAge ?? 300_000,
+    ...(config.rackId === undefined || config.rackId === '' ? {} : { rack: config.rackId }),
+  };
+}
+
+/**
+ * Calls `stop` for the consumer `owner`. Does not deadlock if the caller is one of that consumer's handlers.
+ *
+ * Stopping a consumer waits for its handlers, so a handler that stops its own consumer needs special
+ * treatment:
+ *
+ * - `void consumer.disconnect().then(exit)` works as in KafkaJS. The handler returns, the offsets are
+ *   committed, and then the promise resolves.
+ * - `await consumer.disconnect()` deadlocks in KafkaJS. Here the promise resolves after a grace period, and
+ *   the consumer stops once the handler has returned.
+ *
+ * The two cases differ only in whether the handler is still running after the grace period.
+ */
+function stopWithoutDeadlock(owner: object, clock: Clock, stop: () => Promise<void>): Promise<void> {
+  const stopping = runOutsideHandlers(stop);
+  return isInHandler(owner)
+    ? Promise.race([stopping, waitAtMost(clock, HANDLER_GRACE_MS, stopping)])
+    : stopping;
 }

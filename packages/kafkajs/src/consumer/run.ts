@@ -1,6 +1,7 @@
 // One run of a consumer, from `run` until `stop` or a crash. It polls batches from the @moldau/client
 // consumer, passes them to the application's handler, and retries failed messages. As in KafkaJS, an offset
 // is "resolved" once the application has processed its message.
+//
 //   poll ──> hold the partition ──> eachMessage / eachBatch ──> done ──> release
 //                                        └ threw ──> back off, retry from the failed message
 //                                                            └ retries exhausted ──> crash
@@ -13,6 +14,9 @@
 // - Before a partition is revoked, the run waits for the partition's running batch. With `autoCommit`, the
 //   run then commits the resolved offsets. Both waits end at the revocation deadline.
 // - No handler is called after `stop`.
+// - An offset whose commit fails stays uncommitted and is included in the next commit.
+// - A failed auto-commit does not interrupt processing.
+// - A start offset is recorded only for a partition that has no resolved offset.
 
 import type { Consumer as ClientConsumer, OwnedPartition, RecordSource } from '@moldau/client';
 import { waitAtMost } from '@moldau/client/cluster';
@@ -42,55 +46,6 @@ import { type FetchedBytes, toBatch } from './batch.ts';
 import { OffsetTracker, type ResolvedOffset, toStringOffsets } from './offset-tracker.ts';
 import type { PausedPartitions, TopicSelection } from './paused-partitions.ts';
 
-// AutoCommitter commits resolved offsets, one commit at a time. All calls to `commit()` that are made while a
-// commit is in flight share the next commit.
-// Invariants:
-// - An offset whose commit fails stays uncommitted and is included in the next commit.
-// - A failed auto-commit does not interrupt processing.
-
-export interface AutoCommitterDeps {
-  readonly clock: Clock;
-  readonly consumer: Pick<ClientConsumer, 'commit'>;
-  readonly tracker: OffsetTracker;
-  readonly logger: Logger;
-  readonly onCommitted: (offsets: readonly ResolvedOffset[]) => void;
-}
-
-export class AutoCommitter {
-  readonly #deps: AutoCommitterDeps;
-  #current: Promise<void> | undefined;
-  #queued: Promise<void> | undefined;
-
-  constructor(deps: AutoCommitterDeps) {
-    this.#deps = deps;
-  }
-
-  /** Resolves when the currently resolved offsets have been committed, or the commit has failed. */
-  commit(): Promise<void> {
-    if (this.#current === undefined) return (this.#current = this.#run());
-    this.#queued ??= this.#current.then(() => {
-      this.#queued = undefined;
-      return (this.#current = this.#run());
-    });
-    return this.#queued;
-  }
-
-  async #run(): Promise<void> {
-    const { clock, consumer, tracker, logger, onCommitted } = this.#deps;
-    const offsets = tracker.uncommitted();
-    try {
-      if (offsets.length === 0) return;
-      await consumer.commit(offsets);
-      tracker.markCommitted(offsets, clock.monotonic());
-      onCommitted(offsets);
-    } catch (error) {
-      logger.warn(`Failed to commit offsets: ${(error as Error).message}`);
-    } finally {
-      if (this.#queued === undefined) this.#current = undefined;
-    }
-  }
-}
-
 export type BytesConsumer = ClientConsumer<FetchedBytes['records'][number]>;
 
 export interface ConsumerRunDeps {
@@ -114,75 +69,7 @@ export interface ConsumerRunDeps {
   onCrash(error: Error): void;
 }
 
-// StartOffsetCommitter commits the start offsets of partitions that have no committed offset. A start offset
-// is the position at which this member begins to read. Without this commit, the partition's next owner would
-// by default start at the latest offset. That owner would skip the records that this member failed to
-// process, and the records that arrived while no member was running.
-// Invariant: a start offset is recorded only for a partition that has no resolved offset.
-
 const POSITION_POLL_INTERVAL_MS = 50;
-
-const partitionKey = ({ topic, partition }: TopicPartition): string => `${topic}:${partition}`;
-
-export class StartOffsetCommitter {
-  readonly #consumer: BytesConsumer;
-  readonly #tracker: OffsetTracker;
-  readonly #commit: () => Promise<void>;
-  readonly #clock: Clock;
-  /** The first fetched offset of each partition. */
-  readonly #firstOffsets = new Map<string, number>();
-
-  constructor(consumer: BytesConsumer, tracker: OffsetTracker, commit: () => Promise<void>, clock: Clock) {
-    this.#clock = clock;
-    this.#consumer = consumer;
-    this.#tracker = tracker;
-    this.#commit = commit;
-  }
-
-  onFetched(topicPartition: TopicPartition, offset: number): void {
-    const key = partitionKey(topicPartition);
-    if (!this.#firstOffsets.has(key)) this.#firstOffsets.set(key, offset);
-  }
-
-  /** Discards the first fetched offsets of these partitions. Called after a revocation or a seek. */
-  remove(partitions: readonly TopicPartition[]): void {
-    for (const topicPartition of partitions) this.#firstOffsets.delete(partitionKey(topicPartition));
-  }
-
-  /**
-   * Commits the start offset of each partition that has no committed offset, as soon as its position is
-   * known.
-   * @throws KafkaError if the committed offsets cannot be fetched
-   */
-  async commitStartOffsets(partitions: readonly TopicPartition[], signal: AbortSignal): Promise<void> {
-    const committed = await this.#consumer.committed(partitions, { signal });
-    const committedKeys = new Set(committed.map(partitionKey));
-    let pending = partitions.filter((topicPartition) => !committedKeys.has(partitionKey(topicPartition)));
-    while (pending.length > 0 && !signal.aborted) {
-      const found = pending.filter((topicPartition) => this.#tryResolve(topicPartition));
-      if (found.length > 0) await this.#commit();
-      pending = pending.filter((topicPartition) => !found.includes(topicPartition));
-      if (pending.length > 0) await sleep(this.#clock, POSITION_POLL_INTERVAL_MS);
-    }
-  }
-
-  /**
-   * Records the partition's start offset in the tracker, unless the partition is no longer assigned or
-   * already has a resolved offset. Returns false if a start offset is needed but not known yet.
-   */
-  #tryResolve(topicPartition: TopicPartition): boolean {
-    const key = partitionKey(topicPartition);
-    if (
-      !this.#consumer.assignment.some((assigned) => partitionKey(assigned) === key) ||
-      this.#tracker.has(topicPartition)
-    )
-      return true;
-    const start = this.#firstOffsets.get(key) ?? this.#consumer.position(topicPartition);
-    if (start === undefined) return false;
-    this.#tracker.resolve(topicPartition, start, 0);
-    return true;
-  }
-}
 
 const MAX_BATCH_RECORDS = 5_000;
 
@@ -563,6 +450,121 @@ export class ConsumerRun implements BatchTaskHost {
     if (!this.running) return;
     this.#stopping.abort();
     this.#deps.onCrash(error as Error);
+  }
+}
+
+export interface AutoCommitterDeps {
+  readonly clock: Clock;
+  readonly consumer: Pick<ClientConsumer, 'commit'>;
+  readonly tracker: OffsetTracker;
+  readonly logger: Logger;
+  readonly onCommitted: (offsets: readonly ResolvedOffset[]) => void;
+}
+
+/**
+ * Commits resolved offsets, one commit at a time. All calls to `commit()` that are made while a commit is in
+ * flight share the next commit.
+ */
+export class AutoCommitter {
+  readonly #deps: AutoCommitterDeps;
+  #current: Promise<void> | undefined;
+  #queued: Promise<void> | undefined;
+
+  constructor(deps: AutoCommitterDeps) {
+    this.#deps = deps;
+  }
+
+  /** Resolves when the currently resolved offsets have been committed, or the commit has failed. */
+  commit(): Promise<void> {
+    if (this.#current === undefined) return (this.#current = this.#run());
+    this.#queued ??= this.#current.then(() => {
+      this.#queued = undefined;
+      return (this.#current = this.#run());
+    });
+    return this.#queued;
+  }
+
+  async #run(): Promise<void> {
+    const { clock, consumer, tracker, logger, onCommitted } = this.#deps;
+    const offsets = tracker.uncommitted();
+    try {
+      if (offsets.length === 0) return;
+      await consumer.commit(offsets);
+      tracker.markCommitted(offsets, clock.monotonic());
+      onCommitted(offsets);
+    } catch (error) {
+      logger.warn(`Failed to commit offsets: ${(error as Error).message}`);
+    } finally {
+      if (this.#queued === undefined) this.#current = undefined;
+    }
+  }
+}
+
+const partitionKey = ({ topic, partition }: TopicPartition): string => `${topic}:${partition}`;
+
+/**
+ * Commits the start offsets of partitions that have no committed offset. A start offset is the position at
+ * which this member begins to read. Without this commit, the partition's next owner would by default start at
+ * the latest offset. That owner would skip the records that this member failed to process, and the records
+ * that arrived while no member was running.
+ */
+export class StartOffsetCommitter {
+  readonly #consumer: BytesConsumer;
+  readonly #tracker: OffsetTracker;
+  readonly #commit: () => Promise<void>;
+  readonly #clock: Clock;
+  /** The first fetched offset of each partition. */
+  readonly #firstOffsets = new Map<string, number>();
+
+  constructor(consumer: BytesConsumer, tracker: OffsetTracker, commit: () => Promise<void>, clock: Clock) {
+    this.#clock = clock;
+    this.#consumer = consumer;
+    this.#tracker = tracker;
+    this.#commit = commit;
+  }
+
+  onFetched(topicPartition: TopicPartition, offset: number): void {
+    const key = partitionKey(topicPartition);
+    if (!this.#firstOffsets.has(key)) this.#firstOffsets.set(key, offset);
+  }
+
+  /** Discards the first fetched offsets of these partitions. Called after a revocation or a seek. */
+  remove(partitions: readonly TopicPartition[]): void {
+    for (const topicPartition of partitions) this.#firstOffsets.delete(partitionKey(topicPartition));
+  }
+
+  /**
+   * Commits the start offset of each partition that has no committed offset, as soon as its position is
+   * known.
+   * @throws KafkaError if the committed offsets cannot be fetched
+   */
+  async commitStartOffsets(partitions: readonly TopicPartition[], signal: AbortSignal): Promise<void> {
+    const committed = await this.#consumer.committed(partitions, { signal });
+    const committedKeys = new Set(committed.map(partitionKey));
+    let pending = partitions.filter((topicPartition) => !committedKeys.has(partitionKey(topicPartition)));
+    while (pending.length > 0 && !signal.aborted) {
+      const found = pending.filter((topicPartition) => this.#tryResolve(topicPartition));
+      if (found.length > 0) await this.#commit();
+      pending = pending.filter((topicPartition) => !found.includes(topicPartition));
+      if (pending.length > 0) await sleep(this.#clock, POSITION_POLL_INTERVAL_MS);
+    }
+  }
+
+  /**
+   * Records the partition's start offset in the tracker, unless the partition is no longer assigned or
+   * already has a resolved offset. Returns false if a start offset is needed but not known yet.
+   */
+  #tryResolve(topicPartition: TopicPartition): boolean {
+    const key = partitionKey(topicPartition);
+    if (
+      !this.#consumer.assignment.some((assigned) => partitionKey(assigned) === key) ||
+      this.#tracker.has(topicPartition)
+    )
+      return true;
+    const start = this.#firstOffsets.get(key) ?? this.#consumer.position(topicPartition);
+    if (start === undefined) return false;
+    this.#tracker.resolve(topicPartition, start, 0);
+    return true;
   }
 }
 

@@ -8,33 +8,9 @@
 import { murmur2 } from '@moldau/client';
 import type { Message } from '../message.ts';
 
-// `legacyHash` is the key hash of KafkaJS 1, a faulty MurmurHash2. Existing topics were partitioned with it,
-// so both differences from the Java client's hash must be preserved:
-// - Products are computed as doubles, so a product above 2^53 loses its low bits.
-// - A final word of fewer than four bytes is mixed in twice: zero-padded, and again as the tail.
-
 const SEED = 0x9747b28c;
 const MULTIPLIER = 0x5bd1e995;
 const SHIFT = 24;
-
-export function legacyHash(key: Uint8Array): number {
-  const { length } = key;
-  const byte = (at: number): number => (at < length ? key[at]! : 0);
-  let hash = SEED ^ length;
-  for (let at = 0; at < length; at += 4) {
-    const word = byte(at) + (byte(at + 1) << 8) + (byte(at + 2) << 16) + (byte(at + 3) << 24);
-    const product = word * MULTIPLIER;
-    const mixed = (product ^ (product >>> SHIFT)) * MULTIPLIER;
-    hash = (hash * MULTIPLIER) ^ mixed;
-  }
-  const tailLength = length % 4;
-  const tailStart = length - tailLength;
-  if (tailLength === 3) hash ^= byte(tailStart + 2) << 16;
-  if (tailLength >= 2) hash ^= byte(tailStart + 1) << 8;
-  if (tailLength >= 1) hash = (hash ^ byte(tailStart)) * MULTIPLIER;
-  hash = (hash ^ (hash >>> 13)) * MULTIPLIER;
-  return hash ^ (hash >>> 15);
-}
 
 export type PartitionMetadata = {
   partitionErrorCode: number;
@@ -54,6 +30,44 @@ export interface PartitionerArgs {
 export type ICustomPartitioner = () => (args: PartitionerArgs) => number;
 export type DefaultPartitioner = ICustomPartitioner;
 export type LegacyPartitioner = ICustomPartitioner;
+
+const defaultPartitioner: DefaultPartitioner = createKeyPartitioner(murmur2);
+
+export const Partitioners: {
+  DefaultPartitioner: DefaultPartitioner;
+  LegacyPartitioner: LegacyPartitioner;
+  /** @deprecated The same as DefaultPartitioner. */
+  JavaCompatiblePartitioner: DefaultPartitioner;
+} = {
+  DefaultPartitioner: defaultPartitioner,
+  LegacyPartitioner: createKeyPartitioner(legacyHash),
+  JavaCompatiblePartitioner: defaultPartitioner,
+};
+
+/**
+ * The key hash of KafkaJS 1, a faulty MurmurHash2. Existing topics were partitioned with it, so both
+ * differences from the Java client's hash must be preserved:
+ * - Products are computed as doubles, so a product above 2^53 loses its low bits.
+ * - A final word of fewer than four bytes is mixed in twice: zero-padded, and again as the tail.
+ */
+export function legacyHash(key: Uint8Array): number {
+  const { length } = key;
+  const byte = (at: number): number => (at < length ? key[at]! : 0);
+  let hash = SEED ^ length;
+  for (let at = 0; at < length; at += 4) {
+    const word = byte(at) + (byte(at + 1) << 8) + (byte(at + 2) << 16) + (byte(at + 3) << 24);
+    const product = word * MULTIPLIER;
+    const mixed = (product ^ (product >>> SHIFT)) * MULTIPLIER;
+    hash = (hash * MULTIPLIER) ^ mixed;
+  }
+  const tailLength = length % 4;
+  const tailStart = length - tailLength;
+  if (tailLength === 3) hash ^= byte(tailStart + 2) << 16;
+  if (tailLength >= 2) hash ^= byte(tailStart + 1) << 8;
+  if (tailLength >= 1) hash = (hash ^ byte(tailStart)) * MULTIPLIER;
+  hash = (hash ^ (hash >>> 13)) * MULTIPLIER;
+  return hash ^ (hash >>> 15);
+}
 
 function createKeyPartitioner(hash: (key: Uint8Array) => number): ICustomPartitioner {
   return () => {
@@ -76,16 +90,3 @@ function createKeyPartitioner(hash: (key: Uint8Array) => number): ICustomPartiti
     };
   };
 }
-
-const defaultPartitioner: DefaultPartitioner = createKeyPartitioner(murmur2);
-
-export const Partitioners: {
-  DefaultPartitioner: DefaultPartitioner;
-  LegacyPartitioner: LegacyPartitioner;
-  /** @deprecated The same as DefaultPartitioner. */
-  JavaCompatiblePartitioner: DefaultPartitioner;
-} = {
-  DefaultPartitioner: defaultPartitioner,
-  LegacyPartitioner: createKeyPartitioner(legacyHash),
-  JavaCompatiblePartitioner: defaultPartitioner,
-};

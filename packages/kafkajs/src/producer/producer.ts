@@ -2,9 +2,21 @@
 // producer has fixed acks and compression, but KafkaJS sets both per send. This adapter therefore keeps one
 // client producer per combination. All of these producers share the same connections.
 //
+// A KafkaJS transaction stays open between calls. A transaction of the client lasts for one callback, so the
+// adapter passes a callback that waits until the application calls `commit` or `abort`.
+//
+//   transaction() ──> callback runs ──> open ──commit──> callback returns ──> committed
+//                                         └────abort───> callback throws ──> aborted
+//
+// The whole transaction uses one codec. If its first operation is a send that requests a different codec, the
+// adapter ends the still-empty transaction. It then begins another on a new client producer with the same
+// transactional id.
+//
 // Invariants:
 // - Sends with the same acks and compression are stored in call order.
 // - `disconnect` waits for pending sends, up to a timeout.
+// - `commit` resolves only after the transaction is committed, and `abort` only after it is aborted.
+// - After the transaction has ended, every method except `isActive` rejects.
 
 import {
   KafkaError,
@@ -39,19 +51,43 @@ import {
   validateMessages,
 } from './send-messages.ts';
 
-// Implements a KafkaJS transaction, which stays open between calls. A transaction of the client lasts for one
-// callback, so the adapter passes a callback that waits until the application calls `commit` or `abort`.
-//
-//   transaction() ──> callback runs ──> open ──commit──> callback returns ──> committed
-//                                         └────abort───> callback throws ──> aborted
-//
-// A client producer has fixed compression, but KafkaJS sets it per send. The whole transaction uses one
-// codec. If the transaction's first operation is a send that requests a different codec, the adapter ends the
-// still-empty transaction. It then begins another on a new client producer with the same transactional id.
-//
-// Invariants:
-// - `commit` resolves only after the transaction is committed, and `abort` only after it is aborted.
-// - After the transaction has ended, every method except `isActive` rejects.
+const EVENTS: ProducerEvents = {
+  CONNECT: 'producer.connect',
+  DISCONNECT: 'producer.disconnect',
+  REQUEST: 'producer.network.request',
+  REQUEST_TIMEOUT: 'producer.network.request_timeout',
+  REQUEST_QUEUE_SIZE: 'producer.network.request_queue_size',
+};
+
+/**
+ * The producer's size limits, in bytes. They are high because KafkaJS has no client-side size limit and
+ * leaves the check to the broker.
+ */
+const MAX_REQUEST_SIZE = 32 * 1024 * 1024;
+const BUFFER_MEMORY = 64 * 1024 * 1024;
+const MAX_IN_FLIGHT_IDEMPOTENT = 5;
+/**
+ * How long `disconnect` waits for sends that are still fetching metadata. The client then has 8 s to flush,
+ * so the total fits within a container's usual shutdown grace period.
+ */
+const PENDING_SENDS_TIMEOUT_MS = 1_000;
+
+export function createProducer(config: KafkaConfig, options: ProducerConfig, logger: Logger): Producer {
+  const producer = new KafkaJSProducer(config, options, logger);
+  return {
+    connect: () => producer.connect(),
+    disconnect: () => producer.disconnect(),
+    isIdempotent: () => producer.idempotent,
+    events: EVENTS,
+    on: (name: string, listener: (event: never) => unknown) =>
+      producer.instrumentation.on(name, listener as never),
+    send: async ({ topic, messages, ...sendOptions }) =>
+      producer.sendBatch({ ...sendOptions, topicMessages: [{ topic, messages }] }),
+    sendBatch: (batch) => producer.sendBatch(batch),
+    transaction: () => producer.transaction(),
+    logger: () => logger,
+  };
+}
 
 /** Thrown inside the client's transaction callback to abort the transaction. */
 class AbortRequested extends Error {
@@ -180,44 +216,6 @@ function toKafkaJSTransaction(
       }
     },
     isActive: () => active,
-  };
-}
-
-const EVENTS: ProducerEvents = {
-  CONNECT: 'producer.connect',
-  DISCONNECT: 'producer.disconnect',
-  REQUEST: 'producer.network.request',
-  REQUEST_TIMEOUT: 'producer.network.request_timeout',
-  REQUEST_QUEUE_SIZE: 'producer.network.request_queue_size',
-};
-
-/**
- * The producer's size limits, in bytes. They are high because KafkaJS has no client-side size limit and
- * leaves the check to the broker.
- */
-const MAX_REQUEST_SIZE = 32 * 1024 * 1024;
-const BUFFER_MEMORY = 64 * 1024 * 1024;
-const MAX_IN_FLIGHT_IDEMPOTENT = 5;
-/**
- * How long `disconnect` waits for sends that are still fetching metadata. The client then has 8 s to flush,
- * so the total fits within a container's usual shutdown grace period.
- */
-const PENDING_SENDS_TIMEOUT_MS = 1_000;
-
-export function createProducer(config: KafkaConfig, options: ProducerConfig, logger: Logger): Producer {
-  const producer = new KafkaJSProducer(config, options, logger);
-  return {
-    connect: () => producer.connect(),
-    disconnect: () => producer.disconnect(),
-    isIdempotent: () => producer.idempotent,
-    events: EVENTS,
-    on: (name: string, listener: (event: never) => unknown) =>
-      producer.instrumentation.on(name, listener as never),
-    send: async ({ topic, messages, ...sendOptions }) =>
-      producer.sendBatch({ ...sendOptions, topicMessages: [{ topic, messages }] }),
-    sendBatch: (batch) => producer.sendBatch(batch),
-    transaction: () => producer.transaction(),
-    logger: () => logger,
   };
 }
 

@@ -24,6 +24,41 @@ interface SentRange {
 }
 
 const CODECS = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const;
+
+export interface SendOptions {
+  readonly partitioner: (args: PartitionerArgs) => number;
+  readonly allowAutoTopicCreation: boolean;
+  /** Timeout for fetching topic metadata, in ms. */
+  readonly timeout: number;
+}
+
+/** @throws KafkaError, or any error from the partitioner */
+export async function sendMessages(
+  client: Client,
+  sender: BatchSender,
+  topics: readonly TopicMessages[],
+  options: SendOptions,
+): Promise<RecordMetadata[]> {
+  const topicSends = topics
+    .filter(({ messages }) => messages.length > 0)
+    .map(async (entry) => {
+      const info = await fetchTopicInfo(client, entry.topic, options);
+      const records = toRecords(
+        entry,
+        toPartitionMetadata(info),
+        options.partitioner,
+        client.cluster.clock.now(),
+      );
+      const result = await sender.sendMany(entry.topic, records);
+      const ranges = (result as { readonly partitions?: readonly SentRange[] } | undefined)?.partitions ?? [];
+      return ranges.map((range) => toRecordMetadata(entry.topic, range));
+    });
+  const settled = await Promise.allSettled(topicSends);
+  const failed = settled.find(({ status }) => status === 'rejected');
+  if (failed !== undefined) throw (failed as PromiseRejectedResult).reason;
+  return settled.flatMap((entry) => (entry.status === 'fulfilled' ? entry.value : []));
+}
+
 export type CodecName = (typeof CODECS)[number];
 
 /** @throws KafkaJSNonRetriableError if the compression type is unknown */
@@ -72,40 +107,6 @@ export function validateMessages(batch: ProducerBatch): TopicMessages[] {
     });
   }
   return [...merged.values()];
-}
-
-export interface SendOptions {
-  readonly partitioner: (args: PartitionerArgs) => number;
-  readonly allowAutoTopicCreation: boolean;
-  /** Timeout for fetching topic metadata, in ms. */
-  readonly timeout: number;
-}
-
-/** @throws KafkaError, or any error from the partitioner */
-export async function sendMessages(
-  client: Client,
-  sender: BatchSender,
-  topics: readonly TopicMessages[],
-  options: SendOptions,
-): Promise<RecordMetadata[]> {
-  const topicSends = topics
-    .filter(({ messages }) => messages.length > 0)
-    .map(async (entry) => {
-      const info = await fetchTopicInfo(client, entry.topic, options);
-      const records = toRecords(
-        entry,
-        toPartitionMetadata(info),
-        options.partitioner,
-        client.cluster.clock.now(),
-      );
-      const result = await sender.sendMany(entry.topic, records);
-      const ranges = (result as { readonly partitions?: readonly SentRange[] } | undefined)?.partitions ?? [];
-      return ranges.map((range) => toRecordMetadata(entry.topic, range));
-    });
-  const settled = await Promise.allSettled(topicSends);
-  const failed = settled.find(({ status }) => status === 'rejected');
-  if (failed !== undefined) throw (failed as PromiseRejectedResult).reason;
-  return settled.flatMap((entry) => (entry.status === 'fulfilled' ? entry.value : []));
 }
 
 function toRecordMetadata(topicName: string, { partition, firstOffset }: SentRange): RecordMetadata {

@@ -20,42 +20,10 @@ import {
   resourceTypeId,
 } from './describe-configs.ts';
 
-// ListConfigResources (KIP-1142, Kafka 4.1). Kafka 3.7 introduced it as ListClientMetricsResources (KIP-714).
-
+/**
+ * ListConfigResources (KIP-1142, Kafka 4.1). Kafka 3.7 introduced it as ListClientMetricsResources (KIP-714).
+ */
 const listConfigResourcesApi = { request: listConfigResourcesRequest, response: listConfigResourcesResponse };
-
-async function listConfigResources(
-  context: AdminContext,
-  options: CallOptions & { readonly types?: readonly ConfigResourceType[] } = {},
-): Promise<readonly ConfigResource[]> {
-  const types = [...new Set(options.types)];
-  // Version 0 lists only client metrics subscriptions.
-  const minVersion = types.length === 1 && types[0] === 'client-metrics' ? 0 : 1;
-  return executeOne(
-    context,
-    'listing config resources',
-    'any',
-    async (target, requestOptions) => {
-      const { message } = await context.request(
-        target,
-        listConfigResourcesApi,
-        (version) =>
-          newListConfigResourcesRequest({
-            resourceTypes: version === 0 ? [] : types.map(resourceTypeId),
-          }),
-        { ...requestOptions, minVersion },
-      );
-      if (message.errorCode !== 0) return { errorCode: message.errorCode };
-      return {
-        value: message.configResources.flatMap(({ resourceName, resourceType }) => {
-          const type = resourceTypeFromId(resourceType);
-          return type === undefined ? [] : [{ type, name: resourceName }];
-        }),
-      };
-    },
-    options,
-  );
-}
 
 export interface ConfigsAdmin {
   /**
@@ -91,4 +59,37 @@ export function configsAdmin(context: AdminContext): ConfigsAdmin {
     alter: alterConfigs(context),
     listResources: (options) => listConfigResources(context, options),
   };
+}
+
+async function listConfigResources(
+  context: AdminContext,
+  options: CallOptions & { readonly types?: readonly ConfigResourceType[] } = {},
+): Promise<readonly ConfigResource[]> {
+  const types = [...new Set(options.types)];
+  // Version 0 lists only client metrics subscriptions.
+  const minVersion = types.length === 1 && types[0] === 'client-metrics' ? 0 : 1;
+  return executeOne(
+    context,
+    'listing config resources',
+    'any',
+    async (target, requestOptions) => {
+      const { message } = await context.request(
+        target,
+        listConfigResourcesApi,
+        (version) =>
+          newListConfigResourcesRequest({
+            resourceTypes: version === 0 ? [] : types.map(resourceTypeId),
+          }),
+        { ...requestOptions, minVersion },
+      );
+      if (message.errorCode !== 0) return { errorCode: message.errorCode };
+      return {
+        value: message.configResources.flatMap(({ resourceName, resourceType }) => {
+          const type = resourceTypeFromId(resourceType);
+          return type === undefined ? [] : [{ type, name: resourceName }];
+        }),
+      };
+    },
+    options,
+  );
 }

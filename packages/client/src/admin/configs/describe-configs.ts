@@ -40,45 +40,6 @@ export const RESOURCE_TYPES: readonly ConfigResourceType[] = Object.keys(
   RESOURCE_TYPE_IDS,
 ) as ConfigResourceType[];
 
-/** @throws KafkaError INVALID_ARGUMENT */
-export function resourceTypeId(type: ConfigResourceType): number {
-  const typeId: number | undefined = RESOURCE_TYPE_IDS[type];
-  if (typeId === undefined) {
-    throw clientError(
-      'INVALID_ARGUMENT',
-      `\`type\` must be one of ${RESOURCE_TYPES.join(', ')}, not ${JSON.stringify(type)}`,
-    );
-  }
-  return typeId;
-}
-
-export function resourceTypeFromId(typeId: number): ConfigResourceType | undefined {
-  return RESOURCE_TYPES.find((type) => RESOURCE_TYPE_IDS[type] === typeId);
-}
-
-/**
- * Returns the broker to send a request about this resource to. The configs and loggers of a specific broker
- * must be requested from that broker. Any broker can serve the other resources.
- *
- * @throws KafkaError INVALID_ARGUMENT
- */
-export function resourceTarget({ type, name }: ConfigResource): Target {
-  if (type !== 'broker' && type !== 'broker-logger') return 'any';
-  if (type === 'broker' && name === '') return 'any';
-  const id = Number(name);
-  if (!Number.isSafeInteger(id) || id < 0 || name === '') {
-    throw clientError(
-      'INVALID_ARGUMENT',
-      `the name of a ${type} resource must be a broker ID, not ${JSON.stringify(name)}`,
-    );
-  }
-  return id;
-}
-
-export function formatResource({ type, name }: ConfigResource): string {
-  return `${type} ${name}`;
-}
-
 /** Where a config value comes from, for example a topic override or the broker's static config. */
 type ConfigSource = (typeof SOURCES)[number];
 /** The config sources, indexed by their protocol value. */
@@ -194,6 +155,45 @@ export function describeConfigs(
       options,
     ),
   );
+}
+
+/** @throws KafkaError INVALID_ARGUMENT */
+export function resourceTypeId(type: ConfigResourceType): number {
+  const typeId: number | undefined = RESOURCE_TYPE_IDS[type];
+  if (typeId === undefined) {
+    throw clientError(
+      'INVALID_ARGUMENT',
+      `\`type\` must be one of ${RESOURCE_TYPES.join(', ')}, not ${JSON.stringify(type)}`,
+    );
+  }
+  return typeId;
+}
+
+export function resourceTypeFromId(typeId: number): ConfigResourceType | undefined {
+  return RESOURCE_TYPES.find((type) => RESOURCE_TYPE_IDS[type] === typeId);
+}
+
+/**
+ * Returns the broker to send a request about this resource to. The configs and loggers of a specific broker
+ * must be requested from that broker. Any broker can serve the other resources.
+ *
+ * @throws KafkaError INVALID_ARGUMENT
+ */
+export function resourceTarget({ type, name }: ConfigResource): Target {
+  if (type !== 'broker' && type !== 'broker-logger') return 'any';
+  if (type === 'broker' && name === '') return 'any';
+  const id = Number(name);
+  if (!Number.isSafeInteger(id) || id < 0 || name === '') {
+    throw clientError(
+      'INVALID_ARGUMENT',
+      `the name of a ${type} resource must be a broker ID, not ${JSON.stringify(name)}`,
+    );
+  }
+  return id;
+}
+
+export function formatResource({ type, name }: ConfigResource): string {
+  return `${type} ${name}`;
 }
 
 function toConfigEntry(config: DescribeConfigsResourceResult): ConfigEntry {

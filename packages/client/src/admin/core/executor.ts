@@ -5,6 +5,9 @@
 //     ^                                                                               |
 //     +------------- back off, refresh metadata <------ retriable error --------------+
 //
+// An item is routed to a partition leader, a group coordinator or a transaction coordinator. A call goes to
+// all brokers for data that each broker reports only for itself: groups, transactions and log directories.
+//
 // Invariants:
 // - Every item ends with exactly one outcome.
 // - Nothing is retried after the timeout of the call.
@@ -275,8 +278,6 @@ function stripRequestDump(message: string | null): string | null {
   return message?.replace(/^Request Request\(.*\) (?=needs |is not )/, 'The request ') ?? null;
 }
 
-// The following functions route items to partition leaders, group coordinators and transaction coordinators.
-
 const KEY_TYPE: Readonly<Record<CoordinatorType, number>> = { group: 0, transaction: 1, share: 2 };
 
 /** The first FindCoordinator version that accepts multiple keys (KIP-699, Kafka 3.0). */
@@ -376,9 +377,6 @@ export function routeToCoordinators<Item>(
 }
 
 const findCoordinatorApi = { request: findCoordinatorRequest, response: findCoordinatorResponse };
-
-// The following functions fan out to all brokers. They are used for data that each broker reports only for
-// itself: groups, transactions and log directories.
 
 /** Fetches the IDs of the current brokers. */
 export async function fetchBrokerIds(

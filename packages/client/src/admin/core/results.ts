@@ -15,28 +15,6 @@ export type ItemResult<Item, Value> =
   | { readonly item: Item; readonly value: Value; readonly error?: undefined }
   | { readonly item: Item; readonly value?: undefined; readonly error: KafkaError };
 
-/**
- * Thrown by `Results.orThrow()` when several items have failed. `errors` holds the error of each failed item.
- * `code` is the code that all these errors share, or SEVERAL_ERRORS if their codes differ.
- */
-export class ItemErrors extends KafkaError {
-  override readonly name = 'ItemErrors';
-  readonly errors: readonly KafkaError[];
-
-  constructor(errors: readonly KafkaError[]) {
-    const [first] = errors;
-    const messages = [...new Set(errors.map(({ message }) => message))];
-    const sameCode = first !== undefined && errors.every((error) => error.code === first.code);
-    super(sameCode ? first.code : 'SEVERAL_ERRORS', {
-      message: `${errors.length} items failed: ${messages.slice(0, 3).join('; ')}${messages.length > 3 ? '; …' : ''}`,
-      ...(sameCode && first.errorCode !== undefined ? { errorCode: first.errorCode } : {}),
-      retriable: errors.every((error) => error.retriable),
-      cause: new AggregateError(errors),
-    });
-    this.errors = errors;
-  }
-}
-
 /** A value or an error for each item of a call, in input order. */
 export class Results<Item, Value> implements Iterable<ItemResult<Item, Value>> {
   readonly #results: readonly ItemResult<Item, Value>[];
@@ -115,6 +93,28 @@ export class Results<Item, Value> implements Iterable<ItemResult<Item, Value>> {
           : { item: result.item, error: result.error },
       ),
     );
+  }
+}
+
+/**
+ * Thrown by `Results.orThrow()` when several items have failed. `errors` holds the error of each failed item.
+ * `code` is the code that all these errors share, or SEVERAL_ERRORS if their codes differ.
+ */
+export class ItemErrors extends KafkaError {
+  override readonly name = 'ItemErrors';
+  readonly errors: readonly KafkaError[];
+
+  constructor(errors: readonly KafkaError[]) {
+    const [first] = errors;
+    const messages = [...new Set(errors.map(({ message }) => message))];
+    const sameCode = first !== undefined && errors.every((error) => error.code === first.code);
+    super(sameCode ? first.code : 'SEVERAL_ERRORS', {
+      message: `${errors.length} items failed: ${messages.slice(0, 3).join('; ')}${messages.length > 3 ? '; …' : ''}`,
+      ...(sameCode && first.errorCode !== undefined ? { errorCode: first.errorCode } : {}),
+      retriable: errors.every((error) => error.retriable),
+      cause: new AggregateError(errors),
+    });
+    this.errors = errors;
   }
 }
 

@@ -289,8 +289,7 @@ export async function alterOffsets(
   return results.mapItems(({ topic, partition }) => ({ topic, partition }));
 }
 
-// OffsetDelete (KIP-496, Kafka 2.4).
-
+/** OffsetDelete (KIP-496, Kafka 2.4). */
 const offsetDeleteApi = { request: offsetDeleteRequest, response: offsetDeleteResponse };
 
 export function deleteOffsets(

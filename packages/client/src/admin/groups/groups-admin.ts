@@ -46,6 +46,101 @@ import { seekGroup, type SeekOptions, type SeekStep, type SeekTarget } from './s
 
 const deleteGroupsApi = { request: deleteGroupsRequest, response: deleteGroupsResponse };
 
+/** Identifies a member by its group instance ID or its member ID. */
+type MemberRef = { readonly instanceId: string } | { readonly memberId: string };
+
+const BATCHED_LEAVE_MIN_VERSION = 3;
+
+/** The committed offsets of a group in a serializable form. Restore them with `seek(group, { offsets })`. */
+interface ExportedOffsets {
+  readonly group: string;
+  readonly offsets: readonly CommittedOffset[];
+}
+
+export interface GroupsAdmin {
+  /** Lists the groups on all coordinators. */
+  list(options?: ListGroupsOptions): Promise<readonly ListedGroup[]>;
+  /**
+   * Describes the state, members and assignments of groups of any type.
+   *
+   * Per-group errors: GROUP_ID_NOT_FOUND, GROUP_AUTHORIZATION_FAILED, INVALID_GROUP_ID.
+   */
+  readonly describe: OneOrMany<string, GroupDescription, DescribeGroupsOptions>;
+  /**
+   * Deletes empty groups and their committed offsets.
+   *
+   * Per-group errors: NON_EMPTY_GROUP, GROUP_ID_NOT_FOUND, GROUP_AUTHORIZATION_FAILED, and from Kafka 4.4
+   * GROUP_DELETION_FAILED, whose message gives the cause.
+   */
+  readonly delete: OneOrMany<string, void, CallOptions>;
+  /**
+   * Returns the committed offsets of groups. Partitions without a committed offset are omitted. For an
+   * unknown group, the list is empty.
+   *
+   * Per-group errors: GROUP_AUTHORIZATION_FAILED, GROUP_ID_NOT_FOUND (the group is not a consumer group),
+   * UNSTABLE_OFFSET_COMMIT (with `requireStable`, a transactional commit is still pending when the call times
+   * out).
+   */
+  readonly committed: OneOrMany<string, readonly CommittedOffset[], CommittedOffsetsOptions>;
+  /**
+   * Returns the consumer lag of each partition. An unknown group fails with GROUP_ID_NOT_FOUND. Other errors
+   * are the same as for `committed`.
+   */
+  readonly lag: OneOrMany<string, GroupLag, LagOptions>;
+  /**
+   * Resets the offsets of an empty group and returns the change for each partition. With `dryRun`, nothing is
+   * committed.
+   */
+  seek(group: string, target: SeekTarget, options?: SeekOptions): Promise<readonly SeekStep[]>;
+  /**
+   * Sets the committed offsets of an empty group.
+   *
+   * Per-partition errors: UNKNOWN_MEMBER_ID or REBALANCE_IN_PROGRESS (the group has members),
+   * UNKNOWN_TOPIC_OR_PARTITION, OFFSET_METADATA_TOO_LARGE, GROUP_AUTHORIZATION_FAILED.
+   */
+  alterOffsets(
+    group: string,
+    offsets: readonly OffsetToSet[],
+    options?: CallOptions,
+  ): Promise<Results<TopicPartition, void>>;
+  /**
+   * Deletes a group's committed offsets for the given partitions (KIP-496). The group must not be subscribed
+   * to the topics of these partitions.
+   *
+   * Per-partition errors: GROUP_SUBSCRIBED_TO_TOPIC, UNKNOWN_TOPIC_OR_PARTITION, GROUP_ID_NOT_FOUND,
+   * GROUP_AUTHORIZATION_FAILED.
+   */
+  deleteOffsets(
+    group: string,
+    partitions: readonly TopicPartition[],
+    options?: CallOptions,
+  ): Promise<Results<TopicPartition, void>>;
+  /** Removes members from a group (KIP-345). Members that are still running will rejoin. */
+  removeMembers(
+    group: string,
+    members: 'all' | readonly MemberRef[],
+    options?: CallOptions & { readonly reason?: string },
+  ): Promise<Results<MemberRef, void>>;
+  /** Exports the committed offsets in the form that `seek` accepts. */
+  export(group: string, options?: CommittedOffsetsOptions): Promise<ExportedOffsets>;
+}
+
+export function groupsAdmin(context: AdminContext): GroupsAdmin {
+  const committed = committedOffsets(context);
+  return {
+    list: (options) => listGroups(context, options),
+    describe: describeGroups(context),
+    delete: deleteGroups(context),
+    committed,
+    lag: groupLag(context),
+    seek: (group, target, options) => seekGroup(context, group, target, options),
+    alterOffsets: (group, offsets, options) => alterOffsets(context, group, offsets, options),
+    deleteOffsets: (group, partitions, options) => deleteOffsets(context, group, partitions, options),
+    removeMembers: (group, members, options) => removeMembers(context, group, members, options),
+    export: async (group, options) => ({ group, offsets: await committed(group, options) }),
+  };
+}
+
 function deleteGroups(context: AdminContext): OneOrMany<string, void, CallOptions> {
   return oneOrMany((groups, options = {}) =>
     executeBatch<string, void>(
@@ -74,11 +169,7 @@ function deleteGroups(context: AdminContext): OneOrMany<string, void, CallOption
   );
 }
 
-/** Identifies a member by its group instance ID or its member ID. */
-type MemberRef = { readonly instanceId: string } | { readonly memberId: string };
-
 const leaveGroupApi = { request: leaveGroupRequest, response: leaveGroupResponse };
-const BATCHED_LEAVE_MIN_VERSION = 3;
 
 /**
  * Removes members with LeaveGroup. From Kafka 2.4 (KIP-345), one request can remove several members,
@@ -184,94 +275,4 @@ async function listMembers(
   return members.map(({ instanceId, memberId }) =>
     instanceId === undefined ? { memberId } : { instanceId },
   );
-}
-
-/** The committed offsets of a group in a serializable form. Restore them with `seek(group, { offsets })`. */
-interface ExportedOffsets {
-  readonly group: string;
-  readonly offsets: readonly CommittedOffset[];
-}
-
-export interface GroupsAdmin {
-  /** Lists the groups on all coordinators. */
-  list(options?: ListGroupsOptions): Promise<readonly ListedGroup[]>;
-  /**
-   * Describes the state, members and assignments of groups of any type.
-   *
-   * Per-group errors: GROUP_ID_NOT_FOUND, GROUP_AUTHORIZATION_FAILED, INVALID_GROUP_ID.
-   */
-  readonly describe: OneOrMany<string, GroupDescription, DescribeGroupsOptions>;
-  /**
-   * Deletes empty groups and their committed offsets.
-   *
-   * Per-group errors: NON_EMPTY_GROUP, GROUP_ID_NOT_FOUND, GROUP_AUTHORIZATION_FAILED, and from Kafka 4.4
-   * GROUP_DELETION_FAILED, whose message gives the cause.
-   */
-  readonly delete: OneOrMany<string, void, CallOptions>;
-  /**
-   * Returns the committed offsets of groups. Partitions without a committed offset are omitted. For an
-   * unknown group, the list is empty.
-   *
-   * Per-group errors: GROUP_AUTHORIZATION_FAILED, GROUP_ID_NOT_FOUND (the group is not a consumer group),
-   * UNSTABLE_OFFSET_COMMIT (with `requireStable`, a transactional commit is still pending when the call times
-   * out).
-   */
-  readonly committed: OneOrMany<string, readonly CommittedOffset[], CommittedOffsetsOptions>;
-  /**
-   * Returns the consumer lag of each partition. An unknown group fails with GROUP_ID_NOT_FOUND. Other errors
-   * are the same as for `committed`.
-   */
-  readonly lag: OneOrMany<string, GroupLag, LagOptions>;
-  /**
-   * Resets the offsets of an empty group and returns the change for each partition. With `dryRun`, nothing is
-   * committed.
-   */
-  seek(group: string, target: SeekTarget, options?: SeekOptions): Promise<readonly SeekStep[]>;
-  /**
-   * Sets the committed offsets of an empty group.
-   *
-   * Per-partition errors: UNKNOWN_MEMBER_ID or REBALANCE_IN_PROGRESS (the group has members),
-   * UNKNOWN_TOPIC_OR_PARTITION, OFFSET_METADATA_TOO_LARGE, GROUP_AUTHORIZATION_FAILED.
-   */
-  alterOffsets(
-    group: string,
-    offsets: readonly OffsetToSet[],
-    options?: CallOptions,
-  ): Promise<Results<TopicPartition, void>>;
-  /**
-   * Deletes a group's committed offsets for the given partitions (KIP-496). The group must not be subscribed
-   * to the topics of these partitions.
-   *
-   * Per-partition errors: GROUP_SUBSCRIBED_TO_TOPIC, UNKNOWN_TOPIC_OR_PARTITION, GROUP_ID_NOT_FOUND,
-   * GROUP_AUTHORIZATION_FAILED.
-   */
-  deleteOffsets(
-    group: string,
-    partitions: readonly TopicPartition[],
-    options?: CallOptions,
-  ): Promise<Results<TopicPartition, void>>;
-  /** Removes members from a group (KIP-345). Members that are still running will rejoin. */
-  removeMembers(
-    group: string,
-    members: 'all' | readonly MemberRef[],
-    options?: CallOptions & { readonly reason?: string },
-  ): Promise<Results<MemberRef, void>>;
-  /** Exports the committed offsets in the form that `seek` accepts. */
-  export(group: string, options?: CommittedOffsetsOptions): Promise<ExportedOffsets>;
-}
-
-export function groupsAdmin(context: AdminContext): GroupsAdmin {
-  const committed = committedOffsets(context);
-  return {
-    list: (options) => listGroups(context, options),
-    describe: describeGroups(context),
-    delete: deleteGroups(context),
-    committed,
-    lag: groupLag(context),
-    seek: (group, target, options) => seekGroup(context, group, target, options),
-    alterOffsets: (group, offsets, options) => alterOffsets(context, group, offsets, options),
-    deleteOffsets: (group, partitions, options) => deleteOffsets(context, group, partitions, options),
-    removeMembers: (group, members, options) => removeMembers(context, group, members, options),
-    export: async (group, options) => ({ group, offsets: await committed(group, options) }),
-  };
 }

@@ -41,24 +41,6 @@ export interface AuthorizerPolicy {
   readonly isHidden?: boolean;
 }
 
-/**
- * Reads the policy from the first broker's configs.
- *
- * @throws KafkaError CLUSTER_AUTHORIZATION_FAILED without DESCRIBE_CONFIGS on the cluster
- */
-export async function fetchAuthorizerPolicy(admin: Admin, options: CallOptions): Promise<AuthorizerPolicy> {
-  const { brokers } = await admin.cluster.describe(options);
-  const config = await admin.configs.describe({ type: 'broker', name: String(brokers[0]?.id ?? 0) }, options);
-  const superUsers = config.get('super.users');
-  const allowEveryone = config.get('allow.everyone.if.no.acl.found');
-  const principals = (superUsers?.value ?? '').split(';').map((each) => each.trim());
-  return {
-    superUsers: new Set(principals.filter((each) => each !== '')),
-    allowEveryoneIfNoAclFound: allowEveryone?.value?.toLowerCase() === 'true',
-    isHidden: [superUsers, allowEveryone].some((entry) => entry?.sensitive === true),
-  };
-}
-
 export interface AccessDecision {
   readonly operation: AclOperation;
   readonly allowed: boolean;
@@ -95,6 +77,24 @@ export class AclEvaluator {
       };
     });
   }
+}
+
+/**
+ * Reads the policy from the first broker's configs.
+ *
+ * @throws KafkaError CLUSTER_AUTHORIZATION_FAILED without DESCRIBE_CONFIGS on the cluster
+ */
+export async function fetchAuthorizerPolicy(admin: Admin, options: CallOptions): Promise<AuthorizerPolicy> {
+  const { brokers } = await admin.cluster.describe(options);
+  const config = await admin.configs.describe({ type: 'broker', name: String(brokers[0]?.id ?? 0) }, options);
+  const superUsers = config.get('super.users');
+  const allowEveryone = config.get('allow.everyone.if.no.acl.found');
+  const principals = (superUsers?.value ?? '').split(';').map((each) => each.trim());
+  return {
+    superUsers: new Set(principals.filter((each) => each !== '')),
+    allowEveryoneIfNoAclFound: allowEveryone?.value?.toLowerCase() === 'true',
+    isHidden: [superUsers, allowEveryone].some((entry) => entry?.sensitive === true),
+  };
 }
 
 /** Looks up a protocol code by its name. For example, `alter-configs` maps to the code of ALTER_CONFIGS. */

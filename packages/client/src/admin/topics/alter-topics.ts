@@ -91,8 +91,7 @@ export function addPartitions(
   });
 }
 
-// DeleteTopics, by name or by topic ID (KIP-516).
-
+/** DeleteTopics, by name or by topic ID (KIP-516). */
 const deleteTopicsApi = { request: deleteTopicsRequest, response: deleteTopicsResponse };
 /** The first DeleteTopics version that accepts topic IDs (Kafka 2.8). */
 const DELETE_BY_ID_MIN_VERSION = 6;
@@ -160,8 +159,6 @@ export function deleteTopics(context: AdminContext): OneOrMany<TopicRef, void, C
   });
 }
 
-// DeleteRecords (KIP-107) deletes the records before an offset. It is sent to each partition leader.
-
 export interface RecordsToDelete {
   readonly topic: TopicName;
   readonly partition: number;
@@ -171,6 +168,7 @@ export interface RecordsToDelete {
 
 /** The offset value that selects the high watermark. */
 const HIGH_WATERMARK = -1;
+/** DeleteRecords (KIP-107) deletes the records before an offset. It is sent to each partition leader. */
 const deleteRecordsApi = { request: deleteRecordsRequest, response: deleteRecordsResponse };
 
 /**

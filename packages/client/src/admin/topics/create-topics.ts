@@ -1,4 +1,7 @@
 // Creates topics, either from a partition count and replication factor or from a manual replica assignment.
+//
+// From Kafka 2.4 (KIP-464), brokers apply their default partition count and replication factor. For older
+// brokers, the client reads the configs that hold these defaults, and fills in the values.
 
 import { ErrorCode, isZeroUuid, uuidToString } from '@moldau/protocol';
 import {
@@ -18,59 +21,8 @@ import type { CallOptions } from '../core/call-options.ts';
 import { executeBatch, type Outcome } from '../core/executor.ts';
 import { oneOrMany, type OneOrMany } from '../core/results.ts';
 
-// The broker configs that hold the default partition count and replication factor. From Kafka 2.4 (KIP-464),
-// brokers apply these defaults. For older brokers, the client reads the configs and fills in the values.
-
 const NUM_PARTITIONS_CONFIG = 'num.partitions';
 const REPLICATION_FACTOR_CONFIG = 'default.replication.factor';
-
-function usesDefaults(topic: CreatableTopic): boolean {
-  return topic.assignments.length === 0 && (topic.numPartitions < 0 || topic.replicationFactor < 0);
-}
-
-/**
- * Fills in missing partition counts and replication factors from the controller's configs.
- *
- * @throws KafkaError UNSUPPORTED_BY_BROKER if those configs cannot be read
- */
-async function withBrokerDefaults(
-  context: AdminContext,
-  topics: readonly CreatableTopic[],
-  { timeout, signal }: RequestOptions,
-): Promise<readonly CreatableTopic[]> {
-  const controller = { type: 'broker', name: String(context.cluster.image.controller) } as const;
-  const described = await describeConfigs(context)(controller, {
-    names: [NUM_PARTITIONS_CONFIG, REPLICATION_FACTOR_CONFIG],
-    signal,
-    ...(timeout === undefined ? {} : { timeout }),
-  }).catch((error: unknown) => {
-    throw error instanceof KafkaError && !error.retriable ? defaultsUnavailableError(error) : error;
-  });
-  const readCount = (name: string): number => {
-    const value = Number(described.get(name)?.value);
-    if (!Number.isInteger(value) || value < 1) throw defaultsUnavailableError();
-    return value;
-  };
-  return topics.map((topic) =>
-    usesDefaults(topic)
-      ? {
-          ...topic,
-          numPartitions: topic.numPartitions < 0 ? readCount(NUM_PARTITIONS_CONFIG) : topic.numPartitions,
-          replicationFactor:
-            topic.replicationFactor < 0 ? readCount(REPLICATION_FACTOR_CONFIG) : topic.replicationFactor,
-        }
-      : topic,
-  );
-}
-
-function defaultsUnavailableError(cause?: KafkaError): KafkaError {
-  return clientError(
-    'UNSUPPORTED_BY_BROKER',
-    'brokers before Kafka 2.4 do not apply defaults to new topics, and the configs of this broker ' +
-      'cannot be read',
-    { cause, hint: 'Specify `partitions` and `replicationFactor` for the topic.' },
-  );
-}
 
 export interface NewTopic {
   readonly topic: TopicName;
@@ -232,4 +184,52 @@ function requestedPartitions({ assignments, numPartitions }: CreatableTopic): nu
 
 function requestedReplicationFactor({ assignments, replicationFactor }: CreatableTopic): number {
   return assignments[0]?.brokerIds.length ?? replicationFactor;
+}
+
+function usesDefaults(topic: CreatableTopic): boolean {
+  return topic.assignments.length === 0 && (topic.numPartitions < 0 || topic.replicationFactor < 0);
+}
+
+/**
+ * Fills in missing partition counts and replication factors from the controller's configs.
+ *
+ * @throws KafkaError UNSUPPORTED_BY_BROKER if those configs cannot be read
+ */
+async function withBrokerDefaults(
+  context: AdminContext,
+  topics: readonly CreatableTopic[],
+  { timeout, signal }: RequestOptions,
+): Promise<readonly CreatableTopic[]> {
+  const controller = { type: 'broker', name: String(context.cluster.image.controller) } as const;
+  const described = await describeConfigs(context)(controller, {
+    names: [NUM_PARTITIONS_CONFIG, REPLICATION_FACTOR_CONFIG],
+    signal,
+    ...(timeout === undefined ? {} : { timeout }),
+  }).catch((error: unknown) => {
+    throw error instanceof KafkaError && !error.retriable ? defaultsUnavailableError(error) : error;
+  });
+  const readCount = (name: string): number => {
+    const value = Number(described.get(name)?.value);
+    if (!Number.isInteger(value) || value < 1) throw defaultsUnavailableError();
+    return value;
+  };
+  return topics.map((topic) =>
+    usesDefaults(topic)
+      ? {
+          ...topic,
+          numPartitions: topic.numPartitions < 0 ? readCount(NUM_PARTITIONS_CONFIG) : topic.numPartitions,
+          replicationFactor:
+            topic.replicationFactor < 0 ? readCount(REPLICATION_FACTOR_CONFIG) : topic.replicationFactor,
+        }
+      : topic,
+  );
+}
+
+function defaultsUnavailableError(cause?: KafkaError): KafkaError {
+  return clientError(
+    'UNSUPPORTED_BY_BROKER',
+    'brokers before Kafka 2.4 do not apply defaults to new topics, and the configs of this broker ' +
+      'cannot be read',
+    { cause, hint: 'Specify `partitions` and `replicationFactor` for the topic.' },
+  );
 }

@@ -26,47 +26,6 @@ import { SaltedPasswordCache, scram } from './scram.ts';
 const SEPARATOR = '\u0001';
 
 /**
- * SASL/OAUTHBEARER (RFC 7628, KIP-255), with Kafka's extensions (KIP-342). ^A stands for SEPARATOR.
- *
- *   client: n,,^Aauth=Bearer TOKEN^Akey=value^A^A
- *   broker: an empty message on success, or JSON with a `status` on failure
- *   client: (only after a failure) ^A
- *   broker: (only after a failure) an error response
- *
- * @throws KafkaError INVALID_ARGUMENT if the token or an extension contains invalid characters
- */
-function oauthBearer({ value, extensions = {} }: OauthToken): SaslExchange {
-  if (typeof value !== 'string' || !/^[-._~+/A-Za-z0-9]+=*$/.test(value)) {
-    throw clientError('INVALID_ARGUMENT', 'the OAUTHBEARER token callback returned an invalid token', {
-      hint: '`token()` must return `{ value }` with only the token, without the `Bearer` prefix.',
-    });
-  }
-  let message = `n,,${SEPARATOR}auth=Bearer ${value}${SEPARATOR}`;
-  for (const [key, text] of Object.entries(extensions)) {
-    if (!/^[A-Za-z]+$/.test(key) || key === 'auth' || !/^[\x20-\x7e\t\r\n]*$/.test(text)) {
-      throw clientError('INVALID_ARGUMENT', `invalid OAUTHBEARER extension \`${key}\``, {
-        hint: 'Keys must consist of letters and must not be `auth`. Values must be printable ASCII.',
-      });
-    }
-    message += `${key}=${text}${SEPARATOR}`;
-  }
-  const first = Buffer.from(message + SEPARATOR);
-  return {
-    first: () => first,
-    next: (challenge) => Promise.resolve(challenge.length === 0 ? undefined : Buffer.from(SEPARATOR)),
-  };
-}
-
-// SASL/PLAIN (RFC 4616). It sends the password in clear text, so use it only over TLS or a trusted network.
-
-function plain(username: string, password: string): SaslExchange {
-  return {
-    first: () => Buffer.from(`\0${username}\0${password}`),
-    next: () => Promise.resolve(undefined),
-  };
-}
-
-/**
  * The maximum number of messages that the client sends in one SASL exchange. No known mechanism needs more.
  */
 const MAX_MESSAGES = 5;
@@ -339,4 +298,46 @@ function checkOptions(options: SaslOptions): void {
       '`sasl.username` must be a non-empty string, and `sasl.password` must be a string',
     );
   }
+}
+
+/**
+ * SASL/OAUTHBEARER (RFC 7628, KIP-255), with Kafka's extensions (KIP-342). ^A stands for SEPARATOR.
+ *
+ *   client: n,,^Aauth=Bearer TOKEN^Akey=value^A^A
+ *   broker: an empty message on success, or JSON with a `status` on failure
+ *   client: (only after a failure) ^A
+ *   broker: (only after a failure) an error response
+ *
+ * @throws KafkaError INVALID_ARGUMENT if the token or an extension contains invalid characters
+ */
+function oauthBearer({ value, extensions = {} }: OauthToken): SaslExchange {
+  if (typeof value !== 'string' || !/^[-._~+/A-Za-z0-9]+=*$/.test(value)) {
+    throw clientError('INVALID_ARGUMENT', 'the OAUTHBEARER token callback returned an invalid token', {
+      hint: '`token()` must return `{ value }` with only the token, without the `Bearer` prefix.',
+    });
+  }
+  let message = `n,,${SEPARATOR}auth=Bearer ${value}${SEPARATOR}`;
+  for (const [key, text] of Object.entries(extensions)) {
+    if (!/^[A-Za-z]+$/.test(key) || key === 'auth' || !/^[\x20-\x7e\t\r\n]*$/.test(text)) {
+      throw clientError('INVALID_ARGUMENT', `invalid OAUTHBEARER extension \`${key}\``, {
+        hint: 'Keys must consist of letters and must not be `auth`. Values must be printable ASCII.',
+      });
+    }
+    message += `${key}=${text}${SEPARATOR}`;
+  }
+  const first = Buffer.from(message + SEPARATOR);
+  return {
+    first: () => first,
+    next: (challenge) => Promise.resolve(challenge.length === 0 ? undefined : Buffer.from(SEPARATOR)),
+  };
+}
+
+/**
+ * SASL/PLAIN (RFC 4616). It sends the password in clear text, so use it only over TLS or a trusted network.
+ */
+function plain(username: string, password: string): SaslExchange {
+  return {
+    first: () => Buffer.from(`\0${username}\0${password}`),
+    next: () => Promise.resolve(undefined),
+  };
 }

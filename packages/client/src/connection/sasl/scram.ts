@@ -24,6 +24,39 @@ export interface ServerFirst {
   readonly iterations: number;
 }
 
+export type ScramHash = 'sha256' | 'sha512';
+
+/** The lowest iteration count that the client accepts. RFC 7677 and Kafka require this minimum. */
+const MIN_ITERATIONS = 4_096;
+/**
+ * The highest iteration count that the client accepts. PBKDF2 takes about one second at this count. Kafka
+ * allows at most 16,384.
+ */
+const MAX_ITERATIONS = 1_000_000;
+const NONCE_BYTES = 24;
+/** The channel binding value: `n,,` in base64, which means no channel binding. */
+const NO_CHANNEL_BINDING = 'biws';
+
+export interface ScramOptions {
+  readonly username: string;
+  readonly password: string;
+  readonly delegationToken?: boolean | undefined;
+}
+
+/**
+ * Starts a SCRAM exchange.
+ * @param passwords the cache of salted passwords. Its keys omit the password, so each password needs its own
+ *   cache.
+ */
+export function scram(
+  hash: ScramHash,
+  { username, password, delegationToken }: ScramOptions,
+  random: Random,
+  passwords: SaltedPasswordCache = new SaltedPasswordCache(),
+): SaslExchange {
+  return scramWithNonce(hash, { username, password, delegationToken }, createNonce(random), passwords);
+}
+
 /**
  * Parses the server-first message. Extra attributes are ignored.
  *
@@ -78,25 +111,6 @@ function malformed(reason: string): KafkaError {
 /** Loads `node:crypto` lazily, because it uses 3 MB of memory and most clients do not need it. */
 const crypto = (): typeof Crypto => process.getBuiltinModule('node:crypto');
 
-export type ScramHash = 'sha256' | 'sha512';
-
-/** The lowest iteration count that the client accepts. RFC 7677 and Kafka require this minimum. */
-const MIN_ITERATIONS = 4_096;
-/**
- * The highest iteration count that the client accepts. PBKDF2 takes about one second at this count. Kafka
- * allows at most 16,384.
- */
-const MAX_ITERATIONS = 1_000_000;
-const NONCE_BYTES = 24;
-/** The channel binding value: `n,,` in base64, which means no channel binding. */
-const NO_CHANNEL_BINDING = 'biws';
-
-export interface ScramOptions {
-  readonly username: string;
-  readonly password: string;
-  readonly delegationToken?: boolean | undefined;
-}
-
 /** Caches salted passwords, so that PBKDF2 does not run again for every connection. */
 export class SaltedPasswordCache {
   readonly #known = new Map<string, Promise<Buffer>>();
@@ -113,20 +127,6 @@ export class SaltedPasswordCache {
     }
     return salted;
   }
-}
-
-/**
- * Starts a SCRAM exchange.
- * @param passwords the cache of salted passwords. Its keys omit the password, so each password needs its own
- *   cache.
- */
-export function scram(
-  hash: ScramHash,
-  { username, password, delegationToken }: ScramOptions,
-  random: Random,
-  passwords: SaltedPasswordCache = new SaltedPasswordCache(),
-): SaslExchange {
-  return scramWithNonce(hash, { username, password, delegationToken }, createNonce(random), passwords);
 }
 
 /** Like `scram()`, but the caller supplies the client nonce. Tests use this to check the RFC test vectors. */

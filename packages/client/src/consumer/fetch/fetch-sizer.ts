@@ -26,28 +26,9 @@ export interface FetchResponseSize {
   readonly records: number;
 }
 
-/** Measures a Fetch response from its batch headers, without decoding records. */
-export function measureFetchResponse(message: FetchResponse): FetchResponseSize {
-  let bytes = 0;
-  let records = 0;
-  for (const { partitions } of message.responses) {
-    for (const part of partitions) {
-      const batches = concatRecords(part.records);
-      bytes += batches.length;
-      records += countRecords(batches);
-    }
-  }
-  return { bytes, records };
-}
-
 /** Target number of records per response. */
 export const RECORDS_PER_RESPONSE = 16_384;
 export const MIN_RESPONSE_BYTES = 1024 * 1024;
-
-/** Returns the response size limit for a per-partition allowance, in bytes. */
-export function responseLimitFor(allowance: number): number {
-  return Math.max(MIN_RESPONSE_BYTES, 2 * allowance);
-}
 
 export class FetchSizer {
   readonly #max: number;
@@ -69,4 +50,23 @@ export class FetchSizer {
     const target = Math.ceil((bytes / records) * RECORDS_PER_RESPONSE);
     this.#bytes = Math.min(this.#max, Math.max(MIN_RESPONSE_BYTES, target));
   }
+}
+
+/** Measures a Fetch response from its batch headers, without decoding records. */
+export function measureFetchResponse(message: FetchResponse): FetchResponseSize {
+  let bytes = 0;
+  let records = 0;
+  for (const { partitions } of message.responses) {
+    for (const part of partitions) {
+      const batches = concatRecords(part.records);
+      bytes += batches.length;
+      records += countRecords(batches);
+    }
+  }
+  return { bytes, records };
+}
+
+/** Returns the response size limit for a per-partition allowance, in bytes. */
+export function responseLimitFor(allowance: number): number {
+  return Math.max(MIN_RESPONSE_BYTES, 2 * allowance);
 }

@@ -44,9 +44,10 @@ export class FetchedRecord<Name extends string = string, K = unknown, V = unknow
   }
 }
 
-// Decoded headers are cached only if the record has at most this many, because a decoded header can take
-// about a hundred times as much memory as its encoded form.
-
+/**
+ * Decoded headers are cached only if the record has at most this many, because a decoded header can take
+ * about a hundred times as much memory as its encoded form.
+ */
 const MAX_CACHED_HEADERS = 128;
 
 type Pair = readonly [name: string, value: Uint8Array | null];

@@ -38,62 +38,6 @@ import { BatchOpener } from './batch-opener.ts';
 import type { ByteBudget, ResponseBuffer } from './byte-budget.ts';
 import { FetchedRecord, LazyHeaders, NO_HEADERS } from './fetched-record.ts';
 
-export interface AbortedTransaction {
-  readonly producerId: number;
-  readonly firstOffset: number;
-}
-
-/**
- * Filters out batches of aborted transactions for `read_committed`. A fetch response lists the aborted
- * transactions in its range. A producer's batches are skipped from the transaction's first offset up to its
- * abort marker. For example, if producer P has an aborted transaction with first offset 4:
- *
- *   offset     1     4     6     7     9              11
- *   producer   P     P     Q     P     P (marker)     P
- *   kept       yes   no    yes   no    no             yes
- *
- * The caller must pass batches, including markers, in offset order. Committed and non-transactional batches
- * are never skipped.
- */
-export class AbortedTransactions {
-  /** The aborted transactions, sorted by first offset. */
-  readonly #sorted: AbortedTransaction[];
-  #next = 0;
-  readonly #open = new Set<number>();
-
-  constructor(aborted: readonly AbortedTransaction[]) {
-    this.#sorted = aborted.toSorted((a, b) => a.firstOffset - b.firstOffset);
-  }
-
-  /**
-   * Returns whether this transactional batch was aborted. It also advances the filter to `lastOffset`, so
-   * calls must be in offset order.
-   */
-  isAborted(producerId: number, lastOffset: number): boolean {
-    this.#openUpTo(lastOffset);
-    return this.#open.has(producerId);
-  }
-
-  /**
-   * Processes a control batch. `cursor` must be positioned before its record.
-   *
-   * @throws RecordError
-   */
-  onControlBatch(producerId: number, lastOffset: number, cursor: RecordCursor): void {
-    this.#openUpTo(lastOffset);
-    if (!this.#open.has(producerId) || !cursor.next()) return;
-    if (readEndTransactionMarker(cursor.key, cursor.value)?.type === 'abort') this.#open.delete(producerId);
-  }
-
-  #openUpTo(lastOffset: number): void {
-    for (; this.#next < this.#sorted.length; this.#next++) {
-      const transaction = this.#sorted[this.#next]!;
-      if (transaction.firstOffset > lastOffset) return;
-      this.#open.add(transaction.producerId);
-    }
-  }
-}
-
 /**
  * One read() stops after decoding this many record bytes, because deserialized records can take twenty times
  * as much memory as their encoded form.
@@ -484,5 +428,61 @@ export class PartitionBuffer {
       hint: "Seek past the batch to skip it. If the error persists, the broker's log is corrupt.",
       cause: error,
     });
+  }
+}
+
+export interface AbortedTransaction {
+  readonly producerId: number;
+  readonly firstOffset: number;
+}
+
+/**
+ * Filters out batches of aborted transactions for `read_committed`. A fetch response lists the aborted
+ * transactions in its range. A producer's batches are skipped from the transaction's first offset up to its
+ * abort marker. For example, if producer P has an aborted transaction with first offset 4:
+ *
+ *   offset     1     4     6     7     9              11
+ *   producer   P     P     Q     P     P (marker)     P
+ *   kept       yes   no    yes   no    no             yes
+ *
+ * The caller must pass batches, including markers, in offset order. Committed and non-transactional batches
+ * are never skipped.
+ */
+export class AbortedTransactions {
+  /** The aborted transactions, sorted by first offset. */
+  readonly #sorted: AbortedTransaction[];
+  #next = 0;
+  readonly #open = new Set<number>();
+
+  constructor(aborted: readonly AbortedTransaction[]) {
+    this.#sorted = aborted.toSorted((a, b) => a.firstOffset - b.firstOffset);
+  }
+
+  /**
+   * Returns whether this transactional batch was aborted. It also advances the filter to `lastOffset`, so
+   * calls must be in offset order.
+   */
+  isAborted(producerId: number, lastOffset: number): boolean {
+    this.#openUpTo(lastOffset);
+    return this.#open.has(producerId);
+  }
+
+  /**
+   * Processes a control batch. `cursor` must be positioned before its record.
+   *
+   * @throws RecordError
+   */
+  onControlBatch(producerId: number, lastOffset: number, cursor: RecordCursor): void {
+    this.#openUpTo(lastOffset);
+    if (!this.#open.has(producerId) || !cursor.next()) return;
+    if (readEndTransactionMarker(cursor.key, cursor.value)?.type === 'abort') this.#open.delete(producerId);
+  }
+
+  #openUpTo(lastOffset: number): void {
+    for (; this.#next < this.#sorted.length; this.#next++) {
+      const transaction = this.#sorted[this.#next]!;
+      if (transaction.firstOffset > lastOffset) return;
+      this.#open.add(transaction.producerId);
+    }
   }
 }

@@ -1,6 +1,16 @@
 // Implements `Membership`. Chooses the group protocol at startup and delegates to that protocol's member.
 // With `auto`, falls back to the classic protocol if the brokers reject KIP-848.
 //
+// `protocol: 'auto'` resolves as follows:
+//
+//   brokers lack ConsumerGroupHeartbeat, or group.version < 1   classic
+//   the group has classic members                               classic
+//   otherwise                                                   consumer
+//
+// When a KIP-848 member joins a classic group, the brokers convert the group
+// (group.consumer.migration.policy). The conversion overrides the other clients' assignors, so it happens
+// only with an explicit `protocol: 'consumer'`.
+//
 // Invariants:
 // - The handler is not called after `leave()`.
 // - A commit is sent only for partitions that the member has owned continuously since the commit began.
@@ -35,40 +45,6 @@ import {
 import { asKafkaError, groupError, isCoordinatorMoved, isRetriableGroupError } from './group-requests.ts';
 import type { Member } from './member.ts';
 import { GroupOffsets } from './offset-store.ts';
-
-// Resolves `protocol: 'auto'` for a group.
-//
-//   brokers lack ConsumerGroupHeartbeat, or group.version < 1   classic
-//   the group has classic members                               classic
-//   otherwise                                                   consumer
-//
-// When a KIP-848 member joins a classic group, the brokers convert the group
-// (group.consumer.migration.policy). The conversion overrides the other clients' assignors, so it happens
-// only with an explicit `protocol: 'consumer'`.
-
-/**
- * Returns the protocol to use for the group.
- *
- * @throws KafkaError if a request fails. The error can be retriable.
- */
-async function chooseProtocol(cluster: Cluster, groupId: string): Promise<'classic' | 'consumer'> {
-  const coordinator = { coordinator: 'group', key: groupId } as const;
-  const version = await cluster.version(coordinator, CONSUMER_GROUP_HEARTBEAT, { connectionKey: 'group' });
-  if (version === undefined || cluster.feature('group.version') < 1) return 'classic';
-  const { message } = await cluster.request(
-    coordinator,
-    { request: describeGroupsRequest, response: describeGroupsResponse },
-    newDescribeGroupsRequest({ groups: [groupId] }),
-    { connectionKey: 'group' },
-  );
-  const group = message.groups[0];
-  if (group === undefined) return 'consumer';
-  if (isCoordinatorMoved(group.errorCode)) cluster.invalidateCoordinator('group', groupId);
-  if (isRetriableGroupError(group.errorCode)) throw groupError(group.errorCode, groupId, { retriable: true });
-  // If DescribeGroups does not find the group, the group is new or uses KIP-848. Other errors are ignored
-  // here, because they surface when the member joins.
-  return group.errorCode === ErrorCode.NONE && group.members.length > 0 ? 'classic' : 'consumer';
-}
 
 export { createOffsetStore } from './offset-store.ts';
 
@@ -286,4 +262,28 @@ class GroupMembership implements Membership {
       message: `cannot commit ${topic}-${partition}: this member no longer owns the partition`,
     });
   }
+}
+
+/**
+ * Returns the protocol to use for the group.
+ *
+ * @throws KafkaError if a request fails. The error can be retriable.
+ */
+async function chooseProtocol(cluster: Cluster, groupId: string): Promise<'classic' | 'consumer'> {
+  const coordinator = { coordinator: 'group', key: groupId } as const;
+  const version = await cluster.version(coordinator, CONSUMER_GROUP_HEARTBEAT, { connectionKey: 'group' });
+  if (version === undefined || cluster.feature('group.version') < 1) return 'classic';
+  const { message } = await cluster.request(
+    coordinator,
+    { request: describeGroupsRequest, response: describeGroupsResponse },
+    newDescribeGroupsRequest({ groups: [groupId] }),
+    { connectionKey: 'group' },
+  );
+  const group = message.groups[0];
+  if (group === undefined) return 'consumer';
+  if (isCoordinatorMoved(group.errorCode)) cluster.invalidateCoordinator('group', groupId);
+  if (isRetriableGroupError(group.errorCode)) throw groupError(group.errorCode, groupId, { retriable: true });
+  // If DescribeGroups does not find the group, the group is new or uses KIP-848. Other errors are ignored
+  // here, because they surface when the member joins.
+  return group.errorCode === ErrorCode.NONE && group.members.length > 0 ? 'classic' : 'consumer';
 }

@@ -1,4 +1,5 @@
-// Sends requests to a group's coordinator, for all group protocols.
+// Sends requests to a group's coordinator, for all group protocols. Classifies the coordinator's error codes
+// and attaches hints to them.
 
 import { backoff } from '@moldau/primitives';
 import { ErrorCode, isRetriable } from '@moldau/protocol';
@@ -7,8 +8,6 @@ import { acquireConnectionKey } from '../../cluster/connection-keys.ts';
 import { cancellableSleep } from '../../cluster/wait.ts';
 import { brokerError, clientError, KafkaError } from '../../errors/kafka-error.ts';
 import type { GroupOptions } from '../membership.ts';
-
-// Classifies group coordinator error codes and attaches hints to them.
 
 /** Whether the coordinator must be looked up again. */
 export const isCoordinatorMoved = (code: number): boolean =>

@@ -1,5 +1,13 @@
 // Code shared by the classic and KIP-848 group members: the `Member` interface, the state machine runner and
 // state reporting.
+//
+//   dispatch(input) ──> machine.handle(input, now) ──> effects, in order ──> perform
+//        ^                      │ due
+//        └──────── timer <──────┘
+//
+// Invariants:
+// - All effects of one input are performed before the next input is handled, even if they dispatch new
+//   inputs.
 
 import type { Clock, Timer } from '@moldau/runtime';
 import type { GroupMetadata, MembershipHandler, MembershipState } from '../membership.ts';
@@ -48,20 +56,13 @@ export function applyOwnershipEffect(
   }
 }
 
-// Drives a member's state machine: feeds it inputs and the time, performs its effects and runs its timer.
-//   dispatch(input) ──> machine.handle(input, now) ──> effects, in order ──> perform
-//        ^                      │ due
-//        └──────── timer <──────┘
-//
-// Invariants: all effects of one input are performed before the next input is handled, even if they dispatch
-// new inputs.
-
 export interface MemberMachine<Input, Effect> {
   /** Monotonic time of the next tick in ms, or Infinity if none is scheduled. */
   readonly due: number;
   handle(input: Input | { readonly type: 'tick' }, now: number): readonly Effect[];
 }
 
+/** Drives a member's state machine: feeds it inputs and the time, performs its effects and runs its timer. */
 export class MemberRunner<Input, Effect> {
   readonly #clock: Clock;
   readonly #machine: MemberMachine<Input, Effect>;
@@ -110,8 +111,7 @@ export class MemberRunner<Input, Effect> {
   }
 }
 
-// Deduplicates membership state notifications. A `stalled` state with a new reason counts as a change.
-
+/** Deduplicates membership state notifications. A `stalled` state with a new reason counts as a change. */
 export class ReportedState {
   #state: MembershipState = { state: 'joining' };
 

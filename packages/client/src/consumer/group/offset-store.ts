@@ -38,177 +38,16 @@ import type { CommittedOffsetsResult, GroupMetadata, OffsetToCommit } from '../m
 import { groupError, isCoordinatorMoved, isRetriableGroupError } from './group-requests.ts';
 import { byTopicAndPartition, partitionsByTopic } from './partition-set.ts';
 
-// Builds and parses OffsetCommit and OffsetFetch for all versions.
-
 /** The first version of OffsetCommit and OffsetFetch that identifies topics by id. */
 const TOPIC_IDS_VERSION = 10;
 const GROUP_LIST_VERSION = 8;
 const REQUIRE_STABLE_VERSION = 7;
-
-/** Topic ids by name. If an id is missing, the request must use a version that identifies topics by name. */
-export type TopicIds = ReadonlyMap<string, Uint8Array>;
-
-/** A partition that has an error in the response. */
-export interface FailedPartition extends TopicPartition {
-  readonly errorCode: number;
-}
 
 const hasAllTopicIds = (topics: Iterable<string>, ids: TopicIds): boolean =>
   [...topics].every((topic) => {
     const id = ids.get(topic);
     return id !== undefined && !isZeroUuid(id);
   });
-
-function buildOffsetCommitRequest(
-  member: GroupMetadata,
-  offsets: readonly OffsetToCommit[],
-  ids: TopicIds,
-  version: number,
-): OffsetCommitRequest {
-  const byTopic = Map.groupBy(offsets.toSorted(byTopicAndPartition), ({ topic }) => topic);
-  return newOffsetCommitRequest({
-    groupId: member.groupId,
-    generationIdOrMemberEpoch: member.generationId,
-    memberId: member.memberId,
-    groupInstanceId: version >= 7 ? member.groupInstanceId : null,
-    topics: [...byTopic].map(([topic, partitions]) =>
-      newOffsetCommitRequestTopic({
-        ...(version >= TOPIC_IDS_VERSION ? { topicId: ids.get(topic)! } : { name: topic }),
-        partitions: partitions.map(({ partition, offset, leaderEpoch, metadata }) =>
-          newOffsetCommitRequestPartition({
-            partitionIndex: partition,
-            committedOffset: offset,
-            committedLeaderEpoch: leaderEpoch,
-            committedMetadata: metadata ?? '',
-          }),
-        ),
-      }),
-    ),
-  });
-}
-
-/**
- * Returns the partitions whose commit failed.
- *
- * @throws KafkaError PROTOCOL_ERROR if the response omits a requested partition
- */
-function parseOffsetCommitResponse(
-  response: OffsetCommitResponse,
-  ids: TopicIds,
-  requested: readonly TopicPartition[],
-): FailedPartition[] {
-  const names = namesById(ids);
-  const returned = response.topics.flatMap(({ name, topicId, partitions }) =>
-    partitions.map(({ partitionIndex, errorCode }) => ({
-      topic: names.get(uuidToString(topicId)) ?? name,
-      partition: partitionIndex,
-      errorCode,
-    })),
-  );
-  checkAllReturned(requested, returned);
-  return returned.filter(({ errorCode }) => errorCode !== 0);
-}
-
-/** @param member the member whose epoch the coordinator should validate (KIP-848), if any */
-function buildOffsetFetchRequest(
-  groupId: string,
-  member: GroupMetadata | undefined,
-  partitions: readonly TopicPartition[],
-  ids: TopicIds,
-  version: number,
-): OffsetFetchRequest {
-  const topics = partitionsByTopic(partitions);
-  const requireStable = version >= REQUIRE_STABLE_VERSION;
-  if (version < GROUP_LIST_VERSION) {
-    return newOffsetFetchRequest({
-      groupId,
-      topics: topics.map(({ topic, partitions: indexes }) =>
-        newOffsetFetchRequestTopic({ name: topic, partitionIndexes: indexes }),
-      ),
-      requireStable,
-    });
-  }
-  return newOffsetFetchRequest({
-    requireStable,
-    groups: [
-      newOffsetFetchRequestGroup({
-        groupId,
-        memberId: member?.memberId ?? null,
-        memberEpoch: member?.generationId ?? -1,
-        topics: topics.map(({ topic, partitions: indexes }) =>
-          newOffsetFetchRequestTopics({
-            ...(version >= TOPIC_IDS_VERSION ? { topicId: ids.get(topic)! } : { name: topic }),
-            partitionIndexes: indexes,
-          }),
-        ),
-      }),
-    ],
-  });
-}
-
-interface FetchedOffsets {
-  /** The group-level error code. */
-  readonly errorCode: number;
-  readonly offsets: readonly OffsetToCommit[];
-  readonly failed: readonly FailedPartition[];
-}
-
-/**
- * Parses an OffsetFetch response.
- *
- * @throws KafkaError PROTOCOL_ERROR if the response omits a requested partition. Treating the omission as "no
- *   committed offset" would skip or reprocess records.
- */
-function parseOffsetFetchResponse(
-  response: OffsetFetchResponse,
-  ids: TopicIds,
-  requested: readonly TopicPartition[],
-): FetchedOffsets {
-  const names = namesById(ids);
-  const [group] = response.groups;
-  const topics =
-    group === undefined
-      ? response.topics
-      : group.topics.map(({ name, topicId, partitions }) => ({
-          name: names.get(uuidToString(topicId)) ?? name,
-          partitions,
-        }));
-  const offsets: OffsetToCommit[] = [];
-  const failed: FailedPartition[] = [];
-  const returned: TopicPartition[] = [];
-  for (const { name, partitions } of topics) {
-    for (const { partitionIndex, committedOffset, committedLeaderEpoch, metadata, errorCode } of partitions) {
-      const topicPartition = { topic: name, partition: partitionIndex };
-      returned.push(topicPartition);
-      if (errorCode !== 0) failed.push({ ...topicPartition, errorCode });
-      else if (committedOffset >= 0) {
-        offsets.push({
-          ...topicPartition,
-          offset: committedOffset,
-          leaderEpoch: committedLeaderEpoch,
-          metadata: metadata ?? '',
-        });
-      }
-    }
-  }
-  const errorCode = group?.errorCode ?? response.errorCode;
-  if (errorCode === 0) checkAllReturned(requested, returned);
-  return { errorCode, offsets, failed };
-}
-
-function checkAllReturned(requested: readonly TopicPartition[], returned: readonly TopicPartition[]): void {
-  const returnedKeys = new Set(returned.map(({ topic, partition }) => `${partition} ${topic}`));
-  for (const { topic, partition } of requested) {
-    if (returnedKeys.has(`${partition} ${topic}`)) continue;
-    throw clientError('PROTOCOL_ERROR', "the coordinator's response omits the partition", {
-      topic,
-      partition,
-    });
-  }
-}
-
-const namesById = (ids: TopicIds): ReadonlyMap<string, string> =>
-  new Map([...ids].filter(([, id]) => !isZeroUuid(id)).map(([name, id]) => [uuidToString(id), name]));
 
 /** Reads and commits a group's offsets without joining the group. Used for manually assigned partitions. */
 export interface OffsetStore {
@@ -245,20 +84,15 @@ export interface OffsetStore {
  */
 const API_TIMEOUT_MS = 60_000;
 
-/** The member on whose behalf offsets are committed and fetched. */
-export interface OffsetOwner {
-  /** The current member id and generation. */
-  readonly metadata: GroupMetadata;
-  /** Whether OffsetFetch must carry the member id and epoch (KIP-848). */
-  readonly validatesOffsetFetch: boolean;
-  /**
-   * Called when the coordinator rejects `member`. Resolves if the request should be retried with the current
-   * `metadata`.
-   *
-   * @throws KafkaError if the request must not be retried
-   */
-  onRejected(errorCode: number, member: GroupMetadata, signal: AbortSignal | undefined): Promise<void>;
-}
+/** Error codes that concern the member's id or generation. */
+const MEMBERSHIP_ERRORS: ReadonlySet<number> = new Set([
+  ErrorCode.UNKNOWN_MEMBER_ID,
+  ErrorCode.ILLEGAL_GENERATION,
+  ErrorCode.FENCED_INSTANCE_ID,
+  ErrorCode.REBALANCE_IN_PROGRESS,
+  ErrorCode.STALE_MEMBER_EPOCH,
+  ErrorCode.FENCED_MEMBER_EPOCH,
+]);
 
 /**
  * Creates an offset store for a non-member. Its commits use generation -1, and fail with UNKNOWN_MEMBER_ID
@@ -275,15 +109,28 @@ export function createOffsetStore(cluster: Cluster, groupId: string): OffsetStor
   });
 }
 
-/** Error codes that concern the member's id or generation. */
-const MEMBERSHIP_ERRORS: ReadonlySet<number> = new Set([
-  ErrorCode.UNKNOWN_MEMBER_ID,
-  ErrorCode.ILLEGAL_GENERATION,
-  ErrorCode.FENCED_INSTANCE_ID,
-  ErrorCode.REBALANCE_IN_PROGRESS,
-  ErrorCode.STALE_MEMBER_EPOCH,
-  ErrorCode.FENCED_MEMBER_EPOCH,
-]);
+/** Topic ids by name. If an id is missing, the request must use a version that identifies topics by name. */
+export type TopicIds = ReadonlyMap<string, Uint8Array>;
+
+/** A partition that has an error in the response. */
+export interface FailedPartition extends TopicPartition {
+  readonly errorCode: number;
+}
+
+/** The member on whose behalf offsets are committed and fetched. */
+export interface OffsetOwner {
+  /** The current member id and generation. */
+  readonly metadata: GroupMetadata;
+  /** Whether OffsetFetch must carry the member id and epoch (KIP-848). */
+  readonly validatesOffsetFetch: boolean;
+  /**
+   * Called when the coordinator rejects `member`. Resolves if the request should be retried with the current
+   * `metadata`.
+   *
+   * @throws KafkaError if the request must not be retried
+   */
+  onRejected(errorCode: number, member: GroupMetadata, signal: AbortSignal | undefined): Promise<void>;
+}
 
 export class GroupOffsets implements OffsetStore {
   readonly #cluster: Cluster;
@@ -512,6 +359,157 @@ const topicNames = (partitions: readonly TopicPartition[]): string[] => [
  */
 const isUnknownTopic = (code: number | undefined): boolean =>
   code === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION || code === ErrorCode.UNKNOWN_TOPIC_ID;
+
+function buildOffsetCommitRequest(
+  member: GroupMetadata,
+  offsets: readonly OffsetToCommit[],
+  ids: TopicIds,
+  version: number,
+): OffsetCommitRequest {
+  const byTopic = Map.groupBy(offsets.toSorted(byTopicAndPartition), ({ topic }) => topic);
+  return newOffsetCommitRequest({
+    groupId: member.groupId,
+    generationIdOrMemberEpoch: member.generationId,
+    memberId: member.memberId,
+    groupInstanceId: version >= 7 ? member.groupInstanceId : null,
+    topics: [...byTopic].map(([topic, partitions]) =>
+      newOffsetCommitRequestTopic({
+        ...(version >= TOPIC_IDS_VERSION ? { topicId: ids.get(topic)! } : { name: topic }),
+        partitions: partitions.map(({ partition, offset, leaderEpoch, metadata }) =>
+          newOffsetCommitRequestPartition({
+            partitionIndex: partition,
+            committedOffset: offset,
+            committedLeaderEpoch: leaderEpoch,
+            committedMetadata: metadata ?? '',
+          }),
+        ),
+      }),
+    ),
+  });
+}
+
+/**
+ * Returns the partitions whose commit failed.
+ *
+ * @throws KafkaError PROTOCOL_ERROR if the response omits a requested partition
+ */
+function parseOffsetCommitResponse(
+  response: OffsetCommitResponse,
+  ids: TopicIds,
+  requested: readonly TopicPartition[],
+): FailedPartition[] {
+  const names = namesById(ids);
+  const returned = response.topics.flatMap(({ name, topicId, partitions }) =>
+    partitions.map(({ partitionIndex, errorCode }) => ({
+      topic: names.get(uuidToString(topicId)) ?? name,
+      partition: partitionIndex,
+      errorCode,
+    })),
+  );
+  checkAllReturned(requested, returned);
+  return returned.filter(({ errorCode }) => errorCode !== 0);
+}
+
+/** @param member the member whose epoch the coordinator should validate (KIP-848), if any */
+function buildOffsetFetchRequest(
+  groupId: string,
+  member: GroupMetadata | undefined,
+  partitions: readonly TopicPartition[],
+  ids: TopicIds,
+  version: number,
+): OffsetFetchRequest {
+  const topics = partitionsByTopic(partitions);
+  const requireStable = version >= REQUIRE_STABLE_VERSION;
+  if (version < GROUP_LIST_VERSION) {
+    return newOffsetFetchRequest({
+      groupId,
+      topics: topics.map(({ topic, partitions: indexes }) =>
+        newOffsetFetchRequestTopic({ name: topic, partitionIndexes: indexes }),
+      ),
+      requireStable,
+    });
+  }
+  return newOffsetFetchRequest({
+    requireStable,
+    groups: [
+      newOffsetFetchRequestGroup({
+        groupId,
+        memberId: member?.memberId ?? null,
+        memberEpoch: member?.generationId ?? -1,
+        topics: topics.map(({ topic, partitions: indexes }) =>
+          newOffsetFetchRequestTopics({
+            ...(version >= TOPIC_IDS_VERSION ? { topicId: ids.get(topic)! } : { name: topic }),
+            partitionIndexes: indexes,
+          }),
+        ),
+      }),
+    ],
+  });
+}
+
+interface FetchedOffsets {
+  /** The group-level error code. */
+  readonly errorCode: number;
+  readonly offsets: readonly OffsetToCommit[];
+  readonly failed: readonly FailedPartition[];
+}
+
+/**
+ * Parses an OffsetFetch response.
+ *
+ * @throws KafkaError PROTOCOL_ERROR if the response omits a requested partition. Treating the omission as "no
+ *   committed offset" would skip or reprocess records.
+ */
+function parseOffsetFetchResponse(
+  response: OffsetFetchResponse,
+  ids: TopicIds,
+  requested: readonly TopicPartition[],
+): FetchedOffsets {
+  const names = namesById(ids);
+  const [group] = response.groups;
+  const topics =
+    group === undefined
+      ? response.topics
+      : group.topics.map(({ name, topicId, partitions }) => ({
+          name: names.get(uuidToString(topicId)) ?? name,
+          partitions,
+        }));
+  const offsets: OffsetToCommit[] = [];
+  const failed: FailedPartition[] = [];
+  const returned: TopicPartition[] = [];
+  for (const { name, partitions } of topics) {
+    for (const { partitionIndex, committedOffset, committedLeaderEpoch, metadata, errorCode } of partitions) {
+      const topicPartition = { topic: name, partition: partitionIndex };
+      returned.push(topicPartition);
+      if (errorCode !== 0) failed.push({ ...topicPartition, errorCode });
+      else if (committedOffset >= 0) {
+        offsets.push({
+          ...topicPartition,
+          offset: committedOffset,
+          leaderEpoch: committedLeaderEpoch,
+          metadata: metadata ?? '',
+        });
+      }
+    }
+  }
+  const errorCode = group?.errorCode ?? response.errorCode;
+  if (errorCode === 0) checkAllReturned(requested, returned);
+  return { errorCode, offsets, failed };
+}
+
+function checkAllReturned(requested: readonly TopicPartition[], returned: readonly TopicPartition[]): void {
+  const returnedKeys = new Set(returned.map(({ topic, partition }) => `${partition} ${topic}`));
+  for (const { topic, partition } of requested) {
+    if (returnedKeys.has(`${partition} ${topic}`)) continue;
+    throw clientError('PROTOCOL_ERROR', "the coordinator's response omits the partition", {
+      topic,
+      partition,
+    });
+  }
+}
+
+const namesById = (ids: TopicIds): ReadonlyMap<string, string> =>
+  new Map([...ids].filter(([, id]) => !isZeroUuid(id)).map(([name, id]) => [uuidToString(id), name]));
 
 function throwIfAborted(signal: AbortSignal | undefined, description: string): void {
   if (signal?.aborted === true) throw abortedError(signal, description);

@@ -5,7 +5,13 @@
 //   resetting ───> one ListOffsets per leader; each partition proceeds when its leader responds
 //   validating ──> one OffsetForLeaderEpoch per partition
 //
-// Invariants: a response is ignored if the partition's position changed after the request was sent.
+// Validation detects log truncation from the OffsetForLeaderEpoch response (KIP-320):
+//
+//   consumed     epoch 3 up to offset 50            position 50, epoch 3
+//   new leader   epoch 3 ends at 40, then epoch 5   offsets 40 to 49 were removed: truncated to 40
+//
+// Invariants:
+// - A response is ignored if the partition's position changed after the request was sent.
 
 import { backoff, fixedJitter, type JitterSource } from '@moldau/primitives';
 import {
@@ -28,110 +34,10 @@ import {
 import type { CommittedOffsetsResult } from '../membership.ts';
 import { type FoundOffset, listOffsetsOnce, type OffsetQuery } from './list-offsets.ts';
 
-// Sends OffsetForLeaderEpoch to detect log truncation (KIP-320).
-
-interface EpochQuery {
-  readonly topic: string;
-  readonly partition: number;
-  /** The current leader epoch according to the client's metadata. */
-  readonly leaderEpoch: number;
-  /** Leader epoch of the last record before the position. */
-  readonly offsetEpoch: number;
-}
-
-/** The end of a leader epoch. `endOffset` is -1 if the leader does not know the epoch. */
-export interface EpochEnd {
-  readonly leaderEpoch: number;
-  readonly endOffset: number;
-}
-
 /** The first OffsetForLeaderEpoch version that consumers are allowed to use. */
 const MIN_CONSUMER_VERSION = 3;
 const CONSUMER_REPLICA_ID = -1;
 const API = { request: offsetForLeaderEpochRequest, response: offsetForLeaderEpochResponse };
-
-/**
- * Returns the epoch's end offset or the partition's error. Returns undefined if the broker does not support
- * the request.
- *
- * @throws KafkaError if the request fails
- */
-async function fetchEpochEnd(
-  cluster: Cluster,
-  leader: number,
-  query: EpochQuery,
-  signal: AbortSignal,
-): Promise<EpochEnd | KafkaError | undefined> {
-  const partition = newOffsetForLeaderPartition({
-    partition: query.partition,
-    currentLeaderEpoch: query.leaderEpoch,
-    leaderEpoch: query.offsetEpoch,
-  });
-  const request = newOffsetForLeaderEpochRequest({
-    replicaId: CONSUMER_REPLICA_ID,
-    topics: [newOffsetForLeaderTopic({ topic: query.topic, partitions: [partition] })],
-  });
-  try {
-    const { message } = await cluster.request(leader, API, request, {
-      signal,
-      minVersion: MIN_CONSUMER_VERSION,
-    });
-    const response = message.topics[0]?.partitions[0];
-    if (response === undefined) return undefined;
-    if (response.errorCode !== 0) {
-      return brokerError(response.errorCode, {
-        topic: query.topic,
-        partition: query.partition,
-        broker: String(leader),
-      });
-    }
-    return { leaderEpoch: response.leaderEpoch, endOffset: response.endOffset };
-  } catch (error) {
-    if (error instanceof KafkaError && error.code === 'UNSUPPORTED_BY_BROKER') return undefined;
-    throw error;
-  }
-}
-
-/**
- * Chooses where to resume after OFFSET_OUT_OF_RANGE. Other Kafka clients always apply the reset policy, so
- * with `latest` they skip all remaining records. If the position is below the log start, this client resumes
- * at the log start instead. Each column is a reset policy (`from`):
- *
- *   position            │ earliest     latest, time     error
- *   below the log start │ log start    log start        the consumer fails
- *   above the log end   │ log start    log end          the consumer fails
- *
- * A position above the log end means that the broker lost data. `earliest` then rereads everything.
- */
-export function chooseOutOfRangeReset(
-  position: number,
-  logStart: number,
-  from: StartPoint,
-): 'earliest' | 'latest' {
-  return from === 'earliest' || position < logStart ? 'earliest' : 'latest';
-}
-
-// Detects log truncation from an OffsetForLeaderEpoch response (KIP-320).
-//
-//   consumed     epoch 3 up to offset 50            position 50, epoch 3
-//   new leader   epoch 3 ends at 40, then epoch 5   offsets 40 to 49 were removed: truncated to 40
-
-/**
- * `keep`: the position is valid. `truncated`: records from `offset` onward were removed. `unknown`: the
- * leader does not know the epoch.
- */
-export type TruncationResult =
-  | { readonly kind: 'keep' }
-  | { readonly kind: 'truncated'; readonly offset: number; readonly epoch: number }
-  | { readonly kind: 'unknown' };
-
-export function detectTruncation(position: number, offsetEpoch: number, end: EpochEnd): TruncationResult {
-  if (end.endOffset < 0 || end.leaderEpoch < 0) return { kind: 'unknown' };
-  if (end.endOffset < position || end.leaderEpoch < offsetEpoch) {
-    return { kind: 'truncated', offset: Math.min(end.endOffset, position), epoch: end.leaderEpoch };
-  }
-  return { kind: 'keep' };
-}
 
 export interface OffsetFetcherOptions {
   /** Returns a partition's reset policy. The policy can change while a lookup is in flight. */
@@ -440,6 +346,100 @@ export class OffsetFetcher {
       ),
     );
   }
+}
+
+interface EpochQuery {
+  readonly topic: string;
+  readonly partition: number;
+  /** The current leader epoch according to the client's metadata. */
+  readonly leaderEpoch: number;
+  /** Leader epoch of the last record before the position. */
+  readonly offsetEpoch: number;
+}
+
+/** The end of a leader epoch. `endOffset` is -1 if the leader does not know the epoch. */
+export interface EpochEnd {
+  readonly leaderEpoch: number;
+  readonly endOffset: number;
+}
+
+/**
+ * Returns the epoch's end offset or the partition's error. Returns undefined if the broker does not support
+ * the request.
+ *
+ * @throws KafkaError if the request fails
+ */
+async function fetchEpochEnd(
+  cluster: Cluster,
+  leader: number,
+  query: EpochQuery,
+  signal: AbortSignal,
+): Promise<EpochEnd | KafkaError | undefined> {
+  const partition = newOffsetForLeaderPartition({
+    partition: query.partition,
+    currentLeaderEpoch: query.leaderEpoch,
+    leaderEpoch: query.offsetEpoch,
+  });
+  const request = newOffsetForLeaderEpochRequest({
+    replicaId: CONSUMER_REPLICA_ID,
+    topics: [newOffsetForLeaderTopic({ topic: query.topic, partitions: [partition] })],
+  });
+  try {
+    const { message } = await cluster.request(leader, API, request, {
+      signal,
+      minVersion: MIN_CONSUMER_VERSION,
+    });
+    const response = message.topics[0]?.partitions[0];
+    if (response === undefined) return undefined;
+    if (response.errorCode !== 0) {
+      return brokerError(response.errorCode, {
+        topic: query.topic,
+        partition: query.partition,
+        broker: String(leader),
+      });
+    }
+    return { leaderEpoch: response.leaderEpoch, endOffset: response.endOffset };
+  } catch (error) {
+    if (error instanceof KafkaError && error.code === 'UNSUPPORTED_BY_BROKER') return undefined;
+    throw error;
+  }
+}
+
+/**
+ * Chooses where to resume after OFFSET_OUT_OF_RANGE. Other Kafka clients always apply the reset policy, so
+ * with `latest` they skip all remaining records. If the position is below the log start, this client resumes
+ * at the log start instead. Each column is a reset policy (`from`):
+ *
+ *   position            │ earliest     latest, time     error
+ *   below the log start │ log start    log start        the consumer fails
+ *   above the log end   │ log start    log end          the consumer fails
+ *
+ * A position above the log end means that the broker lost data. `earliest` then rereads everything.
+ */
+export function chooseOutOfRangeReset(
+  position: number,
+  logStart: number,
+  from: StartPoint,
+): 'earliest' | 'latest' {
+  return from === 'earliest' || position < logStart ? 'earliest' : 'latest';
+}
+
+/**
+ * `keep`: the position is valid. `truncated`: records from `offset` onward were removed. `unknown`: the
+ * leader does not know the epoch.
+ */
+export type TruncationResult =
+  | { readonly kind: 'keep' }
+  | { readonly kind: 'truncated'; readonly offset: number; readonly epoch: number }
+  | { readonly kind: 'unknown' };
+
+/** Detects log truncation from an OffsetForLeaderEpoch response (KIP-320). */
+export function detectTruncation(position: number, offsetEpoch: number, end: EpochEnd): TruncationResult {
+  if (end.endOffset < 0 || end.leaderEpoch < 0) return { kind: 'unknown' };
+  if (end.endOffset < position || end.leaderEpoch < offsetEpoch) {
+    return { kind: 'truncated', offset: Math.min(end.endOffset, position), epoch: end.leaderEpoch };
+  }
+  return { kind: 'keep' };
 }
 
 /** Whether this is an authorization, authentication or TLS error that a retry cannot fix. */

@@ -12,120 +12,6 @@ import type { ProcessingContext, RunContext, RunOptions } from './run-options.ts
 import { diagnosticFields, type RunRecord } from './run-record.ts';
 import type { Task, TaskEntry } from './task-scheduler.ts';
 
-// The context of one handler call. Its signals are created lazily because most handlers never use them.
-
-export class HandlerCall implements ProcessingContext {
-  readonly attempt: number;
-  readonly #signal = new LazySignal();
-  readonly #stopSignal = new LazySignal();
-
-  constructor(attempt: number) {
-    this.attempt = attempt;
-  }
-
-  get signal(): AbortSignal {
-    return this.#signal.signal;
-  }
-
-  get stopSignal(): AbortSignal {
-    return this.#stopSignal.signal;
-  }
-
-  /**
-   * Whether the handler has accessed `signal` or `stopSignal`, and that signal is now aborted. If so, an
-   * error from the handler counts as an interruption, not as a failure of the record.
-   */
-  get interrupted(): boolean {
-    return this.#signal.wasAccessedAndAborted || this.#stopSignal.wasAccessedAndAborted;
-  }
-
-  requestStop(reason: unknown): void {
-    this.#stopSignal.abort(reason);
-  }
-
-  abort(reason: unknown): void {
-    this.#stopSignal.abort(reason);
-    this.#signal.abort(reason);
-  }
-}
-
-class LazySignal {
-  #controller: AbortController | undefined;
-  #reason: { readonly reason: unknown } | undefined;
-
-  get signal(): AbortSignal {
-    this.#controller ??= new AbortController();
-    if (this.#reason !== undefined) this.#controller.abort(this.#reason.reason);
-    return this.#controller.signal;
-  }
-
-  get wasAccessedAndAborted(): boolean {
-    return this.#reason !== undefined && this.#controller !== undefined;
-  }
-
-  abort(reason: unknown): void {
-    if (this.#reason !== undefined) return;
-    this.#reason = { reason };
-    this.#controller?.abort(reason);
-  }
-}
-
-// Reports slow handler calls, using one timer for the oldest call.
-
-export class ProcessingWatchdog<W> {
-  readonly #clock: Clock;
-  readonly #thresholdMs: number;
-  readonly #onOverdue: (task: W, elapsed: number) => void;
-  /** Monotonic start time of each call, oldest first. */
-  readonly #startedAt = new Map<W, number>();
-  readonly #reported = new Set<W>();
-  #timer: Timer | undefined;
-
-  /** @param onOverdue called once for each call that runs longer than `thresholdMs` */
-  constructor(clock: Clock, thresholdMs: number, onOverdue: (task: W, elapsed: number) => void) {
-    this.#clock = clock;
-    this.#thresholdMs = thresholdMs;
-    this.#onOverdue = onOverdue;
-  }
-
-  begin(task: W): void {
-    if (!Number.isFinite(this.#thresholdMs)) return;
-    this.#startedAt.set(task, this.#clock.monotonic());
-    this.#timer ??= this.#clock.setTimer(this.#thresholdMs, () => this.#check());
-  }
-
-  end(task: W): void {
-    this.#startedAt.delete(task);
-    this.#reported.delete(task);
-  }
-
-  close(): void {
-    this.#timer?.cancel();
-    this.#timer = undefined;
-    this.#startedAt.clear();
-    this.#reported.clear();
-  }
-
-  #check(): void {
-    this.#timer = undefined;
-    const now = this.#clock.monotonic();
-    let nextCheckMs: number | undefined;
-    const overdue: [W, number][] = [];
-    for (const [task, startedAt] of this.#startedAt) {
-      if (this.#reported.has(task)) continue;
-      const remainingMs = startedAt + this.#thresholdMs - now;
-      if (remainingMs > 0) {
-        nextCheckMs = remainingMs;
-        break;
-      }
-      this.#reported.add(task);
-      overdue.push([task, now - startedAt]);
-    }
-    if (nextCheckMs !== undefined) this.#timer = this.#clock.setTimer(nextCheckMs, () => this.#check());
-    for (const [task, elapsed] of overdue) this.#onOverdue(task, elapsed);
-  }
-}
-
 const DEFAULT_WATCHDOG_MS = 300_000;
 
 /** A failed handler call. */
@@ -261,5 +147,117 @@ export class HandlerInvoker<R extends ConsumerRecord> {
     );
     this.#calls.get(task)?.abort(error);
     this.#leave(task, error);
+  }
+}
+
+/** The context of one handler call. Its signals are created lazily because most handlers never use them. */
+export class HandlerCall implements ProcessingContext {
+  readonly attempt: number;
+  readonly #signal = new LazySignal();
+  readonly #stopSignal = new LazySignal();
+
+  constructor(attempt: number) {
+    this.attempt = attempt;
+  }
+
+  get signal(): AbortSignal {
+    return this.#signal.signal;
+  }
+
+  get stopSignal(): AbortSignal {
+    return this.#stopSignal.signal;
+  }
+
+  /**
+   * Whether the handler has accessed `signal` or `stopSignal`, and that signal is now aborted. If so, an
+   * error from the handler counts as an interruption, not as a failure of the record.
+   */
+  get interrupted(): boolean {
+    return this.#signal.wasAccessedAndAborted || this.#stopSignal.wasAccessedAndAborted;
+  }
+
+  requestStop(reason: unknown): void {
+    this.#stopSignal.abort(reason);
+  }
+
+  abort(reason: unknown): void {
+    this.#stopSignal.abort(reason);
+    this.#signal.abort(reason);
+  }
+}
+
+class LazySignal {
+  #controller: AbortController | undefined;
+  #reason: { readonly reason: unknown } | undefined;
+
+  get signal(): AbortSignal {
+    this.#controller ??= new AbortController();
+    if (this.#reason !== undefined) this.#controller.abort(this.#reason.reason);
+    return this.#controller.signal;
+  }
+
+  get wasAccessedAndAborted(): boolean {
+    return this.#reason !== undefined && this.#controller !== undefined;
+  }
+
+  abort(reason: unknown): void {
+    if (this.#reason !== undefined) return;
+    this.#reason = { reason };
+    this.#controller?.abort(reason);
+  }
+}
+
+/** Reports slow handler calls, using one timer for the oldest call. */
+export class ProcessingWatchdog<W> {
+  readonly #clock: Clock;
+  readonly #thresholdMs: number;
+  readonly #onOverdue: (task: W, elapsed: number) => void;
+  /** Monotonic start time of each call, oldest first. */
+  readonly #startedAt = new Map<W, number>();
+  readonly #reported = new Set<W>();
+  #timer: Timer | undefined;
+
+  /** @param onOverdue called once for each call that runs longer than `thresholdMs` */
+  constructor(clock: Clock, thresholdMs: number, onOverdue: (task: W, elapsed: number) => void) {
+    this.#clock = clock;
+    this.#thresholdMs = thresholdMs;
+    this.#onOverdue = onOverdue;
+  }
+
+  begin(task: W): void {
+    if (!Number.isFinite(this.#thresholdMs)) return;
+    this.#startedAt.set(task, this.#clock.monotonic());
+    this.#timer ??= this.#clock.setTimer(this.#thresholdMs, () => this.#check());
+  }
+
+  end(task: W): void {
+    this.#startedAt.delete(task);
+    this.#reported.delete(task);
+  }
+
+  close(): void {
+    this.#timer?.cancel();
+    this.#timer = undefined;
+    this.#startedAt.clear();
+    this.#reported.clear();
+  }
+
+  #check(): void {
+    this.#timer = undefined;
+    const now = this.#clock.monotonic();
+    let nextCheckMs: number | undefined;
+    const overdue: [W, number][] = [];
+    for (const [task, startedAt] of this.#startedAt) {
+      if (this.#reported.has(task)) continue;
+      const remainingMs = startedAt + this.#thresholdMs - now;
+      if (remainingMs > 0) {
+        nextCheckMs = remainingMs;
+        break;
+      }
+      this.#reported.add(task);
+      overdue.push([task, now - startedAt]);
+    }
+    if (nextCheckMs !== undefined) this.#timer = this.#clock.setTimer(nextCheckMs, () => this.#check());
+    for (const [task, elapsed] of overdue) this.#onOverdue(task, elapsed);
   }
 }

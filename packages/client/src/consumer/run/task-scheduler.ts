@@ -17,83 +17,12 @@
 // After a seek, queued records are dropped and the results of running tasks are ignored. A record from the
 // new position does not start until the old task with the same key has ended.
 //
-// Invariants:
-// - A partition's `done` offset never passes an unfinished record.
-// - Two records of one queue never run concurrently, except with order `none`.
-// - At most `concurrency` tasks run at a time.
-// - Every polled record is processed, unless `stopPartition()` drops it first.
-
-import assert from 'node:assert/strict';
-import { Fifo } from '@moldau/primitives';
-import type { FetchedRecords, OwnedPartition } from '../record-source.ts';
-
-// Computes a partition's committable offset, which is the offset of its first unfinished record. Records can
-// finish out of order.
+// A partition's committable offset, `next`, is the offset of its first unfinished record. Records can finish
+// out of order:
 //
 //   polled     5   6   7   9   10 (and markers up to 12)
 //   finished   x   x       x   x          next = 7, so 9 and 10 are reprocessed after a crash
 //
-// Invariants: `next` never decreases and never passes an unfinished record.
-
-/** A polled record that is not yet part of the completed prefix. */
-interface PendingOffset {
-  readonly offset: number;
-  /** The offset after this record, including any markers and compacted offsets that follow it. */
-  next: number;
-  finished: boolean;
-}
-
-class CompletedPrefix<E extends PendingOffset> {
-  /** Entries in offset order. */
-  readonly #entries = new Fifo<E>();
-  #next: number | undefined;
-
-  /** The committable offset, or undefined if nothing has finished yet. */
-  get next(): number | undefined {
-    return this.#next;
-  }
-
-  /** Number of records after the completed prefix: running, queued or finished out of order. */
-  get size(): number {
-    return this.#entries.length;
-  }
-
-  add(entry: E): void {
-    this.#entries.push(entry);
-  }
-
-  /**
-   * Skips the transaction markers and compacted offsets between the last record and `nextOffset`. Returns
-   * whether `next` advanced.
-   */
-  skipTo(nextOffset: number): boolean {
-    const last = this.#entries.last();
-    if (last !== undefined) {
-      last.next = Math.max(last.next, nextOffset);
-      return false;
-    }
-    if (this.#next !== undefined && nextOffset <= this.#next) return false;
-    this.#next = nextOffset;
-    return true;
-  }
-
-  /**
-   * Marks an entry as finished and calls `onPassed` for each entry that joins the prefix. Returns whether
-   * `next` advanced.
-   */
-  finish(entry: E, onPassed: (entry: E) => void): boolean {
-    entry.finished = true;
-    let advanced = false;
-    for (let first = this.#entries.first(); first?.finished === true; first = this.#entries.first()) {
-      this.#next = first.next;
-      this.#entries.shift();
-      onPassed(first);
-      advanced = true;
-    }
-    return advanced;
-  }
-}
-
 // A task is one record, or one batch of consecutive records from a queue.
 //
 //                 slot free                  handler failed
@@ -107,6 +36,25 @@ class CompletedPrefix<E extends PendingOffset> {
 //                           ended <──────────────────────────┘     also from any state on revocation or loss
 //
 // Only `running` occupies a `concurrency` slot. A waiting or recovering task blocks only its own queue.
+//
+// Invariants:
+// - A partition's `done` offset never passes an unfinished record.
+// - Two records of one queue never run concurrently, except with order `none`.
+// - At most `concurrency` tasks run at a time.
+// - Every polled record is processed, unless `stopPartition()` drops it first.
+// - A partition's `next` offset never decreases and never passes an unfinished record.
+
+import assert from 'node:assert/strict';
+import { Fifo } from '@moldau/primitives';
+import type { FetchedRecords, OwnedPartition } from '../record-source.ts';
+
+/** A polled record that is not yet part of the completed prefix. */
+interface PendingOffset {
+  readonly offset: number;
+  /** The offset after this record, including any markers and compacted offsets that follow it. */
+  next: number;
+  finished: boolean;
+}
 
 export interface TaskEntry<R> extends PendingOffset {
   readonly record: R;
@@ -123,72 +71,6 @@ export interface Task<R> {
   state: TaskState;
   /** The attempt number, starting at 1. */
   attempt: number;
-}
-
-// A queue of records that must be processed in order: those of one partition or one key. With order `none`, a
-// partition's queue does not wait for its running records.
-
-export class OrderedQueue<R> {
-  readonly partition: PartitionTasks<R>;
-  /** An id derived from the record key, or the empty string if the key is null or the order is not `key`. */
-  readonly id: string;
-  /**
-   * Whether a task from this queue has started and not ended, which blocks the next task. Always false with
-   * order `none`.
-   */
-  busy = false;
-  /** Whether the queue is in the scheduler's ready set. */
-  ready = false;
-  readonly #entries = new Fifo<TaskEntry<R>>();
-
-  constructor(partition: PartitionTasks<R>, id: string) {
-    this.partition = partition;
-    this.id = id;
-  }
-
-  get size(): number {
-    return this.#entries.length;
-  }
-
-  push(entry: TaskEntry<R>): void {
-    this.#entries.push(entry);
-  }
-
-  /** Removes and returns up to `max` records. */
-  shift(max: number): TaskEntry<R>[] {
-    return this.#entries.drain(max);
-  }
-}
-
-// The scheduler's state of one partition.
-
-export class PartitionTasks<R> {
-  readonly partition: OwnedPartition;
-  readonly prefix = new CompletedPrefix<TaskEntry<R>>();
-  /** The queues by record key. Without key ordering there is a single queue, whose id is the empty string. */
-  readonly queues = new Map<string, OrderedQueue<R>>();
-  /** Tasks that have started and not ended. */
-  readonly tasks = new Set<Task<R>>();
-  /** Set by `stopPartition()`. No new task starts. */
-  stopping = false;
-  /**
-   * Whether the position has changed. Running tasks keep their slot and queue, but their results are ignored.
-   */
-  moved = false;
-  held = false;
-
-  constructor(partition: OwnedPartition) {
-    this.partition = partition;
-  }
-
-  /** Returns the queue with this id, creating it if necessary. */
-  queue(id: string): OrderedQueue<R> {
-    const existing = this.queues.get(id);
-    if (existing !== undefined) return existing;
-    const queue = new OrderedQueue<R>(this, id);
-    this.queues.set(id, queue);
-    return queue;
-  }
 }
 
 export type ProcessingOrder = 'partition' | 'key' | 'none';
@@ -566,6 +448,124 @@ export class TaskScheduler<R> {
         ? { kind: 'hold', partition: partition.partition }
         : { kind: 'release', partition: partition.partition },
     );
+  }
+}
+
+/** Computes a partition's committable offset, which is the offset of its first unfinished record. */
+class CompletedPrefix<E extends PendingOffset> {
+  /** Entries in offset order. */
+  readonly #entries = new Fifo<E>();
+  #next: number | undefined;
+
+  /** The committable offset, or undefined if nothing has finished yet. */
+  get next(): number | undefined {
+    return this.#next;
+  }
+
+  /** Number of records after the completed prefix: running, queued or finished out of order. */
+  get size(): number {
+    return this.#entries.length;
+  }
+
+  add(entry: E): void {
+    this.#entries.push(entry);
+  }
+
+  /**
+   * Skips the transaction markers and compacted offsets between the last record and `nextOffset`. Returns
+   * whether `next` advanced.
+   */
+  skipTo(nextOffset: number): boolean {
+    const last = this.#entries.last();
+    if (last !== undefined) {
+      last.next = Math.max(last.next, nextOffset);
+      return false;
+    }
+    if (this.#next !== undefined && nextOffset <= this.#next) return false;
+    this.#next = nextOffset;
+    return true;
+  }
+
+  /**
+   * Marks an entry as finished and calls `onPassed` for each entry that joins the prefix. Returns whether
+   * `next` advanced.
+   */
+  finish(entry: E, onPassed: (entry: E) => void): boolean {
+    entry.finished = true;
+    let advanced = false;
+    for (let first = this.#entries.first(); first?.finished === true; first = this.#entries.first()) {
+      this.#next = first.next;
+      this.#entries.shift();
+      onPassed(first);
+      advanced = true;
+    }
+    return advanced;
+  }
+}
+
+/**
+ * A queue of records that must be processed in order: those of one partition or one key. With order `none`, a
+ * partition's queue does not wait for its running records.
+ */
+export class OrderedQueue<R> {
+  readonly partition: PartitionTasks<R>;
+  /** An id derived from the record key, or the empty string if the key is null or the order is not `key`. */
+  readonly id: string;
+  /**
+   * Whether a task from this queue has started and not ended, which blocks the next task. Always false with
+   * order `none`.
+   */
+  busy = false;
+  /** Whether the queue is in the scheduler's ready set. */
+  ready = false;
+  readonly #entries = new Fifo<TaskEntry<R>>();
+
+  constructor(partition: PartitionTasks<R>, id: string) {
+    this.partition = partition;
+    this.id = id;
+  }
+
+  get size(): number {
+    return this.#entries.length;
+  }
+
+  push(entry: TaskEntry<R>): void {
+    this.#entries.push(entry);
+  }
+
+  /** Removes and returns up to `max` records. */
+  shift(max: number): TaskEntry<R>[] {
+    return this.#entries.drain(max);
+  }
+}
+
+/** The scheduler's state of one partition. */
+export class PartitionTasks<R> {
+  readonly partition: OwnedPartition;
+  readonly prefix = new CompletedPrefix<TaskEntry<R>>();
+  /** The queues by record key. Without key ordering there is a single queue, whose id is the empty string. */
+  readonly queues = new Map<string, OrderedQueue<R>>();
+  /** Tasks that have started and not ended. */
+  readonly tasks = new Set<Task<R>>();
+  /** Set by `stopPartition()`. No new task starts. */
+  stopping = false;
+  /**
+   * Whether the position has changed. Running tasks keep their slot and queue, but their results are ignored.
+   */
+  moved = false;
+  held = false;
+
+  constructor(partition: OwnedPartition) {
+    this.partition = partition;
+  }
+
+  /** Returns the queue with this id, creating it if necessary. */
+  queue(id: string): OrderedQueue<R> {
+    const existing = this.queues.get(id);
+    if (existing !== undefined) return existing;
+    const queue = new OrderedQueue<R>(this, id);
+    this.queues.set(id, queue);
+    return queue;
   }
 }
 

@@ -8,10 +8,20 @@
 // A caller waits in one of three ways: with a promise derived from the batch's promise (`send()`), with its
 // own callbacks (a `send()` that had to wait for memory) or through a RecordGroup (`sendMany()`).
 //
+// The `send()` promises are derived from the batch's promise with one shared handler:
+//
+//   settled ──then(nextResult)──> promise of record 0
+//           ──then(nextResult)──> promise of record 1
+//           ...                   handlers run in attachment order, so `nextResult` only has to count
+//
 // Invariants:
 // - Each caller is notified exactly once.
 // - The records never change once the batch has a sequence. The sequence can change after a producer epoch
 //   bump.
+// - `RecordPromises.settle()` is called once. All promises then settle in record order.
+// - A record is written completely or not at all, and never past the limit.
+// - The parts of a split batch keep the record order and take over all callers. An oversized record gets its
+//   own part.
 
 import { codecId, type CodecName } from '@moldau/protocol/compression';
 import {
@@ -36,160 +46,8 @@ import type { StoredRecord } from '../../record.ts';
 import type { IdAndEpoch } from '../producer-identity.ts';
 import type { RecordGroup } from './record-group.ts';
 
-// The `send()` promises of one batch. Each is derived from a single batch promise with a shared handler.
-//
-//   settled ──then(nextResult)──> promise of record 0
-//           ──then(nextResult)──> promise of record 1
-//           ...                   handlers run in attachment order, so `nextResult` only has to count
-//
-// A promise with its own resolve and reject functions costs three more long-lived objects, which doubles the
-// GC work with thousands of records in flight. For the same reason, consecutive records with the same
-// timestamp are stored as one run.
-//
-// Invariants: `settle()` is called once. All promises then settle in record order.
-
-/** Returns a record's result, or throws its error. */
-export type RecordOutcome = (index: number, timestamp: number) => StoredRecord | Promise<StoredRecord>;
-
-/** Consecutive records with the same timestamp. */
-interface PromiseRun {
-  /** Index, within the batch, of the run's first record. */
-  readonly index: number;
-  readonly timestamp: number;
-  count: number;
-}
-
-export class RecordPromises {
-  readonly #runs: PromiseRun[] = [];
-  #settle: () => void = () => {};
-  readonly #settled = new Promise<void>((resolve) => (this.#settle = resolve));
-  /** Index of the run that is being resolved. `#resolvedInRun` counts its resolved records. */
-  #run = 0;
-  #resolvedInRun = 0;
-  #outcome: RecordOutcome | undefined;
-
-  readonly #nextResult = (): StoredRecord | Promise<StoredRecord> => {
-    let run = this.#runs[this.#run]!;
-    if (this.#resolvedInRun === run.count) {
-      run = this.#runs[++this.#run]!;
-      this.#resolvedInRun = 0;
-    }
-    return this.#outcome!(run.index + this.#resolvedInRun++, run.timestamp);
-  };
-
-  /** Returns the promise for the record at `index`. */
-  add(index: number, timestamp: number): Promise<StoredRecord> {
-    const runs = this.#runs;
-    const last = runs.length === 0 ? undefined : runs[runs.length - 1]!;
-    if (last !== undefined && last.timestamp === timestamp && last.index + last.count === index) last.count++;
-    else runs.push({ index, timestamp, count: 1 });
-    return this.#settled.then(this.#nextResult);
-  }
-
-  /** Settles all promises asynchronously. */
-  settle(outcome: RecordOutcome): void {
-    this.#outcome = outcome;
-    this.#settle();
-  }
-
-  /** Calls `action` after all promises have settled. */
-  afterSettled(action: () => void): void {
-    void this.#settled.then(action);
-  }
-
-  /** Calls `callback` for each promise of the records `[first, first + count)`. */
-  forEachInRange(first: number, count: number, callback: (index: number, timestamp: number) => void): void {
-    for (const run of this.#runs) {
-      const from = Math.max(run.index, first);
-      const until = Math.min(run.index + run.count, first + count);
-      for (let index = from; index < until; index++) callback(index, run.timestamp);
-    }
-  }
-}
-
-// The buffer of an open batch. Records are written in wire format after the space for the header, so an
-// uncompressed batch is sent without copying and nothing is allocated per record.
-//
-// Invariants: a record is written completely or not at all, and never past the limit.
-
 /** Upper bound of a record's encoded size without the bytes of its key, value and headers. */
 const RECORD_OVERHEAD_BOUND = 5 + 1 + 10 + 5 + 5 + 5 + 5;
-
-/** Returns an upper bound of a record's encoded size. */
-export function maxRecordSize(
-  key: Uint8Array | null,
-  value: Uint8Array | null,
-  headers: readonly RecordHeader[] | undefined,
-): number {
-  return (
-    RECORD_OVERHEAD_BOUND +
-    (key === null ? 0 : key.length) +
-    (value === null ? 0 : value.length) +
-    (headers === undefined ? 0 : headersSize(headers))
-  );
-}
-
-export class RecordBatchBuffer {
-  bytes: Uint8Array;
-  /** The byte position in `bytes` beyond which nothing is written. */
-  limit: number;
-  end = RECORD_BATCH_OVERHEAD;
-  count = 0;
-  baseTimestamp = -1;
-  maxTimestamp = -1;
-
-  constructor(bytes: Uint8Array) {
-    this.bytes = bytes;
-    this.limit = bytes.length;
-  }
-
-  /**
-   * Appends a record. Returns false and writes nothing if the record does not fit. The timestamp and its
-   * difference from the first record's timestamp must be safe integers.
-   */
-  append(
-    timestamp: number,
-    key: Uint8Array | null,
-    value: Uint8Array | null,
-    headers: readonly RecordHeader[] | undefined,
-  ): boolean {
-    const count = this.count;
-    const timestampDelta = count === 0 ? 0 : timestamp - this.baseTimestamp;
-    const bodySize =
-      1 +
-      varlongSize(timestampDelta) +
-      varintSize(count) +
-      fieldSize(key) +
-      fieldSize(value) +
-      (headers === undefined ? 1 : headersSize(headers));
-    const { bytes } = this;
-    if (this.end + varintSize(bodySize) + bodySize > this.limit) return false;
-    let at = writeVarint(bytes, this.end, bodySize);
-    bytes[at++] = 0;
-    at = writeVarlong(bytes, at, timestampDelta);
-    at = writeVarint(bytes, at, count);
-    at = writeField(bytes, at, key);
-    at = writeField(bytes, at, value);
-    if (headers === undefined) bytes[at++] = 0;
-    else at = writeHeaders(bytes, at, headers);
-    this.end = at;
-    if (count === 0) {
-      this.baseTimestamp = timestamp;
-      this.maxTimestamp = timestamp;
-    } else if (timestamp > this.maxTimestamp) this.maxTimestamp = timestamp;
-    this.count = count + 1;
-    return true;
-  }
-
-  /** Copies the batch to a larger buffer and returns the old one. */
-  moveTo(larger: Uint8Array, limit: number): Uint8Array {
-    const previous = this.bytes;
-    larger.set(previous.subarray(0, this.end));
-    this.bytes = larger;
-    this.limit = Math.min(larger.length, limit);
-    return previous;
-  }
-}
 
 export type Resolve = (stored: StoredRecord) => void;
 export type Reject = (error: KafkaError) => void;
@@ -423,12 +281,156 @@ export class ProducerBatch {
   }
 }
 
-// Splits a batch that is too large for its topic into parts of at most half its size.
-//
-// Invariants: the parts keep the record order and take over all callers. An oversized record gets its own
-// part.
+/** Returns a record's result, or throws its error. */
+export type RecordOutcome = (index: number, timestamp: number) => StoredRecord | Promise<StoredRecord>;
 
-/** Splits a batch of at least two records into two or more parts. Their buffers do not come from the pool. */
+/** Consecutive records with the same timestamp. */
+interface PromiseRun {
+  /** Index, within the batch, of the run's first record. */
+  readonly index: number;
+  readonly timestamp: number;
+  count: number;
+}
+
+/**
+ * The `send()` promises of one batch.
+ *
+ * A promise with its own resolve and reject functions costs three more long-lived objects, which doubles the
+ * GC work with thousands of records in flight. For the same reason, consecutive records with the same
+ * timestamp are stored as one run.
+ */
+export class RecordPromises {
+  readonly #runs: PromiseRun[] = [];
+  #settle: () => void = () => {};
+  readonly #settled = new Promise<void>((resolve) => (this.#settle = resolve));
+  /** Index of the run that is being resolved. `#resolvedInRun` counts its resolved records. */
+  #run = 0;
+  #resolvedInRun = 0;
+  #outcome: RecordOutcome | undefined;
+
+  readonly #nextResult = (): StoredRecord | Promise<StoredRecord> => {
+    let run = this.#runs[this.#run]!;
+    if (this.#resolvedInRun === run.count) {
+      run = this.#runs[++this.#run]!;
+      this.#resolvedInRun = 0;
+    }
+    return this.#outcome!(run.index + this.#resolvedInRun++, run.timestamp);
+  };
+
+  /** Returns the promise for the record at `index`. */
+  add(index: number, timestamp: number): Promise<StoredRecord> {
+    const runs = this.#runs;
+    const last = runs.length === 0 ? undefined : runs[runs.length - 1]!;
+    if (last !== undefined && last.timestamp === timestamp && last.index + last.count === index) last.count++;
+    else runs.push({ index, timestamp, count: 1 });
+    return this.#settled.then(this.#nextResult);
+  }
+
+  /** Settles all promises asynchronously. */
+  settle(outcome: RecordOutcome): void {
+    this.#outcome = outcome;
+    this.#settle();
+  }
+
+  /** Calls `action` after all promises have settled. */
+  afterSettled(action: () => void): void {
+    void this.#settled.then(action);
+  }
+
+  /** Calls `callback` for each promise of the records `[first, first + count)`. */
+  forEachInRange(first: number, count: number, callback: (index: number, timestamp: number) => void): void {
+    for (const run of this.#runs) {
+      const from = Math.max(run.index, first);
+      const until = Math.min(run.index + run.count, first + count);
+      for (let index = from; index < until; index++) callback(index, run.timestamp);
+    }
+  }
+}
+
+/** Returns an upper bound of a record's encoded size. */
+export function maxRecordSize(
+  key: Uint8Array | null,
+  value: Uint8Array | null,
+  headers: readonly RecordHeader[] | undefined,
+): number {
+  return (
+    RECORD_OVERHEAD_BOUND +
+    (key === null ? 0 : key.length) +
+    (value === null ? 0 : value.length) +
+    (headers === undefined ? 0 : headersSize(headers))
+  );
+}
+
+/**
+ * The buffer of an open batch. Records are written in wire format after the space for the header, so an
+ * uncompressed batch is sent without copying and nothing is allocated per record.
+ */
+export class RecordBatchBuffer {
+  bytes: Uint8Array;
+  /** The byte position in `bytes` beyond which nothing is written. */
+  limit: number;
+  end = RECORD_BATCH_OVERHEAD;
+  count = 0;
+  baseTimestamp = -1;
+  maxTimestamp = -1;
+
+  constructor(bytes: Uint8Array) {
+    this.bytes = bytes;
+    this.limit = bytes.length;
+  }
+
+  /**
+   * Appends a record. Returns false and writes nothing if the record does not fit. The timestamp and its
+   * difference from the first record's timestamp must be safe integers.
+   */
+  append(
+    timestamp: number,
+    key: Uint8Array | null,
+    value: Uint8Array | null,
+    headers: readonly RecordHeader[] | undefined,
+  ): boolean {
+    const count = this.count;
+    const timestampDelta = count === 0 ? 0 : timestamp - this.baseTimestamp;
+    const bodySize =
+      1 +
+      varlongSize(timestampDelta) +
+      varintSize(count) +
+      fieldSize(key) +
+      fieldSize(value) +
+      (headers === undefined ? 1 : headersSize(headers));
+    const { bytes } = this;
+    if (this.end + varintSize(bodySize) + bodySize > this.limit) return false;
+    let at = writeVarint(bytes, this.end, bodySize);
+    bytes[at++] = 0;
+    at = writeVarlong(bytes, at, timestampDelta);
+    at = writeVarint(bytes, at, count);
+    at = writeField(bytes, at, key);
+    at = writeField(bytes, at, value);
+    if (headers === undefined) bytes[at++] = 0;
+    else at = writeHeaders(bytes, at, headers);
+    this.end = at;
+    if (count === 0) {
+      this.baseTimestamp = timestamp;
+      this.maxTimestamp = timestamp;
+    } else if (timestamp > this.maxTimestamp) this.maxTimestamp = timestamp;
+    this.count = count + 1;
+    return true;
+  }
+
+  /** Copies the batch to a larger buffer and returns the old one. */
+  moveTo(larger: Uint8Array, limit: number): Uint8Array {
+    const previous = this.bytes;
+    larger.set(previous.subarray(0, this.end));
+    this.bytes = larger;
+    this.limit = Math.min(larger.length, limit);
+    return previous;
+  }
+}
+
+/**
+ * Splits a batch that is too large for its topic into parts of at most half its size. The batch must have at
+ * least two records. The parts' buffers do not come from the pool.
+ */
 export function splitBatch(batch: ProducerBatch): ProducerBatch[] {
   const size = Math.ceil(batch.records.end / 2);
   const parts: ProducerBatch[] = [];

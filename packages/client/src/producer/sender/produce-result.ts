@@ -1,4 +1,4 @@
-// The outcome of a batch and its classification.
+// Classifies the outcome of a batch, and builds the errors for failed batches, with hints.
 //
 //   stored             acknowledged
 //   retry              retry on the current leader
@@ -72,8 +72,6 @@ export function mayBeStored(errorCode: number): boolean {
     errorCode === ErrorCode.UNKNOWN_SERVER_ERROR
   );
 }
-
-// Builds the errors for failed batches, with hints.
 
 const HINTS: ReadonlyMap<number, string> = new Map([
   [

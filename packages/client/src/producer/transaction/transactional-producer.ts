@@ -1,4 +1,16 @@
-// The public transactional producer, which wraps the batching producer.
+// The public transactional producer. It wraps the batching producer, and runs each transaction around a
+// callback.
+//
+//   transaction(body)   begin ──> body(tx) ── returned ──> flush ──> commit ──> value
+//                                    │            └ a send failed ─┐  └ abortable ─┐
+//                                    └ threw ──────────────────────┴──> abort <────┘ ──> throw or retry
+//
+// Invariants:
+// - The transaction commits only if the callback returned and all its records were acknowledged.
+// - The application's errors are rethrown unchanged and are not retried.
+// - The transaction has ended when the promise settles.
+// - `close()` aborts an open transaction even if its callback hangs. The transaction would otherwise block
+//   `read_committed` consumers until it times out.
 
 import { backoff, type BackoffPolicy } from '@moldau/primitives';
 import { MAX_INT32 } from '@moldau/protocol';
@@ -14,19 +26,6 @@ import type { ProducerOptions } from '../producer-options.ts';
 import { createProducer } from '../producer.ts';
 import { isTransactionRetriable } from './transaction-errors.ts';
 import { TransactionManager } from './transaction-manager.ts';
-
-// Runs a transaction around a callback.
-//
-//   transaction(body)   begin ──> body(tx) ── returned ──> flush ──> commit ──> value
-//                                    │            └ a send failed ─┐  └ abortable ─┐
-//                                    └ threw ──────────────────────┴──> abort <────┘ ──> throw or retry
-//
-// Invariants:
-// - The transaction commits only if the callback returned and all its records were acknowledged.
-// - The application's errors are rethrown unchanged and are not retried.
-// - The transaction has ended when the promise settles.
-// - `close()` aborts an open transaction even if its callback hangs. The transaction would otherwise block
-//   `read_committed` consumers until it times out.
 
 /** The key and value types of a topic that is given by name. */
 type Plain = Uint8Array | string | null;
@@ -74,6 +73,103 @@ export interface TransactionOptions {
   readonly startTimeout?: number;
 }
 
+const DEFAULT_RETRIES = 3;
+const DEFAULT_START_TIMEOUT = 60_000;
+
+export interface TransactionalProducerOptions extends ProducerOptions {
+  /**
+   * Identifies the producer across restarts (`transactional.id`). A new producer with the same id fences the
+   * previous one.
+   */
+  readonly transactionalId: string;
+  /**
+   * Time in ms after which the coordinator aborts an open transaction (`transaction.timeout.ms`). Default:
+   * 60,000. Brokers allow up to 900,000 by default.
+   */
+  readonly transactionTimeout?: number;
+}
+
+export interface TransactionalProducer extends AsyncDisposable {
+  readonly transactionalId: string;
+  /** The time in ms after which the coordinator aborts an open transaction. */
+  readonly transactionTimeout: number;
+  readonly status: ProducerStatus;
+  /**
+   * Runs `body` in a transaction (KIP-98). Commits when `body` returns and aborts when it throws.
+   *
+   *     await producer.transaction(async (tx) => {
+   *       await tx.send(orders, { key: 'o-1', value: order });
+   *       await tx.send(payments, { key: 'o-1', value: payment });
+   *     });
+   *
+   * If a transient error aborts the transaction, `body` is called again, at most `retries` times.
+   *
+   * @throws the error of `body`, KafkaError INVALID_STATE if another transaction is open, or KafkaError
+   *   PRODUCER_FENCED (fatal) if another producer has started with the same transactional id
+   */
+  transaction<T>(body: (tx: Transaction) => Promise<T> | T, options?: TransactionOptions): Promise<T>;
+  /**
+   * Closes the producer. An open transaction is aborted, and its `transaction()` call rejects with CLOSED.
+   *
+   * `close()` waits at most `timeout` ms or the producer's `closeTimeout`, whichever is shorter. If the
+   * coordinator is unreachable, the transaction stays open until `transactionTimeout` expires.
+   */
+  close(options?: CloseOptions): Promise<void>;
+}
+
+const DEFAULT_TRANSACTION_TIMEOUT = 60_000;
+
+/** @throws KafkaError INVALID_ARGUMENT if an option is invalid */
+export function createTransactionalProducer(
+  cluster: Cluster,
+  options: TransactionalProducerOptions,
+): TransactionalProducer {
+  const { transactionalId, transactionTimeout = DEFAULT_TRANSACTION_TIMEOUT, ...rest } = options;
+  if (typeof transactionalId !== 'string' || transactionalId === '')
+    throw clientError('INVALID_ARGUMENT', 'transactionalId must be a non-empty string');
+  if (!Number.isInteger(transactionTimeout) || transactionTimeout < 1 || transactionTimeout > MAX_INT32)
+    throw clientError(
+      'INVALID_ARGUMENT',
+      `transactionTimeout must be a positive integer number of ms, got ${String(transactionTimeout)}`,
+    );
+  if (rest.idempotent === false)
+    throw clientError('INVALID_ARGUMENT', 'a transactional producer must be idempotent', {
+      hint: 'Remove the `idempotent` option.',
+    });
+  const manager = new TransactionManager(cluster, { transactionalId, transactionTimeout });
+  const producer = createProducer(cluster, { ...rest, idempotent: true }, manager);
+  const transactions = new TransactionRunner(manager, producer, cluster);
+  let closing: Promise<void> | undefined;
+  const shutDown = async ({ timeout }: CloseOptions): Promise<void> => {
+    cluster.closed.removeEventListener('abort', onClientClosed);
+    const { closeTimeout = timeout ?? cluster.closeTimeout } = rest;
+    const deadline = cluster.clock.monotonic() + Math.min(closeTimeout, timeout ?? Infinity);
+    const remaining = (): number => Math.max(0, deadline - cluster.clock.monotonic());
+    await transactions.close(remaining());
+    // Ignore the error. Unacknowledged records belong to a failed transaction, whose caller already gets an
+    // error.
+    await producer.close({ timeout: remaining() }).catch(() => {});
+    manager.close();
+  };
+  const close = (options: CloseOptions = {}): Promise<void> => (closing ??= shutDown(options));
+  const transactional: TransactionalProducer = {
+    transactionalId,
+    transactionTimeout,
+    get status() {
+      const { status } = producer;
+      const stall = status.state === 'open' ? manager.stall : undefined;
+      return stall === undefined ? status : { ...status, state: 'stalled' as const, ...stall };
+    },
+    transaction: (body, transactionOptions) => transactions.run(body, transactionOptions),
+    close,
+    [Symbol.asyncDispose]: () => close(),
+  };
+  // This listener also keeps the producer from being garbage collected while a transaction is open.
+  const onClientClosed = (): void => void transactional.close({ timeout: 0 });
+  cluster.closed.addEventListener('abort', onClientClosed, { once: true });
+  return transactional;
+}
+
 /** The underlying producer that sends a transaction's records. */
 interface TransactionSender {
   send(topic: never, record: never): Promise<StoredRecord>;
@@ -93,9 +189,6 @@ interface TransactionDeps {
   /** The connection error if no broker is reachable. */
   readonly unreachable: KafkaError | undefined;
 }
-
-const DEFAULT_RETRIES = 3;
-const DEFAULT_START_TIMEOUT = 60_000;
 
 class TransactionRunner {
   readonly #manager: TransactionManager;
@@ -351,98 +444,4 @@ class OpenTransaction implements Transaction {
 
 function ignore(): void {
   // Each failure is already reported through the promise of the failed call, and recorded by the transaction.
-}
-
-export interface TransactionalProducerOptions extends ProducerOptions {
-  /**
-   * Identifies the producer across restarts (`transactional.id`). A new producer with the same id fences the
-   * previous one.
-   */
-  readonly transactionalId: string;
-  /**
-   * Time in ms after which the coordinator aborts an open transaction (`transaction.timeout.ms`). Default:
-   * 60,000. Brokers allow up to 900,000 by default.
-   */
-  readonly transactionTimeout?: number;
-}
-
-export interface TransactionalProducer extends AsyncDisposable {
-  readonly transactionalId: string;
-  /** The time in ms after which the coordinator aborts an open transaction. */
-  readonly transactionTimeout: number;
-  readonly status: ProducerStatus;
-  /**
-   * Runs `body` in a transaction (KIP-98). Commits when `body` returns and aborts when it throws.
-   *
-   *     await producer.transaction(async (tx) => {
-   *       await tx.send(orders, { key: 'o-1', value: order });
-   *       await tx.send(payments, { key: 'o-1', value: payment });
-   *     });
-   *
-   * If a transient error aborts the transaction, `body` is called again, at most `retries` times.
-   *
-   * @throws the error of `body`, KafkaError INVALID_STATE if another transaction is open, or KafkaError
-   *   PRODUCER_FENCED (fatal) if another producer has started with the same transactional id
-   */
-  transaction<T>(body: (tx: Transaction) => Promise<T> | T, options?: TransactionOptions): Promise<T>;
-  /**
-   * Closes the producer. An open transaction is aborted, and its `transaction()` call rejects with CLOSED.
-   *
-   * `close()` waits at most `timeout` ms or the producer's `closeTimeout`, whichever is shorter. If the
-   * coordinator is unreachable, the transaction stays open until `transactionTimeout` expires.
-   */
-  close(options?: CloseOptions): Promise<void>;
-}
-
-const DEFAULT_TRANSACTION_TIMEOUT = 60_000;
-
-/** @throws KafkaError INVALID_ARGUMENT if an option is invalid */
-export function createTransactionalProducer(
-  cluster: Cluster,
-  options: TransactionalProducerOptions,
-): TransactionalProducer {
-  const { transactionalId, transactionTimeout = DEFAULT_TRANSACTION_TIMEOUT, ...rest } = options;
-  if (typeof transactionalId !== 'string' || transactionalId === '')
-    throw clientError('INVALID_ARGUMENT', 'transactionalId must be a non-empty string');
-  if (!Number.isInteger(transactionTimeout) || transactionTimeout < 1 || transactionTimeout > MAX_INT32)
-    throw clientError(
-      'INVALID_ARGUMENT',
-      `transactionTimeout must be a positive integer number of ms, got ${String(transactionTimeout)}`,
-    );
-  if (rest.idempotent === false)
-    throw clientError('INVALID_ARGUMENT', 'a transactional producer must be idempotent', {
-      hint: 'Remove the `idempotent` option.',
-    });
-  const manager = new TransactionManager(cluster, { transactionalId, transactionTimeout });
-  const producer = createProducer(cluster, { ...rest, idempotent: true }, manager);
-  const transactions = new TransactionRunner(manager, producer, cluster);
-  let closing: Promise<void> | undefined;
-  const shutDown = async ({ timeout }: CloseOptions): Promise<void> => {
-    cluster.closed.removeEventListener('abort', onClientClosed);
-    const { closeTimeout = timeout ?? cluster.closeTimeout } = rest;
-    const deadline = cluster.clock.monotonic() + Math.min(closeTimeout, timeout ?? Infinity);
-    const remaining = (): number => Math.max(0, deadline - cluster.clock.monotonic());
-    await transactions.close(remaining());
-    // Ignore the error. Unacknowledged records belong to a failed transaction, whose caller already gets an
-    // error.
-    await producer.close({ timeout: remaining() }).catch(() => {});
-    manager.close();
-  };
-  const close = (options: CloseOptions = {}): Promise<void> => (closing ??= shutDown(options));
-  const transactional: TransactionalProducer = {
-    transactionalId,
-    transactionTimeout,
-    get status() {
-      const { status } = producer;
-      const stall = status.state === 'open' ? manager.stall : undefined;
-      return stall === undefined ? status : { ...status, state: 'stalled' as const, ...stall };
-    },
-    transaction: (body, transactionOptions) => transactions.run(body, transactionOptions),
-    close,
-    [Symbol.asyncDispose]: () => close(),
-  };
-  // This listener also keeps the producer from being garbage collected while a transaction is open.
-  const onClientClosed = (): void => void transactional.close({ timeout: 0 });
-  cluster.closed.addEventListener('abort', onClientClosed, { once: true });
-  return transactional;
 }

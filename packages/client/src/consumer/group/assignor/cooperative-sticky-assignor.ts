@@ -18,6 +18,15 @@ import {
   useRackAwareAssignment,
 } from './assignor.ts';
 
+const spread = (hash: number): number => hash ^ (hash >>> 16);
+
+export const cooperativeStickyAssignor: Assignor = {
+  name: 'cooperative-sticky',
+  cooperative: true,
+  userData: encodeGeneration,
+  assign: assignInTwoSteps,
+};
+
 /**
  * Returns `keys`, which must be distinct, in the iteration order of Java's HashMap. Java's sticky assignor
  * breaks ties between members in this order, and our result must match.
@@ -44,11 +53,10 @@ function javaHash(text: string): number {
   return hash;
 }
 
-const spread = (hash: number): number => hash ^ (hash >>> 16);
-
-// Rack information for the sticky assignor. Assignment is not rack-aware if no member shares a rack with a
-// replica, or if every partition has a replica in every rack.
-
+/**
+ * Rack information for the sticky assignor. Assignment is not rack-aware if no member shares a rack with a
+ * replica, or if every partition has a replica in every rack.
+ */
 class MemberRacks {
   /** Whether the assignment is rack-aware. */
   readonly enabled: boolean;
@@ -108,11 +116,12 @@ class MemberRacks {
   }
 }
 
-// Each partition's previous owner, according to the members' subscriptions.
-//
-// If two members claim a partition, the higher generation wins. With equal generations the partition is
-// contested, and both members must revoke it before it is assigned.
-
+/**
+ * Each partition's previous owner, according to the members' subscriptions.
+ *
+ * If two members claim a partition, the higher generation wins. With equal generations the partition is
+ * contested, and both members must revoke it before it is assigned.
+ */
 interface PreviousOwners {
   /**
    * The partitions that each member owned and that still exist, by member id. Members are in the order of
@@ -144,18 +153,19 @@ function previousOwners(topics: GroupTopics, members: readonly MemberSubscriptio
   return { owned: result, contested };
 }
 
-// Sticky assignment for members with different subscriptions.
-//
-//   1. Members keep the partitions of topics that they still subscribe to. In a rack-aware assignment, a
-//      member does not keep a partition that has no replica in its rack.
-//   2. Each remaining partition goes to the least loaded subscriber, preferably a rack-local one. Partitions
-//      with the fewest subscribers are assigned first.
-//   3. A partition moves if its owner has at least two more partitions than another subscriber. The
-//      partitions from step 2 are tried first. This repeats until nothing moves.
-//
-// Step 3 terminates because each move lowers the sum of the squares of the members' partition counts. The
-// result is balanced by the Java assignor's definition, but can differ from Java's result.
-
+/**
+ * Sticky assignment for members with different subscriptions.
+ *
+ *   1. Members keep the partitions of topics that they still subscribe to. In a rack-aware assignment, a
+ *      member does not keep a partition that has no replica in its rack.
+ *   2. Each remaining partition goes to the least loaded subscriber, preferably a rack-local one. Partitions
+ *      with the fewest subscribers are assigned first.
+ *   3. A partition moves if its owner has at least two more partitions than another subscriber. The
+ *      partitions from step 2 are tried first. This repeats until nothing moves.
+ *
+ * Step 3 terminates because each move lowers the sum of the squares of the members' partition counts. The
+ * result is balanced by the Java assignor's definition, but can differ from Java's result.
+ */
 function assignMixed(
   topics: GroupTopics,
   members: readonly MemberSubscription[],
@@ -264,20 +274,6 @@ class MixedSticky {
   }
 }
 
-// Sticky assignment for members with identical subscriptions. The members' partition counts differ by at most
-// one, and partitions move only when necessary.
-//
-// Every member gets `minQuota` = floor(partitions / members). If the division leaves a remainder, that many
-// members get one extra partition.
-//
-//   1. Members keep their owned partitions up to their quota.
-//   2. If the assignment is rack-aware, unassigned partitions go round-robin to rack-local members below
-//      quota.
-//   3. The rest go round-robin to members below `minQuota`, then one each to members at `minQuota`.
-//
-// Step 1 visits members in the order of Java's HashMap, so that the same members keep the extra partitions as
-// with the Java assignor.
-
 interface StickyAssignment {
   readonly assignment: GroupAssignment;
   /**
@@ -287,6 +283,21 @@ interface StickyAssignment {
   readonly moving: PartitionSet;
 }
 
+/**
+ * Sticky assignment for members with identical subscriptions. The members' partition counts differ by at most
+ * one, and partitions move only when necessary.
+ *
+ * Every member gets `minQuota` = floor(partitions / members). If the division leaves a remainder, that many
+ * members get one extra partition.
+ *
+ *   1. Members keep their owned partitions up to their quota.
+ *   2. If the assignment is rack-aware, unassigned partitions go round-robin to rack-local members below
+ *      quota.
+ *   3. The rest go round-robin to members below `minQuota`, then one each to members at `minQuota`.
+ *
+ * Step 1 visits members in the order of Java's HashMap, so that the same members keep the extra partitions as
+ * with the Java assignor.
+ */
 function assignUniformly(
   topics: GroupTopics,
   members: readonly MemberSubscription[],
@@ -454,13 +465,6 @@ class UniformSticky {
     return memberPartitions.length;
   }
 }
-
-export const cooperativeStickyAssignor: Assignor = {
-  name: 'cooperative-sticky',
-  cooperative: true,
-  userData: encodeGeneration,
-  assign: assignInTwoSteps,
-};
 
 function assignInTwoSteps(topics: GroupTopics, members: readonly MemberSubscription[]): GroupAssignment {
   const subscribed = new Set(members.flatMap((member) => member.topics));

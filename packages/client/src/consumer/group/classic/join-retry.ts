@@ -12,6 +12,16 @@
 // Resending on a new connection is harmless, because the coordinator responds to a duplicate with the group's
 // current state.
 //
+// The member's reaction to an error of JoinGroup or SyncGroup:
+//
+//   error code               resets                     rejoins
+//   UNKNOWN_MEMBER_ID        member id and generation   after a backoff
+//   ILLEGAL_GENERATION       generation                 after a backoff
+//   REBALANCE_IN_PROGRESS    nothing                    immediately
+//   UNSUPPORTED_VERSION      nothing                    after a backoff
+//   other retriable errors   nothing                    after a backoff
+//   all others               nothing                    never (fatal)
+//
 // Invariants:
 // - Only the response to the latest attempt is used.
 // - The resend interval grows, so even a long rebalance causes only a few reconnects.
@@ -133,16 +143,6 @@ export class JoinRetry {
   }
 }
 
-// Maps JoinGroup and SyncGroup error codes to the member's reaction.
-//
-//   error code               resets                     rejoins
-//   UNKNOWN_MEMBER_ID        member id and generation   after a backoff
-//   ILLEGAL_GENERATION       generation                 after a backoff
-//   REBALANCE_IN_PROGRESS    nothing                    immediately
-//   UNSUPPORTED_VERSION      nothing                    after a backoff
-//   other retriable errors   nothing                    after a backoff
-//   all others               nothing                    never (fatal)
-
 export interface JoinErrorAction {
   readonly resets: 'id' | 'generation' | 'nothing';
   readonly rejoins: 'immediately' | 'later' | 'never';
@@ -150,6 +150,7 @@ export interface JoinErrorAction {
   readonly reason?: string;
 }
 
+/** Maps a JoinGroup or SyncGroup error code to the member's reaction. */
 export function classifyJoinError(code: number): JoinErrorAction {
   switch (code) {
     case ErrorCode.UNKNOWN_MEMBER_ID:

@@ -34,8 +34,6 @@ import { ReportedState } from '../member.ts';
 import { Ownership, type OwnershipEffect } from '../ownership.ts';
 import { partitionsByTopic, PartitionSet } from '../partition-set.ts';
 
-// The inputs and effects of the KIP-848 member state machine.
-
 export type ConsumerMemberInput =
   | { readonly type: 'start'; readonly topics: readonly string[] }
   | { readonly type: 'subscribe'; readonly topics: readonly string[] }
