@@ -1,5 +1,12 @@
 // Validates a complete configuration and turns it into a plan: the connectors to run, each with a typed
 // config. Planning opens no connections and reads no records.
+//
+// Invariants:
+// - A config that another vendor's connector has, but the equivalent built-in sink lacks, is either rejected
+//   or reported as having no effect. If it has a value, it is never dropped silently, unless the value turns
+//   an unsupported feature off.
+// - For a fixed-behaviour config, an invalid value is an error, and a valid value other than the implemented
+//   one causes a warning. None of these configs can change which records are delivered, or their content.
 
 import { hasPlaceholder } from '@moldau/primitives/config';
 import {
@@ -33,21 +40,6 @@ import {
 } from './sink/sink-config.ts';
 import { SOURCE_CONFIG_DEF } from './source/source-config.ts';
 
-// Handles config keys that another vendor's connector has but the equivalent built-in sink lacks.
-//
-// Invariants: such a key is either rejected or reported as having no effect. A key that has a value is never
-// dropped silently, unless the value turns an unsupported feature off.
-
-interface VendorConfigs {
-  /**
-   * The configs that the built-in sink still has to parse, merged with the defaults from the sink's
-   * `defaults()`.
-   */
-  readonly remaining: RawConfig;
-  readonly errors: readonly string[];
-  readonly warnings: readonly string[];
-}
-
 const CLIENT_OVERRIDE_REASON =
   "a connector uses the worker's brokers and credentials. Run the connector on a worker that has " +
   'the ones it needs';
@@ -62,83 +54,6 @@ const CLIENT_OVERRIDES = Object.fromEntries(
     CLIENT_OVERRIDE_REASON,
   ]),
 );
-
-function separateVendorConfigs(sink: SinkDefinition, original: RawConfig): VendorConfigs {
-  const errors: string[] = [];
-  const warnings: string[] = [];
-  const raw = sink.translate?.(original, errors) ?? original;
-  const remaining = Object.entries(raw).filter(([name, value]) => {
-    if (Object.hasOwn(sink.configDef, name)) return true;
-    const mustBeOffReason = findReason(sink.mustBeOff, name);
-    if (mustBeOffReason !== undefined && /^(?:false|none)$/i.test(toConfigString(value) ?? '')) return false;
-    const unsupportedReason =
-      mustBeOffReason ?? findReason({ ...CLIENT_OVERRIDES, ...sink.unsupported }, name);
-    const ignoredReason = findReason(sink.ignoredConfigs, name);
-    if (unsupportedReason === undefined && ignoredReason === undefined) return true;
-    // Web forms send every config, and leave the unused ones empty.
-    const text = toConfigString(value ?? '');
-    if (text === '') return false;
-    if (unsupportedReason === undefined) warnings.push(`"${name}" has no effect: ${ignoredReason}.`);
-    else errors.push(`"${name}" is not supported: ${unsupportedReason}.`);
-    return false;
-  });
-  return { remaining: { ...sink.defaults?.(raw), ...Object.fromEntries(remaining) }, errors, warnings };
-}
-
-function findReason(reasons: Readonly<Record<string, string>> = {}, name: string): string | undefined {
-  return Object.entries(reasons).find(([key]) =>
-    key.endsWith('.') ? name.startsWith(key) : name === key,
-  )?.[1];
-}
-
-// Validates the fixed-behaviour configs: Kafka Connect runtime configs, such as `config.action.reload`, for
-// which this runtime implements only one value.
-//
-// Invariants: an invalid value is an error. A valid value other than the implemented one causes a warning.
-// None of these configs can change which records are delivered, or their content.
-
-/**
- * Maps each config name to its definition and to the one value that matches this runtime's behaviour. The
- * definition's `doc` describes that behaviour.
- */
-type FixedConfigs = Readonly<Record<string, readonly [definition: ConfigKey, fixed: unknown]>>;
-
-function fixedConfigs(kind: 'sink' | 'source', connector?: string): FixedConfigs {
-  const common: FixedConfigs = {
-    name: [nonEmptyString(`the connector is named "${connector}"`), connector],
-    'config.action.reload': [
-      oneOf('placeholders are resolved only when the connector starts', ['none', 'restart']),
-      'none',
-    ],
-  };
-  if (kind === 'source') return { ...common, 'tasks.max': [integer('a source has one task', { min: 1 }), 1] };
-  return {
-    ...common,
-    'errors.log.enable': [boolean('skipped records are always logged'), true],
-    'errors.log.include.messages': [
-      boolean("the log has a record's topic, partition and offset, but not its content"),
-      false,
-    ],
-  };
-}
-
-/** Returns the names of the fixed-behaviour configs, in the form of `ValidationOptions.ignoredConfigs`. */
-function runtimeConfigNames(kind: 'sink' | 'source'): Readonly<Record<string, string>> {
-  return Object.fromEntries(Object.entries(fixedConfigs(kind)).map(([name, [{ doc }]]) => [name, doc]));
-}
-
-/** Checks the fixed-behaviour configs. Returns warnings, and appends validation errors to `errors`. */
-function checkRuntimeConfigs(
-  kind: 'sink' | 'source',
-  raw: RawConfig,
-  options: ValidationOptions,
-  errors: string[],
-): readonly string[] {
-  return Object.entries(fixedConfigs(kind, options.connector)).flatMap(([name, [definition, fixed]]) => {
-    const value = parseConfig({ [name]: optional(definition) }, { [name]: raw[name] }, options, errors)[name];
-    return value === undefined || value === fixed ? [] : [`"${name}" has no effect: ${definition.doc}.`];
-  });
-}
 
 interface PlannedConnector {
   readonly name: string;
@@ -297,4 +212,89 @@ function planConnector(
     allowedPaths,
     maskValues: access.hidesResolvedValues ? createValueMask(resolvedValues) : (message) => message,
   } as PlannedSink | PlannedSource;
+}
+
+interface VendorConfigs {
+  /**
+   * The configs that the built-in sink still has to parse, merged with the defaults from the sink's
+   * `defaults()`.
+   */
+  readonly remaining: RawConfig;
+  readonly errors: readonly string[];
+  readonly warnings: readonly string[];
+}
+
+/** Handles config keys that another vendor's connector has but the equivalent built-in sink lacks. */
+function separateVendorConfigs(sink: SinkDefinition, original: RawConfig): VendorConfigs {
+  const errors: string[] = [];
+  const warnings: string[] = [];
+  const raw = sink.translate?.(original, errors) ?? original;
+  const remaining = Object.entries(raw).filter(([name, value]) => {
+    if (Object.hasOwn(sink.configDef, name)) return true;
+    const mustBeOffReason = findReason(sink.mustBeOff, name);
+    if (mustBeOffReason !== undefined && /^(?:false|none)$/i.test(toConfigString(value) ?? '')) return false;
+    const unsupportedReason =
+      mustBeOffReason ?? findReason({ ...CLIENT_OVERRIDES, ...sink.unsupported }, name);
+    const ignoredReason = findReason(sink.ignoredConfigs, name);
+    if (unsupportedReason === undefined && ignoredReason === undefined) return true;
+    // Web forms send every config, and leave the unused ones empty.
+    const text = toConfigString(value ?? '');
+    if (text === '') return false;
+    if (unsupportedReason === undefined) warnings.push(`"${name}" has no effect: ${ignoredReason}.`);
+    else errors.push(`"${name}" is not supported: ${unsupportedReason}.`);
+    return false;
+  });
+  return { remaining: { ...sink.defaults?.(raw), ...Object.fromEntries(remaining) }, errors, warnings };
+}
+
+function findReason(reasons: Readonly<Record<string, string>> = {}, name: string): string | undefined {
+  return Object.entries(reasons).find(([key]) =>
+    key.endsWith('.') ? name.startsWith(key) : name === key,
+  )?.[1];
+}
+
+/**
+ * The fixed-behaviour configs: Kafka Connect runtime configs, such as `config.action.reload`, for which this
+ * runtime implements only one value.
+ *
+ * Maps each config name to its definition and to the one value that matches this runtime's behaviour. The
+ * definition's `doc` describes that behaviour.
+ */
+type FixedConfigs = Readonly<Record<string, readonly [definition: ConfigKey, fixed: unknown]>>;
+
+function fixedConfigs(kind: 'sink' | 'source', connector?: string): FixedConfigs {
+  const common: FixedConfigs = {
+    name: [nonEmptyString(`the connector is named "${connector}"`), connector],
+    'config.action.reload': [
+      oneOf('placeholders are resolved only when the connector starts', ['none', 'restart']),
+      'none',
+    ],
+  };
+  if (kind === 'source') return { ...common, 'tasks.max': [integer('a source has one task', { min: 1 }), 1] };
+  return {
+    ...common,
+    'errors.log.enable': [boolean('skipped records are always logged'), true],
+    'errors.log.include.messages': [
+      boolean("the log has a record's topic, partition and offset, but not its content"),
+      false,
+    ],
+  };
+}
+
+/** Returns the names of the fixed-behaviour configs, in the form of `ValidationOptions.ignoredConfigs`. */
+function runtimeConfigNames(kind: 'sink' | 'source'): Readonly<Record<string, string>> {
+  return Object.fromEntries(Object.entries(fixedConfigs(kind)).map(([name, [{ doc }]]) => [name, doc]));
+}
+
+/** Checks the fixed-behaviour configs. Returns warnings, and appends validation errors to `errors`. */
+function checkRuntimeConfigs(
+  kind: 'sink' | 'source',
+  raw: RawConfig,
+  options: ValidationOptions,
+  errors: string[],
+): readonly string[] {
+  return Object.entries(fixedConfigs(kind, options.connector)).flatMap(([name, [definition, fixed]]) => {
+    const value = parseConfig({ [name]: optional(definition) }, { [name]: raw[name] }, options, errors)[name];
+    return value === undefined || value === fixed ? [] : [`"${name}" has no effect: ${definition.doc}.`];
+  });
 }

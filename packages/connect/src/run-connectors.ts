@@ -42,28 +42,6 @@ export interface RunOptions {
 }
 
 /**
- * Validates all configs without connecting to anything.
- *
- * @throws ConfigError with every validation error
- */
-export async function checkConnectors(options: Omit<RunOptions, 'kafka'>): Promise<void> {
-  for (const { name, warnings } of await validateAndPlan(options))
-    logConfigWarnings(warnings, createConnectorLogger(name, options.log));
-}
-
-function validateAndPlan(options: Omit<RunOptions, 'kafka'>): ReturnType<typeof planConnectors> {
-  const { directory = process.cwd(), environment = process.env, plugins = [] } = options;
-  const pluginPaths = Object.values(options.connectors).flatMap(
-    (config) => pluginPath(config['connector.class'], directory) ?? [],
-  );
-  return planConnectors(options.connectors, {
-    directory,
-    access: trustedAccess(environment, pluginPaths),
-    plugins,
-  });
-}
-
-/**
  * Starts the connectors in this process. If a connector throws while it is being opened, closes the other
  * connectors and rethrows that error.
  *
@@ -152,4 +130,26 @@ export class RunningConnectors {
     );
     return [offsetStore, topic];
   }
+}
+
+/**
+ * Validates all configs without connecting to anything.
+ *
+ * @throws ConfigError with every validation error
+ */
+export async function checkConnectors(options: Omit<RunOptions, 'kafka'>): Promise<void> {
+  for (const { name, warnings } of await validateAndPlan(options))
+    logConfigWarnings(warnings, createConnectorLogger(name, options.log));
+}
+
+function validateAndPlan(options: Omit<RunOptions, 'kafka'>): ReturnType<typeof planConnectors> {
+  const { directory = process.cwd(), environment = process.env, plugins = [] } = options;
+  const pluginPaths = Object.values(options.connectors).flatMap(
+    (config) => pluginPath(config['connector.class'], directory) ?? [],
+  );
+  return planConnectors(options.connectors, {
+    directory,
+    access: trustedAccess(environment, pluginPaths),
+    plugins,
+  });
 }

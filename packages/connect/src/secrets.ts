@@ -1,5 +1,12 @@
 // Protects the secrets in connector and converter configs. This module masks secrets for display, and detects
 // a config change that would send a stored secret to a new destination.
+//
+// The REST API never shows a secret, but a request can reuse a stored one in three ways: a PUT sends
+// `********`, a PATCH omits the config, or the connector inherits the worker's converter configs. If the same
+// request could change the URL, the connector would deliver the secret to a server that the caller controls.
+//
+// The patterns that identify a destination config are deliberately broad, because they must cover plugins
+// too. A false match only forces the caller to send the secret again.
 
 import type { ConfigDef } from './config/config-def.ts';
 import { maskSecrets, type RawConfig, toConfigString } from './config/parse-config.ts';
@@ -24,15 +31,6 @@ export function maskConnectorConfig(
   const configDef = typeof found === 'string' ? {} : getConfigDef(found);
   return maskSecrets({ ...CONVERTER_CONFIG_DEF, ...configDef }, config);
 }
-
-// The rest of this file prevents a stored secret from being sent to a new destination.
-//
-// The REST API never shows a secret, but a request can reuse a stored one in three ways: a PUT sends
-// `********`, a PATCH omits the config, or the connector inherits the worker's converter configs. If the same
-// request could change the URL, the connector would deliver the secret to a server that the caller controls.
-//
-// The patterns that identify a destination config are deliberately broad, because they must cover plugins
-// too. A false match only forces the caller to send the secret again.
 
 /** Names of configs that choose where a connector connects, or how it authenticates the server. */
 const DESTINATION =

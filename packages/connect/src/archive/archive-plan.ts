@@ -1,4 +1,12 @@
 // Turns the validated config of an archive sink (files, S3 or HDFS) into the options of its writers.
+//
+// If `columns` is not set, the file schema is the schema of the record's value.
+//
+// Records with different schemas go to different files. `schema.compatibility` reduces the number of files by
+// writing a record with another version of its schema, but only if that loses no value.
+//
+// Schemaless records are rejected, because types inferred from the first records of a file might not fit
+// later records.
 
 import type { Clock, Random } from '@moldau/runtime';
 import { conform } from '@moldau/schemas/data/conform';
@@ -23,22 +31,41 @@ import {
   TimeZone,
 } from './partitioner.ts';
 
-// Chooses the file schema for a record when `columns` is not set. The file schema is then the schema of the
-// record's value.
-//
-// Records with different schemas go to different files. `schema.compatibility` reduces the number of files by
-// writing a record with another version of its schema, but only if that loses no value.
-//
-// Schemaless records are rejected, because types inferred from the first records of a file might not fit
-// later records.
-
-export type Compatibility = 'NONE' | 'BACKWARD' | 'FORWARD' | 'FULL';
-
 /**
  * Size limit of the schema caches, in characters of schema JSON. The caches need a limit because every record
  * can have a new schema.
  */
 const MAX_CACHED_CHARS = 1_000_000;
+
+export type ArchivePlan = Pick<
+  ArchiveOptions,
+  'getFormat' | 'partitioner' | 'fileName' | 'nulls' | 'rotation'
+>;
+
+const DEFAULT_ROTATE_MS = 60_000;
+
+/**
+ * Builds the writer options.
+ *
+ * @param gzipLevel the compression level, used if `gzip` is set. -1 is zlib's default.
+ */
+export async function createArchivePlan(
+  config: ArchiveConfig,
+  { clock, random }: { readonly clock: Clock; readonly random: Random },
+  gzipLevel = -1,
+): Promise<ArchivePlan> {
+  const zone = new TimeZone(config.timezone);
+  const extract = createExtractor(config, clock);
+  return {
+    getFormat: await selectFormat(config, random, config.gzip ? gzipLevel : undefined),
+    partitioner: createPartitioner(config, zone, extract),
+    fileName: createFileName(config),
+    nulls: config['behavior.on.null.values'],
+    rotation: createRotation(config, zone, extract),
+  };
+}
+
+export type Compatibility = 'NONE' | 'BACKWARD' | 'FORWARD' | 'FULL';
 
 /**
  * Returns a function that chooses a record's file format. Records with equal schemas get the same format
@@ -114,34 +141,6 @@ function fits(schema: DataSchema, value: unknown): boolean {
     if (error instanceof DataError) return false;
     throw error;
   }
-}
-
-export type ArchivePlan = Pick<
-  ArchiveOptions,
-  'getFormat' | 'partitioner' | 'fileName' | 'nulls' | 'rotation'
->;
-
-const DEFAULT_ROTATE_MS = 60_000;
-
-/**
- * Builds the writer options.
- *
- * @param gzipLevel the compression level, used if `gzip` is set. -1 is zlib's default.
- */
-export async function createArchivePlan(
-  config: ArchiveConfig,
-  { clock, random }: { readonly clock: Clock; readonly random: Random },
-  gzipLevel = -1,
-): Promise<ArchivePlan> {
-  const zone = new TimeZone(config.timezone);
-  const extract = createExtractor(config, clock);
-  return {
-    getFormat: await selectFormat(config, random, config.gzip ? gzipLevel : undefined),
-    partitioner: createPartitioner(config, zone, extract),
-    fileName: createFileName(config),
-    nulls: config['behavior.on.null.values'],
-    rotation: createRotation(config, zone, extract),
-  };
 }
 
 /**

@@ -2,7 +2,10 @@
 // to the archive and use `/`. The sink keeps its own metadata in `_moldau/`, which Hive and Spark skip
 // because the name starts with an underscore.
 //
-// Invariants: every operation can be repeated after an error, even if the failed call took effect.
+// Invariants:
+// - Every operation can be repeated after an error, even if the failed call took effect.
+// - Once an operation of DirectoryStore has resolved, its effect survives a power failure. This also holds if
+//   an earlier, failed attempt had already made the change.
 
 import { randomUUID } from 'node:crypto';
 import { type Disk, DiskError, ObjectStoreError } from '@moldau/runtime';
@@ -67,13 +70,9 @@ export class IncompleteFile extends RetriableError {
   override readonly name = 'IncompleteFile';
 }
 
-// Stores an archive in a local directory.
-//
-// Invariants: once an operation has resolved, its effect survives a power failure. This also holds if an
-// earlier, failed attempt had already made the change.
-
 const MAX_CACHED_DIRECTORIES = 10_000;
 
+/** Stores an archive in a local directory. */
 export class DirectoryStore implements FileStore {
   readonly #disk: Disk;
   readonly #root: string;

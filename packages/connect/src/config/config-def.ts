@@ -50,16 +50,6 @@ interface RangeOptions extends DefaultOption<number> {
   readonly max?: number;
 }
 
-function defineKey<T>(
-  type: ConfigType,
-  kind: string,
-  doc: string,
-  options: DefaultOption<T>,
-  parse: (value: string) => T | undefined,
-): ConfigKey<T> {
-  return { type, kind, doc, default: options.default, optional: false, secret: false, parse };
-}
-
 /** Defines a config that is a non-empty string. */
 export function nonEmptyString(doc: string, options: DefaultOption<string> = {}): ConfigKey<string> {
   return defineKey('STRING', 'a non-empty string', doc, options, (value) =>
@@ -190,4 +180,14 @@ export function secret<T>(key: ConfigKey<T>): ConfigKey<T> {
 /** Marks an optional config that most connectors need, such as a credential. Forms show it from the start. */
 export function important<T>(key: ConfigKey<T>): ConfigKey<T> {
   return { ...key, important: true };
+}
+
+function defineKey<T>(
+  type: ConfigType,
+  kind: string,
+  doc: string,
+  options: DefaultOption<T>,
+  parse: (value: string) => T | undefined,
+): ConfigKey<T> {
+  return { type, kind, doc, default: options.default, optional: false, secret: false, parse };
 }

@@ -1,12 +1,15 @@
 // Parses and validates a raw config against its definitions. All errors are reported together, each with the
 // config name and a fix.
 //
-// Invariants: no message contains the value of a secret.
+// Invariants:
+// - No message contains the value of a secret.
+// - An unknown config in a section, such as `transforms.route.*`, is rejected even if unknown top-level
+//   configs are tolerated, because ignoring it could change what is stored. The exception is a config that
+//   Kafka Connect is known to ignore too and that does not look like a typo.
+// - Messages use the full config names.
 
 import { type ConfigProviders, resolvePlaceholders } from '@moldau/primitives/config';
 import type { ConfigDef, ConfigKey, ParsedConfig } from './config-def.ts';
-
-// Suggests the known name with the smallest edit distance to a misspelled name.
 
 /** A name is suggested only if its edit distance is at most this fraction of the input's length. */
 const MAX_DISTANCE_RATIO = 0.34;
@@ -14,48 +17,11 @@ const MAX_DISTANCE_RATIO = 0.34;
 /** Longer inputs get no suggestion. All known names are much shorter. */
 const MAX_NAME_LENGTH = 200;
 
-export function closestName(input: string, known: readonly string[]): string | undefined {
-  if (input.length > MAX_NAME_LENGTH) return undefined;
-  let closest: string | undefined;
-  let minDistance = Math.floor(input.length * MAX_DISTANCE_RATIO) + 1;
-  for (const name of known) {
-    const distance = editDistance(input.toLowerCase(), name.toLowerCase());
-    if (distance < minDistance) [closest, minDistance] = [name, distance];
-  }
-  return closest;
-}
-
-/** Returns the Levenshtein distance. */
-function editDistance(from: string, to: string): number {
-  let previousRow = Array.from({ length: to.length + 1 }, (_, column) => column);
-  for (let row = 1; row <= from.length; row++) {
-    const currentRow = [row];
-    for (let column = 1; column <= to.length; column++) {
-      const replaced = previousRow[column - 1]! + (from[row - 1] === to[column - 1] ? 0 : 1);
-      currentRow.push(Math.min(replaced, previousRow[column]! + 1, currentRow[column - 1]! + 1));
-    }
-    previousRow = currentRow;
-  }
-  return previousRow[to.length]!;
-}
-
 /**
  * A config before validation. The values are strings, or the numbers, booleans and lists of a YAML or JSON
  * file.
  */
 export type RawConfig = Readonly<Record<string, unknown>>;
-
-/** Thrown if a configuration is invalid. The message lists every error. */
-export class ConfigError extends Error {
-  override readonly name = 'ConfigError';
-  /** One message per validation error. */
-  readonly errors: readonly string[];
-
-  constructor(errors: readonly string[]) {
-    super(errors.join('\n'));
-    this.errors = errors;
-  }
-}
 
 export interface ValidationOptions {
   /** The connector name, which prefixes each error message. */
@@ -121,6 +87,44 @@ export function parseConfig<S extends ConfigDef>(
   return values as ParsedConfig<S>;
 }
 
+/** Suggests the known name with the smallest edit distance to a misspelled name. */
+export function closestName(input: string, known: readonly string[]): string | undefined {
+  if (input.length > MAX_NAME_LENGTH) return undefined;
+  let closest: string | undefined;
+  let minDistance = Math.floor(input.length * MAX_DISTANCE_RATIO) + 1;
+  for (const name of known) {
+    const distance = editDistance(input.toLowerCase(), name.toLowerCase());
+    if (distance < minDistance) [closest, minDistance] = [name, distance];
+  }
+  return closest;
+}
+
+/** Returns the Levenshtein distance. */
+function editDistance(from: string, to: string): number {
+  let previousRow = Array.from({ length: to.length + 1 }, (_, column) => column);
+  for (let row = 1; row <= from.length; row++) {
+    const currentRow = [row];
+    for (let column = 1; column <= to.length; column++) {
+      const replaced = previousRow[column - 1]! + (from[row - 1] === to[column - 1] ? 0 : 1);
+      currentRow.push(Math.min(replaced, previousRow[column]! + 1, currentRow[column - 1]! + 1));
+    }
+    previousRow = currentRow;
+  }
+  return previousRow[to.length]!;
+}
+
+/** Thrown if a configuration is invalid. The message lists every error. */
+export class ConfigError extends Error {
+  override readonly name = 'ConfigError';
+  /** One message per validation error. */
+  readonly errors: readonly string[];
+
+  constructor(errors: readonly string[]) {
+    super(errors.join('\n'));
+    this.errors = errors;
+  }
+}
+
 function parseValue(
   name: string,
   definition: ConfigKey,
@@ -183,15 +187,7 @@ export function maskSecrets(configDef: ConfigDef, raw: RawConfig): Record<string
   );
 }
 
-// Validates a config section: the configs of one converter, transform or predicate, such as
-// `transforms.route.*`.
-//
-// Invariants:
-// - An unknown config in a section is rejected even if unknown top-level configs are tolerated, because
-//   ignoring it could change what is stored. The exception is a config that Kafka Connect is known to ignore
-//   too and that does not look like a typo.
-// - Messages use the full config names.
-
+/** The configs of one converter, transform or predicate, such as `transforms.route.*`. */
 export interface ConfigSection<S extends ConfigDef = ConfigDef> {
   readonly configDef: S;
   /** Maps alternative config names, such as deprecated ones, to the current names. */

@@ -1,4 +1,8 @@
 // Sink `hdfs`: writes records to files in HDFS. The directory tree of these files is called the archive.
+//
+// Invariants:
+// - A file is renamed only after its length has been verified.
+// - If two workers call `claim()` for the same path, only the worker whose RENAME succeeds gets true.
 
 import { randomUUID } from 'node:crypto';
 import { request as plainRequest } from 'node:http';
@@ -31,11 +35,126 @@ import {
   unreachableError,
 } from './http-client.ts';
 
-// Uploads a file to a DataNode. A DataNode sends `100 Continue` even if the request does not ask for it, and
-// fetch() treats that as a protocol error. So this module uses node:http.
+/**
+ * Matches the exceptions that a retry cannot fix. The status code is not enough, because WebHDFS also returns
+ * 403 for temporary conditions such as safe mode.
+ */
+const PERMANENT_EXCEPTIONS =
+  /"exception"\s*:\s*"(?:AccessControl|Security|InvalidPath|IllegalArgument|ParentNotDirectory|PathComponentTooLong)Exception"/;
+
+const WEBHDFS_URL = url(
+  'the WebHDFS address of the NameNode, such as http://namenode:9870, or a Knox address with its prefix. hdfs://HOST means port 9870 of that host',
+);
+const RPC_URL = /^hdfs:\/\/([\w.-]+)(?::\d+)?\/?$/;
+
+/**
+ * Converts an hdfs:// address to a WebHDFS URL. An hdfs:// address names the RPC port, which this connector
+ * cannot use. Hadoop 3 serves WebHDFS on port 9870.
+ */
+const webHdfsUrl = (address: string): string => address.replace(RPC_URL, 'http://$1:9870');
+
+export const hdfs = defineSink({
+  name: 'hdfs',
+  ...ARCHIVE_SINK,
+  doc: 'writes records to files in HDFS, exactly once',
+  aliases: ['io.confluent.connect.hdfs.HdfsSinkConnector', 'io.confluent.connect.hdfs3.Hdfs3SinkConnector'],
+  configDef: {
+    'hdfs.url': {
+      ...WEBHDFS_URL,
+      kind: 'a WebHDFS address such as http://namenode:9870, or hdfs://namenode:8020',
+      parse: (value: string) => (RPC_URL.test(value) ? value : WEBHDFS_URL.parse(value)),
+    },
+    'hadoop.user': important(optional(nonEmptyString('the user that owns the files'))),
+    'delegation.token': important(optional(secret(nonEmptyString('a Hadoop delegation token')))),
+    'connection.username': optional(nonEmptyString('the user name for Knox')),
+    'connection.password': optional(secret(nonEmptyString('the password for Knox'))),
+    'topics.dir': nonEmptyString('the directory of the archive', { default: '/topics' }),
+    'staging.dir': writablePath(
+      nonEmptyString('the local directory for files that are still being written', {
+        default: DEFAULT_STAGING_DIRECTORY,
+      }),
+    ),
+    'read.timeout.ms': integer('the timeout of a request, including the upload of one file', {
+      default: 120_000,
+      min: 1,
+    }),
+    'store.url': optional(nonEmptyString('used if hdfs.url is not set')),
+    ...ARCHIVE_CONFIG_DEF,
+  },
+  defaults: (raw) => ({ ...ARCHIVE_SINK.defaults(raw), 'hdfs.url': raw['store.url'] }),
+  warnings(config) {
+    const { 'hdfs.url': address, 'store.url': storeUrl = address } = config;
+    const warnings = [...ARCHIVE_SINK.warnings(config)];
+    if (RPC_URL.test(address))
+      warnings.push(
+        `${address} is an RPC address, so WebHDFS at ${webHdfsUrl(address)} is used. Set "hdfs.url" to an http:// address to change that.`,
+      );
+    if (storeUrl !== address) warnings.push('"store.url" has no effect: "hdfs.url" is set.');
+    return warnings;
+  },
+  ignoredConfigs: {
+    ...ARCHIVE_SINK.ignoredConfigs,
+    'logs.dir': 'the commit files are stored under _moldau in "topics.dir"',
+    'hadoop.conf.dir': 'WebHDFS needs no Hadoop configuration',
+    'hadoop.home': 'WebHDFS needs no Hadoop installation',
+    'hive.': 'Hive tables are not created',
+    'confluent.': 'no license is needed',
+  },
+  unsupported: {
+    'topic.capture.groups.regex': '"topics.dir" has no placeholders',
+    'connect.hdfs.': 'there is no Kerberos support. Use "delegation.token" or Knox',
+  },
+  mustBeOff: {
+    'hive.integration': 'Hive tables are not created. Define an external table on "topics.dir"',
+    'hdfs.authentication.kerberos': 'there is no Kerberos support. Use "delegation.token" or Knox',
+  },
+  check(config, raw) {
+    const placeholder = /\$\{.*?\}/.exec(config['topics.dir'])?.[0];
+    return [
+      ...ARCHIVE_SINK.check(config, raw),
+      ...(placeholder === undefined
+        ? []
+        : [`"topics.dir" has the placeholder ${placeholder}, which is not supported.`]),
+    ];
+  },
+  supportsDryRun: true,
+  async open({ config, clock, random, logger, dryRun, allowedPaths }) {
+    const user = config['hadoop.user'];
+    const token = config['delegation.token'];
+    const baseUrl = webHdfsUrl(config['hdfs.url']);
+    const disk = createArchiveDisk(allowedPaths);
+    const store = new WebHdfsStore({
+      disk,
+      url: /\/webhdfs\/v\d+$/.test(baseUrl) ? baseUrl : `${baseUrl}/webhdfs/v1`,
+      directory: `/${config['topics.dir'].replaceAll(/^\/+|\/+$/g, '')}`,
+      authParams: {
+        ...(user === undefined ? {} : { 'user.name': user }),
+        ...(token === undefined ? {} : { delegation: token }),
+      },
+      endpoint: {
+        displayName: 'HDFS',
+        configKey: 'hdfs.url',
+        timeoutMs: config['read.timeout.ms'],
+        headers: basicAuthHeader(config['connection.username'], config['connection.password']),
+      },
+    });
+    await probeDestination(() => store.list('_moldau'), { logger, dryRun });
+    return new Archive({
+      store: () => store,
+      stagingParent: config['staging.dir'],
+      disk,
+      clock,
+      newId: randomUUID,
+      ...(await createArchivePlan(config, { clock, random })),
+    });
+  },
+});
 
 /**
  * Uploads `content` with PUT and resolves to the complete response.
+ *
+ * A DataNode sends `100 Continue` even if the request does not ask for it, and fetch() treats that as a
+ * protocol error. This function therefore uses node:http.
  *
  * @throws RetriableError if the DataNode does not respond in time
  */
@@ -58,14 +177,6 @@ async function sendFile(endpoint: HttpEndpoint, url: string, content: Blob): Pro
     throw unreachableError(endpoint, url, timeoutSignal.aborted, error);
   }
 }
-
-// Stores an archive in HDFS through the WebHDFS REST API, directly or through a Knox gateway.
-// - CREATE redirects (307) to a DataNode, which receives the bytes.
-// - RENAME is atomic, and fails if the target exists.
-//
-// Invariants:
-// - A file is renamed only after its length has been verified.
-// - If two workers call `claim()` for the same path, only the worker whose RENAME succeeds gets true.
 
 export interface WebHdfsOptions {
   /** The base URL, which ends with `/webhdfs/v1`. */
@@ -93,12 +204,10 @@ interface Reply {
 }
 
 /**
- * Matches the exceptions that a retry cannot fix. The status code is not enough, because WebHDFS also returns
- * 403 for temporary conditions such as safe mode.
+ * Stores an archive in HDFS through the WebHDFS REST API, directly or through a Knox gateway.
+ * - CREATE redirects (307) to a DataNode, which receives the bytes.
+ * - RENAME is atomic, and fails if the target exists.
  */
-const PERMANENT_EXCEPTIONS =
-  /"exception"\s*:\s*"(?:AccessControl|Security|InvalidPath|IllegalArgument|ParentNotDirectory|PathComponentTooLong)Exception"/;
-
 export class WebHdfsStore implements FileStore {
   readonly #options: WebHdfsOptions;
 
@@ -228,111 +337,3 @@ export class WebHdfsStore implements FileStore {
     return PERMANENT_EXCEPTIONS.test(text) ? new ConnectorFailure(message) : new RetriableError(message);
   }
 }
-
-const WEBHDFS_URL = url(
-  'the WebHDFS address of the NameNode, such as http://namenode:9870, or a Knox address with its prefix. hdfs://HOST means port 9870 of that host',
-);
-const RPC_URL = /^hdfs:\/\/([\w.-]+)(?::\d+)?\/?$/;
-
-/**
- * Converts an hdfs:// address to a WebHDFS URL. An hdfs:// address names the RPC port, which this connector
- * cannot use. Hadoop 3 serves WebHDFS on port 9870.
- */
-const webHdfsUrl = (address: string): string => address.replace(RPC_URL, 'http://$1:9870');
-
-export const hdfs = defineSink({
-  name: 'hdfs',
-  ...ARCHIVE_SINK,
-  doc: 'writes records to files in HDFS, exactly once',
-  aliases: ['io.confluent.connect.hdfs.HdfsSinkConnector', 'io.confluent.connect.hdfs3.Hdfs3SinkConnector'],
-  configDef: {
-    'hdfs.url': {
-      ...WEBHDFS_URL,
-      kind: 'a WebHDFS address such as http://namenode:9870, or hdfs://namenode:8020',
-      parse: (value: string) => (RPC_URL.test(value) ? value : WEBHDFS_URL.parse(value)),
-    },
-    'hadoop.user': important(optional(nonEmptyString('the user that owns the files'))),
-    'delegation.token': important(optional(secret(nonEmptyString('a Hadoop delegation token')))),
-    'connection.username': optional(nonEmptyString('the user name for Knox')),
-    'connection.password': optional(secret(nonEmptyString('the password for Knox'))),
-    'topics.dir': nonEmptyString('the directory of the archive', { default: '/topics' }),
-    'staging.dir': writablePath(
-      nonEmptyString('the local directory for files that are still being written', {
-        default: DEFAULT_STAGING_DIRECTORY,
-      }),
-    ),
-    'read.timeout.ms': integer('the timeout of a request, including the upload of one file', {
-      default: 120_000,
-      min: 1,
-    }),
-    'store.url': optional(nonEmptyString('used if hdfs.url is not set')),
-    ...ARCHIVE_CONFIG_DEF,
-  },
-  defaults: (raw) => ({ ...ARCHIVE_SINK.defaults(raw), 'hdfs.url': raw['store.url'] }),
-  warnings(config) {
-    const { 'hdfs.url': address, 'store.url': storeUrl = address } = config;
-    const warnings = [...ARCHIVE_SINK.warnings(config)];
-    if (RPC_URL.test(address))
-      warnings.push(
-        `${address} is an RPC address, so WebHDFS at ${webHdfsUrl(address)} is used. Set "hdfs.url" to an http:// address to change that.`,
-      );
-    if (storeUrl !== address) warnings.push('"store.url" has no effect: "hdfs.url" is set.');
-    return warnings;
-  },
-  ignoredConfigs: {
-    ...ARCHIVE_SINK.ignoredConfigs,
-    'logs.dir': 'the commit files are stored under _moldau in "topics.dir"',
-    'hadoop.conf.dir': 'WebHDFS needs no Hadoop configuration',
-    'hadoop.home': 'WebHDFS needs no Hadoop installation',
-    'hive.': 'Hive tables are not created',
-    'confluent.': 'no license is needed',
-  },
-  unsupported: {
-    'topic.capture.groups.regex': '"topics.dir" has no placeholders',
-    'connect.hdfs.': 'there is no Kerberos support. Use "delegation.token" or Knox',
-  },
-  mustBeOff: {
-    'hive.integration': 'Hive tables are not created. Define an external table on "topics.dir"',
-    'hdfs.authentication.kerberos': 'there is no Kerberos support. Use "delegation.token" or Knox',
-  },
-  check(config, raw) {
-    const placeholder = /\$\{.*?\}/.exec(config['topics.dir'])?.[0];
-    return [
-      ...ARCHIVE_SINK.check(config, raw),
-      ...(placeholder === undefined
-        ? []
-        : [`"topics.dir" has the placeholder ${placeholder}, which is not supported.`]),
-    ];
-  },
-  supportsDryRun: true,
-  async open({ config, clock, random, logger, dryRun, allowedPaths }) {
-    const user = config['hadoop.user'];
-    const token = config['delegation.token'];
-    const baseUrl = webHdfsUrl(config['hdfs.url']);
-    const disk = createArchiveDisk(allowedPaths);
-    const store = new WebHdfsStore({
-      disk,
-      url: /\/webhdfs\/v\d+$/.test(baseUrl) ? baseUrl : `${baseUrl}/webhdfs/v1`,
-      directory: `/${config['topics.dir'].replaceAll(/^\/+|\/+$/g, '')}`,
-      authParams: {
-        ...(user === undefined ? {} : { 'user.name': user }),
-        ...(token === undefined ? {} : { delegation: token }),
-      },
-      endpoint: {
-        displayName: 'HDFS',
-        configKey: 'hdfs.url',
-        timeoutMs: config['read.timeout.ms'],
-        headers: basicAuthHeader(config['connection.username'], config['connection.password']),
-      },
-    });
-    await probeDestination(() => store.list('_moldau'), { logger, dryRun });
-    return new Archive({
-      store: () => store,
-      stagingParent: config['staging.dir'],
-      disk,
-      clock,
-      newId: randomUUID,
-      ...(await createArchivePlan(config, { clock, random })),
-    });
-  },
-});

@@ -1,4 +1,11 @@
-// Sends HTTP requests to a destination, and reports failures with the destination's name and config key.
+// Sends HTTP requests to a destination, and reports failures with the destination's name and config key. A
+// connector can have its own truststore, client certificate and proxy.
+//
+// Invariants:
+// - A truststore replaces the system's CAs, as in Java.
+// - Host names are always verified, and redirects are not followed.
+// - The keystore and truststore are read on the first request, so a config can be checked on a machine that
+//   lacks them.
 
 import type { ProxyEnv } from 'node:http';
 import { createSecureContext, type SecureContext } from 'node:tls';
@@ -16,14 +23,6 @@ import {
 } from '../config/config-def.ts';
 import { ConnectorFailure, RetriableError } from '../connector.ts';
 import { errorMessage } from '../sink/retry.ts';
-
-// Sends HTTP requests with a connector's own truststore, client certificate or proxy.
-//
-// Invariants:
-// - A truststore replaces the system's CAs, as in Java.
-// - Host names are always verified, and redirects are not followed.
-// - The keystore and truststore are read on the first request, so a config can be checked on a machine that
-//   lacks them.
 
 const storeType = optional(
   oneOf(
@@ -63,117 +62,7 @@ const PROXY_CONFIG_DEF = {
   password: optional(secret(nonEmptyString('the password for the proxy'))),
 };
 
-type TlsConfig = ParsedConfig<typeof TLS_CONFIG_DEF>;
-type ProxyConfig = ParsedConfig<typeof PROXY_CONFIG_DEF>;
-
-/** The key prefixes under which a connector or converter has its TLS and proxy configs. */
-export interface TransportPrefixes {
-  readonly tls: string;
-  readonly proxy: string;
-}
-
 export type Transport = (url: string, init: RequestInit) => Promise<Response>;
-
-/** Returns the configs of a transport under the given prefixes. */
-export function transportConfigDef({ tls, proxy }: TransportPrefixes): object {
-  return Object.fromEntries([
-    ...Object.entries(TLS_CONFIG_DEF).map(([name, definition]) => [tls + name, definition]),
-    ...Object.entries(PROXY_CONFIG_DEF).map(([name, definition]) => [proxy + name, definition]),
-  ]);
-}
-
-function configsWithPrefix(
-  prefix: string,
-  names: object,
-  values: Readonly<Record<string, unknown>>,
-): unknown {
-  return Object.fromEntries(Object.keys(names).map((name) => [name, values[prefix + name]]));
-}
-
-export function validateTransportConfig(
-  { proxy }: TransportPrefixes,
-  values: Readonly<Record<string, unknown>>,
-): readonly string[] {
-  const { host, port, user, password } = configsWithPrefix(proxy, PROXY_CONFIG_DEF, values) as ProxyConfig;
-  if ((host ?? port ?? user ?? password) === undefined) return [];
-  if (host === undefined || port === undefined) return [`A proxy needs "${proxy}host" and "${proxy}port".`];
-  if (password !== undefined && user === undefined) return [`"${proxy}password" needs "${proxy}user".`];
-  // Node before 24.5 ignores the `proxyEnv` option, and would connect directly.
-  return /^24\.[0-4]\./.test(process.versions.node) ? [`"${proxy}host" needs Node 24.5 or later.`] : [];
-}
-
-/**
- * Creates a transport for the TLS and proxy configs. Returns undefined if none of them needs a custom
- * transport. The transport throws ConnectorFailure if the keystore or truststore cannot be loaded.
- */
-export function createTransport(
-  prefixes: TransportPrefixes,
-  values: Readonly<Record<string, unknown>>,
-  allowedPaths: AllowedPaths,
-): Transport | undefined {
-  const tls = configsWithPrefix(prefixes.tls, TLS_CONFIG_DEF, values) as TlsConfig;
-  const proxy = configsWithPrefix(prefixes.proxy, PROXY_CONFIG_DEF, values) as ProxyConfig;
-  if ((tls['truststore.location'] ?? tls['keystore.location'] ?? tls.protocol ?? proxy.host) === undefined)
-    return undefined;
-  const proxyEnv = proxyEnvironment(proxy);
-  const plain = agentFetch({ proxyEnv });
-  let secure: Promise<Transport> | undefined;
-  return async (url, init) => {
-    if (new URL(url).protocol === 'http:') return plain(url, init);
-    secure ??= loadContext(prefixes.tls, tls, allowedPaths).then((secureContext) =>
-      agentFetch({ proxyEnv, secureContext }),
-    );
-    return (await secure)(url, init);
-  };
-}
-
-function proxyEnvironment({ host, port, user, password }: ProxyConfig): ProxyEnv | undefined {
-  if (host === undefined) return process.env.NODE_USE_ENV_PROXY === '1' ? process.env : undefined;
-  const userInfo =
-    user === undefined ? '' : `${encodeURIComponent(user)}:${encodeURIComponent(password ?? '')}@`;
-  const url = `http://${userInfo}${host}:${port}`;
-  return { HTTP_PROXY: url, HTTPS_PROXY: url };
-}
-
-const loadJks = () => import('jks-js');
-
-async function loadContext(
-  prefix: string,
-  tls: TlsConfig,
-  allowedPaths: AllowedPaths,
-): Promise<SecureContext> {
-  const readFile = (path: string): Promise<Buffer> => readAllowedFile(path, allowedPaths);
-  const truststore = { location: tls['truststore.location'], password: tls['truststore.password'] };
-  const keystore = {
-    location: tls['keystore.location'],
-    password: tls['keystore.password'],
-    keyPassword: tls['key.password'],
-  };
-  try {
-    const ca =
-      truststore.location === undefined
-        ? undefined
-        : await loadTruststore(truststore, await readFile(truststore.location), loadJks);
-    const keys =
-      keystore.location === undefined
-        ? {}
-        : await loadKeystore(keystore, await readFile(keystore.location), loadJks);
-    return createSecureContext({
-      ...keys,
-      // Node adds the CA certificates of a `pfx` keystore to the trusted certificates. Partial chains are
-      // therefore not allowed with a `pfx`, so that those certificates do not become trust anchors.
-      ...(ca === undefined ? {} : { ca, allowPartialTrustChain: keys.pfx === undefined }),
-      maxVersion: tls.protocol ?? 'TLSv1.3',
-    });
-  } catch (error) {
-    throw new ConnectorFailure(
-      `Cannot load the keystore or truststore configured with "${prefix}*": ${errorMessage(error)}`,
-      {
-        cause: error,
-      },
-    );
-  }
-}
 
 export interface HttpEndpoint {
   /** The name in error messages, such as `The search engine`. */
@@ -282,6 +171,116 @@ export function basicAuthHeader(
 ): Record<string, string> {
   if (user === undefined) return {};
   return { authorization: `Basic ${Buffer.from(`${user}:${password ?? ''}`).toString('base64')}` };
+}
+
+type TlsConfig = ParsedConfig<typeof TLS_CONFIG_DEF>;
+type ProxyConfig = ParsedConfig<typeof PROXY_CONFIG_DEF>;
+
+/** The key prefixes under which a connector or converter has its TLS and proxy configs. */
+export interface TransportPrefixes {
+  readonly tls: string;
+  readonly proxy: string;
+}
+
+/** Returns the configs of a transport under the given prefixes. */
+export function transportConfigDef({ tls, proxy }: TransportPrefixes): object {
+  return Object.fromEntries([
+    ...Object.entries(TLS_CONFIG_DEF).map(([name, definition]) => [tls + name, definition]),
+    ...Object.entries(PROXY_CONFIG_DEF).map(([name, definition]) => [proxy + name, definition]),
+  ]);
+}
+
+function configsWithPrefix(
+  prefix: string,
+  names: object,
+  values: Readonly<Record<string, unknown>>,
+): unknown {
+  return Object.fromEntries(Object.keys(names).map((name) => [name, values[prefix + name]]));
+}
+
+export function validateTransportConfig(
+  { proxy }: TransportPrefixes,
+  values: Readonly<Record<string, unknown>>,
+): readonly string[] {
+  const { host, port, user, password } = configsWithPrefix(proxy, PROXY_CONFIG_DEF, values) as ProxyConfig;
+  if ((host ?? port ?? user ?? password) === undefined) return [];
+  if (host === undefined || port === undefined) return [`A proxy needs "${proxy}host" and "${proxy}port".`];
+  if (password !== undefined && user === undefined) return [`"${proxy}password" needs "${proxy}user".`];
+  // Node before 24.5 ignores the `proxyEnv` option, and would connect directly.
+  return /^24\.[0-4]\./.test(process.versions.node) ? [`"${proxy}host" needs Node 24.5 or later.`] : [];
+}
+
+/**
+ * Creates a transport for the TLS and proxy configs. Returns undefined if none of them needs a custom
+ * transport. The transport throws ConnectorFailure if the keystore or truststore cannot be loaded.
+ */
+export function createTransport(
+  prefixes: TransportPrefixes,
+  values: Readonly<Record<string, unknown>>,
+  allowedPaths: AllowedPaths,
+): Transport | undefined {
+  const tls = configsWithPrefix(prefixes.tls, TLS_CONFIG_DEF, values) as TlsConfig;
+  const proxy = configsWithPrefix(prefixes.proxy, PROXY_CONFIG_DEF, values) as ProxyConfig;
+  if ((tls['truststore.location'] ?? tls['keystore.location'] ?? tls.protocol ?? proxy.host) === undefined)
+    return undefined;
+  const proxyEnv = proxyEnvironment(proxy);
+  const plain = agentFetch({ proxyEnv });
+  let secure: Promise<Transport> | undefined;
+  return async (url, init) => {
+    if (new URL(url).protocol === 'http:') return plain(url, init);
+    secure ??= loadContext(prefixes.tls, tls, allowedPaths).then((secureContext) =>
+      agentFetch({ proxyEnv, secureContext }),
+    );
+    return (await secure)(url, init);
+  };
+}
+
+function proxyEnvironment({ host, port, user, password }: ProxyConfig): ProxyEnv | undefined {
+  if (host === undefined) return process.env.NODE_USE_ENV_PROXY === '1' ? process.env : undefined;
+  const userInfo =
+    user === undefined ? '' : `${encodeURIComponent(user)}:${encodeURIComponent(password ?? '')}@`;
+  const url = `http://${userInfo}${host}:${port}`;
+  return { HTTP_PROXY: url, HTTPS_PROXY: url };
+}
+
+const loadJks = () => import('jks-js');
+
+async function loadContext(
+  prefix: string,
+  tls: TlsConfig,
+  allowedPaths: AllowedPaths,
+): Promise<SecureContext> {
+  const readFile = (path: string): Promise<Buffer> => readAllowedFile(path, allowedPaths);
+  const truststore = { location: tls['truststore.location'], password: tls['truststore.password'] };
+  const keystore = {
+    location: tls['keystore.location'],
+    password: tls['keystore.password'],
+    keyPassword: tls['key.password'],
+  };
+  try {
+    const ca =
+      truststore.location === undefined
+        ? undefined
+        : await loadTruststore(truststore, await readFile(truststore.location), loadJks);
+    const keys =
+      keystore.location === undefined
+        ? {}
+        : await loadKeystore(keystore, await readFile(keystore.location), loadJks);
+    return createSecureContext({
+      ...keys,
+      // Node adds the CA certificates of a `pfx` keystore to the trusted certificates. Partial chains are
+      // therefore not allowed with a `pfx`, so that those certificates do not become trust anchors.
+      ...(ca === undefined ? {} : { ca, allowPartialTrustChain: keys.pfx === undefined }),
+      maxVersion: tls.protocol ?? 'TLSv1.3',
+    });
+  } catch (error) {
+    throw new ConnectorFailure(
+      `Cannot load the keystore or truststore configured with "${prefix}*": ${errorMessage(error)}`,
+      {
+        cause: error,
+      },
+    );
+  }
 }
 
 /**

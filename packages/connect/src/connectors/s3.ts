@@ -1,5 +1,9 @@
 // The `s3` sink. It writes records to an archive (a directory tree of data files) in Amazon S3 or a
 // compatible object store.
+//
+// Invariants:
+// - claim() uses a conditional write, so only one worker can claim a path.
+// - An object is never overwritten with different bytes.
 
 import { randomUUID } from 'node:crypto';
 import { type Disk, type ObjectStore, ObjectStoreError } from '@moldau/runtime';
@@ -21,81 +25,6 @@ import {
 } from '../config/config-def.ts';
 import { ConnectorFailure, defineSink, RetriableError } from '../connector.ts';
 import { asSentence, probeDestination } from '../sink/retry.ts';
-
-// Stores the archive's files as objects in a bucket. Objects cannot be renamed, so move() copies the object
-// and deletes the original.
-//
-// Invariants:
-// - claim() uses a conditional write, so only one worker can claim a path.
-// - An object is never overwritten with different bytes.
-
-export class BucketStore implements FileStore {
-  readonly #disk: Disk;
-  readonly #bucket: ObjectStore;
-
-  constructor(disk: Disk, bucket: ObjectStore) {
-    this.#disk = disk;
-    this.#bucket = bucket;
-  }
-
-  async upload(stagedPath: string, to: string, expectedBytes: number): Promise<void> {
-    const file = await this.#disk.open(stagedPath, { mode: 'read' });
-    try {
-      const content = new Uint8Array(await file.size());
-      let size = 0;
-      for (let length = 1; length > 0 && size < content.length; size += length)
-        length = await file.read(content.subarray(size), size);
-      checkSize(stagedPath, size, expectedBytes);
-      // The object store verifies the upload's checksum.
-      await this.#bucket.put(to, [content]);
-    } finally {
-      await file.close();
-    }
-  }
-
-  async move(from: string, to: string): Promise<void> {
-    let content: Uint8Array;
-    try {
-      content = await this.#bucket.get(from);
-    } catch (error) {
-      // An earlier attempt, or the partition's next owner, might already have moved the object.
-      const isMissing = error instanceof ObjectStoreError && error.code === 'NOT_FOUND';
-      if (isMissing && (await this.#bucket.list(to)).some(({ key }) => key === to)) return;
-      throw error;
-    }
-    await this.#bucket.put(to, [content]);
-    await this.#bucket.remove([from]);
-  }
-
-  async claim(path: string, content: Uint8Array): Promise<boolean> {
-    try {
-      await this.#bucket.put(path, [content], { ifAbsent: true });
-      return true;
-    } catch (error) {
-      if (error instanceof ObjectStoreError && error.code === 'EXISTS') return false;
-      throw error;
-    }
-  }
-
-  read(path: string): Promise<Uint8Array> {
-    return this.#bucket.get(path);
-  }
-
-  async list(directory: string): Promise<readonly string[]> {
-    const names: string[] = [];
-    let after: string | undefined;
-    for (;;) {
-      const page = await this.#bucket.list(`${directory}/`, after);
-      if (page.length === 0) return names;
-      names.push(...page.map(({ key }) => key.slice(directory.length + 1)));
-      after = page.at(-1)!.key;
-    }
-  }
-
-  remove(paths: readonly string[]): Promise<void> {
-    return this.#bucket.remove(paths);
-  }
-}
 
 const CONFIG_HINT = 'Check "s3.bucket.name", "store.url", "aws.access.key.id" and "aws.secret.access.key".';
 
@@ -232,3 +161,75 @@ export const s3 = defineSink({
     });
   },
 });
+
+/**
+ * Stores the archive's files as objects in a bucket. Objects cannot be renamed, so move() copies the object
+ * and deletes the original.
+ */
+export class BucketStore implements FileStore {
+  readonly #disk: Disk;
+  readonly #bucket: ObjectStore;
+
+  constructor(disk: Disk, bucket: ObjectStore) {
+    this.#disk = disk;
+    this.#bucket = bucket;
+  }
+
+  async upload(stagedPath: string, to: string, expectedBytes: number): Promise<void> {
+    const file = await this.#disk.open(stagedPath, { mode: 'read' });
+    try {
+      const content = new Uint8Array(await file.size());
+      let size = 0;
+      for (let length = 1; length > 0 && size < content.length; size += length)
+        length = await file.read(content.subarray(size), size);
+      checkSize(stagedPath, size, expectedBytes);
+      // The object store verifies the upload's checksum.
+      await this.#bucket.put(to, [content]);
+    } finally {
+      await file.close();
+    }
+  }
+
+  async move(from: string, to: string): Promise<void> {
+    let content: Uint8Array;
+    try {
+      content = await this.#bucket.get(from);
+    } catch (error) {
+      // An earlier attempt, or the partition's next owner, might already have moved the object.
+      const isMissing = error instanceof ObjectStoreError && error.code === 'NOT_FOUND';
+      if (isMissing && (await this.#bucket.list(to)).some(({ key }) => key === to)) return;
+      throw error;
+    }
+    await this.#bucket.put(to, [content]);
+    await this.#bucket.remove([from]);
+  }
+
+  async claim(path: string, content: Uint8Array): Promise<boolean> {
+    try {
+      await this.#bucket.put(path, [content], { ifAbsent: true });
+      return true;
+    } catch (error) {
+      if (error instanceof ObjectStoreError && error.code === 'EXISTS') return false;
+      throw error;
+    }
+  }
+
+  read(path: string): Promise<Uint8Array> {
+    return this.#bucket.get(path);
+  }
+
+  async list(directory: string): Promise<readonly string[]> {
+    const names: string[] = [];
+    let after: string | undefined;
+    for (;;) {
+      const page = await this.#bucket.list(`${directory}/`, after);
+      if (page.length === 0) return names;
+      names.push(...page.map(({ key }) => key.slice(directory.length + 1)));
+      after = page.at(-1)!.key;
+    }
+  }
+
+  remove(paths: readonly string[]): Promise<void> {
+    return this.#bucket.remove(paths);
+  }
+}

@@ -17,9 +17,10 @@ import { KAFKA_VERSION } from './connector-views.ts';
 import { RestError } from './rest-error.ts';
 import { withStoredSecrets } from './stored-secrets.ts';
 
-// OtherPlugin describes a converter, transform or predicate. `/connector-plugins` lists these by Java class
-// name, in addition to the connectors.
-
+/**
+ * A converter, transform or predicate. `/connector-plugins` lists these by Java class name, in addition to
+ * the connectors.
+ */
 interface OtherPlugin {
   readonly class: string;
   readonly type: 'converter' | 'transformation' | 'predicate';
@@ -49,11 +50,6 @@ const OTHER_PLUGINS: readonly OtherPlugin[] = [
     configDef,
   })),
 ];
-
-/** Finds a plugin by its full or simple class name. */
-function findOtherPlugin(name: string): OtherPlugin | undefined {
-  return OTHER_PLUGINS.find((item) => item.class === name || item.class.endsWith(`.${name}`));
-}
 
 const GROUP = 'Common';
 
@@ -221,4 +217,9 @@ function toConfigInfos(
  */
 function groupByConfig(errors: readonly string[]): ReadonlyMap<string, readonly string[]> {
   return Map.groupBy(errors, (error) => /"([^"]+)"/.exec(error)?.[1] ?? 'connector.class');
+}
+
+/** Finds a plugin by its full or simple class name. */
+function findOtherPlugin(name: string): OtherPlugin | undefined {
+  return OTHER_PLUGINS.find((item) => item.class === name || item.class.endsWith(`.${name}`));
 }

@@ -26,20 +26,6 @@ interface RestCredentials {
   readonly password: string;
 }
 
-/** Creates HTTP Basic authentication with a single user. Credentials are compared in constant time. */
-export function createRestAuthenticator(expected: RestCredentials, clock: Clock): Authenticator {
-  const digest = ({ user, password }: RestCredentials): Buffer =>
-    createHash('sha256').update(`${user}:${password}`).digest();
-  return {
-    challenges: ['Basic realm="connect"'],
-    async authenticate(given) {
-      if (given.scheme === 'basic' && timingSafeEqual(digest(given), digest(expected))) return given.user;
-      await sleep(clock, FAILURE_DELAY_MS);
-      return undefined;
-    },
-  };
-}
-
 export interface RestAppOptions {
   /** The scheme that all workers of the group use. */
   readonly scheme: 'http' | 'https';
@@ -63,6 +49,20 @@ export function createRestApp(
   for (const path of new Set(routes.map((route) => route.path)))
     app.all(path, reject(405, 'Method Not Allowed'));
   return app.all('*', reject(404, 'Not Found'));
+}
+
+/** Creates HTTP Basic authentication with a single user. Credentials are compared in constant time. */
+export function createRestAuthenticator(expected: RestCredentials, clock: Clock): Authenticator {
+  const digest = ({ user, password }: RestCredentials): Buffer =>
+    createHash('sha256').update(`${user}:${password}`).digest();
+  return {
+    challenges: ['Basic realm="connect"'],
+    async authenticate(given) {
+      if (given.scheme === 'basic' && timingSafeEqual(digest(given), digest(expected))) return given.user;
+      await sleep(clock, FAILURE_DELAY_MS);
+      return undefined;
+    },
+  };
 }
 
 /** Ignores repeated and trailing slashes. Returns a path without a route if an escape sequence is invalid. */

@@ -13,49 +13,8 @@ import type { Transform } from '../transforms/transform.ts';
 import type { RejectedRecord } from './dead-letters.ts';
 import type { ConvertedBatch } from './partition-pipeline.ts';
 
-// HeaderList wraps a record's headers after a transform has changed them, so that they have the same
-// interface as the headers of a consumed record.
-
-type Pair = readonly [name: string, value: Uint8Array | null];
-
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
-
-class HeaderList implements Headers {
-  readonly #pairs: readonly Pair[];
-
-  constructor(pairs: readonly (readonly [string, HeaderValue])[]) {
-    this.#pairs = pairs.map(([name, value]) => [
-      name,
-      typeof value === 'string' ? encoder.encode(value) : value,
-    ]);
-  }
-
-  get size(): number {
-    return this.#pairs.length;
-  }
-
-  get(name: string): Uint8Array | null | undefined {
-    return this.getAll(name).at(-1);
-  }
-
-  text(name: string): string | undefined {
-    const value = this.get(name);
-    return value === undefined || value === null ? undefined : decoder.decode(value);
-  }
-
-  getAll(name: string): readonly (Uint8Array | null)[] {
-    return this.#pairs.filter((pair) => pair[0] === name).map((pair) => pair[1]);
-  }
-
-  has(name: string): boolean {
-    return this.#pairs.some((pair) => pair[0] === name);
-  }
-
-  [Symbol.iterator](): Iterator<Pair> {
-    return this.#pairs[Symbol.iterator]();
-  }
-}
 
 export type RawConsumerRecord = ConsumerRecord<string, Uint8Array | null, Uint8Array | null>;
 
@@ -98,6 +57,48 @@ export async function convertRecords(
     }
   }
   return { records: converted, rejected };
+}
+
+type Pair = readonly [name: string, value: Uint8Array | null];
+
+/**
+ * Wraps a record's headers after a transform has changed them, so that they have the same interface as the
+ * headers of a consumed record.
+ */
+class HeaderList implements Headers {
+  readonly #pairs: readonly Pair[];
+
+  constructor(pairs: readonly (readonly [string, HeaderValue])[]) {
+    this.#pairs = pairs.map(([name, value]) => [
+      name,
+      typeof value === 'string' ? encoder.encode(value) : value,
+    ]);
+  }
+
+  get size(): number {
+    return this.#pairs.length;
+  }
+
+  get(name: string): Uint8Array | null | undefined {
+    return this.getAll(name).at(-1);
+  }
+
+  text(name: string): string | undefined {
+    const value = this.get(name);
+    return value === undefined || value === null ? undefined : decoder.decode(value);
+  }
+
+  getAll(name: string): readonly (Uint8Array | null)[] {
+    return this.#pairs.filter((pair) => pair[0] === name).map((pair) => pair[1]);
+  }
+
+  has(name: string): boolean {
+    return this.#pairs.some((pair) => pair[0] === name);
+  }
+
+  [Symbol.iterator](): Iterator<Pair> {
+    return this.#pairs[Symbol.iterator]();
+  }
 }
 
 function read(

@@ -23,6 +23,32 @@ export interface RetryOptions extends RetryPolicy {
 
 const INITIAL_BACKOFF_MS = 100;
 
+/**
+ * Calls `attempt` until it succeeds. Any error other than a RetriableError is rethrown immediately.
+ *
+ * @throws ConnectorFailure when errors.retry.timeout has expired, or after `maxRetries` retries
+ * @throws the signal's reason when the signal is aborted
+ */
+export async function retry<T>(
+  options: RetryOptions,
+  signal: AbortSignal,
+  attempt: () => Promise<T>,
+): Promise<T> {
+  const retries = new Backoff(options);
+  for (let retried = false; ; retried = true) {
+    signal.throwIfAborted();
+    try {
+      const result = await attempt();
+      if (retried) options.onRecovery();
+      return result;
+    } catch (error) {
+      if (!(error instanceof RetriableError)) throw error;
+      signal.throwIfAborted();
+      await retries.wait(error, signal);
+    }
+  }
+}
+
 /** The retry state of one operation. The retry timeout starts when the Backoff is created. */
 export class Backoff {
   readonly #options: RetryOptions;
@@ -56,32 +82,6 @@ export class Backoff {
       );
     onFailure(error, ms);
     await sleep(clock, ms, signal);
-  }
-}
-
-/**
- * Calls `attempt` until it succeeds. Any error other than a RetriableError is rethrown immediately.
- *
- * @throws ConnectorFailure when errors.retry.timeout has expired, or after `maxRetries` retries
- * @throws the signal's reason when the signal is aborted
- */
-export async function retry<T>(
-  options: RetryOptions,
-  signal: AbortSignal,
-  attempt: () => Promise<T>,
-): Promise<T> {
-  const retries = new Backoff(options);
-  for (let retried = false; ; retried = true) {
-    signal.throwIfAborted();
-    try {
-      const result = await attempt();
-      if (retried) options.onRecovery();
-      return result;
-    } catch (error) {
-      if (!(error instanceof RetriableError)) throw error;
-      signal.throwIfAborted();
-      await retries.wait(error, signal);
-    }
   }
 }
 

@@ -92,8 +92,6 @@ function toHeaderPairs(headers: HeadersToSend): readonly (readonly [string, Head
   );
 }
 
-// Error codes which mean that the record itself caused a send to fail, so sending it again cannot succeed.
-
 const TOO_LARGE = new Set(['RECORD_TOO_LARGE', 'MESSAGE_TOO_LARGE', 'RECORD_LIST_TOO_LARGE']);
 const INVALID = new Set([
   'INVALID_RECORD',
@@ -102,7 +100,11 @@ const INVALID = new Set([
   'INVALID_ARGUMENT',
 ]);
 
-/** Classifies the error of a failed send. Returns undefined if the record did not cause the failure. */
+/**
+ * Classifies the error of a failed send. Returns undefined if the record did not cause the failure.
+ *
+ * If the record itself caused the failure, sending it again cannot succeed.
+ */
 export function classifyRecordError(error: unknown): 'too-large' | 'invalid' | undefined {
   if (error instanceof DataError) return 'invalid';
   if (!(error instanceof KafkaError)) return undefined;

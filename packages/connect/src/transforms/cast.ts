@@ -25,6 +25,66 @@ export type CastType = Exclude<SchemaType, 'bytes' | 'array' | 'map' | 'struct' 
 const INTEGER = /^[+-]?\d{1,100}$/;
 const FLOAT = /^[+-]?(?:(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?[fFdD]?|NaN|Infinity)$/;
 
+const TYPES: ReadonlyMap<string, CastType> = new Map([
+  ['int8', 'int8'],
+  ['int16', 'int16'],
+  ['int32', 'int32'],
+  ['int64', 'int64'],
+  ['float32', 'float'],
+  ['float64', 'double'],
+  ['boolean', 'boolean'],
+  ['string', 'string'],
+]);
+
+export const cast = definePartTransform({
+  name: 'Cast',
+  doc: 'changes the type of fields, or of the whole key or value',
+  configDef: {
+    spec: list(
+      'fields with their types, such as amount:int32,price:float64, or one type for the whole key or value. The types are int8, int16, int32, int64, float32, float64, boolean and string',
+    ),
+    ...NULL_TO_DEFAULT,
+  },
+  check({ spec }) {
+    const invalid = spec.find(
+      (item) => item.split(':').length > 2 || [...parseCasts([item]).values()].includes(undefined),
+    );
+    if (invalid !== undefined)
+      return [`"spec": "${invalid}" is not field:type. The types are ${[...TYPES.keys()].join(', ')}.`];
+    const casts = parseCasts(spec);
+    return casts.has('') && casts.size > 1
+      ? ['"spec" cannot have both a type for the whole value and fields.']
+      : [];
+  },
+  open({ spec, 'replace.null.with.default': replaceNull }) {
+    const casts = parseCasts(spec) as ReadonlyMap<string, CastType>;
+    const wholeValueType = casts.get('');
+    const outputSchema = memoizeBySchema((schema) => {
+      if (wholeValueType !== undefined) return castSchema(schema, wholeValueType);
+      return withFields(
+        schema,
+        schema.fields!.map((field) => ({ ...castSchema(field, casts.get(field.field)), field: field.field })),
+      );
+    });
+    return (data) => {
+      const { schema, value } = data;
+      if (value === null) return data;
+      if (wholeValueType !== undefined)
+        return { schema: schema && outputSchema(schema), value: castValue(value, schema, wholeValueType) };
+      const fields = copyFields(data, replaceNull);
+      for (const [name, type] of casts)
+        try {
+          const field = fieldSchema(schema, name);
+          if (schema === undefined || field !== undefined)
+            setField(fields, name, castValue(getField(fields, name), field, type));
+        } catch (error) {
+          throw atField(name, error);
+        }
+      return { schema: schema && outputSchema(schema), value: fields };
+    };
+  },
+});
+
 /**
  * Casts a value. `schema` is the value's current schema.
  *
@@ -78,17 +138,6 @@ function castFloat(number: number, to: 'float' | 'double', finite: boolean, orig
   return result;
 }
 
-const TYPES: ReadonlyMap<string, CastType> = new Map([
-  ['int8', 'int8'],
-  ['int16', 'int16'],
-  ['int32', 'int32'],
-  ['int64', 'int64'],
-  ['float32', 'float'],
-  ['float64', 'double'],
-  ['boolean', 'boolean'],
-  ['string', 'string'],
-]);
-
 /**
  * Parses `spec` into a map from field name to type. The empty name stands for the whole key or value. An
  * unknown type is mapped to undefined.
@@ -101,55 +150,6 @@ function parseCasts(spec: readonly string[]): ReadonlyMap<string, CastType | und
     }),
   );
 }
-
-export const cast = definePartTransform({
-  name: 'Cast',
-  doc: 'changes the type of fields, or of the whole key or value',
-  configDef: {
-    spec: list(
-      'fields with their types, such as amount:int32,price:float64, or one type for the whole key or value. The types are int8, int16, int32, int64, float32, float64, boolean and string',
-    ),
-    ...NULL_TO_DEFAULT,
-  },
-  check({ spec }) {
-    const invalid = spec.find(
-      (item) => item.split(':').length > 2 || [...parseCasts([item]).values()].includes(undefined),
-    );
-    if (invalid !== undefined)
-      return [`"spec": "${invalid}" is not field:type. The types are ${[...TYPES.keys()].join(', ')}.`];
-    const casts = parseCasts(spec);
-    return casts.has('') && casts.size > 1
-      ? ['"spec" cannot have both a type for the whole value and fields.']
-      : [];
-  },
-  open({ spec, 'replace.null.with.default': replaceNull }) {
-    const casts = parseCasts(spec) as ReadonlyMap<string, CastType>;
-    const wholeValueType = casts.get('');
-    const outputSchema = memoizeBySchema((schema) => {
-      if (wholeValueType !== undefined) return castSchema(schema, wholeValueType);
-      return withFields(
-        schema,
-        schema.fields!.map((field) => ({ ...castSchema(field, casts.get(field.field)), field: field.field })),
-      );
-    });
-    return (data) => {
-      const { schema, value } = data;
-      if (value === null) return data;
-      if (wholeValueType !== undefined)
-        return { schema: schema && outputSchema(schema), value: castValue(value, schema, wholeValueType) };
-      const fields = copyFields(data, replaceNull);
-      for (const [name, type] of casts)
-        try {
-          const field = fieldSchema(schema, name);
-          if (schema === undefined || field !== undefined)
-            setField(fields, name, castValue(getField(fields, name), field, type));
-        } catch (error) {
-          throw atField(name, error);
-        }
-      return { schema: schema && outputSchema(schema), value: fields };
-    };
-  },
-});
 
 /**
  * Returns the schema of a value after a cast to `type`. The new schema has no logical type. If `type` is

@@ -7,6 +7,15 @@
 // Debezium sends two records for a deleted row: an event without `after`, and a tombstone. By default both
 // are dropped, as in Debezium 2.x. Unlike Debezium's transform, this transform also accepts events without a
 // schema.
+//
+// ExtractNewDocumentState replaces a MongoDB change event with the document after the change. The event's
+// `after` and the key's `id` are text in MongoDB Extended JSON.
+//
+//     { op: 'u', after: '{"_id": {"$numberLong": "7"}, "name": "Al"}' }  ->  { _id: 7, name: 'Al' }
+//
+// Invariants:
+// - A MongoDB event is rejected if it lacks the full document, or has a BSON type that convertScalar() does
+//   not support.
 
 import type { HeaderValue } from '@moldau/client';
 import { conform, isFieldHolder } from '@moldau/schemas/data/conform';
@@ -208,14 +217,6 @@ function rowExtractor(
     return { schema: row.schema && schemas[state](event.schema!), value: fields };
   };
 }
-
-// Debezium's ExtractNewDocumentState: replaces a MongoDB change event with the document after the change. The
-// event's `after` and the key's `id` are text in MongoDB Extended JSON.
-//
-//     { op: 'u', after: '{"_id": {"$numberLong": "7"}, "name": "Al"}' }  ->  { _id: 7, name: 'Al' }
-//
-// Invariant: an event is rejected if it lacks the full document, or has a BSON type that convertScalar() does
-// not support.
 
 const NULL: Data = { schema: undefined, value: null };
 

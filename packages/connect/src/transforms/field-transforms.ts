@@ -1,4 +1,15 @@
 // The transforms that change the fields of a key or value.
+//
+// With syntax V1, a field path is one field name. With V2 (KIP-821), dots select nested fields and backticks
+// quote names that contain dots:
+//
+//     buyer.address.city        `shop.name`.city
+//
+// Invariants:
+// - ReplaceField never overwrites another field in a rename.
+// - Flatten rejects a record if two of its fields would get the same name.
+// - Flatten limits the total length of the new names. Each name repeats the names of its parents, so the
+//   total could otherwise far exceed the record's size.
 
 import { conform, hasDefault, isFieldHolder } from '@moldau/schemas/data/conform';
 import { atField, DataError, describeValue } from '@moldau/schemas/data/data-error';
@@ -35,11 +46,6 @@ import {
   requireStruct,
   withFields,
 } from './transform.ts';
-
-// With syntax V1, a field path is one field name. With V2 (KIP-821), dots select nested fields and backticks
-// quote names that contain dots:
-//
-//     buyer.address.city        `shop.name`.city
 
 /** A quoted name ends at the first unescaped backtick that is followed by a dot or the end of the text. */
 const QUOTED = /^`((?:\\`|\\(?!`)|[^\\])*?)`(?:\.([^]*)|$)/;
@@ -91,8 +97,7 @@ export function extract(parent: Data, name: string, replaceNull: boolean): Data 
   };
 }
 
-// HoistField: wraps the key or value in a struct with one field.
-
+/** HoistField: wraps the key or value in a struct with one field. */
 export const hoistField = definePartTransform({
   name: 'HoistField',
   doc: 'wraps the key or value in a struct with one field',
@@ -105,8 +110,6 @@ export const hoistField = definePartTransform({
     return ({ schema, value }) => ({ schema: schema && outputSchema(schema), value: { [field]: value } });
   },
 });
-
-// InsertField: adds a record's metadata, or a constant, as fields.
 
 /**
  * The metadata that can be inserted. Each entry has the config that names the new field, the field's schema,
@@ -127,6 +130,7 @@ const METADATA: readonly (readonly [`${string}.field`, DataSchema, (record: Data
   ['timestamp.field', { type: 'int64', name: TIMESTAMP, version: 1 }, (record) => record.timestamp],
 ];
 
+/** InsertField: adds a record's metadata, or a constant, as fields. */
 export const insertField = definePartTransform({
   name: 'InsertField',
   doc: "adds the record's metadata, or a constant, as fields",
@@ -190,10 +194,7 @@ export const insertField = definePartTransform({
   },
 });
 
-// ReplaceField: removes and renames fields.
-//
-// Invariant: a rename never overwrites another field.
-
+/** ReplaceField: removes and renames fields. */
 export const replaceField = definePartTransform({
   name: 'ReplaceField',
   doc: 'removes and renames fields',
@@ -237,8 +238,7 @@ export const replaceField = definePartTransform({
   },
 });
 
-// MaskField: replaces the values of fields with an empty value of the same type, or with a constant.
-
+/** MaskField: replaces the values of fields with an empty value of the same type, or with a constant. */
 export const maskField = definePartTransform({
   name: 'MaskField',
   doc:
@@ -304,14 +304,10 @@ function maskedNumber(value: Numeric, schema: DataSchema | undefined, replacemen
   );
 }
 
-// Flatten: moves the fields of nested structs to the top level, with names such as `buyer.city`. Arrays are
-// unchanged.
-//
-// Invariants:
-// - A record is rejected if two of its fields would get the same name.
-// - The total length of the new names is limited. Each name repeats the names of its parents, so the total
-//   could otherwise far exceed the record's size.
-
+/**
+ * Flatten: moves the fields of nested structs to the top level, with names such as `buyer.city`. Arrays are
+ * unchanged.
+ */
 export const flatten = definePartTransform({
   name: 'Flatten',
   doc: 'moves the fields of nested structs to the top level',
@@ -392,8 +388,7 @@ function flatFields(root: DataSchema, delimiter: string): readonly FieldSchema[]
   return visit(root, '', root.optional === true, root.default);
 }
 
-// ValueToKey: replaces the key with a struct of some of the value's fields.
-
+/** ValueToKey: replaces the key with a struct of some of the value's fields. */
 export const valueToKey = defineTransform({
   name: 'ValueToKey',
   doc: "replaces the key with some of the value's fields",
@@ -419,8 +414,7 @@ export const valueToKey = defineTransform({
   },
 });
 
-// SetSchemaMetadata: changes the name or the version of a schema.
-
+/** SetSchemaMetadata: changes the name or the version of a schema. */
 export const setSchemaMetadata = definePartTransform({
   name: 'SetSchemaMetadata',
   doc: 'sets the name or version of the schema',

@@ -1,10 +1,10 @@
-// The transforms that drop records: Filter and TombstoneHandler. Filter drops every record that matches its
-// predicate, or all records if it has no predicate.
+// The transforms that drop records.
 
 import { DataError } from '@moldau/schemas/data/data-error';
 import { oneOf } from '../config/config-def.ts';
 import { defineTransform } from './transform.ts';
 
+/** Filter: drops every record that matches its predicate, or all records if it has no predicate. */
 export const filter = defineTransform({
   name: 'Filter',
   doc: 'drops every record that matches its predicate',
@@ -12,8 +12,7 @@ export const filter = defineTransform({
   open: () => () => undefined,
 });
 
-// Confluent's TombstoneHandler: drops or rejects records whose value is null.
-
+/** Confluent's TombstoneHandler: drops or rejects records whose value is null. */
 export const tombstoneHandler = defineTransform({
   name: 'TombstoneHandler',
   className: 'io.confluent.connect.transforms.TombstoneHandler',

@@ -1,6 +1,4 @@
 // The transforms that change headers: HeaderFrom, DropHeaders and InsertHeader.
-//
-// HeaderFrom copies or moves fields to headers, as text.
 
 import type { HeaderValue } from '@moldau/client';
 import { getField, memoizeBySchema } from '@moldau/schemas/data/schema';
@@ -25,6 +23,7 @@ const HEADER_FROM_CONFIG_DEF = {
   ...NULL_TO_DEFAULT,
 };
 
+/** HeaderFrom: copies or moves fields to headers, as text. */
 export const headerFrom: TransformDefinition<typeof HEADER_FROM_CONFIG_DEF> = {
   name: 'HeaderFrom',
   doc: 'copies or moves fields to headers',
@@ -57,8 +56,7 @@ export const headerFrom: TransformDefinition<typeof HEADER_FROM_CONFIG_DEF> = {
   },
 };
 
-// DropHeaders: removes headers by name.
-
+/** DropHeaders: removes headers by name. */
 export const dropHeaders = defineTransform({
   name: 'DropHeaders',
   doc: 'removes headers',
@@ -69,8 +67,7 @@ export const dropHeaders = defineTransform({
   },
 });
 
-// InsertHeader: adds a constant header to every record.
-
+/** InsertHeader: adds a constant header to every record. */
 export const insertHeader = defineTransform({
   name: 'InsertHeader',
   doc: 'adds a header',

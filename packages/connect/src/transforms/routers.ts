@@ -1,6 +1,4 @@
 // The transforms that change a record's topic: RegexRouter and TimestampRouter.
-//
-// RegexRouter rewrites the topic name with a regular expression.
 
 import { DataError } from '@moldau/schemas/data/data-error';
 import { JavaDateFormat, validateDateFormat } from '@moldau/schemas/data/java-date-format';
@@ -8,6 +6,7 @@ import { nonEmptyString, string } from '../config/config-def.ts';
 import { anchored, javaPattern, javaReplace } from './java-pattern.ts';
 import { defineTransform } from './transform.ts';
 
+/** RegexRouter: rewrites the topic name with a regular expression. */
 export const regexRouter = defineTransform({
   name: 'RegexRouter',
   doc: 'rewrites the topic name if a regular expression matches all of it',
@@ -27,8 +26,7 @@ export const regexRouter = defineTransform({
   },
 });
 
-// TimestampRouter: adds the record's timestamp to the topic name, for example to get one topic per day.
-
+/** TimestampRouter: adds the record's timestamp to the topic name, for example to get one topic per day. */
 export const timestampRouter = defineTransform({
   name: 'TimestampRouter',
   doc: "adds the record's timestamp to the topic name",

@@ -40,8 +40,7 @@ import { regexRouter, timestampRouter } from './routers.ts';
 import { timestampConverter } from './timestamp-converter.ts';
 import type { DataRecord, Part, Transform, TransformDefinition } from './transform.ts';
 
-// The built-in transforms: all that ship with Kafka Connect 4.3, and some of Debezium's and Confluent's.
-
+/** The built-in transforms: all that ship with Kafka Connect 4.3, and some of Debezium's and Confluent's. */
 export const TRANSFORMS: readonly TransformDefinition[] = [
   cast,
   dropHeaders,
@@ -65,10 +64,6 @@ export const TRANSFORMS: readonly TransformDefinition[] = [
   valueToKey,
 ];
 
-// A predicate selects the records that a transform applies to (KIP-585).
-
-type Predicate = (record: DataRecord) => boolean;
-
 export interface PredicateDefinition<S extends ConfigDef = ConfigDef> {
   readonly name: string;
   readonly doc: string;
@@ -76,6 +71,50 @@ export interface PredicateDefinition<S extends ConfigDef = ConfigDef> {
   check?(config: ParsedConfig<S>): readonly string[];
   open(config: ParsedConfig<S>): Predicate;
 }
+
+const KAFKA_PACKAGE_PREFIX = /^org\.apache\.kafka\.connect\.transforms\.(?:predicates\.)?/;
+
+export interface TransformAliases {
+  readonly transforms: readonly string[];
+  readonly predicates: readonly string[];
+}
+
+/**
+ * Composes the configured transforms into one, or returns undefined if there are none. Appends validation
+ * errors to `errors`.
+ */
+export function planTransforms(
+  { transforms, predicates }: TransformAliases,
+  raw: RawConfig,
+  options: ValidationOptions,
+  errors: string[],
+): Transform | undefined {
+  const predicatesByAlias = new Map(
+    predicates.map((name) => [name, planPredicate(`predicates.${name}.`, raw, options, errors)]),
+  );
+  const steps = transforms.map((name) =>
+    planStep(`transforms.${name}.`, raw, predicatesByAlias, options, errors),
+  );
+  for (const name of Object.keys(raw)) {
+    const [kind, alias] = name.split('.');
+    const listedAliases = kind === 'transforms' ? transforms : kind === 'predicates' ? predicates : undefined;
+    if (alias === undefined || listedAliases?.includes(alias) !== false) continue;
+    if (options.warnUnknown === undefined)
+      errors.push(
+        `${options.connector}: "${name}" refers to ${alias}, which is not listed in "${kind}". Add it there.`,
+      );
+    else options.warnUnknown(`"${name}" has no effect: ${alias} is not listed in "${kind}".`);
+  }
+  if (steps.length === 0) return undefined;
+  return (record) => {
+    let current: ReturnType<Transform> = record;
+    for (const step of steps) if (current !== undefined) current = step(current);
+    return current;
+  };
+}
+
+/** A predicate selects the records that a transform applies to (KIP-585). */
+type Predicate = (record: DataRecord) => boolean;
 
 function definePredicate<const S extends ConfigDef>(
   definition: { readonly configDef: S } & Omit<PredicateDefinition<NoInfer<S>>, 'configDef'>,
@@ -135,47 +174,6 @@ export const COMMON_TRANSFORM_CONFIG_DEF = {
     default: false,
   }),
 };
-
-const KAFKA_PACKAGE_PREFIX = /^org\.apache\.kafka\.connect\.transforms\.(?:predicates\.)?/;
-
-export interface TransformAliases {
-  readonly transforms: readonly string[];
-  readonly predicates: readonly string[];
-}
-
-/**
- * Composes the configured transforms into one, or returns undefined if there are none. Appends validation
- * errors to `errors`.
- */
-export function planTransforms(
-  { transforms, predicates }: TransformAliases,
-  raw: RawConfig,
-  options: ValidationOptions,
-  errors: string[],
-): Transform | undefined {
-  const predicatesByAlias = new Map(
-    predicates.map((name) => [name, planPredicate(`predicates.${name}.`, raw, options, errors)]),
-  );
-  const steps = transforms.map((name) =>
-    planStep(`transforms.${name}.`, raw, predicatesByAlias, options, errors),
-  );
-  for (const name of Object.keys(raw)) {
-    const [kind, alias] = name.split('.');
-    const listedAliases = kind === 'transforms' ? transforms : kind === 'predicates' ? predicates : undefined;
-    if (alias === undefined || listedAliases?.includes(alias) !== false) continue;
-    if (options.warnUnknown === undefined)
-      errors.push(
-        `${options.connector}: "${name}" refers to ${alias}, which is not listed in "${kind}". Add it there.`,
-      );
-    else options.warnUnknown(`"${name}" has no effect: ${alias} is not listed in "${kind}".`);
-  }
-  if (steps.length === 0) return undefined;
-  return (record) => {
-    let current: ReturnType<Transform> = record;
-    for (const step of steps) if (current !== undefined) current = step(current);
-    return current;
-  };
-}
 
 function planPredicate(
   prefix: string,

@@ -3,10 +3,15 @@
 // A worker that dies therefore loses its tasks in the same way that a consumer loses its partitions, and a
 // task never has two valid owners.
 //
+// This module also computes the records that the leader must write: its own address, the slots of tasks, the
+// status of each connector, and tombstones for the statuses of deleted connectors and tasks.
+//
 // Invariants:
 // - Every slot has exactly one worker.
 // - Tasks stay on their previous worker, unless that worker would have at least two more tasks than another
 //   worker.
+// - The functions that compute the leader's records are pure. Once the records that they return are stored,
+//   the next call returns no records.
 
 import type { TopicEntry } from './compacted-topic.ts';
 import { leaderRecord, type StoredConnector, type StoredConnectors, tasksRecord } from './config-store.ts';
@@ -29,19 +34,6 @@ export interface SlotLoad {
 
 /** The slots of each worker. */
 export type SlotAssignment = ReadonlyMap<string, readonly number[]>;
-
-class WorkerLoad {
-  readonly worker: string;
-  readonly loads: SlotLoad[] = [];
-
-  constructor(worker: string) {
-    this.worker = worker;
-  }
-
-  get tasks(): number {
-    return this.loads.reduce((sum, { tasks }) => sum + tasks, 0);
-  }
-}
 
 /** Assigns slots 0 to `count` - 1 to the workers. */
 export function assignSlots(
@@ -73,6 +65,19 @@ export function assignSlots(
   );
 }
 
+class WorkerLoad {
+  readonly worker: string;
+  readonly loads: SlotLoad[] = [];
+
+  constructor(worker: string) {
+    this.worker = worker;
+  }
+
+  get tasks(): number {
+    return this.loads.reduce((sum, { tasks }) => sum + tasks, 0);
+  }
+}
+
 /**
  * Returns the slot for a new task: the least loaded slot of the least loaded worker.
  *
@@ -85,12 +90,6 @@ export function slotForTask(assignment: SlotAssignment, tasks: ReadonlyMap<numbe
   const slots = candidates.reduce((a, b) => (sum(b) < sum(a) ? b : a), candidates[0] ?? [0]);
   return slots.reduce((a, b) => (taskCount(b) < taskCount(a) ? b : a));
 }
-
-// The functions below compute the records that the leader must write: its own address, the slots of tasks,
-// the status of each connector, and tombstones for the statuses of deleted connectors and tasks.
-//
-// Invariant: these functions are pure. Once the records that they return are stored, the next call returns no
-// records.
 
 export interface Leader {
   /** The leader's address, which is also the leader's worker id. */

@@ -4,8 +4,13 @@
 // PostgreSQL silently rounds or truncates values for many column types: numeric(p,s), real, timestamp(p),
 // varchar(n), money and name. Values for these types are checked here before they are sent.
 //
-// Invariants: a value is encoded so that reading the column returns an equal value. If that is impossible,
-// encoding throws a DataError.
+// Invariants:
+// - A value is encoded so that reading the column returns an equal value. If that is impossible, encoding
+//   throws a DataError.
+// - The encoded text of a date, time, timestamp or duration does not depend on the session's TimeZone or
+//   DateStyle.
+// - A temporal value with more precision than its column causes an error.
+// - The unit of a number comes from its schema and is never guessed from its magnitude.
 
 import { atField, DataError, describeValue, mismatch } from '@moldau/schemas/data/data-error';
 import {
@@ -46,13 +51,6 @@ import type { Data, DataSchema, SchemaType } from '@moldau/schemas/data/schema';
 import { valueKey } from '@moldau/schemas/data/value-key';
 import type { Column, ColumnType } from './table-definition.ts';
 
-// Encodes dates, times, timestamps and durations for PostgreSQL's temporal columns.
-//
-// Invariants:
-// - The encoded text does not depend on the session's TimeZone or DateStyle.
-// - A value with more precision than the column causes an error.
-// - The unit of a number comes from its schema and is never guessed from its magnitude.
-
 /** Returns a time zone's offset from UTC at an instant. The instant and the offset are in nanoseconds. */
 export type TimeZone = (instant: bigint) => bigint;
 
@@ -61,6 +59,53 @@ export const UTC: TimeZone = () => 0n;
 const NANOS_PER_MILLI = 1_000_000n;
 const MAX_DATE_MILLIS = 8.64e15;
 const OFFSET = /^(?:GMT|UTC)?(?:([+-])(\d\d?)(?::?(\d\d))?(?::(\d\d))?)?$/;
+
+/**
+ * The bit mask of an `interval` type without field restrictions, as stored in the upper 16 bits of its type
+ * modifier.
+ */
+const ALL_INTERVAL_FIELDS = 0x7fff;
+
+/**
+ * The type of a new column for instants. The Confluent and Debezium JDBC sinks create `timestamp` columns,
+ * which store the wall-clock time in the zone that `db.timezone` names.
+ */
+export type InstantType = 'timestamp' | 'timestamptz';
+
+const PHYSICAL_TYPES: Readonly<Record<SchemaType, string>> = {
+  int8: 'int2',
+  int16: 'int2',
+  int32: 'int4',
+  int64: 'int8',
+  float: 'float4',
+  double: 'float8',
+  boolean: 'bool',
+  string: 'text',
+  bytes: 'bytea',
+  array: 'jsonb',
+  map: 'jsonb',
+  struct: 'jsonb',
+  json: 'jsonb',
+};
+
+/** Returns the definition of a new column, or undefined for a schemaless null, which has no type. */
+export function newColumn(
+  { schema, value }: Data,
+  isKey: boolean,
+  instants: InstantType,
+): Column | undefined {
+  const element =
+    schema?.type === 'array' && schema.items !== undefined ? typeName(schema.items, instants) : 'jsonb';
+  // PostgreSQL's arrays must be rectangular, so only arrays of scalars get an array type. Other arrays become
+  // jsonb.
+  const array = element !== 'jsonb';
+  let name: string | undefined = element;
+  if (!array)
+    name = schema === undefined ? schemalessTypeName(value, isKey, instants) : typeName(schema, instants);
+  if (name === undefined) return undefined;
+  const cast = array ? `${name}[]` : name;
+  return { name, modifier: -1, array, cast, declared: cast, generated: false };
+}
 
 /**
  * Accepts an IANA name, or a fixed offset such as `GMT+9` or `+09:00`. Returns undefined for anything else.
@@ -181,12 +226,6 @@ function encodeTime(value: unknown, schema: DataSchema | undefined, column: Colu
   return `${formatTime(nanos)}${column.name === 'timetz' ? offset : ''}`;
 }
 
-/**
- * The bit mask of an `interval` type without field restrictions, as stored in the upper 16 bits of its type
- * modifier.
- */
-const ALL_INTERVAL_FIELDS = 0x7fff;
-
 function encodeInterval(value: unknown, schema: DataSchema | undefined, column: ColumnType): string {
   const { modifier } = column;
   if (modifier >= 0 && modifier >> 16 !== ALL_INTERVAL_FIELDS)
@@ -215,47 +254,6 @@ function checkPrecision(nanos: bigint, precision: number, value: unknown): void 
     throw new DataError(
       `The column stores ${digits} fraction digits of a second and would round ${describeValue(value)}.`,
     );
-}
-
-/**
- * The type of a new column for instants. The Confluent and Debezium JDBC sinks create `timestamp` columns,
- * which store the wall-clock time in the zone that `db.timezone` names.
- */
-export type InstantType = 'timestamp' | 'timestamptz';
-
-const PHYSICAL_TYPES: Readonly<Record<SchemaType, string>> = {
-  int8: 'int2',
-  int16: 'int2',
-  int32: 'int4',
-  int64: 'int8',
-  float: 'float4',
-  double: 'float8',
-  boolean: 'bool',
-  string: 'text',
-  bytes: 'bytea',
-  array: 'jsonb',
-  map: 'jsonb',
-  struct: 'jsonb',
-  json: 'jsonb',
-};
-
-/** Returns the definition of a new column, or undefined for a schemaless null, which has no type. */
-export function newColumn(
-  { schema, value }: Data,
-  isKey: boolean,
-  instants: InstantType,
-): Column | undefined {
-  const element =
-    schema?.type === 'array' && schema.items !== undefined ? typeName(schema.items, instants) : 'jsonb';
-  // PostgreSQL's arrays must be rectangular, so only arrays of scalars get an array type. Other arrays become
-  // jsonb.
-  const array = element !== 'jsonb';
-  let name: string | undefined = element;
-  if (!array)
-    name = schema === undefined ? schemalessTypeName(value, isKey, instants) : typeName(schema, instants);
-  if (name === undefined) return undefined;
-  const cast = array ? `${name}[]` : name;
-  return { name, modifier: -1, array, cast, declared: cast, generated: false };
 }
 
 function typeName(schema: DataSchema, instants: InstantType): string {

@@ -1,5 +1,11 @@
 // The connection pool of a PostgreSQL sink. It selects a server and a TLS mode as the JDBC driver does.
 //
+// Errors are classified by SQLSTATE (https://www.postgresql.org/docs/current/errcodes-appendix.html):
+//
+//     RecordError        caused by the values or field names of a record; follows errors.tolerance
+//     RetriableError     the server is unreachable, overloaded, read-only or shutting down
+//     ConnectorFailure   credentials, privileges, the table's definition, and every unknown SQLSTATE
+//
 // Invariants:
 // - Every driver error passes through classifyError() before it leaves this module. Errors that the caller's
 //   code throws pass through unchanged.
@@ -12,12 +18,6 @@ import { type AllowedPaths, readAllowedFile } from '../../allowed-files.ts';
 import { ConnectorFailure, RecordError, RetriableError } from '../../connector.ts';
 import { errorMessage } from '../../sink/retry.ts';
 import type { ConnectionUrl } from './connection-url.ts';
-
-// Errors are classified by SQLSTATE (https://www.postgresql.org/docs/current/errcodes-appendix.html):
-//
-//     RecordError        caused by the values or field names of a record; follows errors.tolerance
-//     RetriableError     the server is unreachable, overloaded, read-only or shutting down
-//     ConnectorFailure   credentials, privileges, the table's definition, and every unknown SQLSTATE
 
 /**
  * The SQLSTATEs that a record can cause: cardinality violation, data exception, integrity constraint
@@ -41,53 +41,6 @@ const HINTS: readonly (readonly [RegExp, string])[] = [
     'A dot in a table name separates the schema from the table. Check the table name format.',
   ],
 ];
-
-/** Returns the SQLSTATE of an error that the server sent, or undefined for any other error. */
-export function sqlState(error: unknown): string | undefined {
-  const { code, severity } = (error ?? {}) as { code?: unknown; severity?: unknown };
-  return typeof code === 'string' && typeof severity === 'string' ? code : undefined;
-}
-
-/**
- * Converts a driver error to a RecordError, RetriableError or ConnectorFailure. A TypeError or RangeError is
- * returned unchanged, unless it reports a password or TLS problem.
- *
- * @param address host, port and database, without credentials
- * @param phase when the error occurred. An error during `connect` is never a RecordError.
- */
-function classifyError(error: unknown, address: string, phase: 'connect' | 'query'): Error {
-  const state = sqlState(error);
-  const reason = errorMessage(error);
-  const options = { cause: error };
-  if (state !== undefined && phase === 'query' && RECORD_STATES.test(state))
-    return new RecordError(`PostgreSQL rejected the row: ${reason}`, options);
-  // The driver reports a missing password itself, without a SQLSTATE.
-  if (state?.startsWith('28') === true || /password must be a/.test(reason))
-    return new ConnectorFailure(
-      `PostgreSQL at ${address} denied access: ${reason}. Check the user and "connection.password".`,
-      options,
-    );
-  if (state === undefined) {
-    const code = String((error as { code?: unknown } | null)?.code);
-    if (CERTIFICATE_ERRORS.test(code) || /does not support SSL/.test(reason))
-      return new ConnectorFailure(
-        `Cannot use TLS with PostgreSQL at ${address}: ${reason}. Check the ssl parameters of "connection.url".`,
-        options,
-      );
-    if (error instanceof TypeError || error instanceof RangeError) return error;
-    return new RetriableError(
-      `PostgreSQL at ${address} ("connection.url") is unreachable: ${reason}`,
-      options,
-    );
-  }
-  if (RETRIABLE_STATES.test(state))
-    return new RetriableError(`PostgreSQL at ${address} is temporarily unavailable: ${reason}`, options);
-  const hint = HINTS.find(([pattern]) => pattern.test(state))?.[1] ?? '';
-  return new ConnectorFailure(
-    `PostgreSQL at ${address} failed with SQLSTATE ${state}: ${reason}. ${hint}`.trimEnd(),
-    options,
-  );
-}
 
 export interface DatabaseOptions {
   readonly url: ConnectionUrl;
@@ -228,6 +181,53 @@ export class PostgresDatabase {
     }
     throw failure;
   }
+}
+
+/** Returns the SQLSTATE of an error that the server sent, or undefined for any other error. */
+export function sqlState(error: unknown): string | undefined {
+  const { code, severity } = (error ?? {}) as { code?: unknown; severity?: unknown };
+  return typeof code === 'string' && typeof severity === 'string' ? code : undefined;
+}
+
+/**
+ * Converts a driver error to a RecordError, RetriableError or ConnectorFailure. A TypeError or RangeError is
+ * returned unchanged, unless it reports a password or TLS problem.
+ *
+ * @param address host, port and database, without credentials
+ * @param phase when the error occurred. An error during `connect` is never a RecordError.
+ */
+function classifyError(error: unknown, address: string, phase: 'connect' | 'query'): Error {
+  const state = sqlState(error);
+  const reason = errorMessage(error);
+  const options = { cause: error };
+  if (state !== undefined && phase === 'query' && RECORD_STATES.test(state))
+    return new RecordError(`PostgreSQL rejected the row: ${reason}`, options);
+  // The driver reports a missing password itself, without a SQLSTATE.
+  if (state?.startsWith('28') === true || /password must be a/.test(reason))
+    return new ConnectorFailure(
+      `PostgreSQL at ${address} denied access: ${reason}. Check the user and "connection.password".`,
+      options,
+    );
+  if (state === undefined) {
+    const code = String((error as { code?: unknown } | null)?.code);
+    if (CERTIFICATE_ERRORS.test(code) || /does not support SSL/.test(reason))
+      return new ConnectorFailure(
+        `Cannot use TLS with PostgreSQL at ${address}: ${reason}. Check the ssl parameters of "connection.url".`,
+        options,
+      );
+    if (error instanceof TypeError || error instanceof RangeError) return error;
+    return new RetriableError(
+      `PostgreSQL at ${address} ("connection.url") is unreachable: ${reason}`,
+      options,
+    );
+  }
+  if (RETRIABLE_STATES.test(state))
+    return new RetriableError(`PostgreSQL at ${address} is temporarily unavailable: ${reason}`, options);
+  const hint = HINTS.find(([pattern]) => pattern.test(state))?.[1] ?? '';
+  return new ConnectorFailure(
+    `PostgreSQL at ${address} failed with SQLSTATE ${state}: ${reason}. ${hint}`.trimEnd(),
+    options,
+  );
 }
 
 /**

@@ -404,8 +404,6 @@ function requireRecordError(error: unknown): Error {
   throw error;
 }
 
-// The rest of this file defines the configs that both PostgreSQL sinks share, and opens the sink.
-
 export const COMMON_CONFIG_DEF = {
   'connection.url': readablePath(
     nonEmptyString(

@@ -1,11 +1,18 @@
 // Encodes changes (a write, delete or truncate derived from a record) as rows of a table, plans the columns
 // that the table lacks, and builds the SQL statements.
 //
+// In a statement, each column is one parameter: an array of values in text form.
+//
+//     insert into "t" ("id", "at") select c0::bigint, c1::date
+//     from unnest($1::text[], $2::text[]) as u(c0, c1)
+//
 // Invariants:
 // - New columns are planned only after all values of a change are encoded, so a record that is rejected here
 //   does not alter the table.
 // - A row has every field of its change. The exception is a null field that has neither a schema nor an
 //   existing column.
+// - Changes to the same row take effect in the order of their records.
+// - Record data reaches SQL only as a parameter or as a quoted identifier.
 
 import { DataError } from '@moldau/schemas/data/data-error';
 import type { Data } from '@moldau/schemas/data/schema';
@@ -139,16 +146,6 @@ export class TablePlan {
     }
   }
 }
-
-// The rest of this file builds the SQL statements for a batch of rows. Each column is one parameter: an array
-// of values in text form.
-//
-//     insert into "t" ("id", "at") select c0::bigint, c1::date
-//     from unnest($1::text[], $2::text[]) as u(c0, c1)
-//
-// Invariants:
-// - Changes to the same row take effect in the order of their records.
-// - Record data reaches SQL only as a parameter or as a quoted identifier.
 
 export type InsertMode = 'insert' | 'upsert' | 'update';
 

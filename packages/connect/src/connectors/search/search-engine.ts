@@ -1,5 +1,9 @@
 // Access to Elasticsearch and OpenSearch. SearchEngine is an HTTP client that fails over to the next address
 // when a server is unavailable. IndexCatalog creates indexes and mappings.
+//
+// Invariants:
+// - Nothing is created before the first record, because the search engine can be unavailable at startup.
+// - Mappings are never cached, because other writers and rollovers change them.
 
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
@@ -105,12 +109,6 @@ export function requireJson(response: HttpResponse, action: string): unknown {
   );
 }
 
-// IndexCatalog creates the templates, indexes, data streams and mappings that the connector's documents need.
-//
-// Invariants:
-// - Nothing is created before the first record, because the search engine can be unavailable at startup.
-// - Mappings are never cached, because other writers and rollovers change them.
-
 export interface CatalogOptions {
   readonly connector: string;
   readonly engine: SearchEngine;
@@ -123,6 +121,7 @@ export interface CatalogOptions {
   readonly creates: 'index' | 'stream' | 'nothing';
 }
 
+/** Creates the templates, indexes, data streams and mappings that the connector's documents need. */
 export class IndexCatalog {
   readonly #options: CatalogOptions;
   #templateStored = false;

@@ -2,21 +2,6 @@
 //
 //     poll:   find files ──> detect rotation ──> open new files ──> read one buffer of each ──> store offsets
 //
-// Invariants:
-// - Memory is bounded by one buffer.
-// - An offset is stored after its lines, so a crash loses no line.
-// - If a file cannot be read, the error is logged once and the file is retried. It does not block the other
-//   files.
-
-import { createHash } from 'node:crypto';
-import { sleep } from '@moldau/primitives';
-import type { Clock } from '@moldau/runtime';
-import { ConnectorFailure } from '../../connector.ts';
-import { errorMessage } from '../../sink/retry.ts';
-import type { SourceOffsets } from '../../source/source-offsets.ts';
-import { findFiles, type LogFile, type LogFiles } from './log-files.ts';
-import type { ConnectorLogger } from '../../connector-log.ts';
-
 // FollowedLog follows one log, which is identified by its path. A log consists of the file that is currently
 // at the path, and of earlier files that might have unread lines.
 //
@@ -34,8 +19,21 @@ import type { ConnectorLogger } from '../../connector-log.ts';
 // in the same directory.
 //
 // Invariants:
+// - Memory is bounded by one buffer.
+// - An offset is stored after its lines, so a crash loses no line.
+// - If a file cannot be read, the error is logged once and the file is retried. It does not block the other
+//   files.
 // - A position advances only after its lines are stored.
 // - A line is never split into several records.
+
+import { createHash } from 'node:crypto';
+import { sleep } from '@moldau/primitives';
+import type { Clock } from '@moldau/runtime';
+import { ConnectorFailure } from '../../connector.ts';
+import { errorMessage } from '../../sink/retry.ts';
+import type { SourceOffsets } from '../../source/source-offsets.ts';
+import { findFiles, type LogFile, type LogFiles } from './log-files.ts';
+import type { ConnectorLogger } from '../../connector-log.ts';
 
 export interface LogPosition {
   /** The read position, in bytes. */
@@ -73,16 +71,106 @@ export interface LogReader {
   readonly logger: ConnectorLogger;
 }
 
+/** How long a rotated file is still polled after it last grew, in case a program is still writing to it. */
+const ROTATED_IDLE_TIMEOUT_MS = 30_000;
+const MARK_BYTES = 1024;
+const NEWLINE = 10;
+
+export interface FollowerOptions {
+  readonly reader: LogReader;
+  readonly offsets: SourceOffsets;
+  /** Absolute paths or patterns. */
+  readonly patterns: readonly string[];
+  /** Whether files that exist at startup and have no stored offset are read from their end. */
+  readonly fromEnd: boolean;
+}
+
+export class LogFollower {
+  readonly #options: FollowerOptions;
+  readonly #logs = new Map<string, FollowedLog>();
+  #isFirstPoll = true;
+  /** The errors of the previous poll, by path. */
+  #errors = new Map<string, string>();
+
+  constructor(options: FollowerOptions) {
+    this.#options = options;
+  }
+
+  /** An error of the previous poll, if any. */
+  get lastError(): string | undefined {
+    const [first] = this.#errors;
+    return first && `Cannot follow ${first[0]}: ${first[1]}`;
+  }
+
+  /**
+   * Polls until the signal is aborted.
+   *
+   * @throws ConnectorFailure if a line cannot be sent and errors.tolerance is none
+   */
+  async follow(intervalMs: number, clock: Clock, signal: AbortSignal): Promise<void> {
+    try {
+      while (!signal.aborted) if (!(await this.poll(signal))) await sleep(clock, intervalMs, signal);
+    } finally {
+      for (const log of this.#logs.values()) await log.close();
+    }
+  }
+
+  /**
+   * Polls all logs once. Resolves to true if more lines might be available immediately.
+   *
+   * @throws ConnectorFailure if a line cannot be sent and errors.tolerance is none
+   */
+  async poll(signal?: AbortSignal): Promise<boolean> {
+    const { reader, offsets, patterns, fromEnd } = this.#options;
+    const errors = new Map<string, string>();
+    const onError = (path: string, error: unknown): void => {
+      if (error instanceof ConnectorFailure) throw error;
+      const message = errorMessage(error);
+      if (signal?.aborted !== true && message !== this.#errors.get(path))
+        reader.logger.info(
+          { event: 'tail.retrying', path, reason: message },
+          'following the file failed, will retry',
+        );
+      errors.set(path, message);
+    };
+    for (const path of await findFiles(reader.files, patterns, onError))
+      if (!this.#logs.has(path)) {
+        const state = (offsets.get({ filename: path }) ?? {}) as LogState;
+        this.#logs.set(path, new FollowedLog(path, reader, state, fromEnd && this.#isFirstPoll));
+      }
+    this.#isFirstPoll = false;
+    const logs = [...this.#logs.values()];
+    const forEachLog = async (step: (log: FollowedLog) => Promise<void>): Promise<void> => {
+      for (const log of logs)
+        if (!errors.has(log.path) && signal?.aborted !== true)
+          await step(log).catch((error: unknown) => onError(log.path, error));
+    };
+    let hasMore = false;
+    await forEachLog((log) => log.detectRotation());
+    await forEachLog((log) => log.openNewFile(logs));
+    await forEachLog(async (log) => {
+      if (await log.read()) hasMore = true;
+      await this.#storeOffset(log);
+    });
+    this.#errors = errors;
+    return hasMore;
+  }
+
+  async #storeOffset(log: FollowedLog): Promise<void> {
+    const { path, isFinished } = log;
+    const { offsets } = this.#options;
+    const state = isFinished ? undefined : log.state;
+    if (JSON.stringify(state) !== JSON.stringify(offsets.get({ filename: path })))
+      await offsets.set({ filename: path }, state === undefined ? null : { ...state });
+    if (isFinished) this.#logs.delete(path);
+  }
+}
+
 interface TrackedFile extends LogPosition {
   readonly file: LogFile | undefined;
   /** The monotonic time at which the file last had new lines. */
   readonly grewAt: number;
 }
-
-/** How long a rotated file is still polled after it last grew, in case a program is still writing to it. */
-const ROTATED_IDLE_TIMEOUT_MS = 30_000;
-const MARK_BYTES = 1024;
-const NEWLINE = 10;
 
 export class FollowedLog {
   readonly path: string;
@@ -278,94 +366,4 @@ async function markAt(file: LogFile, position: number): Promise<string> {
 async function hasSameMark(file: LogFile, { position, mark }: LogPosition): Promise<boolean> {
   const actual = await markAt(file, position);
   return mark === undefined ? actual !== '' : actual === mark;
-}
-
-export interface FollowerOptions {
-  readonly reader: LogReader;
-  readonly offsets: SourceOffsets;
-  /** Absolute paths or patterns. */
-  readonly patterns: readonly string[];
-  /** Whether files that exist at startup and have no stored offset are read from their end. */
-  readonly fromEnd: boolean;
-}
-
-export class LogFollower {
-  readonly #options: FollowerOptions;
-  readonly #logs = new Map<string, FollowedLog>();
-  #isFirstPoll = true;
-  /** The errors of the previous poll, by path. */
-  #errors = new Map<string, string>();
-
-  constructor(options: FollowerOptions) {
-    this.#options = options;
-  }
-
-  /** An error of the previous poll, if any. */
-  get lastError(): string | undefined {
-    const [first] = this.#errors;
-    return first && `Cannot follow ${first[0]}: ${first[1]}`;
-  }
-
-  /**
-   * Polls until the signal is aborted.
-   *
-   * @throws ConnectorFailure if a line cannot be sent and errors.tolerance is none
-   */
-  async follow(intervalMs: number, clock: Clock, signal: AbortSignal): Promise<void> {
-    try {
-      while (!signal.aborted) if (!(await this.poll(signal))) await sleep(clock, intervalMs, signal);
-    } finally {
-      for (const log of this.#logs.values()) await log.close();
-    }
-  }
-
-  /**
-   * Polls all logs once. Resolves to true if more lines might be available immediately.
-   *
-   * @throws ConnectorFailure if a line cannot be sent and errors.tolerance is none
-   */
-  async poll(signal?: AbortSignal): Promise<boolean> {
-    const { reader, offsets, patterns, fromEnd } = this.#options;
-    const errors = new Map<string, string>();
-    const onError = (path: string, error: unknown): void => {
-      if (error instanceof ConnectorFailure) throw error;
-      const message = errorMessage(error);
-      if (signal?.aborted !== true && message !== this.#errors.get(path))
-        reader.logger.info(
-          { event: 'tail.retrying', path, reason: message },
-          'following the file failed, will retry',
-        );
-      errors.set(path, message);
-    };
-    for (const path of await findFiles(reader.files, patterns, onError))
-      if (!this.#logs.has(path)) {
-        const state = (offsets.get({ filename: path }) ?? {}) as LogState;
-        this.#logs.set(path, new FollowedLog(path, reader, state, fromEnd && this.#isFirstPoll));
-      }
-    this.#isFirstPoll = false;
-    const logs = [...this.#logs.values()];
-    const forEachLog = async (step: (log: FollowedLog) => Promise<void>): Promise<void> => {
-      for (const log of logs)
-        if (!errors.has(log.path) && signal?.aborted !== true)
-          await step(log).catch((error: unknown) => onError(log.path, error));
-    };
-    let hasMore = false;
-    await forEachLog((log) => log.detectRotation());
-    await forEachLog((log) => log.openNewFile(logs));
-    await forEachLog(async (log) => {
-      if (await log.read()) hasMore = true;
-      await this.#storeOffset(log);
-    });
-    this.#errors = errors;
-    return hasMore;
-  }
-
-  async #storeOffset(log: FollowedLog): Promise<void> {
-    const { path, isFinished } = log;
-    const { offsets } = this.#options;
-    const state = isFinished ? undefined : log.state;
-    if (JSON.stringify(state) !== JSON.stringify(offsets.get({ filename: path })))
-      await offsets.set({ filename: path }, state === undefined ? null : { ...state });
-    if (isFinished) this.#logs.delete(path);
-  }
 }

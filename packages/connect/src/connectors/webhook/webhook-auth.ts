@@ -1,6 +1,12 @@
 // Authenticates webhook requests, either with signatures or with OAuth 2.0 access tokens from the client
 // credentials grant (RFC 6749, section 4.4).
 //
+// Signatures follow the Standard Webhooks specification, which has verification libraries in most languages:
+//
+//     webhook-id: clicks+0+17+42
+//     webhook-timestamp: 1797768000
+//     webhook-signature: v1,BASE64(HMAC-SHA256(id.timestamp.body))
+//
 // Invariants:
 // - A token is reused until the receiver rejects it.
 // - No error message contains a token or a secret.
@@ -79,13 +85,6 @@ export class OAuthClient {
     );
   }
 }
-
-// The rest of this file signs requests according to the Standard Webhooks specification, which has
-// verification libraries in most languages:
-//
-//     webhook-id: clicks+0+17+42
-//     webhook-timestamp: 1797768000
-//     webhook-signature: v1,BASE64(HMAC-SHA256(id.timestamp.body))
 
 const MIN_KEY_BYTES = 16;
 

@@ -1,6 +1,12 @@
 // The configs of the `webhook` sink. They are the union of the configs of Aiven's and Confluent's HTTP sink
 // connectors. If `http.api.url` is set, Confluent's defaults apply. Otherwise, if `connector.class` is a Java
 // class name, Aiven's defaults apply.
+//
+// The config of Confluent's HTTP Sink V2 connector is translated to the config names of V1. V2 can define
+// several APIs (`api1`, `api2`, ...), but only `api1` is supported here.
+//
+// Invariants:
+// - A non-empty `apiN.*` config is translated or rejected, never ignored.
 
 import {
   boolean,
@@ -300,11 +306,6 @@ function signingSecret(doc: string): ConfigKey<Buffer> {
     parse: signingKey,
   };
 }
-
-// The rest of this file translates the config of Confluent's HTTP Sink V2 connector to the config names of
-// V1. V2 can define several APIs (`api1`, `api2`, ...), but only `api1` is supported here.
-//
-// Invariant: a non-empty `apiN.*` config is translated or rejected, never ignored.
 
 export const HTTP_V2_CLASS = 'io.confluent.connect.http.sink.GenericHttpSinkConnector';
 

@@ -1,0 +1,157 @@
+// Records which offsets of a partition an archive contains, as a chain of small commit files ("links").
+//
+//     _moldau/clicks/0/00000000000000000000.json   { next: 5000, files: [...] }
+//     _moldau/clicks/0/00000000000000005000.json   { next: 9300, files: [...] }
+//                      ^ the `next` of the previous link
+//
+// A worker uploads its files as drafts, which readers do not see. The worker then creates the link, which
+// commits the drafts, and renames the drafts to their final paths. If the worker dies before the renames, the
+// partition's next owner completes them.
+//
+// Invariants:
+// - The FileStore lets only one worker create a given link, so a zombie worker cannot publish the same
+//   records again. Old links are deleted, so a worker also checks that no newer link exists.
+// - A link that is read from the FileStore is untrusted, because anything that can write into the archive can
+//   forge one. A link is rejected if one of its paths could point outside the archive.
+import type { TopicPartition } from '@moldau/client';
+import { ConnectorFailure, RewindError } from '../connector.ts';
+import type { FileStore } from './file-store.ts';
+
+/** An uploaded file and its final path. */
+export interface Draft {
+  readonly from: string;
+  readonly to: string;
+}
+
+interface Link {
+  /** The offset after the last record in the archive. */
+  readonly next: number;
+  /**
+   * The id that was passed to `add()`. A worker that retries uses it to distinguish its own link from another
+   * worker's.
+   */
+  readonly by: string;
+  readonly files: readonly Draft[];
+}
+
+const RETAINED_LINKS = 20;
+
+const LINK = /^(\d{20})\.json$/;
+
+/** Matches a `..` path segment. */
+const PARENT = /(?:^|[/\\])\.\.(?:[/\\]|$)/;
+
+export class ArchiveChain {
+  readonly #store: FileStore;
+  readonly #directory: string;
+  #position = 0;
+
+  constructor(store: FileStore, { topic, partition }: TopicPartition) {
+    this.#store = store;
+    this.#directory = `_moldau/${topic}/${partition}`;
+  }
+
+  /** The offset after the last record in the archive, or 0 if the archive is empty. */
+  get position(): number {
+    return this.#position;
+  }
+
+  /** Finds the newest link and completes its renames. */
+  async open(): Promise<void> {
+    const newest = newestLink(await this.#store.list(this.#directory));
+    if (newest === undefined) return;
+    const link = await this.#read(newest);
+    await this.#store.sync?.(`${this.#directory}/${newest}`);
+    // List again, because a listing is not atomic. Only a listing that starts after the link exists is
+    // guaranteed to show the link's drafts.
+    const names = await this.#store.list(this.#directory);
+    await this.#rename(link, names);
+    this.#position = link.next;
+    await this.#clean(names, newest);
+  }
+
+  /** Returns the draft path to which a file is uploaded. */
+  draft(id: string, fileIndex: number): string {
+    return `${this.#directory}/${offsetName(this.#position)}-${id}-${fileIndex}`;
+  }
+
+  /**
+   * Commits uploaded drafts as the records up to `next`, and renames them. After a failure, call it again
+   * with the same arguments.
+   *
+   * @throws RewindError if another worker has committed these offsets
+   */
+  async add(id: string, next: number, files: readonly Draft[]): Promise<void> {
+    const name = `${offsetName(this.#position)}.json`;
+    const names = await this.#store.list(this.#directory);
+    const newest = newestLink(names);
+    if (newest !== undefined && newest > name)
+      throw new RewindError('another worker has written later records');
+    const link: Link = { next, by: id, files };
+    const missing = files.find((file) => !this.#isListed(file, names));
+    if (newest !== name && missing !== undefined)
+      throw new RewindError(`the draft ${missing.from} has disappeared`);
+    if (!(await this.#store.claim(`${this.#directory}/${name}`, Buffer.from(JSON.stringify(link))))) {
+      const existing = await this.#read(name);
+      if (existing.by !== id) throw new RewindError('another worker has written these records');
+    }
+    // Do not skip any rename. A rename from a failed attempt might be visible but not durable, and repeating
+    // it makes it durable.
+    for (const { from, to } of files) await this.#store.move(from, to);
+    await this.#clean(names, name);
+    this.#position = next;
+  }
+
+  async #read(name: string): Promise<Link> {
+    const path = `${this.#directory}/${name}`;
+    const text = Buffer.from(await this.#store.read(path)).toString();
+    try {
+      const link = JSON.parse(text) as Link;
+      const isValid =
+        Number.isSafeInteger(link.next) &&
+        link.files.every(
+          ({ from, to }) => from.startsWith(`${this.#directory}/`) && !PARENT.test(`${from}/${to}`),
+        );
+      if (!isValid) throw new Error('The commit file has an invalid offset, or a path outside the archive.');
+      return link;
+    } catch (cause) {
+      throw new ConnectorFailure(`The archive's commit file ${path} is corrupt. Restore it.`, { cause });
+    }
+  }
+
+  /**
+   * Completes the renames of a link. If a draft is missing, its file has already been published. The final
+   * path is not required to exist, because readers of the archive might have moved or deleted the file since.
+   */
+  async #rename(link: Link, names: readonly string[]): Promise<void> {
+    for (const file of link.files)
+      if (this.#isListed(file, names)) await this.#store.move(file.from, file.to);
+      else await this.#store.sync?.(file.to);
+  }
+
+  #isListed({ from }: Draft, names: readonly string[]): boolean {
+    return names.includes(from.slice(this.#directory.length + 1));
+  }
+
+  /**
+   * Removes old links and abandoned drafts. The drafts of the newest link are kept, because they might still
+   * be in use.
+   */
+  async #clean(names: readonly string[], newest: string): Promise<void> {
+    const links = names.filter((name) => LINK.test(name)).sort();
+    const drafts = names.filter((name) => !LINK.test(name) && name < newest.slice(0, 20));
+    const old = [...links.slice(0, -RETAINED_LINKS), ...drafts];
+    if (old.length > 0) await this.#store.remove(old.map((name) => `${this.#directory}/${name}`));
+  }
+}
+
+function newestLink(names: readonly string[]): string | undefined {
+  return names
+    .filter((name) => LINK.test(name))
+    .sort()
+    .at(-1);
+}
+
+function offsetName(offset: number): string {
+  return String(offset).padStart(20, '0');
+}
