@@ -46,90 +46,6 @@ interface DeploymentOptions {
   readonly processes: number | 'auto';
 }
 
-function addDeploymentOptions(command: Command): void {
-  command
-    .option(
-      '--advertise <host:port>',
-      'the address that clients and other brokers connect to, if it differs from --listen',
-      parseAddress,
-    )
-    .option('--rack <name>', 'the rack or availability zone of this machine')
-    .addOption(
-      new Option(
-        '--cluster <url>',
-        'run in cluster mode, coordinated through this PostgreSQL database (postgres://user@host/database)',
-      ).env('MOLDAU_CLUSTER'),
-    )
-    .addOption(
-      new Option(
-        '--bucket <url>',
-        'cluster mode: the bucket that stores the records, s3://name or s3://name/prefix',
-      ).env('MOLDAU_BUCKET'),
-    )
-    .option('--s3-endpoint <url>', 'cluster mode: the endpoint of an S3-compatible object store')
-    .addOption(
-      new Option(
-        '--lease <duration>',
-        'cluster mode: how long a broker may be unresponsive before its partitions fail over; a process ' +
-          'that dies fails over sooner',
-      )
-        .argParser(parseLease)
-        .default(parseLease(DEFAULT_LEASE), DEFAULT_LEASE),
-    )
-    .option('--read-only', 'cluster mode: serve a restored copy of the database without modifying the bucket')
-    .addOption(
-      new Option(
-        '--processes <n>',
-        'cluster mode: number of broker processes to run on consecutive ports, or "auto" for one per core, ' +
-          'if memory allows',
-      )
-        .env('MOLDAU_PROCESSES')
-        .argParser(parseProcesses)
-        .default(1),
-    );
-}
-
-function parseProcesses(text: string): number | 'auto' {
-  if (text === 'auto') return text;
-  // Compose passes an undefined ${VARIABLE} as an empty value.
-  const count = text === '' ? 1 : Number(text);
-  if (!Number.isInteger(count) || count < 1 || count > MAX_PROCESSES)
-    throw new InvalidArgumentError(`It must be "auto" or an integer from 1 to ${MAX_PROCESSES}.`);
-  return count;
-}
-
-function parseLease(text: string): number {
-  const lease = parseDuration(text);
-  if (lease < MIN_LEASE_MS) throw new InvalidArgumentError('The lease must be at least 1 second.');
-  return lease;
-}
-
-/** Converts --advertise and --rack to `key=value` broker configs. */
-function toDeploymentConfigs({ advertise, rack, secure }: DeploymentOptions): string[] {
-  return [
-    // With --secure, the listener is named SASL_SSL, and secure-mode.ts sets `advertised.listeners`.
-    ...(advertise === undefined || secure === true
-      ? []
-      : [`advertised.listeners=PLAINTEXT://${formatAddress(advertise)}`]),
-    // Kubernetes passes an empty rack on a node that has no zone label.
-    ...(rack === undefined || rack === '' ? [] : [`broker.rack=${rack}`]),
-  ];
-}
-
-/** Returns the options of the cluster engine if --cluster is set, or undefined for the local engine. */
-function toClusterOptions(options: DeploymentOptions): BrokerSpec['cluster'] {
-  const { cluster, bucket, s3Endpoint, lease, readOnly } = options;
-  if (cluster === undefined) {
-    if (readOnly === true) throw new Error('--read-only requires --cluster');
-    if (options.processes !== 1)
-      throw new Error('--processes requires --cluster, because only one process can use the local engine');
-    if (bucket === undefined && s3Endpoint === undefined) return undefined;
-    throw new Error('--bucket and --s3-endpoint require --cluster');
-  }
-  if (bucket === undefined) throw new Error('--cluster requires --bucket, for example --bucket s3://name');
-  return { postgres: cluster, bucket, endpoint: s3Endpoint, leaseMs: lease, readOnly };
-}
-
 /**
  * How long shutdown may take before the process exits anyway. This is safe because acknowledged data is
  * already durable. A busy broker needs several seconds, and the grace periods in deploy/ are at least 25 s.
@@ -483,4 +399,88 @@ function stopOnSignal(running: BrokerHost, http: HttpService | undefined, logger
   // If a Node.js parent process started this broker with an IPC channel, 'disconnect' fires when the parent
   // exits.
   process.once('disconnect', () => stop('SIGTERM'));
+}
+
+function addDeploymentOptions(command: Command): void {
+  command
+    .option(
+      '--advertise <host:port>',
+      'the address that clients and other brokers connect to, if it differs from --listen',
+      parseAddress,
+    )
+    .option('--rack <name>', 'the rack or availability zone of this machine')
+    .addOption(
+      new Option(
+        '--cluster <url>',
+        'run in cluster mode, coordinated through this PostgreSQL database (postgres://user@host/database)',
+      ).env('MOLDAU_CLUSTER'),
+    )
+    .addOption(
+      new Option(
+        '--bucket <url>',
+        'cluster mode: the bucket that stores the records, s3://name or s3://name/prefix',
+      ).env('MOLDAU_BUCKET'),
+    )
+    .option('--s3-endpoint <url>', 'cluster mode: the endpoint of an S3-compatible object store')
+    .addOption(
+      new Option(
+        '--lease <duration>',
+        'cluster mode: how long a broker may be unresponsive before its partitions fail over; a process ' +
+          'that dies fails over sooner',
+      )
+        .argParser(parseLease)
+        .default(parseLease(DEFAULT_LEASE), DEFAULT_LEASE),
+    )
+    .option('--read-only', 'cluster mode: serve a restored copy of the database without modifying the bucket')
+    .addOption(
+      new Option(
+        '--processes <n>',
+        'cluster mode: number of broker processes to run on consecutive ports, or "auto" for one per core, ' +
+          'if memory allows',
+      )
+        .env('MOLDAU_PROCESSES')
+        .argParser(parseProcesses)
+        .default(1),
+    );
+}
+
+function parseProcesses(text: string): number | 'auto' {
+  if (text === 'auto') return text;
+  // Compose passes an undefined ${VARIABLE} as an empty value.
+  const count = text === '' ? 1 : Number(text);
+  if (!Number.isInteger(count) || count < 1 || count > MAX_PROCESSES)
+    throw new InvalidArgumentError(`It must be "auto" or an integer from 1 to ${MAX_PROCESSES}.`);
+  return count;
+}
+
+function parseLease(text: string): number {
+  const lease = parseDuration(text);
+  if (lease < MIN_LEASE_MS) throw new InvalidArgumentError('The lease must be at least 1 second.');
+  return lease;
+}
+
+/** Converts --advertise and --rack to `key=value` broker configs. */
+function toDeploymentConfigs({ advertise, rack, secure }: DeploymentOptions): string[] {
+  return [
+    // With --secure, the listener is named SASL_SSL, and secure-mode.ts sets `advertised.listeners`.
+    ...(advertise === undefined || secure === true
+      ? []
+      : [`advertised.listeners=PLAINTEXT://${formatAddress(advertise)}`]),
+    // Kubernetes passes an empty rack on a node that has no zone label.
+    ...(rack === undefined || rack === '' ? [] : [`broker.rack=${rack}`]),
+  ];
+}
+
+/** Returns the options of the cluster engine if --cluster is set, or undefined for the local engine. */
+function toClusterOptions(options: DeploymentOptions): BrokerSpec['cluster'] {
+  const { cluster, bucket, s3Endpoint, lease, readOnly } = options;
+  if (cluster === undefined) {
+    if (readOnly === true) throw new Error('--read-only requires --cluster');
+    if (options.processes !== 1)
+      throw new Error('--processes requires --cluster, because only one process can use the local engine');
+    if (bucket === undefined && s3Endpoint === undefined) return undefined;
+    throw new Error('--bucket and --s3-endpoint require --cluster');
+  }
+  if (bucket === undefined) throw new Error('--cluster requires --bucket, for example --bucket s3://name');
+  return { postgres: cluster, bucket, endpoint: s3Endpoint, leaseMs: lease, readOnly };
 }

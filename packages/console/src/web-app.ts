@@ -33,16 +33,6 @@ interface WebBuild {
   readonly assets: ReadonlyMap<string, Buffer<ArrayBuffer>>;
 }
 
-async function loadWebBuild(): Promise<WebBuild> {
-  const directory = existsSync(PUBLISHED_ASSETS)
-    ? PUBLISHED_ASSETS
-    : (await promisify(execFile)(process.execPath, [BUILD_PROGRAM])).stdout.trim();
-  const assets = new Map<string, Buffer<ArrayBuffer>>();
-  for (const file of await readdir(directory))
-    if (file.endsWith('.gz')) assets.set(file.slice(0, -'.gz'.length), await readFile(join(directory, file)));
-  return { page: await readFile(join(directory, 'index.html'), 'utf8'), assets };
-}
-
 /** The component library writes its theme into `<style>` elements, which need the nonce. */
 const contentSecurityPolicy = (nonce: string): string =>
   [
@@ -100,4 +90,14 @@ export function createWebApp(onError: (error: unknown) => void): Hono {
     return c.text("The console's page could not be loaded. See the server's log.\n", 500);
   });
   return app;
+}
+
+async function loadWebBuild(): Promise<WebBuild> {
+  const directory = existsSync(PUBLISHED_ASSETS)
+    ? PUBLISHED_ASSETS
+    : (await promisify(execFile)(process.execPath, [BUILD_PROGRAM])).stdout.trim();
+  const assets = new Map<string, Buffer<ArrayBuffer>>();
+  for (const file of await readdir(directory))
+    if (file.endsWith('.gz')) assets.set(file.slice(0, -'.gz'.length), await readFile(join(directory, file)));
+  return { page: await readFile(join(directory, 'index.html'), 'utf8'), assets };
 }

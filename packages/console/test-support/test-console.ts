@@ -36,22 +36,6 @@ export const basicAuthorization = (user: string, password: string): { authorizat
   authorization: `Basic ${Buffer.from(`${user}:${password}`).toString('base64')}`,
 });
 
-function createCaller({ app }: RunningConsole, defaults: Readonly<Record<string, string>>): TestCaller {
-  const fetch = async (path: string, init?: RequestInit): Promise<Response> =>
-    app.request(path, {
-      ...init,
-      headers: { ...defaults, ...Object.fromEntries(new Headers(init?.headers)) },
-    });
-  return {
-    fetch,
-    async request(method: string, path: string, body?: unknown) {
-      const json = { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) };
-      const response = await fetch(`/api/v1${path}`, { method, ...(body === undefined ? {} : json) });
-      return { status: response.status, body: (await response.json()) as never };
-    },
-  };
-}
-
 /** Starts the broker and the console. Disposal fails if the console has reported an unexpected error. */
 export async function startTestConsole(
   brokerOptions: StartBrokerOptions = {},
@@ -84,6 +68,22 @@ export async function startTestConsole(
       await kafka.close();
       await broker[Symbol.asyncDispose]();
       assert.deepEqual(errors, []);
+    },
+  };
+}
+
+function createCaller({ app }: RunningConsole, defaults: Readonly<Record<string, string>>): TestCaller {
+  const fetch = async (path: string, init?: RequestInit): Promise<Response> =>
+    app.request(path, {
+      ...init,
+      headers: { ...defaults, ...Object.fromEntries(new Headers(init?.headers)) },
+    });
+  return {
+    fetch,
+    async request(method: string, path: string, body?: unknown) {
+      const json = { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) };
+      const response = await fetch(`/api/v1${path}`, { method, ...(body === undefined ? {} : json) });
+      return { status: response.status, body: (await response.json()) as never };
     },
   };
 }

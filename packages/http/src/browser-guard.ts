@@ -9,15 +9,6 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import { isIP } from 'node:net';
 
-/** Returns the lower-case host of `host:port`, without IPv6 brackets or a trailing dot. */
-function hostName(address: string): string {
-  if (isIP(address) !== 0) return address;
-  return address
-    .replace(/:\d+$/, '')
-    .replace(/^\[(.*)\]$|\.$/, '$1')
-    .toLowerCase();
-}
-
 /**
  * Returns the name in the Host header if it is not allowed, or undefined if it is.
  *
@@ -65,4 +56,13 @@ export function isCrossSitePost(method: string | undefined, headers: IncomingHtt
     URL.parse(origin)?.host !== headers.host &&
     !/^application\/json\b/.test(headers['content-type'] ?? '')
   );
+}
+
+/** Returns the lower-case host of `host:port`, without IPv6 brackets or a trailing dot. */
+function hostName(address: string): string {
+  if (isIP(address) !== 0) return address;
+  return address
+    .replace(/:\d+$/, '')
+    .replace(/^\[(.*)\]$|\.$/, '$1')
+    .toLowerCase();
 }

@@ -49,8 +49,7 @@ export async function withClusterDatabase<Result>(
   }
 }
 
-// Options for commands that need both the database and the bucket.
-
+/** Options for commands that need both the database and the bucket. */
 export interface BucketOptions {
   readonly cluster?: string;
   readonly bucket?: string;

@@ -3,15 +3,16 @@
 // Invariants:
 // - Stack traces are printed only with --debug.
 // - Errors go to stderr, never to stdout.
+// - Every backquoted option in the client library's connection and authentication hints has an entry in
+//   REPLACEMENTS. cli-hints.test.ts checks this against the library's source.
 
 import type { RegistryError } from '@moldau/schemas/client/registry-client';
 import { EXIT, type ExitCode } from './exit-code.ts';
 
-// REPLACEMENTS rewrites the client library's hints so that they name CLI flags instead of library options.
-// For example, `tls: { ca }` becomes `--tls-ca`.
-// Invariant: every backquoted option in the library's connection and authentication hints has an entry here.
-// cli-hints.test.ts checks this against the library's source.
-
+/**
+ * Rewrites the client library's hints so that they name CLI flags instead of library options. For example,
+ * `tls: { ca }` becomes `--tls-ca`.
+ */
 const REPLACEMENTS: readonly (readonly [string, string])[] = [
   [
     'Check that the broker is running and that the port is correct.',
@@ -46,13 +47,6 @@ const REPLACEMENTS: readonly (readonly [string, string])[] = [
   ['`sasl`', '--sasl and --sasl-user'],
 ];
 
-/** Replaces library option names in a hint with CLI flags. */
-export function toCliHint(hint: string): string {
-  let text = hint;
-  for (const [library, command] of REPLACEMENTS) text = text.replaceAll(library, command);
-  return text.replaceAll(/\b[Ss]et (?=--)/g, (word) => (word.startsWith('S') ? 'Pass ' : 'pass '));
-}
-
 /** An expected failure of a command. Its message and hint are printed as they are. */
 export class CommandFailure extends Error {
   readonly exitCode: ExitCode;
@@ -86,6 +80,13 @@ interface KafkaErrorShape extends Error {
   readonly code: string;
   readonly retriable: boolean;
   readonly hint: string | undefined;
+}
+
+/** Replaces library option names in a hint with CLI flags. */
+export function toCliHint(hint: string): string {
+  let text = hint;
+  for (const [library, command] of REPLACEMENTS) text = text.replaceAll(library, command);
+  return text.replaceAll(/\b[Ss]et (?=--)/g, (word) => (word.startsWith('S') ? 'Pass ' : 'pass '));
 }
 
 function isKafkaError(error: unknown): error is KafkaErrorShape {

@@ -9,8 +9,6 @@ import { Command, CommanderError, type Option } from 'commander';
 import { formatExamples } from './examples.ts';
 import { EXIT } from './exit-code.ts';
 
-// Types of the command table. `moldau --help` needs only this table and loads no command's code.
-
 interface CommandLeaf {
   readonly summary: string;
   /** Loads the command's code and adds the command and its options to `parent`. */
@@ -26,10 +24,7 @@ export interface CommandGroup {
 
 export type CommandEntry = CommandLeaf | CommandGroup;
 
-export function isCommandGroup(entry: CommandEntry): entry is CommandGroup {
-  return 'commands' in entry;
-}
-
+/** The commands. `moldau --help` needs only this table and loads no command's code. */
 export type CommandTable = Readonly<Record<string, CommandEntry>>;
 
 /** Builds the parser for `argv`, which excludes the node executable and the script path. */
@@ -70,6 +65,10 @@ export async function createFullProgram(table: CommandTable): Promise<Command> {
     else await addLeaf(program, name, entry);
   }
   return program;
+}
+
+export function isCommandGroup(entry: CommandEntry): entry is CommandGroup {
+  return 'commands' in entry;
 }
 
 /** Rewrites `moldau help topics list` to `moldau topics list --help`. */

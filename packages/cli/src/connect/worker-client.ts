@@ -11,18 +11,6 @@ export interface WorkerOptions {
 
 const TIMEOUT_MS = 90_000;
 
-/** Adds a subcommand with the --worker option. */
-export function workerCommand(parent: Command, nameAndArguments: string): Command {
-  return localCommand(parent, nameAndArguments).addOption(
-    new Option(
-      '-w, --worker <url>',
-      'worker URL, with credentials if needed: https://user:password@host:port',
-    )
-      .env('MOLDAU_CONNECT_WORKER')
-      .default('http://127.0.0.1:8083'),
-  );
-}
-
 export class WorkerClient {
   readonly #url: string;
   readonly #credentials: string | undefined;
@@ -76,6 +64,18 @@ export class WorkerClient {
     const message = parseErrorMessage(text) ?? `${this.#url} responded with HTTP status ${response.status}`;
     throw response.status === 404 ? notFound(message) : new CommandFailure(EXIT.failed, message);
   }
+}
+
+/** Adds a subcommand with the --worker option. */
+export function workerCommand(parent: Command, nameAndArguments: string): Command {
+  return localCommand(parent, nameAndArguments).addOption(
+    new Option(
+      '-w, --worker <url>',
+      'worker URL, with credentials if needed: https://user:password@host:port',
+    )
+      .env('MOLDAU_CONNECT_WORKER')
+      .default('http://127.0.0.1:8083'),
+  );
 }
 
 function parseErrorMessage(text: string): string | undefined {

@@ -2,6 +2,15 @@
 // without a consumer group.
 //
 //   topics, patterns ──> partitions and start offsets ──> consumer ──> filter ──> printer ──> stdout
+//
+// A record is printed with a template, as a JSON line, as a YAML document, or in the default format. On a
+// terminal, the default format prefixes the value with the position, time and key.
+//
+//   piped      value
+//   terminal   orders-0 @12  2026-11-24T10:00:00.000Z  o-1  value
+//
+// Invariants:
+// - A stall is reported once. It is reported again only after the consumer has recovered.
 
 import type { Admin, Consumer, ConsumerRecord } from '@moldau/client';
 import { createAdmin } from '@moldau/client/admin';
@@ -37,14 +46,6 @@ import { watchStdoutPipe } from './pipe-watch.ts';
 import type { SchemaDecoder } from './schema-decoding.ts';
 import { parseStartPosition, resolveStartOffset } from './start-position.ts';
 
-// A RecordPrinter prints a record with a template, as a JSON line, as a YAML document, or in the default
-// format. On a terminal, the default format prefixes the value with the position, time and key.
-//
-//   piped      value
-//   terminal   orders-0 @12  2026-11-24T10:00:00.000Z  o-1  value
-
-type RecordPrinter = (record: DecodedRecord) => Promise<void> | undefined;
-
 /** Makes the YAML library print the digits of a number that `parseExactJson` kept as raw JSON text. */
 const EXACT_NUMBER_TAG: ScalarTag = {
   tag: 'tag:yaml.org,2002:float',
@@ -63,117 +64,7 @@ const EMPTY = Buffer.alloc(0);
  */
 const MAX_FORMATTED_BYTES = 32 * 1024 * 1024;
 
-/**
- * Returns the printer for the selected template or output format.
- * @param decoded the parts of each record that are JSON text
- * @throws CommandFailure if the template is invalid
- */
-async function createRecordPrinter(
-  output: Output,
-  template: string | undefined,
-  decoded: readonly RecordPart[],
-): Promise<RecordPrinter> {
-  if (
-    template === undefined &&
-    output.format !== 'json' &&
-    output.format !== 'yaml' &&
-    !output.terminal.interactive
-  ) {
-    return (record) => {
-      void output.write(record.value ?? EMPTY);
-      return output.write(LINE_END);
-    };
-  }
-  const print = await createFormattingPrinter(output, template, decoded);
-  return (record) => {
-    const bytes = (record.key?.length ?? 0) + (record.value?.length ?? 0);
-    if (bytes <= MAX_FORMATTED_BYTES) return print(record);
-    throw new CommandFailure(
-      EXIT.failed,
-      `The record at offset ${record.offset} of ${record.topic}-${record.partition} has ${bytes} bytes. At most ${MAX_FORMATTED_BYTES} can be formatted.`,
-      'To get the raw value, redirect the output to a file and omit --format and --output.',
-    );
-  };
-}
-
-async function createFormattingPrinter(
-  output: Output,
-  template: string | undefined,
-  decoded: readonly RecordPart[],
-): Promise<RecordPrinter> {
-  const { terminal } = output;
-  if (template !== undefined) {
-    const render = parseTemplate(template, terminal.interactive ? { sanitize: escapeControlChars } : {});
-    return (record) => output.write(render(record));
-  }
-  const toJson = (record: RecordBytes): object => {
-    const json: Record<RecordPart, unknown> = toJsonRecord(record);
-    for (const part of decoded) if (typeof json[part] === 'string') json[part] = parseExactJson(json[part]);
-    return json;
-  };
-  if (output.format === 'json') return (record) => output.write(`${JSON.stringify(toJson(record))}\n`);
-  if (output.format === 'yaml') {
-    const { stringify } = await import('yaml');
-    return (record) =>
-      output.write(`---\n${stringify(toJson(record), { lineWidth: 0, customTags: [EXACT_NUMBER_TAG] })}`);
-  }
-  return (record) => {
-    const position = terminal.style(
-      'dim',
-      `${record.topic}-${record.partition} @${record.offset}  ${formatTimestamp(record.timestamp)}`,
-    );
-    const key = record.key === null ? '' : `  ${terminal.style('cyan', formatBytes(record.key))}`;
-    const value = record.value === null ? terminal.style('dim', 'null') : formatBytes(record.value);
-    return output.write(`${position}${key}  ${value}\n`);
-  };
-}
-
-function formatBytes(bytes: Uint8Array): string {
-  return escapeControlChars(tryDecodeUtf8(bytes) ?? `0x${Buffer.from(bytes).toString('hex')}`);
-}
-
-// `watchStalls` reports a stalled consumer. The consumer itself silently retries an unreadable partition or
-// an unavailable broker forever. `watchStalls` prints the reason after one second. If the stall lasts for
-// `timeoutMs` and no records arrive in that time, it aborts its signal, which fails the command.
-// Invariant: a stall is reported once. It is reported again only after the consumer has recovered.
-
 const STALL_POLL_INTERVAL_MS = 250;
-
-interface StallWatch extends Disposable {
-  /** Aborted on timeout, with the consumer's error as the reason. */
-  readonly signal: AbortSignal;
-  /** Call this whenever records arrive from any partition. */
-  recordProgress(): void;
-}
-
-function watchStalls(
-  consumer: Pick<Consumer, 'status'>,
-  timeoutMs: number,
-  note: (text: string) => void,
-): StallWatch {
-  const timedOut = new AbortController();
-  let lastHealthyAt = performance.now();
-  let lastRecordsAt = lastHealthyAt;
-  let reported = false;
-  const timer = setInterval(() => {
-    const { status } = consumer;
-    const now = performance.now();
-    // A stall without an error is normal, such as waiting for a transaction to end.
-    if (status.state !== 'stalled' || status.error === undefined) {
-      lastHealthyAt = now;
-      reported = false;
-    } else if (now - Math.max(lastHealthyAt, lastRecordsAt) >= timeoutMs) timedOut.abort(status.error);
-    else if (!reported && now - lastHealthyAt >= GRACE_PERIOD_MS) {
-      reported = true;
-      note(`Retrying, press Ctrl-C to stop: ${status.reason}`);
-    }
-  }, STALL_POLL_INTERVAL_MS);
-  return {
-    signal: timedOut.signal,
-    recordProgress: () => void (lastRecordsAt = performance.now()),
-    [Symbol.dispose]: () => clearInterval(timer),
-  };
-}
 
 interface ConsumeOptions {
   readonly group?: string;
@@ -473,4 +364,116 @@ function parseFilterOption(text: string): Filter {
   } catch (error) {
     throw error instanceof FilterError ? usageFailure(error.message) : error;
   }
+}
+
+type RecordPrinter = (record: DecodedRecord) => Promise<void> | undefined;
+
+/**
+ * Returns the printer for the selected template or output format.
+ * @param decoded the parts of each record that are JSON text
+ * @throws CommandFailure if the template is invalid
+ */
+async function createRecordPrinter(
+  output: Output,
+  template: string | undefined,
+  decoded: readonly RecordPart[],
+): Promise<RecordPrinter> {
+  if (
+    template === undefined &&
+    output.format !== 'json' &&
+    output.format !== 'yaml' &&
+    !output.terminal.interactive
+  ) {
+    return (record) => {
+      void output.write(record.value ?? EMPTY);
+      return output.write(LINE_END);
+    };
+  }
+  const print = await createFormattingPrinter(output, template, decoded);
+  return (record) => {
+    const bytes = (record.key?.length ?? 0) + (record.value?.length ?? 0);
+    if (bytes <= MAX_FORMATTED_BYTES) return print(record);
+    throw new CommandFailure(
+      EXIT.failed,
+      `The record at offset ${record.offset} of ${record.topic}-${record.partition} has ${bytes} bytes. At most ${MAX_FORMATTED_BYTES} can be formatted.`,
+      'To get the raw value, redirect the output to a file and omit --format and --output.',
+    );
+  };
+}
+
+async function createFormattingPrinter(
+  output: Output,
+  template: string | undefined,
+  decoded: readonly RecordPart[],
+): Promise<RecordPrinter> {
+  const { terminal } = output;
+  if (template !== undefined) {
+    const render = parseTemplate(template, terminal.interactive ? { sanitize: escapeControlChars } : {});
+    return (record) => output.write(render(record));
+  }
+  const toJson = (record: RecordBytes): object => {
+    const json: Record<RecordPart, unknown> = toJsonRecord(record);
+    for (const part of decoded) if (typeof json[part] === 'string') json[part] = parseExactJson(json[part]);
+    return json;
+  };
+  if (output.format === 'json') return (record) => output.write(`${JSON.stringify(toJson(record))}\n`);
+  if (output.format === 'yaml') {
+    const { stringify } = await import('yaml');
+    return (record) =>
+      output.write(`---\n${stringify(toJson(record), { lineWidth: 0, customTags: [EXACT_NUMBER_TAG] })}`);
+  }
+  return (record) => {
+    const position = terminal.style(
+      'dim',
+      `${record.topic}-${record.partition} @${record.offset}  ${formatTimestamp(record.timestamp)}`,
+    );
+    const key = record.key === null ? '' : `  ${terminal.style('cyan', formatBytes(record.key))}`;
+    const value = record.value === null ? terminal.style('dim', 'null') : formatBytes(record.value);
+    return output.write(`${position}${key}  ${value}\n`);
+  };
+}
+
+function formatBytes(bytes: Uint8Array): string {
+  return escapeControlChars(tryDecodeUtf8(bytes) ?? `0x${Buffer.from(bytes).toString('hex')}`);
+}
+
+interface StallWatch extends Disposable {
+  /** Aborted on timeout, with the consumer's error as the reason. */
+  readonly signal: AbortSignal;
+  /** Call this whenever records arrive from any partition. */
+  recordProgress(): void;
+}
+
+/**
+ * Reports a stalled consumer, which would silently retry an unreadable partition or an unavailable broker
+ * forever. Prints the reason after one second. If the stall lasts for `timeoutMs` and no records arrive in
+ * that time, aborts the watch's signal, which fails the command.
+ */
+function watchStalls(
+  consumer: Pick<Consumer, 'status'>,
+  timeoutMs: number,
+  note: (text: string) => void,
+): StallWatch {
+  const timedOut = new AbortController();
+  let lastHealthyAt = performance.now();
+  let lastRecordsAt = lastHealthyAt;
+  let reported = false;
+  const timer = setInterval(() => {
+    const { status } = consumer;
+    const now = performance.now();
+    // A stall without an error is normal, such as waiting for a transaction to end.
+    if (status.state !== 'stalled' || status.error === undefined) {
+      lastHealthyAt = now;
+      reported = false;
+    } else if (now - Math.max(lastHealthyAt, lastRecordsAt) >= timeoutMs) timedOut.abort(status.error);
+    else if (!reported && now - lastHealthyAt >= GRACE_PERIOD_MS) {
+      reported = true;
+      note(`Retrying, press Ctrl-C to stop: ${status.reason}`);
+    }
+  }, STALL_POLL_INTERVAL_MS);
+  return {
+    signal: timedOut.signal,
+    recordProgress: () => void (lastRecordsAt = performance.now()),
+    [Symbol.dispose]: () => clearInterval(timer),
+  };
 }

@@ -4,6 +4,9 @@
 // A wrong advertised address is the most common setup mistake. A client connects to a bootstrap server,
 // learns the brokers' advertised addresses, and connects to those. The advertised addresses must therefore be
 // valid on the client's machine.
+//
+// Invariants:
+// - Nothing is written and no group is joined. Record contents are never shown.
 
 import type { TopicInfo } from '@moldau/client/cluster';
 import { ErrorCode, errorName } from '@moldau/protocol';
@@ -84,9 +87,6 @@ function isLoopback(host: string): boolean {
 function isPrivateName(host: string): boolean {
   return !host.includes('.') && !host.includes(':');
 }
-
-// Checks based on what the cluster reports: leaderless, offline and under-replicated partitions, storage
-// errors, full disks and clock skew.
 
 /** How far in the future a record timestamp can be before it is reported as a sign of a wrong clock. */
 const CLOCK_TOLERANCE_MS = 60_000;
@@ -210,11 +210,6 @@ export function checkClockSkew(
   );
 }
 
-// `checkReads` checks the read path. It fetches the oldest and the newest batch of each partition, as a
-// consumer would.
-//
-// Invariants: nothing is written and no group is joined. Record contents are never shown.
-
 /** The maximum number of partitions to read. If the cluster has more, an evenly spaced sample is read. */
 const MAX_PARTITIONS = 200;
 /**
@@ -231,6 +226,7 @@ interface ReadTarget {
   readonly leader: number;
 }
 
+/** Checks the read path. Fetches the oldest and the newest batch of each partition, as a consumer would. */
 export async function checkReads(context: CommandContext, topics: readonly TopicInfo[]): Promise<Finding> {
   // Other checks report offline partitions.
   const all = topics.flatMap((topic) =>

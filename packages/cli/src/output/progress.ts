@@ -10,39 +10,11 @@ import { formatCount, formatDuration } from './format.ts';
 const REDRAW_MS = 200;
 const BAR_WIDTH = 20;
 
-export interface ProgressState {
-  readonly label: string;
-  readonly done: number;
-  /** The total number of items, or undefined if it is unknown. */
-  readonly total: number | undefined;
-  /** Elapsed time in ms. */
-  readonly elapsed: number;
-  readonly detail?: ProgressDetail;
-}
-
 export interface ProgressDetail {
   /** Shown at the end of the line, such as `3 MB of 5 MB`. */
   readonly text: string;
   /** Completed fraction from 0 to 1. Used if `total` is unknown. */
   readonly fraction?: number | undefined;
-}
-
-export function formatProgressLine({ label, done, total, elapsed, detail }: ProgressState): string {
-  const rate = `${formatCount(elapsed > 0 ? (done / elapsed) * 1000 : 0)}/s`;
-  const counted = total === undefined ? formatCount(done) : `${formatCount(done)} of ${formatCount(total)}`;
-  const fraction = total === undefined || total <= 0 ? detail?.fraction : done / total;
-  const bar = fraction === undefined ? '' : `  ${formatBar(Math.min(1, fraction))}`;
-  const left =
-    fraction !== undefined && fraction > 0 && fraction < 1
-      ? `  ${formatDuration(Math.ceil((elapsed * (1 - fraction)) / fraction / 1000) * 1000)} left`
-      : '';
-  return `${label}${bar}  ${counted}  ${rate}${left}${detail === undefined ? '' : `  ${detail.text}`}`;
-}
-
-function formatBar(fraction: number): string {
-  const full = Math.round(fraction * BAR_WIDTH);
-  const percent = `${Math.floor(fraction * 100)}%`.padStart(4);
-  return `[${'█'.repeat(full)}${'░'.repeat(BAR_WIDTH - full)}] ${percent}`;
 }
 
 /** A line on stderr that is redrawn in place. */
@@ -98,4 +70,32 @@ export class Progress extends StatusLine {
     };
     this.draw(formatProgressLine(detail === undefined ? state : { ...state, detail: detail() }));
   }
+}
+
+export interface ProgressState {
+  readonly label: string;
+  readonly done: number;
+  /** The total number of items, or undefined if it is unknown. */
+  readonly total: number | undefined;
+  /** Elapsed time in ms. */
+  readonly elapsed: number;
+  readonly detail?: ProgressDetail;
+}
+
+export function formatProgressLine({ label, done, total, elapsed, detail }: ProgressState): string {
+  const rate = `${formatCount(elapsed > 0 ? (done / elapsed) * 1000 : 0)}/s`;
+  const counted = total === undefined ? formatCount(done) : `${formatCount(done)} of ${formatCount(total)}`;
+  const fraction = total === undefined || total <= 0 ? detail?.fraction : done / total;
+  const bar = fraction === undefined ? '' : `  ${formatBar(Math.min(1, fraction))}`;
+  const left =
+    fraction !== undefined && fraction > 0 && fraction < 1
+      ? `  ${formatDuration(Math.ceil((elapsed * (1 - fraction)) / fraction / 1000) * 1000)} left`
+      : '';
+  return `${label}${bar}  ${counted}  ${rate}${left}${detail === undefined ? '' : `  ${detail.text}`}`;
+}
+
+function formatBar(fraction: number): string {
+  const full = Math.round(fraction * BAR_WIDTH);
+  const percent = `${Math.floor(fraction * 100)}%`.padStart(4);
+  return `[${'█'.repeat(full)}${'░'.repeat(BAR_WIDTH - full)}] ${percent}`;
 }

@@ -10,17 +10,8 @@
 import { createRequire } from 'node:module';
 import type stringWidth from 'string-width';
 
-// `displayWidth` measures text in terminal columns. The string-width library takes about 60 ms to load, which
-// would noticeably slow a short command. It is therefore loaded only for non-ASCII text.
-
 const require = createRequire(import.meta.url);
 let measureWidth: typeof stringWidth | undefined;
-
-function displayWidth(text: string): number {
-  if (/^[ -~]*$/.test(text)) return text.length;
-  measureWidth ??= (require('string-width') as { readonly default: typeof stringWidth }).default;
-  return measureWidth(text);
-}
 
 export type Cell = string | number | boolean | null | undefined;
 
@@ -171,4 +162,14 @@ export function wrapText(text: string, width: number, indent = ''): string {
     } else line = candidate;
   }
   return [...lines, line].join('\n');
+}
+
+/**
+ * Measures text in terminal columns. The string-width library takes about 60 ms to load, which would
+ * noticeably slow a short command. It is therefore loaded only for non-ASCII text.
+ */
+function displayWidth(text: string): number {
+  if (/^[ -~]*$/.test(text)) return text.length;
+  measureWidth ??= (require('string-width') as { readonly default: typeof stringWidth }).default;
+  return measureWidth(text);
 }

@@ -1,4 +1,8 @@
 // Flow control for producing: a rate limiter and a bound on in-flight sends.
+//
+// Invariants:
+// - SendWindow allocates no closure or object per send.
+// - A slice of the window is released once all its sends have succeeded.
 
 /** Limits the average record rate. The caller passes in the current time. */
 export class RateLimiter {
@@ -17,16 +21,6 @@ export class RateLimiter {
     return Math.max(0, due - now);
   }
 }
-
-// SendWindow bounds the number and total size of in-flight sends, and remembers the input line number of each
-// send.
-//
-// Sends are grouped into slices of at most 1024. All sends of a slice share one pair of promise handlers.
-// Their promises are inspected individually only if one of them fails.
-//
-// Invariants:
-// - The window allocates no closure or object per send.
-// - A slice is released once all its sends have succeeded.
 
 /** Maximum number of unacknowledged sends. */
 const MAX_IN_FLIGHT = 20_000;
@@ -51,6 +45,12 @@ interface Slice<Sent> {
   readonly onError: () => void;
 }
 
+/**
+ * Bounds the number and total size of in-flight sends, and remembers the input line number of each send.
+ *
+ * Sends are grouped into slices of at most 1024. All sends of a slice share one pair of promise handlers.
+ * Their promises are inspected individually only if one of them fails.
+ */
 export class SendWindow<Sent> {
   readonly #onSent: (sent: Sent) => void;
   readonly #onFailure: () => void;

@@ -55,33 +55,6 @@ export interface SourceOptions {
 /** The hint for a user who passes a value instead of a file name. */
 const VALUE_HINT = 'To send a value, use standard input: echo hello | moldau produce TOPIC';
 
-/** Returns the total size of the files, or undefined if any input is standard input or a pipe. */
-export function totalFileBytes(files: readonly string[]): number | undefined {
-  if (files.length === 0) return undefined;
-  let sum = 0;
-  for (const file of files) {
-    const stats = file === '-' ? undefined : statFile(file);
-    if (stats?.isDirectory() === true) throw usageFailure(`${file} is a directory, not a file.`, VALUE_HINT);
-    if (stats?.isFile() !== true) return undefined;
-    sum += stats.size;
-  }
-  return sum;
-}
-
-function statFile(file: string): Stats {
-  try {
-    return statSync(file);
-  } catch (error) {
-    throw toReadFailure(error);
-  }
-}
-
-function toReadFailure(error: unknown): Error {
-  const { code, message } = error as NodeJS.ErrnoException;
-  const hint = code === 'ENOENT' ? VALUE_HINT : undefined;
-  return usageFailure(`Cannot read the file: ${message}`, hint);
-}
-
 export class RecordSource {
   readonly #files: readonly string[];
   readonly #options: SourceOptions;
@@ -165,6 +138,33 @@ export class RecordSource {
     const { name, linesBefore } = this.#openedFiles.findLast((file) => file.linesBefore < lineNumber)!;
     return this.#options.format === 'files' ? name : `${name}, line ${lineNumber - linesBefore}`;
   }
+}
+
+/** Returns the total size of the files, or undefined if any input is standard input or a pipe. */
+export function totalFileBytes(files: readonly string[]): number | undefined {
+  if (files.length === 0) return undefined;
+  let sum = 0;
+  for (const file of files) {
+    const stats = file === '-' ? undefined : statFile(file);
+    if (stats?.isDirectory() === true) throw usageFailure(`${file} is a directory, not a file.`, VALUE_HINT);
+    if (stats?.isFile() !== true) return undefined;
+    sum += stats.size;
+  }
+  return sum;
+}
+
+function statFile(file: string): Stats {
+  try {
+    return statSync(file);
+  } catch (error) {
+    throw toReadFailure(error);
+  }
+}
+
+function toReadFailure(error: unknown): Error {
+  const { code, message } = error as NodeJS.ErrnoException;
+  const hint = code === 'ENOENT' ? VALUE_HINT : undefined;
+  return usageFailure(`Cannot read the file: ${message}`, hint);
 }
 
 /** Yields the stream's chunks until it ends or the signal aborts. */

@@ -19,13 +19,6 @@ interface RegisterOptions extends FileOptions {
   readonly normalize?: boolean;
 }
 
-function schemaFileCommand(parent: Command, name: string): Command {
-  return addFileOptions(registryCommand(parent, `${name} <subject> <file>`)).option(
-    '--normalize',
-    'ignore differences in order that have no meaning',
-  );
-}
-
 export function addSchemasRegister(parent: Command): void {
   schemaFileCommand(parent, 'register')
     .description(
@@ -138,4 +131,11 @@ function formatReasons({ terminal }: CommandContext, reasons: readonly string[])
       wrapText(escapeControlChars(reason), terminal.width ?? Infinity, '    ').replace(/^ {4}/, '  - '),
     )
     .join('\n');
+}
+
+function schemaFileCommand(parent: Command, name: string): Command {
+  return addFileOptions(registryCommand(parent, `${name} <subject> <file>`)).option(
+    '--normalize',
+    'ignore differences in order that have no meaning',
+  );
 }

@@ -44,32 +44,6 @@ export interface HttpOptions extends HttpTlsOptions, ConsoleFlags, RegistryFlags
   readonly httpAllowHost?: readonly string[];
 }
 
-export function addHttpOptions(command: Command): void {
-  command
-    .addOption(
-      new Option(
-        '--http <host:port>',
-        'address for the console, the schema registry, health checks and metrics, or "off" (default: ' +
-          '127.0.0.1:9080, or a free port if that port is in use)',
-      )
-        .env('MOLDAU_HTTP')
-        .argParser(parseHttpAddress),
-    )
-    .addOption(
-      new Option('--http-allow-host <name>', 'a host name that HTTP clients use; may be repeated')
-        .env('MOLDAU_HTTP_ALLOW_HOST')
-        .argParser(collectHostNames),
-    );
-  addHttpTlsOptions(command);
-  addConsoleOptions(command);
-  addRegistryOptions(command);
-}
-
-/** Returns the address that the listener binds first, or undefined for `--http off`. */
-export function httpAddress({ http = DEFAULT_ADDRESS }: HttpOptions): Address | undefined {
-  return http === 'off' ? undefined : http;
-}
-
 export interface HttpService {
   /** Undefined until `onStarted()`, and if the console is not served. */
   readonly consoleUrl: string | undefined;
@@ -181,6 +155,32 @@ export async function startHttpService(
       await Promise.all([listener?.close(), own?.close(), (await loopback?.catch(() => {}))?.close()]);
     },
   };
+}
+
+export function addHttpOptions(command: Command): void {
+  command
+    .addOption(
+      new Option(
+        '--http <host:port>',
+        'address for the console, the schema registry, health checks and metrics, or "off" (default: ' +
+          '127.0.0.1:9080, or a free port if that port is in use)',
+      )
+        .env('MOLDAU_HTTP')
+        .argParser(parseHttpAddress),
+    )
+    .addOption(
+      new Option('--http-allow-host <name>', 'a host name that HTTP clients use; may be repeated')
+        .env('MOLDAU_HTTP_ALLOW_HOST')
+        .argParser(collectHostNames),
+    );
+  addHttpTlsOptions(command);
+  addConsoleOptions(command);
+  addRegistryOptions(command);
+}
+
+/** Returns the address that the listener binds first, or undefined for `--http off`. */
+export function httpAddress({ http = DEFAULT_ADDRESS }: HttpOptions): Address | undefined {
+  return http === 'off' ? undefined : http;
 }
 
 function explainListenError(listener: string, flag: string): (error: Error) => never {

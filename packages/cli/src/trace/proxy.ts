@@ -39,6 +39,98 @@ export interface Endpoint {
 }
 
 /**
+ * The largest frame that the proxy accepts. It is well above Kafka's default request size limit of 100 MiB.
+ */
+const MAX_FRAME_BYTES = 256 * 1024 * 1024;
+
+export interface TraceEvents {
+  connected(connection: number, broker: Endpoint): void;
+  closed(connection: number, reason: Error | undefined): void;
+  request(connection: number, broker: Endpoint, request: DecodedMessage): void;
+  response(connection: number, broker: Endpoint, response: DecodedMessage, ms: number): void;
+  opaque(connection: number, bytes: number, direction: 'request' | 'response'): void;
+}
+
+export interface TraceOptions {
+  readonly listen: Endpoint;
+  readonly broker: Endpoint;
+  readonly tls: TlsConfig | undefined;
+  readonly events: TraceEvents;
+}
+
+export class TraceProxy {
+  readonly #options: TraceOptions;
+  readonly #listeners = new Map<string, Promise<{ server: Server; endpoint: Endpoint }>>();
+  readonly #sockets = new Set<Socket>();
+  #lastConnectionId = 0;
+
+  constructor(options: TraceOptions) {
+    this.#options = options;
+  }
+
+  /** Starts the bootstrap listener and returns its address. */
+  async start(): Promise<Endpoint> {
+    const { listen, broker } = this.#options;
+    return (await this.#listenFor(broker, listen.port)).endpoint;
+  }
+
+  async close(): Promise<void> {
+    for (const socket of this.#sockets) socket.destroy();
+    for (const listener of this.#listeners.values()) (await listener).server.close();
+  }
+
+  #listenFor(broker: Endpoint, port: number): Promise<{ server: Server; endpoint: Endpoint }> {
+    const key = `${broker.host}:${broker.port}`;
+    let listener = this.#listeners.get(key);
+    if (listener === undefined) {
+      listener = this.#listen(broker, port);
+      this.#listeners.set(key, listener);
+    }
+    return listener;
+  }
+
+  #listen(broker: Endpoint, port: number): Promise<{ server: Server; endpoint: Endpoint }> {
+    const { host } = this.#options.listen;
+    return new Promise((resolve, reject) => {
+      const server = createServer((client) => void this.#accept(client, broker));
+      server.once('error', reject);
+      server.listen(port, host, () => {
+        const address = server.address();
+        if (address === null || typeof address === 'string') reject(new Error('the listener has no port'));
+        else resolve({ server, endpoint: { host, port: address.port } });
+      });
+    });
+  }
+
+  async #accept(client: Socket, broker: Endpoint): Promise<void> {
+    const { tls, events } = this.#options;
+    const connection = ++this.#lastConnectionId;
+    const { host, port } = broker;
+    const upstream =
+      tls === undefined
+        ? connectPlain({ host, port, noDelay: true })
+        : connectTls({ host, port, servername: host, ...tls });
+    client.setNoDelay(true);
+    for (const socket of [client, upstream]) {
+      this.#sockets.add(socket);
+      socket.on('close', () => this.#sockets.delete(socket));
+      // pump() reports socket errors. This handler closes the other socket, and keeps an 'error' event from
+      // crashing the process.
+      socket.on('error', () => (socket === upstream ? client.destroy() : upstream.destroy()));
+    }
+    events.connected(connection, broker);
+    const reason = await proxyConnection(client, upstream, {
+      request: (request) => events.request(connection, broker, request),
+      response: (response, ms) => events.response(connection, broker, response, ms),
+      opaque: (bytes, direction) => events.opaque(connection, bytes, direction),
+      rewrite: ({ apiKey, message }) =>
+        rewriteResponse(apiKey, message!, async (address) => (await this.#listenFor(address, 0)).endpoint),
+    });
+    events.closed(connection, reason);
+  }
+}
+
+/**
  * Rewrites the message in place and returns true if it must be encoded again.
  * @param toProxyAddress maps a broker's address to the address of its proxy listener
  */
@@ -80,11 +172,6 @@ function limitVersions(message: Record<string, unknown>): boolean {
   }
   return true;
 }
-
-/**
- * The largest frame that the proxy accepts. It is well above Kafka's default request size limit of 100 MiB.
- */
-const MAX_FRAME_BYTES = 256 * 1024 * 1024;
 
 interface ConnectionEvents {
   request(request: DecodedMessage): void;
@@ -206,91 +293,4 @@ function prefixLength(frame: Uint8Array): Uint8Array {
   new DataView(bytes.buffer).setInt32(0, frame.length);
   bytes.set(frame, 4);
   return bytes;
-}
-
-export interface TraceEvents {
-  connected(connection: number, broker: Endpoint): void;
-  closed(connection: number, reason: Error | undefined): void;
-  request(connection: number, broker: Endpoint, request: DecodedMessage): void;
-  response(connection: number, broker: Endpoint, response: DecodedMessage, ms: number): void;
-  opaque(connection: number, bytes: number, direction: 'request' | 'response'): void;
-}
-
-export interface TraceOptions {
-  readonly listen: Endpoint;
-  readonly broker: Endpoint;
-  readonly tls: TlsConfig | undefined;
-  readonly events: TraceEvents;
-}
-
-export class TraceProxy {
-  readonly #options: TraceOptions;
-  readonly #listeners = new Map<string, Promise<{ server: Server; endpoint: Endpoint }>>();
-  readonly #sockets = new Set<Socket>();
-  #lastConnectionId = 0;
-
-  constructor(options: TraceOptions) {
-    this.#options = options;
-  }
-
-  /** Starts the bootstrap listener and returns its address. */
-  async start(): Promise<Endpoint> {
-    const { listen, broker } = this.#options;
-    return (await this.#listenFor(broker, listen.port)).endpoint;
-  }
-
-  async close(): Promise<void> {
-    for (const socket of this.#sockets) socket.destroy();
-    for (const listener of this.#listeners.values()) (await listener).server.close();
-  }
-
-  #listenFor(broker: Endpoint, port: number): Promise<{ server: Server; endpoint: Endpoint }> {
-    const key = `${broker.host}:${broker.port}`;
-    let listener = this.#listeners.get(key);
-    if (listener === undefined) {
-      listener = this.#listen(broker, port);
-      this.#listeners.set(key, listener);
-    }
-    return listener;
-  }
-
-  #listen(broker: Endpoint, port: number): Promise<{ server: Server; endpoint: Endpoint }> {
-    const { host } = this.#options.listen;
-    return new Promise((resolve, reject) => {
-      const server = createServer((client) => void this.#accept(client, broker));
-      server.once('error', reject);
-      server.listen(port, host, () => {
-        const address = server.address();
-        if (address === null || typeof address === 'string') reject(new Error('the listener has no port'));
-        else resolve({ server, endpoint: { host, port: address.port } });
-      });
-    });
-  }
-
-  async #accept(client: Socket, broker: Endpoint): Promise<void> {
-    const { tls, events } = this.#options;
-    const connection = ++this.#lastConnectionId;
-    const { host, port } = broker;
-    const upstream =
-      tls === undefined
-        ? connectPlain({ host, port, noDelay: true })
-        : connectTls({ host, port, servername: host, ...tls });
-    client.setNoDelay(true);
-    for (const socket of [client, upstream]) {
-      this.#sockets.add(socket);
-      socket.on('close', () => this.#sockets.delete(socket));
-      // pump() reports socket errors. This handler closes the other socket, and keeps an 'error' event from
-      // crashing the process.
-      socket.on('error', () => (socket === upstream ? client.destroy() : upstream.destroy()));
-    }
-    events.connected(connection, broker);
-    const reason = await proxyConnection(client, upstream, {
-      request: (request) => events.request(connection, broker, request),
-      response: (response, ms) => events.response(connection, broker, response, ms),
-      opaque: (bytes, direction) => events.opaque(connection, bytes, direction),
-      rewrite: ({ apiKey, message }) =>
-        rewriteResponse(apiKey, message!, async (address) => (await this.#listenFor(address, 0)).endpoint),
-    });
-    events.closed(connection, reason);
-  }
 }

@@ -29,30 +29,6 @@ const MAX_ESTIMATED_PARTITIONS = 200;
 /** The ages at which offsets are looked up: 1 second, 4 seconds and so on, up to 48 days. */
 const LOOKUP_AGES_MS = Array.from({ length: 12 }, (_, step) => 1000 * 4 ** step);
 
-/** Computes the rate of counters from their last two samples. */
-class Rates {
-  #previous = new Map<string, number>();
-  #previousMs = 0;
-
-  /** Returns a function that maps a counter's current value to its rate per second. */
-  nextSample(nowMs: number): (key: string, value: number | null) => number | null {
-    const [previous, seconds] = [this.#previous, (nowMs - this.#previousMs) / 1000];
-    const current = new Map<string, number>();
-    [this.#previous, this.#previousMs] = [current, nowMs];
-    return (key, value) => {
-      if (value === null) return null;
-      current.set(key, value);
-      const before = previous.get(key);
-      return before === undefined || value < before || seconds <= 0 ? null : (value - before) / seconds;
-    };
-  }
-}
-
-function appendSample<Sample>(history: Sample[], sample: Sample): Sample[] {
-  if (history.push(sample) > MAX_SAMPLES) history.shift();
-  return history;
-}
-
 interface Position extends TopicPartition {
   /** Undefined if the group has no offset in the partition's topic. */
   readonly offset: number | undefined;
@@ -75,33 +51,6 @@ interface Backlog extends TopicPartition {
 interface TimedOffset {
   readonly offset: number;
   readonly timestamp: number;
-}
-
-/** Interpolates the timestamp at `offset` between the nearest known records. */
-export function interpolateTimestamp(known: readonly TimedOffset[], offset: number): number | undefined {
-  const sorted = known.toSorted((a, b) => a.offset - b.offset);
-  const before = sorted.findLast((record) => record.offset <= offset);
-  const after = sorted.find((record) => record.offset > offset);
-  if (before === undefined || after === undefined) return (before ?? after)?.timestamp;
-  const fraction = (offset - before.offset) / (after.offset - before.offset);
-  return before.timestamp + fraction * (after.timestamp - before.timestamp);
-}
-
-/** Returns the assigned partitions of the topics in which a consumer group has no offset at all. */
-function listUncommitted(
-  { type, assignor, members }: GroupDescription,
-  known: readonly Position[],
-): Position[] {
-  if (type === 'share' || type === 'streams' || assignor === CONNECT_ASSIGNOR) return [];
-  const committedTopics = new Set(known.map(({ topic }) => topic));
-  const assigned = members
-    .flatMap(({ assignment }) => assignment)
-    .filter(({ topic }) => !committedTopics.has(topic));
-  return [
-    ...new Map(
-      assigned.map((partition) => [partitionName(partition), { ...partition, offset: undefined }]),
-    ).values(),
-  ];
 }
 
 export class SampledActivity implements ActivitySource {
@@ -341,4 +290,55 @@ export class SampledActivity implements ActivitySource {
       if (value !== undefined && value.offset >= 0) found.set(partitionName(item), value);
     return found;
   }
+}
+
+/** Computes the rate of counters from their last two samples. */
+class Rates {
+  #previous = new Map<string, number>();
+  #previousMs = 0;
+
+  /** Returns a function that maps a counter's current value to its rate per second. */
+  nextSample(nowMs: number): (key: string, value: number | null) => number | null {
+    const [previous, seconds] = [this.#previous, (nowMs - this.#previousMs) / 1000];
+    const current = new Map<string, number>();
+    [this.#previous, this.#previousMs] = [current, nowMs];
+    return (key, value) => {
+      if (value === null) return null;
+      current.set(key, value);
+      const before = previous.get(key);
+      return before === undefined || value < before || seconds <= 0 ? null : (value - before) / seconds;
+    };
+  }
+}
+
+function appendSample<Sample>(history: Sample[], sample: Sample): Sample[] {
+  if (history.push(sample) > MAX_SAMPLES) history.shift();
+  return history;
+}
+
+/** Interpolates the timestamp at `offset` between the nearest known records. */
+export function interpolateTimestamp(known: readonly TimedOffset[], offset: number): number | undefined {
+  const sorted = known.toSorted((a, b) => a.offset - b.offset);
+  const before = sorted.findLast((record) => record.offset <= offset);
+  const after = sorted.find((record) => record.offset > offset);
+  if (before === undefined || after === undefined) return (before ?? after)?.timestamp;
+  const fraction = (offset - before.offset) / (after.offset - before.offset);
+  return before.timestamp + fraction * (after.timestamp - before.timestamp);
+}
+
+/** Returns the assigned partitions of the topics in which a consumer group has no offset at all. */
+function listUncommitted(
+  { type, assignor, members }: GroupDescription,
+  known: readonly Position[],
+): Position[] {
+  if (type === 'share' || type === 'streams' || assignor === CONNECT_ASSIGNOR) return [];
+  const committedTopics = new Set(known.map(({ topic }) => topic));
+  const assigned = members
+    .flatMap(({ assignment }) => assignment)
+    .filter(({ topic }) => !committedTopics.has(topic));
+  return [
+    ...new Map(
+      assigned.map((partition) => [partitionName(partition), { ...partition, offset: undefined }]),
+    ).values(),
+  ];
 }

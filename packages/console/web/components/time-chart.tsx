@@ -26,14 +26,6 @@ interface TimeChartProps {
   readonly height?: number;
 }
 
-/** Returns the indexes of the values between two gaps. A line does not show them, so they need a dot. */
-function findIsolated(values: ArrayLike<number | null | undefined>): number[] {
-  const isPresent = Array.from(values, (value) => typeof value === 'number');
-  return isPresent.flatMap((present, index) =>
-    present && !isPresent[index - 1] && !isPresent[index + 1] ? [index] : [],
-  );
-}
-
 export function TimeChart({ label, times, series, format, height = 170 }: TimeChartProps) {
   const { ref: sizeRef, width } = useElementSize<HTMLDivElement>();
   const ref = useRef<HTMLDivElement>(null);
@@ -104,5 +96,13 @@ export function TimeChart({ label, times, series, format, height = 170 }: TimeCh
       aria-label={`${label}: ${latest}`}
       style={{ minHeight: height + 28, overflow: 'hidden' }}
     />
+  );
+}
+
+/** Returns the indexes of the values between two gaps. A line does not show them, so they need a dot. */
+function findIsolated(values: ArrayLike<number | null | undefined>): number[] {
+  const isPresent = Array.from(values, (value) => typeof value === 'number');
+  return isPresent.flatMap((present, index) =>
+    present && !isPresent[index - 1] && !isPresent[index + 1] ? [index] : [],
   );
 }

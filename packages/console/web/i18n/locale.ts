@@ -6,12 +6,13 @@ export type Locale = 'en' | 'ko';
 
 const STORAGE_KEY = 'moldau-locale';
 
+/** The language is constant while the page is loaded, so messages and formats need no subscription. */
+export const locale = detectLocale();
+
 function detectLocale(): Locale {
   return (localStorage.getItem(STORAGE_KEY) ?? navigator.language).startsWith('ko') ? 'ko' : 'en';
 }
 
-/** The language is constant while the page is loaded, so messages and formats need no subscription. */
-export const locale = detectLocale();
 document.documentElement.lang = locale;
 
 /** Stores the language and reloads the page. The URL holds the state of the view. */

@@ -51,13 +51,6 @@ const t = defineMessages({
 
 const FAILURES: readonly LoginFailure[] = ['expired', 'provider', 'rejected'];
 
-/** The current URL without the error of an earlier login. */
-function returnUrl(): string {
-  const url = new URL(location.href);
-  url.searchParams.delete('loginError');
-  return `${url.pathname.replace(/^\/+/, '/')}${url.search}`;
-}
-
 interface LoginProps {
   /** True if the user was logged in on this page before. */
   readonly hasEnded: boolean;
@@ -165,4 +158,11 @@ function PasswordForm() {
       </Stack>
     </form>
   );
+}
+
+/** The current URL without the error of an earlier login. */
+function returnUrl(): string {
+  const url = new URL(location.href);
+  url.searchParams.delete('loginError');
+  return `${url.pathname.replace(/^\/+/, '/')}${url.search}`;
 }

@@ -58,9 +58,6 @@ export interface SchemaLogOptions {
   readonly timeoutMs?: number;
 }
 
-/** Compaction has removed records that the log has not read. */
-class RecordsMissedError extends LogReplacedError {}
-
 /** An update whose batch was sent. */
 interface PendingWrite {
   readonly records: readonly LogRecord[];
@@ -68,23 +65,6 @@ interface PendingWrite {
   readonly appliedCount: number;
   /** Set when the log has a batch for the update's token. */
   outcome?: 'stored' | 'lost' | 'interleaved';
-}
-
-/**
- * Creates the topic if it is missing, and applies all its records. The log then polls the topic once per
- * second. Closing the log does not close `kafka`.
- *
- * @throws LogUnavailableError
- */
-export async function openSchemaLog(kafka: Kafka, options: SchemaLogOptions): Promise<KafkaSchemaLog> {
-  const log = new KafkaSchemaLog(kafka, options);
-  try {
-    await log.start();
-    return log;
-  } catch (error) {
-    await log.close();
-    throw toLogError(error);
-  }
 }
 
 export class KafkaSchemaLog implements SchemaLog {
@@ -308,6 +288,26 @@ export class KafkaSchemaLog implements SchemaLog {
 
   #truncatedError(): LogReplacedError {
     return new LogReplacedError(`The topic ${this.#topic} no longer contains the offset ${this.#position}.`);
+  }
+}
+
+/** Compaction has removed records that the log has not read. */
+class RecordsMissedError extends LogReplacedError {}
+
+/**
+ * Creates the topic if it is missing, and applies all its records. The log then polls the topic once per
+ * second. Closing the log does not close `kafka`.
+ *
+ * @throws LogUnavailableError
+ */
+export async function openSchemaLog(kafka: Kafka, options: SchemaLogOptions): Promise<KafkaSchemaLog> {
+  const log = new KafkaSchemaLog(kafka, options);
+  try {
+    await log.start();
+    return log;
+  } catch (error) {
+    await log.close();
+    throw toLogError(error);
   }
 }
 

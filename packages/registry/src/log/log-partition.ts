@@ -43,9 +43,6 @@ const TOKEN_ERRORS: ReadonlySet<number> = new Set([
   ErrorCode.UNKNOWN_PRODUCER_ID,
 ]);
 
-/** The records that were read no longer match the topic. */
-export class LogReplacedError extends LogUnavailableError {}
-
 interface Leader {
   readonly id: number;
   readonly epoch: number;
@@ -181,3 +178,6 @@ export class LogPartition {
     return new KafkaError(errorName(errorCode), details);
   }
 }
+
+/** The records that were read no longer match the topic. */
+export class LogReplacedError extends LogUnavailableError {}

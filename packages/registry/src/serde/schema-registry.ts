@@ -34,25 +34,6 @@ const OPTION_NAMES: readonly string[] = [
   'clock',
 ] satisfies (keyof SchemaRegistryOptions)[];
 
-/** Rejects the mistakes that would otherwise appear later as a TLS error or as the status 401. */
-function checkOptions(options: SchemaRegistryOptions): void {
-  if (typeof options !== 'object')
-    throw new TypeError('SchemaRegistry takes an object of options, such as { url }.');
-  const unknown = Object.keys(options).find((name) => !OPTION_NAMES.includes(name));
-  if (unknown !== undefined)
-    throw new TypeError(
-      `SchemaRegistry has no option "${unknown}". Its options are ${OPTION_NAMES.join(', ')}.`,
-    );
-  const { auth, tls } = options;
-  if (
-    auth !== undefined &&
-    !('token' in auth ? auth.token : typeof auth.username === 'string' && typeof auth.password === 'string')
-  )
-    throw new TypeError('"auth" needs the strings "username" and "password", or a "token".');
-  if (typeof tls?.ca === 'string' && !tls.ca.includes('-----BEGIN'))
-    throw new TypeError('"tls.ca" must be the text of a PEM file. If it is a path, read the file first.');
-}
-
 /**
  * A client for any schema registry that has Confluent's REST API, and the source of serdes for typed topics.
  * It connects on first use, and needs no closing.
@@ -107,4 +88,23 @@ export class SchemaRegistry extends RegistryClient {
     const loadFormat = async () => (await import('@moldau/schemas/native/json-native')).JsonNativeCodec;
     return new CachingSerde({ ...this.#shared, type: 'JSON', name: 'JSON', loadFormat }, options);
   }
+}
+
+/** Rejects the mistakes that would otherwise appear later as a TLS error or as the status 401. */
+function checkOptions(options: SchemaRegistryOptions): void {
+  if (typeof options !== 'object')
+    throw new TypeError('SchemaRegistry takes an object of options, such as { url }.');
+  const unknown = Object.keys(options).find((name) => !OPTION_NAMES.includes(name));
+  if (unknown !== undefined)
+    throw new TypeError(
+      `SchemaRegistry has no option "${unknown}". Its options are ${OPTION_NAMES.join(', ')}.`,
+    );
+  const { auth, tls } = options;
+  if (
+    auth !== undefined &&
+    !('token' in auth ? auth.token : typeof auth.username === 'string' && typeof auth.password === 'string')
+  )
+    throw new TypeError('"auth" needs the strings "username" and "password", or a "token".');
+  if (typeof tls?.ca === 'string' && !tls.ca.includes('-----BEGIN'))
+    throw new TypeError('"tls.ca" must be the text of a PEM file. If it is a path, read the file first.');
 }

@@ -1,4 +1,7 @@
 // The errors of the registry, with the `error_code` values of Confluent's REST API.
+//
+// Some tools match the messages of `subjectNotFound`, `versionNotFound` and `schemaNotFound`, so these have
+// Confluent's wording.
 
 const ERROR_CODES = {
   BAD_REQUEST: 400,
@@ -56,8 +59,6 @@ export class RegistryError extends Error {
     return this.code < 1000 ? this.code : Math.floor(this.code / 100);
   }
 }
-
-// Some tools match the text of these three messages, so they have Confluent's wording.
 
 export const subjectNotFound = (subject: string): RegistryError =>
   new RegistryError('SUBJECT_NOT_FOUND', `Subject '${subject}' not found.`);

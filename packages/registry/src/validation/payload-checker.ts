@@ -37,15 +37,6 @@ const JOBS_PER_THREAD = 4;
 
 export type PayloadWorker = Pick<GuardedWorker<PayloadJob, PayloadResult>, 'run' | 'close'>;
 
-/** The thread starts with the first job. */
-export function createPayloadWorker(clock: Clock): PayloadWorker {
-  return new GuardedWorker({
-    program: siblingProgram(import.meta.url, 'payload-worker'),
-    clock,
-    limits: LIMITS,
-  });
-}
-
 interface Lane {
   readonly worker: PayloadWorker;
   jobs: number;
@@ -147,6 +138,15 @@ export class PayloadChecker {
     if (!this.#keys.has(identity)) this.#keys.set(identity, this.#nextKey++);
     return this.#keys.get(identity)!;
   }
+}
+
+/** The thread starts with the first job. */
+export function createPayloadWorker(clock: Clock): PayloadWorker {
+  return new GuardedWorker({
+    program: siblingProgram(import.meta.url, 'payload-worker'),
+    clock,
+    limits: LIMITS,
+  });
 }
 
 function sourceOf(schema: KnownSchema): TypedSource | string {

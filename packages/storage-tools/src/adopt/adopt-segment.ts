@@ -1,7 +1,9 @@
 // `adoptSegment` imports one Kafka segment. It verifies every batch while copying or hard-linking the `.log`
 // file. The indexes are rebuilt during the same scan, so we do not have to trust Kafka's index files.
 //
-// Invariant: every batch in the target was valid when it was read.
+// Invariants:
+// - Every batch in the target was valid when it was read.
+// - Aborted transactions are sorted by the offset of their abort marker.
 import {
   ABORTED_ENTRY_BYTES,
   type AbortedTransaction,
@@ -28,72 +30,6 @@ import {
 } from '@moldau/protocol/records';
 import { type Disk, type DiskFile, readFileIfExists } from '@moldau/runtime';
 import { AdoptError } from './adopt-error.ts';
-
-// TransactionScan finds the aborted and open transactions of a partition while its batches are scanned.
-//
-// It merges its results with Kafka's `.txnindex` files, because neither is complete. The files can lack
-// entries after a crash. The scan cannot see the start of a transaction that began before the first remaining
-// batch.
-//
-// Invariants: aborted transactions are sorted by the offset of their abort marker.
-
-export class TransactionScan {
-  /** The first offset of each producer's open transaction. */
-  readonly #open = new Map<number, number>();
-  #aborted: AbortedTransaction[] = [];
-
-  /** Maps the ID of each producer with an open transaction to the transaction's first offset. */
-  get open(): ReadonlyMap<number, number> {
-    return this.#open;
-  }
-
-  addBatch(bytes: Uint8Array, at: number): void {
-    if (!batchIsTransactional(bytes, at)) return;
-    const producerId = batchProducerId(bytes, at);
-    const offset = batchBaseOffset(bytes, at);
-    if (!batchIsControl(bytes, at)) {
-      if (!this.#open.has(producerId)) this.#open.set(producerId, offset);
-      return;
-    }
-    const marker = readMarker(bytes, at);
-    const firstOffset = this.#open.get(producerId);
-    if (marker === undefined) return;
-    this.#open.delete(producerId);
-    if (marker.committed || firstOffset === undefined) return;
-    let lastStableOffset = offset + 1;
-    for (const other of this.#open.values()) lastStableOffset = Math.min(lastStableOffset, other);
-    this.#aborted.push({ producerId, firstOffset, lastOffset: offset, lastStableOffset });
-  }
-
-  /**
-   * Merges the aborted transactions found since the last call with the `stored` entries from a `.txnindex`
-   * file. Returns those whose abort marker is below `endOffset`.
-   */
-  drainAborted(stored: readonly AbortedTransaction[], endOffset: number): AbortedTransaction[] {
-    const byMarker = new Map(stored.map((entry) => [entry.lastOffset, entry]));
-    for (const entry of this.#aborted) {
-      const known = byMarker.get(entry.lastOffset);
-      // The `.txnindex` entry can have an earlier first offset, in a segment that has since been deleted.
-      const firstOffset = Math.min(entry.firstOffset, known?.firstOffset ?? Infinity);
-      byMarker.set(entry.lastOffset, { ...entry, firstOffset });
-    }
-    this.#aborted = [];
-    return [...byMarker.values()]
-      .filter((entry) => entry.lastOffset < endOffset)
-      .sort((a, b) => a.lastOffset - b.lastOffset);
-  }
-}
-
-/** Decodes a `.txnindex` file up to its first invalid entry. */
-function decodeTransactionIndex(content: Uint8Array, baseOffset: number): AbortedTransaction[] {
-  const entries: AbortedTransaction[] = [];
-  for (let at = 0; at + ABORTED_ENTRY_BYTES <= content.length; at += ABORTED_ENTRY_BYTES) {
-    const entry = decodeAborted(content, at, (entries.at(-1)?.lastOffset ?? baseOffset - 1) + 1);
-    if (entry === undefined) break;
-    entries.push(entry);
-  }
-  return entries;
-}
 
 /** State accumulated across the segments of a partition. */
 export interface PartitionScan {
@@ -182,6 +118,71 @@ export async function adoptSegment(
   } finally {
     await closeAll(file, copy);
   }
+}
+
+/**
+ * Finds the aborted and open transactions of a partition while its batches are scanned.
+ *
+ * It merges its results with Kafka's `.txnindex` files, because neither is complete. The files can lack
+ * entries after a crash. The scan cannot see the start of a transaction that began before the first remaining
+ * batch.
+ */
+export class TransactionScan {
+  /** The first offset of each producer's open transaction. */
+  readonly #open = new Map<number, number>();
+  #aborted: AbortedTransaction[] = [];
+
+  /** Maps the ID of each producer with an open transaction to the transaction's first offset. */
+  get open(): ReadonlyMap<number, number> {
+    return this.#open;
+  }
+
+  addBatch(bytes: Uint8Array, at: number): void {
+    if (!batchIsTransactional(bytes, at)) return;
+    const producerId = batchProducerId(bytes, at);
+    const offset = batchBaseOffset(bytes, at);
+    if (!batchIsControl(bytes, at)) {
+      if (!this.#open.has(producerId)) this.#open.set(producerId, offset);
+      return;
+    }
+    const marker = readMarker(bytes, at);
+    const firstOffset = this.#open.get(producerId);
+    if (marker === undefined) return;
+    this.#open.delete(producerId);
+    if (marker.committed || firstOffset === undefined) return;
+    let lastStableOffset = offset + 1;
+    for (const other of this.#open.values()) lastStableOffset = Math.min(lastStableOffset, other);
+    this.#aborted.push({ producerId, firstOffset, lastOffset: offset, lastStableOffset });
+  }
+
+  /**
+   * Merges the aborted transactions found since the last call with the `stored` entries from a `.txnindex`
+   * file. Returns those whose abort marker is below `endOffset`.
+   */
+  drainAborted(stored: readonly AbortedTransaction[], endOffset: number): AbortedTransaction[] {
+    const byMarker = new Map(stored.map((entry) => [entry.lastOffset, entry]));
+    for (const entry of this.#aborted) {
+      const known = byMarker.get(entry.lastOffset);
+      // The `.txnindex` entry can have an earlier first offset, in a segment that has since been deleted.
+      const firstOffset = Math.min(entry.firstOffset, known?.firstOffset ?? Infinity);
+      byMarker.set(entry.lastOffset, { ...entry, firstOffset });
+    }
+    this.#aborted = [];
+    return [...byMarker.values()]
+      .filter((entry) => entry.lastOffset < endOffset)
+      .sort((a, b) => a.lastOffset - b.lastOffset);
+  }
+}
+
+/** Decodes a `.txnindex` file up to its first invalid entry. */
+function decodeTransactionIndex(content: Uint8Array, baseOffset: number): AbortedTransaction[] {
+  const entries: AbortedTransaction[] = [];
+  for (let at = 0; at + ABORTED_ENTRY_BYTES <= content.length; at += ABORTED_ENTRY_BYTES) {
+    const entry = decodeAborted(content, at, (entries.at(-1)?.lastOffset ?? baseOffset - 1) + 1);
+    if (entry === undefined) break;
+    entries.push(entry);
+  }
+  return entries;
 }
 
 /** Copies the batches that precede the first invalid one to a new file. */

@@ -34,13 +34,6 @@ import { dumpSegment, dumpWal } from './dump-batches.ts';
 import type { DumpRow, DumpSink, DumpValue } from './dump-row.ts';
 import { decoderForTopic, type RecordDecoder } from './record-decoders.ts';
 
-// Dumps a segment's offset, time and transaction indexes.
-//
-// An index can end in zeros, which are preallocated space that a crashed broker had not used. The dump stops
-// at those zeros.
-
-type IndexKind = 'index' | 'timeindex' | 'txnindex';
-
 const ENTRY_BYTES: Readonly<Record<IndexKind, number>> = {
   index: OFFSET_INDEX_ENTRY_BYTES,
   timeindex: TIME_INDEX_ENTRY_BYTES,
@@ -50,173 +43,12 @@ const BLOCK_ENTRIES = 4096;
 const INDEX_ADVICE =
   'A missing index is rebuilt from the .log file. Stop the broker, move this file away and restart.';
 
-/**
- * Dumps an index file up to its first corruption. Returns 1 if the file is corrupt and 0 otherwise.
- * @throws DiskError
- */
-async function dumpIndex(
-  disk: Disk,
-  path: string,
-  kind: IndexKind,
-  baseOffset: number,
-  sink: DumpSink,
-): Promise<number> {
-  const file = await disk.open(path, { mode: 'read' });
-  try {
-    return await dumpEntries(file, kind, baseOffset, sink);
-  } finally {
-    await file.close();
-  }
-}
-
-async function dumpEntries(
-  file: DiskFile,
-  kind: IndexKind,
-  baseOffset: number,
-  sink: DumpSink,
-): Promise<number> {
-  const size = await file.size();
-  const length = ENTRY_BYTES[kind];
-  const reportCorruption = async (position: number, problem: string): Promise<number> => {
-    await sink({ row: 'corruption', position, problem, advice: INDEX_ADVICE });
-    return 1;
-  };
-  const block = Buffer.alloc(BLOCK_ENTRIES * length);
-  const reader = new IndexEntryReader(kind, baseOffset);
-  for (let position = 0; position + length <= size; position += block.length) {
-    const bytesRead = await file.read(block, position);
-    for (let at = 0; at + length <= bytesRead; at += length) {
-      const row = reader.next(block, at);
-      if (row === undefined) {
-        if (!block.subarray(at, at + length).every((byte) => byte === 0)) {
-          return reportCorruption(position + at, 'the entry is out of order');
-        }
-        await sink({ row: 'unused', position: position + at, bytes: size - position - at });
-        return 0;
-      }
-      await sink(row);
-    }
-  }
-  const rest = size % length;
-  return rest === 0
-    ? 0
-    : reportCorruption(size - rest, `the file ends in the middle of an entry (${rest} of ${length} bytes)`);
-}
-
-class IndexEntryReader {
-  readonly #kind: IndexKind;
-  readonly #baseOffset: number;
-  #first = true;
-  /**
-   * The previous entry's offset, and its file position (offset index) or timestamp (time index). Entries must
-   * be in ascending order of both.
-   */
-  #offset = -1;
-  #positionOrTimestamp = -1;
-
-  constructor(kind: IndexKind, baseOffset: number) {
-    this.#kind = kind;
-    this.#baseOffset = baseOffset;
-  }
-
-  /** Returns the row for the entry, or undefined if it is invalid or out of order. */
-  next(block: Buffer, at: number): DumpRow | undefined {
-    const first = this.#first;
-    this.#first = false;
-    if (this.#kind === 'txnindex') {
-      const entry = decodeAborted(block, at, Math.max(this.#offset + 1, this.#baseOffset));
-      if (entry === undefined) return undefined;
-      this.#offset = entry.lastOffset;
-      return { row: 'aborted', ...entry };
-    }
-    const [offset, positionOrTimestamp] =
-      this.#kind === 'index'
-        ? [block.readUInt32BE(at), block.readUInt32BE(at + 4)]
-        : [block.readUInt32BE(at + 8), Number(block.readBigInt64BE(at))];
-    // Consecutive entries of a time index can be equal, because Kafka sometimes repeats the last entry when
-    // it closes a segment. The first entry can have relative offset 0, so it counts as unused space only if
-    // both of its fields are 0.
-    const isInOrder =
-      this.#kind === 'index'
-        ? offset > this.#offset && positionOrTimestamp > this.#positionOrTimestamp
-        : offset >= this.#offset && positionOrTimestamp >= this.#positionOrTimestamp;
-    if (!first && !isInOrder) return undefined;
-    if (first && offset === 0 && positionOrTimestamp === 0) return undefined;
-    this.#offset = offset;
-    this.#positionOrTimestamp = positionOrTimestamp;
-    return this.#kind === 'index'
-      ? { row: 'index', offset: this.#baseOffset + offset, position: positionOrTimestamp }
-      : { row: 'timeindex', timestamp: positionOrTimestamp, offset: this.#baseOffset + offset };
-  }
-}
-
-// Dumps a file of Moldau's metadata log. The file holds a snapshot of the metadata, followed by checksummed
-// frames of changes. The entire file is read into memory, as it is at broker startup.
-
 const METADATA_ADVICE =
   'Start the broker. It truncates a torn write, or fails with details if durable data is ' +
   'corrupt. In that case, restore the file from a backup.';
 
-/**
- * Dumps the file and returns the number of corruptions found.
- * @throws DiskError
- */
-async function dumpMetadata(disk: Disk, path: string, sink: DumpSink): Promise<number> {
-  const content = (await readFileIfExists(disk, path)) ?? new Uint8Array(0);
-  const bytes = Buffer.from(content.buffer, content.byteOffset, content.byteLength);
-  let corruptions = 0;
-  const reportCorruption = async (position: number, problem: string): Promise<void> => {
-    corruptions += 1;
-    await sink({ row: 'corruption', position, problem, advice: METADATA_ADVICE });
-  };
-  const header = decodeFileHeader(bytes);
-  if ('problem' in header) await reportCorruption(0, header.problem);
-  else await sink({ row: 'metadata', version: header.sequence });
-  for (let position = FILE_HEADER_BYTES; position < bytes.length;) {
-    const frame = decodeFrame(bytes, position);
-    if ('problem' in frame) {
-      const nextFrame = findFrame(bytes, position);
-      if (nextFrame === undefined) {
-        await sink({
-          row: 'end',
-          position,
-          bytes: bytes.length - position,
-          meaning: `torn write: ${frame.problem}`,
-        });
-        break;
-      }
-      await reportCorruption(position, `${frame.problem}; the next frame is at byte ${nextFrame.position}`);
-      position = nextFrame.position;
-      continue;
-    }
-    const text = Buffer.from(frame.payload).toString('utf8');
-    const parsed = tryParseJson(text);
-    await sink({ row: frame.kind, position, version: frame.sequence, content: parsed ?? text });
-    if (parsed === undefined && text !== '')
-      await reportCorruption(position, 'the payload has a valid checksum but is not JSON');
-    position = frame.end;
-  }
-  return corruptions;
-}
-
-function tryParseJson(text: string): DumpValue | undefined {
-  try {
-    return text === '' ? null : (JSON.parse(text) as DumpValue);
-  } catch {
-    return undefined;
-  }
-}
-
-// Dumps producer snapshots, leader epoch and offset checkpoints, `partition.metadata` and Moldau's log
-// checkpoint.
-
 /** Dumps one kind of file and returns the number of corruptions found. */
 type SmallFileDump = (disk: Disk, path: string, sink: DumpSink) => Promise<number>;
-
-async function reportCorruptFile(sink: DumpSink, problem: string, advice: string): Promise<number> {
-  await sink({ row: 'corruption', position: 0, problem, advice });
-  return 1;
-}
 
 const dumpSnapshot: SmallFileDump = async (disk, path, sink) => {
   const producers = decodeProducerSnapshot((await readFileIfExists(disk, path)) ?? new Uint8Array(0));
@@ -336,4 +168,169 @@ export async function dumpFile(path: string, options: DumpOptions): Promise<numb
   if (baseName === 'partition.metadata') return dumpPartitionMetadata(disk, path, sink);
   if (baseName === 'checkpoint') return dumpCheckpoint(disk, path, sink);
   return undefined;
+}
+
+type IndexKind = 'index' | 'timeindex' | 'txnindex';
+
+/**
+ * Dumps an index file up to its first corruption. Returns 1 if the file is corrupt and 0 otherwise.
+ *
+ * An index can end in zeros, which are preallocated space that a crashed broker had not used. The dump stops
+ * at those zeros.
+ *
+ * @throws DiskError
+ */
+async function dumpIndex(
+  disk: Disk,
+  path: string,
+  kind: IndexKind,
+  baseOffset: number,
+  sink: DumpSink,
+): Promise<number> {
+  const file = await disk.open(path, { mode: 'read' });
+  try {
+    return await dumpEntries(file, kind, baseOffset, sink);
+  } finally {
+    await file.close();
+  }
+}
+
+async function dumpEntries(
+  file: DiskFile,
+  kind: IndexKind,
+  baseOffset: number,
+  sink: DumpSink,
+): Promise<number> {
+  const size = await file.size();
+  const length = ENTRY_BYTES[kind];
+  const reportCorruption = async (position: number, problem: string): Promise<number> => {
+    await sink({ row: 'corruption', position, problem, advice: INDEX_ADVICE });
+    return 1;
+  };
+  const block = Buffer.alloc(BLOCK_ENTRIES * length);
+  const reader = new IndexEntryReader(kind, baseOffset);
+  for (let position = 0; position + length <= size; position += block.length) {
+    const bytesRead = await file.read(block, position);
+    for (let at = 0; at + length <= bytesRead; at += length) {
+      const row = reader.next(block, at);
+      if (row === undefined) {
+        if (!block.subarray(at, at + length).every((byte) => byte === 0)) {
+          return reportCorruption(position + at, 'the entry is out of order');
+        }
+        await sink({ row: 'unused', position: position + at, bytes: size - position - at });
+        return 0;
+      }
+      await sink(row);
+    }
+  }
+  const rest = size % length;
+  return rest === 0
+    ? 0
+    : reportCorruption(size - rest, `the file ends in the middle of an entry (${rest} of ${length} bytes)`);
+}
+
+class IndexEntryReader {
+  readonly #kind: IndexKind;
+  readonly #baseOffset: number;
+  #first = true;
+  /**
+   * The previous entry's offset, and its file position (offset index) or timestamp (time index). Entries must
+   * be in ascending order of both.
+   */
+  #offset = -1;
+  #positionOrTimestamp = -1;
+
+  constructor(kind: IndexKind, baseOffset: number) {
+    this.#kind = kind;
+    this.#baseOffset = baseOffset;
+  }
+
+  /** Returns the row for the entry, or undefined if it is invalid or out of order. */
+  next(block: Buffer, at: number): DumpRow | undefined {
+    const first = this.#first;
+    this.#first = false;
+    if (this.#kind === 'txnindex') {
+      const entry = decodeAborted(block, at, Math.max(this.#offset + 1, this.#baseOffset));
+      if (entry === undefined) return undefined;
+      this.#offset = entry.lastOffset;
+      return { row: 'aborted', ...entry };
+    }
+    const [offset, positionOrTimestamp] =
+      this.#kind === 'index'
+        ? [block.readUInt32BE(at), block.readUInt32BE(at + 4)]
+        : [block.readUInt32BE(at + 8), Number(block.readBigInt64BE(at))];
+    // Consecutive entries of a time index can be equal, because Kafka sometimes repeats the last entry when
+    // it closes a segment. The first entry can have relative offset 0, so it counts as unused space only if
+    // both of its fields are 0.
+    const isInOrder =
+      this.#kind === 'index'
+        ? offset > this.#offset && positionOrTimestamp > this.#positionOrTimestamp
+        : offset >= this.#offset && positionOrTimestamp >= this.#positionOrTimestamp;
+    if (!first && !isInOrder) return undefined;
+    if (first && offset === 0 && positionOrTimestamp === 0) return undefined;
+    this.#offset = offset;
+    this.#positionOrTimestamp = positionOrTimestamp;
+    return this.#kind === 'index'
+      ? { row: 'index', offset: this.#baseOffset + offset, position: positionOrTimestamp }
+      : { row: 'timeindex', timestamp: positionOrTimestamp, offset: this.#baseOffset + offset };
+  }
+}
+
+/**
+ * Dumps the file and returns the number of corruptions found.
+ *
+ * A file of Moldau's metadata log holds a snapshot of the metadata, followed by checksummed frames of
+ * changes. The entire file is read into memory, as it is at broker startup.
+ *
+ * @throws DiskError
+ */
+async function dumpMetadata(disk: Disk, path: string, sink: DumpSink): Promise<number> {
+  const content = (await readFileIfExists(disk, path)) ?? new Uint8Array(0);
+  const bytes = Buffer.from(content.buffer, content.byteOffset, content.byteLength);
+  let corruptions = 0;
+  const reportCorruption = async (position: number, problem: string): Promise<void> => {
+    corruptions += 1;
+    await sink({ row: 'corruption', position, problem, advice: METADATA_ADVICE });
+  };
+  const header = decodeFileHeader(bytes);
+  if ('problem' in header) await reportCorruption(0, header.problem);
+  else await sink({ row: 'metadata', version: header.sequence });
+  for (let position = FILE_HEADER_BYTES; position < bytes.length;) {
+    const frame = decodeFrame(bytes, position);
+    if ('problem' in frame) {
+      const nextFrame = findFrame(bytes, position);
+      if (nextFrame === undefined) {
+        await sink({
+          row: 'end',
+          position,
+          bytes: bytes.length - position,
+          meaning: `torn write: ${frame.problem}`,
+        });
+        break;
+      }
+      await reportCorruption(position, `${frame.problem}; the next frame is at byte ${nextFrame.position}`);
+      position = nextFrame.position;
+      continue;
+    }
+    const text = Buffer.from(frame.payload).toString('utf8');
+    const parsed = tryParseJson(text);
+    await sink({ row: frame.kind, position, version: frame.sequence, content: parsed ?? text });
+    if (parsed === undefined && text !== '')
+      await reportCorruption(position, 'the payload has a valid checksum but is not JSON');
+    position = frame.end;
+  }
+  return corruptions;
+}
+
+function tryParseJson(text: string): DumpValue | undefined {
+  try {
+    return text === '' ? null : (JSON.parse(text) as DumpValue);
+  } catch {
+    return undefined;
+  }
+}
+
+async function reportCorruptFile(sink: DumpSink, problem: string, advice: string): Promise<number> {
+  await sink({ row: 'corruption', position: 0, problem, advice });
+  return 1;
 }

@@ -29,57 +29,6 @@ import { MigrateError } from './migrate-error.ts';
 /** The maximum number of bytes to request in one read. */
 const READ_BYTES = 4 * 1024 * 1024;
 
-/**
- * Yields the batches, starting with the batch that contains `from`.
- * @throws LogError `CORRUPT`, `IO` or `DAMAGED`
- */
-async function* readBatches(log: PartitionLog, from: number): AsyncGenerator<AppendedBatch> {
-  let offset = Math.max(from, log.startOffset);
-  const upToOffset = log.durableEndOffset;
-  if (log.offlineError !== undefined) throw log.offlineError;
-  while (offset < upToOffset) {
-    const { buffers } = await log.read(offset, {
-      maxBytes: READ_BYTES,
-      atLeastOneBatch: true,
-      upToOffset,
-    });
-    // An empty read means that compaction has removed all remaining offsets.
-    if (buffers.length === 0) return;
-    for (const buffer of buffers) {
-      for (let at = 0; at < buffer.length;) {
-        const end = batchEnd(buffer, at);
-        const bytes = buffer.subarray(at, end);
-        at = end;
-        const lastOffset = batchLastOffset(bytes, 0);
-        offset = lastOffset + 1;
-        yield {
-          bytes,
-          baseOffset: batchBaseOffset(bytes, 0),
-          lastOffset,
-          leaderEpoch: batchLeaderEpoch(bytes, 0),
-          maxTimestamp: batchMaxTimestamp(bytes, 0),
-        };
-      }
-    }
-  }
-}
-
-/**
- * Returns the log's epochs with their start offsets, oldest first. The first epoch starts at the log start
- * offset.
- */
-function listEpochs(log: PartitionLog): EpochEntry[] {
-  const entries: EpochEntry[] = [];
-  for (let epoch = log.latestEpoch; epoch !== undefined;) {
-    // An epoch starts where the previous epoch ended.
-    const previous = log.endOffsetForEpoch(epoch - 1);
-    const startOffset = Math.max(previous?.endOffset ?? 0, log.startOffset);
-    entries.unshift({ epoch, startOffset });
-    epoch = startOffset > log.startOffset ? previous?.epoch : undefined;
-  }
-  return entries;
-}
-
 /** The maximum number of bytes to append to a partition before waiting for them to become durable. */
 const MAX_IN_FLIGHT_BYTES = 16 * 1024 * 1024;
 
@@ -137,9 +86,10 @@ async function awaitDurable(target: Partition): Promise<void> {
   );
 }
 
-// A digest of a partition that does not depend on the storage engine. It covers the offsets, the epochs and
-// the bytes of every batch.
-
+/**
+ * A digest of a partition that does not depend on the storage engine. It covers the offsets, the epochs and
+ * the bytes of every batch.
+ */
 export interface PartitionDigest {
   /** SHA-256 of the offsets, the epochs and all batches except the empty ones that fill gaps. */
   readonly checksum: string;
@@ -167,4 +117,55 @@ export async function computeDigest(
     visit(batch);
   }
   return { checksum: hash.digest('hex'), startOffset, endOffset, bytes };
+}
+
+/**
+ * Yields the batches, starting with the batch that contains `from`.
+ * @throws LogError `CORRUPT`, `IO` or `DAMAGED`
+ */
+async function* readBatches(log: PartitionLog, from: number): AsyncGenerator<AppendedBatch> {
+  let offset = Math.max(from, log.startOffset);
+  const upToOffset = log.durableEndOffset;
+  if (log.offlineError !== undefined) throw log.offlineError;
+  while (offset < upToOffset) {
+    const { buffers } = await log.read(offset, {
+      maxBytes: READ_BYTES,
+      atLeastOneBatch: true,
+      upToOffset,
+    });
+    // An empty read means that compaction has removed all remaining offsets.
+    if (buffers.length === 0) return;
+    for (const buffer of buffers) {
+      for (let at = 0; at < buffer.length;) {
+        const end = batchEnd(buffer, at);
+        const bytes = buffer.subarray(at, end);
+        at = end;
+        const lastOffset = batchLastOffset(bytes, 0);
+        offset = lastOffset + 1;
+        yield {
+          bytes,
+          baseOffset: batchBaseOffset(bytes, 0),
+          lastOffset,
+          leaderEpoch: batchLeaderEpoch(bytes, 0),
+          maxTimestamp: batchMaxTimestamp(bytes, 0),
+        };
+      }
+    }
+  }
+}
+
+/**
+ * Returns the log's epochs with their start offsets, oldest first. The first epoch starts at the log start
+ * offset.
+ */
+function listEpochs(log: PartitionLog): EpochEntry[] {
+  const entries: EpochEntry[] = [];
+  for (let epoch = log.latestEpoch; epoch !== undefined;) {
+    // An epoch starts where the previous epoch ended.
+    const previous = log.endOffsetForEpoch(epoch - 1);
+    const startOffset = Math.max(previous?.endOffset ?? 0, log.startOffset);
+    entries.unshift({ epoch, startOffset });
+    epoch = startOffset > log.startOffset ? previous?.epoch : undefined;
+  }
+  return entries;
 }

@@ -22,11 +22,12 @@ import {
 import { batchBaseOffset, batchLastOffset, batchLeaderEpoch } from '@moldau/protocol/records';
 import type { Disk } from '@moldau/runtime';
 
-// An IntactRun is a run of consecutive intact batches in a file.
-//
-//     [batch][batch] ...corrupt... [batch][batch]
-//      \____ run ___/               \____ run ___/
-
+/**
+ * A run of consecutive intact batches in a file.
+ *
+ *     [batch][batch] ...corrupt... [batch][batch]
+ *      \____ run ___/               \____ run ___/
+ */
 interface IntactRun {
   readonly path: string;
   /** The file position at which the run starts. The run occupies the positions [from, to). */
@@ -36,66 +37,6 @@ interface IntactRun {
   endOffset: number;
   /** True if the run covers the entire file. */
   isWholeFile: boolean;
-}
-
-interface FileToRead {
-  readonly path: string;
-  /** The base offset in the file name. */
-  readonly baseOffset: number;
-  /** The file position at which to stop reading. */
-  readonly limit: number;
-  /** True if the file is compacted, so that offset gaps are normal. */
-  readonly mayHaveGaps: boolean;
-}
-
-/**
- * Scans a file and returns its intact runs. Adds each batch's leader epoch to `epochs`.
- *
- * @param onProblem called for each corrupt region, with the first offset that might be lost
- * @throws DiskError
- */
-async function findIntactRuns(
-  disk: Disk,
-  { path, baseOffset: firstOffset, limit, mayHaveGaps }: FileToRead,
-  epochs: LeaderEpochCache,
-  onProblem: (text: string, offset: number) => void,
-): Promise<IntactRun[]> {
-  const runs: IntactRun[] = [];
-  const file = await disk.open(path, { mode: 'read' });
-  try {
-    const size = await file.size();
-    const end = Math.min(size, limit);
-    let run: IntactRun | undefined;
-    let next = firstOffset;
-    const visit = (bytes: Uint8Array, at: number, position: number, length: number): void => {
-      const baseOffset = batchBaseOffset(bytes, at);
-      // Skip a batch that repeats earlier offsets. It is left over from a write that was rolled back.
-      if (baseOffset < next) return;
-      next = batchLastOffset(bytes, at) + 1;
-      epochs.assign(batchLeaderEpoch(bytes, at), baseOffset);
-      if (run?.to === position && (mayHaveGaps || run.endOffset === baseOffset)) {
-        run.to = position + length;
-        run.endOffset = next;
-        return;
-      }
-      run = { path, from: position, to: position + length, baseOffset, endOffset: next, isWholeFile: false };
-      runs.push(run);
-    };
-    for (let position: number | undefined = 0; position !== undefined && position < end;) {
-      const stopped = await scanBatches(file, visit, position, end);
-      if (stopped.problem === undefined) break;
-      onProblem(
-        `${path} is corrupt at byte ${stopped.position}: ${describeBatchFailure(stopped.problem)}`,
-        next,
-      );
-      position = await findNextValidBatch(file, stopped.position + 1, end, next);
-    }
-    const [first] = runs;
-    if (first !== undefined) first.isWholeFile = first.from === 0 && first.to === size;
-    return runs;
-  } finally {
-    await file.close();
-  }
 }
 
 /** The offsets [from, to). */
@@ -239,4 +180,64 @@ function arrangeRuns(
     }
   }
   return { parts, gaps };
+}
+
+interface FileToRead {
+  readonly path: string;
+  /** The base offset in the file name. */
+  readonly baseOffset: number;
+  /** The file position at which to stop reading. */
+  readonly limit: number;
+  /** True if the file is compacted, so that offset gaps are normal. */
+  readonly mayHaveGaps: boolean;
+}
+
+/**
+ * Scans a file and returns its intact runs. Adds each batch's leader epoch to `epochs`.
+ *
+ * @param onProblem called for each corrupt region, with the first offset that might be lost
+ * @throws DiskError
+ */
+async function findIntactRuns(
+  disk: Disk,
+  { path, baseOffset: firstOffset, limit, mayHaveGaps }: FileToRead,
+  epochs: LeaderEpochCache,
+  onProblem: (text: string, offset: number) => void,
+): Promise<IntactRun[]> {
+  const runs: IntactRun[] = [];
+  const file = await disk.open(path, { mode: 'read' });
+  try {
+    const size = await file.size();
+    const end = Math.min(size, limit);
+    let run: IntactRun | undefined;
+    let next = firstOffset;
+    const visit = (bytes: Uint8Array, at: number, position: number, length: number): void => {
+      const baseOffset = batchBaseOffset(bytes, at);
+      // Skip a batch that repeats earlier offsets. It is left over from a write that was rolled back.
+      if (baseOffset < next) return;
+      next = batchLastOffset(bytes, at) + 1;
+      epochs.assign(batchLeaderEpoch(bytes, at), baseOffset);
+      if (run?.to === position && (mayHaveGaps || run.endOffset === baseOffset)) {
+        run.to = position + length;
+        run.endOffset = next;
+        return;
+      }
+      run = { path, from: position, to: position + length, baseOffset, endOffset: next, isWholeFile: false };
+      runs.push(run);
+    };
+    for (let position: number | undefined = 0; position !== undefined && position < end;) {
+      const stopped = await scanBatches(file, visit, position, end);
+      if (stopped.problem === undefined) break;
+      onProblem(
+        `${path} is corrupt at byte ${stopped.position}: ${describeBatchFailure(stopped.problem)}`,
+        next,
+      );
+      position = await findNextValidBatch(file, stopped.position + 1, end, next);
+    }
+    const [first] = runs;
+    if (first !== undefined) first.isWholeFile = first.from === 0 && first.to === size;
+    return runs;
+  } finally {
+    await file.close();
+  }
 }

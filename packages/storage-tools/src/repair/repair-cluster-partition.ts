@@ -7,11 +7,21 @@
 // The command can run while brokers are running. After the repair, a leader that failed to open the partition
 // succeeds at its next attempt.
 //
+// An unreadable row is rebuilt from its intact batches:
+//
+//   stored    [ batch ][ corrupt .......... ][ batch ]
+//   rebuilt   [ batch ][empty][abort][empty ][ batch ]
+//
+// Empty batches replace the lost offsets, and consumers skip them. Lost abort markers are recreated, because
+// a read_committed consumer discards a producer's records until it sees the marker.
+//
 // Invariants:
 // - An outage is never mistaken for data loss. Data counts as lost only if its object is missing or its bytes
 //   repeatedly fail verification.
 // - A row is replaced only if it has not changed since it was examined.
 // - No object is written or deleted.
+// - A rebuilt row covers every offset of the original row exactly once.
+// - Only batches that pass their checksum are kept.
 import type { MetadataStore } from '@moldau/broker/metadata';
 import {
   checkStoreIdentity,
@@ -52,110 +62,10 @@ import {
 } from '@moldau/protocol/records';
 import { type Clock, type ObjectStore, ObjectStoreError, type Random } from '@moldau/runtime';
 
-// `salvageRow` rebuilds an unreadable row from its intact batches.
-//
-//   stored    [ batch ][ corrupt .......... ][ batch ]
-//   rebuilt   [ batch ][empty][abort][empty ][ batch ]
-//
-// Empty batches replace the lost offsets, and consumers skip them. Lost abort markers are recreated, because
-// a read_committed consumer discards a producer's records until it sees the marker.
-//
-// Invariants:
-// - The result covers every offset of the row exactly once.
-// - Only batches that pass their checksum are kept.
-
 /** A range of offsets that includes both ends. */
 interface InclusiveOffsetRange {
   readonly firstOffset: number;
   readonly lastOffset: number;
-}
-
-export interface UnreadableRow {
-  /** The partition's `id` in the PostgreSQL table `partitions`, called `logId` elsewhere in this file. */
-  readonly partition: number;
-  readonly row: Span & Pick<RowLocation, 'object'>;
-  /** The row's bytes, as they are stored. Empty if the object is missing. */
-  readonly bytes: Uint8Array;
-  /** The leader epoch of the last batch before the row. */
-  readonly leaderEpoch: number;
-  /** Aborted transactions whose markers are in the row, in offset order. */
-  readonly aborted: readonly AbortedTransaction[];
-}
-
-export interface SalvagedRow {
-  readonly batches: readonly Uint8Array[];
-  readonly lost: readonly InclusiveOffsetRange[];
-}
-
-export function salvageRow(unreadable: UnreadableRow): SalvagedRow {
-  const { row, aborted } = unreadable;
-  const batches: Uint8Array[] = [];
-  const lost: InclusiveOffsetRange[] = [];
-  let { leaderEpoch } = unreadable;
-  let next = row.baseOffset;
-  const fillWithEmpty = (end: number): void => {
-    for (const { bytes } of emptyBatches(next, end, leaderEpoch)) batches.push(bytes);
-    next = end;
-  };
-  const fill = (end: number, isLost: boolean): void => {
-    if (end === next) return;
-    if (isLost) lost.push({ firstOffset: next, lastOffset: end - 1 });
-    for (const { lastOffset, producerId } of aborted) {
-      if (lastOffset < next || lastOffset >= end) continue;
-      fillWithEmpty(lastOffset);
-      batches.push(abortMarker(lastOffset, producerId, leaderEpoch, Math.max(0, row.maxTimestamp)));
-      next += 1;
-    }
-    fillWithEmpty(end);
-  };
-  let position = 0;
-  for (const { at, batch } of intactBatches(unreadable)) {
-    // An offset gap means data loss only if bytes were skipped before this batch. Otherwise compaction left
-    // the gap.
-    fill(batchBaseOffset(batch, 0), at > position);
-    batches.push(batch);
-    leaderEpoch = batchLeaderEpoch(batch, 0);
-    next = batchLastOffset(batch, 0) + 1;
-    position = at + batch.length;
-  }
-  fill(row.nextOffset, position === 0 || position < row.length);
-  return { batches, lost };
-}
-
-function* intactBatches({
-  partition,
-  row,
-  bytes,
-}: UnreadableRow): Generator<{ at: number; batch: Uint8Array }> {
-  const seed = maskSeed(row.object, partition);
-  let next = row.baseOffset;
-  for (let at = 0; at < bytes.length;) {
-    const size = plausibleBatchSize(bytes, at, next) ?? Infinity;
-    const fits = at + size <= bytes.length && batchLastOffset(bytes, at) < row.nextOffset;
-    const batch = fits ? Buffer.from(bytes.subarray(at, at + size)) : undefined;
-    if (batch !== undefined && seed !== undefined) toggleMask(batch, 0, seed);
-    // If `seed` is defined, the stored CRC is masked: it is XORed with a hash of the object id, partition and
-    // base offset. A valid masked CRC therefore also confirms the base offset. A plain CRC does not cover the
-    // base offset, so without a seed we trust only the contiguous batches at the start of the row.
-    const isOffsetTrusted = batch !== undefined && (seed !== undefined || batchBaseOffset(batch, 0) === next);
-    if (isOffsetTrusted && hasValidCrc(batch, 0)) {
-      yield { at, batch };
-      next = batchLastOffset(batch, 0) + 1;
-      at += size;
-    } else if (seed === undefined) return;
-    else at += 1;
-  }
-}
-
-function abortMarker(offset: number, producerId: number, leaderEpoch: number, timestamp: number): Uint8Array {
-  // The coordinator epoch and the producer epoch are placeholders. Every aborted transaction that the
-  // database lists is older than the latest producer snapshot, so no leader replays this marker to rebuild
-  // producer state.
-  const marker = { type: 'abort', coordinatorEpoch: 0, producerId, producerEpoch: 0, timestamp } as const;
-  const batch = Buffer.from(buildEndTransactionBatch(marker));
-  batch.writeBigInt64BE(BigInt(offset), BATCH_BASE_OFFSET_AT);
-  batch.writeInt32BE(leaderEpoch, BATCH_LEADER_EPOCH_AT);
-  return batch;
 }
 
 const ROW_LIMITS = { maxRows: 1000, maxBytes: 8 * 1024 * 1024 };
@@ -226,6 +136,95 @@ export async function repairClusterPartition(
     tables.close();
     await metadata.close();
   }
+}
+
+export interface UnreadableRow {
+  /** The partition's `id` in the PostgreSQL table `partitions`, called `logId` elsewhere in this file. */
+  readonly partition: number;
+  readonly row: Span & Pick<RowLocation, 'object'>;
+  /** The row's bytes, as they are stored. Empty if the object is missing. */
+  readonly bytes: Uint8Array;
+  /** The leader epoch of the last batch before the row. */
+  readonly leaderEpoch: number;
+  /** Aborted transactions whose markers are in the row, in offset order. */
+  readonly aborted: readonly AbortedTransaction[];
+}
+
+export interface SalvagedRow {
+  readonly batches: readonly Uint8Array[];
+  readonly lost: readonly InclusiveOffsetRange[];
+}
+
+/** Rebuilds an unreadable row from its intact batches. */
+export function salvageRow(unreadable: UnreadableRow): SalvagedRow {
+  const { row, aborted } = unreadable;
+  const batches: Uint8Array[] = [];
+  const lost: InclusiveOffsetRange[] = [];
+  let { leaderEpoch } = unreadable;
+  let next = row.baseOffset;
+  const fillWithEmpty = (end: number): void => {
+    for (const { bytes } of emptyBatches(next, end, leaderEpoch)) batches.push(bytes);
+    next = end;
+  };
+  const fill = (end: number, isLost: boolean): void => {
+    if (end === next) return;
+    if (isLost) lost.push({ firstOffset: next, lastOffset: end - 1 });
+    for (const { lastOffset, producerId } of aborted) {
+      if (lastOffset < next || lastOffset >= end) continue;
+      fillWithEmpty(lastOffset);
+      batches.push(abortMarker(lastOffset, producerId, leaderEpoch, Math.max(0, row.maxTimestamp)));
+      next += 1;
+    }
+    fillWithEmpty(end);
+  };
+  let position = 0;
+  for (const { at, batch } of intactBatches(unreadable)) {
+    // An offset gap means data loss only if bytes were skipped before this batch. Otherwise compaction left
+    // the gap.
+    fill(batchBaseOffset(batch, 0), at > position);
+    batches.push(batch);
+    leaderEpoch = batchLeaderEpoch(batch, 0);
+    next = batchLastOffset(batch, 0) + 1;
+    position = at + batch.length;
+  }
+  fill(row.nextOffset, position === 0 || position < row.length);
+  return { batches, lost };
+}
+
+function* intactBatches({
+  partition,
+  row,
+  bytes,
+}: UnreadableRow): Generator<{ at: number; batch: Uint8Array }> {
+  const seed = maskSeed(row.object, partition);
+  let next = row.baseOffset;
+  for (let at = 0; at < bytes.length;) {
+    const size = plausibleBatchSize(bytes, at, next) ?? Infinity;
+    const fits = at + size <= bytes.length && batchLastOffset(bytes, at) < row.nextOffset;
+    const batch = fits ? Buffer.from(bytes.subarray(at, at + size)) : undefined;
+    if (batch !== undefined && seed !== undefined) toggleMask(batch, 0, seed);
+    // If `seed` is defined, the stored CRC is masked: it is XORed with a hash of the object id, partition and
+    // base offset. A valid masked CRC therefore also confirms the base offset. A plain CRC does not cover the
+    // base offset, so without a seed we trust only the contiguous batches at the start of the row.
+    const isOffsetTrusted = batch !== undefined && (seed !== undefined || batchBaseOffset(batch, 0) === next);
+    if (isOffsetTrusted && hasValidCrc(batch, 0)) {
+      yield { at, batch };
+      next = batchLastOffset(batch, 0) + 1;
+      at += size;
+    } else if (seed === undefined) return;
+    else at += 1;
+  }
+}
+
+function abortMarker(offset: number, producerId: number, leaderEpoch: number, timestamp: number): Uint8Array {
+  // The coordinator epoch and the producer epoch are placeholders. Every aborted transaction that the
+  // database lists is older than the latest producer snapshot, so no leader replays this marker to rebuild
+  // producer state.
+  const marker = { type: 'abort', coordinatorEpoch: 0, producerId, producerEpoch: 0, timestamp } as const;
+  const batch = Buffer.from(buildEndTransactionBatch(marker));
+  batch.writeBigInt64BE(BigInt(offset), BATCH_BASE_OFFSET_AT);
+  batch.writeInt32BE(leaderEpoch, BATCH_LEADER_EPOCH_AT);
+  return batch;
 }
 
 async function repairRows(

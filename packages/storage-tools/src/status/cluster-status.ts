@@ -144,15 +144,6 @@ const STORAGE: Statement = {
 };
 
 /**
- * Returns true if the database has a cluster's tables.
- * @throws DatabaseError
- */
-export async function hasCluster(database: Database): Promise<boolean> {
-  const [found] = await database.query<{ there: boolean }>(HAS_CLUSTER);
-  return found?.there === true;
-}
-
-/**
  * Returns undefined if the database has no cluster.
  * @throws DatabaseError or MetadataError
  */
@@ -180,6 +171,15 @@ export async function clusterStatus(
 }
 
 type Durability = Pick<ClusterStatus, 'synchronousStandby' | 'blocked'>;
+
+/**
+ * Returns true if the database has a cluster's tables.
+ * @throws DatabaseError
+ */
+export async function hasCluster(database: Database): Promise<boolean> {
+  const [found] = await database.query<{ there: boolean }>(HAS_CLUSTER);
+  return found?.there === true;
+}
 
 async function readDurability(database: Database): Promise<Durability> {
   const [server] = await database.query<{ synchronousStandby: boolean; hasOwnership: boolean }>(DURABILITY);

@@ -27,24 +27,6 @@ interface Mapping {
   readonly defaultArgument?: string;
 }
 
-function mapOptions({ command, options = {}, flags = {}, defaultArgument, ...rest }: Mapping): Translation {
-  return {
-    ...rest,
-    options: declareOptions(Object.keys(options), Object.keys(flags)),
-    translate(values) {
-      const argv = [...command];
-      const positionals: string[] = [];
-      for (const [name, all = []] of Object.entries(values)) {
-        if (Object.hasOwn(flags, name)) argv.push(...flags[name]!);
-        else if (options[name] === '') positionals.push(...all);
-        else argv.push(...all.flatMap((value) => [options[name]!, value]));
-      }
-      if (positionals.length === 0 && defaultArgument !== undefined) positionals.push(defaultArgument);
-      return [{ argv: [...argv, ...positionals] }];
-    },
-  };
-}
-
 const MAPPINGS: Readonly<Record<string, readonly Mapping[]>> = {
   'kafka-topics': [
     { action: '--list', command: ['topics', 'list', '--quiet'], flags: { 'exclude-internal': [] } },
@@ -222,4 +204,22 @@ export function translateKafkaTool(script: string, args: readonly string[]): Tra
     }
   }
   return { invocations: translation.translate(values, positionals), brokers, file };
+}
+
+function mapOptions({ command, options = {}, flags = {}, defaultArgument, ...rest }: Mapping): Translation {
+  return {
+    ...rest,
+    options: declareOptions(Object.keys(options), Object.keys(flags)),
+    translate(values) {
+      const argv = [...command];
+      const positionals: string[] = [];
+      for (const [name, all = []] of Object.entries(values)) {
+        if (Object.hasOwn(flags, name)) argv.push(...flags[name]!);
+        else if (options[name] === '') positionals.push(...all);
+        else argv.push(...all.flatMap((value) => [options[name]!, value]));
+      }
+      if (positionals.length === 0 && defaultArgument !== undefined) positionals.push(defaultArgument);
+      return [{ argv: [...argv, ...positionals] }];
+    },
+  };
 }

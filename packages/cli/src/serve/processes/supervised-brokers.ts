@@ -36,47 +36,6 @@ const MAX_MISSED_PROBES_WHILE_READY = 5;
 
 type Child = Pick<BrokerChild, 'addresses' | 'status' | 'call'>;
 
-/**
- * Starts the processes, and resolves when all of them are ready.
- *
- * @throws Error with the message of the first process that could not start
- */
-export async function startSupervisedBrokers(
-  plans: readonly ProcessPlan[],
-  config: BrokerConfig,
-  { clock, logger }: HostDeps,
-): Promise<BrokerHost> {
-  const log = openLogStream(process.stderr.isTTY);
-  const describeServices = (): ServiceFacts => host.describeServices();
-  const supervisor: Supervisor<BrokerChild> = new Supervisor({
-    count: plans.length,
-    launch: (index, events) => {
-      const onReady = (): void => {
-        events.onReady();
-        host.onProcessReady(index);
-      };
-      return new BrokerChild(plans[index]!, { ...events, onReady }, { clock, logger, log, describeServices });
-    },
-    onAllFailed: (reason) => {
-      logger.fatal({ event: 'supervisor.all_failed', reason }, 'no broker process could restart, exiting');
-      process.exit(1);
-    },
-    clock,
-    random: new NodeRandom(),
-    logger,
-  });
-  const ownMetrics = new MetricRegistry(PROCESS_METRICS, {
-    clock,
-    maxSeries: () => Infinity,
-    onError: (err) => logger.error({ event: 'metrics.collector_failed', err }, 'metrics collector failed'),
-  });
-  monitorProcess(ownMetrics, { clock, version: VERSION, engine: 'cluster' });
-  const host: SupervisedBrokers = new SupervisedBrokers(supervisor, config, ownMetrics, { clock, logger });
-  logger.info({ event: 'supervisor.starting', processes: plans.length }, 'starting broker processes');
-  await supervisor.start();
-  return host;
-}
-
 interface Processes {
   readonly slots: readonly SlotStatus<Child>[];
   stop(): Promise<void>;
@@ -221,6 +180,47 @@ export class SupervisedBrokers implements BrokerHost {
       ),
     );
   }
+}
+
+/**
+ * Starts the processes, and resolves when all of them are ready.
+ *
+ * @throws Error with the message of the first process that could not start
+ */
+export async function startSupervisedBrokers(
+  plans: readonly ProcessPlan[],
+  config: BrokerConfig,
+  { clock, logger }: HostDeps,
+): Promise<BrokerHost> {
+  const log = openLogStream(process.stderr.isTTY);
+  const describeServices = (): ServiceFacts => host.describeServices();
+  const supervisor: Supervisor<BrokerChild> = new Supervisor({
+    count: plans.length,
+    launch: (index, events) => {
+      const onReady = (): void => {
+        events.onReady();
+        host.onProcessReady(index);
+      };
+      return new BrokerChild(plans[index]!, { ...events, onReady }, { clock, logger, log, describeServices });
+    },
+    onAllFailed: (reason) => {
+      logger.fatal({ event: 'supervisor.all_failed', reason }, 'no broker process could restart, exiting');
+      process.exit(1);
+    },
+    clock,
+    random: new NodeRandom(),
+    logger,
+  });
+  const ownMetrics = new MetricRegistry(PROCESS_METRICS, {
+    clock,
+    maxSeries: () => Infinity,
+    onError: (err) => logger.error({ event: 'metrics.collector_failed', err }, 'metrics collector failed'),
+  });
+  monitorProcess(ownMetrics, { clock, version: VERSION, engine: 'cluster' });
+  const host: SupervisedBrokers = new SupervisedBrokers(supervisor, config, ownMetrics, { clock, logger });
+  logger.info({ event: 'supervisor.starting', processes: plans.length }, 'starting broker processes');
+  await supervisor.start();
+  return host;
 }
 
 function isAvailable({ state, missedProbes }: SlotStatus<Child>): boolean {

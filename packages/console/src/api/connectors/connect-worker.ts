@@ -23,17 +23,6 @@ const REQUEST_ERRORS = {
 
 const WorkerError = z.object({ message: z.string() });
 
-/**
- * A template tag that escapes each value as one path segment.
- *
- * @throws ApiError 400 for `.` and `..`, which a URL cannot express as a name
- */
-export function workerPath(strings: TemplateStringsArray, ...names: readonly string[]): string {
-  const invalid = names.find((name) => /^\.{0,2}$/.test(name) || !name.isWellFormed());
-  if (invalid !== undefined) throw new ApiError(400, 'INVALID_REQUEST', `"${invalid}" is not a valid name.`);
-  return String.raw({ raw: strings }, ...names.map(encodeURIComponent));
-}
-
 interface WorkerRequest {
   readonly method?: 'GET' | 'POST' | 'PUT' | 'DELETE';
   readonly body?: unknown;
@@ -102,6 +91,17 @@ export class ConnectWorker {
   #failure(detail: string): ApiError {
     return new ApiError(424, 'CONNECT_WORKER_FAILED', `The Connect worker at ${this.#url} ${detail}`);
   }
+}
+
+/**
+ * A template tag that escapes each value as one path segment.
+ *
+ * @throws ApiError 400 for `.` and `..`, which a URL cannot express as a name
+ */
+export function workerPath(strings: TemplateStringsArray, ...names: readonly string[]): string {
+  const invalid = names.find((name) => /^\.{0,2}$/.test(name) || !name.isWellFormed());
+  if (invalid !== undefined) throw new ApiError(400, 'INVALID_REQUEST', `"${invalid}" is not a valid name.`);
+  return String.raw({ raw: strings }, ...names.map(encodeURIComponent));
 }
 
 /** Returns undefined if the text is empty or not JSON. */

@@ -93,6 +93,16 @@ interface AuthorizedWorker {
 
 type Authorize = (c: Context<ApiEnv>) => Promise<AuthorizedWorker>;
 
+/** @param worker undefined if the operator has not configured a worker */
+export function connectorEndpoints(worker: ConnectWorker | undefined): Endpoints {
+  const endpoints = createEndpoints();
+  const authorize: Authorize = (c) => authorizeWorker(c, worker);
+  addReadEndpoints(endpoints, authorize);
+  addChangeEndpoints(endpoints, authorize);
+  addPluginEndpoints(endpoints, authorize);
+  return endpoints;
+}
+
 async function authorizeWorker(
   c: Context<ApiEnv>,
   worker: ConnectWorker | undefined,
@@ -167,16 +177,6 @@ async function listConnectors(c: Context<ApiEnv>, worker: AuthorizedWorker): Pro
   return Object.entries(found).flatMap(([name, { status = NO_STATUS, info }]) =>
     info === undefined ? [] : summarize(name, status, info.config, groups),
   );
-}
-
-/** @param worker undefined if the operator has not configured a worker */
-export function connectorEndpoints(worker: ConnectWorker | undefined): Endpoints {
-  const endpoints = createEndpoints();
-  const authorize: Authorize = (c) => authorizeWorker(c, worker);
-  addReadEndpoints(endpoints, authorize);
-  addChangeEndpoints(endpoints, authorize);
-  addPluginEndpoints(endpoints, authorize);
-  return endpoints;
 }
 
 function addReadEndpoints(endpoints: Endpoints, authorize: Authorize): void {

@@ -17,11 +17,6 @@ interface ReportedStatus {
 export const isUnhealthy = (state: string | undefined): state is UnhealthyState =>
   UNHEALTHY_STATES.some((each) => each === state);
 
-export function taskState({ state, condition }: ReportedStatus): string {
-  if (condition === undefined) return state;
-  return condition === 'retrying' ? 'RETRYING' : 'STALLED';
-}
-
 /** @param group a sink's consumer group, if the user may see it */
 export function connectorState(
   connector: ReportedStatus,
@@ -43,3 +38,8 @@ export function stateOfSinkGroup(group: GroupActivity): UnhealthyState | undefin
 
 /** Kafka Connect and Moldau name a sink connector's group after the connector. */
 export const connectorOfGroup = (group: string): string | undefined => /^connect-(.+)$/s.exec(group)?.[1];
+
+export function taskState({ state, condition }: ReportedStatus): string {
+  if (condition === undefined) return state;
+  return condition === 'retrying' ? 'RETRYING' : 'STALLED';
+}

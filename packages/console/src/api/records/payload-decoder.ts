@@ -39,24 +39,6 @@ const CONTROL_CHARACTER = /[\0-\x08\x0e-\x1a\x1c-\x1f]/;
 
 const loadCodecs = () => import('@moldau/schemas/client/record-decoder');
 
-/** The compiled decoders, by a hash of the schema. All requests share them. */
-export class DecoderCache {
-  readonly #decoders = new Map<string, RecordDecoder>();
-
-  /** Always fetches the schema, so that the registry checks the access of the client's user. */
-  async load(registry: RegistryClient, schemaId: SchemaId): Promise<RecordDecoder> {
-    const schema = await registry.resolveId(schemaId);
-    const { decoderOf } = await loadCodecs();
-    const key = hash('sha256', JSON.stringify(schema));
-    const cached = this.#decoders.get(key);
-    if (cached !== undefined) return cached;
-    const decoder = decoderOf(schema);
-    if (this.#decoders.size >= MAX_CACHED_SCHEMAS) this.#decoders.delete(this.#decoders.keys().next().value!);
-    this.#decoders.set(key, decoder);
-    return decoder;
-  }
-}
-
 /** The registry, as the user of one request may see it. */
 interface SchemaLookup {
   readonly client: RegistryClient;
@@ -272,6 +254,24 @@ export class PayloadDecoder {
     if (schemaId === undefined || schemaId === 0) return undefined;
     if (header) return { schemaId, kind: part, bytes: writeFrame(schemaId, readFrame(bytes, header).body) };
     return { schemaId, kind: part === 'key' && bytes.length === INT64_BYTES ? 'int64' : part, bytes };
+  }
+}
+
+/** The compiled decoders, by a hash of the schema. All requests share them. */
+export class DecoderCache {
+  readonly #decoders = new Map<string, RecordDecoder>();
+
+  /** Always fetches the schema, so that the registry checks the access of the client's user. */
+  async load(registry: RegistryClient, schemaId: SchemaId): Promise<RecordDecoder> {
+    const schema = await registry.resolveId(schemaId);
+    const { decoderOf } = await loadCodecs();
+    const key = hash('sha256', JSON.stringify(schema));
+    const cached = this.#decoders.get(key);
+    if (cached !== undefined) return cached;
+    const decoder = decoderOf(schema);
+    if (this.#decoders.size >= MAX_CACHED_SCHEMAS) this.#decoders.delete(this.#decoders.keys().next().value!);
+    this.#decoders.set(key, decoder);
+    return decoder;
   }
 }
 

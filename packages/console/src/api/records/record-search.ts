@@ -47,13 +47,6 @@ interface SearchOptions {
 
 type Progress = Omit<SearchProgress, 'skippedRecords'> & { readonly records: RecordPreview[] };
 
-export function parseCursor(cursor: string): OffsetRange[] {
-  return cursor.split(',').map((range) => {
-    const [partition, start, end] = range.split(/[:-]/).map(Number);
-    return { partition: partition!, start: start!, end: end! };
-  });
-}
-
 export const countOffsets = (ranges: readonly OffsetRange[]): number =>
   ranges.reduce((sum, { start, end }) => sum + end - start, 0);
 
@@ -187,4 +180,11 @@ export class RecordSearch {
       cursor,
     };
   }
+}
+
+export function parseCursor(cursor: string): OffsetRange[] {
+  return cursor.split(',').map((range) => {
+    const [partition, start, end] = range.split(/[:-]/).map(Number);
+    return { partition: partition!, start: start!, end: end! };
+  });
 }

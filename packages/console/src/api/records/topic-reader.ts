@@ -54,36 +54,6 @@ interface ReaderOptions {
   readonly limiter: ReadLimiter;
 }
 
-/**
- * Returns the topic's partitions. The check of the ACL lets a stream fail with status 403 before it
- * starts. The broker still authorizes every request.
- */
-export async function describeTopic(
-  { kafka, call }: Context,
-  topic: string,
-  operation: 'read' | 'write',
-): Promise<TopicDescription['partitions']> {
-  const described = await kafka.admin.topics.describe(topic, { ...call, authorizedOperations: true });
-  if (described.authorizedOperations?.includes(operation) === false)
-    throw new ApiError(403, 'TOPIC_AUTHORIZATION_FAILED', `You may not ${operation} topic ${topic}.`);
-  return described.partitions;
-}
-
-export function requirePartition(topic: string, partition: number, partitionCount: number): void {
-  if (partition >= partitionCount)
-    throw new ApiError(
-      404,
-      'UNKNOWN_TOPIC_OR_PARTITION',
-      `Topic ${topic} has no partition ${partition}. Its last partition is ${partitionCount - 1}.`,
-    );
-}
-
-export function sizeOf({ key, value, headers }: Pick<RecordBytes, 'key' | 'value' | 'headers'>): number {
-  let size = (key?.length ?? 0) + (value?.length ?? 0);
-  for (const [name, bytes] of headers) size += 2 + name.length + (bytes?.length ?? 0);
-  return size;
-}
-
 export class TopicReader implements Disposable {
   readonly topic: string;
   readonly clock: Clock;
@@ -295,3 +265,33 @@ export class TopicReader implements Disposable {
 
 const closedError = (): ApiError =>
   new ApiError(503, 'CLOSED', 'The read was cancelled. Repeat the request.');
+
+/**
+ * Returns the topic's partitions. The check of the ACL lets a stream fail with status 403 before it
+ * starts. The broker still authorizes every request.
+ */
+export async function describeTopic(
+  { kafka, call }: Context,
+  topic: string,
+  operation: 'read' | 'write',
+): Promise<TopicDescription['partitions']> {
+  const described = await kafka.admin.topics.describe(topic, { ...call, authorizedOperations: true });
+  if (described.authorizedOperations?.includes(operation) === false)
+    throw new ApiError(403, 'TOPIC_AUTHORIZATION_FAILED', `You may not ${operation} topic ${topic}.`);
+  return described.partitions;
+}
+
+export function requirePartition(topic: string, partition: number, partitionCount: number): void {
+  if (partition >= partitionCount)
+    throw new ApiError(
+      404,
+      'UNKNOWN_TOPIC_OR_PARTITION',
+      `Topic ${topic} has no partition ${partition}. Its last partition is ${partitionCount - 1}.`,
+    );
+}
+
+export function sizeOf({ key, value, headers }: Pick<RecordBytes, 'key' | 'value' | 'headers'>): number {
+  let size = (key?.length ?? 0) + (value?.length ?? 0);
+  for (const [name, bytes] of headers) size += 2 + name.length + (bytes?.length ?? 0);
+  return size;
+}

@@ -53,31 +53,6 @@ interface Entry extends Identity {
   timer?: Timer;
 }
 
-/** Returns the error of a request on a new connection, or undefined if the request succeeds. */
-async function probe(options: ConnectOptions, timeout: number): Promise<KafkaError | undefined> {
-  await using kafka = connect(options);
-  return (await kafka.health({ timeout })).error;
-}
-
-/**
- * Returns the SASL mechanisms that the cluster offers, or undefined if it needs no SASL authentication.
- *
- * @param timeout how long to retry, in ms
- * @throws KafkaError if the cluster cannot be reached
- */
-export async function detectMechanisms(
-  connection: ConnectOptions,
-  timeout: number,
-): Promise<string[] | undefined> {
-  // A broker lists its mechanisms when a client requests an unknown one.
-  const exchange = () => ({ first: () => new Uint8Array(), next: () => Promise.resolve(undefined) });
-  const error = await probe({ ...connection, sasl: { mechanism: 'LIST-MECHANISMS', exchange } }, timeout);
-  if (error === undefined || error.code === 'ILLEGAL_SASL_STATE') return undefined;
-  if (error.code !== 'UNSUPPORTED_SASL_MECHANISM') throw error;
-  const offered = /it offers ([A-Z][A-Z\d_, -]*)/.exec(error.message)?.[1];
-  return offered?.trim().split(', ');
-}
-
 export class ClientPool {
   readonly #connection: ConnectOptions;
   readonly #mechanisms: readonly string[];
@@ -238,3 +213,28 @@ const unavailable = (): ApiError =>
     'CONSOLE_BUSY',
     `The console is stopping or is serving ${MAX_CLIENTS} users. Retry later.`,
   );
+
+/** Returns the error of a request on a new connection, or undefined if the request succeeds. */
+async function probe(options: ConnectOptions, timeout: number): Promise<KafkaError | undefined> {
+  await using kafka = connect(options);
+  return (await kafka.health({ timeout })).error;
+}
+
+/**
+ * Returns the SASL mechanisms that the cluster offers, or undefined if it needs no SASL authentication.
+ *
+ * @param timeout how long to retry, in ms
+ * @throws KafkaError if the cluster cannot be reached
+ */
+export async function detectMechanisms(
+  connection: ConnectOptions,
+  timeout: number,
+): Promise<string[] | undefined> {
+  // A broker lists its mechanisms when a client requests an unknown one.
+  const exchange = () => ({ first: () => new Uint8Array(), next: () => Promise.resolve(undefined) });
+  const error = await probe({ ...connection, sasl: { mechanism: 'LIST-MECHANISMS', exchange } }, timeout);
+  if (error === undefined || error.code === 'ILLEGAL_SASL_STATE') return undefined;
+  if (error.code !== 'UNSUPPORTED_SASL_MECHANISM') throw error;
+  const offered = /it offers ([A-Z][A-Z\d_, -]*)/.exec(error.message)?.[1];
+  return offered?.trim().split(', ');
+}

@@ -87,20 +87,6 @@ const entityParts = (entity: Entity) =>
     entity[type] === undefined ? [] : { type, name: entity[type] ?? DEFAULT_ENTITY },
   );
 
-/** Returns the properties of an ActionDialog that apply a change. */
-function changeQuota(entity: Entity, set: Quota['values'], remove: readonly string[]) {
-  return {
-    run: () => request('PATCH', '/quotas', { entity, set, remove }),
-    cli: moldauCommand(
-      'quotas',
-      'set',
-      entityParts(entity).map(({ type, name }) => [ENTITY_FLAGS[type], name]),
-      Object.entries(set).map(([name, value]) => ['--quota', `${name}=${value}`]),
-      remove.map((name) => ['--remove', name]),
-    ),
-  };
-}
-
 const COLUMNS: readonly Column<Quota>[] = [
   {
     title: t.entity,
@@ -229,4 +215,18 @@ function QuotaForm({ existing, close }: { readonly existing?: Quota; readonly cl
       </SimpleGrid>
     </ActionDialog>
   );
+}
+
+/** Returns the properties of an ActionDialog that apply a change. */
+function changeQuota(entity: Entity, set: Quota['values'], remove: readonly string[]) {
+  return {
+    run: () => request('PATCH', '/quotas', { entity, set, remove }),
+    cli: moldauCommand(
+      'quotas',
+      'set',
+      entityParts(entity).map(({ type, name }) => [ENTITY_FLAGS[type], name]),
+      Object.entries(set).map(([name, value]) => ['--quota', `${name}=${value}`]),
+      remove.map((name) => ['--remove', name]),
+    ),
+  };
 }

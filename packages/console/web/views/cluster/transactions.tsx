@@ -65,35 +65,6 @@ const t = defineMessages({
   },
 });
 
-interface AbortProps {
-  readonly url: string;
-  readonly body: object;
-  readonly name: string;
-  readonly cli: string;
-  readonly warning: string;
-}
-
-function Abort({ url, body, name, cli, warning }: AbortProps) {
-  return (
-    <ActionButton
-      label={t.abort}
-      size="compact-xs"
-      dialog={(close) => (
-        <ActionDialog
-          title={t.abortTitle}
-          submit={t.abortTitle}
-          warning={warning}
-          confirmName={name}
-          cli={cli}
-          run={() => request('POST', url, body)}
-          done={t.aborted}
-          close={close}
-        />
-      )}
-    />
-  );
-}
-
 const OPEN_COLUMNS: readonly Column<OpenTransaction>[] = [
   {
     title: t.id,
@@ -200,5 +171,34 @@ export function Transactions() {
         </Loaded>
       </Section>
     </>
+  );
+}
+
+interface AbortProps {
+  readonly url: string;
+  readonly body: object;
+  readonly name: string;
+  readonly cli: string;
+  readonly warning: string;
+}
+
+function Abort({ url, body, name, cli, warning }: AbortProps) {
+  return (
+    <ActionButton
+      label={t.abort}
+      size="compact-xs"
+      dialog={(close) => (
+        <ActionDialog
+          title={t.abortTitle}
+          submit={t.abortTitle}
+          warning={warning}
+          confirmName={name}
+          cli={cli}
+          run={() => request('POST', url, body)}
+          done={t.aborted}
+          close={close}
+        />
+      )}
+    />
   );
 }

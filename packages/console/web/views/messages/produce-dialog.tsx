@@ -110,47 +110,6 @@ const MAX_EDITED_HEADERS = 50;
 /** A longer record is not spelled out in the CLI command. */
 const MAX_COMMAND_LENGTH = 2000;
 
-interface FieldProps {
-  readonly name: string;
-  readonly field: Field;
-  readonly onChange: (change: Partial<Field>) => void;
-  readonly hasSchema?: boolean;
-}
-
-function EncodingSelect({ name, field, onChange, hasSchema = false }: FieldProps) {
-  return (
-    <NativeSelect
-      aria-label={t.encodingOf(name)}
-      data={[
-        ...(hasSchema ? [{ value: 'schema', label: t.schema }] : []),
-        { value: 'text', label: t.text },
-        { value: 'base64', label: 'Base64' },
-        'null',
-      ]}
-      value={field.encoding}
-      onChange={(event) => onChange({ encoding: event.currentTarget.value })}
-      flex="0 0 100px"
-    />
-  );
-}
-
-function FieldInput({ name, field, onChange, hasSchema }: FieldProps) {
-  const isNull = field.encoding === 'null';
-  return (
-    <Group gap={6} wrap="nowrap" flex="2 1 200px">
-      <TextInput
-        data-autofocus
-        aria-label={name}
-        placeholder={isNull ? 'null' : undefined}
-        value={isNull ? '' : field.text}
-        onChange={(event) => onChange({ text: event.currentTarget.value })}
-        flex={1}
-      />
-      <EncodingSelect name={name} field={field} onChange={onChange} hasSchema={hasSchema} />
-    </Group>
-  );
-}
-
 interface ProduceProps {
   readonly topic: string;
   readonly close: () => void;
@@ -159,25 +118,6 @@ interface ProduceProps {
   /** The decoded value of `original`, if it can be edited as JSON, and the endpoint that encodes it. */
   readonly decoded?: { readonly json: string; readonly encodeUrl: string };
   readonly onDone: () => void;
-}
-
-/** Says how a key or value is encoded, or why it cannot be. */
-function SchemaStatus({ editor, help }: { readonly editor: PartEditor; readonly help?: string | undefined }) {
-  const { field, subject, version, error } = editor;
-  const usesSchema = field.encoding === 'schema';
-  let [text, color] = [help, 'dimmed'];
-  if (error !== undefined) [text, color] = [error, 'red'];
-  else if (usesSchema && subject !== undefined)
-    text ??= version === undefined ? t.noSubject(subject) : t.subjectHelp(subject, version);
-  else if (version !== undefined && field.encoding === 'text')
-    [text, color] = [t.bypassed(subject!), 'yellow'];
-  return (
-    text !== undefined && (
-      <Text size="xs" c={color} role="status" className="name">
-        {text}
-      </Text>
-    )
-  );
 }
 
 export function ProduceDialog({ topic: initialTopic, original, decoded, close, onDone }: ProduceProps) {
@@ -329,5 +269,65 @@ export function ProduceDialog({ topic: initialTopic, original, decoded, close, o
         )}
       </Stack>
     </ActionDialog>
+  );
+}
+
+interface FieldProps {
+  readonly name: string;
+  readonly field: Field;
+  readonly onChange: (change: Partial<Field>) => void;
+  readonly hasSchema?: boolean;
+}
+
+function EncodingSelect({ name, field, onChange, hasSchema = false }: FieldProps) {
+  return (
+    <NativeSelect
+      aria-label={t.encodingOf(name)}
+      data={[
+        ...(hasSchema ? [{ value: 'schema', label: t.schema }] : []),
+        { value: 'text', label: t.text },
+        { value: 'base64', label: 'Base64' },
+        'null',
+      ]}
+      value={field.encoding}
+      onChange={(event) => onChange({ encoding: event.currentTarget.value })}
+      flex="0 0 100px"
+    />
+  );
+}
+
+function FieldInput({ name, field, onChange, hasSchema }: FieldProps) {
+  const isNull = field.encoding === 'null';
+  return (
+    <Group gap={6} wrap="nowrap" flex="2 1 200px">
+      <TextInput
+        data-autofocus
+        aria-label={name}
+        placeholder={isNull ? 'null' : undefined}
+        value={isNull ? '' : field.text}
+        onChange={(event) => onChange({ text: event.currentTarget.value })}
+        flex={1}
+      />
+      <EncodingSelect name={name} field={field} onChange={onChange} hasSchema={hasSchema} />
+    </Group>
+  );
+}
+
+/** Says how a key or value is encoded, or why it cannot be. */
+function SchemaStatus({ editor, help }: { readonly editor: PartEditor; readonly help?: string | undefined }) {
+  const { field, subject, version, error } = editor;
+  const usesSchema = field.encoding === 'schema';
+  let [text, color] = [help, 'dimmed'];
+  if (error !== undefined) [text, color] = [error, 'red'];
+  else if (usesSchema && subject !== undefined)
+    text ??= version === undefined ? t.noSubject(subject) : t.subjectHelp(subject, version);
+  else if (version !== undefined && field.encoding === 'text')
+    [text, color] = [t.bypassed(subject!), 'yellow'];
+  return (
+    text !== undefined && (
+      <Text size="xs" c={color} role="status" className="name">
+        {text}
+      </Text>
+    )
   );
 }

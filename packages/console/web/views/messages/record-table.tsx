@@ -37,31 +37,6 @@ const t = defineMessages({
 
 export const FORMAT_NAMES = { hex: 'Hex', json: 'JSON', avro: 'Avro', protobuf: 'Protobuf' };
 
-/** Formats a timestamp in local time as `2026-12-26 14:03:07.120`. */
-export function formatTimestamp(ms: number): string {
-  const local = new Date(ms - new Date(ms).getTimezoneOffset() * 60_000).toJSON() as string | null;
-  return ms < 0 ? '–' : (local?.replace('T', ' ').slice(0, -1) ?? String(ms));
-}
-
-function PayloadText({ payload, ifNull }: { readonly payload: Payload | null; readonly ifNull: string }) {
-  if (payload === null || payload.sizeBytes === 0)
-    return (
-      <Text span c="dimmed" fs="italic" size="xs">
-        {payload === null ? ifNull : t.empty}
-      </Text>
-    );
-  return (
-    <>
-      {payload.format !== 'text' && (
-        <Badge component="span" size="sm" mr={6} color={payload.error === undefined ? 'gray' : 'yellow'}>
-          {FORMAT_NAMES[payload.format]}
-        </Badge>
-      )}
-      <span className="record-text">{payload.text}</span>
-    </>
-  );
-}
-
 interface RowProps {
   readonly record: RecordPreview;
   readonly isOpen: boolean;
@@ -157,5 +132,30 @@ export function RecordTable({ records, openId, onOpen }: RecordTableProps) {
         </tbody>
       </table>
     </div>
+  );
+}
+
+/** Formats a timestamp in local time as `2026-12-26 14:03:07.120`. */
+export function formatTimestamp(ms: number): string {
+  const local = new Date(ms - new Date(ms).getTimezoneOffset() * 60_000).toJSON() as string | null;
+  return ms < 0 ? '–' : (local?.replace('T', ' ').slice(0, -1) ?? String(ms));
+}
+
+function PayloadText({ payload, ifNull }: { readonly payload: Payload | null; readonly ifNull: string }) {
+  if (payload === null || payload.sizeBytes === 0)
+    return (
+      <Text span c="dimmed" fs="italic" size="xs">
+        {payload === null ? ifNull : t.empty}
+      </Text>
+    );
+  return (
+    <>
+      {payload.format !== 'text' && (
+        <Badge component="span" size="sm" mr={6} color={payload.error === undefined ? 'gray' : 'yellow'}>
+          {FORMAT_NAMES[payload.format]}
+        </Badge>
+      )}
+      <span className="record-text">{payload.text}</span>
+    </>
   );
 }

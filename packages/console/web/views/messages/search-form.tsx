@@ -132,28 +132,6 @@ interface FormProps {
   readonly update: UpdateSelection;
 }
 
-/** A text field that applies its text on Enter or when it loses the focus, because each change searches. */
-function DeferredInput({
-  value,
-  apply,
-  ...props
-}: TextInputProps & { readonly value: string; readonly apply: (text: string) => void }) {
-  const [draft, setDraft] = useState<string>();
-  const commit = (): void => {
-    if (draft !== undefined) apply(draft);
-    setDraft(undefined);
-  };
-  return (
-    <TextInput
-      {...props}
-      value={draft ?? value}
-      onChange={(event) => setDraft(event.currentTarget.value)}
-      onBlur={commit}
-      onKeyDown={({ key, nativeEvent }) => key === 'Enter' && !nativeEvent.isComposing && commit()}
-    />
-  );
-}
-
 export function SearchForm({ selection, update }: FormProps) {
   const [start = '', position = ''] = selection.from.split(':');
   const { key, partitions, format, isolation } = selection;
@@ -405,5 +383,27 @@ function SchemaDialog({
         </Group>
       </Stack>
     </Modal>
+  );
+}
+
+/** A text field that applies its text on Enter or when it loses the focus, because each change searches. */
+function DeferredInput({
+  value,
+  apply,
+  ...props
+}: TextInputProps & { readonly value: string; readonly apply: (text: string) => void }) {
+  const [draft, setDraft] = useState<string>();
+  const commit = (): void => {
+    if (draft !== undefined) apply(draft);
+    setDraft(undefined);
+  };
+  return (
+    <TextInput
+      {...props}
+      value={draft ?? value}
+      onChange={(event) => setDraft(event.currentTarget.value)}
+      onBlur={commit}
+      onKeyDown={({ key, nativeEvent }) => key === 'Enter' && !nativeEvent.isComposing && commit()}
+    />
   );
 }

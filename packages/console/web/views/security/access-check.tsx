@@ -77,15 +77,6 @@ const t = defineMessages({
 
 type Decision = AccessCheck['decisions'][number];
 
-function describeReason({ reason, acl, allowed, operation }: Decision): string {
-  if (acl === null) return reason === 'acl' ? '' : t[reason];
-  const principal = acl.host === '*' ? acl.principal : `${acl.principal} (${acl.host})`;
-  const resource = `${RESOURCE_LABELS[acl.resourceType].toLowerCase()} ${formatPattern(acl)}`;
-  const text = t.acl(allowed, principal, acl.operation, resource);
-  const isImplied = acl.operation !== operation && acl.operation !== 'all';
-  return isImplied ? `${text} (${t.implies(acl.operation, operation)})` : text;
-}
-
 const COLUMNS: readonly Column<Decision>[] = [
   { title: t.operation, cell: ({ operation }) => operation },
   {
@@ -184,4 +175,13 @@ export function AccessChecker() {
       </Paper>
     </>
   );
+}
+
+function describeReason({ reason, acl, allowed, operation }: Decision): string {
+  if (acl === null) return reason === 'acl' ? '' : t[reason];
+  const principal = acl.host === '*' ? acl.principal : `${acl.principal} (${acl.host})`;
+  const resource = `${RESOURCE_LABELS[acl.resourceType].toLowerCase()} ${formatPattern(acl)}`;
+  const text = t.acl(allowed, principal, acl.operation, resource);
+  const isImplied = acl.operation !== operation && acl.operation !== 'all';
+  return isImplied ? `${text} (${t.implies(acl.operation, operation)})` : text;
 }

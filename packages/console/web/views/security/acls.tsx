@@ -140,29 +140,6 @@ const PRESETS: Readonly<Record<Exclude<Preset, 'custom'>, readonly Grant[]>> = {
   ],
 };
 
-/** Returns the command that adds or removes exactly this ACL. */
-function aclCommand(verb: 'add' | 'remove', acl: Acl): string {
-  const { principal, permission, operation, resourceType, resourceName, host } = acl;
-  // For `remove`, omitted options match more ACLs, whereas a sentence is exact. It cannot contain spaces.
-  const fitsSentence = !/\s/.test(principal + resourceName) && !/.\*$/.test(resourceName);
-  if (fitsSentence)
-    return moldauCommand(
-      'acls',
-      verb,
-      operands(
-        [principal, 'may', permission === 'deny' && 'not', operation, resourceType],
-        resourceType !== 'cluster' && formatPattern(acl),
-        host !== '*' && ['from', host],
-      ),
-    );
-  return moldauCommand(
-    ['acls', verb, '--principal', principal, '--operation', operation, '--host', host],
-    resourceFlags(resourceType, resourceName),
-    acl.pattern === 'prefixed' && '--prefixed',
-    permission === 'deny' && '--deny',
-  );
-}
-
 const COLUMNS: readonly Column<Acl>[] = [
   {
     title: t.principal,
@@ -351,5 +328,28 @@ function AclForm({ close }: { readonly close: () => void }) {
         </Checkbox.Group>
       )}
     </ActionDialog>
+  );
+}
+
+/** Returns the command that adds or removes exactly this ACL. */
+function aclCommand(verb: 'add' | 'remove', acl: Acl): string {
+  const { principal, permission, operation, resourceType, resourceName, host } = acl;
+  // For `remove`, omitted options match more ACLs, whereas a sentence is exact. It cannot contain spaces.
+  const fitsSentence = !/\s/.test(principal + resourceName) && !/.\*$/.test(resourceName);
+  if (fitsSentence)
+    return moldauCommand(
+      'acls',
+      verb,
+      operands(
+        [principal, 'may', permission === 'deny' && 'not', operation, resourceType],
+        resourceType !== 'cluster' && formatPattern(acl),
+        host !== '*' && ['from', host],
+      ),
+    );
+  return moldauCommand(
+    ['acls', verb, '--principal', principal, '--operation', operation, '--host', host],
+    resourceFlags(resourceType, resourceName),
+    acl.pattern === 'prefixed' && '--prefixed',
+    permission === 'deny' && '--deny',
   );
 }

@@ -58,26 +58,6 @@ const t = defineMessages({
 /** The configs that most users look for. They are listed first, and changing them can delete records. */
 const RETENTION_CONFIGS = ['cleanup.policy', 'retention.bytes', 'retention.ms'];
 
-/** Returns a duration or a size in a readable unit, or undefined for any other value. */
-function explainValue(name: string, value: string | null): string | undefined {
-  if (value === null || !/^-?\d+$/.test(value)) return undefined;
-  const number = Number(value);
-  if (!Number.isSafeInteger(number) || (number === -1 && name.startsWith('retention.'))) return t.unlimited;
-  if (number <= 0) return undefined;
-  if (name.endsWith('.ms')) return formatDuration(number);
-  if (name.endsWith('.minutes')) return formatDuration(number * 60_000);
-  if (name.endsWith('.hours')) return formatDuration(number * 3_600_000);
-  return name.endsWith('.bytes') ? formatBytes(number) : undefined;
-}
-
-function describeOrigin({ source, inherited }: TopicConfig): string | undefined {
-  if (source === 'topic')
-    return inherited === null
-      ? undefined
-      : t.otherwise(explainValue(inherited.name, inherited.value) ?? inherited.value ?? '–');
-  return source === 'default' || inherited === null ? t.builtIn : t.fromBroker(inherited.name);
-}
-
 export function TopicConfigs({ topic }: { readonly topic: string }) {
   const query = useApi<TopicConfig[]>(path`/topics/${topic}/configs`);
   const [{ search, overridden }, update] = useUrlState({ search: '', overridden: 'false' });
@@ -222,4 +202,24 @@ function ChangeConfig({ topic, config, isReset = false, close }: ChangeConfigPro
       )}
     </ActionDialog>
   );
+}
+
+/** Returns a duration or a size in a readable unit, or undefined for any other value. */
+function explainValue(name: string, value: string | null): string | undefined {
+  if (value === null || !/^-?\d+$/.test(value)) return undefined;
+  const number = Number(value);
+  if (!Number.isSafeInteger(number) || (number === -1 && name.startsWith('retention.'))) return t.unlimited;
+  if (number <= 0) return undefined;
+  if (name.endsWith('.ms')) return formatDuration(number);
+  if (name.endsWith('.minutes')) return formatDuration(number * 60_000);
+  if (name.endsWith('.hours')) return formatDuration(number * 3_600_000);
+  return name.endsWith('.bytes') ? formatBytes(number) : undefined;
+}
+
+function describeOrigin({ source, inherited }: TopicConfig): string | undefined {
+  if (source === 'topic')
+    return inherited === null
+      ? undefined
+      : t.otherwise(explainValue(inherited.name, inherited.value) ?? inherited.value ?? '–');
+  return source === 'default' || inherited === null ? t.builtIn : t.fromBroker(inherited.name);
 }

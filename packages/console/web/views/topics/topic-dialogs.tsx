@@ -90,15 +90,6 @@ const RETENTIONS = [
   { value: 'cleanup.policy=compact', label: t.compact },
 ];
 
-/** Returns the state of an integer field, and the properties that bind a NumberInput to it. */
-function useInteger(initial?: number) {
-  const [value, onChange] = useState<number | string>(initial ?? '');
-  return [
-    value === '' ? undefined : Number(value),
-    { value, onChange, allowDecimal: false, allowNegative: false },
-  ] as const;
-}
-
 interface DialogProps {
   readonly topic: TopicSummary;
   readonly close: () => void;
@@ -246,4 +237,13 @@ export function DeleteTopic({ topic: { name, records, groups }, close }: DialogP
       close={close}
     />
   );
+}
+
+/** Returns the state of an integer field, and the properties that bind a NumberInput to it. */
+function useInteger(initial?: number) {
+  const [value, onChange] = useState<number | string>(initial ?? '');
+  return [
+    value === '' ? undefined : Number(value),
+    { value, onChange, allowDecimal: false, allowNegative: false },
+  ] as const;
 }
