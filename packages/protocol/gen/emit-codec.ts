@@ -37,83 +37,6 @@ const FIXED_SIZES: Partial<Record<PrimitiveName, number>> = {
   uuid: 16,
 };
 
-/**
- * Returns the minimum wire size of an array element across the flexible, or the non-flexible, versions in
- * `known`.
- *
- * Decoders reject an array length that cannot fit into the remaining bytes at this size. So the result must
- * be positive and must never exceed the size of a valid element.
- */
-function minElementSize(
-  message: MessageSchema,
-  element: PrimitiveName | StructSchema,
-  known: VersionRange,
-  flexible: boolean,
-): number {
-  const sizes = listVersions(known)
-    .filter((version) => version >= message.flexibleFrom === flexible)
-    .map((version) =>
-      typeof element === 'string' ? primitiveSize(element, flexible) : structSize(message, element, version),
-    );
-  const smallest = Math.min(...sizes);
-  if (smallest === 0)
-    throw new Error(`${message.name}: cannot bound an array whose elements may be 0 bytes long`);
-  return smallest;
-}
-
-function primitiveSize(name: PrimitiveName, flexible: boolean): number {
-  return FIXED_SIZES[name] ?? (flexible ? 1 : name === 'string' ? 2 : 4);
-}
-
-function structSize(message: MessageSchema, struct: StructSchema, version: number): number {
-  const flexible = version >= message.flexibleFrom;
-  let size = flexible ? 1 : 0;
-  for (const field of struct.fields) {
-    if (field.tag === null && contains(field.versions, version))
-      size += fieldSize(message, field, version, flexible);
-  }
-  return size;
-}
-
-function fieldSize(message: MessageSchema, field: FieldSchema, version: number, flexible: boolean): number {
-  if (field.type.kind === 'array') return flexible ? 1 : 4;
-  if (field.type.kind === 'primitive') return primitiveSize(field.type.name, flexible && !field.rigid);
-  return contains(field.nullable, version) ? 1 : structSize(message, getStruct(field.type)!, version);
-}
-
-/**
- * Builds minimal conditions on the version `v`. For example, a field with versions 10+ needs no condition
- * inside a struct that exists only since version 12.
- */
-
-/** A constant, or the source text of an expression of `v`. */
-type Condition = boolean | string;
-
-/** Returns the condition for `v` being in `range`, given that it is in `known`. */
-function inRange(range: VersionRange, known: VersionRange): Condition {
-  const both = intersect(range, known);
-  if (isEmptyRange(both)) return false;
-  const low = both.from > known.from;
-  const high = both.to < known.to;
-  if (!low && !high) return true;
-  if (low && high)
-    return both.from === both.to ? `v === ${both.from}` : `v >= ${both.from} && v <= ${both.to}`;
-  return low ? `v >= ${both.from}` : `v <= ${both.to}`;
-}
-
-/** Returns an expression that evaluates `yes` if the condition holds and `no` otherwise. */
-function chooseExpression(condition: Condition, yes: string, no: string): string {
-  if (condition === true || yes === no) return yes;
-  return condition === false ? no : `(${condition} ? ${yes} : ${no})`;
-}
-
-/** Returns a statement that runs `yes` if the condition holds and `no` otherwise. */
-function chooseStatement(condition: Condition, yes: string, no: string): string {
-  if (condition === true || yes === no) return yes;
-  if (condition === false) return no;
-  return no === '' ? `if (${condition}) { ${yes} }` : `if (${condition}) { ${yes} } else { ${no} }`;
-}
-
 /** @param incremental also reads long string and UUID arrays incrementally (see emit-incremental.ts) */
 export function emitRead(message: MessageSchema, struct: StructSchema, incremental = false): string {
   const name = struct.typeName;
@@ -386,4 +309,81 @@ function writeTags(message: MessageSchema, struct: StructSchema, incremental: bo
   }
   lines.push(`if (unknown !== undefined) w.unknownTagsBetween(unknown, ${previous}, Infinity);`);
   return lines.join('\n    ');
+}
+
+/**
+ * Returns the minimum wire size of an array element across the flexible, or the non-flexible, versions in
+ * `known`.
+ *
+ * Decoders reject an array length that cannot fit into the remaining bytes at this size. So the result must
+ * be positive and must never exceed the size of a valid element.
+ */
+function minElementSize(
+  message: MessageSchema,
+  element: PrimitiveName | StructSchema,
+  known: VersionRange,
+  flexible: boolean,
+): number {
+  const sizes = listVersions(known)
+    .filter((version) => version >= message.flexibleFrom === flexible)
+    .map((version) =>
+      typeof element === 'string' ? primitiveSize(element, flexible) : structSize(message, element, version),
+    );
+  const smallest = Math.min(...sizes);
+  if (smallest === 0)
+    throw new Error(`${message.name}: cannot bound an array whose elements may be 0 bytes long`);
+  return smallest;
+}
+
+function primitiveSize(name: PrimitiveName, flexible: boolean): number {
+  return FIXED_SIZES[name] ?? (flexible ? 1 : name === 'string' ? 2 : 4);
+}
+
+function structSize(message: MessageSchema, struct: StructSchema, version: number): number {
+  const flexible = version >= message.flexibleFrom;
+  let size = flexible ? 1 : 0;
+  for (const field of struct.fields) {
+    if (field.tag === null && contains(field.versions, version))
+      size += fieldSize(message, field, version, flexible);
+  }
+  return size;
+}
+
+function fieldSize(message: MessageSchema, field: FieldSchema, version: number, flexible: boolean): number {
+  if (field.type.kind === 'array') return flexible ? 1 : 4;
+  if (field.type.kind === 'primitive') return primitiveSize(field.type.name, flexible && !field.rigid);
+  return contains(field.nullable, version) ? 1 : structSize(message, getStruct(field.type)!, version);
+}
+
+/**
+ * Builds minimal conditions on the version `v`. For example, a field with versions 10+ needs no condition
+ * inside a struct that exists only since version 12.
+ */
+
+/** A constant, or the source text of an expression of `v`. */
+type Condition = boolean | string;
+
+/** Returns the condition for `v` being in `range`, given that it is in `known`. */
+function inRange(range: VersionRange, known: VersionRange): Condition {
+  const both = intersect(range, known);
+  if (isEmptyRange(both)) return false;
+  const low = both.from > known.from;
+  const high = both.to < known.to;
+  if (!low && !high) return true;
+  if (low && high)
+    return both.from === both.to ? `v === ${both.from}` : `v >= ${both.from} && v <= ${both.to}`;
+  return low ? `v >= ${both.from}` : `v <= ${both.to}`;
+}
+
+/** Returns an expression that evaluates `yes` if the condition holds and `no` otherwise. */
+function chooseExpression(condition: Condition, yes: string, no: string): string {
+  if (condition === true || yes === no) return yes;
+  return condition === false ? no : `(${condition} ? ${yes} : ${no})`;
+}
+
+/** Returns a statement that runs `yes` if the condition holds and `no` otherwise. */
+function chooseStatement(condition: Condition, yes: string, no: string): string {
+  if (condition === true || yes === no) return yes;
+  if (condition === false) return no;
+  return no === '' ? `if (${condition}) { ${yes} }` : `if (${condition}) { ${yes} } else { ${no} }`;
 }

@@ -55,6 +55,10 @@ const PRIMITIVES: ReadonlySet<string> = new Set<PrimitiveName>([
   'records',
 ]);
 
+export function parseSchema(file: string, text: string): SchemaFile {
+  return new Parser(file, text).parse();
+}
+
 interface Line {
   readonly number: number;
   readonly depth: number;
@@ -67,10 +71,6 @@ export class SchemaError extends Error {
     super(line === undefined ? `${file}: ${reason}` : `${file}:${line.number}: ${reason}: ${line.text}`);
     this.name = 'SchemaError';
   }
-}
-
-export function parseSchema(file: string, text: string): SchemaFile {
-  return new Parser(file, text).parse();
 }
 
 interface Section {

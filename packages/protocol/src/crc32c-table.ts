@@ -13,22 +13,6 @@ const TABLE_COUNT = 8;
 
 const tables = buildTables();
 
-function buildTables(): Int32Array {
-  const result = new Int32Array(256 * TABLE_COUNT);
-  // Build table 0 from the checksums of single bits: the checksum of a byte is the XOR of the checksums of
-  // its bits. This takes far fewer iterations than computing each byte bit by bit. A long-running loop would
-  // trigger V8's optimizing compiler at startup, which costs 5 MB of memory.
-  for (let bit = 128, crc = 1; bit > 0; bit >>= 1) {
-    crc = (crc & 1) === 0 ? crc >>> 1 : (crc >>> 1) ^ POLYNOMIAL;
-    for (let byte = 0; byte < 256; byte += 2 * bit) result[byte + bit] = result[byte]! ^ crc;
-  }
-  for (let index = 256; index < result.length; index++) {
-    const previousEntry = result[index - 256]!;
-    result[index] = (previousEntry >>> 8) ^ result[previousEntry & 0xff]!;
-  }
-  return result;
-}
-
 export function crc32cEngine(bytes: Uint8Array, start: number, end: number, previous: number): number {
   const t = tables;
   let crc = ~previous;
@@ -47,4 +31,20 @@ export function crc32cEngine(bytes: Uint8Array, start: number, end: number, prev
   }
   for (; at < end; at++) crc = (crc >>> 8) ^ t[(crc ^ bytes[at]!) & 0xff]!;
   return ~crc >>> 0;
+}
+
+function buildTables(): Int32Array {
+  const result = new Int32Array(256 * TABLE_COUNT);
+  // Build table 0 from the checksums of single bits: the checksum of a byte is the XOR of the checksums of
+  // its bits. This takes far fewer iterations than computing each byte bit by bit. A long-running loop would
+  // trigger V8's optimizing compiler at startup, which costs 5 MB of memory.
+  for (let bit = 128, crc = 1; bit > 0; bit >>= 1) {
+    crc = (crc & 1) === 0 ? crc >>> 1 : (crc >>> 1) ^ POLYNOMIAL;
+    for (let byte = 0; byte < 256; byte += 2 * bit) result[byte + bit] = result[byte]! ^ crc;
+  }
+  for (let index = 256; index < result.length; index++) {
+    const previousEntry = result[index - 256]!;
+    result[index] = (previousEntry >>> 8) ^ result[previousEntry & 0xff]!;
+  }
+  return result;
 }

@@ -15,17 +15,6 @@ import {
 /** Returns an integer from 0 to `limit - 1`. */
 export type RandomBelow = (limit: number) => number;
 
-/** Creates a mulberry32 generator, which is portable and good enough for test data. */
-export function randomBelow(seed: number): RandomBelow {
-  let state = seed | 0;
-  return (limit) => {
-    state = (state + 0x6d2b79f5) | 0;
-    let mixed = Math.imul(state ^ (state >>> 15), 1 | state);
-    mixed = (mixed + Math.imul(mixed ^ (mixed >>> 7), 61 | mixed)) ^ mixed;
-    return Math.floor((((mixed ^ (mixed >>> 14)) >>> 0) / 2 ** 32) * limit);
-  };
-}
-
 /**
  * Generates a message that is valid in `version`. With `allowInvalid`, fields may be set or null even if the
  * version forbids it, so encoding may fail.
@@ -44,6 +33,17 @@ interface Context {
   readonly version: number;
   readonly random: RandomBelow;
   readonly allowInvalid: boolean;
+}
+
+/** Creates a mulberry32 generator, which is portable and good enough for test data. */
+export function randomBelow(seed: number): RandomBelow {
+  let state = seed | 0;
+  return (limit) => {
+    state = (state + 0x6d2b79f5) | 0;
+    let mixed = Math.imul(state ^ (state >>> 15), 1 | state);
+    mixed = (mixed + Math.imul(mixed ^ (mixed >>> 7), 61 | mixed)) ^ mixed;
+    return Math.floor((((mixed ^ (mixed >>> 14)) >>> 0) / 2 ** 32) * limit);
+  };
 }
 
 function randomStruct(context: Context, struct: StructSchema, depth: number): StructValue {

@@ -24,21 +24,6 @@ export interface TestCa extends TestCertificate {
 
 const KEY = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes'];
 
-function withTempDirectory<T>(
-  work: (pathTo: (name: string) => string, run: (...args: string[]) => void) => T,
-): T {
-  const directory = mkdtempSync(join(tmpdir(), 'moldau-certificates-'));
-  const pathTo = (name: string): string => join(directory, name);
-  try {
-    return work(
-      pathTo,
-      (...args) => void execFileSync('openssl', args, { stdio: ['ignore', 'ignore', 'pipe'] }),
-    );
-  } finally {
-    rmSync(directory, { recursive: true });
-  }
-}
-
 /** Creates a CA. Returns undefined if openssl is not installed. */
 export function createTestCa(name = 'authority'): TestCa | undefined {
   try {
@@ -91,4 +76,19 @@ function toPkcs12({ cert, key }: TestCertificate, password: string): Uint8Array 
     run('pkcs12', '-export', '-in', pathTo('c'), '-passout', `pass:${password}`, '-out', pathTo('p'));
     return readFileSync(pathTo('p'));
   });
+}
+
+function withTempDirectory<T>(
+  work: (pathTo: (name: string) => string, run: (...args: string[]) => void) => T,
+): T {
+  const directory = mkdtempSync(join(tmpdir(), 'moldau-certificates-'));
+  const pathTo = (name: string): string => join(directory, name);
+  try {
+    return work(
+      pathTo,
+      (...args) => void execFileSync('openssl', args, { stdio: ['ignore', 'ignore', 'pipe'] }),
+    );
+  } finally {
+    rmSync(directory, { recursive: true });
+  }
 }

@@ -63,36 +63,6 @@ export interface AuthorizationDecision {
 const SUPER_USER: AuthorizationDecision = { allowed: true, reason: 'super-user' };
 const NOT_ALLOWED: AuthorizationDecision = { allowed: false, reason: 'no-allow-acl' };
 
-/** The ACLs of one resource type, indexed by name. */
-class AclIndex {
-  readonly literal = new Map<string, AclBinding[]>();
-  readonly prefixed = new Map<string, AclBinding[]>();
-  /** The distinct lengths of the prefixes. */
-  readonly prefixLengths = new Set<number>();
-
-  add(acl: AclBinding): void {
-    const byName = acl.patternType === PatternType.PREFIXED ? this.prefixed : this.literal;
-    if (acl.patternType === PatternType.PREFIXED) this.prefixLengths.add(acl.resourceName.length);
-    const bindings = byName.get(acl.resourceName);
-    if (bindings === undefined) byName.set(acl.resourceName, [acl]);
-    else bindings.push(acl);
-  }
-
-  /** Yields every ACL whose pattern matches the resource name. */
-  *matching(name: string): Iterable<AclBinding> {
-    yield* this.literal.get(name) ?? [];
-    if (name !== WILDCARD) yield* this.literal.get(WILDCARD) ?? [];
-    for (const length of this.prefixLengths) {
-      if (length <= name.length) yield* this.prefixed.get(name.slice(0, length)) ?? [];
-    }
-  }
-
-  *all(): Iterable<AclBinding> {
-    for (const bindings of this.literal.values()) yield* bindings;
-    for (const bindings of this.prefixed.values()) yield* bindings;
-  }
-}
-
 export class Authorizer {
   readonly #config: AuthorizerConfig;
   readonly #byType = new Map<number, AclIndex>();
@@ -171,6 +141,36 @@ export class Authorizer {
     if (prefix === undefined) return false;
     if (this.#client?.host !== host) this.#client = { host, bits: addressBits(host) };
     return this.#client.bits?.startsWith(prefix) === true;
+  }
+}
+
+/** The ACLs of one resource type, indexed by name. */
+class AclIndex {
+  readonly literal = new Map<string, AclBinding[]>();
+  readonly prefixed = new Map<string, AclBinding[]>();
+  /** The distinct lengths of the prefixes. */
+  readonly prefixLengths = new Set<number>();
+
+  add(acl: AclBinding): void {
+    const byName = acl.patternType === PatternType.PREFIXED ? this.prefixed : this.literal;
+    if (acl.patternType === PatternType.PREFIXED) this.prefixLengths.add(acl.resourceName.length);
+    const bindings = byName.get(acl.resourceName);
+    if (bindings === undefined) byName.set(acl.resourceName, [acl]);
+    else bindings.push(acl);
+  }
+
+  /** Yields every ACL whose pattern matches the resource name. */
+  *matching(name: string): Iterable<AclBinding> {
+    yield* this.literal.get(name) ?? [];
+    if (name !== WILDCARD) yield* this.literal.get(WILDCARD) ?? [];
+    for (const length of this.prefixLengths) {
+      if (length <= name.length) yield* this.prefixed.get(name.slice(0, length)) ?? [];
+    }
+  }
+
+  *all(): Iterable<AclBinding> {
+    for (const bindings of this.literal.values()) yield* bindings;
+    for (const bindings of this.prefixed.values()) yield* bindings;
   }
 }
 

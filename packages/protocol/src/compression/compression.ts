@@ -10,23 +10,6 @@ import { type Codec, codecName, type CodecName, CompressionError } from './codec
  */
 export const MAX_DECOMPRESSED_SIZE = 128 * 1024 * 1024;
 
-function getCodec(codec: Exclude<CodecName, 'none'>): Codec {
-  const found = codecs[codec];
-  if (found === undefined) throw new CompressionError('UNSUPPORTED', `this build has no ${codec} codec`);
-  return found;
-}
-
-function checkLimit(maxSize: number): void {
-  if (!Number.isSafeInteger(maxSize) || maxSize < 1)
-    throw new RangeError(`maxSize must be a positive integer, but is ${maxSize}`);
-}
-
-function resolveCodecName(codec: CodecName | number): CodecName {
-  const name = typeof codec === 'number' ? codecName(codec) : codec;
-  if (name === undefined) throw new CompressionError('UNSUPPORTED', `unknown compression codec ${codec}`);
-  return name;
-}
-
 /**
  * Compresses the bytes. For `none`, returns `bytes` itself.
  *
@@ -108,4 +91,21 @@ export function decompressChunksSync(
   const name = resolveCodecName(codec);
   checkLimit(maxSize);
   return name === 'none' ? undefined : getCodec(name).decompressChunksSync(bytes, maxSize);
+}
+
+function getCodec(codec: Exclude<CodecName, 'none'>): Codec {
+  const found = codecs[codec];
+  if (found === undefined) throw new CompressionError('UNSUPPORTED', `this build has no ${codec} codec`);
+  return found;
+}
+
+function checkLimit(maxSize: number): void {
+  if (!Number.isSafeInteger(maxSize) || maxSize < 1)
+    throw new RangeError(`maxSize must be a positive integer, but is ${maxSize}`);
+}
+
+function resolveCodecName(codec: CodecName | number): CodecName {
+  const name = typeof codec === 'number' ? codecName(codec) : codec;
+  if (name === undefined) throw new CompressionError('UNSUPPORTED', `unknown compression codec ${codec}`);
+  return name;
 }

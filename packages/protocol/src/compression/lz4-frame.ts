@@ -1,4 +1,5 @@
 // Decodes the LZ4 frame format, which Kafka uses for LZ4 data. Integers are little-endian.
+//
 //   magic        04 22 4d 18
 //   FLG          bits 7-6 version (01), 5 independent blocks, 4 block checksums, 3 content size,
 //                2 content checksum, 1 reserved, 0 dictionary
@@ -9,17 +10,9 @@
 //   end mark     uint32 0
 //   [checksum]   uint32 xxh32 of the content
 //
-// Invariants:
-// - Allocation is bounded by `maxSize`, and by the size that the blocks could reach at LZ4's maximum
-//   compression ratio of 255.
-// - All checksums are verified.
-// - The input must be exactly one frame, which is what Kafka writes.
-
-import { corrupt, tooLarge } from './codec.ts';
-import { xxh32, Xxh32 } from './xxh32.ts';
-
-// The LZ4 block format. A block is a series of sequences, each with the four parts below. The last sequence
-// ends after its literals.
+// A block is a series of sequences, each with the four parts below. The last sequence ends after its
+// literals.
+//
 //   token      4 bits of literal length, 4 bits of match length minus 4.
 //              15 means that more length bytes follow, up to the first that is not 255
 //   literals   copied to the output
@@ -28,6 +21,21 @@ import { xxh32, Xxh32 } from './xxh32.ts';
 //
 // We decode in JavaScript, not with a native library, because decoding must stop exactly at the output limit,
 // regardless of the lengths that the block declares.
+//
+// Callers that read the content once can decode it in chunks, with only this in memory:
+//
+//   [ 64 KiB of history ][ the decoded part of the current block ... ]
+//
+// Invariants:
+// - Allocation is bounded by `maxSize`, and by the size that the blocks could reach at LZ4's maximum
+//   compression ratio of 255.
+// - All checksums are verified.
+// - The input must be exactly one frame, which is what Kafka writes.
+// - Chunked decoding uses memory for one block (at most 4 MiB) plus the history window.
+// - Decoding one chunk takes about a millisecond.
+
+import { corrupt, tooLarge } from './codec.ts';
+import { xxh32, Xxh32 } from './xxh32.ts';
 
 const MIN_MATCH = 4;
 /** Up to this many bytes, a loop is faster than `copyWithin` or `set`. */
@@ -37,6 +45,73 @@ const SHORT_COPY = 24;
 const WIDE_COPY = 16;
 /** The longest literals or match that `decodeShortSequences` handles: those with one extra length byte. */
 const MAX_SHORT_LENGTH = 15 + 254 + MIN_MATCH;
+
+const MAGIC = 0x184d2204;
+const MIN_HEADER_SIZE = 7;
+const CONTENT_SIZE_SIZE = 8;
+/** The maximum compression ratio of an LZ4 block. */
+const MAX_RATIO = 255;
+
+/**
+ * A shared buffer. Small outputs are decoded into it and then copied, which is cheaper than allocating the
+ * worst-case size.
+ */
+const scratch = new Uint8Array(128 * 1024);
+
+const VERSION_MASK = 0xc0;
+const VERSION = 0x40;
+const INDEPENDENT_FLAG = 0x20;
+const BLOCK_CHECKSUM_FLAG = 0x10;
+const CONTENT_SIZE_FLAG = 0x08;
+const CONTENT_CHECKSUM_FLAG = 0x04;
+const UNSUPPORTED_FLAGS = 0x03;
+const STORED_FLAG = 0x8000_0000;
+
+/** @throws CompressionError */
+export function decodeLz4Frame(bytes: Uint8Array, maxSize: number): Uint8Array {
+  const header = readLz4FrameHeader(bytes);
+  const { contentSize, blockChecksums, maxBlockSize } = header;
+  if (contentSize !== undefined && contentSize > maxSize) throw tooLarge('lz4', maxSize);
+  const upperBound = maxLz4ContentSize(bytes, header);
+  const capacity = Math.min(upperBound, maxSize, contentSize ?? maxSize);
+  const isCappedByMaxSize = contentSize === undefined && maxSize < upperBound;
+  const output = capacity <= scratch.length ? scratch : new Uint8Array(capacity);
+  const buffers = new Lz4Buffers(bytes, output);
+  let out = 0;
+  let at = header.size;
+  for (let blockHeader = uint32(bytes, at); blockHeader !== 0; blockHeader = uint32(bytes, at)) {
+    const stored = blockHeader >= STORED_FLAG;
+    const start = at + 4;
+    const end = start + (stored ? blockHeader - STORED_FLAG : blockHeader);
+    if (blockChecksums && xxh32(bytes, start, end) !== uint32(bytes, end)) {
+      throw corrupt('lz4', `checksum mismatch in the block at position ${start}`);
+    }
+    if (stored) {
+      if (end - start > capacity - out)
+        throw isCappedByMaxSize
+          ? tooLarge('lz4', maxSize)
+          : corrupt('lz4', 'the content exceeds its declared size');
+      output.set(bytes.subarray(start, end), out);
+      out += end - start;
+    } else {
+      const limit = Math.min(capacity, out + maxBlockSize);
+      const result = decodeLz4Block(buffers, start, end, out, limit, header.independent ? out : 0);
+      if (result === 'output-full' && isCappedByMaxSize && limit - out < maxBlockSize)
+        throw tooLarge('lz4', maxSize);
+      if (typeof result === 'string') throw corrupt('lz4', `invalid block at position ${start}`);
+      out = result;
+    }
+    at = end + (blockChecksums ? 4 : 0);
+  }
+  if (contentSize !== undefined && contentSize !== out)
+    throw corrupt('lz4', `expected ${contentSize} bytes of content, found ${out}`);
+  if (header.contentChecksum && xxh32(output, 0, out) !== uint32(bytes, at + 4)) {
+    throw corrupt('lz4', 'content checksum mismatch');
+  }
+  // Decoded records are views of this buffer and keep all of it alive. Copy the output if much of the buffer
+  // is unused.
+  return output === scratch || capacity - out > out / 4 ? output.slice(0, out) : output.subarray(0, out);
+}
 
 /** The input and the output of a frame, as bytes and as views for reading and writing whole words. */
 class Lz4Buffers {
@@ -209,27 +284,6 @@ function copyMatch(output: Uint8Array, out: number, offset: number, length: numb
   return out;
 }
 
-const MAGIC = 0x184d2204;
-const MIN_HEADER_SIZE = 7;
-const CONTENT_SIZE_SIZE = 8;
-/** The maximum compression ratio of an LZ4 block. */
-const MAX_RATIO = 255;
-
-/**
- * A shared buffer. Small outputs are decoded into it and then copied, which is cheaper than allocating the
- * worst-case size.
- */
-const scratch = new Uint8Array(128 * 1024);
-
-const VERSION_MASK = 0xc0;
-const VERSION = 0x40;
-const INDEPENDENT_FLAG = 0x20;
-const BLOCK_CHECKSUM_FLAG = 0x10;
-const CONTENT_SIZE_FLAG = 0x08;
-const CONTENT_CHECKSUM_FLAG = 0x04;
-const UNSUPPORTED_FLAGS = 0x03;
-const STORED_FLAG = 0x8000_0000;
-
 interface Lz4FrameHeader {
   readonly independent: boolean;
   readonly blockChecksums: boolean;
@@ -297,58 +351,6 @@ function maxLz4ContentSize(bytes: Uint8Array, header: Lz4FrameHeader): number {
     );
   return upperBound;
 }
-
-/** @throws CompressionError */
-export function decodeLz4Frame(bytes: Uint8Array, maxSize: number): Uint8Array {
-  const header = readLz4FrameHeader(bytes);
-  const { contentSize, blockChecksums, maxBlockSize } = header;
-  if (contentSize !== undefined && contentSize > maxSize) throw tooLarge('lz4', maxSize);
-  const upperBound = maxLz4ContentSize(bytes, header);
-  const capacity = Math.min(upperBound, maxSize, contentSize ?? maxSize);
-  const isCappedByMaxSize = contentSize === undefined && maxSize < upperBound;
-  const output = capacity <= scratch.length ? scratch : new Uint8Array(capacity);
-  const buffers = new Lz4Buffers(bytes, output);
-  let out = 0;
-  let at = header.size;
-  for (let blockHeader = uint32(bytes, at); blockHeader !== 0; blockHeader = uint32(bytes, at)) {
-    const stored = blockHeader >= STORED_FLAG;
-    const start = at + 4;
-    const end = start + (stored ? blockHeader - STORED_FLAG : blockHeader);
-    if (blockChecksums && xxh32(bytes, start, end) !== uint32(bytes, end)) {
-      throw corrupt('lz4', `checksum mismatch in the block at position ${start}`);
-    }
-    if (stored) {
-      if (end - start > capacity - out)
-        throw isCappedByMaxSize
-          ? tooLarge('lz4', maxSize)
-          : corrupt('lz4', 'the content exceeds its declared size');
-      output.set(bytes.subarray(start, end), out);
-      out += end - start;
-    } else {
-      const limit = Math.min(capacity, out + maxBlockSize);
-      const result = decodeLz4Block(buffers, start, end, out, limit, header.independent ? out : 0);
-      if (result === 'output-full' && isCappedByMaxSize && limit - out < maxBlockSize)
-        throw tooLarge('lz4', maxSize);
-      if (typeof result === 'string') throw corrupt('lz4', `invalid block at position ${start}`);
-      out = result;
-    }
-    at = end + (blockChecksums ? 4 : 0);
-  }
-  if (contentSize !== undefined && contentSize !== out)
-    throw corrupt('lz4', `expected ${contentSize} bytes of content, found ${out}`);
-  if (header.contentChecksum && xxh32(output, 0, out) !== uint32(bytes, at + 4)) {
-    throw corrupt('lz4', 'content checksum mismatch');
-  }
-  // Decoded records are views of this buffer and keep all of it alive. Copy the output if much of the buffer
-  // is unused.
-  return output === scratch || capacity - out > out / 4 ? output.slice(0, out) : output.subarray(0, out);
-}
-
-// Chunked decoding, for callers that read the content once and do not need all of it in memory.
-//   [ 64 KiB of history ][ the decoded part of the current block ... ]
-// Invariants:
-// - Memory use is one block (at most 4 MiB) plus the history window.
-// - Decoding one chunk takes about a millisecond.
 
 /** The maximum match distance, in bytes. */
 const WINDOW_SIZE = 64 * 1024;

@@ -5,6 +5,14 @@
 // size. Without the library, we use a slower JavaScript encoder.
 // Decompression always uses our own decoder, because the library has no output limit and does not detect a
 // missing end mark.
+//
+// See lz4-frame.ts for the format.
+//
+// Invariants:
+// - The JavaScript encoder writes independent blocks of at most 64 KiB. It stores a block that does not
+//   shrink uncompressed.
+// - The header checksum is correct, because the Java reader verifies it.
+// - As the format requires, the last 5 bytes of a block are literals, and no match starts in the last 12.
 
 import { setImmediate } from 'node:timers/promises';
 import type { Codec } from './codec.ts';
@@ -13,13 +21,6 @@ import { findMatches } from './matches.ts';
 import { lz4Library } from './native-library.ts';
 import { xxh32 } from './xxh32.ts';
 
-// A JavaScript LZ4 encoder, used when the native library is unavailable. See lz4-frame.ts for the format.
-//
-// Invariants:
-// - Blocks are independent and at most 64 KiB. A block that does not shrink is stored uncompressed.
-// - The header checksum is correct, because the Java reader verifies it.
-// - As the format requires, the last 5 bytes of a block are literals, and no match starts in the last 12.
-
 const BLOCK_SIZE = 64 * 1024;
 /** The magic number, version 1 with independent blocks, and a block size of 64 KiB. */
 const HEADER = [0x04, 0x22, 0x4d, 0x18, 0x60, 0x40];
@@ -27,6 +28,29 @@ const STORED_FLAG = 0x8000_0000;
 const MIN_MATCH = 4;
 const LAST_LITERALS = 5;
 const MATCH_START_MARGIN = 12;
+
+/**
+ * A frame of up to this many compressed bytes decodes in at most 2 ms, even at the maximum compression ratio.
+ */
+const SMALL_FRAME_BYTES = 16 * 1024;
+
+export const lz4: Codec = {
+  compress: (bytes) => lz4Library()?.compressFrameSync(asBuffer(bytes)) ?? encodeLz4Frame(bytes),
+  compressAsync: async (bytes) => (await lz4Library()?.compressFrame(bytes)) ?? encodeLz4Frame(bytes),
+  decompress: decodeLz4Frame,
+  // The decoder is JavaScript and runs on the event loop, so it yields between chunks.
+  async decompressAsync(bytes, maxSize) {
+    if (bytes.length <= SMALL_FRAME_BYTES) return decodeLz4Frame(bytes, maxSize);
+    const chunks: Uint8Array[] = [];
+    for (const chunk of decodeLz4Chunks(bytes, maxSize)) {
+      chunks.push(chunk.slice());
+      await setImmediate();
+    }
+    return Buffer.concat(chunks);
+  },
+  decompressChunks: decodeLz4Chunks,
+  decompressChunksSync: decodeLz4Chunks,
+};
 
 /** Writes the extra length bytes that follow a length of 15 in the token. */
 function writeExtraLength(output: Uint8Array, out: number, rest: number): number {
@@ -88,29 +112,6 @@ export function encodeLz4Frame(bytes: Uint8Array): Uint8Array {
   return output.slice(0, out + 4);
 }
 
-/**
- * A frame of up to this many compressed bytes decodes in at most 2 ms, even at the maximum compression ratio.
- */
-const SMALL_FRAME_BYTES = 16 * 1024;
-
 function asBuffer(bytes: Uint8Array): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
-
-export const lz4: Codec = {
-  compress: (bytes) => lz4Library()?.compressFrameSync(asBuffer(bytes)) ?? encodeLz4Frame(bytes),
-  compressAsync: async (bytes) => (await lz4Library()?.compressFrame(bytes)) ?? encodeLz4Frame(bytes),
-  decompress: decodeLz4Frame,
-  // The decoder is JavaScript and runs on the event loop, so it yields between chunks.
-  async decompressAsync(bytes, maxSize) {
-    if (bytes.length <= SMALL_FRAME_BYTES) return decodeLz4Frame(bytes, maxSize);
-    const chunks: Uint8Array[] = [];
-    for (const chunk of decodeLz4Chunks(bytes, maxSize)) {
-      chunks.push(chunk.slice());
-      await setImmediate();
-    }
-    return Buffer.concat(chunks);
-  },
-  decompressChunks: decodeLz4Chunks,
-  decompressChunksSync: decodeLz4Chunks,
-};

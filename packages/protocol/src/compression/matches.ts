@@ -20,10 +20,6 @@ const lastSeen = new Uint32Array(1 << HASH_BITS);
 /** Reports that the `length` bytes at `at` also occur `distance` bytes earlier. */
 export type OnMatch = (at: number, distance: number, length: number) => void;
 
-function readWord(bytes: Uint8Array, at: number): number {
-  return bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24);
-}
-
 /**
  * Reports non-overlapping matches in order. The input range must be at most 64 KiB, so that distances fit
  * into 16 bits.
@@ -56,4 +52,8 @@ export function findMatches(
     at += length;
     misses = 0;
   }
+}
+
+function readWord(bytes: Uint8Array, at: number): number {
+  return bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24);
 }

@@ -1,18 +1,14 @@
 // The Snappy codec. It reads both framings that Kafka clients use, and detects them by the first bytes.
+//
 //   raw      one Snappy block (librdkafka, Go and Python clients)
 //   xerial   magic 82 53 4e 41 50 50 59 00, int32 version, int32 minimum compatible version, then blocks of
 //            int32 size and raw data. The 16-byte header may repeat between blocks (Java clients and Kafka)
 //
 // Like Kafka, we write the xerial framing. Every client can read it, and a reader needs only one block in
 // memory at a time.
-
-import { setImmediate } from 'node:timers/promises';
-import { type Codec, corrupt, tooLarge } from './codec.ts';
-import { findMatches } from './matches.ts';
-import { snappyLibrary } from './native-library.ts';
-
-// A JavaScript codec for raw Snappy blocks, used when the native library is unavailable. Integers are
-// little-endian.
+//
+// If the native library is unavailable, a JavaScript codec handles the raw blocks. Their integers are
+// little-endian:
 //
 //   size       varint: the decompressed size
 //   elements   the low 2 bits of the first byte give the type
@@ -20,10 +16,107 @@ import { snappyLibrary } from './native-library.ts';
 //     1  copy       bits 2-4: length - 4. Bits 5-7 and the next byte: distance
 //     2  copy       upper 6 bits: length - 1. Next 2 bytes: distance
 //     3  copy       upper 6 bits: length - 1. Next 4 bytes: distance
-// Invariants: the decoder never reads or writes outside the declared size, for any input.
+//
+// Invariants:
+// - The JavaScript decoder never reads or writes outside the declared size, for any input.
+
+import { setImmediate } from 'node:timers/promises';
+import { type Codec, corrupt, tooLarge } from './codec.ts';
+import { findMatches } from './matches.ts';
+import { snappyLibrary } from './native-library.ts';
 
 const MAX_COPY = 64;
 const MAX_SHORT_LITERALS = 60;
+
+const MAGIC = new Uint8Array([0x82, 0x53, 0x4e, 0x41, 0x50, 0x50, 0x59, 0x00]);
+const XERIAL_HEADER_SIZE = 16;
+const XERIAL_VERSION = 1;
+/** Snappy finds matches only within 64 KiB, so larger blocks would not compress better. */
+const XERIAL_BLOCK_SIZE = 64 * 1024;
+/** The maximum compression ratio: a 3-byte element can copy 64 bytes. */
+const MAX_RATIO = 64 / 3;
+/** A block cannot be decoded in steps. One of this size takes about 2 ms. librdkafka writes up to 1 MB. */
+const MAX_SYNC_BLOCK_SIZE = 2 * 1024 * 1024;
+/** The number of blocks in 128 MiB of data from the Java client. */
+const MAX_SYNC_BLOCKS = 4096;
+/** Makes the native library copy its output, which is cheaper than transferring native memory to V8. */
+const COPY_OUTPUT = { copyOutputData: true };
+
+/**
+ * The block codec that is used when the native library is unavailable. Its async functions run on the event
+ * loop and yield between blocks.
+ */
+const fallbackBlockCodec: BlockCodec = {
+  compressSync: compressSnappyBlock,
+  compress: async (bytes) => (await setImmediate(), compressSnappyBlock(bytes)),
+  uncompressSync: decompressSnappyBlock,
+  uncompress: async (bytes) => (await setImmediate(), decompressSnappyBlock(bytes)),
+};
+
+interface Block {
+  readonly bytes: Uint8Array;
+  /** The decompressed size that the block header declares. */
+  readonly size: number;
+}
+
+export const snappy: Codec = {
+  compress(bytes) {
+    const { compressSync } = blockCodec();
+    const parts = [xerialHeader()];
+    for (const block of uncompressedBlocks(bytes)) {
+      const compressed = compressSync(block, COPY_OUTPUT);
+      parts.push(sizePrefix(compressed.length), compressed);
+    }
+    return Buffer.concat(parts);
+  },
+
+  async compressAsync(bytes) {
+    const { compress } = blockCodec();
+    const parts = [xerialHeader()];
+    for (const block of uncompressedBlocks(bytes)) {
+      const compressed = await compress(block, COPY_OUTPUT);
+      parts.push(sizePrefix(compressed.length), compressed);
+    }
+    return Buffer.concat(parts);
+  },
+
+  decompress: (bytes, maxSize) => concatParts([...decompressBlocks(splitBlocks(bytes, maxSize))]),
+
+  async decompressAsync(bytes, maxSize) {
+    const { uncompress } = blockCodec();
+    const parts: Uint8Array[] = [];
+    for (const block of splitBlocks(bytes, maxSize)) {
+      try {
+        parts.push(checkedOutput(await uncompress(block.bytes, COPY_OUTPUT), block));
+      } catch (error) {
+        throw corrupt('snappy', (error as Error).message, error);
+      }
+    }
+    return concatParts(parts);
+  },
+
+  async *decompressChunks(bytes, maxSize) {
+    const { uncompress, uncompressSync } = blockCodec();
+    for (const block of readBlocks(bytes, maxSize)) {
+      try {
+        const output =
+          block.size > XERIAL_BLOCK_SIZE
+            ? await uncompress(block.bytes, COPY_OUTPUT)
+            : uncompressSync(block.bytes, COPY_OUTPUT);
+        yield checkedOutput(output, block);
+      } catch (error) {
+        throw corrupt('snappy', (error as Error).message, error);
+      }
+    }
+  },
+
+  decompressChunksSync(bytes, maxSize) {
+    const blocks: Block[] = [];
+    for (const block of readBlocks(bytes, maxSize))
+      if (block.size > MAX_SYNC_BLOCK_SIZE || blocks.push(block) > MAX_SYNC_BLOCKS) return undefined;
+    return decompressBlocks(blocks);
+  },
+};
 
 function writeLiterals(output: Uint8Array, out: number, literals: Uint8Array): number {
   const lengthMinusOne = literals.length - 1;
@@ -107,20 +200,6 @@ export function decompressSnappyBlock(bytes: Uint8Array): Uint8Array {
   return output;
 }
 
-const MAGIC = new Uint8Array([0x82, 0x53, 0x4e, 0x41, 0x50, 0x50, 0x59, 0x00]);
-const XERIAL_HEADER_SIZE = 16;
-const XERIAL_VERSION = 1;
-/** Snappy finds matches only within 64 KiB, so larger blocks would not compress better. */
-const XERIAL_BLOCK_SIZE = 64 * 1024;
-/** The maximum compression ratio: a 3-byte element can copy 64 bytes. */
-const MAX_RATIO = 64 / 3;
-/** A block cannot be decoded in steps. One of this size takes about 2 ms. librdkafka writes up to 1 MB. */
-const MAX_SYNC_BLOCK_SIZE = 2 * 1024 * 1024;
-/** The number of blocks in 128 MiB of data from the Java client. */
-const MAX_SYNC_BLOCKS = 4096;
-/** Makes the native library copy its output, which is cheaper than transferring native memory to V8. */
-const COPY_OUTPUT = { copyOutputData: true };
-
 /** Compresses and decompresses raw blocks. */
 interface BlockCodec {
   readonly compressSync: (bytes: Uint8Array, options: typeof COPY_OUTPUT) => Uint8Array;
@@ -129,25 +208,8 @@ interface BlockCodec {
   readonly uncompress: (bytes: Uint8Array, options: typeof COPY_OUTPUT) => Promise<string | Uint8Array>;
 }
 
-/**
- * The block codec that is used when the native library is unavailable. Its async functions run on the event
- * loop and yield between blocks.
- */
-const fallbackBlockCodec: BlockCodec = {
-  compressSync: compressSnappyBlock,
-  compress: async (bytes) => (await setImmediate(), compressSnappyBlock(bytes)),
-  uncompressSync: decompressSnappyBlock,
-  uncompress: async (bytes) => (await setImmediate(), decompressSnappyBlock(bytes)),
-};
-
 function blockCodec(): BlockCodec {
   return snappyLibrary() ?? fallbackBlockCodec;
-}
-
-interface Block {
-  readonly bytes: Uint8Array;
-  /** The decompressed size that the block header declares. */
-  readonly size: number;
 }
 
 function isXerial(bytes: Uint8Array, at: number): boolean {
@@ -251,62 +313,3 @@ function* uncompressedBlocks(bytes: Uint8Array): Generator<Uint8Array> {
   for (let at = 0; at < bytes.length; at += XERIAL_BLOCK_SIZE)
     yield bytes.subarray(at, at + XERIAL_BLOCK_SIZE);
 }
-
-export const snappy: Codec = {
-  compress(bytes) {
-    const { compressSync } = blockCodec();
-    const parts = [xerialHeader()];
-    for (const block of uncompressedBlocks(bytes)) {
-      const compressed = compressSync(block, COPY_OUTPUT);
-      parts.push(sizePrefix(compressed.length), compressed);
-    }
-    return Buffer.concat(parts);
-  },
-
-  async compressAsync(bytes) {
-    const { compress } = blockCodec();
-    const parts = [xerialHeader()];
-    for (const block of uncompressedBlocks(bytes)) {
-      const compressed = await compress(block, COPY_OUTPUT);
-      parts.push(sizePrefix(compressed.length), compressed);
-    }
-    return Buffer.concat(parts);
-  },
-
-  decompress: (bytes, maxSize) => concatParts([...decompressBlocks(splitBlocks(bytes, maxSize))]),
-
-  async decompressAsync(bytes, maxSize) {
-    const { uncompress } = blockCodec();
-    const parts: Uint8Array[] = [];
-    for (const block of splitBlocks(bytes, maxSize)) {
-      try {
-        parts.push(checkedOutput(await uncompress(block.bytes, COPY_OUTPUT), block));
-      } catch (error) {
-        throw corrupt('snappy', (error as Error).message, error);
-      }
-    }
-    return concatParts(parts);
-  },
-
-  async *decompressChunks(bytes, maxSize) {
-    const { uncompress, uncompressSync } = blockCodec();
-    for (const block of readBlocks(bytes, maxSize)) {
-      try {
-        const output =
-          block.size > XERIAL_BLOCK_SIZE
-            ? await uncompress(block.bytes, COPY_OUTPUT)
-            : uncompressSync(block.bytes, COPY_OUTPUT);
-        yield checkedOutput(output, block);
-      } catch (error) {
-        throw corrupt('snappy', (error as Error).message, error);
-      }
-    }
-  },
-
-  decompressChunksSync(bytes, maxSize) {
-    const blocks: Block[] = [];
-    for (const block of readBlocks(bytes, maxSize))
-      if (block.size > MAX_SYNC_BLOCK_SIZE || blocks.push(block) > MAX_SYNC_BLOCKS) return undefined;
-    return decompressBlocks(blocks);
-  },
-};

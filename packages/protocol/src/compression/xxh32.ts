@@ -6,18 +6,6 @@ const PRIME_3 = 0xc2b2ae3d;
 const PRIME_4 = 0x27d4eb2f;
 const PRIME_5 = 0x165667b1;
 
-function rotate(value: number, bits: number): number {
-  return (value << bits) | (value >>> (32 - bits));
-}
-
-function word(bytes: Uint8Array, at: number): number {
-  return bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24);
-}
-
-function round(acc: number, input: number): number {
-  return Math.imul(rotate((acc + Math.imul(input, PRIME_2)) | 0, 13), PRIME_1);
-}
-
 /** Computes the hash incrementally. */
 export class Xxh32 {
   #acc1 = (PRIME_1 + PRIME_2) | 0;
@@ -87,4 +75,16 @@ export function xxh32(bytes: Uint8Array, start: number, end: number): number {
   const hash = new Xxh32();
   hash.update(bytes, start, end);
   return hash.digest();
+}
+
+function rotate(value: number, bits: number): number {
+  return (value << bits) | (value >>> (32 - bits));
+}
+
+function word(bytes: Uint8Array, at: number): number {
+  return bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24);
+}
+
+function round(acc: number, input: number): number {
+  return Math.imul(rotate((acc + Math.imul(input, PRIME_2)) | 0, 13), PRIME_1);
 }

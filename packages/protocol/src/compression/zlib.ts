@@ -8,18 +8,18 @@ import { type Codec, type CompressionError, corrupt, tooLarge } from './codec.ts
 import { NO_FLUSH, ZlibDecoder } from './zlib-decoder.ts';
 import { splitZstdFrames } from './zstd-frames.ts';
 
-// node:zlib is loaded on first use. It costs 4 MB of memory and a few milliseconds, and most applications do
-// not need it.
-
 let loaded: typeof Zlib | undefined;
 
+/**
+ * Loads node:zlib on first use. It costs 4 MB of memory and a few milliseconds, and most applications do not
+ * need it.
+ */
 function zlib(): typeof Zlib {
   return (loaded ??= process.getBuiltinModule('node:zlib'));
 }
 
 // Bounds on the size of the output buffers (`chunkSize`) that node:zlib allocates. Larger buffers need fewer
 // native calls. But a result keeps its entire buffer alive, so a small input must get a small buffer.
-
 const MIN_OUTPUT_CHUNK_SIZE = 4 * 1024;
 const MAX_OUTPUT_CHUNK_SIZE = 256 * 1024;
 /** The typical compression ratio of text and JSON. */
@@ -29,8 +29,6 @@ function outputChunkSize(compressedSize: number): number {
   return Math.min(Math.max(compressedSize * TYPICAL_RATIO, MIN_OUTPUT_CHUNK_SIZE), MAX_OUTPUT_CHUNK_SIZE);
 }
 
-// Chunked decompression. Each chunk is produced in the thread pool after the previous one has been consumed.
-
 /**
  * The size of a decompressed chunk, in bytes. It is large enough to amortize the handoff to the thread pool.
  */
@@ -39,6 +37,8 @@ const ZLIB_CHUNK_SIZE = 256 * 1024;
 /**
  * Writes `bytes` to a decompression stream and yields the output. `bytes` must not change until iteration
  * ends. If the caller stops iterating early, the stream is destroyed.
+ *
+ * Each chunk is produced in the thread pool after the previous one has been consumed.
  *
  * @param toError converts a stream error to the error that is thrown
  * @param tooLarge creates the error for an output above `maxSize` bytes
@@ -129,8 +129,7 @@ export const gzip: Codec = {
   decompressChunksSync: (bytes, maxSize) => gzipDecoder.chunks(bytes, maxSize),
 };
 
-// zstd levels match Kafka's `compression.zstd.level`: -131072 to 22, with a default of 3.
-
+/** zstd levels match Kafka's `compression.zstd.level`: -131072 to 22, with a default of 3. */
 const ZSTD_DEFAULT_LEVEL = 3;
 
 function zstdDecompressOptions(bytes: Uint8Array, maxSize: number): ZstdOptions {

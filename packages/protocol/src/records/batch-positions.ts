@@ -7,18 +7,6 @@
 import { BATCH_MAGIC_AT, RECORD_BATCH_OVERHEAD, batchSizeInBytes } from './batch-header.ts';
 
 /**
- * Returns the end position of the batch at `at`, or -1 if the batch is incomplete or its length is invalid.
- * Use `checkBatch` to validate the content.
- */
-export function batchEnd(bytes: Uint8Array, at: number, end: number = bytes.length): number {
-  // Require only the bytes up to the magic byte. Message formats 0 and 1 share that prefix, but their header
-  // is shorter than a v2 header.
-  if (end - at <= BATCH_MAGIC_AT) return -1;
-  const size = batchSizeInBytes(bytes, at);
-  return size <= BATCH_MAGIC_AT || size > end - at ? -1 : at + size;
-}
-
-/**
  * Yields the start position of each complete batch in `bytes[at, end)`, and stops at the first incomplete
  * one.
  *
@@ -55,4 +43,16 @@ export function completeBatchesSize(bytes: Uint8Array, at = 0, end: number = byt
  */
 export function hasCompleteHeader(at: number, end: number): boolean {
   return end - at >= RECORD_BATCH_OVERHEAD;
+}
+
+/**
+ * Returns the end position of the batch at `at`, or -1 if the batch is incomplete or its length is invalid.
+ * Use `checkBatch` to validate the content.
+ */
+export function batchEnd(bytes: Uint8Array, at: number, end: number = bytes.length): number {
+  // Require only the bytes up to the magic byte. Message formats 0 and 1 share that prefix, but their header
+  // is shorter than a v2 header.
+  if (end - at <= BATCH_MAGIC_AT) return -1;
+  const size = batchSizeInBytes(bytes, at);
+  return size <= BATCH_MAGIC_AT || size > end - at ? -1 : at + size;
 }

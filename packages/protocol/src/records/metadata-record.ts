@@ -124,10 +124,6 @@ const CODECS: { readonly [Name in keyof Messages]: Codec<Messages[Name]> } = {
   ClientQuotaRecord: clientQuotaRecord,
 };
 
-function isDecodable(name: string): name is keyof Messages {
-  return Object.hasOwn(CODECS, name);
-}
-
 /** @throws RecordError or DecodeError */
 export function readMetadataRecord(value: Uint8Array | null): MetadataRecord {
   if (value === null) throw new RecordError('a metadata record has no value');
@@ -162,4 +158,8 @@ export function writeMetadataRecord<Name extends keyof Messages>(
   for (const part of [FRAME_VERSION, typeId, version]) writer.uvarint(part);
   CODECS[name].encode(writer, message, version);
   return writer.toBytes();
+}
+
+function isDecodable(name: string): name is keyof Messages {
+  return Object.hasOwn(CODECS, name);
 }

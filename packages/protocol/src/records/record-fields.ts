@@ -6,8 +6,7 @@
 
 import { varintSize, writeVarint } from './varint.ts';
 
-// The encoder for header keys. It encodes into the output buffer, without an allocation per string.
-
+/** The encoder for header keys. It encodes into the output buffer, without an allocation per string. */
 const encoder = new TextEncoder();
 
 /** Returns the UTF-8 length of `text`. A lone surrogate counts as U+FFFD, which is how it is encoded. */

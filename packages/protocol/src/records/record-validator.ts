@@ -70,26 +70,6 @@ const MIN_INT32 = -(2 ** 31);
 /** The maximum encoded sizes of int32 and int64, in bytes. */
 const MAX_VARINT_SIZE = 5;
 const MAX_VARLONG_SIZE = 10;
-/**
- * Skips the headers at `at` and returns their end position. Handles only a header count whose varint is one
- * byte, and key and value lengths whose varints are at most two bytes. For any other input, returns a
- * position other than `end`.
- * @param end the end of the record
- * @param zigzagCount the first byte of the zigzag-encoded header count
- */
-function skipHeaders(bytes: Uint8Array, at: number, end: number, zigzagCount: number): number {
-  if (zigzagCount >= 0x80 || (zigzagCount & 1) === 1) return -1;
-  // `zigzagCount` is twice the header count, so it equals the number of keys plus values.
-  for (let fields = zigzagCount; fields > 0; fields--) {
-    if (at >= end) return -1;
-    let size = bytes[at++]!;
-    if (size >= 0x80) size = (size & 0x7f) | (bytes[at++]! << 7);
-    if (size >= 0x4000) return -1;
-    if ((size & 1) === 0) at += size >> 1;
-    else if ((fields & 1) === 0) return -1;
-  }
-  return at;
-}
 
 export class RecordValidator {
   readonly #count: number;
@@ -359,4 +339,25 @@ export class RecordValidator {
   #error(detail: string): RecordError {
     return new RecordError(`record ${this.#recordsRead} of ${this.#count}: ${detail}`);
   }
+}
+
+/**
+ * Skips the headers at `at` and returns their end position. Handles only a header count whose varint is one
+ * byte, and key and value lengths whose varints are at most two bytes. For any other input, returns a
+ * position other than `end`.
+ * @param end the end of the record
+ * @param zigzagCount the first byte of the zigzag-encoded header count
+ */
+function skipHeaders(bytes: Uint8Array, at: number, end: number, zigzagCount: number): number {
+  if (zigzagCount >= 0x80 || (zigzagCount & 1) === 1) return -1;
+  // `zigzagCount` is twice the header count, so it equals the number of keys plus values.
+  for (let fields = zigzagCount; fields > 0; fields--) {
+    if (at >= end) return -1;
+    let size = bytes[at++]!;
+    if (size >= 0x80) size = (size & 0x7f) | (bytes[at++]! << 7);
+    if (size >= 0x4000) return -1;
+    if ((size & 1) === 0) at += size >> 1;
+    else if ((fields & 1) === 0) return -1;
+  }
+  return at;
 }

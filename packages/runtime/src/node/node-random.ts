@@ -14,10 +14,6 @@ const MAX_BOUND = 2 ** 32;
 
 const crypto = (): typeof Crypto => process.getBuiltinModule('node:crypto');
 
-function checkBound(bound: number): void {
-  assert(Number.isSafeInteger(bound) && bound > 0 && bound <= MAX_BOUND, `bound ${bound} is not in 1..2^32`);
-}
-
 export class NodeRandom implements Random {
   readonly #crypto = crypto();
 
@@ -41,4 +37,8 @@ export class NodeClientRandom implements Random {
   bytes(count: number): Uint8Array {
     return crypto().randomBytes(count);
   }
+}
+
+function checkBound(bound: number): void {
+  assert(Number.isSafeInteger(bound) && bound > 0 && bound <= MAX_BOUND, `bound ${bound} is not in 1..2^32`);
 }

@@ -5,9 +5,25 @@
 // the request. Bodies carry a checksum instead. We do not send `Expect: 100-continue`, which would add a
 // round trip.
 //
+// Each attempt has a timeout:
+//
+//   attempt --timeout or UNAVAILABLE--> wait 0-100 ms --> attempt --> wait 0-200 ms --> ... --> last error
+//
+// The backoff has full jitter, so that requests that failed together do not retry together.
+//
+// The AWS libraries resolve the configuration from the standard sources:
+//
+//   credentials   environment, ~/.aws (profiles, SSO, processes), web identity, container and instance roles
+//   region        AWS_REGION, AWS_DEFAULT_REGION, the profile
+//   endpoint      AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL, the profile
+//
+// Temporary credentials are refreshed before they expire.
+//
 // Invariants:
 // - The buffers of a request body are not read after the request has settled.
 // - Errors contain no credentials.
+// - Reloading credentials bypasses the AWS libraries' file cache, because the files might contain rotated
+//   keys.
 
 import type { Agent as HttpAgent, IncomingMessage, RequestOptions } from 'node:http';
 import https from 'node:https';
@@ -28,177 +44,12 @@ import { S3Error } from './s3-error.ts';
 // An ESM import of node:http would evaluate its lazy getters, which loads Node's fetch implementation.
 const http = process.getBuiltinModule('node:http');
 
-// Retries object storage requests, with a timeout for each attempt.
-//
-//   attempt --timeout or UNAVAILABLE--> wait 0-100 ms --> attempt --> wait 0-200 ms --> ... --> last error
-//
-// The backoff has full jitter, so that requests that failed together do not retry together.
-
 const BACKOFF = { initial: 50, jitter: 1 };
-
-export interface RetryOptions {
-  readonly clock: Clock;
-  readonly random: Random;
-  /** The prefix of the error message, for example `Cannot read some/key from s3://bucket`. */
-  readonly action: string;
-  /** The maximum number of attempts. Use 1 for a request that must not be repeated. */
-  readonly maxAttempts: number;
-  /** The timeout of each attempt. */
-  readonly timeoutMs: number;
-  /** Cancels the current attempt and all further attempts. */
-  readonly signal?: AbortSignal | undefined;
-}
-
-/**
- * Runs `work` until it succeeds, fails with a permanent error or runs out of attempts.
- *
- * @param work performs one attempt. The signal is aborted when the attempt times out or is cancelled. The
- *   attempt should then stop soon, but this function does not wait for it.
- * @throws ObjectStoreError from the last attempt
- */
-export async function withRetries<T>(
-  options: RetryOptions,
-  work: (signal: AbortSignal) => Promise<T>,
-): Promise<T> {
-  const { clock, random, maxAttempts, signal } = options;
-  for (let attemptNumber = 1; ; attemptNumber++) {
-    try {
-      return await withTimeout(options, work);
-    } catch (error) {
-      const shouldRetry =
-        error instanceof ObjectStoreError && error.code === 'UNAVAILABLE' && attemptNumber < maxAttempts;
-      if (!shouldRetry) throw error;
-    }
-    await sleep(clock, backoff(BACKOFF, attemptNumber, random), signal);
-  }
-}
-
-function withTimeout<T>(
-  { clock, action, timeoutMs, signal }: RetryOptions,
-  work: (signal: AbortSignal) => Promise<T>,
-): Promise<T> {
-  return new Promise((resolve, reject) => {
-    const controller = new AbortController();
-    const cleanUp = (): void => {
-      timer.cancel();
-      signal?.removeEventListener('abort', cancel);
-    };
-    const abort = (error: ObjectStoreError): void => {
-      cleanUp();
-      reject(error);
-      controller.abort();
-    };
-    const cancel = (): void =>
-      abort(new ObjectStoreError('CANCELLED', `${action}: the request was cancelled`));
-    const timer = clock.setTimer(timeoutMs, () =>
-      abort(new ObjectStoreError('UNAVAILABLE', `${action}: no response within ${timeoutMs} ms`)),
-    );
-    signal?.addEventListener('abort', cancel);
-    if (signal?.aborted === true) cancel();
-    else work(controller.signal).finally(cleanUp).then(resolve, reject);
-  });
-}
-
-// Resolves S3 credentials and configuration from the standard AWS sources, using the AWS libraries.
-//
-//   credentials   environment, ~/.aws (profiles, SSO, processes), web identity, container and instance roles
-//   region        AWS_REGION, AWS_DEFAULT_REGION, the profile
-//   endpoint      AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL, the profile
-//
-// Temporary credentials are refreshed before they expire.
-//
-// Invariant: reloading credentials bypasses the AWS libraries' file cache, because the files might contain
-// rotated keys.
 
 export interface S3Credentials {
   readonly accessKeyId: string;
   readonly secretAccessKey: string;
   readonly sessionToken?: string;
-}
-
-export interface RequestToSign {
-  readonly method: string;
-  readonly protocol: string;
-  readonly hostname: string;
-  readonly path: string;
-  readonly query: Record<string, string>;
-  readonly headers: Record<string, string>;
-}
-
-export class S3Signer {
-  readonly #region: string;
-  readonly #staticCredentials: S3Credentials | undefined;
-  #signer: SignatureV4;
-  #hadCredentials = false;
-
-  constructor(region: string, credentials: S3Credentials | undefined) {
-    this.#region = region;
-    this.#staticCredentials = credentials;
-    this.#signer = this.#newSigner();
-  }
-
-  /**
-   * Returns the signed request headers.
-   *
-   * @throws ObjectStoreError if no credentials are found. The code is `UNAVAILABLE` if an earlier call found
-   *   credentials, because the credential provider is then probably unreachable. Otherwise the code is
-   *   `REFUSED`.
-   */
-  async sign(request: RequestToSign, nowMs: number): Promise<Record<string, string>> {
-    try {
-      const signed = await this.#signer.sign(request, { signingDate: new Date(nowMs) });
-      this.#hadCredentials = true;
-      return signed.headers;
-    } catch (error) {
-      this.reloadCredentials();
-      // The message from the library lists the sources that it tried and contains no secrets.
-      throw new ObjectStoreError(
-        this.#hadCredentials ? 'UNAVAILABLE' : 'REFUSED',
-        `no credentials were found (${(error as Error).message}). Set AWS_ACCESS_KEY_ID and ` +
-          'AWS_SECRET_ACCESS_KEY, name a profile in AWS_PROFILE, or attach an IAM role to this machine',
-      );
-    }
-  }
-
-  /** Discards the cached credentials, so that the next request resolves them again. */
-  reloadCredentials(): void {
-    this.#signer = this.#newSigner();
-  }
-
-  #newSigner(): SignatureV4 {
-    return new SignatureV4({
-      service: 's3',
-      region: this.#region,
-      credentials: this.#staticCredentials ?? defaultProvider({ ignoreCache: true }),
-      sha256: Sha256,
-      uriEscapePath: false,
-    });
-  }
-}
-
-/** Returns the endpoint and region from the environment or the AWS profile. */
-export async function loadS3Config(): Promise<{ endpoint: string | undefined; region: string | undefined }> {
-  const [endpoint, region] = await Promise.all([
-    loadConfigValue(['AWS_ENDPOINT_URL_S3', 'AWS_ENDPOINT_URL'], 'endpoint_url'),
-    loadConfigValue(['AWS_REGION', 'AWS_DEFAULT_REGION'], 'region'),
-  ]);
-  return { endpoint, region };
-}
-
-async function loadConfigValue(
-  variables: readonly string[],
-  profileKey: string,
-): Promise<string | undefined> {
-  const value = await loadConfig(
-    {
-      environmentVariableSelector: (environment) =>
-        variables.map((name) => environment[name]).find((found) => found !== undefined && found !== ''),
-      configFileSelector: (profile) => profile[profileKey],
-      default: '',
-    },
-    { ignoreCache: true },
-  )();
-  return value === '' ? undefined : value;
 }
 
 /**
@@ -400,6 +251,154 @@ export class S3Client {
       outgoing.end();
     });
   }
+}
+
+export interface RetryOptions {
+  readonly clock: Clock;
+  readonly random: Random;
+  /** The prefix of the error message, for example `Cannot read some/key from s3://bucket`. */
+  readonly action: string;
+  /** The maximum number of attempts. Use 1 for a request that must not be repeated. */
+  readonly maxAttempts: number;
+  /** The timeout of each attempt. */
+  readonly timeoutMs: number;
+  /** Cancels the current attempt and all further attempts. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/**
+ * Runs `work` until it succeeds, fails with a permanent error or runs out of attempts.
+ *
+ * @param work performs one attempt. The signal is aborted when the attempt times out or is cancelled. The
+ *   attempt should then stop soon, but this function does not wait for it.
+ * @throws ObjectStoreError from the last attempt
+ */
+export async function withRetries<T>(
+  options: RetryOptions,
+  work: (signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+  const { clock, random, maxAttempts, signal } = options;
+  for (let attemptNumber = 1; ; attemptNumber++) {
+    try {
+      return await withTimeout(options, work);
+    } catch (error) {
+      const shouldRetry =
+        error instanceof ObjectStoreError && error.code === 'UNAVAILABLE' && attemptNumber < maxAttempts;
+      if (!shouldRetry) throw error;
+    }
+    await sleep(clock, backoff(BACKOFF, attemptNumber, random), signal);
+  }
+}
+
+function withTimeout<T>(
+  { clock, action, timeoutMs, signal }: RetryOptions,
+  work: (signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const controller = new AbortController();
+    const cleanUp = (): void => {
+      timer.cancel();
+      signal?.removeEventListener('abort', cancel);
+    };
+    const abort = (error: ObjectStoreError): void => {
+      cleanUp();
+      reject(error);
+      controller.abort();
+    };
+    const cancel = (): void =>
+      abort(new ObjectStoreError('CANCELLED', `${action}: the request was cancelled`));
+    const timer = clock.setTimer(timeoutMs, () =>
+      abort(new ObjectStoreError('UNAVAILABLE', `${action}: no response within ${timeoutMs} ms`)),
+    );
+    signal?.addEventListener('abort', cancel);
+    if (signal?.aborted === true) cancel();
+    else work(controller.signal).finally(cleanUp).then(resolve, reject);
+  });
+}
+
+export interface RequestToSign {
+  readonly method: string;
+  readonly protocol: string;
+  readonly hostname: string;
+  readonly path: string;
+  readonly query: Record<string, string>;
+  readonly headers: Record<string, string>;
+}
+
+export class S3Signer {
+  readonly #region: string;
+  readonly #staticCredentials: S3Credentials | undefined;
+  #signer: SignatureV4;
+  #hadCredentials = false;
+
+  constructor(region: string, credentials: S3Credentials | undefined) {
+    this.#region = region;
+    this.#staticCredentials = credentials;
+    this.#signer = this.#newSigner();
+  }
+
+  /**
+   * Returns the signed request headers.
+   *
+   * @throws ObjectStoreError if no credentials are found. The code is `UNAVAILABLE` if an earlier call found
+   *   credentials, because the credential provider is then probably unreachable. Otherwise the code is
+   *   `REFUSED`.
+   */
+  async sign(request: RequestToSign, nowMs: number): Promise<Record<string, string>> {
+    try {
+      const signed = await this.#signer.sign(request, { signingDate: new Date(nowMs) });
+      this.#hadCredentials = true;
+      return signed.headers;
+    } catch (error) {
+      this.reloadCredentials();
+      // The message from the library lists the sources that it tried and contains no secrets.
+      throw new ObjectStoreError(
+        this.#hadCredentials ? 'UNAVAILABLE' : 'REFUSED',
+        `no credentials were found (${(error as Error).message}). Set AWS_ACCESS_KEY_ID and ` +
+          'AWS_SECRET_ACCESS_KEY, name a profile in AWS_PROFILE, or attach an IAM role to this machine',
+      );
+    }
+  }
+
+  /** Discards the cached credentials, so that the next request resolves them again. */
+  reloadCredentials(): void {
+    this.#signer = this.#newSigner();
+  }
+
+  #newSigner(): SignatureV4 {
+    return new SignatureV4({
+      service: 's3',
+      region: this.#region,
+      credentials: this.#staticCredentials ?? defaultProvider({ ignoreCache: true }),
+      sha256: Sha256,
+      uriEscapePath: false,
+    });
+  }
+}
+
+/** Returns the endpoint and region from the environment or the AWS profile. */
+export async function loadS3Config(): Promise<{ endpoint: string | undefined; region: string | undefined }> {
+  const [endpoint, region] = await Promise.all([
+    loadConfigValue(['AWS_ENDPOINT_URL_S3', 'AWS_ENDPOINT_URL'], 'endpoint_url'),
+    loadConfigValue(['AWS_REGION', 'AWS_DEFAULT_REGION'], 'region'),
+  ]);
+  return { endpoint, region };
+}
+
+async function loadConfigValue(
+  variables: readonly string[],
+  profileKey: string,
+): Promise<string | undefined> {
+  const value = await loadConfig(
+    {
+      environmentVariableSelector: (environment) =>
+        variables.map((name) => environment[name]).find((found) => found !== undefined && found !== ''),
+      configFileSelector: (profile) => profile[profileKey],
+      default: '',
+    },
+    { ignoreCache: true },
+  )();
+  return value === '' ? undefined : value;
 }
 
 /** Returns the host name, without the brackets around an IPv6 address. */

@@ -5,28 +5,6 @@ import { ObjectStoreError, type ObjectStoreErrorCode } from '../object-store.ts'
 
 const ENTITIES: Readonly<Record<string, string>> = { lt: '<', gt: '>', amp: '&', quot: '"', apos: "'" };
 
-/** Returns the content of each `<name>` element. Nested `<name>` elements are not supported. */
-export function findElements(xml: string, name: string): string[] {
-  return Array.from(xml.matchAll(new RegExp(`<${name}>(.*?)</${name}>`, 'gs')), ([, inner = '']) => inner);
-}
-
-/** Returns the unescaped text of the first `<name>` element, or undefined if there is no such element. */
-export function findText(xml: string, name: string): string | undefined {
-  return findElements(xml, name)[0]?.replaceAll(
-    /&(?:#(\d+)|#x([\da-f]+)|(\w+));/gi,
-    (match, decimal, hex, entity) => {
-      if (entity !== undefined) return ENTITIES[entity as string] ?? match;
-      return String.fromCodePoint(
-        decimal === undefined ? Number.parseInt(hex as string, 16) : Number(decimal),
-      );
-    },
-  );
-}
-
-export function escapeXml(text: string): string {
-  return text.replaceAll(/[<>&]/g, (char) => `&#${char.charCodeAt(0)};`);
-}
-
 /** Errors that are mapped by their S3 error code. All others are mapped by HTTP status. */
 const CODE_BY_S3_CODE: Readonly<Record<string, ObjectStoreErrorCode>> = {
   NoSuchBucket: 'REFUSED',
@@ -61,6 +39,28 @@ export class S3Error extends ObjectStoreError {
     this.s3Code = s3Code;
     this.region = region ?? findText(body, 'Region');
   }
+}
+
+/** Returns the content of each `<name>` element. Nested `<name>` elements are not supported. */
+export function findElements(xml: string, name: string): string[] {
+  return Array.from(xml.matchAll(new RegExp(`<${name}>(.*?)</${name}>`, 'gs')), ([, inner = '']) => inner);
+}
+
+/** Returns the unescaped text of the first `<name>` element, or undefined if there is no such element. */
+export function findText(xml: string, name: string): string | undefined {
+  return findElements(xml, name)[0]?.replaceAll(
+    /&(?:#(\d+)|#x([\da-f]+)|(\w+));/gi,
+    (match, decimal, hex, entity) => {
+      if (entity !== undefined) return ENTITIES[entity as string] ?? match;
+      return String.fromCodePoint(
+        decimal === undefined ? Number.parseInt(hex as string, 16) : Number(decimal),
+      );
+    },
+  );
+}
+
+export function escapeXml(text: string): string {
+  return text.replaceAll(/[<>&]/g, (char) => `&#${char.charCodeAt(0)};`);
 }
 
 function toErrorCode(status: number, s3Code: string): ObjectStoreErrorCode {

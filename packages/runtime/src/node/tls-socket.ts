@@ -10,70 +10,14 @@ import type tls from 'node:tls';
 import type { ListenerTls, TlsPeer } from '../network.ts';
 import type { NodeConnection } from './node-connection.ts';
 
-// Wraps an accepted socket in a TLSSocket that reads into our own buffer.
-//
-// Node allocates a buffer for each decrypted TLS record. Garbage-collecting those buffers costs twice as much
-// as the rest of the receive path (docs/decisions/network-reads.md). The `onread` option avoids the
-// allocations, but works only for a TLSSocket that does not wrap another socket. So we pass no socket to the
-// constructor, and inject the accepted socket through two undocumented methods that the constructor calls. If
-// a Node version lacks those methods or changes their number of parameters, we fall back to `data` events.
-
 /** The maximum size of a TLS record. */
 export const TLS_RECORD_BYTES = 16 * 1024;
-
-interface ReadingSocketOptions extends tls.TLSSocketOptions {
-  readonly onread: net.OnReadOpts;
-  readonly accepted: net.Socket & { readonly _handle?: object };
-}
-
-interface TlsSocketInternals extends tls.TLSSocket {
-  readonly _tlsOptions: ReadingSocketOptions;
-  _wrapHandle(wrap: net.Socket, handle: object | undefined, isBeingWritten: boolean): unknown;
-  _init(socket: net.Socket, wrap: net.Socket): void;
-}
-
-interface SocketClass {
-  new (socket: undefined, options: ReadingSocketOptions): TlsSocketInternals;
-  readonly prototype: Partial<TlsSocketInternals>;
-}
 
 /**
  * A TLSSocket subclass that supports `onread` for an accepted socket. It is created on first use, because
  * node:tls is slow to load.
  */
 let ReadingSocket: SocketClass | undefined;
-
-/**
- * Creates the TLS socket. The caller must attach it to `connection`.
- *
- * @param accepted a socket that has not been read from or written to
- */
-function createServerTlsSocket(
-  accepted: net.Socket,
-  connection: NodeConnection,
-  options: tls.TLSSocketOptions,
-): tls.TLSSocket {
-  const { TLSSocket } = process.getBuiltinModule('node:tls');
-  ReadingSocket ??= readingSocketClass(TLSSocket as unknown as SocketClass);
-  if (ReadingSocket === undefined) return new TLSSocket(accepted, options);
-  const onread = connection.onread(Buffer.allocUnsafeSlow(TLS_RECORD_BYTES));
-  return new ReadingSocket(undefined, { ...options, onread, accepted });
-}
-
-function readingSocketClass(Base: SocketClass): SocketClass | undefined {
-  if (Base.prototype['_wrapHandle']?.length !== 3 || Base.prototype['_init']?.length !== 2) return undefined;
-  return class extends Base {
-    override _wrapHandle(): unknown {
-      const { accepted } = this['_tlsOptions'];
-      return super['_wrapHandle'](accepted, accepted['_handle'], false);
-    }
-
-    override _init(): void {
-      const { accepted } = this['_tlsOptions'];
-      super['_init'](accepted, accepted);
-    }
-  };
-}
 
 const BINDING_LABEL = 'EXPORTER-Channel-Binding';
 const BINDING_BYTES = 32;
@@ -162,4 +106,60 @@ interface TlsHandle {
 function getTlsHandle(socket: tls.TLSSocket): TlsHandle | null {
   const { _handle: handle } = socket as unknown as { _handle: TlsHandle | null };
   return handle;
+}
+
+interface ReadingSocketOptions extends tls.TLSSocketOptions {
+  readonly onread: net.OnReadOpts;
+  readonly accepted: net.Socket & { readonly _handle?: object };
+}
+
+interface TlsSocketInternals extends tls.TLSSocket {
+  readonly _tlsOptions: ReadingSocketOptions;
+  _wrapHandle(wrap: net.Socket, handle: object | undefined, isBeingWritten: boolean): unknown;
+  _init(socket: net.Socket, wrap: net.Socket): void;
+}
+
+interface SocketClass {
+  new (socket: undefined, options: ReadingSocketOptions): TlsSocketInternals;
+  readonly prototype: Partial<TlsSocketInternals>;
+}
+
+/**
+ * Creates the TLS socket. The caller must attach it to `connection`.
+ *
+ * The TLSSocket reads into our own buffer.
+ *
+ * Node allocates a buffer for each decrypted TLS record. Garbage-collecting those buffers costs twice as much
+ * as the rest of the receive path (docs/decisions/network-reads.md). The `onread` option avoids the
+ * allocations, but works only for a TLSSocket that does not wrap another socket. So we pass no socket to the
+ * constructor, and inject the accepted socket through two undocumented methods that the constructor calls. If
+ * a Node version lacks those methods or changes their number of parameters, we fall back to `data` events.
+ *
+ * @param accepted a socket that has not been read from or written to
+ */
+function createServerTlsSocket(
+  accepted: net.Socket,
+  connection: NodeConnection,
+  options: tls.TLSSocketOptions,
+): tls.TLSSocket {
+  const { TLSSocket } = process.getBuiltinModule('node:tls');
+  ReadingSocket ??= readingSocketClass(TLSSocket as unknown as SocketClass);
+  if (ReadingSocket === undefined) return new TLSSocket(accepted, options);
+  const onread = connection.onread(Buffer.allocUnsafeSlow(TLS_RECORD_BYTES));
+  return new ReadingSocket(undefined, { ...options, onread, accepted });
+}
+
+function readingSocketClass(Base: SocketClass): SocketClass | undefined {
+  if (Base.prototype['_wrapHandle']?.length !== 3 || Base.prototype['_init']?.length !== 2) return undefined;
+  return class extends Base {
+    override _wrapHandle(): unknown {
+      const { accepted } = this['_tlsOptions'];
+      return super['_wrapHandle'](accepted, accepted['_handle'], false);
+    }
+
+    override _init(): void {
+      const { accepted } = this['_tlsOptions'];
+      super['_init'](accepted, accepted);
+    }
+  };
 }

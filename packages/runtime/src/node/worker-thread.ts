@@ -39,19 +39,6 @@ export interface MeasuredThread<Job> extends WorkerThread<Job> {
   usage(): Promise<ThreadUsage | undefined>;
 }
 
-/**
- * Returns the path of a thread's program, in the source tree or in a bundle. The program must be listed in
- * tools/bundle-package.ts.
- *
- * @param moduleUrl the `import.meta.url` of a module in the program's directory
- * @param name the program's file name, without the extension
- */
-export function siblingProgram(moduleUrl: string, name: string): string {
-  // In the CommonJS build, `import.meta.url` is a path.
-  const directory = dirname(moduleUrl.startsWith('file:') ? fileURLToPath(moduleUrl) : moduleUrl);
-  return join(directory, `${name}.${moduleUrl.endsWith('.ts') ? 'ts' : 'js'}`);
-}
-
 /** Starts a thread that runs `file`, which must call `serveJobs`. */
 export function startWorkerThread<Job, Result>(
   file: string,
@@ -109,4 +96,17 @@ export function serveJobs(run: (job: never) => unknown): void {
   const port = process.getBuiltinModule('node:worker_threads').workerData as MessagePort;
   port.on('message', (job: unknown) => port.postMessage(run(job as never)));
   port.postMessage(READY);
+}
+
+/**
+ * Returns the path of a thread's program, in the source tree or in a bundle. The program must be listed in
+ * tools/bundle-package.ts.
+ *
+ * @param moduleUrl the `import.meta.url` of a module in the program's directory
+ * @param name the program's file name, without the extension
+ */
+export function siblingProgram(moduleUrl: string, name: string): string {
+  // In the CommonJS build, `import.meta.url` is a path.
+  const directory = dirname(moduleUrl.startsWith('file:') ? fileURLToPath(moduleUrl) : moduleUrl);
+  return join(directory, `${name}.${moduleUrl.endsWith('.ts') ? 'ts' : 'js'}`);
 }

@@ -1,15 +1,11 @@
 // Simulated connections. A SimulatedConnection is one end of a connection, and a SimulatedPipe carries the
 // bytes in one direction. Each end has these states:
+//
 //   opening --handler set--> open --end()--> ending --all sent--> closed
 //                             |  \--peer closed, reset, destroy()------^
 //
-// Invariant: the handler's `closed` callback is called exactly once, unless the process at that end crashes.
-// It is the last callback, and it is never called synchronously from a Connection method.
-
-import type { Address, Connection, ConnectionHandler } from '../network.ts';
-import type { SeededRandom } from './seeded-random.ts';
-
-// One direction of a simulated connection.
+// Bytes move through a pipe as follows:
+//
 //   write ---> [ unsent ] ---chunk, latency---> [ in flight ] ---> [ arrived ] ---> data
 //               buffers of                       together at most WINDOW_BYTES
 //               the sender
@@ -21,6 +17,13 @@ import type { SeededRandom } from './seeded-random.ts';
 // The pipe deliberately exposes buffer misuse. It copies a write buffer only when it sends the bytes, so a
 // caller that modifies the buffer too early corrupts the stream. It also overwrites a read buffer as soon as
 // `data` returns.
+//
+// Invariants:
+// - The handler's `closed` callback is called exactly once, unless the process at that end crashes. It is the
+//   last callback, and it is never called synchronously from a Connection method.
+
+import type { Address, Connection, ConnectionHandler } from '../network.ts';
+import type { SeededRandom } from './seeded-random.ts';
 
 /** The maximum number of bytes between sender and receiver. Models the socket buffers. */
 const WINDOW_BYTES = 64 * 1024;
@@ -40,180 +43,7 @@ const CHUNK_LIMITS = [1, 7, 100, 1460, ...new Array<number>(12).fill(WINDOW_BYTE
 /** The filler byte that overwrites a read buffer after `data` returns. */
 const REUSED_BYTE = 0xdb;
 
-export interface PipeCallbacks {
-  /** Runs `arrive` after the simulated network latency. */
-  travel(arrive: () => void): void;
-  /** Whether the receiver currently accepts data. */
-  ready(): boolean;
-  receive(bytes: Uint8Array): void;
-  /** Called when the sender has closed and all bytes have been received. */
-  receiveEnd(): void;
-  /** Called when no unsent bytes remain. */
-  allSent(): void;
-}
-
-export class SimulatedPipe {
-  readonly #callbacks: PipeCallbacks;
-  readonly #random: SeededRandom;
-  #queue: Uint8Array[] = [];
-  #unsentBytes = 0;
-  #written = 0;
-  readonly #sentCallbacks: { readonly upTo: number; readonly onSent: () => void }[] = [];
-  #usedWindowBytes = 0;
-  readonly #inFlight: (Uint8Array | 'end')[] = [];
-  readonly #arrived: (Uint8Array | 'end')[] = [];
-  #ending = false;
-  #blocked = false;
-  #closed = false;
-
-  constructor(random: SeededRandom, callbacks: PipeCallbacks) {
-    this.#random = random;
-    this.#callbacks = callbacks;
-  }
-
-  get unsentBytes(): number {
-    return this.#unsentBytes;
-  }
-
-  /** @param onSent called when all buffers have been sent or discarded */
-  write(buffers: readonly Uint8Array[], onSent?: () => void): void {
-    for (const buffer of buffers) {
-      if (buffer.length > 0) {
-        this.#queue.push(buffer);
-        this.#unsentBytes += buffer.length;
-        this.#written += buffer.length;
-      }
-    }
-    if (onSent !== undefined) {
-      this.#sentCallbacks.push({ upTo: this.#written, onSent });
-    }
-    this.#send();
-    this.#notifySent();
-  }
-
-  /** Calls the callbacks of all writes that have been sent or discarded. */
-  #notifySent(): void {
-    while (
-      this.#sentCallbacks.length > 0 &&
-      this.#sentCallbacks[0]!.upTo <= this.#written - this.#unsentBytes
-    ) {
-      this.#sentCallbacks.shift()!.onSent();
-    }
-  }
-
-  /** Sends an end-of-stream marker after the queued bytes. */
-  end(): void {
-    this.#ending = true;
-    this.#send();
-  }
-
-  /** Discards unsent bytes. If `graceful` is set, sends an end-of-stream marker. */
-  abort(graceful: boolean): void {
-    this.#dropUnsent();
-    if (graceful) {
-      this.end();
-    }
-  }
-
-  /** Closes the pipe. Nothing more is delivered. */
-  close(): void {
-    this.#closed = true;
-    this.#dropUnsent();
-  }
-
-  #dropUnsent(): void {
-    this.#queue = [];
-    this.#unsentBytes = 0;
-    this.#notifySent();
-  }
-
-  /** While blocked, the pipe neither sends nor delivers data, and loses none. */
-  setBlocked(blocked: boolean): void {
-    this.#blocked = blocked;
-    if (!blocked) {
-      this.deliver();
-      this.#send();
-    }
-  }
-
-  /** Delivers arrived chunks while the receiver accepts them. */
-  deliver(): void {
-    while (!this.#closed && !this.#blocked && this.#callbacks.ready()) {
-      const item = this.#arrived.shift();
-      if (item === undefined) {
-        return;
-      }
-      if (item === 'end') {
-        this.#callbacks.receiveEnd();
-        return;
-      }
-      this.#usedWindowBytes -= item.length;
-      this.#callbacks.receive(item);
-      item.fill(REUSED_BYTE);
-      this.#send();
-    }
-  }
-
-  #send(): void {
-    if (this.#closed || this.#blocked) {
-      return;
-    }
-    const hadUnsent = this.#unsentBytes > 0;
-    while (
-      this.#unsentBytes > 0 &&
-      WINDOW_BYTES - this.#usedWindowBytes >= Math.min(this.#unsentBytes, SENDABLE_BYTES)
-    ) {
-      const limit = CHUNK_LIMITS[this.#random.integer(CHUNK_LIMITS.length)]!;
-      const maxLength = Math.min(limit, this.#unsentBytes, WINDOW_BYTES - this.#usedWindowBytes);
-      // Use the maximum size half of the time, so that large transfers also get large chunks.
-      const length = this.#random.integer(2) === 0 ? maxLength : 1 + this.#random.integer(maxLength);
-      this.#usedWindowBytes += length;
-      this.#transmit(this.#takeUnsent(length));
-    }
-    if (this.#unsentBytes > 0) {
-      return;
-    }
-    if (this.#ending) {
-      this.#ending = false;
-      this.#transmit('end');
-    }
-    if (hadUnsent) {
-      this.#callbacks.allSent();
-    }
-  }
-
-  #transmit(item: Uint8Array | 'end'): void {
-    this.#inFlight.push(item);
-    // Each timer delivers the oldest in-flight chunk, whichever chunk it was set for. This keeps the chunks
-    // in order despite random latencies.
-    this.#callbacks.travel(() => {
-      this.#arrived.push(this.#inFlight.shift()!);
-      this.deliver();
-    });
-  }
-
-  #takeUnsent(length: number): Uint8Array {
-    const chunk = new Uint8Array(length);
-    let at = 0;
-    while (at < length) {
-      const first = this.#queue[0]!;
-      const part = first.subarray(0, length - at);
-      chunk.set(part, at);
-      at += part.length;
-      if (part.length === first.length) {
-        this.#queue.shift();
-      } else {
-        this.#queue[0] = first.subarray(part.length);
-      }
-    }
-    this.#unsentBytes -= length;
-    this.#notifySent();
-    return chunk;
-  }
-}
-
-// The services that the simulated network provides to its connections.
-
+/** The services that the simulated network provides to its connections. */
 export interface SimulatedWire {
   readonly random: SeededRandom;
   /** Runs `arrive` after a random network latency. */
@@ -394,5 +224,178 @@ export class SimulatedConnection implements Connection {
     }
     this.#wire.onClosed(this);
     this.#handler?.closed(error);
+  }
+}
+
+export interface PipeCallbacks {
+  /** Runs `arrive` after the simulated network latency. */
+  travel(arrive: () => void): void;
+  /** Whether the receiver currently accepts data. */
+  ready(): boolean;
+  receive(bytes: Uint8Array): void;
+  /** Called when the sender has closed and all bytes have been received. */
+  receiveEnd(): void;
+  /** Called when no unsent bytes remain. */
+  allSent(): void;
+}
+
+/** One direction of a simulated connection. */
+export class SimulatedPipe {
+  readonly #callbacks: PipeCallbacks;
+  readonly #random: SeededRandom;
+  #queue: Uint8Array[] = [];
+  #unsentBytes = 0;
+  #written = 0;
+  readonly #sentCallbacks: { readonly upTo: number; readonly onSent: () => void }[] = [];
+  #usedWindowBytes = 0;
+  readonly #inFlight: (Uint8Array | 'end')[] = [];
+  readonly #arrived: (Uint8Array | 'end')[] = [];
+  #ending = false;
+  #blocked = false;
+  #closed = false;
+
+  constructor(random: SeededRandom, callbacks: PipeCallbacks) {
+    this.#random = random;
+    this.#callbacks = callbacks;
+  }
+
+  get unsentBytes(): number {
+    return this.#unsentBytes;
+  }
+
+  /** @param onSent called when all buffers have been sent or discarded */
+  write(buffers: readonly Uint8Array[], onSent?: () => void): void {
+    for (const buffer of buffers) {
+      if (buffer.length > 0) {
+        this.#queue.push(buffer);
+        this.#unsentBytes += buffer.length;
+        this.#written += buffer.length;
+      }
+    }
+    if (onSent !== undefined) {
+      this.#sentCallbacks.push({ upTo: this.#written, onSent });
+    }
+    this.#send();
+    this.#notifySent();
+  }
+
+  /** Calls the callbacks of all writes that have been sent or discarded. */
+  #notifySent(): void {
+    while (
+      this.#sentCallbacks.length > 0 &&
+      this.#sentCallbacks[0]!.upTo <= this.#written - this.#unsentBytes
+    ) {
+      this.#sentCallbacks.shift()!.onSent();
+    }
+  }
+
+  /** Sends an end-of-stream marker after the queued bytes. */
+  end(): void {
+    this.#ending = true;
+    this.#send();
+  }
+
+  /** Discards unsent bytes. If `graceful` is set, sends an end-of-stream marker. */
+  abort(graceful: boolean): void {
+    this.#dropUnsent();
+    if (graceful) {
+      this.end();
+    }
+  }
+
+  /** Closes the pipe. Nothing more is delivered. */
+  close(): void {
+    this.#closed = true;
+    this.#dropUnsent();
+  }
+
+  #dropUnsent(): void {
+    this.#queue = [];
+    this.#unsentBytes = 0;
+    this.#notifySent();
+  }
+
+  /** While blocked, the pipe neither sends nor delivers data, and loses none. */
+  setBlocked(blocked: boolean): void {
+    this.#blocked = blocked;
+    if (!blocked) {
+      this.deliver();
+      this.#send();
+    }
+  }
+
+  /** Delivers arrived chunks while the receiver accepts them. */
+  deliver(): void {
+    while (!this.#closed && !this.#blocked && this.#callbacks.ready()) {
+      const item = this.#arrived.shift();
+      if (item === undefined) {
+        return;
+      }
+      if (item === 'end') {
+        this.#callbacks.receiveEnd();
+        return;
+      }
+      this.#usedWindowBytes -= item.length;
+      this.#callbacks.receive(item);
+      item.fill(REUSED_BYTE);
+      this.#send();
+    }
+  }
+
+  #send(): void {
+    if (this.#closed || this.#blocked) {
+      return;
+    }
+    const hadUnsent = this.#unsentBytes > 0;
+    while (
+      this.#unsentBytes > 0 &&
+      WINDOW_BYTES - this.#usedWindowBytes >= Math.min(this.#unsentBytes, SENDABLE_BYTES)
+    ) {
+      const limit = CHUNK_LIMITS[this.#random.integer(CHUNK_LIMITS.length)]!;
+      const maxLength = Math.min(limit, this.#unsentBytes, WINDOW_BYTES - this.#usedWindowBytes);
+      // Use the maximum size half of the time, so that large transfers also get large chunks.
+      const length = this.#random.integer(2) === 0 ? maxLength : 1 + this.#random.integer(maxLength);
+      this.#usedWindowBytes += length;
+      this.#transmit(this.#takeUnsent(length));
+    }
+    if (this.#unsentBytes > 0) {
+      return;
+    }
+    if (this.#ending) {
+      this.#ending = false;
+      this.#transmit('end');
+    }
+    if (hadUnsent) {
+      this.#callbacks.allSent();
+    }
+  }
+
+  #transmit(item: Uint8Array | 'end'): void {
+    this.#inFlight.push(item);
+    // Each timer delivers the oldest in-flight chunk, whichever chunk it was set for. This keeps the chunks
+    // in order despite random latencies.
+    this.#callbacks.travel(() => {
+      this.#arrived.push(this.#inFlight.shift()!);
+      this.deliver();
+    });
+  }
+
+  #takeUnsent(length: number): Uint8Array {
+    const chunk = new Uint8Array(length);
+    let at = 0;
+    while (at < length) {
+      const first = this.#queue[0]!;
+      const part = first.subarray(0, length - at);
+      chunk.set(part, at);
+      at += part.length;
+      if (part.length === first.length) {
+        this.#queue.shift();
+      } else {
+        this.#queue[0] = first.subarray(part.length);
+      }
+    }
+    this.#unsentBytes -= length;
+    this.#notifySent();
+    return chunk;
   }
 }

@@ -30,13 +30,6 @@ const DISK_LATENCIES: Readonly<Record<DiskOperation, Latency>> = {
   metadata: { minMs: 0.01, maxMs: 0.1 },
 };
 
-/** Disk faults. Random failures have the code `IO`. */
-export class SimulatedDiskFaults extends SimulatedFaults<DiskOperation, FaultCode> {
-  constructor() {
-    super(DISK_LATENCIES, ['IO']);
-  }
-}
-
 const FAULT_TEXT: Readonly<Record<FaultCode, string>> = {
   IO: 'the device reported an error (simulated)',
   NO_SPACE: 'no space left on the device (simulated)',
@@ -162,5 +155,12 @@ export class SimulatedMachine {
 
   #dropUnlinkedFiles(): void {
     this.#files = new Set(this.tree.files().map(({ node }) => node));
+  }
+}
+
+/** Disk faults. Random failures have the code `IO`. */
+export class SimulatedDiskFaults extends SimulatedFaults<DiskOperation, FaultCode> {
+  constructor() {
+    super(DISK_LATENCIES, ['IO']);
   }
 }
