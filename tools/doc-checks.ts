@@ -1,5 +1,11 @@
 // Consistency checks for the documentation, run by tests: relative links, mentioned source files and
 // `moldau` command lines.
+//
+// The commands, options and choices of `moldau` command lines are checked against the CLI:
+//
+//   console and sh code blocks, inline code ──> lines ──(split at | ; && <( )──> words ──> the CLI's parser
+//
+// No command is executed. Upper-case words (COMMAND, FILE) are placeholders.
 import { existsSync, globSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import type { Command, Option } from 'commander';
@@ -65,14 +71,16 @@ export function headingAnchor(title: string): string {
     .replaceAll(' ', '-');
 }
 
-// Checks the source files that the documentation mentions without a link. A file whose path ends with the
-// mentioned name must exist, so that moves and renames are reflected in the documentation.
-
 const FILE_MENTION = /(?<![\w./@*-])(?:[\w-]+\/)*[\w.-]+\.(?:ts|mjs)\b(?!\.)/g;
 /** Placeholders and files that the reader creates: `x.test.ts`, `NAME.ts`, `hello.mjs`. */
 const PLACEHOLDER = /(?:^|\/)(?:x|hello|[A-Z]+)(?:\.test)?\.\w+$/;
 
-/** Returns each mentioned file that does not exist, as `page: name`. */
+/**
+ * Returns each mentioned file that does not exist, as `page: name`.
+ *
+ * The documentation can mention a source file without a link. A file whose path ends with the mentioned name
+ * must exist, so that moves and renames are reflected in the documentation.
+ */
 export function findMissingFiles(root: string, pages: readonly string[]): string[] {
   const files = globSync('{packages,tools,bench,test}/**/*.{ts,mjs}', {
     cwd: root,
@@ -84,13 +92,6 @@ export function findMissingFiles(root: string, pages: readonly string[]): string
       .map((name) => `${page}: ${name}`),
   );
 }
-
-// Finds the `moldau` command lines in the documentation and checks their commands, options and choices
-// against the CLI.
-//
-//   console and sh code blocks, inline code ──> lines ──(split at | ; && <( )──> words ──> the CLI's parser
-//
-// No command is executed. Upper-case words (COMMAND, FILE) are placeholders.
 
 export interface CommandLine {
   readonly line: number;

@@ -50,9 +50,11 @@ export const API_SECTIONS: Readonly<Record<string, () => string>> = {
   },
 };
 
-// The table in docs/reference/compatibility.md of the Apache Kafka tests that Moldau does not pass.
-
-/** Keyed by section name. */
+/**
+ * Keyed by section name.
+ *
+ * The table in docs/reference/compatibility.md of the Apache Kafka tests that Moldau does not pass.
+ */
 export const CONFORMANCE_SECTIONS: Readonly<Record<string, () => string>> = {
   conformance: () => {
     const different = new Set(DIFFERENCES.map(({ test }) => test));
@@ -68,8 +70,6 @@ export const CONFORMANCE_SECTIONS: Readonly<Record<string, () => string>> = {
     return `${markdownTable(['suite', 'pass on Kafka', 'pass on Moldau'], counts)}\n\n${markdownTable(['test', 'why it fails on Moldau'], rows)}`;
   },
 };
-
-// The connector config tables and the REST API differences for the Connect documentation.
 
 function configTable(config: ConfigDef): string {
   return markdownTable(['Config', 'Description', 'Default'], configRows(config));
@@ -114,6 +114,7 @@ function combinedTable(
   return markdownTable(['Name and configs', 'Description', 'Default'], rows);
 }
 
+/** The connector config tables of the Connect documentation. */
 export const CONNECTOR_SECTIONS: Readonly<Record<string, () => string>> = {
   'all-sinks': () => configTable(SINK_CONFIG_DEF),
   'all-sources': () => configTable(SOURCE_CONFIG_DEF),
@@ -140,6 +141,7 @@ export const CONNECTOR_SECTIONS: Readonly<Record<string, () => string>> = {
     ).join('\n\n'),
 };
 
+/** The REST API differences in the Connect documentation. */
 export const REST_SECTIONS: Readonly<Record<string, () => string>> = {
   'rest-differences': () =>
     markdownTable(
@@ -147,8 +149,6 @@ export const REST_SECTIONS: Readonly<Record<string, () => string>> = {
       INTENDED_DIFFERENCES.map(({ title, reason }) => [title, reason]),
     ),
 };
-
-// The config tables in docs/reference/configuration.md, generated from the broker's own config definitions.
 
 const MOLDAU_PREFIX = 'moldau.';
 const CONFIG_TABLE_HEADERS = ['config', 'type', 'default', 'valid', 'dynamic', 'description'];
@@ -200,8 +200,6 @@ export const CONFIG_SECTIONS: Readonly<Record<string, () => string>> = {
   'group configs': () => definitionTable(listSupported(GROUP_CONFIG_DEFS)),
 };
 
-// The documentation table of the process's memory use on machines of several sizes.
-
 const MB = 1024 * 1024;
 const MACHINE_SIZES_MB = [512, 1024, 2048, 4096];
 const megabytes = (bytes: number): string => `${Math.ceil(bytes / MB).toLocaleString('en')} MB`;
@@ -222,8 +220,6 @@ export const MEMORY_SECTIONS: Readonly<Record<string, () => string>> = {
     );
   },
 };
-
-// The tables of storage limits, with their default values.
 
 const BYTES_PER_MB = 1024 * 1024;
 const formatMegabytes = (bytes: number): string => `${bytes / BYTES_PER_MB} MB`;

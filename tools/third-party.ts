@@ -54,9 +54,11 @@ export function findPackageDirectories(files: readonly string[]): string[] {
   return [...new Set(directories)].toSorted();
 }
 
-// Collects the licenses of bundled third-party code, which must be distributed with it.
-
-/** Returns '' if no third-party code is bundled. @param inputs the bundled files, relative to `root` */
+/**
+ * Collects the licenses of bundled third-party code, which must be distributed with it.
+ *
+ * Returns '' if no third-party code is bundled. @param inputs the bundled files, relative to `root`
+ */
 export function collectLicenses(root: string, inputs: readonly string[]): string {
   return findPackageDirectories(inputs)
     .map((path) => {

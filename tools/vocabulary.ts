@@ -67,6 +67,21 @@ const COMMENT = /^\s*(?:\/\/|\/\*|\* |# |-- )/;
 /** A lint directive cannot be wrapped. Neither can a line with a single token, such as a URL or a link. */
 const UNBREAKABLE = /^\s*\/\/ oxlint-|^[\s/*#>-]*(?:\S*\[[^\]]*\])?\S+$/;
 
+/** Returns one message per violation. `path` is relative to the repository root. */
+export function checkText(path: string, text: string): string[] {
+  if (SKIPPED.test(path)) return [];
+  const inName = findTerms(path).map(({ message }) => `${path}: in the file name, ${message}`);
+  if (!CHECKED.test(path)) return inName;
+  let remaining = text;
+  for (const allowed of ALLOWED)
+    if (allowed.paths.test(path)) remaining = remaining.replaceAll(allowed.text, '?');
+  return [
+    ...inName,
+    ...findTerms(remaining).map(({ line, message }) => `${path}:${line}: ${message}`),
+    ...findLongLines(path, text).map((line) => `${path}:${line}: wrap this line at ${MAX_COLUMNS} columns`),
+  ];
+}
+
 /** Splits camelCase and snake_case into words. Preserves line breaks. */
 function splitIdentifiers(text: string): string {
   return text.replaceAll(/(?<=[a-z])(?=[A-Z])|_/g, ' ');
@@ -93,21 +108,6 @@ function findLongLines(path: string, text: string): number[] {
     const isProse = isMarkdown ? !/^(?: {4}|\s*[|<#])/.test(line) : COMMENT.test(line);
     return isProse ? [index + 1] : [];
   });
-}
-
-/** Returns one message per violation. `path` is relative to the repository root. */
-export function checkText(path: string, text: string): string[] {
-  if (SKIPPED.test(path)) return [];
-  const inName = findTerms(path).map(({ message }) => `${path}: in the file name, ${message}`);
-  if (!CHECKED.test(path)) return inName;
-  let remaining = text;
-  for (const allowed of ALLOWED)
-    if (allowed.paths.test(path)) remaining = remaining.replaceAll(allowed.text, '?');
-  return [
-    ...inName,
-    ...findTerms(remaining).map(({ line, message }) => `${path}:${line}: ${message}`),
-    ...findLongLines(path, text).map((line) => `${path}:${line}: wrap this line at ${MAX_COLUMNS} columns`),
-  ];
 }
 
 if (import.meta.main) {

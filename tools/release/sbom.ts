@@ -22,6 +22,33 @@ export interface ArchiveContents {
   readonly bundled: readonly PackageManifest[];
 }
 
+/** Returns the SBOM as JSON text. */
+export function createSbom({ cli, platform, node, installed, bundled }: ArchiveContents): string {
+  const application = createNpmComponent(cli, Enums.ComponentType.Application);
+  application.properties.add(new Models.Property('moldau:platform', platform));
+  if (cli.gitHead !== undefined)
+    application.properties.add(new Models.Property('moldau:commit', cli.gitHead));
+
+  // A package can be both installed and bundled. It is then one component with two locations.
+  const libraries = new Map<string, Models.Component>();
+  for (const [location, manifests] of Object.entries({ 'lib/node_modules': installed, 'lib/dist': bundled }))
+    for (const manifest of manifests) {
+      const id = `${manifest.name}@${manifest.version}`;
+      const component = libraries.get(id) ?? createNpmComponent(manifest, Enums.ComponentType.Library);
+      component.properties.add(new Models.Property('moldau:location', location));
+      libraries.set(id, component);
+    }
+
+  const bom = new Models.Bom();
+  bom.metadata.component = application;
+  for (const component of [createNodeComponent(node), ...libraries.values()]) {
+    bom.components.add(component);
+    application.dependencies.add(component.bomRef);
+  }
+  const serializer = new Serialize.JsonSerializer(new Serialize.JSON.Normalize.Factory(Spec.Spec1dot6));
+  return `${serializer.serialize(bom, { sortLists: true, space: 2 })}\n`;
+}
+
 /** npm requires the `license` field to be an SPDX expression. Accept the form that has an operator. */
 function validateLicenseExpression(text: string): void {
   if (!/ (?:AND|OR|WITH) /.test(text)) throw new Error(`"${text}" is not a compound license expression`);
@@ -51,31 +78,4 @@ function createNodeComponent({ version, binary }: ArchiveContents['node']): Mode
   component.licenses.add(new Models.SpdxLicense('MIT'));
   component.hashes.set(Enums.HashAlgorithm['SHA-256'], createHash('sha256').update(binary).digest('hex'));
   return component;
-}
-
-/** Returns the SBOM as JSON text. */
-export function createSbom({ cli, platform, node, installed, bundled }: ArchiveContents): string {
-  const application = createNpmComponent(cli, Enums.ComponentType.Application);
-  application.properties.add(new Models.Property('moldau:platform', platform));
-  if (cli.gitHead !== undefined)
-    application.properties.add(new Models.Property('moldau:commit', cli.gitHead));
-
-  // A package can be both installed and bundled. It is then one component with two locations.
-  const libraries = new Map<string, Models.Component>();
-  for (const [location, manifests] of Object.entries({ 'lib/node_modules': installed, 'lib/dist': bundled }))
-    for (const manifest of manifests) {
-      const id = `${manifest.name}@${manifest.version}`;
-      const component = libraries.get(id) ?? createNpmComponent(manifest, Enums.ComponentType.Library);
-      component.properties.add(new Models.Property('moldau:location', location));
-      libraries.set(id, component);
-    }
-
-  const bom = new Models.Bom();
-  bom.metadata.component = application;
-  for (const component of [createNodeComponent(node), ...libraries.values()]) {
-    bom.components.add(component);
-    application.dependencies.add(component.bomRef);
-  }
-  const serializer = new Serialize.JsonSerializer(new Serialize.JSON.Normalize.Factory(Spec.Spec1dot6));
-  return `${serializer.serialize(bom, { sortLists: true, space: 2 })}\n`;
 }
