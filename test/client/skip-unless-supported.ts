@@ -14,15 +14,6 @@ export type RequiredApis = Readonly<Record<string, number>>;
 
 const API = { request: apiVersionsRequest, response: apiVersionsResponse };
 
-/** Returns the highest version that a broker supports, by API name. */
-export async function highestVersions(brokers: readonly string[]): Promise<ReadonlyMap<string, number>> {
-  await using cluster = openCluster({ brokers: [...brokers] });
-  const { message } = await cluster.request('any', API, newApiVersionsRequest(), { maxVersion: 2 });
-  return new Map(
-    message.apiKeys.map(({ apiKey, maxVersion }) => [APIS.get(apiKey)?.name ?? String(apiKey), maxVersion]),
-  );
-}
-
 /**
  * Skips the test and returns true if an API is missing: `if (await skipUnlessSupported(t, brokers, {
  * ListTransactions: 0 })) return;`
@@ -43,4 +34,13 @@ export async function skipUnlessSupported(
     });
   if (missing.length > 0) t.skip(`these brokers ${missing.join(' and ')}`);
   return missing.length > 0;
+}
+
+/** Returns the highest version that a broker supports, by API name. */
+export async function highestVersions(brokers: readonly string[]): Promise<ReadonlyMap<string, number>> {
+  await using cluster = openCluster({ brokers: [...brokers] });
+  const { message } = await cluster.request('any', API, newApiVersionsRequest(), { maxVersion: 2 });
+  return new Map(
+    message.apiKeys.map(({ apiKey, maxVersion }) => [APIS.get(apiKey)?.name ?? String(apiKey), maxVersion]),
+  );
 }

@@ -59,10 +59,6 @@ export interface Fault {
   readonly inject: (context: FaultContext) => Promise<number | void>;
 }
 
-function randomBroker({ brokers, random }: FaultContext): BrokerProcess {
-  return brokers.processes[random.integer(brokers.processes.length)] as BrokerProcess;
-}
-
 export const FAULTS: readonly Fault[] = [
   {
     name: 'kill',
@@ -205,3 +201,7 @@ export const FAULTS: readonly Fault[] = [
     },
   },
 ];
+
+function randomBroker({ brokers, random }: FaultContext): BrokerProcess {
+  return brokers.processes[random.integer(brokers.processes.length)] as BrokerProcess;
+}

@@ -41,34 +41,6 @@ const JUNIT_OPTIONS = [
   '--config=junit.jupiter.execution.timeout.thread.mode.default=SEPARATE_THREAD',
 ];
 
-/**
- * Downloads the jars and compiles the shim, unless that is already done. Returns the class path.
- * @throws MissingToolError without a JDK or Maven
- */
-export async function installJars(): Promise<string> {
-  requireCommand(['java'], "run Apache's tests");
-  const javac = requireCommand(['javac'], 'compile the shim');
-  const maven = requireCommand(['mvn'], "download Apache's test jars");
-  const pom = join(import.meta.dirname, 'pom.xml');
-  const shim = join(import.meta.dirname, 'shim');
-  const sources = globSync(join(shim, '*.java')).sort();
-  const target = join(cacheDirectory, 'conformance');
-  const jars = join(target, '*');
-  await installOnce('conformance', target, [pom, ...sources], async () => {
-    await rm(target, { recursive: true, force: true });
-    const copy = [
-      'dependency:copy-dependencies',
-      `-DoutputDirectory=${target}`,
-      // The standalone console jar contains these in its own version.
-      '-DexcludeGroupIds=org.junit.jupiter',
-      '-DexcludeArtifactIds=junit-platform-commons,junit-platform-engine,junit-platform-launcher',
-    ];
-    await runCommand(maven, ['-q', '-B', '-f', pom, ...copy], { deadlineMs: 600_000 });
-    await runCommand(javac, ['-nowarn', '-cp', jars, '-d', target, ...sources], { deadlineMs: 300_000 });
-  });
-  return [target, shim, jars].join(delimiter);
-}
-
 export interface JUnitOptions {
   readonly classPath: string;
   readonly classes: readonly string[];
@@ -205,4 +177,32 @@ export class JUnitProcess {
   #record(line: string): void {
     if (line !== '' && this.#log.push(line) > MAX_LOG_LINES) this.#log.shift();
   }
+}
+
+/**
+ * Downloads the jars and compiles the shim, unless that is already done. Returns the class path.
+ * @throws MissingToolError without a JDK or Maven
+ */
+export async function installJars(): Promise<string> {
+  requireCommand(['java'], "run Apache's tests");
+  const javac = requireCommand(['javac'], 'compile the shim');
+  const maven = requireCommand(['mvn'], "download Apache's test jars");
+  const pom = join(import.meta.dirname, 'pom.xml');
+  const shim = join(import.meta.dirname, 'shim');
+  const sources = globSync(join(shim, '*.java')).sort();
+  const target = join(cacheDirectory, 'conformance');
+  const jars = join(target, '*');
+  await installOnce('conformance', target, [pom, ...sources], async () => {
+    await rm(target, { recursive: true, force: true });
+    const copy = [
+      'dependency:copy-dependencies',
+      `-DoutputDirectory=${target}`,
+      // The standalone console jar contains these in its own version.
+      '-DexcludeGroupIds=org.junit.jupiter',
+      '-DexcludeArtifactIds=junit-platform-commons,junit-platform-engine,junit-platform-launcher',
+    ];
+    await runCommand(maven, ['-q', '-B', '-f', pom, ...copy], { deadlineMs: 600_000 });
+    await runCommand(javac, ['-nowarn', '-cp', jars, '-d', target, ...sources], { deadlineMs: 300_000 });
+  });
+  return [target, shim, jars].join(delimiter);
 }

@@ -19,15 +19,6 @@ export interface WorkerOptions extends WorkerConfig {
   readonly onFailure: (error: Error) => void;
 }
 
-/** Writes the worker's properties file and returns its path. */
-export function writeWorkerProperties(config: WorkerConfig): string {
-  const file = join(config.directory, 'worker.properties');
-  mkdirSync(pluginDirectory(config.directory), { recursive: true });
-  const text = Object.entries(workerProperties(config)).map(([name, value]) => `${name}=${value}\n`);
-  writeFileSync(file, text.join(''));
-  return file;
-}
-
 export function startWorker(options: WorkerOptions): ProgramProcess {
   const file = writeWorkerProperties(options);
   return new ProgramProcess({
@@ -36,6 +27,15 @@ export function startWorker(options: WorkerOptions): ProgramProcess {
     onFailure: options.onFailure,
     logFile: join(options.directory, 'worker.log'),
   });
+}
+
+/** Writes the worker's properties file and returns its path. */
+export function writeWorkerProperties(config: WorkerConfig): string {
+  const file = join(config.directory, 'worker.properties');
+  mkdirSync(pluginDirectory(config.directory), { recursive: true });
+  const text = Object.entries(workerProperties(config)).map(([name, value]) => `${name}=${value}\n`);
+  writeFileSync(file, text.join(''));
+  return file;
 }
 
 /** All plugins are on the class path, but the worker still requires a plugin directory. */
@@ -73,8 +73,6 @@ function workerProperties({
   };
 }
 
-// A minimal client for the REST API of a Kafka Connect worker.
-
 const BACKOFF_MS = 200;
 const REQUEST_TIMEOUT_MS = 30_000;
 
@@ -87,6 +85,7 @@ interface ConnectorStatus {
   readonly tasks: readonly State[];
 }
 
+/** A minimal client for the REST API of a Kafka Connect worker. */
 export class ConnectRestClient {
   readonly #base: string;
   #fatalError: Error | undefined;

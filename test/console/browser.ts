@@ -13,13 +13,6 @@ const PHONE = { width: 390, height: 800 };
 /** Generous, because other suites share the CPU. */
 const TIMEOUT_MS = 40_000;
 
-function findChromium(): string | undefined {
-  const candidates = (process.env['PATH'] ?? '')
-    .split(delimiter)
-    .flatMap((directory) => ['chromium', 'google-chrome'].map((name) => join(directory, name)));
-  return process.env['CHROMIUM'] ?? candidates.find((path) => existsSync(path));
-}
-
 /**
  * Launches the Chromium that the CHROMIUM variable names, or the one on the PATH. Installs it if necessary.
  *
@@ -144,4 +137,11 @@ export class ConsoleTab implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     await this.page.context().close();
   }
+}
+
+function findChromium(): string | undefined {
+  const candidates = (process.env['PATH'] ?? '')
+    .split(delimiter)
+    .flatMap((directory) => ['chromium', 'google-chrome'].map((name) => join(directory, name)));
+  return process.env['CHROMIUM'] ?? candidates.find((path) => existsSync(path));
 }

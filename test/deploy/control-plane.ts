@@ -19,18 +19,6 @@ const CONTROLLERS = [
   'persistentvolume-binder',
 ];
 
-/** Sends an HTTP or HTTPS request. Unlike fetch(), it accepts TLS options. */
-export async function send(
-  url: string,
-  options: RequestOptions,
-  body?: string,
-): Promise<{ status: number; body: string }> {
-  const request = url.startsWith('https:') ? httpsRequest : httpRequest;
-  const sent = request(url, { signal: AbortSignal.timeout(TIMEOUT_MS), ...options }).end(body);
-  const [response] = (await once(sent, 'response')) as [IncomingMessage];
-  return { status: response.statusCode!, body: await text(response) };
-}
-
 export class ControlPlane {
   readonly port: number;
   readonly #directory: string;
@@ -144,4 +132,16 @@ export class ControlPlane {
   async stop(): Promise<void> {
     await Promise.all(this.#processes.map((each) => each.kill()));
   }
+}
+
+/** Sends an HTTP or HTTPS request. Unlike fetch(), it accepts TLS options. */
+export async function send(
+  url: string,
+  options: RequestOptions,
+  body?: string,
+): Promise<{ status: number; body: string }> {
+  const request = url.startsWith('https:') ? httpsRequest : httpRequest;
+  const sent = request(url, { signal: AbortSignal.timeout(TIMEOUT_MS), ...options }).end(body);
+  const [response] = (await once(sent, 'response')) as [IncomingMessage];
+  return { status: response.statusCode!, body: await text(response) };
 }

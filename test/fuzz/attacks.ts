@@ -14,9 +14,6 @@ import { mutateFrame, randomBytes } from './mutate-frame.ts';
 import type { ApiCodecs, RandomRequest, RequestGenerator } from './random-request.ts';
 import { framed, HANG_MS, RawConnection } from './raw-connection.ts';
 
-// The interface of an attack. Each attack runs in a loop until the time is up, so one run should take well
-// under a second.
-
 export interface Target {
   readonly host: string;
   readonly port: number;
@@ -35,18 +32,20 @@ export interface Target {
   count(name: string, by?: number): void;
 }
 
+/** An attack runs in a loop until the time is up, so one run should take well under a second. */
 export interface Attack {
   readonly name: string;
   run(target: Target, random: RandomBelow): Promise<void>;
 }
 
-// Sends a sequence of well-formed requests with random content. The broker must return a decodable response
-// to each, or close the connection. This attack finds handlers that throw.
-
 /** APIs whose response may wait for other members until the group's timeouts expire. */
 const BLOCKING_APIS: ReadonlySet<number> = new Set([ApiKey.JoinGroup, ApiKey.SyncGroup]);
 const UNKNOWN_SERVER_ERROR = -1;
 
+/**
+ * Sends a sequence of well-formed requests with random content. The broker must return a decodable response
+ * to each, or close the connection. This attack finds handlers that throw.
+ */
 const conversation: Attack = {
   name: 'conversation',
   async run(target, random) {
@@ -114,13 +113,14 @@ function describe(target: Target, request: RandomRequest): string {
   return `${label(target, request)} v${request.apiVersion}, frame ${request.frame.toString('base64').slice(0, 600)}`;
 }
 
-// Sends many requests and never reads a response. The broker must apply backpressure instead of buffering
-// responses.
-
 /** Metadata v1 for all topics. */
 const METADATA_REQUEST = Buffer.from([0, 0, 0, 14, 0, 3, 0, 1, 0, 0, 0, 1, 0, 0, 0xff, 0xff, 0xff, 0xff]);
 const METADATA_REQUESTS = Buffer.concat(Array.from({ length: 2000 }, () => METADATA_REQUEST));
 
+/**
+ * Sends many requests and never reads a response. The broker must apply backpressure instead of buffering
+ * responses.
+ */
 const nonReadingClient: Attack = {
   name: 'non-reading client',
   async run(target, random) {
@@ -139,8 +139,7 @@ const nonReadingClient: Attack = {
   },
 };
 
-// Sends a valid request a few bytes at a time. The broker must respond normally.
-
+/** Sends a valid request a few bytes at a time. The broker must respond normally. */
 const slowloris: Attack = {
   name: 'slowloris',
   async run(target, random) {
@@ -162,13 +161,14 @@ const slowloris: Attack = {
   },
 };
 
-// Sends a length and part of a frame, then stops. Some connections stay open for a while and others are
-// reset.
-
 /** Maximum number of open connections. High enough to matter, but below the broker's connection limit. */
 const MAX_HALF_OPEN = 100;
 const halfOpenConnections: RawConnection[] = [];
 
+/**
+ * Sends a length and part of a frame, then stops. Some connections stay open for a while and others are
+ * reset.
+ */
 const halfOpen: Attack = {
   name: 'half open',
   async run(target, random) {
@@ -191,9 +191,6 @@ export function closeHalfOpen(): void {
   for (const connection of halfOpenConnections.splice(0)) connection[Symbol.dispose]();
 }
 
-// Sends nearly valid SASL exchanges, with messages that are mutated, reordered or from another mechanism.
-// None may authenticate, and each must get a response or a disconnect.
-
 const MECHANISMS = ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512', 'OAUTHBEARER', 'MOLDAU-PEER', 'GSSAPI', ''];
 const MESSAGES = [
   '\0al\0secret',
@@ -208,6 +205,10 @@ const MESSAGES = [
 const LENGTH_SIZE = 4;
 const AUTHENTICATE_CORRELATION_ID = 7;
 
+/**
+ * Sends nearly valid SASL exchanges, with messages that are mutated, reordered or from another mechanism.
+ * None may authenticate, and each must get a response or a disconnect.
+ */
 const saslExchanges: Attack = {
   name: 'sasl',
   async run(target, random) {
@@ -258,8 +259,7 @@ const saslExchanges: Attack = {
   },
 };
 
-// Opens many connections concurrently, sends garbage on some, and then closes all of them.
-
+/** Opens many connections concurrently, sends garbage on some, and then closes all of them. */
 const manyConnections: Attack = {
   name: 'many connections',
   async run(target, random) {
@@ -279,9 +279,10 @@ const manyConnections: Attack = {
   },
 };
 
-// Sends corrupted requests: flipped bits, wrong lengths, huge arrays, wrong versions and APIs, and truncated
-// or repeated parts. One write contains several, so that a misparsed request affects the next.
-
+/**
+ * Sends corrupted requests: flipped bits, wrong lengths, huge arrays, wrong versions and APIs, and truncated
+ * or repeated parts. One write contains several, so that a misparsed request affects the next.
+ */
 const mutatedRequests: Attack = {
   name: 'mutated requests',
   async run(target, random) {
@@ -300,8 +301,7 @@ const mutatedRequests: Attack = {
   },
 };
 
-// Sends random bytes, with and without a correct length prefix.
-
+/** Sends random bytes, with and without a correct length prefix. */
 const randomBytesAttack: Attack = {
   name: 'random bytes',
   async run(target, random) {

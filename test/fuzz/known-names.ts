@@ -22,12 +22,11 @@ export interface KnownNames {
 export const TOPIC_NAMES: readonly string[] = ['fuzz-0', 'fuzz-1', 'fuzz-2', 'fuzz-3'];
 export const GROUP_NAMES: readonly string[] = ['fuzz-group-0', 'fuzz-group-1', 'fuzz-group-2'];
 
-// Creates the fuzzer's topics with a Metadata request and returns their IDs.
-
 const METADATA_KEY = 3;
 /** A Metadata version that supports both auto-creation and topic IDs. */
 const METADATA_VERSION = 12;
 
+/** Creates the fuzzer's topics with a Metadata request and returns their IDs. */
 export async function createFuzzTopics(
   host: string,
   port: number,

@@ -104,8 +104,6 @@ export function framed(body: Uint8Array, length: number = body.length): Buffer {
   return Buffer.concat([head, body]);
 }
 
-// Checks that the broker is responsive by sending ApiVersions on a new connection.
-
 /** ApiVersions v0 with correlation ID 9 and a null client ID. */
 const API_VERSIONS_REQUEST = Buffer.from([0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 9, 0xff, 0xff]);
 
@@ -114,7 +112,11 @@ export interface ProbeResult {
   readonly apis: { readonly apiKey: number; readonly minVersion: number; readonly maxVersion: number }[];
 }
 
-/** Rejects if the connection fails, or if no valid response arrives within `timeoutMs`. */
+/**
+ * Checks that the broker is responsive by sending ApiVersions on a new connection.
+ *
+ * Rejects if the connection fails, or if no valid response arrives within `timeoutMs`.
+ */
 export async function probe(host: string, port: number, timeoutMs: number): Promise<ProbeResult> {
   const started = performance.now();
   using connection = await RawConnection.open(host, port);

@@ -132,11 +132,12 @@ async function createDataDirectory(): Promise<string> {
   return directory;
 }
 
-// The broker's documented memory limit. See docs/reference/limits.md.
-
 const MB = 2 ** 20;
 
-/** Returns the limit in bytes for the default configs, assuming that the heap is the scarcest resource. */
+/**
+ * Returns the memory limit of docs/reference/limits.md in bytes, for the default configs. Assumes that the
+ * heap is the scarcest resource.
+ */
 export function documentedMemoryLimit(heapMb: number): number {
   return maxResidentBytes({
     memoryMaxBytes: (heapMb * MB) / 2,

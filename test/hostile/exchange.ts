@@ -22,6 +22,23 @@ export interface Cost {
   readonly cpuMs: number;
 }
 
+export async function exchange(
+  harness: AttackHarness,
+  connection: Connection,
+  api: ApiCodecs,
+  label: CaseLabel & { readonly version: number },
+  frame: Uint8Array,
+  timeoutMs: number,
+): Promise<Cost> {
+  const before = processCpuMs(harness.broker.pid);
+  await connection.send(frame);
+  const result = await readResponse(harness, connection, timeoutMs);
+  const cost = processCpuMs(harness.broker.pid) - before;
+  if (result.kind === 'frame') checkResponse(harness, api, label, frame, result.bytes);
+  const responseBytes = result.kind === 'frame' ? result.bytes.length : 0;
+  return { result: result.kind, responseBytes, cpuMs: cost };
+}
+
 /**
  * Reads the next response. The timeout is in broker CPU time, so that a busy machine does not trigger it.
  * @param timeoutMs broker CPU time in ms
@@ -38,23 +55,6 @@ export async function readResponse(
     const timedOut = processCpuMs(broker.pid) - before > timeoutMs || performance.now() > deadline;
     if (result.kind !== 'timeout' || timedOut || !broker.alive) return result;
   }
-}
-
-export async function exchange(
-  harness: AttackHarness,
-  connection: Connection,
-  api: ApiCodecs,
-  label: CaseLabel & { readonly version: number },
-  frame: Uint8Array,
-  timeoutMs: number,
-): Promise<Cost> {
-  const before = processCpuMs(harness.broker.pid);
-  await connection.send(frame);
-  const result = await readResponse(harness, connection, timeoutMs);
-  const cost = processCpuMs(harness.broker.pid) - before;
-  if (result.kind === 'frame') checkResponse(harness, api, label, frame, result.bytes);
-  const responseBytes = result.kind === 'frame' ? result.bytes.length : 0;
-  return { result: result.kind, responseBytes, cpuMs: cost };
 }
 
 function checkResponse(

@@ -147,8 +147,6 @@ async function initTransactionalProducer(
   return { producerId, producerEpoch };
 }
 
-// Creates topics and fills them with data.
-
 const MEGABYTE = 1_000_000;
 
 /** Creates a topic. Does nothing if the topic exists. */

@@ -287,8 +287,6 @@ function topicNames(paths: readonly string[]): Record<string, Rule> {
   return Object.fromEntries(paths.map((path) => [path, topic]));
 }
 
-// Builds a request for any API, with plausible values and one array of a chosen length.
-
 export interface RequestShape {
   readonly api: ApiCodecs;
   readonly version: number;
@@ -303,6 +301,7 @@ export interface RequestShape {
   readonly overrides?: ValueProvider;
 }
 
+/** Builds a request for any API, with plausible values and one array of a chosen length. */
 export function plausibleRequest(harness: AttackHarness, shape: RequestShape): Uint8Array {
   const { api, version, array, count = 1, fillMode = 'distinct', resourceType = 2, overrides } = shape;
   const requestId = harness.nextRequestId();

@@ -86,8 +86,6 @@ export function buildMessage(
   return shapeStruct(message.root, '', 0);
 }
 
-// Helpers that name and order attack cases by API.
-
 /** Returns Kafka's name of the API, such as `Fetch`. */
 export function apiName({ request }: ApiCodecs): string {
   return request.message.name.replace(/Request$/, '');

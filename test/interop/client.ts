@@ -8,8 +8,7 @@ import type { Row } from './dataset.ts';
 // special broker config.
 export const SESSION_TIMEOUT_MS = 6000;
 
-// The records that a group member has received.
-
+/** The records that a group member has received. */
 export class ReceivedRecords {
   /** In delivery order, including duplicates. */
   readonly records: ReceivedRecord[] = [];
@@ -26,8 +25,6 @@ export class ReceivedRecords {
   }
 }
 
-// A scenario is a use case that every client should support. It passes by returning and fails by throwing.
-
 export interface ScenarioContext {
   readonly client: InteropClient;
   /** All 10,000 rows of the data set. */
@@ -38,6 +35,7 @@ export interface ScenarioContext {
   readonly join: (options: JoinOptions) => Promise<Member>;
 }
 
+/** A use case that every client should support. It passes by returning and fails by throwing. */
 export interface Scenario {
   readonly name: string;
   run(context: ScenarioContext): Promise<void>;

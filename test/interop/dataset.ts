@@ -31,10 +31,9 @@ export function loadRows(now: number): Row[] {
   }));
 }
 
-// Stores the rows in a file for agents in any language, as one JSON `Row` per line.
-
 export const rowsFile: string = join(cacheDirectory, 'rows.jsonl');
 
+/** Stores the rows in a file for agents in any language, as one JSON `Row` per line. */
 export function writeRowsFile(rows: readonly Row[]): void {
   mkdirSync(dirname(rowsFile), { recursive: true });
   writeFileSync(rowsFile, rows.map((row) => `${JSON.stringify(row)}\n`).join(''));

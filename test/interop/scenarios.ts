@@ -14,8 +14,7 @@ import {
 } from './client.ts';
 import { distinct, verifyDeliveryOrder, verifyRecords } from './verify.ts';
 
-// Creates a topic with 3 partitions and checks its metadata.
-
+/** Creates a topic with 3 partitions and checks its metadata. */
 const createTopic: Scenario = {
   name: 'create topic',
   async run(context) {
@@ -34,8 +33,6 @@ export async function newTopic({ client, uniqueName }: ScenarioContext, prefix: 
   );
   return topic;
 }
-
-// Steps shared by the scenarios.
 
 /** Joins, waits for `count` records and leaves, committing if requested. Returns all delivered records. */
 export async function readAll(
@@ -70,12 +67,13 @@ function untilMembers(
   );
 }
 
-// Grows a topic from 3 to 6 partitions while a consumer is running. New records must reach the new
-// partitions, and the consumer must discover them. If the client cannot, a new member must.
-
 /** Number of records produced before the partitions are added. */
 const RECORDS_BEFORE_GROWTH = 2000;
 
+/**
+ * Grows a topic from 3 to 6 partitions while a consumer is running. New records must reach the new
+ * partitions, and the consumer must discover them. If the client cannot, a new member must.
+ */
 const addPartitions: Scenario = {
   name: 'add partitions',
   async run(context) {
@@ -111,15 +109,16 @@ const addPartitions: Scenario = {
   },
 };
 
-// A group reads all records and commits. Its next consumer must receive only newer records. A different group
-// must read everything again from offset 0.
-//
-// The newer records are produced before the second consumer joins. If it resumed too early, it would
-// therefore receive an old record first, and the check would fail.
-
 /** Number of records that the group reads before it commits. */
 const RECORDS_BEFORE_COMMIT = 9000;
 
+/**
+ * A group reads all records and commits. Its next consumer must receive only newer records. A different group
+ * must read everything again from offset 0.
+ *
+ * The newer records are produced before the second consumer joins. If it resumed too early, it would
+ * therefore receive an old record first, and the check would fail.
+ */
 const commitAndResume: Scenario = {
   name: 'commit and resume',
   async run(context) {
@@ -185,9 +184,10 @@ function byPosition(records: readonly ReceivedRecord[]): ReceivedRecord[] {
   return records.toSorted((a, b) => a.partition - b.partition || a.offset - b.offset);
 }
 
-// Produces 10,000 keyed records with headers and consumes them in a group. Each must arrive once, unchanged
-// and in key order. There is one scenario per codec.
-
+/**
+ * Produces 10,000 keyed records with headers and consumes them in a group. Each must arrive once, unchanged
+ * and in key order. There is one scenario per codec.
+ */
 function roundTrip(codec: Codec): Scenario {
   return {
     name: `10,000 records, ${codec}`,
@@ -210,9 +210,10 @@ function roundTrip(codec: Codec): Scenario {
 
 const roundTrips: readonly Scenario[] = CODECS.map(roundTrip);
 
-// Calls ListOffsets with a timestamp in the middle of the records, and reads from there. Each partition's
-// offset must be that of its first record at or after the timestamp, even inside a compressed batch.
-
+/**
+ * Calls ListOffsets with a timestamp in the middle of the records, and reads from there. Each partition's
+ * offset must be that of its first record at or after the timestamp, even inside a compressed batch.
+ */
 const seekByTime: Scenario = {
   name: 'seek by time',
   async run(context) {
@@ -261,9 +262,10 @@ function positions(records: readonly ReceivedRecord[]): string[] {
   return records.map(({ partition, offset }) => `${partition}:${offset}`).sort();
 }
 
-// A second member joins, reads its partitions and is killed with SIGKILL. The survivor must be assigned all
-// partitions and receive every record that the killed member did not commit.
-
+/**
+ * A second member joins, reads its partitions and is killed with SIGKILL. The survivor must be assigned all
+ * partitions and receive every record that the killed member did not commit.
+ */
 const rebalanceAfterCrash: Scenario = {
   name: 'rebalance after a crash',
   async run(context) {

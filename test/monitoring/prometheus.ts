@@ -20,19 +20,6 @@ export interface Sample {
   readonly value: number;
 }
 
-/** @throws MissingToolError if the machine has no apt */
-export async function installPrometheus(): Promise<void> {
-  requireCommand(['apt-get'], 'download Prometheus');
-  await installOnce('prometheus', PROGRAMS, [SCRIPT], () =>
-    runCommand(SCRIPT, ['install'], { env: { SERVICES_DIR: INSTALL_DIRECTORY }, deadlineMs: 300_000 }),
-  );
-}
-
-/** Rejects with promtool's output if it reports a problem. */
-export function promtool(args: readonly string[], input?: string): Promise<string> {
-  return runCommand(join(PROGRAMS, 'promtool'), args, { input });
-}
-
 export class Prometheus {
   readonly url: string;
   readonly scrapeIntervalMs: number;
@@ -120,6 +107,19 @@ export class Prometheus {
     if (error !== undefined) throw new Error(`Prometheus rejected ${decodeURIComponent(path)}: ${error}`);
     return data;
   }
+}
+
+/** @throws MissingToolError if the machine has no apt */
+export async function installPrometheus(): Promise<void> {
+  requireCommand(['apt-get'], 'download Prometheus');
+  await installOnce('prometheus', PROGRAMS, [SCRIPT], () =>
+    runCommand(SCRIPT, ['install'], { env: { SERVICES_DIR: INSTALL_DIRECTORY }, deadlineMs: 300_000 }),
+  );
+}
+
+/** Rejects with promtool's output if it reports a problem. */
+export function promtool(args: readonly string[], input?: string): Promise<string> {
+  return runCommand(join(PROGRAMS, 'promtool'), args, { input });
 }
 
 /** The job `local` uses the machine's own disk, which may really be almost full. */

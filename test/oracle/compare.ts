@@ -73,21 +73,6 @@ const SORTED_BY = [
   'key',
 ];
 
-function forFields(
-  names: readonly string[],
-  rule: (value: unknown) => unknown,
-): Record<string, (value: unknown) => unknown> {
-  return Object.fromEntries(names.map((name) => [name, rule]));
-}
-
-export interface Difference {
-  /** The field's path without array indexes, such as `topics.partitions.errorCode`. */
-  readonly path: string;
-  readonly where: string;
-  readonly kafka: string;
-  readonly moldau: string;
-}
-
 /** Returns a response's normalized fields by path. */
 export function normalizedFields(response: unknown): Map<string, string> {
   return new Map(flatten(response, []));
@@ -109,6 +94,21 @@ export function differingFields(
       found.push({ path: where.replace(/\[[^\]]*\]/g, ''), where, kafka: left, moldau: right });
   }
   return found;
+}
+
+function forFields(
+  names: readonly string[],
+  rule: (value: unknown) => unknown,
+): Record<string, (value: unknown) => unknown> {
+  return Object.fromEntries(names.map((name) => [name, rule]));
+}
+
+export interface Difference {
+  /** The field's path without array indexes, such as `topics.partitions.errorCode`. */
+  readonly path: string;
+  readonly where: string;
+  readonly kafka: string;
+  readonly moldau: string;
 }
 
 function* flatten(value: unknown, path: readonly string[]): Generator<[string, string]> {

@@ -25,6 +25,20 @@ const ZSTD_CODEC_ID = 4;
 /** The last Produce version that identifies topics by name. */
 const PRODUCE_VERSION = 12;
 
+/** Creates the topic `zstd-frames` with the values "first" and "second". */
+export async function produceTwoZstdFrames(address: string): Promise<void> {
+  await using kafka = connect({ brokers: [address] });
+  await kafka.admin.topics.create({ topic: TOPIC, partitions: 1 });
+  const client = await WireClient.open(Number(address.split(':')[1]));
+  const partitionData = [{ ...newPartitionProduceData(), index: 0, records: buildTwoFrameBatch() }];
+  const topicData = [{ ...newTopicProduceData(), name: TOPIC, partitionData }];
+  const request = { ...newProduceRequest(), acks: -1, timeoutMs: 30_000, topicData };
+  const { responses } = await client
+    .request(produceRequest, produceResponse, request, PRODUCE_VERSION)
+    .finally(() => client.close());
+  assert.equal(responses[0]?.partitionResponses[0]?.errorCode, 0);
+}
+
 function buildTwoFrameBatch(): Uint8Array {
   const records = ['first', 'second'].map((text) => ({ timestamp: Date.now(), value: Buffer.from(text) }));
   const plain = buildBatch({ records });
@@ -38,18 +52,4 @@ function buildTwoFrameBatch(): Uint8Array {
   batch.writeInt16BE(ZSTD_CODEC_ID, BATCH_ATTRIBUTES_AT);
   batch.writeUInt32BE(batchComputedCrc(batch, 0) >>> 0, BATCH_CRC_AT);
   return batch;
-}
-
-/** Creates the topic `zstd-frames` with the values "first" and "second". */
-export async function produceTwoZstdFrames(address: string): Promise<void> {
-  await using kafka = connect({ brokers: [address] });
-  await kafka.admin.topics.create({ topic: TOPIC, partitions: 1 });
-  const client = await WireClient.open(Number(address.split(':')[1]));
-  const partitionData = [{ ...newPartitionProduceData(), index: 0, records: buildTwoFrameBatch() }];
-  const topicData = [{ ...newTopicProduceData(), name: TOPIC, partitionData }];
-  const request = { ...newProduceRequest(), acks: -1, timeoutMs: 30_000, topicData };
-  const { responses } = await client
-    .request(produceRequest, produceResponse, request, PRODUCE_VERSION)
-    .finally(() => client.close());
-  assert.equal(responses[0]?.partitionResponses[0]?.errorCode, 0);
 }

@@ -13,12 +13,13 @@ export interface StreamsCase {
   findViolations(output: readonly ReadRecord[]): string[];
 }
 
-// Word count: emits a word's running count for each occurrence. With exactly-once processing, each word's
-// counts are 1, 2, 3 and so on. A gap means a lost update, and a repeat means a duplicate.
-
 const WORDS_PER_LINE = 5;
 const VOCABULARY = 300;
 
+/**
+ * Word count: emits a word's running count for each occurrence. With exactly-once processing, each word's
+ * counts are 1, 2, 3 and so on. A gap means a lost update, and a repeat means a duplicate.
+ */
 export function wordCount(lines: number, partitions: number, seed: number, now: number): StreamsCase {
   const random = new SeededRandom(seed);
   const expected = new Map<string, number>();
@@ -57,15 +58,16 @@ function checkCounts(output: readonly ReadRecord[], expected: ReadonlyMap<string
   return violations;
 }
 
-// A windowed join of two streams. Every pair with the same key and timestamps at most one second apart must
-// appear once.
-
 /** Must match StreamsProgram.java. */
 const WINDOW_MS = 1000;
 const KEYS = 50;
 /** Timestamp step between the records of one side. It gives each record about two join partners. */
 const MS_PER_RECORD = 20;
 
+/**
+ * A windowed join of two streams. Every pair with the same key and timestamps at most one second apart must
+ * appear once.
+ */
 export function windowedJoin(records: number, partitions: number, seed: number, now: number): StreamsCase {
   const random = new SeededRandom(seed);
   const side = (name: string): TopicRecord[] =>

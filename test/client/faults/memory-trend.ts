@@ -13,19 +13,6 @@ export interface Sample {
 
 let collect: (() => void) | undefined;
 
-/** Returns the heap and buffer memory in use after a full garbage collection. */
-export function memoryInUse(): number {
-  if (collect === undefined) {
-    setFlagsFromString('--expose-gc');
-    collect = runInNewContext('gc') as () => void;
-  }
-  // Buffers are freed only by the collection after the one that found them unreachable.
-  collect();
-  collect();
-  const { heapUsed, external } = process.memoryUsage();
-  return heapUsed + external;
-}
-
 export interface Trend {
   readonly earlyBytes: number;
   readonly lateBytes: number;
@@ -43,6 +30,19 @@ export function memoryTrend(samples: readonly Sample[]): Trend | undefined {
   const lateBytes = median(samples.slice(-quarter));
   const grown = lateBytes - earlyBytes;
   return { earlyBytes, lateBytes, flat: grown <= Math.max(TOLERATED_BYTES, earlyBytes * TOLERATED_FRACTION) };
+}
+
+/** Returns the heap and buffer memory in use after a full garbage collection. */
+export function memoryInUse(): number {
+  if (collect === undefined) {
+    setFlagsFromString('--expose-gc');
+    collect = runInNewContext('gc') as () => void;
+  }
+  // Buffers are freed only by the collection after the one that found them unreachable.
+  collect();
+  collect();
+  const { heapUsed, external } = process.memoryUsage();
+  return heapUsed + external;
 }
 
 function median(samples: readonly Sample[]): number {

@@ -1,4 +1,7 @@
 // The workload of the fault test: producers, group members, partition moves and the final read-back check.
+//
+// Invariants:
+// - Within one assignment of a partition, a member sees only increasing offsets.
 import { type Kafka, KafkaError } from '@moldau/client';
 import {
   alterPartitionReassignmentsRequest,
@@ -101,11 +104,6 @@ export class Writers {
   }
 }
 
-// The group members of the fault test. They record each consumed record in the ledger, and can be replaced
-// one at a time.
-//
-// Invariants: within one assignment of a partition, a member sees only increasing offsets.
-
 export interface ReaderOptions {
   readonly topic: string;
   readonly group: string;
@@ -115,6 +113,10 @@ export interface ReaderOptions {
 /** The delay before a failed loop is restarted. */
 const RESTART_DELAY_MS = 200;
 
+/**
+ * The group members of the fault test. They record each consumed record in the ledger, and can be replaced
+ * one at a time.
+ */
 export class Readers {
   readonly #kafka: Kafka;
   readonly #ledger: Ledger;
@@ -232,9 +234,10 @@ class Member {
   }
 }
 
-// Reads the entire topic after the faults have stopped. Checks that each acknowledged record is stored
-// exactly once, and that the records of each producer are in order within each partition.
-
+/**
+ * Reads the entire topic after the faults have stopped. Checks that each acknowledged record is stored
+ * exactly once, and that the records of each producer are in order within each partition.
+ */
 export async function readBack(
   kafka: Kafka,
   topic: string,
@@ -272,9 +275,11 @@ export async function readBack(
   return { records, violations };
 }
 
-// Forces leader and coordinator changes by moving each partition to the next broker.
-
-/** Returns the number of partitions that were moved. Rejects if a request fails. */
+/**
+ * Forces leader and coordinator changes by moving each partition to the next broker.
+ *
+ * Returns the number of partitions that were moved. Rejects if a request fails.
+ */
 export async function movePartitions(kafka: Kafka, topics: readonly string[]): Promise<number> {
   const { cluster } = kafka;
   const known = await cluster.topics(topics, { allowMissing: true });

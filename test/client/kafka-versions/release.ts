@@ -43,11 +43,13 @@ export function kafkaRelease(version: string): KafkaRelease {
   };
 }
 
-// Downloads the jars of a Kafka release with Maven and caches them per version.
-
 const TIMEOUT_MS = 300_000;
 
-/** @throws MissingToolError if Java or Maven is missing, or Error if the download fails */
+/**
+ * Downloads the jars of a Kafka release with Maven and caches them per version.
+ *
+ * @throws MissingToolError if Java or Maven is missing, or Error if the download fails
+ */
 export async function installRelease({
   version,
   artifact,

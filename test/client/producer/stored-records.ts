@@ -37,23 +37,6 @@ export interface StoredRecord {
 const FETCH_BY_NAME_MAX_VERSION = 12;
 const MAX_BYTES = 8 * 1024 * 1024;
 
-export async function createTopic(
-  cluster: OpenCluster,
-  name: string,
-  partitions: number,
-  configs: Readonly<Record<string, string>> = {},
-): Promise<void> {
-  const topic = newCreatableTopic({
-    name,
-    numPartitions: partitions,
-    replicationFactor: 1,
-    configs: Object.entries(configs).map(([key, value]) => newCreatableTopicConfig({ name: key, value })),
-  });
-  const api = { request: createTopicsRequest, response: createTopicsResponse };
-  const { message } = await cluster.request('controller', api, newCreateTopicsRequest({ topics: [topic] }));
-  assert.equal(message.topics[0]?.errorCode, 0, message.topics[0]?.errorMessage ?? '');
-}
-
 /** Returns all records of a partition in order. */
 export async function storedRecords(
   cluster: OpenCluster,
@@ -101,6 +84,23 @@ export async function storedRecords(
     }
     if (offset >= data.highWatermark) return found;
   }
+}
+
+export async function createTopic(
+  cluster: OpenCluster,
+  name: string,
+  partitions: number,
+  configs: Readonly<Record<string, string>> = {},
+): Promise<void> {
+  const topic = newCreatableTopic({
+    name,
+    numPartitions: partitions,
+    replicationFactor: 1,
+    configs: Object.entries(configs).map(([key, value]) => newCreatableTopicConfig({ name: key, value })),
+  });
+  const api = { request: createTopicsRequest, response: createTopicsResponse };
+  const { message } = await cluster.request('controller', api, newCreateTopicsRequest({ topics: [topic] }));
+  assert.equal(message.topics[0]?.errorCode, 0, message.topics[0]?.errorMessage ?? '');
 }
 
 function text(bytes: Uint8Array | null): string | null {

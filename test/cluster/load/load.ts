@@ -35,12 +35,6 @@ export interface LoadOptions {
   readonly onReport: (report: Report) => void;
 }
 
-/** @throws MissingToolError if Java, Maven or Python is not installed */
-export async function installClients(): Promise<InstalledClients> {
-  const programs = await JavaPrograms.install('cluster-load', join(import.meta.dirname, 'java'));
-  return { programs, python: await installConfluentKafka() };
-}
-
 export class Load {
   readonly #processes: readonly ProgramProcess[];
   readonly #changes = new ChangeNotifier();
@@ -94,6 +88,12 @@ export class Load {
   async kill(): Promise<void> {
     await Promise.all(this.#processes.map((client) => client.kill()));
   }
+}
+
+/** @throws MissingToolError if Java, Maven or Python is not installed */
+export async function installClients(): Promise<InstalledClients> {
+  const programs = await JavaPrograms.install('cluster-load', join(import.meta.dirname, 'java'));
+  return { programs, python: await installConfluentKafka() };
 }
 
 function command(

@@ -9,10 +9,9 @@ import { freePort } from '@moldau/runtime/test-support';
 import { installDebianPackages } from '../../harness/missing-tool.ts';
 import { type Deployment, numberedValues, type OperationsCase, until } from './deployment.ts';
 
-// A real PgBouncer in front of a case's PostgreSQL. Installed from Debian if it is missing.
-
 const PROGRAM = '/usr/sbin/pgbouncer';
 
+/** A real PgBouncer in front of a case's PostgreSQL. Installed from Debian if it is missing. */
 interface PgBouncer extends Disposable {
   /** Returns the URL of the case's database through the named pool. */
   poolUrl(pool: string): string;

@@ -7,8 +7,7 @@ import { buffer } from 'node:stream/consumers';
 import type { BrokerProcess } from '../../harness/broker-process.ts';
 import { type Deployment, numberedValues, type OperationsCase, until } from './deployment.ts';
 
-// An HTTP proxy in front of the real object store that can change responses or reject all requests.
-
+/** An HTTP proxy in front of the real object store that can change responses or reject all requests. */
 class StoreProxy implements Disposable {
   /** Changes the body of each successful GET of a log object. */
   tamper: ((body: Buffer) => Buffer) | undefined;

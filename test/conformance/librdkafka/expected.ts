@@ -4,9 +4,6 @@
 /** Kafka's `group.protocol`. `consumer` is KIP-848. */
 export type GroupProtocol = 'classic' | 'consumer';
 
-// The tests that need features that Moldau does not support yet. Remove an entry when its feature is
-// implemented.
-
 export interface DeferredTest {
   readonly test: string;
   /** The missing feature. */
@@ -17,6 +14,10 @@ export interface DeferredTest {
   readonly subtestsBefore: number;
 }
 
+/**
+ * The tests that need features that Moldau does not support yet. Remove an entry when its feature is
+ * implemented.
+ */
 const DEFERRED_TESTS: readonly DeferredTest[] = [];
 
 export interface Expectation {

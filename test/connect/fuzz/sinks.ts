@@ -36,74 +36,6 @@ export interface FuzzedSink {
 const CREDENTIALS = { accessKeyId: 'access', secretAccessKey: 'secretsecret' };
 const BY_FIELD = { 'partitioner.class': 'field', 'partition.field.name': 'ordinary_city' };
 
-function archiveConfig(format: string, { schemaless }: Destination): Record<string, unknown> {
-  const columns = 'ordinary_n:long,ordinary_city,a,b:double,c:timestamp,@key,@timestamp:timestamp';
-  return {
-    'format.class': format,
-    'rotate.interval.ms': 200,
-    ...(schemaless && format !== 'json' ? { columns } : {}),
-  };
-}
-
-async function countFiles(directory: string): Promise<number> {
-  const python = await installPythonEnvironment(
-    'connect-readers',
-    join(import.meta.dirname, '..', 'requirements.txt'),
-  );
-  return Number(await runCommand(python, [join(import.meta.dirname, 'count_records.py'), directory]));
-}
-
-function files(format: string, config: object = {}): FuzzedSink {
-  return {
-    open: (destination) => ({
-      config: {
-        'connector.class': 'files',
-        directory: destination.directory,
-        ...archiveConfig(format, destination),
-        ...config,
-      },
-      countStored: () => countFiles(destination.directory),
-    }),
-  };
-}
-
-/** Saves remote files in a directory and counts their records. */
-async function countRemote(
-  directory: string,
-  remote: AsyncIterable<readonly [path: string, content: Uint8Array]>,
-): Promise<number> {
-  const copies = join(directory, 'copies');
-  mkdirSync(copies);
-  let number = 0;
-  for await (const [path, content] of remote)
-    writeFileSync(join(copies, `${number++}.${path.split('.').at(-1)}`), content);
-  return countFiles(copies);
-}
-
-async function* objects({ name, port }: Destination): AsyncIterable<readonly [string, Uint8Array]> {
-  const store = await openBucket({
-    bucket: `s3://test/${name}`,
-    endpoint: `http://127.0.0.1:${port}`,
-    credentials: CREDENTIALS,
-    clock: new NodeClock(),
-    random: new NodeRandom(),
-  });
-  for (let page = await store.list(''); page.length > 0; page = await store.list('', page.at(-1)!.key))
-    for (const { key } of page) if (!key.startsWith('_moldau/')) yield [key, await store.get(key)];
-  store.close();
-}
-
-async function* hdfsFiles(url: string): AsyncIterable<readonly [string, Uint8Array]> {
-  const { FileStatuses } = (await (await fetch(`${url}?op=LISTSTATUS&user.name=root`)).json()) as {
-    FileStatuses: { FileStatus: { pathSuffix: string; type: string }[] };
-  };
-  for (const { pathSuffix, type } of FileStatuses.FileStatus) {
-    const child = `${url}/${encodeURIComponent(pathSuffix)}`;
-    if (type === 'FILE') yield [pathSuffix, await (await fetch(`${child}?op=OPEN&user.name=root`)).bytes()];
-    else if (pathSuffix !== '_moldau') yield* hdfsFiles(child);
-  }
-}
-
 export const SINKS: Readonly<Record<string, FuzzedSink>> = {
   json: files('json', { gzip: true, 'partitioner.class': 'hourly', timezone: 'Europe/Berlin' }),
   csv: files('csv'),
@@ -220,3 +152,71 @@ export const SINKS: Readonly<Record<string, FuzzedSink>> = {
     },
   },
 };
+
+function archiveConfig(format: string, { schemaless }: Destination): Record<string, unknown> {
+  const columns = 'ordinary_n:long,ordinary_city,a,b:double,c:timestamp,@key,@timestamp:timestamp';
+  return {
+    'format.class': format,
+    'rotate.interval.ms': 200,
+    ...(schemaless && format !== 'json' ? { columns } : {}),
+  };
+}
+
+async function countFiles(directory: string): Promise<number> {
+  const python = await installPythonEnvironment(
+    'connect-readers',
+    join(import.meta.dirname, '..', 'requirements.txt'),
+  );
+  return Number(await runCommand(python, [join(import.meta.dirname, 'count_records.py'), directory]));
+}
+
+function files(format: string, config: object = {}): FuzzedSink {
+  return {
+    open: (destination) => ({
+      config: {
+        'connector.class': 'files',
+        directory: destination.directory,
+        ...archiveConfig(format, destination),
+        ...config,
+      },
+      countStored: () => countFiles(destination.directory),
+    }),
+  };
+}
+
+/** Saves remote files in a directory and counts their records. */
+async function countRemote(
+  directory: string,
+  remote: AsyncIterable<readonly [path: string, content: Uint8Array]>,
+): Promise<number> {
+  const copies = join(directory, 'copies');
+  mkdirSync(copies);
+  let number = 0;
+  for await (const [path, content] of remote)
+    writeFileSync(join(copies, `${number++}.${path.split('.').at(-1)}`), content);
+  return countFiles(copies);
+}
+
+async function* objects({ name, port }: Destination): AsyncIterable<readonly [string, Uint8Array]> {
+  const store = await openBucket({
+    bucket: `s3://test/${name}`,
+    endpoint: `http://127.0.0.1:${port}`,
+    credentials: CREDENTIALS,
+    clock: new NodeClock(),
+    random: new NodeRandom(),
+  });
+  for (let page = await store.list(''); page.length > 0; page = await store.list('', page.at(-1)!.key))
+    for (const { key } of page) if (!key.startsWith('_moldau/')) yield [key, await store.get(key)];
+  store.close();
+}
+
+async function* hdfsFiles(url: string): AsyncIterable<readonly [string, Uint8Array]> {
+  const { FileStatuses } = (await (await fetch(`${url}?op=LISTSTATUS&user.name=root`)).json()) as {
+    FileStatuses: { FileStatus: { pathSuffix: string; type: string }[] };
+  };
+  for (const { pathSuffix, type } of FileStatuses.FileStatus) {
+    const child = `${url}/${encodeURIComponent(pathSuffix)}`;
+    if (type === 'FILE') yield [pathSuffix, await (await fetch(`${child}?op=OPEN&user.name=root`)).bytes()];
+    else if (pathSuffix !== '_moldau') yield* hdfsFiles(child);
+  }
+}

@@ -35,29 +35,6 @@ const untagged = (notation: unknown): string => String(notation).replace(/^[a-z]
 const targetName = (config: Case['config']): string | undefined =>
   config.field ?? config.fields ?? config.spec?.split(':')[0];
 
-/** The field that a transform is configured for. */
-function target({ config, data }: Case): {
-  readonly schema?: DataSchema | undefined;
-  readonly value: unknown;
-} {
-  const name = targetName(config);
-  if (name === undefined || data === undefined) return { value: undefined };
-  const schema = data.schema?.fields?.find(({ field }) => field === name);
-  return { schema, value: getField(data.value as object, name) ?? (schema && getDefault(schema)) };
-}
-
-/** Whether the difference is in the target field, in a header created from it, or in rejecting the record. */
-function inTarget({ path }: Difference, { config }: Case): boolean {
-  const name = targetName(config);
-  return path === 'error' || path === '/headers/0/1' || path === `/value/value/string:${name}`;
-}
-
-/** Whether both are the same text once each number in them is replaced by `canonical`. */
-function sameNumbers({ kafka, ours }: Difference, canonical: (text: string) => string): boolean {
-  if (typeof kafka !== 'string' || typeof ours !== 'string') return false;
-  return untagged(kafka).replaceAll(NUMBER, canonical) === untagged(ours).replaceAll(NUMBER, canonical);
-}
-
 const has = (test: Case, pattern: RegExp): boolean =>
   pattern.test(test.bytes === undefined ? caseText(test) : Buffer.from(test.bytes, 'hex').toString());
 
@@ -234,3 +211,26 @@ const SPELLING: readonly IntendedDifference[] = [
 ];
 
 export const INTENDED: readonly IntendedDifference[] = [...DATA_LOSS, ...SPELLING];
+
+/** The field that a transform is configured for. */
+function target({ config, data }: Case): {
+  readonly schema?: DataSchema | undefined;
+  readonly value: unknown;
+} {
+  const name = targetName(config);
+  if (name === undefined || data === undefined) return { value: undefined };
+  const schema = data.schema?.fields?.find(({ field }) => field === name);
+  return { schema, value: getField(data.value as object, name) ?? (schema && getDefault(schema)) };
+}
+
+/** Whether the difference is in the target field, in a header created from it, or in rejecting the record. */
+function inTarget({ path }: Difference, { config }: Case): boolean {
+  const name = targetName(config);
+  return path === 'error' || path === '/headers/0/1' || path === `/value/value/string:${name}`;
+}
+
+/** Whether both are the same text once each number in them is replaced by `canonical`. */
+function sameNumbers({ kafka, ours }: Difference, canonical: (text: string) => string): boolean {
+  if (typeof kafka !== 'string' || typeof ours !== 'string') return false;
+  return untagged(kafka).replaceAll(NUMBER, canonical) === untagged(ours).replaceAll(NUMBER, canonical);
+}

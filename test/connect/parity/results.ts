@@ -10,12 +10,6 @@ import type { JavaPrograms } from '../../crash/java-programs.ts';
 import { type Case, JSON_CONVERTER } from './cases.ts';
 import { normalize, toNotation } from './notation.ts';
 
-interface PrintedData {
-  /** The JSON text of the schema in an envelope. */
-  readonly schema: string | null;
-  readonly value: unknown;
-}
-
 /** A line of KafkaParity.java's output. */
 export interface Result {
   readonly error?: string;
@@ -28,13 +22,6 @@ export interface Result {
 }
 
 const TOPIC = 'clicks';
-
-function printed({ schema, value }: Data): PrintedData {
-  return {
-    schema: schema === undefined ? null : envelopeSchemaText(schema),
-    value: toNotation(value, schema),
-  };
-}
 
 /** Returns a case as a line of KafkaParity.java's input. */
 export function caseText({ data, ...rest }: Case): string {
@@ -105,4 +92,17 @@ export function comparable({ className }: Case, { bytes, key, value, ...rest }: 
   return className === JSON_CONVERTER
     ? { json: json(buffer.toString()) }
     : { bytes: buffer.toString('latin1') };
+}
+
+interface PrintedData {
+  /** The JSON text of the schema in an envelope. */
+  readonly schema: string | null;
+  readonly value: unknown;
+}
+
+function printed({ schema, value }: Data): PrintedData {
+  return {
+    schema: schema === undefined ? null : envelopeSchemaText(schema),
+    value: toNotation(value, schema),
+  };
 }

@@ -40,8 +40,7 @@ export function formatError(error: unknown): string {
   return parts.join(' <- ');
 }
 
-// Tracks the next offset of each assigned partition, so that the member can commit when it leaves.
-
+/** Tracks the next offset of each assigned partition, so that the member can commit when it leaves. */
 export class DeliveredOffsets {
   readonly #topic: string;
   readonly #next = new Map<number, number>();

@@ -24,8 +24,7 @@ export const kafkajs: SecureClientFactory = {
   },
 };
 
-// @platformatic/kafka, a newer JavaScript client with its own codecs and protocol implementation.
-
+/** A newer JavaScript client with its own codecs and protocol implementation. */
 export const platformatic: ClientFactory = {
   name: 'platformatic',
   async prepare(bootstrap) {
@@ -41,8 +40,6 @@ export const platformatic: ClientFactory = {
   },
 };
 
-// confluent-kafka for Python, which wraps the current librdkafka.
-
 /**
  * Installs confluent-kafka and kafka-python if necessary, and returns the path of the interpreter.
  * @throws MissingToolError if Python is not installed
@@ -51,6 +48,7 @@ export function installConfluentKafka(): Promise<string> {
   return installPythonEnvironment('python', join(interopDirectory, 'python', 'requirements.txt'));
 }
 
+/** confluent-kafka for Python, which wraps the current librdkafka. */
 export const confluentKafkaPython: SecureClientFactory = {
   name: 'confluent-kafka',
   async prepare(bootstrap, security) {
@@ -68,8 +66,7 @@ export const confluentKafkaPython: SecureClientFactory = {
   },
 };
 
-// franz-go, the Go client. Its agent is built into the cache directory.
-
+/** franz-go, the Go client. Its agent is built into the cache directory. */
 export const franzGo: SecureClientFactory = {
   name: 'franz-go',
   async prepare(bootstrap, security) {

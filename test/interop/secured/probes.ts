@@ -16,8 +16,6 @@ import { readRows, rowsFile } from '../dataset.ts';
 import { installKafka, ToolRunner } from '../java/tools.ts';
 import type { AuthMethod } from './secured-broker.ts';
 
-// A probe connects to a secured listener with one client, writes a few records and reads them back.
-
 const RECORDS = 10;
 
 export interface ClientProbe {
@@ -36,9 +34,6 @@ export interface PreparedProbe {
   close?(): Promise<void>;
 }
 
-// Probes with Kafka's Java client. The console producer writes the records and ConsumerPerformance counts
-// them, in one JVM.
-
 const SECURITY_PACKAGE = 'org.apache.kafka.common.security';
 const TOOLS_PACKAGE = 'org.apache.kafka.tools';
 /** The runs are too short for the optimizing compiler to pay off. */
@@ -49,6 +44,10 @@ const JVM = ['-Xmx256m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1'];
  */
 const TOOL_TIMEOUT_MS = String(DEFAULT_TIMEOUT_MS / 2);
 
+/**
+ * Probes with Kafka's Java client. The console producer writes the records and ConsumerPerformance counts
+ * them, in one JVM.
+ */
 const javaProbe: ClientProbe = {
   name: 'Java',
   async prepare() {

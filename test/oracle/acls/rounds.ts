@@ -51,10 +51,6 @@ const acl = (type: Type, operation: number, permissionType: number = PermissionT
 });
 const allowAll = (types: readonly Type[]): Acl[] => types.map((type) => acl(type, AclOperation.ALL));
 
-function operationName(operation: number): string {
-  return Object.entries(AclOperation).find(([, code]) => code === operation)?.[0] ?? '';
-}
-
 export const ROUNDS: readonly Round[] = [
   { name: 'nothing', acls: [] },
   { name: 'everything', acls: allowAll(TYPES) },
@@ -70,3 +66,7 @@ export const ROUNDS: readonly Round[] = [
     }),
   ),
 ];
+
+function operationName(operation: number): string {
+  return Object.entries(AclOperation).find(([, code]) => code === operation)?.[0] ?? '';
+}

@@ -46,6 +46,32 @@ const LITERAL = 3;
 /** The maximum transaction timeout. */
 const TRANSACTION_TIMEOUT_MS = 900_000;
 
+/** Transient errors: the coordinator or topic is not available yet, or the server is busy. */
+const TRANSIENT_ERRORS = /"(?:partitionE|e)rrorCode":(?:3|5|7|14|15|16|51)\b/;
+
+/** @param isSupported returns whether the server implements the API */
+export async function runRounds(
+  server: Server,
+  isSupported: (api: string) => boolean,
+): Promise<RecordedResponses> {
+  const responses: RecordedResponses = new Map();
+  const { client } = server.hosts;
+  const supported = REQUESTS.filter(({ api }) => isSupported(api));
+  for (const { name, acls } of ROUNDS) {
+    await createTopics(server, DELETABLE_TOPICS);
+    if (acls.length > 0) await createAcls(server, client, acls);
+    await waitForAclCount(server, client, acls.length);
+    const ids = await fetchServerIds(server);
+    for (const request of supported) {
+      const response = await requestAsClient(server, request, ids);
+      const byRound = responses.get(requestName(request)) ?? new Map<string, ReadonlyMap<string, string>>();
+      responses.set(requestName(request), byRound.set(name, comparableFields(response, ids)));
+    }
+    await deleteAcls(server, client);
+  }
+  return responses;
+}
+
 export async function prepare(server: Server): Promise<void> {
   await createTopics(server, TOPICS);
   await server.awaitPropagation();
@@ -94,9 +120,6 @@ async function createTopics(server: Server, names: readonly string[]): Promise<v
     })),
   });
 }
-
-/** Transient errors: the coordinator or topic is not available yet, or the server is busy. */
-const TRANSIENT_ERRORS = /"(?:partitionE|e)rrorCode":(?:3|5|7|14|15|16|51)\b/;
 
 /** Retries until the response has no transient error. Coordinators take a while to load. */
 async function retryAsAdmin(
@@ -186,29 +209,6 @@ async function waitForAclCount(server: Server, host: string, count: number): Pro
     await server.awaitPropagation();
   }
   throw new Error('the ACLs did not propagate');
-}
-
-/** @param isSupported returns whether the server implements the API */
-export async function runRounds(
-  server: Server,
-  isSupported: (api: string) => boolean,
-): Promise<RecordedResponses> {
-  const responses: RecordedResponses = new Map();
-  const { client } = server.hosts;
-  const supported = REQUESTS.filter(({ api }) => isSupported(api));
-  for (const { name, acls } of ROUNDS) {
-    await createTopics(server, DELETABLE_TOPICS);
-    if (acls.length > 0) await createAcls(server, client, acls);
-    await waitForAclCount(server, client, acls.length);
-    const ids = await fetchServerIds(server);
-    for (const request of supported) {
-      const response = await requestAsClient(server, request, ids);
-      const byRound = responses.get(requestName(request)) ?? new Map<string, ReadonlyMap<string, string>>();
-      responses.set(requestName(request), byRound.set(name, comparableFields(response, ids)));
-    }
-    await deleteAcls(server, client);
-  }
-  return responses;
 }
 
 /** Retries while the server is busy. */

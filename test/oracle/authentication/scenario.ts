@@ -257,8 +257,7 @@ async function createToken(owner: RequestSender, maxLifetimeMs: number): Promise
   return { id: token.tokenId, secret: Buffer.from(token.hmac).toString('base64') };
 }
 
-// Two JWT issuers for the authentication scenario: one that the server trusts and one that it does not.
-
+/** Creates two JWT issuers: one that the server trusts and one that it does not. */
 export function createIssuers(): {
   readonly keys: string;
   readonly jwt: (lifetimeMs: number, untrusted?: boolean) => string;

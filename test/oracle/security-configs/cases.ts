@@ -74,11 +74,6 @@ const COMMON_NAMES = [
   'Zähler',
 ];
 
-function der(tag: number, ...contents: Uint8Array[]): Buffer {
-  const content = Buffer.concat(contents);
-  return Buffer.concat([Buffer.from([tag, content.length]), content]);
-}
-
 /** One attribute of type 2.5.4.`type`. */
 const attribute = (type: number, value: string, tag = 0x0c): Buffer =>
   der(0x30, der(0x06, Buffer.from([0x55, 4, type])), der(tag, Buffer.from(value)));
@@ -113,4 +108,9 @@ export function evaluate([kind, first = '', second = '']: Case): Result {
   } catch {
     return null;
   }
+}
+
+function der(tag: number, ...contents: Uint8Array[]): Buffer {
+  const content = Buffer.concat(contents);
+  return Buffer.concat([Buffer.from([tag, content.length]), content]);
 }

@@ -28,113 +28,6 @@ const topicName =
   (m: RunState): string =>
     `oracle-batch-${purpose}-${m.run}`;
 
-function create(purpose: string, configs: Readonly<Record<string, string>>, numPartitions = 1): Step {
-  return {
-    name: `batches: create ${purpose}`,
-    api: 'CreateTopics',
-    version: 7,
-    waitMs: 300,
-    fields: (m) => ({
-      timeoutMs: 5000,
-      topics: [
-        {
-          name: topicName(purpose)(m),
-          numPartitions,
-          replicationFactor: 1,
-          assignments: [],
-          configs: Object.entries(configs).map(([name, value]) => ({ name, value })),
-        },
-      ],
-    }),
-  };
-}
-
-function produce(name: string, purpose: string, records: Uint8Array, index = 0): Step {
-  return {
-    name: `batches: ${name} to ${purpose}`,
-    api: 'Produce',
-    version: PRODUCE_BY_NAME,
-    fields: (m) => ({
-      acks: -1,
-      timeoutMs: 5000,
-      transactionalId: null,
-      topicData: [{ name: topicName(purpose)(m), partitionData: [{ index, records }] }],
-    }),
-  };
-}
-
-interface Limits {
-  readonly partitionMaxBytes?: number;
-  readonly maxBytes?: number;
-  readonly minBytes?: number;
-}
-
-function fetch(
-  name: string,
-  purpose: string,
-  limits: Limits = {},
-  partitions: readonly number[] = [0],
-): Step {
-  return {
-    name: `batches: fetch ${purpose}: ${name}`,
-    api: 'Fetch',
-    version: FETCH_BY_NAME,
-    fields: (m) => ({
-      maxWaitMs: 100,
-      minBytes: limits.minBytes ?? 1,
-      maxBytes: limits.maxBytes ?? 1_000_000,
-      sessionEpoch: -1,
-      topics: [
-        {
-          topic: topicName(purpose)(m),
-          partitions: partitions.map((partition) => ({
-            partition,
-            fetchOffset: 0,
-            partitionMaxBytes: limits.partitionMaxBytes ?? 1_000_000,
-            currentLeaderEpoch: -1,
-          })),
-        },
-      ],
-    }),
-  };
-}
-
-/** Builds a batch of three records with keys, headers and one null value. */
-function batch(
-  options: BatchOptions & { size?: number; key?: string | null; times?: readonly number[] } = {},
-): Uint8Array {
-  const times = options.times ?? [NOW, NOW + 5, NOW + 2];
-  return buildBatch({
-    ...options,
-    records: times.map((timestamp, i) => ({
-      timestamp,
-      key: options.key === null ? null : Buffer.from(`${options.key ?? 'key'}${i}`),
-      value: i === 1 ? null : Buffer.from('v'.repeat(options.size ?? 20)),
-      headers: [{ key: 'h', value: Buffer.from([i]) }],
-    })),
-  });
-}
-
-/** Modifies a batch and recomputes its CRC. */
-function modified(bytes: Uint8Array, change: (view: DataView) => void): Uint8Array {
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  change(view);
-  view.setInt32(BATCH_CRC_AT, batchComputedCrc(bytes, 0));
-  return bytes;
-}
-
-/** Builds a batch of exactly this size. */
-function sized(bytes: number, codec: CodecName = 'none'): Uint8Array {
-  for (let size = bytes; size >= 0; size -= 1) {
-    const built = buildBatch({
-      codec,
-      records: [{ timestamp: NOW, key: Buffer.from('k'), value: Buffer.alloc(size, 1) }],
-    });
-    if (built.length === bytes) return built;
-  }
-  throw new Error(`no batch of ${bytes} bytes`);
-}
-
 const TARGETS = ['uncompressed', 'gzip', 'snappy', 'lz4', 'zstd'];
 
 /** A batch whose compressed records are corrupt. */
@@ -185,21 +78,6 @@ const recompressing = TARGETS.flatMap((target) => [
     .filter((codec) => codec === target)
     .map((codec) => produce("corrupt, in the topic's codec", target, corrupted(codec))),
 ]);
-
-/** A batch whose records have the offsets 0, 1 and 3, while its header says 0 to 2. */
-function gap(codec: CodecName): Uint8Array {
-  const bytes = buildBatch({
-    codec,
-    lastOffset: 2,
-    records: [0, 1, 2].map((i) => ({
-      timestamp: NOW,
-      key: Buffer.from('k'),
-      value: Buffer.from('v'),
-      offset: i < 2 ? i : 3,
-    })),
-  });
-  return bytes;
-}
 
 const gaps = [
   create('producer', {}),
@@ -331,3 +209,125 @@ export const batches: readonly Step[] = [
     }),
   },
 ];
+
+function create(purpose: string, configs: Readonly<Record<string, string>>, numPartitions = 1): Step {
+  return {
+    name: `batches: create ${purpose}`,
+    api: 'CreateTopics',
+    version: 7,
+    waitMs: 300,
+    fields: (m) => ({
+      timeoutMs: 5000,
+      topics: [
+        {
+          name: topicName(purpose)(m),
+          numPartitions,
+          replicationFactor: 1,
+          assignments: [],
+          configs: Object.entries(configs).map(([name, value]) => ({ name, value })),
+        },
+      ],
+    }),
+  };
+}
+
+function produce(name: string, purpose: string, records: Uint8Array, index = 0): Step {
+  return {
+    name: `batches: ${name} to ${purpose}`,
+    api: 'Produce',
+    version: PRODUCE_BY_NAME,
+    fields: (m) => ({
+      acks: -1,
+      timeoutMs: 5000,
+      transactionalId: null,
+      topicData: [{ name: topicName(purpose)(m), partitionData: [{ index, records }] }],
+    }),
+  };
+}
+
+interface Limits {
+  readonly partitionMaxBytes?: number;
+  readonly maxBytes?: number;
+  readonly minBytes?: number;
+}
+
+function fetch(
+  name: string,
+  purpose: string,
+  limits: Limits = {},
+  partitions: readonly number[] = [0],
+): Step {
+  return {
+    name: `batches: fetch ${purpose}: ${name}`,
+    api: 'Fetch',
+    version: FETCH_BY_NAME,
+    fields: (m) => ({
+      maxWaitMs: 100,
+      minBytes: limits.minBytes ?? 1,
+      maxBytes: limits.maxBytes ?? 1_000_000,
+      sessionEpoch: -1,
+      topics: [
+        {
+          topic: topicName(purpose)(m),
+          partitions: partitions.map((partition) => ({
+            partition,
+            fetchOffset: 0,
+            partitionMaxBytes: limits.partitionMaxBytes ?? 1_000_000,
+            currentLeaderEpoch: -1,
+          })),
+        },
+      ],
+    }),
+  };
+}
+
+/** Builds a batch of three records with keys, headers and one null value. */
+function batch(
+  options: BatchOptions & { size?: number; key?: string | null; times?: readonly number[] } = {},
+): Uint8Array {
+  const times = options.times ?? [NOW, NOW + 5, NOW + 2];
+  return buildBatch({
+    ...options,
+    records: times.map((timestamp, i) => ({
+      timestamp,
+      key: options.key === null ? null : Buffer.from(`${options.key ?? 'key'}${i}`),
+      value: i === 1 ? null : Buffer.from('v'.repeat(options.size ?? 20)),
+      headers: [{ key: 'h', value: Buffer.from([i]) }],
+    })),
+  });
+}
+
+/** Modifies a batch and recomputes its CRC. */
+function modified(bytes: Uint8Array, change: (view: DataView) => void): Uint8Array {
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+  change(view);
+  view.setInt32(BATCH_CRC_AT, batchComputedCrc(bytes, 0));
+  return bytes;
+}
+
+/** Builds a batch of exactly this size. */
+function sized(bytes: number, codec: CodecName = 'none'): Uint8Array {
+  for (let size = bytes; size >= 0; size -= 1) {
+    const built = buildBatch({
+      codec,
+      records: [{ timestamp: NOW, key: Buffer.from('k'), value: Buffer.alloc(size, 1) }],
+    });
+    if (built.length === bytes) return built;
+  }
+  throw new Error(`no batch of ${bytes} bytes`);
+}
+
+/** A batch whose records have the offsets 0, 1 and 3, while its header says 0 to 2. */
+function gap(codec: CodecName): Uint8Array {
+  const bytes = buildBatch({
+    codec,
+    lastOffset: 2,
+    records: [0, 1, 2].map((i) => ({
+      timestamp: NOW,
+      key: Buffer.from('k'),
+      value: Buffer.from('v'),
+      offset: i < 2 ? i : 3,
+    })),
+  });
+  return bytes;
+}

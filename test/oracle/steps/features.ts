@@ -7,27 +7,6 @@ const UPGRADE = 1;
 const SAFE_DOWNGRADE = 2;
 const UNSAFE_DOWNGRADE = 3;
 
-function update(
-  name: string,
-  updates: readonly (readonly [feature: string, level: number, upgradeType: number])[],
-  validateOnly = false,
-): Step {
-  return {
-    name: `features: ${name}`,
-    api: 'UpdateFeatures',
-    waitMs: 200,
-    fields: () => ({
-      timeoutMs: 5000,
-      validateOnly,
-      featureUpdates: updates.map(([feature, maxVersionLevel, upgradeType]) => ({
-        feature,
-        maxVersionLevel,
-        upgradeType,
-      })),
-    }),
-  };
-}
-
 /** Version 0 has allowDowngrade instead of upgrade types. */
 const firstVersion = (name: string, maxVersionLevel: number, allowDowngrade: boolean): Step => ({
   name: `features: first version, ${name}`,
@@ -99,3 +78,24 @@ export const features: Step[] = [
     ];
   }),
 ];
+
+function update(
+  name: string,
+  updates: readonly (readonly [feature: string, level: number, upgradeType: number])[],
+  validateOnly = false,
+): Step {
+  return {
+    name: `features: ${name}`,
+    api: 'UpdateFeatures',
+    waitMs: 200,
+    fields: () => ({
+      timeoutMs: 5000,
+      validateOnly,
+      featureUpdates: updates.map(([feature, maxVersionLevel, upgradeType]) => ({
+        feature,
+        maxVersionLevel,
+        upgradeType,
+      })),
+    }),
+  };
+}

@@ -22,6 +22,24 @@ const describeQuorum = (
   compared: withoutPositions,
 });
 
+export const quorum: Step[] = [
+  describeQuorum('the metadata', () => [[METADATA, [0]]]),
+  describeQuorum('the metadata, first version', () => [[METADATA, [0]]], 0),
+  describeQuorum('the metadata, second version', () => [[METADATA, [0]]], 1),
+  describeQuorum('nothing', () => []),
+  describeQuorum('no partition', () => [[METADATA, []]]),
+  describeQuorum('another partition', () => [[METADATA, [1]]]),
+  describeQuorum('an additional partition', () => [[METADATA, [0, 1]]]),
+  describeQuorum('a topic', (name) => [[name, [0]]]),
+  describeQuorum('an additional topic', (name) => [
+    [METADATA, [0]],
+    [name, [0]],
+  ]),
+  describeQuorum('a topic, first version', (name) => [[name, [0]]], 0),
+  { name: 'unregister: unknown', api: 'UnregisterBroker', fields: () => ({ brokerId: 99 }) },
+  { name: 'unregister: negative', api: 'UnregisterBroker', fields: () => ({ brokerId: -1 }) },
+];
+
 /** Makes offsets relative to the high watermark, because the servers' logs differ in length. */
 function withoutPositions(response: StructValue): unknown {
   if (response['topics'] === undefined) return response;
@@ -45,21 +63,3 @@ function withoutPositions(response: StructValue): unknown {
     })),
   };
 }
-
-export const quorum: Step[] = [
-  describeQuorum('the metadata', () => [[METADATA, [0]]]),
-  describeQuorum('the metadata, first version', () => [[METADATA, [0]]], 0),
-  describeQuorum('the metadata, second version', () => [[METADATA, [0]]], 1),
-  describeQuorum('nothing', () => []),
-  describeQuorum('no partition', () => [[METADATA, []]]),
-  describeQuorum('another partition', () => [[METADATA, [1]]]),
-  describeQuorum('an additional partition', () => [[METADATA, [0, 1]]]),
-  describeQuorum('a topic', (name) => [[name, [0]]]),
-  describeQuorum('an additional topic', (name) => [
-    [METADATA, [0]],
-    [name, [0]],
-  ]),
-  describeQuorum('a topic, first version', (name) => [[name, [0]]], 0),
-  { name: 'unregister: unknown', api: 'UnregisterBroker', fields: () => ({ brokerId: 99 }) },
-  { name: 'unregister: negative', api: 'UnregisterBroker', fields: () => ({ brokerId: -1 }) },
-];

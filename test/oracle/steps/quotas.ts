@@ -20,46 +20,6 @@ interface Entry {
   readonly ops: readonly Op[];
 }
 
-function toFields({ entity, ops }: Entry): StructValue {
-  return {
-    entity: entity.map(([entityType, entityName]) => ({ entityType, entityName })),
-    ops: ops.map(([key, value]) => ({ key, value: value ?? 0, remove: value === null })),
-  };
-}
-
-function alter(
-  name: string,
-  entries: (m: RunState) => readonly Entry[],
-  options: { version?: number; validateOnly?: boolean } = {},
-): Step {
-  return {
-    name: `alter quotas: ${name}`,
-    api: 'AlterClientQuotas',
-    version: options.version ?? 1,
-    waitMs: 200,
-    fields: (m) => ({
-      entries: entries(m).map(toFields),
-      validateOnly: options.validateOnly ?? false,
-    }),
-  };
-}
-
-function describe(
-  name: string,
-  components: (m: RunState) => readonly (readonly [type: string, match: number, name: string | null])[],
-  options: { strict?: boolean; version?: number } = {},
-): Step {
-  return {
-    name: `describe quotas: ${name}`,
-    api: 'DescribeClientQuotas',
-    version: options.version ?? 1,
-    fields: (m) => ({
-      components: components(m).map(([entityType, matchType, match]) => ({ entityType, matchType, match })),
-      strict: options.strict ?? false,
-    }),
-  };
-}
-
 const bytes = (value: number | null): Op => ['producer_byte_rate', value];
 
 /**
@@ -239,3 +199,43 @@ export const quotas: readonly Step[] = [
   describe('a removed user', (m) => [['user', EXACT, user(m)]]),
   describe('any address, none left', () => [['ip', ANY, null]]),
 ];
+
+function toFields({ entity, ops }: Entry): StructValue {
+  return {
+    entity: entity.map(([entityType, entityName]) => ({ entityType, entityName })),
+    ops: ops.map(([key, value]) => ({ key, value: value ?? 0, remove: value === null })),
+  };
+}
+
+function alter(
+  name: string,
+  entries: (m: RunState) => readonly Entry[],
+  options: { version?: number; validateOnly?: boolean } = {},
+): Step {
+  return {
+    name: `alter quotas: ${name}`,
+    api: 'AlterClientQuotas',
+    version: options.version ?? 1,
+    waitMs: 200,
+    fields: (m) => ({
+      entries: entries(m).map(toFields),
+      validateOnly: options.validateOnly ?? false,
+    }),
+  };
+}
+
+function describe(
+  name: string,
+  components: (m: RunState) => readonly (readonly [type: string, match: number, name: string | null])[],
+  options: { strict?: boolean; version?: number } = {},
+): Step {
+  return {
+    name: `describe quotas: ${name}`,
+    api: 'DescribeClientQuotas',
+    version: options.version ?? 1,
+    fields: (m) => ({
+      components: components(m).map(([entityType, matchType, match]) => ({ entityType, matchType, match })),
+      strict: options.strict ?? false,
+    }),
+  };
+}

@@ -16,79 +16,12 @@ const RELEASE = 2;
 const REJECT = 3;
 const RENEW = 4;
 
-type Acknowledgement = readonly [firstOffset: number, lastOffset: number, ...types: number[]];
-
 const acknowledgements = (acks: readonly Acknowledgement[]) =>
   acks.map(([firstOffset, lastOffset, ...acknowledgeTypes]) => ({
     firstOffset,
     lastOffset,
     acknowledgeTypes,
   }));
-
-function shareFetch(
-  name: string,
-  epoch: number,
-  acks: readonly Acknowledgement[] = [],
-  fields: Record<string, unknown> = {},
-): Step {
-  return {
-    name: `share fetch: ${name}`,
-    api: 'ShareFetch',
-    fields: (m) => ({
-      groupId: shareGroup(m),
-      memberId: MEMBER_ID,
-      shareSessionEpoch: epoch,
-      maxWaitMs: 2000,
-      minBytes: 1,
-      maxRecords: 100,
-      batchSize: 100,
-      topics:
-        epoch > 0 && acks.length === 0
-          ? []
-          : [
-              {
-                topicId: m.shareTopicId,
-                partitions: [{ partitionIndex: 0, acknowledgementBatches: acknowledgements(acks) }],
-              },
-            ],
-      ...fields,
-    }),
-  };
-}
-
-function acknowledge(
-  name: string,
-  epoch: number,
-  acks: readonly Acknowledgement[],
-  options: {
-    fields?: Record<string, unknown>;
-    partition?: number;
-    topicId?: Uint8Array;
-    version?: number;
-  } = {},
-): Step {
-  const { fields = {}, partition = 0, topicId, version } = options;
-  return {
-    name: `share acknowledge: ${name}`,
-    api: 'ShareAcknowledge',
-    ...(version === undefined ? {} : { version }),
-    fields: (m) => ({
-      groupId: shareGroup(m),
-      memberId: MEMBER_ID,
-      shareSessionEpoch: epoch,
-      topics:
-        acks.length === 0
-          ? []
-          : [
-              {
-                topicId: topicId ?? m.shareTopicId,
-                partitions: [{ partitionIndex: partition, acknowledgementBatches: acknowledgements(acks) }],
-              },
-            ],
-      ...fields,
-    }),
-  };
-}
 
 /** Acquires one record without the rest of its batch. */
 const ONE_RECORD = { maxRecords: 1, shareAcquireMode: 1 };
@@ -189,3 +122,70 @@ const twoMembers: Step[] = [
 ];
 
 export const shareRecords: readonly Step[] = [...oneMember, ...twoMembers];
+
+type Acknowledgement = readonly [firstOffset: number, lastOffset: number, ...types: number[]];
+
+function shareFetch(
+  name: string,
+  epoch: number,
+  acks: readonly Acknowledgement[] = [],
+  fields: Record<string, unknown> = {},
+): Step {
+  return {
+    name: `share fetch: ${name}`,
+    api: 'ShareFetch',
+    fields: (m) => ({
+      groupId: shareGroup(m),
+      memberId: MEMBER_ID,
+      shareSessionEpoch: epoch,
+      maxWaitMs: 2000,
+      minBytes: 1,
+      maxRecords: 100,
+      batchSize: 100,
+      topics:
+        epoch > 0 && acks.length === 0
+          ? []
+          : [
+              {
+                topicId: m.shareTopicId,
+                partitions: [{ partitionIndex: 0, acknowledgementBatches: acknowledgements(acks) }],
+              },
+            ],
+      ...fields,
+    }),
+  };
+}
+
+function acknowledge(
+  name: string,
+  epoch: number,
+  acks: readonly Acknowledgement[],
+  options: {
+    fields?: Record<string, unknown>;
+    partition?: number;
+    topicId?: Uint8Array;
+    version?: number;
+  } = {},
+): Step {
+  const { fields = {}, partition = 0, topicId, version } = options;
+  return {
+    name: `share acknowledge: ${name}`,
+    api: 'ShareAcknowledge',
+    ...(version === undefined ? {} : { version }),
+    fields: (m) => ({
+      groupId: shareGroup(m),
+      memberId: MEMBER_ID,
+      shareSessionEpoch: epoch,
+      topics:
+        acks.length === 0
+          ? []
+          : [
+              {
+                topicId: topicId ?? m.shareTopicId,
+                partitions: [{ partitionIndex: partition, acknowledgementBatches: acknowledgements(acks) }],
+              },
+            ],
+      ...fields,
+    }),
+  };
+}

@@ -10,23 +10,6 @@ const LOAD_MS = 8000;
 
 const stateGroupId = (m: RunState): string => `${group(m)}-states`;
 
-function stateRequest(
-  operation: 'Initialize' | 'Read' | 'Write' | 'Delete' | 'Summary',
-  name: string,
-  partition: Record<string, unknown>,
-  topicId: (m: RunState) => Uint8Array = (m) => m.shareTopicId,
-): Step {
-  const api = operation === 'Summary' ? 'ReadShareGroupStateSummary' : `${operation}ShareGroupState`;
-  return {
-    name: `share state: ${operation.toLowerCase()} ${name}`,
-    api,
-    fields: (m) => ({
-      groupId: stateGroupId(m),
-      topics: [{ topicId: topicId(m), partitions: [{ partition: 0, ...partition }] }],
-    }),
-  };
-}
-
 const find = (name: string, key: (m: RunState) => string, waitMs?: number): Step => ({
   name: `share coordinator: ${name}`,
   api: 'FindCoordinator',
@@ -92,3 +75,20 @@ export const shareStates: readonly Step[] = [
   stateRequest('Read', 'after deletion', { leaderEpoch: 3 }),
   stateRequest('Summary', 'after deletion', { leaderEpoch: 3 }),
 ];
+
+function stateRequest(
+  operation: 'Initialize' | 'Read' | 'Write' | 'Delete' | 'Summary',
+  name: string,
+  partition: Record<string, unknown>,
+  topicId: (m: RunState) => Uint8Array = (m) => m.shareTopicId,
+): Step {
+  const api = operation === 'Summary' ? 'ReadShareGroupStateSummary' : `${operation}ShareGroupState`;
+  return {
+    name: `share state: ${operation.toLowerCase()} ${name}`,
+    api,
+    fields: (m) => ({
+      groupId: stateGroupId(m),
+      topics: [{ topicId: topicId(m), partitions: [{ partition: 0, ...partition }] }],
+    }),
+  };
+}

@@ -15,10 +15,123 @@ const FETCH_BY_NAME = 12;
 const READ_COMMITTED = 1;
 const NOW = Date.now();
 
-type ProducerName = 'one' | 'two' | 'manual';
-
 const topicName = (m: RunState): string => `oracle-transactions-${m.run}`;
 const transactionalIdFor = (m: RunState, producer: ProducerName): string => `oracle-${producer}-${m.run}`;
+
+const PLAIN = { transactional: false, transactionalId: null };
+
+/** An idempotent producer that is unknown to the coordinator. The manual markers use its ID. */
+const initManualProducer = step(
+  'a producer id',
+  'InitProducerId',
+  () => ({
+    transactionalId: null,
+    transactionTimeoutMs: 60_000,
+    producerId: -1,
+    producerEpoch: -1,
+  }),
+  { save: saveProducer('manual'), version: 5 },
+);
+
+export const transactionsInPartitions: readonly Step[] = [
+  step(
+    'create',
+    'CreateTopics',
+    (m) => ({
+      timeoutMs: 5000,
+      topics: [{ name: topicName(m), numPartitions: 2, replicationFactor: 1, assignments: [], configs: [] }],
+    }),
+    { version: 7, waitMs: 300 },
+  ),
+  find('one'),
+  init('one'),
+  init('two'),
+  initManualProducer,
+
+  // Transaction version 1: the client adds partitions and the broker verifies them.
+  produce('not part of the transaction, version 10', 'one', 0, { version: BEFORE_ABORTABLE }),
+  produce('not part of the transaction, version 11', 'one', 0),
+  produce('no transactional id', 'one', 0, { transactionalId: null }),
+  addPartition('one'),
+  produce('the first of its transaction', 'one', 0),
+  produce('the second', 'one', 1),
+  produce('the second again', 'one', 1),
+  produce('a sequence gap', 'one', 3),
+  produce('non-transactional, while a transaction is open', 'one', 2, {
+    transactional: false,
+    transactionalId: null,
+  }),
+  ...inspect('while one is open'),
+  produce('a plain batch after it', 'manual', 0, { transactional: false, transactionalId: null }),
+  end('one', false, 3),
+  ...inspect('after the abort'),
+  produce('not part of the next transaction', 'one', 2),
+  addPartition('one'),
+  produce('continues in the next transaction', 'one', 2),
+  end('one', true, 3),
+  ...inspect('after the commit'),
+
+  // Transaction version 2: the broker adds partitions.
+  produce('not from sequence 0, version 12', 'two', 5, { version: IMPLICIT_ADD_VERSION }),
+  produce('the first, version 12', 'two', 0, { version: IMPLICIT_ADD_VERSION }),
+  produce('the second, version 12', 'two', 1, { version: IMPLICIT_ADD_VERSION }),
+  ...inspect('while a transaction of version 2 is open'),
+  end('two', true, 5),
+  produce('after its marker', 'two', 2, { version: IMPLICIT_ADD_VERSION, epoch: -1 }),
+  produce('the next epoch, not from 0', 'two', 2, { version: IMPLICIT_ADD_VERSION }),
+  produce('the next epoch', 'two', 0, { version: IMPLICIT_ADD_VERSION }),
+  ...inspect('after a commit of version 2'),
+  end('two', false, 5),
+  ...inspect('after an abort of version 2'),
+
+  // Manual markers.
+  writeMarker('without a transaction', 'manual', { committed: true, epoch: 1 }),
+  writeMarker('without a transaction, again', 'manual', { committed: false, epoch: 1 }),
+  writeMarker('an older epoch', 'manual', { committed: true }),
+  writeMarker('an older coordinator', 'manual', { committed: true, epoch: 1, coordinatorEpoch: 9 }),
+  writeMarker('without a transaction, version 2, the same epoch', 'manual', {
+    committed: true,
+    transactionVersion: 2,
+    epoch: 1,
+  }),
+  writeMarker('without a transaction, version 2, the next epoch', 'manual', {
+    committed: true,
+    transactionVersion: 2,
+    epoch: 2,
+  }),
+  writeMarker('unknown partition', 'manual', { committed: true, epoch: 2, partition: 9 }),
+  writeMarker('unknown topic', 'manual', { committed: true, epoch: 2, topic: 'oracle-none' }),
+  produce('plain, of an epoch that a marker has fenced', 'manual', 1, { ...PLAIN, epoch: 1 }),
+  produce('plain, the new epoch not from 0', 'manual', 1, { ...PLAIN, epoch: 2 }),
+  ...inspect('after manual markers'),
+
+  // DeleteRecords during an open transaction.
+  addPartition('one'),
+  produce('to be deleted', 'one', 3),
+  produce('a plain batch after the one to be deleted', 'manual', 0, {
+    ...PLAIN,
+    epoch: 2,
+  }),
+  step(
+    "delete the open transaction's records",
+    'DeleteRecords',
+    (m) => ({
+      timeoutMs: 5000,
+      topics: [{ name: topicName(m), partitions: [{ partitionIndex: 0, offset: -1 }] }],
+    }),
+    {
+      save: (response, m) => {
+        const topics = response['topics'] as { partitions: { lowWatermark: number }[] }[];
+        m.logStart = topics[0]!.partitions[0]!.lowWatermark;
+      },
+    },
+  ),
+  ...inspect('after the deletion'),
+  end('one', true, 3),
+  ...inspect('after committing the deleted transaction'),
+];
+
+type ProducerName = 'one' | 'two' | 'manual';
 
 function producerIdentity(
   m: RunState,
@@ -172,8 +285,6 @@ function fetchFields(isolationLevel: number): Step['fields'] {
   });
 }
 
-const PLAIN = { transactional: false, transactionalId: null };
-
 interface Marker {
   readonly committed: boolean;
   readonly epoch?: number;
@@ -198,114 +309,3 @@ function writeMarker(name: string, producer: ProducerName, marker: Marker): Step
   });
   return step(`marker: ${name}`, 'WriteTxnMarkers', fields);
 }
-
-/** An idempotent producer that is unknown to the coordinator. The manual markers use its ID. */
-const initManualProducer = step(
-  'a producer id',
-  'InitProducerId',
-  () => ({
-    transactionalId: null,
-    transactionTimeoutMs: 60_000,
-    producerId: -1,
-    producerEpoch: -1,
-  }),
-  { save: saveProducer('manual'), version: 5 },
-);
-
-export const transactionsInPartitions: readonly Step[] = [
-  step(
-    'create',
-    'CreateTopics',
-    (m) => ({
-      timeoutMs: 5000,
-      topics: [{ name: topicName(m), numPartitions: 2, replicationFactor: 1, assignments: [], configs: [] }],
-    }),
-    { version: 7, waitMs: 300 },
-  ),
-  find('one'),
-  init('one'),
-  init('two'),
-  initManualProducer,
-
-  // Transaction version 1: the client adds partitions and the broker verifies them.
-  produce('not part of the transaction, version 10', 'one', 0, { version: BEFORE_ABORTABLE }),
-  produce('not part of the transaction, version 11', 'one', 0),
-  produce('no transactional id', 'one', 0, { transactionalId: null }),
-  addPartition('one'),
-  produce('the first of its transaction', 'one', 0),
-  produce('the second', 'one', 1),
-  produce('the second again', 'one', 1),
-  produce('a sequence gap', 'one', 3),
-  produce('non-transactional, while a transaction is open', 'one', 2, {
-    transactional: false,
-    transactionalId: null,
-  }),
-  ...inspect('while one is open'),
-  produce('a plain batch after it', 'manual', 0, { transactional: false, transactionalId: null }),
-  end('one', false, 3),
-  ...inspect('after the abort'),
-  produce('not part of the next transaction', 'one', 2),
-  addPartition('one'),
-  produce('continues in the next transaction', 'one', 2),
-  end('one', true, 3),
-  ...inspect('after the commit'),
-
-  // Transaction version 2: the broker adds partitions.
-  produce('not from sequence 0, version 12', 'two', 5, { version: IMPLICIT_ADD_VERSION }),
-  produce('the first, version 12', 'two', 0, { version: IMPLICIT_ADD_VERSION }),
-  produce('the second, version 12', 'two', 1, { version: IMPLICIT_ADD_VERSION }),
-  ...inspect('while a transaction of version 2 is open'),
-  end('two', true, 5),
-  produce('after its marker', 'two', 2, { version: IMPLICIT_ADD_VERSION, epoch: -1 }),
-  produce('the next epoch, not from 0', 'two', 2, { version: IMPLICIT_ADD_VERSION }),
-  produce('the next epoch', 'two', 0, { version: IMPLICIT_ADD_VERSION }),
-  ...inspect('after a commit of version 2'),
-  end('two', false, 5),
-  ...inspect('after an abort of version 2'),
-
-  // Manual markers.
-  writeMarker('without a transaction', 'manual', { committed: true, epoch: 1 }),
-  writeMarker('without a transaction, again', 'manual', { committed: false, epoch: 1 }),
-  writeMarker('an older epoch', 'manual', { committed: true }),
-  writeMarker('an older coordinator', 'manual', { committed: true, epoch: 1, coordinatorEpoch: 9 }),
-  writeMarker('without a transaction, version 2, the same epoch', 'manual', {
-    committed: true,
-    transactionVersion: 2,
-    epoch: 1,
-  }),
-  writeMarker('without a transaction, version 2, the next epoch', 'manual', {
-    committed: true,
-    transactionVersion: 2,
-    epoch: 2,
-  }),
-  writeMarker('unknown partition', 'manual', { committed: true, epoch: 2, partition: 9 }),
-  writeMarker('unknown topic', 'manual', { committed: true, epoch: 2, topic: 'oracle-none' }),
-  produce('plain, of an epoch that a marker has fenced', 'manual', 1, { ...PLAIN, epoch: 1 }),
-  produce('plain, the new epoch not from 0', 'manual', 1, { ...PLAIN, epoch: 2 }),
-  ...inspect('after manual markers'),
-
-  // DeleteRecords during an open transaction.
-  addPartition('one'),
-  produce('to be deleted', 'one', 3),
-  produce('a plain batch after the one to be deleted', 'manual', 0, {
-    ...PLAIN,
-    epoch: 2,
-  }),
-  step(
-    "delete the open transaction's records",
-    'DeleteRecords',
-    (m) => ({
-      timeoutMs: 5000,
-      topics: [{ name: topicName(m), partitions: [{ partitionIndex: 0, offset: -1 }] }],
-    }),
-    {
-      save: (response, m) => {
-        const topics = response['topics'] as { partitions: { lowWatermark: number }[] }[];
-        m.logStart = topics[0]!.partitions[0]!.lowWatermark;
-      },
-    },
-  ),
-  ...inspect('after the deletion'),
-  end('one', true, 3),
-  ...inspect('after committing the deleted transaction'),
-];

@@ -14,75 +14,12 @@ const topicName = (m: RunState): string => `oracle-coordinated-${m.run}`;
 const producerIdentity = (m: RunState, name: string): { producerId: number; producerEpoch: number } =>
   m.producers.get(name) ?? { producerId: 0, producerEpoch: 0 };
 
-function step(name: string, api: string, fields: Step['fields'], overrides: Partial<Step> = {}): Step {
-  return { name: `transactions: ${name}`, api, fields, ...overrides };
-}
-
 const saveProducer =
   (name: string) =>
   (response: StructValue, m: RunState): void => {
     const { errorCode, producerId, producerEpoch } = response as Record<string, number>;
     if (errorCode === 0) m.producers.set(name, { producerId: producerId!, producerEpoch: producerEpoch! });
   };
-
-function init(name: string, producer: string, fields: Record<string, unknown> = {}, version = 5): Step {
-  const all = (m: RunState) => ({
-    transactionalId: transactionalIdFor(m),
-    transactionTimeoutMs: 60_000,
-    ...(version >= 3 ? { producerId: -1, producerEpoch: -1 } : {}),
-    ...fields,
-  });
-  return step(name, 'InitProducerId', all, { version, save: saveProducer(producer), waitMs: MARKERS_MS });
-}
-
-function reinit(name: string, producer: string): Step {
-  const fields = (m: RunState) => ({
-    transactionalId: transactionalIdFor(m),
-    transactionTimeoutMs: 60_000,
-    ...producerIdentity(m, producer),
-  });
-  return step(name, 'InitProducerId', fields, {
-    version: 5,
-    save: saveProducer(producer),
-    waitMs: MARKERS_MS,
-  });
-}
-
-function add(
-  name: string,
-  producer: string,
-  version: number,
-  partitions: readonly number[],
-  topic = topicName,
-): Step {
-  const fields = (m: RunState) => {
-    const { producerId, producerEpoch } = producerIdentity(m, producer);
-    const topics = [{ name: topic(m), partitions }];
-    return version < 4
-      ? {
-          v3AndBelowTransactionalId: transactionalIdFor(m),
-          v3AndBelowProducerId: producerId,
-          v3AndBelowProducerEpoch: producerEpoch,
-          v3AndBelowTopics: topics,
-        }
-      : {
-          transactions: [
-            { transactionalId: transactionalIdFor(m), producerId, producerEpoch, verifyOnly: false, topics },
-          ],
-        };
-  };
-  return step(name, 'AddPartitionsToTxn', fields, { version });
-}
-
-function end(name: string, producer: string, committed: boolean, version: number): Step {
-  const fields = (m: RunState) => ({
-    transactionalId: transactionalIdFor(m),
-    ...producerIdentity(m, producer),
-    committed,
-  });
-  const keep = version >= 5 ? { save: saveProducer(producer) } : {};
-  return step(name, 'EndTxn', fields, { version, waitMs: MARKERS_MS, ...keep });
-}
 
 const offsets = (name: string, producer: string, version: number): Step =>
   step(
@@ -185,3 +122,66 @@ export const transactions: readonly Step[] = [
   end('commit by the second producer', 'b', true, 5),
   describe('at the end'),
 ];
+
+function step(name: string, api: string, fields: Step['fields'], overrides: Partial<Step> = {}): Step {
+  return { name: `transactions: ${name}`, api, fields, ...overrides };
+}
+
+function init(name: string, producer: string, fields: Record<string, unknown> = {}, version = 5): Step {
+  const all = (m: RunState) => ({
+    transactionalId: transactionalIdFor(m),
+    transactionTimeoutMs: 60_000,
+    ...(version >= 3 ? { producerId: -1, producerEpoch: -1 } : {}),
+    ...fields,
+  });
+  return step(name, 'InitProducerId', all, { version, save: saveProducer(producer), waitMs: MARKERS_MS });
+}
+
+function reinit(name: string, producer: string): Step {
+  const fields = (m: RunState) => ({
+    transactionalId: transactionalIdFor(m),
+    transactionTimeoutMs: 60_000,
+    ...producerIdentity(m, producer),
+  });
+  return step(name, 'InitProducerId', fields, {
+    version: 5,
+    save: saveProducer(producer),
+    waitMs: MARKERS_MS,
+  });
+}
+
+function add(
+  name: string,
+  producer: string,
+  version: number,
+  partitions: readonly number[],
+  topic = topicName,
+): Step {
+  const fields = (m: RunState) => {
+    const { producerId, producerEpoch } = producerIdentity(m, producer);
+    const topics = [{ name: topic(m), partitions }];
+    return version < 4
+      ? {
+          v3AndBelowTransactionalId: transactionalIdFor(m),
+          v3AndBelowProducerId: producerId,
+          v3AndBelowProducerEpoch: producerEpoch,
+          v3AndBelowTopics: topics,
+        }
+      : {
+          transactions: [
+            { transactionalId: transactionalIdFor(m), producerId, producerEpoch, verifyOnly: false, topics },
+          ],
+        };
+  };
+  return step(name, 'AddPartitionsToTxn', fields, { version });
+}
+
+function end(name: string, producer: string, committed: boolean, version: number): Step {
+  const fields = (m: RunState) => ({
+    transactionalId: transactionalIdFor(m),
+    ...producerIdentity(m, producer),
+    committed,
+  });
+  const keep = version >= 5 ? { save: saveProducer(producer) } : {};
+  return step(name, 'EndTxn', fields, { version, waitMs: MARKERS_MS, ...keep });
+}

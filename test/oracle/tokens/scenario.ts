@@ -57,23 +57,6 @@ interface TokenRequest {
 }
 
 const named = (principalName: string, principalType = USER) => ({ principalType, principalName });
-
-function create(
-  tokenName: string,
-  principal: Principal,
-  fields: StructValue = {},
-  version?: number,
-): TokenRequest {
-  const versionField = version === undefined ? {} : { version };
-  return {
-    name: `create ${tokenName}`,
-    principal,
-    api: 'CreateDelegationToken',
-    tokenName,
-    fields: () => fields,
-    ...versionField,
-  };
-}
 const renew = (token: string, principal: Principal, renewPeriodMs: number): TokenRequest => ({
   name: `renew ${token} for ${renewPeriodMs}`,
   principal,
@@ -199,8 +182,9 @@ function comparable(value: unknown, tokens: ReadonlyMap<string, Token>, nowMs: n
   return Object.fromEntries(Object.entries(value).map(([field, item]) => normalize(field, item)));
 }
 
-// Connects the scenario's principals to a server. Each principal has a separate, authenticated connection.
-
+/**
+ * Connects the scenario's principals to a server. Each principal has a separate, authenticated connection.
+ */
 export function connectPrincipals({ open, now, awaitPropagation }: SecuredServer): Server {
   const clients = new Map<Principal, RequestSender>();
   return {
@@ -232,4 +216,21 @@ async function authenticateAs(
   await handshake(client, 'PLAIN');
   assert.equal((await authenticate(client, `\0${principal}\0${principal}`)).errorCode, 0);
   return client;
+}
+
+function create(
+  tokenName: string,
+  principal: Principal,
+  fields: StructValue = {},
+  version?: number,
+): TokenRequest {
+  const versionField = version === undefined ? {} : { version };
+  return {
+    name: `create ${tokenName}`,
+    principal,
+    api: 'CreateDelegationToken',
+    tokenName,
+    fields: () => fields,
+    ...versionField,
+  };
 }

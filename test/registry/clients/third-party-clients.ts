@@ -11,26 +11,7 @@ import { buildGoProgram, installNpmPackages, installPythonEnvironment } from '..
 import { runCommand } from '../../harness/run-command.ts';
 import { formatJob, type Job, type ReadResult, recordsOf, topicOf, TYPES } from './jobs.ts';
 
-interface Client {
-  readonly name: string;
-  readonly command: readonly [string, ...string[]];
-}
-
 const path = (...parts: string[]): string => join(import.meta.dirname, ...parts);
-
-async function installClients(): Promise<Client[]> {
-  const [python, go] = await Promise.all([
-    installPythonEnvironment('registry-python', path('python', 'requirements.txt')),
-    buildGoProgram('registry-franz-go', path('franz-go')),
-    installNpmPackages('registry-node', path('node')),
-  ]);
-  return [
-    { name: 'confluent-js', command: [process.execPath, path('node', 'confluent-agent.ts')] },
-    { name: 'kafkajs', command: [process.execPath, path('node', 'kafkajs-agent.ts')] },
-    { name: 'python', command: [python, path('python', 'confluent_agent.py')] },
-    { name: 'franz-go', command: [go] },
-  ];
-}
 
 export async function run(): Promise<void> {
   const clients = await installClients();
@@ -84,4 +65,23 @@ async function exchangeRecords(clients: readonly Client[], bootstrap: string, ur
       }
     }
   }
+}
+
+interface Client {
+  readonly name: string;
+  readonly command: readonly [string, ...string[]];
+}
+
+async function installClients(): Promise<Client[]> {
+  const [python, go] = await Promise.all([
+    installPythonEnvironment('registry-python', path('python', 'requirements.txt')),
+    buildGoProgram('registry-franz-go', path('franz-go')),
+    installNpmPackages('registry-node', path('node')),
+  ]);
+  return [
+    { name: 'confluent-js', command: [process.execPath, path('node', 'confluent-agent.ts')] },
+    { name: 'kafkajs', command: [process.execPath, path('node', 'kafkajs-agent.ts')] },
+    { name: 'python', command: [python, path('python', 'confluent_agent.py')] },
+    { name: 'franz-go', command: [go] },
+  ];
 }

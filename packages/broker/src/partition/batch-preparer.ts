@@ -98,14 +98,6 @@ export interface Preparer {
 /** The result of a job is undefined if the job exceeds the limits of a worker thread. */
 export type BatchWorkers = WorkerPool<BatchJob, BatchOutcome | undefined>;
 
-/** Starts a thread for `BatchWorkers`. */
-export function startBatchWorker(events: ThreadEvents<BatchOutcome | undefined>): WorkerThread<BatchJob> {
-  // Jobs allocate little on the heap. V8's default would let each thread grow by tens of MB.
-  return startWorkerThread(siblingProgram(import.meta.url, 'batch-worker'), events, {
-    maxYoungGenerationSizeMb: 2,
-  });
-}
-
 export class BatchPreparer {
   readonly #scheduler: CooperativeScheduler;
   readonly #decompression: Decompressor;
@@ -337,6 +329,14 @@ export class BatchPreparer {
       validator.push(bytes, at, Math.min(at + BYTES_PER_YIELD, bytes.length));
     }
   }
+}
+
+/** Starts a thread for `BatchWorkers`. */
+export function startBatchWorker(events: ThreadEvents<BatchOutcome | undefined>): WorkerThread<BatchJob> {
+  // Jobs allocate little on the heap. V8's default would let each thread grow by tens of MB.
+  return startWorkerThread(siblingProgram(import.meta.url, 'batch-worker'), events, {
+    maxYoungGenerationSizeMb: 2,
+  });
 }
 
 function isScannedInPlace({ records, recompression }: BatchJob): boolean {

@@ -43,23 +43,6 @@ export interface GuardedWorkerOptions {
   readonly startThread?: typeof startWorkerThread;
 }
 
-/** The job needs too much CPU time or memory. A retry would fail too. */
-export class JobLimitError extends Error {
-  override readonly name = 'JobLimitError';
-  /** The limit with its unit, such as "2000 ms of CPU time". */
-  readonly limit: string;
-
-  constructor(limit: string) {
-    super(`the job needs more than ${limit}`);
-    this.limit = limit;
-  }
-}
-
-/** The job failed for a reason other than its content. The caller can retry. */
-export class WorkerBusyError extends Error {
-  override readonly name = 'WorkerBusyError';
-}
-
 interface PendingJob<Job, Result> {
   readonly job: Job;
   readonly owner: string | object;
@@ -231,4 +214,21 @@ export class GuardedWorker<Job, Result> {
     this.#thread = undefined;
     this.#isReady = false;
   }
+}
+
+/** The job needs too much CPU time or memory. A retry would fail too. */
+export class JobLimitError extends Error {
+  override readonly name = 'JobLimitError';
+  /** The limit with its unit, such as "2000 ms of CPU time". */
+  readonly limit: string;
+
+  constructor(limit: string) {
+    super(`the job needs more than ${limit}`);
+    this.limit = limit;
+  }
+}
+
+/** The job failed for a reason other than its content. The caller can retry. */
+export class WorkerBusyError extends Error {
+  override readonly name = 'WorkerBusyError';
 }

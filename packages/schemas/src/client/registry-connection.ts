@@ -55,33 +55,6 @@ export type RegistryErrorCode =
   | 'REJECTED'
   | 'UNEXPECTED_RESPONSE';
 
-/** A request to a schema registry failed. */
-export class RegistryError extends Error {
-  override readonly name = 'RegistryError';
-  readonly code: RegistryErrorCode;
-  /** Whether the same request might succeed later. */
-  readonly retriable: boolean;
-  /** The HTTP status, if there was a response. */
-  readonly status: number | undefined;
-  /** The `error_code` of the response, such as 40401 for an unknown subject. */
-  readonly errorCode: number | undefined;
-  /** The registry's own message, without the description of the request. */
-  readonly detail: string;
-
-  constructor(
-    code: RegistryErrorCode,
-    message: string,
-    options: ErrorOptions & { status?: number; errorCode?: number | undefined; detail?: string } = {},
-  ) {
-    super(message, options);
-    this.code = code;
-    this.retriable = code === 'UNAVAILABLE';
-    this.status = options.status;
-    this.errorCode = options.errorCode;
-    this.detail = options.detail ?? message;
-  }
-}
-
 export interface RegistryRequest {
   readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE';
   readonly path: string;
@@ -252,6 +225,33 @@ export class RegistryConnection {
     if (!/^[ -~]+$/.test(token))
       throw new RegistryError('ACCESS_DENIED', 'The bearer token is empty or has an invalid character.');
     return `Bearer ${token}`;
+  }
+}
+
+/** A request to a schema registry failed. */
+export class RegistryError extends Error {
+  override readonly name = 'RegistryError';
+  readonly code: RegistryErrorCode;
+  /** Whether the same request might succeed later. */
+  readonly retriable: boolean;
+  /** The HTTP status, if there was a response. */
+  readonly status: number | undefined;
+  /** The `error_code` of the response, such as 40401 for an unknown subject. */
+  readonly errorCode: number | undefined;
+  /** The registry's own message, without the description of the request. */
+  readonly detail: string;
+
+  constructor(
+    code: RegistryErrorCode,
+    message: string,
+    options: ErrorOptions & { status?: number; errorCode?: number | undefined; detail?: string } = {},
+  ) {
+    super(message, options);
+    this.code = code;
+    this.retriable = code === 'UNAVAILABLE';
+    this.status = options.status;
+    this.errorCode = options.errorCode;
+    this.detail = options.detail ?? message;
   }
 }
 

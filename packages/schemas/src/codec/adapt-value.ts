@@ -27,6 +27,47 @@ const fieldsByName = memoizeBySchema(
 );
 
 /**
+ * Like adaptScalar(), but for a value of any type. Fields that `target` lacks are kept, so that the caller
+ * can reject them.
+ */
+export function adaptValue(
+  input: unknown,
+  source: DataSchema | undefined,
+  target: DataSchema | undefined,
+  replaceNull: boolean,
+): unknown {
+  const value = withDefault(input, source, replaceNull);
+  if (target === undefined || value === null || value === undefined) return value;
+  const part = (item: unknown, name: 'items' | 'keys' | 'values'): unknown =>
+    adaptValue(item, sourcePartSchema(source, name), target[name], replaceNull);
+  switch (target.type) {
+    case 'json':
+      return toPayload(source, value, READABLE);
+    case 'array':
+      return mapItems(value, (item) => part(item, 'items'));
+    case 'map':
+      return new Map(toEntries(value).map(([key, item]) => [part(key, 'keys'), part(item, 'values')]));
+    case 'struct': {
+      if (!isFieldHolder(value)) throw mismatch('a struct', value);
+      const struct: Record<string, unknown> = {};
+      for (const [name, item] of Object.entries(value))
+        try {
+          setField(
+            struct,
+            name,
+            adaptValue(item, sourceFieldSchema(source, name), fieldsByName(target).get(name), replaceNull),
+          );
+        } catch (error) {
+          throw atField(name, error);
+        }
+      return struct;
+    }
+    default:
+      return adaptScalar(value, source, target);
+  }
+}
+
+/**
  * Returns the schema of the field `name` of `source`. If `source` is a map, returns the schema of its values.
  */
 export function sourceFieldSchema(source: DataSchema | undefined, name: string): DataSchema | undefined {
@@ -101,45 +142,4 @@ export function toEntries(value: unknown): readonly (readonly [unknown, unknown]
   if (Array.isArray(value) && value.every((entry) => Array.isArray(entry) && entry.length === 2))
     return value as [unknown, unknown][];
   throw mismatch('a map', value);
-}
-
-/**
- * Like adaptScalar(), but for a value of any type. Fields that `target` lacks are kept, so that the caller
- * can reject them.
- */
-export function adaptValue(
-  input: unknown,
-  source: DataSchema | undefined,
-  target: DataSchema | undefined,
-  replaceNull: boolean,
-): unknown {
-  const value = withDefault(input, source, replaceNull);
-  if (target === undefined || value === null || value === undefined) return value;
-  const part = (item: unknown, name: 'items' | 'keys' | 'values'): unknown =>
-    adaptValue(item, sourcePartSchema(source, name), target[name], replaceNull);
-  switch (target.type) {
-    case 'json':
-      return toPayload(source, value, READABLE);
-    case 'array':
-      return mapItems(value, (item) => part(item, 'items'));
-    case 'map':
-      return new Map(toEntries(value).map(([key, item]) => [part(key, 'keys'), part(item, 'values')]));
-    case 'struct': {
-      if (!isFieldHolder(value)) throw mismatch('a struct', value);
-      const struct: Record<string, unknown> = {};
-      for (const [name, item] of Object.entries(value))
-        try {
-          setField(
-            struct,
-            name,
-            adaptValue(item, sourceFieldSchema(source, name), fieldsByName(target).get(name), replaceNull),
-          );
-        } catch (error) {
-          throw atField(name, error);
-        }
-      return struct;
-    }
-    default:
-      return adaptScalar(value, source, target);
-  }
 }

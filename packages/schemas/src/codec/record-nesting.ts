@@ -14,8 +14,6 @@ import type { DataSchema } from '../data/schema.ts';
 const MAX_SCHEMA_FIELDS = 20_000;
 const MAX_TYPED_DEPTH = 32;
 
-class TooManyFields extends Error {}
-
 /**
  * Tracks the typed records that enclose the current position in a traversal. Use one instance per traversal.
  */
@@ -51,6 +49,8 @@ export class RecordNesting {
     if (this.#fieldCount > MAX_SCHEMA_FIELDS) throw new TooManyFields();
   }
 }
+
+class TooManyFields extends Error {}
 
 /**
  * Builds a schema. Halves the number of typed nesting levels until the schema fits in MAX_SCHEMA_FIELDS.

@@ -39,20 +39,20 @@ const INSTANT = optional({ type: 'int64', name: TIMESTAMP, version: 1 });
 const DOUBLE_SCALE = 19;
 
 /**
- * Returns whether a schema was inferred from nulls only. Such a schema has type `json`. When it is merged
- * with another schema, the other schema wins.
- */
-export function isUnknown(schema: DataSchema): boolean {
-  return schema.name === UNKNOWN.name;
-}
-
-/**
  * Infers the schema of a schemaless value.
  *
  * @throws DataError if the value is nested too deeply
  */
 export function inferSchema(value: unknown): DataSchema {
   return infer(value, 0);
+}
+
+/**
+ * Returns whether a schema was inferred from nulls only. Such a schema has type `json`. When it is merged
+ * with another schema, the other schema wins.
+ */
+export function isUnknown(schema: DataSchema): boolean {
+  return schema.name === UNKNOWN.name;
 }
 
 function infer(value: unknown, depth: number): DataSchema {

@@ -48,10 +48,6 @@ const DAY_MS = 86_400_000;
 /** A two-digit year below this is in the 2000s. Others are in the 1900s. */
 const TWO_DIGIT_YEAR_PIVOT = 50;
 
-function englishName(field: 'month' | 'weekday', time: number): string {
-  return new Intl.DateTimeFormat('en', { [field]: 'long', timeZone: 'UTC' }).format(time);
-}
-
 const padded = (value: number, count: number): string => String(value).padStart(count, '0');
 
 const numericField = (
@@ -95,18 +91,6 @@ const month: PatternField = {
     if (into.month < 0) throw mismatch('the name of a month', text);
   },
 };
-
-/**
- * Returns the Saturday that ends the week of `time`. In the US locale, a week belongs to the year of its
- * Saturday.
- */
-function endOfWeek(time: Date): Date {
-  return new Date(time.getTime() + (6 - time.getUTCDay()) * DAY_MS);
-}
-
-function dayOfYear(time: Date): number {
-  return Math.round((time.getTime() - new Date(time).setUTCMonth(0, 1)) / DAY_MS) + 1;
-}
 
 const LETTERS: Readonly<Record<string, PatternField>> = {
   y: year,
@@ -179,17 +163,6 @@ const LETTERS: Readonly<Record<string, PatternField>> = {
 const QUOTED = /'(?:[^']|'')*'/g;
 
 type Token = string | { readonly letter: PatternField; readonly count: number };
-
-/** Returns the validation error of a pattern, or undefined if it is valid. */
-export function validateDateFormat(pattern: string): string | undefined {
-  const unknown = pattern
-    .replaceAll(QUOTED, '')
-    .match(/[A-Za-z]/g)
-    ?.find((letter) => !(letter in LETTERS));
-  if (unknown !== undefined)
-    return `"${unknown}" is not a pattern letter. Use ${Object.keys(LETTERS).join(', ')}`;
-  return pattern.split("'").length % 2 === 0 ? 'a quote is not closed' : undefined;
-}
 
 export class JavaDateFormat {
   readonly #pattern: string;
@@ -264,4 +237,31 @@ export class JavaDateFormat {
     // letters.
     return next === undefined || typeof next === 'string' ? '(\\d+)' : `(\\d{${token.count}})`;
   }
+}
+
+function englishName(field: 'month' | 'weekday', time: number): string {
+  return new Intl.DateTimeFormat('en', { [field]: 'long', timeZone: 'UTC' }).format(time);
+}
+
+/**
+ * Returns the Saturday that ends the week of `time`. In the US locale, a week belongs to the year of its
+ * Saturday.
+ */
+function endOfWeek(time: Date): Date {
+  return new Date(time.getTime() + (6 - time.getUTCDay()) * DAY_MS);
+}
+
+function dayOfYear(time: Date): number {
+  return Math.round((time.getTime() - new Date(time).setUTCMonth(0, 1)) / DAY_MS) + 1;
+}
+
+/** Returns the validation error of a pattern, or undefined if it is valid. */
+export function validateDateFormat(pattern: string): string | undefined {
+  const unknown = pattern
+    .replaceAll(QUOTED, '')
+    .match(/[A-Za-z]/g)
+    ?.find((letter) => !(letter in LETTERS));
+  if (unknown !== undefined)
+    return `"${unknown}" is not a pattern letter. Use ${Object.keys(LETTERS).join(', ')}`;
+  return pattern.split("'").length % 2 === 0 ? 'a quote is not closed' : undefined;
 }

@@ -130,8 +130,6 @@ function isNumberPart(code: number): boolean {
   );
 }
 
-// Helpers for parsed JSON of unknown shape.
-
 export function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }

@@ -2,8 +2,12 @@
 // Kafka Connect's `Values` class: floats are printed as in Java, and bytes in base64. Arrays, maps and
 // structs are written as JSON, except in headers.
 //
-// Invariant: formatting loses no information. For example, Kafka Connect prints only the time of day for a
-// timestamp before 1970-01-02, but this module prints the full timestamp.
+// UTF-8 conversion is strict. By default, TextDecoder and TextEncoder silently replace invalid input with
+// U+FFFD.
+//
+// Invariants:
+// - Formatting loses no information. For example, Kafka Connect prints only the time of day for a timestamp
+//   before 1970-01-02, but this module prints the full timestamp.
 
 import { getDefault, isFieldHolder } from './conform.ts';
 import { DataError, describeValue } from './data-error.ts';
@@ -86,9 +90,6 @@ function javaFloat(value: number): string {
   const [digits = '', exponent] = (scientific ? value.toExponential() : String(value)).split('e');
   return `${digits.includes('.') ? digits : `${digits}.0`}${exponent === undefined ? '' : `E${Number(exponent)}`}`;
 }
-
-// Strict UTF-8 conversion. By default, TextDecoder and TextEncoder silently replace invalid input with
-// U+FFFD.
 
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 

@@ -36,8 +36,6 @@ import type { SchemaFormat } from '../codec/codec.ts';
 import { InvalidSchemaError, type SchemaSource } from '../language.ts';
 import { createJsonValidator } from './json-schema-validator.ts';
 
-type Node = Readonly<Record<string, unknown>>;
-
 const ANY: DataSchema = { type: 'json', optional: true };
 const MAP_PAIRS = 'moldau.map';
 /**
@@ -60,6 +58,58 @@ const SCALARS: readonly (readonly [SchemaType, string, string | undefined])[] = 
   ['double', 'number', 'float64'],
   ['float', 'number', 'float32'],
 ];
+
+export interface JsonSchemaOptions {
+  /** Whether decimals are written as numbers instead of base64. Default: false. */
+  readonly plainDecimals?: boolean;
+  /** Whether null is written as the schema's default. Default: false. */
+  readonly replaceNull?: boolean;
+  /** Whether values are validated when they are read. Default: false. */
+  readonly validateOnRead?: boolean;
+}
+
+export function jsonSchemaFormat(options: JsonSchemaOptions = {}): SchemaFormat {
+  const { plainDecimals = false, replaceNull = false, validateOnRead = false } = options;
+  const widened = new SchemaCache(1000);
+  return {
+    schemaFor: (schema) =>
+      JSON.stringify({
+        $schema: 'http://json-schema.org/draft-07/schema#',
+        ...jsonSchemaFor(schema, plainDecimals),
+      }),
+    createCodec(registered) {
+      const document = parseJson(registered.text);
+      const references = new Map(registered.references.map(({ name, text }) => [name, parseJson(text)]));
+      const { schema: declared } = expandSchema((nesting) =>
+        new JsonSchemaReader(references, nesting).toDataSchema(document, document),
+      );
+      const validate = lazyValidator(registered);
+      // If Kafka Connect did not generate the registered schema, the schema has no logical types. Dates and
+      // times are then written as ISO 8601 text.
+      const isGeneratedByConnect = registered.text.includes('"connect.type"');
+      return {
+        read(bytes) {
+          const value = parseJsonBytes(bytes);
+          if (validateOnRead) validate(JSON.stringify(value), value);
+          const wider = widen(declared, value);
+          if (wider.type === 'json') return { schema: undefined, value };
+          const schema = wider === declared ? declared : widened.get(JSON.stringify(wider), () => wider);
+          return { schema, value: fromPayload(schema, value, false, new ValueBudget(bytes.length)) };
+        },
+        write({ schema, value }) {
+          const text =
+            isGeneratedByConnect && schema !== undefined
+              ? stringifyJson(adaptValue(value, schema, declared, replaceNull), declared, { plainDecimals })
+              : stringifyJson(value, schema, { ...READABLE, replaceNull });
+          validate(text);
+          return Buffer.from(text);
+        },
+      };
+    },
+  };
+}
+
+type Node = Readonly<Record<string, unknown>>;
 
 /** Derives DataSchemas from a JSON Schema and the schemas that it refers to. */
 class JsonSchemaReader {
@@ -283,56 +333,6 @@ function typeAttributes(schema: DataSchema, plainDecimals: boolean): Node {
       return { type: plainDecimals && isDecimal(schema) ? 'number' : jsonType, 'connect.type': connectType };
     }
   }
-}
-
-export interface JsonSchemaOptions {
-  /** Whether decimals are written as numbers instead of base64. Default: false. */
-  readonly plainDecimals?: boolean;
-  /** Whether null is written as the schema's default. Default: false. */
-  readonly replaceNull?: boolean;
-  /** Whether values are validated when they are read. Default: false. */
-  readonly validateOnRead?: boolean;
-}
-
-export function jsonSchemaFormat(options: JsonSchemaOptions = {}): SchemaFormat {
-  const { plainDecimals = false, replaceNull = false, validateOnRead = false } = options;
-  const widened = new SchemaCache(1000);
-  return {
-    schemaFor: (schema) =>
-      JSON.stringify({
-        $schema: 'http://json-schema.org/draft-07/schema#',
-        ...jsonSchemaFor(schema, plainDecimals),
-      }),
-    createCodec(registered) {
-      const document = parseJson(registered.text);
-      const references = new Map(registered.references.map(({ name, text }) => [name, parseJson(text)]));
-      const { schema: declared } = expandSchema((nesting) =>
-        new JsonSchemaReader(references, nesting).toDataSchema(document, document),
-      );
-      const validate = lazyValidator(registered);
-      // If Kafka Connect did not generate the registered schema, the schema has no logical types. Dates and
-      // times are then written as ISO 8601 text.
-      const isGeneratedByConnect = registered.text.includes('"connect.type"');
-      return {
-        read(bytes) {
-          const value = parseJsonBytes(bytes);
-          if (validateOnRead) validate(JSON.stringify(value), value);
-          const wider = widen(declared, value);
-          if (wider.type === 'json') return { schema: undefined, value };
-          const schema = wider === declared ? declared : widened.get(JSON.stringify(wider), () => wider);
-          return { schema, value: fromPayload(schema, value, false, new ValueBudget(bytes.length)) };
-        },
-        write({ schema, value }) {
-          const text =
-            isGeneratedByConnect && schema !== undefined
-              ? stringifyJson(adaptValue(value, schema, declared, replaceNull), declared, { plainDecimals })
-              : stringifyJson(value, schema, { ...READABLE, replaceNull });
-          validate(text);
-          return Buffer.from(text);
-        },
-      };
-    },
-  };
 }
 
 /** The validator is built on the first call, because most sinks never validate. */

@@ -22,6 +22,42 @@ const UNORDERED_KEYWORDS: ReadonlySet<string> = new Set(['required', 'type']);
 const LENIENT_HINT =
   " Alternatively, set the subject's compatibilityPolicy to LENIENT, which allows this change.";
 
+export const jsonSchemaLanguage: SchemaLanguage<ParsedJsonSchema> = {
+  parse: (source, { isNew }) => new ParsedJsonSchema(source, isNew),
+  compare(previous, next, direction, policy) {
+    const [writer, reader] = direction === 'BACKWARD' ? [previous, next] : [next, previous];
+    const problems = compareSchemas(writer, reader, policy);
+    const underLenient =
+      policy !== 'LENIENT' && problems.length > 0 ? compareSchemas(writer, reader, 'LENIENT') : problems;
+    return problems.map((item) => {
+      const incompatibility = describeProblem(item, direction);
+      const isAllowedByLenient =
+        underLenient.length === 0 ||
+        (item.code.startsWith('PROPERTY_') && !underLenient.some(({ path }) => path === item.path));
+      return isAllowedByLenient
+        ? { ...incompatibility, fix: incompatibility.fix + LENIENT_HINT }
+        : incompatibility;
+    });
+  },
+  propagateTags(previous, source) {
+    const { document, schemaObjects } = compileSchema(source, { isNew: false });
+    let isChanged = false;
+    // Subschemas are matched by their position in the document.
+    const copy = (from: unknown, to: unknown): void => {
+      if (typeof from !== 'object' || from === null || typeof to !== 'object' || to === null) return;
+      for (const [key, item] of Object.entries(from))
+        if (Object.hasOwn(to, key)) copy(item, (to as JsonObject)[key]);
+      if (!isPlainObject(from) || !isPlainObject(to) || !schemaObjects.has(to)) return;
+      const tags = mergeTags(to[TAGS_ATTRIBUTE], from[TAGS_ATTRIBUTE]);
+      if (tags === undefined) return;
+      Object.assign(to, { [TAGS_ATTRIBUTE]: tags });
+      isChanged = true;
+    };
+    copy(previous.compiled.document, document);
+    return isChanged ? JSON.stringify(document) : source.text;
+  },
+};
+
 class ParsedJsonSchema implements ParsedSchema {
   readonly compiled: CompiledSchema;
   readonly references: SchemaSource['references'];
@@ -75,42 +111,6 @@ class ParsedJsonSchema implements ParsedSchema {
     return `{${members.join()}}`;
   }
 }
-
-export const jsonSchemaLanguage: SchemaLanguage<ParsedJsonSchema> = {
-  parse: (source, { isNew }) => new ParsedJsonSchema(source, isNew),
-  compare(previous, next, direction, policy) {
-    const [writer, reader] = direction === 'BACKWARD' ? [previous, next] : [next, previous];
-    const problems = compareSchemas(writer, reader, policy);
-    const underLenient =
-      policy !== 'LENIENT' && problems.length > 0 ? compareSchemas(writer, reader, 'LENIENT') : problems;
-    return problems.map((item) => {
-      const incompatibility = describeProblem(item, direction);
-      const isAllowedByLenient =
-        underLenient.length === 0 ||
-        (item.code.startsWith('PROPERTY_') && !underLenient.some(({ path }) => path === item.path));
-      return isAllowedByLenient
-        ? { ...incompatibility, fix: incompatibility.fix + LENIENT_HINT }
-        : incompatibility;
-    });
-  },
-  propagateTags(previous, source) {
-    const { document, schemaObjects } = compileSchema(source, { isNew: false });
-    let isChanged = false;
-    // Subschemas are matched by their position in the document.
-    const copy = (from: unknown, to: unknown): void => {
-      if (typeof from !== 'object' || from === null || typeof to !== 'object' || to === null) return;
-      for (const [key, item] of Object.entries(from))
-        if (Object.hasOwn(to, key)) copy(item, (to as JsonObject)[key]);
-      if (!isPlainObject(from) || !isPlainObject(to) || !schemaObjects.has(to)) return;
-      const tags = mergeTags(to[TAGS_ATTRIBUTE], from[TAGS_ATTRIBUTE]);
-      if (tags === undefined) return;
-      Object.assign(to, { [TAGS_ATTRIBUTE]: tags });
-      isChanged = true;
-    };
-    copy(previous.compiled.document, document);
-    return isChanged ? JSON.stringify(document) : source.text;
-  },
-};
 
 function compareSchemas(
   writer: ParsedJsonSchema,

@@ -3,10 +3,6 @@
 //
 // Invariant: the count depends only on the inputs, so the outcome does not depend on the machine's load.
 
-export class StepLimitError extends Error {
-  override readonly name = 'StepLimitError';
-}
-
 export class StepBudget {
   readonly #limit: number;
   #used = 0;
@@ -20,4 +16,8 @@ export class StepBudget {
     this.#used += steps;
     if (this.#used > this.#limit) throw new StepLimitError(`it takes more than ${this.#limit} steps`);
   }
+}
+
+export class StepLimitError extends Error {
+  override readonly name = 'StepLimitError';
 }

@@ -7,36 +7,6 @@ import { openCluster, type OpenCluster } from '@moldau/client/cluster';
 import { isSkippable } from '../../../harness/missing-tool.ts';
 import { type KafkaCluster, PASSWORDS } from './kafka-cluster.ts';
 
-// Records which admin methods were called, so that a test can check that all are covered.
-
-class MethodCoverage {
-  readonly #names = new Set<string>();
-
-  /** Wraps the admin client and records each method access as `group.method`. */
-  track(admin: Admin): Admin {
-    const tracked = Object.entries(admin).map(([group, methods]: [string, object]) => [
-      group,
-      new Proxy(methods, {
-        get: (target, method, receiver): unknown => {
-          const found: unknown = Reflect.get(target, method, receiver);
-          if (typeof method === 'string' && typeof found === 'function')
-            this.#names.add(`${group}.${method}`);
-          return found;
-        },
-      }),
-    ]);
-    return Object.fromEntries(tracked) as Admin;
-  }
-
-  /** Returns the methods that were never called. */
-  missing(admin: Admin): string[] {
-    const all = Object.entries(admin).flatMap(([group, methods]: [string, object]) =>
-      Object.keys(methods).map((method) => `${group}.${method}`),
-    );
-    return all.filter((name) => !this.#names.has(name));
-  }
-}
-
 /** The test timeout, which is reached only if a test hangs. */
 const TIMEOUT_MS = 150_000;
 
@@ -97,5 +67,34 @@ export class AdminSuite<Cluster extends ClusterEndpoints = KafkaCluster> {
   /** Runs `body` with an admin client that authenticates as a predefined PLAIN user. */
   asUser<T>(username: keyof typeof PASSWORDS, body: (admin: Admin) => Promise<T>): Promise<T> {
     return this.as({ mechanism: 'PLAIN', username, password: PASSWORDS[username] }, body);
+  }
+}
+
+/** Records which admin methods were called, so that a test can check that all are covered. */
+class MethodCoverage {
+  readonly #names = new Set<string>();
+
+  /** Wraps the admin client and records each method access as `group.method`. */
+  track(admin: Admin): Admin {
+    const tracked = Object.entries(admin).map(([group, methods]: [string, object]) => [
+      group,
+      new Proxy(methods, {
+        get: (target, method, receiver): unknown => {
+          const found: unknown = Reflect.get(target, method, receiver);
+          if (typeof method === 'string' && typeof found === 'function')
+            this.#names.add(`${group}.${method}`);
+          return found;
+        },
+      }),
+    ]);
+    return Object.fromEntries(tracked) as Admin;
+  }
+
+  /** Returns the methods that were never called. */
+  missing(admin: Admin): string[] {
+    const all = Object.entries(admin).flatMap(([group, methods]: [string, object]) =>
+      Object.keys(methods).map((method) => `${group}.${method}`),
+    );
+    return all.filter((name) => !this.#names.has(name));
   }
 }

@@ -53,17 +53,6 @@ interface RejectedBatch extends BatchIdentity {
   remaining: number;
 }
 
-/**
- * Identifies the first batch in `records`. Returns undefined if the batch header is truncated or has no
- * producer ID.
- */
-export function readBatchIdentity(records: Uint8Array): BatchIdentity | undefined {
-  if (records.length < RECORD_BATCH_OVERHEAD) return undefined;
-  const producerId = batchProducerId(records, 0);
-  if (producerId < 0) return undefined;
-  return { producerId, epoch: batchProducerEpoch(records, 0), sequence: batchBaseSequence(records, 0) };
-}
-
 export class RejectedBatchTracker {
   readonly #byConnection = new WeakMap<object, Map<string, RejectedBatch>>();
 
@@ -108,6 +97,17 @@ export class RejectedBatchTracker {
     if (byPartition.size === 0) this.#byConnection.delete(connection);
     return undefined;
   }
+}
+
+/**
+ * Identifies the first batch in `records`. Returns undefined if the batch header is truncated or has no
+ * producer ID.
+ */
+export function readBatchIdentity(records: Uint8Array): BatchIdentity | undefined {
+  if (records.length < RECORD_BATCH_OVERHEAD) return undefined;
+  const producerId = batchProducerId(records, 0);
+  if (producerId < 0) return undefined;
+  return { producerId, epoch: batchProducerEpoch(records, 0), sequence: batchBaseSequence(records, 0) };
 }
 
 /**

@@ -39,17 +39,6 @@ const COUNT_LIMITS: ReadonlyMap<number, readonly [LimitField, LimitField]> = new
   [Kind.object, ['minProperties', 'maxProperties']],
 ]);
 
-/** Returns the strictest value of a keyword such as `maxLength`, or undefined if no node has it. */
-export function strictestLimit(nodes: readonly SchemaNode[], field: LimitField): number | undefined {
-  const limits = nodes.flatMap((node) => node[field] ?? []);
-  const stricter = field.startsWith('min') ? Math.max : Math.min;
-  return limits.length === 0 ? undefined : limits.reduce((a, b) => stricter(a, b));
-}
-
-export function requiredNames(nodes: readonly SchemaNode[]): Set<string> {
-  return new Set(nodes.flatMap(({ required }) => required ?? []));
-}
-
 export class WriterCases {
   readonly #budget: StepBudget;
   readonly #equivalence: NodeEquivalence;
@@ -217,4 +206,15 @@ export class WriterCases {
         .some((name) => this.isEmpty(this.propertySchemas(writer, name)))
     );
   }
+}
+
+/** Returns the strictest value of a keyword such as `maxLength`, or undefined if no node has it. */
+export function strictestLimit(nodes: readonly SchemaNode[], field: LimitField): number | undefined {
+  const limits = nodes.flatMap((node) => node[field] ?? []);
+  const stricter = field.startsWith('min') ? Math.max : Math.min;
+  return limits.length === 0 ? undefined : limits.reduce((a, b) => stricter(a, b));
+}
+
+export function requiredNames(nodes: readonly SchemaNode[]): Set<string> {
+  return new Set(nodes.flatMap(({ required }) => required ?? []));
 }
