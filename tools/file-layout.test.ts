@@ -16,10 +16,18 @@ describe('one header', () => {
     assert.deepEqual(checkFileLayout('a.ts', `#!/usr/bin/env node\n${HEADER}\nconst a = 1;\n`), []);
   });
 
+  it('rejects a file without a header, unless it is a test', () => {
+    assert.deepEqual(checkFileLayout('a.ts', 'const a = 1;\n'), [
+      'a.ts:1: start the file with a header that says what it does',
+    ]);
+    assert.deepEqual(checkFileLayout('a.test.ts', 'const a = 1;\n'), []);
+  });
+
   it('rejects a block that stands alone below the header', () => {
     const expected = [`send-queue.ts:7: ${EXTRA_HEADER}`];
     assert.deepEqual(check("const a = 'é';", '', '// A second', '// module.', '', 'const b = 1;'), expected);
     assert.deepEqual(check('const a = 1;', '', '// The end.'), expected);
+    assert.deepEqual(check('const a = 1;', '', '/** Detached. */', '', 'const b = 1;'), expected);
   });
 
   it('accepts a comment directly above code, unless it lists invariants', () => {
@@ -29,7 +37,8 @@ describe('one header', () => {
     ]);
   });
 
-  it('ignores trailing comments, template literals and generated files', () => {
+  it('ignores lint directives, trailing comments, template literals and generated files', () => {
+    assert.deepEqual(check('const a = 1;', '/* oxlint-enable eqeqeq */', '', 'const b = 1;'), []);
     assert.deepEqual(check('const a = 1; // why', '', 'const b = `', '// text', '', '`;'), []);
     assert.deepEqual(checkFileLayout('src/generated/a.ts', 'const a = 1;\n// Floating.\n\n'), []);
   });

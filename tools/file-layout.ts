@@ -3,9 +3,10 @@
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { type Comment, parseSync, type Program } from 'oxc-parser';
+import { type Comment, parseSync, type Program, type Span } from 'oxc-parser';
 
 const CHECKED = /^(?!.*\/generated\/).*\.tsx?$/;
+const TEST = /\.test\.tsx?$/;
 /** What may precede the file's name in the name of its main export, in order of preference. */
 const NAME_PREFIXES = ['', 'create', 'open', 'start'];
 
@@ -28,23 +29,16 @@ interface Declaration {
 export function checkFileLayout(path: string, text: string): string[] {
   if (!CHECKED.test(path)) return [];
   const { program, comments } = parseSync(path, text);
-  return [...findExtraHeaders(text, program, comments), ...findLateMainExport(path, program)].map(
+  return [...checkHeaders(path, text, program, comments), ...findLateMainExport(path, program)].map(
     ({ start, message }) => `${path}:${text.slice(0, start).split('\n').length}: ${message}`,
   );
 }
 
-/** Finds the top-level `//` blocks below the header that stand alone, or that list invariants. */
-function findExtraHeaders(text: string, program: Program, comments: readonly Comment[]): Violation[] {
-  const blocks: { start: number; end: number }[] = [];
-  for (const { type, start, end } of comments) {
-    if (type !== 'Line' || (start > 0 && text[start - 1] !== '\n')) continue;
-    if (program.body.some((statement) => statement.start < start && start < statement.end)) continue;
-    const previous = blocks.at(-1);
-    if (previous?.end === start - 1) previous.end = end;
-    else blocks.push({ start, end });
-  }
+/** Finds a missing header, and the comments below the header that stand alone or list invariants. */
+function checkHeaders(path: string, text: string, program: Program, comments: Comment[]): Violation[] {
+  const blocks = findTopLevelComments(text, program, comments);
   const headerStart = program.hashbang === null ? 0 : program.hashbang.end + 1;
-  return blocks
+  const violations = blocks
     .filter(({ start }) => start > headerStart)
     .filter(
       ({ start, end }) =>
@@ -54,6 +48,22 @@ function findExtraHeaders(text: string, program: Program, comments: readonly Com
       start,
       message: "move this comment into the file's header, or attach it to the code that it describes",
     }));
+  if (blocks[0]?.start === headerStart || TEST.test(path)) return violations;
+  return [{ start: 0, message: 'start the file with a header that says what it does' }, ...violations];
+}
+
+/** Returns the comments that start a line outside of any statement. Consecutive ones form one span. */
+function findTopLevelComments(text: string, program: Program, comments: Comment[]): Span[] {
+  const blocks: Span[] = [];
+  for (const { start, end, value } of comments) {
+    if (value.startsWith(' oxlint-')) continue;
+    if (start > 0 && text[start - 1] !== '\n') continue;
+    if (program.body.some((statement) => statement.start < start && start < statement.end)) continue;
+    const previous = blocks.at(-1);
+    if (previous?.end === start - 1) previous.end = end;
+    else blocks.push({ start, end });
+  }
+  return blocks;
 }
 
 function findLateMainExport(path: string, program: Program): Violation[] {

@@ -1,3 +1,4 @@
+// A semaphore for tests that check whether every permit is released.
 import { FairSemaphore } from '../src/resources/fair-semaphore.ts';
 
 /** A semaphore that counts its acquisitions and releases. */

@@ -1,3 +1,4 @@
+// A logger for tests that assert on log lines.
 import { pino } from 'pino';
 import type { Logger } from '../src/instrumentation/logger.ts';
 

@@ -1,12 +1,9 @@
-/**
- * Emits the functions that read and write a struct. Each struct has up to three readers, and matching
- * writers:
- *
- *   readX(r, v)                 reads the fields in wire order into an object literal, then the tagged fields
- *   readXArray(r, v, n, field)  reads n structs and prepends `field[i]` to the path of an error
- *   readXField(r, v, field)     reads a nested struct and prepends `field` to the path of an error
- */
-
+// Emits the functions that read and write a struct. Each struct has up to three readers, and matching
+// writers:
+//
+//   readX(r, v)                 reads the fields in wire order into an object literal, then the tagged fields
+//   readXArray(r, v, n, field)  reads n structs and prepends `field[i]` to the path of an error
+//   readXField(r, v, field)     reads a nested struct and prepends `field` to the path of an error
 import { defaultExpression, differsFromDefault, isNullable } from './emit-types.ts';
 import { quote } from './names.ts';
 import {
@@ -23,7 +20,6 @@ import {
 } from './schema.ts';
 
 /** The wire sizes of the fixed-size primitives. */
-
 const FIXED_SIZES: Partial<Record<PrimitiveName, number>> = {
   bool: 1,
   int8: 1,
@@ -187,9 +183,9 @@ function lengthMethod(compact: boolean, orNull: boolean): string {
 /**
  * The writers mirror the readers. A field that the version lacks must have its default value, unless it is
  * ignorable.
+ *
+ * @param incremental see `emitRead`
  */
-
-/** @param incremental see `emitRead` */
 export function emitWrite(message: MessageSchema, struct: StructSchema, incremental = false): string {
   const body: string[] = [];
   for (const field of struct.fields) {
@@ -356,11 +352,9 @@ function fieldSize(message: MessageSchema, field: FieldSchema, version: number, 
 }
 
 /**
- * Builds minimal conditions on the version `v`. For example, a field with versions 10+ needs no condition
- * inside a struct that exists only since version 12.
+ * A minimal condition on the version `v`: a constant, or the source text of an expression. For example, a
+ * field with versions 10+ needs no condition inside a struct that exists only since version 12.
  */
-
-/** A constant, or the source text of an expression of `v`. */
 type Condition = boolean | string;
 
 /** Returns the condition for `v` being in `range`, given that it is in `known`. */

@@ -1,5 +1,4 @@
-/** The names that a generated file may import: the module, whether the import is type-only, and the names. */
-
+// Emits the generated file for one schema file: its imports, types and codecs.
 import {
   emitRead,
   emitReadArray,
@@ -13,6 +12,7 @@ import { codecName, emitInterface, emitIsDefault, emitNew } from './emit-types.t
 import { lowerCamel } from './names.ts';
 import type { MessageSchema, SchemaFile, StructSchema } from './schema.ts';
 
+/** The names that a generated file may import: the module, whether the import is type-only, and the names. */
 const IMPORTS: readonly (readonly [file: string, type: boolean, names: readonly string[]])[] = [
   ['codec', true, ['Codec']],
   ['reader', true, ['Reader', 'UnknownTaggedField']],

@@ -1,9 +1,6 @@
-/**
- * Emits incremental/NAME.ts, which decodes the request and encodes the response of an API incrementally (see
- * src/incremental.ts). The code is that of the normal codec, except that functions that iterate over arrays
- * become generators.
- */
-
+// Emits incremental/NAME.ts, which decodes the request and encodes the response of an API incrementally (see
+// src/incremental.ts). The code is that of the normal codec, except that functions that iterate over arrays
+// become generators.
 import {
   emitRead,
   emitReadArray,

@@ -1,8 +1,8 @@
-/** Emits apis.ts, which lists the APIs without loading any codec. */
-
+// Emits the generated tables: the APIs, their lazily loaded codecs and the error codes.
 import { lowerCamel, quote } from './names.ts';
 import type { ApiSchema, SchemaFile } from './schema.ts';
 
+/** Emits apis.ts, which lists the APIs without loading any codec. */
 export function emitApis(apis: readonly ApiSchema[]): string {
   const keys = apis.map((api) => `  ${api.name}: ${api.key},`);
   const rows = apis.map((api) => {
@@ -49,7 +49,6 @@ export const APIS: ReadonlyMap<number, Api> = new Map(API_LIST.map((api) => [api
 }
 
 /** Emits api-codecs.ts, which lazily loads the codecs of each API by its key. */
-
 export function emitApiCodecs(
   named: readonly { readonly path: string; readonly schema: SchemaFile }[],
 ): string {
@@ -84,11 +83,6 @@ function row(path: string, { key, name }: ApiSchema): string {
   },`;
 }
 
-/**
- * Generates errors.ts from schemas/errors.txt. Each line of that file has an error code, its name, the client
- * action and a message. The action is `-` (none), `retry`, or `refresh` (refresh metadata, then retry).
- */
-
 interface ErrorRow {
   readonly code: number;
   readonly name: string;
@@ -96,6 +90,10 @@ interface ErrorRow {
   readonly message: string;
 }
 
+/**
+ * Generates errors.ts from schemas/errors.txt. Each line of that file has an error code, its name, the client
+ * action and a message. The action is `-` (none), `retry`, or `refresh` (refresh metadata, then retry).
+ */
 export function emitErrors(text: string): string {
   const rows = parseErrors(text);
   return `/**

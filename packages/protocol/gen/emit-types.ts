@@ -1,5 +1,4 @@
-/** The TypeScript type of each primitive. */
-
+// Emits the TypeScript interfaces of messages, their factories and their default values.
 import { lowerCamel, quote } from './names.ts';
 import {
   type FieldSchema,
@@ -10,6 +9,7 @@ import {
   getStruct,
 } from './schema.ts';
 
+/** The TypeScript type of each primitive. */
 const TYPES: Record<PrimitiveName, string> = {
   bool: 'boolean',
   int8: 'number',

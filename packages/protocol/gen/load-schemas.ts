@@ -1,5 +1,4 @@
-/** Loads all files in schemas/ in a fixed order: APIs by key, then headers and records by name. */
-
+// Loads all files in schemas/ in a fixed order: APIs by key, then headers and records by name.
 import { readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { nameStructs, parseSchema } from './parse-schema.ts';

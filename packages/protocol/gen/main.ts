@@ -1,8 +1,5 @@
-/**
- * `npm run gen` writes packages/protocol/src/generated/ from schemas/. With `--check`, it writes nothing and
- * exits with status 1 if a generated file is outdated, is missing or has no schema.
- */
-
+// `npm run gen` writes packages/protocol/src/generated/ from schemas/. With `--check`, it writes nothing and
+// exits with status 1 if a generated file is outdated, is missing or has no schema.
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -16,7 +13,6 @@ import { apiSchemas, loadSchemas } from './load-schemas.ts';
  * The formatter config of the repository. Formatting the output lets the emitters ignore line breaks and
  * indentation.
  */
-
 const configuration = JSON.parse(
   readFileSync(new URL('../../../.oxfmtrc.json', import.meta.url), 'utf8'),
 ) as FormatConfig & { ignorePatterns?: unknown };

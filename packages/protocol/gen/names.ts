@@ -1,4 +1,4 @@
-/** Converts Kafka's CamelCase names for use in generated code. */
+// Converts Kafka's CamelCase names for use in generated code.
 
 /** `OffsetCommitKey` -> `offsetCommitKey`. */
 export function lowerCamel(name: string): string {

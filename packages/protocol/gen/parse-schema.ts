@@ -1,30 +1,27 @@
-/**
- * Parses the notation of schemas/*.schema.
- *
- *   # Appends record batches to partitions.           becomes the header comment of the codec file
- *   api Produce key 0, versions 3-13, flexible 9+, on broker
- *
- *   request                                           fields follow, indented two spaces per level
- *     transactionalId: string? = null
- *     topicData: [TopicProduceData]                   an array of structs, whose fields are indented
- *       name: string 3-12 ignorable                   only in versions 3 to 12
- *       topicId: uuid 13+ ignorable
- *   response
- *     currentLeader: LeaderIdAndEpoch 10+ tag 0       a tagged field
- *     errorMessage: string?2+ 1+                      since version 1, nullable since version 2
- *
- *     struct LeaderIdAndEpoch                         a named struct that several fields can use
- *       leaderId: int32 = -1
- *
- * A file that starts with `record NAME type N` has a `key` and a `value` section, each with its own versions.
- * A file that starts with `data NAME versions ...` or `header NAME versions ...` lists its fields directly.
- *
- * A field is `name: type [versions] [tag N] [= default] [ignorable] [rigid]`. The primitive types are bool,
- * int8, int16, uint16, int32, uint32, int64, float64, uuid, string, bytes, records and bits64 (an int64 hash,
- * decoded as a bigint). A type may also be a struct name. Brackets make an array, and `?` makes the field
- * nullable. A field without versions is in all versions of its parent.
- */
-
+// Parses the notation of schemas/*.schema.
+//
+//   # Appends record batches to partitions.           becomes the header comment of the codec file
+//   api Produce key 0, versions 3-13, flexible 9+, on broker
+//
+//   request                                           fields follow, indented two spaces per level
+//     transactionalId: string? = null
+//     topicData: [TopicProduceData]                   an array of structs, whose fields are indented
+//       name: string 3-12 ignorable                   only in versions 3 to 12
+//       topicId: uuid 13+ ignorable
+//   response
+//     currentLeader: LeaderIdAndEpoch 10+ tag 0       a tagged field
+//     errorMessage: string?2+ 1+                      since version 1, nullable since version 2
+//
+//     struct LeaderIdAndEpoch                         a named struct that several fields can use
+//       leaderId: int32 = -1
+//
+// A file that starts with `record NAME type N` has a `key` and a `value` section, each with its own versions.
+// A file that starts with `data NAME versions ...` or `header NAME versions ...` lists its fields directly.
+//
+// A field is `name: type [versions] [tag N] [= default] [ignorable] [rigid]`. The primitive types are bool,
+// int8, int16, uint16, int32, uint32, int64, float64, uuid, string, bytes, records and bits64 (an int64 hash,
+// decoded as a bigint). A type may also be a struct name. Brackets make an array, and `?` makes the field
+// nullable. A field without versions is in all versions of its parent.
 import {
   type DefaultValue,
   type FieldSchema,

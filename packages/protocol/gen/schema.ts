@@ -1,14 +1,12 @@
-/**
- * The parsed form of a schema file. The emitters, the interpreter and the random message generator read it.
- *
- *   ApiSchema | RecordSchema | StandaloneSchema    one file in schemas/
- *     MessageSchema                                one independently encoded message
- *       StructSchema                               the root struct and all nested structs
- *         FieldSchema                              in wire order, each with its version range
- *
- * Version ranges are inclusive and already clamped to the versions of the message. `from > to` means no
- * version.
- */
+// The parsed form of a schema file. The emitters, the interpreter and the random message generator read it.
+//
+//   ApiSchema | RecordSchema | StandaloneSchema    one file in schemas/
+//     MessageSchema                                one independently encoded message
+//       StructSchema                               the root struct and all nested structs
+//         FieldSchema                              in wire order, each with its version range
+//
+// Version ranges are inclusive and already clamped to the versions of the message. `from > to` means no
+// version.
 
 export interface VersionRange {
   readonly from: number;

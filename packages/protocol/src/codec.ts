@@ -1,14 +1,11 @@
-/**
- * The interface of a generated codec. One TypeScript type covers all versions of a message.
- *
- * - Decoding sets fields that the version lacks to their defaults.
- * - Encoding throws EncodeError if a field that the version lacks has a non-default value. Fields that
- *   Kafka's schema marks as ignorable are omitted instead.
- * - Unknown tagged fields are kept in `unknownTaggedFields` and are written back on encoding.
- * - int64 fields are numbers, and decoding clamps them to the safe integer range. Hashes are the exception:
- *   they are bigints.
- */
-
+// The interface of a generated codec. One TypeScript type covers all versions of a message.
+//
+// - Decoding sets fields that the version lacks to their defaults.
+// - Encoding throws EncodeError if a field that the version lacks has a non-default value. Fields that
+//   Kafka's schema marks as ignorable are omitted instead.
+// - Unknown tagged fields are kept in `unknownTaggedFields` and are written back on encoding.
+// - int64 fields are numbers, and decoding clamps them to the safe integer range. Hashes are the exception:
+//   they are bigints.
 import { DecodeError, EncodeError, withMessageName } from './protocol-error.ts';
 import type { Reader, UnknownTaggedField } from './reader.ts';
 import type { Writer } from './writer.ts';

@@ -1,9 +1,6 @@
-/**
- * Selects the header version for a request or response. Flexible API versions use flexible headers. The
- * exception is the ApiVersions response, which always uses header v0, because the client parses it before it
- * knows which versions the broker supports (KIP-511).
- */
-
+// Selects the header version for a request or response. Flexible API versions use flexible headers. The
+// exception is the ApiVersions response, which always uses header v0, because the client parses it before it
+// knows which versions the broker supports (KIP-511).
 import { ApiKey, APIS } from './generated/apis.ts';
 
 /** Returns the request header version, 1 or 2. Returns 1 for an unknown API key. */

@@ -1,15 +1,12 @@
-/**
- * Support for decoding and encoding very large messages incrementally. A message with 500,000 array elements
- * would otherwise block the event loop for hundreds of milliseconds.
- *
- *   generated codec           runs synchronously, and throws `TooManyElements` above an element limit
- *   generated/incremental/    generators that yield every few hundred elements
- *
- * Invariants:
- * - Both forms produce the same bytes and the same messages.
- * - An incremental codec is loaded only when the first large message needs it.
- */
-
+// Support for decoding and encoding very large messages incrementally. A message with 500,000 array elements
+// would otherwise block the event loop for hundreds of milliseconds.
+//
+//   generated codec           runs synchronously, and throws `TooManyElements` above an element limit
+//   generated/incremental/    generators that yield every few hundred elements
+//
+// Invariants:
+// - Both forms produce the same bytes and the same messages.
+// - An incremental codec is loaded only when the first large message needs it.
 import type { Reader } from './reader.ts';
 import type { Writer } from './writer.ts';
 

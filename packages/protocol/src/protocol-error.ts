@@ -1,11 +1,9 @@
-/**
- * The base class of decode and encode errors. The error text contains the message name, version, field path
- * and reason:
- *   FetchRequest v12: topics[3].partitions[0].fetchOffset: 2 bytes left, 8 needed (at byte 118)
- *
- * Tracking the path costs nothing on success. A failed read or write throws with its own field name, and each
- * enclosing array and struct prepends its name as the error propagates.
- */
+// The base class of decode and encode errors. The error text contains the message name, version, field path
+// and reason:
+//   FetchRequest v12: topics[3].partitions[0].fetchOffset: 2 bytes left, 8 needed (at byte 118)
+//
+// Tracking the path costs nothing on success. A failed read or write throws with its own field name, and each
+// enclosing array and struct prepends its name as the error propagates.
 
 abstract class FieldError extends Error {
   /**

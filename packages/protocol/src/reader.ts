@@ -1,15 +1,12 @@
-/**
- * Reads the primitive types of the Kafka protocol from a byte array. The `field` parameter of a method is the
- * name of the field being read. It is used only in errors.
- * Invariants, for any input:
- * - No read goes past `end`. A truncated field throws a DecodeError that names it.
- * - Memory is allocated for an array only after checking that the remaining bytes can hold that many
- *   elements.
- * - One reader returns at most `maxElements` array elements, so that a frame of one-byte elements cannot
- *   expand into gigabytes of objects.
- * - Bytes, records and UUIDs are views of the input. They share its lifetime and must not be modified.
- */
-
+// Reads the primitive types of the Kafka protocol from a byte array. The `field` parameter of a method is the
+// name of the field being read. It is used only in errors.
+// Invariants, for any input:
+// - No read goes past `end`. A truncated field throws a DecodeError that names it.
+// - Memory is allocated for an array only after checking that the remaining bytes can hold that many
+//   elements.
+// - One reader returns at most `maxElements` array elements, so that a frame of one-byte elements cannot
+//   expand into gigabytes of objects.
+// - Bytes, records and UUIDs are views of the input. They share its lifetime and must not be modified.
 import { DecodeError, TooManyElements } from './protocol-error.ts';
 import { decodeUtf8, utf8Length } from './text.ts';
 import { UUID_LENGTH } from './uuid.ts';

@@ -1,10 +1,10 @@
-/** The size of the length prefix of a frame. */
-
+// Builds the frame of a request: length prefix, header and body.
 import type { Codec } from './codec.ts';
 import { newRequestHeader, requestHeader } from './generated/request-header.ts';
 import { requestHeaderVersion } from './header-version.ts';
 import { Writer } from './writer.ts';
 
+/** The size of the length prefix of a frame. */
 const LENGTH_SIZE = 4;
 
 /**

@@ -1,7 +1,5 @@
-/**
- * UTF-8 encoding and decoding, optimized for short ASCII names. Uses Buffer in Node, and TextEncoder and
- * TextDecoder in a browser. Invalid UTF-8 decodes to U+FFFD.
- */
+// UTF-8 encoding and decoding, optimized for short ASCII names. Uses Buffer in Node, and TextEncoder and
+// TextDecoder in a browser. Invalid UTF-8 decodes to U+FFFD.
 
 interface NodeBytes extends Uint8Array {
   utf8Slice(start: number, end: number): string;

@@ -1,7 +1,5 @@
-/**
- * Kafka UUIDs are 16 bytes on the wire, and 22 characters of unpadded base64url as text. We keep them as byte
- * arrays because the broker mostly passes them through. Use `uuidToString` for map keys and logs.
- */
+// Kafka UUIDs are 16 bytes on the wire, and 22 characters of unpadded base64url as text. We keep them as byte
+// arrays because the broker mostly passes them through. Use `uuidToString` for map keys and logs.
 
 export const UUID_LENGTH = 16;
 

@@ -1,13 +1,10 @@
-/**
- * Writes the primitive types of the Kafka protocol into a growing buffer. The output is a list of chunks,
- * suitable for one writev.
- *   chunks:   [ ........ ][ records ][ .... ][ records ]     finished. Record batches are held by reference
- *   current:  [ start ....... position ........ ]            being filled
- *
- * Byte fields of at least ZERO_COPY_MIN_BYTES are not copied, so they must not change until the output has
- * been sent. A value that does not fit its type throws an EncodeError that names the field.
- */
-
+// Writes the primitive types of the Kafka protocol into a growing buffer. The output is a list of chunks,
+// suitable for one writev.
+//   chunks:   [ ........ ][ records ][ .... ][ records ]     finished. Record batches are held by reference
+//   current:  [ start ....... position ........ ]            being filled
+//
+// Byte fields of at least ZERO_COPY_MIN_BYTES are not copied, so they must not change until the output has
+// been sent. A value that does not fit its type throws an EncodeError that names the field.
 import { EncodeError, TooManyElements } from './protocol-error.ts';
 import { ELEMENTS_PER_STEP, MAX_STRING_LENGTH, type UnknownTaggedField } from './reader.ts';
 import { allocate, encodeUtf8, utf8Length } from './text.ts';

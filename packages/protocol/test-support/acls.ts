@@ -1,3 +1,4 @@
+// Builds ACLs for tests.
 import {
   AclOperation,
   PatternType,

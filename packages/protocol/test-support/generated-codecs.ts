@@ -1,11 +1,11 @@
-/** A generated codec with its schema, for tests that iterate over all codecs. */
-
+// Loads every generated codec for tests.
 import type { Codec } from '../src/codec.ts';
 import { codecName } from '../gen/emit-types.ts';
 import type { StructValue } from './interpreter.ts';
 import { loadSchemas } from '../gen/load-schemas.ts';
 import { type MessageSchema, listVersions } from '../gen/schema.ts';
 
+/** A generated codec with its schema, for tests that iterate over all codecs. */
 export interface CodecUnderTest {
   readonly message: MessageSchema;
   readonly codec: Codec<StructValue>;

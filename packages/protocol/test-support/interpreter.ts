@@ -1,9 +1,6 @@
-/**
- * A reference encoder and decoder for tests. It interprets the schema field by field and shares no code with
- * Reader, Writer or the emitters, so a bug in those shows up as a difference. Messages have the same shape as
- * in the generated codecs. Malformed input throws an unspecified error.
- */
-
+// A reference encoder and decoder for tests. It interprets the schema field by field and shares no code with
+// Reader, Writer or the emitters, so a bug in those shows up as a difference. Messages have the same shape as
+// in the generated codecs. Malformed input throws an unspecified error.
 import {
   contains,
   type FieldSchema,

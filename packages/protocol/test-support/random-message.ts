@@ -1,8 +1,5 @@
-/**
- * Generates random messages for tests, deterministically from a seed. Edge cases are frequent: empty, null,
- * default and boundary values, and non-ASCII text.
- */
-
+// Generates random messages for tests, deterministically from a seed. Edge cases are frequent: empty, null,
+// default and boundary values, and non-ASCII text.
 import { interpretDefault, type StructValue, type Value } from './interpreter.ts';
 import {
   contains,

@@ -1,14 +1,11 @@
-/**
- * Checks Moldau's codecs against Kafka's. For every message and version, random messages encoded by one side
- * must be decoded and re-encoded to the same bytes by the other.
- *
- *   this process                        JavaCodec.java
- *   "generate one of version 7" ------> encode          ------> decode, encode: same bytes?
- *   encode                      ------> decode, encode  ------> same bytes?
- *
- * To run it separately: node test/interop/java-codec/java-codec.ts [--seed N]
- */
-
+// Checks Moldau's codecs against Kafka's. For every message and version, random messages encoded by one side
+// must be decoded and re-encoded to the same bytes by the other.
+//
+//   this process                        JavaCodec.java
+//   "generate one of version 7" ------> encode          ------> decode, encode: same bytes?
+//   encode                      ------> decode, encode  ------> same bytes?
+//
+// To run it separately: node test/interop/java-codec/java-codec.ts [--seed N]
 import { spawn } from 'node:child_process';
 import { mkdirSync } from 'node:fs';
 import { delimiter, join } from 'node:path';

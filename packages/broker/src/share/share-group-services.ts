@@ -1,3 +1,4 @@
+// The interface between the API handlers and the share group components.
 import type { Persister } from '../coordinator/group/share/persister.ts';
 import type { ShareCoordinator } from '../coordinator/share/share-coordinator.ts';
 import type { ShareGroupConfig } from '../config/definitions/group-configs.ts';

@@ -1,3 +1,4 @@
+// A deliberately broken disk for simulations.
 import type { Disk, DiskFile } from '@moldau/runtime';
 
 /**

@@ -8,7 +8,12 @@
 // - `controller`: the controller's id is read from the metadata image, and read again after each failure.
 // - Coordinator: the coordinator's id is read from the cache, and looked up again after a failure.
 //
-// Invariant: a request is rerouted only if it has not been written to a socket.
+// Invariants:
+// - A request is rerouted only if it has not been written to a socket.
+// - At most one coordinator lookup per key is in flight.
+// - Waiting requests are passed to `onFound` when the lookup succeeds, and rejected when it fails
+//   permanently.
+// - A lookup stops retrying once no request is waiting for it.
 
 import { backoff } from '@moldau/primitives';
 import { isRetriable } from '@moldau/protocol';
@@ -163,12 +168,6 @@ export interface CoordinatorCacheOptions {
  * Finds and caches the coordinators of groups, transactional ids and share partitions. Keys of the same type
  * that are requested in the same tick share one FindCoordinator request, if the broker supports version 4 or
  * later.
- *
- * Invariants:
- * - At most one lookup per key is in flight.
- * - Waiting requests are passed to `onFound` when the lookup succeeds, and rejected when it fails
- *   permanently.
- * - A lookup stops retrying once no request is waiting for it.
  */
 export class CoordinatorCache {
   readonly #options: CoordinatorCacheOptions;

@@ -1,8 +1,12 @@
 // The record object that the application receives. Its fields are plain own properties, so it can be spread,
 // logged and compared. All records have the same shape, which keeps property access fast in V8.
 //
-// Invariant: a record keeps the fetched bytes in memory only if it has headers that were never read, or if a
-// deserializer returned a view of its input. The string, JSON and number deserializers do not return views.
+// Invariants:
+// - A record keeps the fetched bytes in memory only if it has headers that were never read, or if a
+//   deserializer returned a view of its input. The string, JSON and number deserializers do not return views.
+// - A RecordCursor has already validated the bytes of the headers. Decoding them fails only if there are more
+//   than MAX_RECORD_HEADERS headers.
+// - After first use, the headers do not keep the fetched batch alive.
 
 import { MAX_RECORD_HEADERS, readRecordHeaders } from '@moldau/protocol/records';
 import { CLIENT_CODES, KafkaError } from '../../errors/kafka-error.ts';
@@ -54,14 +58,7 @@ type Pair = readonly [name: string, value: Uint8Array | null];
 
 const decoder = new TextDecoder();
 
-/**
- * The headers of a fetched record, decoded on first use. Most applications never read most headers.
- *
- * Invariants:
- * - A RecordCursor has already validated the bytes. Decoding fails only if there are more than
- *   MAX_RECORD_HEADERS headers.
- * - After first use, the headers do not keep the fetched batch alive.
- */
+/** The headers of a fetched record, decoded on first use. Most applications never read most headers. */
 export class LazyHeaders implements Headers {
   readonly size: number;
   #bytes: Uint8Array | undefined;
