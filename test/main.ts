@@ -9,7 +9,7 @@
 // | ci      | .ci/run, for every change  | see .ci/run                     | 15 minutes         |
 // | nightly | a scheduled workflow       | the same, and a C++ compiler    | none               |
 import { join } from 'node:path';
-import { parseArgs } from 'node:util';
+import { flag, parseFlags } from './harness/flags.ts';
 import { npmArguments, selectShard, selectSteps, type Step, type Suite, TIERS } from './harness/tiers.ts';
 
 const JAVA = 'Java 17, Maven';
@@ -297,6 +297,11 @@ const SUITES: Readonly<Record<string, Suite>> = {
 const USAGE = `usage: npm run suite -- NAME [FLAG...]
        npm run suite -- --tier ${TIERS.join('|')} [--shard INDEX/COUNT] [--list]
 `;
+const TIER_FLAGS = {
+  tier: flag.choice('the tier', TIERS),
+  shard: flag.text('the part of the tier to run', 'INDEX/COUNT'),
+  list: flag.boolean('prints the steps instead of running them'),
+};
 /** On a slow machine with empty caches, even a short step can need 15 minutes to install its tools. */
 const MIN_TIMEOUT_SECONDS = 1500;
 
@@ -315,18 +320,10 @@ function listSuites(): string {
 
 /** @throws if the command line is invalid */
 function parseTier(): { readonly steps: readonly Step[]; readonly tier: string; readonly list: boolean } {
-  const { values } = parseArgs({
-    options: {
-      tier: { type: 'string' },
-      shard: { type: 'string', default: '1/1' },
-      list: { type: 'boolean', default: false },
-    },
-  });
-  const tier = TIERS.find((known) => known === values.tier);
-  if (tier === undefined) throw new Error(`--tier must be one of ${TIERS.join(', ')}.`);
-  const [, shard = 0, count = 0] = /^(\d{1,3})\/(\d{1,3})$/.exec(values.shard)?.map(Number) ?? [];
+  const { tier, list, ...values } = parseFlags(TIER_FLAGS, process.argv.slice(2));
+  const [, shard = 0, count = 0] = /^(\d{1,3})\/(\d{1,3})$/.exec(values.shard ?? '1/1')?.map(Number) ?? [];
   if (shard < 1 || shard > count) throw new Error(`--shard ${values.shard}: expected a value such as 2/4.`);
-  return { steps: selectShard(selectSteps(SUITES, tier), shard, count), tier, list: values.list };
+  return { steps: selectShard(selectSteps(SUITES, tier), shard, count), tier, list };
 }
 
 /** Returns the exit status. */

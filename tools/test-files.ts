@@ -44,8 +44,8 @@ async function runQueue(queue: string[], { timeoutMs, graceMs, onReport }: TestR
   const program = [join('tools', 'test-process.ts'), String(timeoutMs)];
   const child = spawn(process.execPath, [...options, '--test-reporter-destination=stdout', ...program], {
     cwd: root,
-    // Under `node --test`, this variable would make the child report to that runner instead.
-    env: { ...process.env, NODE_TEST_CONTEXT: undefined },
+    // These variables would make the child report to an enclosing `node --test` or to a tier's run.
+    env: { ...process.env, NODE_TEST_CONTEXT: undefined, MOLDAU_SUITE_REPORT: undefined },
     stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
   });
   const exited = once(child, 'exit') as Promise<[number | null, string | null]>;
