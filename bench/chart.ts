@@ -23,14 +23,6 @@ const CHARTED: ReadonlySet<Metric> = new Set([
   'idleMegabytes',
   'peakMegabytes',
 ]);
-/** CPU is charted only for the durable load. The other rows show the same at a lower rate. */
-function isCharted({ group, metric }: SummaryRow): boolean {
-  return CHARTED.has(metric) && (metric !== 'cpuSecondsPerGb' || group === 'durable');
-}
-
-function label({ row, metric }: SummaryRow): string {
-  return metric === 'recordsPerSecond' ? row : `${row}: ${METRICS[metric].title}`;
-}
 
 const COLORS = ['#2f6fb3', '#e08a2c'];
 const WIDTH = 1_000;
@@ -158,4 +150,13 @@ export function drawBars({ title, subtitle, labels, series }: Bars): string {
   const svg = chart.renderToSVGString();
   chart.dispose();
   return svg;
+}
+
+/** CPU is charted only for the durable load. The other rows show the same at a lower rate. */
+function isCharted({ group, metric }: SummaryRow): boolean {
+  return CHARTED.has(metric) && (metric !== 'cpuSecondsPerGb' || group === 'durable');
+}
+
+function label({ row, metric }: SummaryRow): string {
+  return metric === 'recordsPerSecond' ? row : `${row}: ${METRICS[metric].title}`;
 }

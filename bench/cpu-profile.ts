@@ -34,12 +34,6 @@ export interface ProfileSummary {
 
 const IDLE = '(idle)';
 
-function formatLocation({ url, lineNumber }: CallFrame, root: string): string {
-  if (url === '') return '';
-  const path = url.replace(/^file:\/\//, '').replace(`${root}/`, '');
-  return `${path}:${lineNumber + 1}`;
-}
-
 /** Returns the self times of all functions, largest first. Strips `root` from file names. */
 export function summarizeProfile(profile: CpuProfile, root: string): ProfileSummary {
   const frames = new Map(profile.nodes.map(({ id, callFrame }) => [id, callFrame]));
@@ -68,4 +62,10 @@ export function summarizeProfile(profile: CpuProfile, root: string): ProfileSumm
     busySeconds,
     idleSeconds,
   };
+}
+
+function formatLocation({ url, lineNumber }: CallFrame, root: string): string {
+  if (url === '') return '';
+  const path = url.replace(/^file:\/\//, '').replace(`${root}/`, '');
+  return `${path}:${lineNumber + 1}`;
 }

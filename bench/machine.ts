@@ -1,5 +1,8 @@
 // Describes the machine of a run, checks its disk and measures its background load. Nothing in the results
 // identifies the machine.
+//
+// The background load is measured just before each scenario, while no benchmark process is running. On two
+// cores, any other program takes CPU time from the server or the load generator and invalidates the result.
 import { readFileSync, statfsSync, statSync } from 'node:fs';
 import { availableParallelism, cpus, totalmem } from 'node:os';
 
@@ -23,6 +26,16 @@ const FILESYSTEMS: ReadonlyMap<number, string> = new Map([
 ]);
 const IN_MEMORY = new Set(['tmpfs', 'ramfs']);
 const MIN_FREE_BYTES = 10e9;
+
+export function machine(dataDir: string): Machine {
+  return {
+    cpu: cpus()[0]?.model.trim() ?? 'unknown',
+    cores: availableParallelism(),
+    memoryGb: Math.round(totalmem() / 2 ** 30),
+    filesystem: filesystem(dataDir),
+    node: process.versions.node,
+  };
+}
 
 /** The data directory is unsuitable for a benchmark. The message says why. */
 export class UnsuitableDisk extends Error {
@@ -50,20 +63,6 @@ export function checkDataDir(dir: string): void {
     );
   }
 }
-
-export function machine(dataDir: string): Machine {
-  return {
-    cpu: cpus()[0]?.model.trim() ?? 'unknown',
-    cores: availableParallelism(),
-    memoryGb: Math.round(totalmem() / 2 ** 30),
-    filesystem: filesystem(dataDir),
-    node: process.versions.node,
-  };
-}
-
-// Measures the machine's background load just before each scenario, while no benchmark process is running. On
-// two cores, any other program takes CPU time from the server or the load generator and invalidates the
-// result.
 
 const SAMPLE_MS = 500;
 

@@ -10,41 +10,12 @@ import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 const TICKS_PER_SECOND = 100;
 const KIB = 1024;
 
-interface ProcessStat {
-  readonly pid: number;
-  readonly parent: number;
-  readonly name: string;
-  readonly cpuSeconds: number;
-}
-
 /** Memory of a set of processes, in bytes. */
 export interface Memory {
   /** Current resident size. */
   readonly resident: number;
   /** Peak resident size (VmHWM). */
   readonly peak: number;
-}
-
-/** Parses /proc/PID/stat. The name is in parentheses and may itself contain spaces and parentheses. */
-export function parseStat(text: string): ProcessStat {
-  const open = text.indexOf('(');
-  const close = text.lastIndexOf(')');
-  const fields = text.slice(close + 2).split(' ');
-  const field = (index: number) => Number(fields[index] ?? Number.NaN);
-  return {
-    pid: Number(text.slice(0, open)),
-    name: text.slice(open + 1, close),
-    parent: field(1),
-    cpuSeconds: (field(11) + field(12)) / TICKS_PER_SECOND,
-  };
-}
-
-function readProc(pid: number | string, file: string): string | undefined {
-  try {
-    return readFileSync(`/proc/${pid}/${file}`, 'utf8');
-  } catch {
-    return undefined; // The process exited after it was listed.
-  }
 }
 
 /** Returns `root` and its descendants, filtered by name. */
@@ -110,6 +81,35 @@ export function memory(pids: readonly number[]): Memory {
     peak += kib(text, 'VmHWM');
   }
   return { resident, peak };
+}
+
+interface ProcessStat {
+  readonly pid: number;
+  readonly parent: number;
+  readonly name: string;
+  readonly cpuSeconds: number;
+}
+
+/** Parses /proc/PID/stat. The name is in parentheses and may itself contain spaces and parentheses. */
+export function parseStat(text: string): ProcessStat {
+  const open = text.indexOf('(');
+  const close = text.lastIndexOf(')');
+  const fields = text.slice(close + 2).split(' ');
+  const field = (index: number) => Number(fields[index] ?? Number.NaN);
+  return {
+    pid: Number(text.slice(0, open)),
+    name: text.slice(open + 1, close),
+    parent: field(1),
+    cpuSeconds: (field(11) + field(12)) / TICKS_PER_SECOND,
+  };
+}
+
+function readProc(pid: number | string, file: string): string | undefined {
+  try {
+    return readFileSync(`/proc/${pid}/${file}`, 'utf8');
+  } catch {
+    return undefined; // The process exited after it was listed.
+  }
 }
 
 function kib(status: string, name: string): number {

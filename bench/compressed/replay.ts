@@ -29,6 +29,16 @@ const REQUESTS_IN_FLIGHT = 5;
 /** The last version whose response header has no tagged fields. */
 const PRODUCE_VERSION = 8;
 
+/** Sends each frame repeatedly on its own connection. Returns the latency of every request, in ms. */
+export async function replay(
+  port: number,
+  frames: readonly Uint8Array[],
+  durationMs: number,
+): Promise<number[]> {
+  const endMs = performance.now() + durationMs;
+  return (await Promise.all(frames.map((frame) => replayOne(port, frame, endMs)))).flat();
+}
+
 /** Returns a source of JSON values that zstd and gzip compress to a quarter, and lz4 and snappy to 40%. */
 function jsonValues(): () => Uint8Array {
   const random = new SeededRandom(1);
@@ -82,16 +92,6 @@ export async function buildRequests(
     frames.push(encodeRequestFrame(produceRequest, request, PRODUCE_VERSION, 1, 'replay'));
   }
   return frames;
-}
-
-/** Sends each frame repeatedly on its own connection. Returns the latency of every request, in ms. */
-export async function replay(
-  port: number,
-  frames: readonly Uint8Array[],
-  durationMs: number,
-): Promise<number[]> {
-  const endMs = performance.now() + durationMs;
-  return (await Promise.all(frames.map((frame) => replayOne(port, frame, endMs)))).flat();
 }
 
 async function replayOne(port: number, frame: Uint8Array, endMs: number): Promise<number[]> {

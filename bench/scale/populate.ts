@@ -54,21 +54,6 @@ const OFFSET_COMMIT_VERSION = 9;
 
 const range = (length: number, from = 0): number[] => Array.from({ length }, (_, i) => from + i);
 
-/** Returns a group's topic, and the offset that it commits and the lag that it has in each partition. */
-function describeGroup({ topics }: Population, group: number) {
-  const topic = group % topics;
-  const records = topic % FILLED_TOPIC_INTERVAL === 0 ? RECORDS_PER_PARTITION : 0;
-  const offset = Math.min(records, group % 7);
-  return { topic: `topic-${topic}`, offset, lag: records - offset };
-}
-
-/** Returns the sum of the lag of all groups. */
-export const totalLag = (population: Population): number =>
-  range(population.groups).reduce(
-    (sum, i) => sum + describeGroup(population, i).lag * PARTITIONS_PER_GROUP,
-    0,
-  );
-
 /**
  * Populates the empty broker that listens on `port` of 127.0.0.1 without authentication.
  * @throws Error if the broker rejects a request
@@ -126,6 +111,21 @@ export async function produce(
   const { responses } = await client.request(produceRequest, produceResponse, message, PRODUCE_VERSION);
   checkErrors('Produce', responses[0]!.partitionResponses);
 }
+
+/** Returns a group's topic, and the offset that it commits and the lag that it has in each partition. */
+function describeGroup({ topics }: Population, group: number) {
+  const topic = group % topics;
+  const records = topic % FILLED_TOPIC_INTERVAL === 0 ? RECORDS_PER_PARTITION : 0;
+  const offset = Math.min(records, group % 7);
+  return { topic: `topic-${topic}`, offset, lag: records - offset };
+}
+
+/** Returns the sum of the lag of all groups. */
+export const totalLag = (population: Population): number =>
+  range(population.groups).reduce(
+    (sum, i) => sum + describeGroup(population, i).lag * PARTITIONS_PER_GROUP,
+    0,
+  );
 
 async function commit(client: WireClient, population: Population, group: number): Promise<void> {
   const { topic: name, offset: committedOffset } = describeGroup(population, group);

@@ -35,22 +35,6 @@ const ABORTED = Buffer.from('aborted');
 
 const retentionMs = (windowMs: number): number => Math.max(MIN_RETENTION_MS, RETAINED_WINDOWS * windowMs);
 
-/** Returns broker configs that make state expire within minutes instead of days. */
-export function expiryConfigs(windowMs: number): string[] {
-  const retention = retentionMs(windowMs);
-  return [
-    `log.retention.check.interval.ms=${windowMs / 4}`,
-    `log.segment.delete.delay.ms=${windowMs / 4}`,
-    `log.cleaner.delete.retention.ms=${retention}`,
-    `offsets.retention.minutes=${Math.ceil(retention / 60_000)}`,
-    `offsets.retention.check.interval.ms=${windowMs}`,
-    `offsets.topic.segment.bytes=${MB}`,
-    `transaction.state.log.segment.bytes=${MB}`,
-    `producer.id.expiration.ms=${retention}`,
-    `moldau.cluster.deletion.grace.ms=${retention}`,
-  ];
-}
-
 interface LoadTotals {
   events: number;
   transactions: number;
@@ -240,4 +224,20 @@ export class MixedLoad {
     await kafka.admin.topics.delete(name);
     this.#totals.visitors += 1;
   }
+}
+
+/** Returns broker configs that make state expire within minutes instead of days. */
+export function expiryConfigs(windowMs: number): string[] {
+  const retention = retentionMs(windowMs);
+  return [
+    `log.retention.check.interval.ms=${windowMs / 4}`,
+    `log.segment.delete.delay.ms=${windowMs / 4}`,
+    `log.cleaner.delete.retention.ms=${retention}`,
+    `offsets.retention.minutes=${Math.ceil(retention / 60_000)}`,
+    `offsets.retention.check.interval.ms=${windowMs}`,
+    `offsets.topic.segment.bytes=${MB}`,
+    `transaction.state.log.segment.bytes=${MB}`,
+    `producer.id.expiration.ms=${retention}`,
+    `moldau.cluster.deletion.grace.ms=${retention}`,
+  ];
 }

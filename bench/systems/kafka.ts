@@ -19,6 +19,13 @@ export interface KafkaHome {
   readonly dist: string;
 }
 
+const START_TIMEOUT_MS = 240_000;
+const POLL_MS = 200;
+
+export function kafka(home: KafkaHome): System {
+  return createKafkaSystem(home, 'kafka', 'Kafka with default configs (no fsync)', []);
+}
+
 /** Something that the benchmark needs is missing. The message says where it was expected. */
 export class NotFound extends Error {
   override readonly name = 'NotFound';
@@ -54,9 +61,6 @@ async function install(script: string, dist: string, scratch: string): Promise<v
   });
 }
 
-const START_TIMEOUT_MS = 240_000;
-const POLL_MS = 200;
-
 function createKafkaSystem(
   home: KafkaHome,
   name: SystemName,
@@ -86,10 +90,6 @@ function createKafkaSystem(
         process: (processName) => processName === 'java',
       }),
   };
-}
-
-export function kafka(home: KafkaHome): System {
-  return createKafkaSystem(home, 'kafka', 'Kafka with default configs (no fsync)', []);
 }
 
 export function kafkaFsync(home: KafkaHome): System {

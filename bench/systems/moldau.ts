@@ -19,10 +19,6 @@ const DURABILITY = 'fsync';
 const WAL_BYTES = { name: '', text: `select (pg_current_wal_lsn() - '0/0')::bigint as "walBytes"` };
 const VACUUM = { name: '', text: 'vacuum' };
 
-function flags(port: number, dir: string): string[] {
-  return ['--listen', `127.0.0.1:${port}`, '--data', dir, '--durability', DURABILITY];
-}
-
 /** Runs the same command as `npm start` but without npm, so that only the server is measured. */
 export function moldau(root: string, nodeFlags: readonly string[] = []): System {
   return {
@@ -167,4 +163,8 @@ async function queryDirectly<Row extends object>(
   } finally {
     await database.close();
   }
+}
+
+function flags(port: number, dir: string): string[] {
+  return ['--listen', `127.0.0.1:${port}`, '--data', dir, '--durability', DURABILITY];
 }

@@ -14,37 +14,6 @@ const LAST_KILL_FRACTION = 0.9;
 const MAX_KILL_DELAY_MS = 60;
 const MAX_DOWN_MS = 500;
 
-/** The progress that the clients have reported. */
-export class Progress extends ChangeNotifier {
-  readonly total: number;
-  #done = 0;
-
-  constructor(total: number) {
-    super();
-    this.total = total;
-  }
-
-  get done(): number {
-    return this.#done;
-  }
-
-  add(count: number): void {
-    this.#done += count;
-    this.notify();
-  }
-
-  /** Resolves once more than `count` items are done. Rejects after `timeoutMs`. */
-  async waitUntilAbove(count: number, timeoutMs: number): Promise<void> {
-    await until(
-      [this],
-      `progress to ${count} of ${this.total}`,
-      () => this.#done > count,
-      () => `${this.#done} are done`,
-      timeoutMs,
-    );
-  }
-}
-
 export interface KillOptions {
   readonly broker: KillableBroker;
   readonly kills: number;
@@ -78,4 +47,35 @@ export async function killDuringWork(options: KillOptions): Promise<number> {
     );
   }
   return slowestMs;
+}
+
+/** The progress that the clients have reported. */
+export class Progress extends ChangeNotifier {
+  readonly total: number;
+  #done = 0;
+
+  constructor(total: number) {
+    super();
+    this.total = total;
+  }
+
+  get done(): number {
+    return this.#done;
+  }
+
+  add(count: number): void {
+    this.#done += count;
+    this.notify();
+  }
+
+  /** Resolves once more than `count` items are done. Rejects after `timeoutMs`. */
+  async waitUntilAbove(count: number, timeoutMs: number): Promise<void> {
+    await until(
+      [this],
+      `progress to ${count} of ${this.total}`,
+      () => this.#done > count,
+      () => `${this.#done} are done`,
+      timeoutMs,
+    );
+  }
 }

@@ -62,6 +62,78 @@ import { SeededRandom } from '@moldau/runtime/simulated';
 import { BrokerProcess } from '../harness/broker-process.ts';
 import { WireClient } from '../harness/wire-client.ts';
 
+const MAX_IN_FLIGHT = 5;
+/** The last Produce version that identifies topics by name. */
+const PRODUCE_VERSION = 12;
+const RETRY_MS = 20;
+const MAX_ATTEMPTS = 500;
+
+const GROUP = 'crash-test';
+/** The last versions that identify topics by name. */
+const OFFSET_COMMIT_VERSION = 9;
+const OFFSET_FETCH_VERSION = 9;
+
+/** The last Fetch version that identifies topics by name. */
+const FETCH_VERSION = 12;
+const MAX_BYTES = 4 * 1024 * 1024;
+
+const PARTITIONS = 4;
+const MIN_UPTIME_MS = 150;
+const MAX_UPTIME_MS = 1200;
+const COMMIT_INTERVAL_MS = 5;
+
+export interface KillResult {
+  readonly kills: number;
+  readonly acknowledged: number;
+  readonly read: number;
+  readonly restartMs: readonly number[];
+  readonly violations: readonly string[];
+}
+
+/**
+ * Kills the broker `kills` times. `seed` determines batch sizes and kill times, but the run is not fully
+ * deterministic.
+ */
+export async function runKillRounds(
+  kills: number,
+  seed: number,
+  print: (line: string) => void,
+): Promise<KillResult> {
+  const data = await mkdtemp(join(tmpdir(), 'moldau-crash-'));
+  const broker = new BrokerProcess(data);
+  const random = new SeededRandom(seed);
+  const run = newCrashRun('crash', PARTITIONS);
+  const writers = run.acknowledged.map(
+    (_, partition) => new IdempotentWriter(run, partition, () => 1 + random.integer(40)),
+  );
+  const restartMs: number[] = [];
+  try {
+    for (let round = 0; round <= kills; round++) {
+      const startedAt = performance.now();
+      await broker.start();
+      restartMs.push(performance.now() - startedAt);
+      if (round === 0) await createTopic(broker.port, run);
+      const last = round === kills;
+      await runUntilKilled(
+        broker,
+        run,
+        writers,
+        last ? MAX_UPTIME_MS : MIN_UPTIME_MS + random.integer(MAX_UPTIME_MS - MIN_UPTIME_MS),
+        last,
+      );
+      print(`round ${round}: ${countAcknowledged(run)} acknowledged${last ? '' : ', killed'}`);
+    }
+    const client = await WireClient.open(broker.port);
+    await checkCommitted(client, run);
+    const read = await readBack(client, run);
+    client.close();
+    return { kills, acknowledged: countAcknowledged(run), read, restartMs, violations: run.violations };
+  } finally {
+    await broker.kill();
+    await rm(data, { recursive: true, force: true });
+  }
+}
+
 // State of one kill test: the records and offsets that were sent and acknowledged. Shared by the writer, the
 // committer and the final check.
 interface CrashRun {
@@ -103,19 +175,16 @@ function recordValue(partition: number, number: number): Buffer {
   return value;
 }
 
-// An idempotent producer (KIP-98) for one partition, with five batches in flight. After a disconnect it
-// resends all unacknowledged batches unchanged and in order, as a client library does.
-
-const MAX_IN_FLIGHT = 5;
-/** The last Produce version that identifies topics by name. */
-const PRODUCE_VERSION = 12;
-
 interface Batch {
   readonly first: number;
   readonly count: number;
   readonly bytes: Uint8Array;
 }
 
+/**
+ * An idempotent producer (KIP-98) for one partition, with five batches in flight. After a disconnect it
+ * resends all unacknowledged batches unchanged and in order, as a client library does.
+ */
 class IdempotentWriter {
   readonly #run: CrashRun;
   readonly #partition: number;
@@ -209,17 +278,14 @@ class IdempotentWriter {
   }
 }
 
-// Retries a request while the coordinator loads its partition after a restart.
-
 const LOADING_ERRORS: ReadonlySet<number> = new Set([
   ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
   ErrorCode.NOT_COORDINATOR,
   ErrorCode.COORDINATOR_NOT_AVAILABLE,
   ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
 ]);
-const RETRY_MS = 20;
-const MAX_ATTEMPTS = 500;
 
+/** Retries a request while the coordinator loads its partition after a restart. */
 async function retryWhileLoading<T>(send: () => Promise<{ error: number; response: T }>): Promise<T> {
   for (let attempt = 1; ; attempt++) {
     const { error, response } = await send();
@@ -229,13 +295,6 @@ async function retryWhileLoading<T>(send: () => Promise<{ error: number; respons
     await delay(RETRY_MS);
   }
 }
-
-// Commits increasing offsets for a group, and checks after each restart that no acknowledged commit was lost.
-
-const GROUP = 'crash-test';
-/** The last versions that identify topics by name. */
-const OFFSET_COMMIT_VERSION = 9;
-const OFFSET_FETCH_VERSION = 9;
 
 /**
  * Finds the coordinator, which creates `__consumer_offsets`, and checks that no acknowledged commit was lost.
@@ -306,14 +365,12 @@ async function commitOnce(client: WireClient, run: CrashRun): Promise<void> {
   }
 }
 
-// Reads every partition from the beginning and compares it with the acknowledgements. Each record must appear
-// once, in order, at its acknowledged offset, and no other record may appear.
-
-/** The last Fetch version that identifies topics by name. */
-const FETCH_VERSION = 12;
-const MAX_BYTES = 4 * 1024 * 1024;
-
-/** Adds any violations to `run.violations`. Returns the number of records read. */
+/**
+ * Reads every partition from the beginning and compares it with the acknowledgements. Each record must appear
+ * once, in order, at its acknowledged offset, and no other record may appear.
+ *
+ * Adds any violations to `run.violations`. Returns the number of records read.
+ */
 async function readBack(client: WireClient, run: CrashRun): Promise<number> {
   let total = 0;
   for (let partition = 0; partition < run.partitions; partition++)
@@ -389,63 +446,6 @@ async function fetchFrom(client: WireClient, topic: string, partition: number, f
     ?.partitions[0];
   if (response === undefined) throw new Error('the Fetch response contains no partition');
   return response;
-}
-
-const PARTITIONS = 4;
-const MIN_UPTIME_MS = 150;
-const MAX_UPTIME_MS = 1200;
-const COMMIT_INTERVAL_MS = 5;
-
-export interface KillResult {
-  readonly kills: number;
-  readonly acknowledged: number;
-  readonly read: number;
-  readonly restartMs: readonly number[];
-  readonly violations: readonly string[];
-}
-
-/**
- * Kills the broker `kills` times. `seed` determines batch sizes and kill times, but the run is not fully
- * deterministic.
- */
-export async function runKillRounds(
-  kills: number,
-  seed: number,
-  print: (line: string) => void,
-): Promise<KillResult> {
-  const data = await mkdtemp(join(tmpdir(), 'moldau-crash-'));
-  const broker = new BrokerProcess(data);
-  const random = new SeededRandom(seed);
-  const run = newCrashRun('crash', PARTITIONS);
-  const writers = run.acknowledged.map(
-    (_, partition) => new IdempotentWriter(run, partition, () => 1 + random.integer(40)),
-  );
-  const restartMs: number[] = [];
-  try {
-    for (let round = 0; round <= kills; round++) {
-      const startedAt = performance.now();
-      await broker.start();
-      restartMs.push(performance.now() - startedAt);
-      if (round === 0) await createTopic(broker.port, run);
-      const last = round === kills;
-      await runUntilKilled(
-        broker,
-        run,
-        writers,
-        last ? MAX_UPTIME_MS : MIN_UPTIME_MS + random.integer(MAX_UPTIME_MS - MIN_UPTIME_MS),
-        last,
-      );
-      print(`round ${round}: ${countAcknowledged(run)} acknowledged${last ? '' : ', killed'}`);
-    }
-    const client = await WireClient.open(broker.port);
-    await checkCommitted(client, run);
-    const read = await readBack(client, run);
-    client.close();
-    return { kills, acknowledged: countAcknowledged(run), read, restartMs, violations: run.violations };
-  } finally {
-    await broker.kill();
-    await rm(data, { recursive: true, force: true });
-  }
 }
 
 function countAcknowledged(run: CrashRun): number {

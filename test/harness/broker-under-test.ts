@@ -10,6 +10,58 @@ import { Services } from './services.ts';
 import { BrokerProcess } from './broker-process.ts';
 import { configFlags } from './serve-command.ts';
 
+/** Make groups rebalance immediately and detect killed members quickly. */
+const CONFIGS = [
+  'group.initial.rebalance.delay.ms=0',
+  'group.streams.initial.rebalance.delay.ms=0',
+  'group.streams.min.session.timeout.ms=1000',
+  'group.streams.session.timeout.ms=10000',
+  'group.streams.min.heartbeat.interval.ms=500',
+  'group.streams.heartbeat.interval.ms=500',
+  'group.streams.num.standby.replicas=1',
+];
+
+export interface BrokerUnderTestOptions {
+  /** `cluster` starts three processes on PostgreSQL and an S3 store. */
+  readonly on?: string | undefined;
+  /** Address of an already running broker. */
+  readonly bootstrap?: string | undefined;
+  /** A command that starts another broker, with `{port}` and `{data}` placeholders. */
+  readonly command?: string | undefined;
+  /** Number of brokers in the Moldau process. */
+  readonly brokers: number;
+  /** Additional broker configs as `name=value`. */
+  readonly configs?: readonly string[];
+}
+
+/** A broker that can be killed and restarted with its data. */
+export interface KillableBroker {
+  /** The tail of the broker's log. */
+  readonly log: string;
+  /** Sends SIGKILL. */
+  kill(): Promise<void>;
+  start(): Promise<void>;
+}
+
+export interface BrokerUnderTest {
+  readonly bootstrap: string;
+  /** Undefined for an already running broker. */
+  readonly process: KillableBroker | undefined;
+  /** Stops the broker and removes its data. Does nothing for an already running broker. */
+  stop(): Promise<void>;
+}
+
+export async function startBrokerUnderTest(options: BrokerUnderTestOptions): Promise<BrokerUnderTest> {
+  if (options.bootstrap !== undefined) {
+    return { bootstrap: options.bootstrap, process: undefined, stop: async () => {} };
+  }
+  const configs = configFlags([...CONFIGS, ...(options.configs ?? [])]);
+  if (options.on === 'cluster') return await startClusterAsBroker(configs);
+  const flags = ['--brokers', String(options.brokers), ...configs];
+  const { broker, removeData } = await startOnTempDirectory(flags, options.command);
+  return { bootstrap: broker.bootstrap, process: broker, stop: () => broker.kill().finally(removeData) };
+}
+
 export interface MoldauProcess {
   /** The `host:port[,host:port...]` list from the READY line. */
   readonly bootstrap: string;
@@ -59,9 +111,6 @@ async function startOnTempDirectory(
   return { broker, removeData };
 }
 
-// Starts a cluster for any suite: three single-broker processes with a private PostgreSQL and S3 store. In
-// embedded mode, one process runs all three brokers.
-
 export const ENGINES = ['cluster', 'embedded'] as const;
 type Engine = (typeof ENGINES)[number];
 
@@ -85,7 +134,12 @@ export interface TestCluster {
   readonly end: (keepDirectory?: boolean) => Promise<void>;
 }
 
-/** @throws MissingToolError if PostgreSQL or the S3 store cannot be started */
+/**
+ * Starts a cluster for any suite: three single-broker processes with a private PostgreSQL and S3 store. In
+ * embedded mode, one process runs all three brokers.
+ *
+ * @throws MissingToolError if PostgreSQL or the S3 store cannot be started
+ */
 export async function startCluster(options: TestClusterOptions): Promise<TestCluster> {
   const services = options.on === 'cluster' ? await Services.start() : undefined;
   const directory = await mkdtemp(join(tmpdir(), 'moldau-cluster-'));
@@ -142,56 +196,4 @@ async function startClusterAsMoldau(flags: readonly string[]): Promise<MoldauPro
       return exits.find((exit) => exit !== CLEAN_EXIT) ?? CLEAN_EXIT;
     },
   };
-}
-
-/** Make groups rebalance immediately and detect killed members quickly. */
-const CONFIGS = [
-  'group.initial.rebalance.delay.ms=0',
-  'group.streams.initial.rebalance.delay.ms=0',
-  'group.streams.min.session.timeout.ms=1000',
-  'group.streams.session.timeout.ms=10000',
-  'group.streams.min.heartbeat.interval.ms=500',
-  'group.streams.heartbeat.interval.ms=500',
-  'group.streams.num.standby.replicas=1',
-];
-
-export interface BrokerUnderTestOptions {
-  /** `cluster` starts three processes on PostgreSQL and an S3 store. */
-  readonly on?: string | undefined;
-  /** Address of an already running broker. */
-  readonly bootstrap?: string | undefined;
-  /** A command that starts another broker, with `{port}` and `{data}` placeholders. */
-  readonly command?: string | undefined;
-  /** Number of brokers in the Moldau process. */
-  readonly brokers: number;
-  /** Additional broker configs as `name=value`. */
-  readonly configs?: readonly string[];
-}
-
-/** A broker that can be killed and restarted with its data. */
-export interface KillableBroker {
-  /** The tail of the broker's log. */
-  readonly log: string;
-  /** Sends SIGKILL. */
-  kill(): Promise<void>;
-  start(): Promise<void>;
-}
-
-export interface BrokerUnderTest {
-  readonly bootstrap: string;
-  /** Undefined for an already running broker. */
-  readonly process: KillableBroker | undefined;
-  /** Stops the broker and removes its data. Does nothing for an already running broker. */
-  stop(): Promise<void>;
-}
-
-export async function startBrokerUnderTest(options: BrokerUnderTestOptions): Promise<BrokerUnderTest> {
-  if (options.bootstrap !== undefined) {
-    return { bootstrap: options.bootstrap, process: undefined, stop: async () => {} };
-  }
-  const configs = configFlags([...CONFIGS, ...(options.configs ?? [])]);
-  if (options.on === 'cluster') return await startClusterAsBroker(configs);
-  const flags = ['--brokers', String(options.brokers), ...configs];
-  const { broker, removeData } = await startOnTempDirectory(flags, options.command);
-  return { bootstrap: broker.bootstrap, process: broker, stop: () => broker.kill().finally(removeData) };
 }

@@ -70,8 +70,6 @@ function tryLock(lock: string): boolean {
   return false;
 }
 
-// Installs a suite's Python packages into a virtual environment.
-
 /**
  * Creates the virtual environment `name` if necessary, and returns the path of its interpreter.
  * @throws MissingToolError if Python is not installed

@@ -35,19 +35,6 @@ const WARM_WAL_FILES = 32;
 const STORE_PORTS = [0, 1, 2, 3] as const;
 const STORE_SECOND_RANGE_OFFSET = 10_000;
 
-/**
- * Returns the directory of the service scripts.
- * @throws MissingToolError if the scripts cannot run on this machine
- */
-export function serviceScripts(): string {
-  const canInstall = process.getuid?.() === 0 && findCommand(['apt-get']) !== undefined;
-  if (!canInstall && !existsSync('/usr/lib/postgresql'))
-    throw new MissingToolError(
-      "the test services require Debian's postgresql package, or root to install it",
-    );
-  return join(root, 'test', 'services');
-}
-
 export class Services {
   readonly primaryPort: number;
   readonly standbyPort: number;
@@ -278,4 +265,17 @@ export async function installStore(scripts: string, directory: string): Promise<
 /** Finds free ports for an S3 store and returns the first. */
 export async function freeStorePort(): Promise<number> {
   return (await freePorts(STORE_PORTS.length, -STORE_SECOND_RANGE_OFFSET)) - STORE_SECOND_RANGE_OFFSET;
+}
+
+/**
+ * Returns the directory of the service scripts.
+ * @throws MissingToolError if the scripts cannot run on this machine
+ */
+export function serviceScripts(): string {
+  const canInstall = process.getuid?.() === 0 && findCommand(['apt-get']) !== undefined;
+  if (!canInstall && !existsSync('/usr/lib/postgresql'))
+    throw new MissingToolError(
+      "the test services require Debian's postgresql package, or root to install it",
+    );
+  return join(root, 'test', 'services');
 }

@@ -1,4 +1,6 @@
 // Runs one Streams application over its input, optionally killing the broker and the application.
+//
+// Kafka's `kafka-streams-groups` tool checks the application's group.
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { SeededRandom } from '@moldau/runtime/simulated';
@@ -10,44 +12,6 @@ import type { BrokerUnderTest } from '../harness/broker-under-test.ts';
 import { cacheDirectory } from '../harness/install-cache.ts';
 import type { JavaTools } from '../interop/java/tools.ts';
 import type { StreamsCase } from './cases.ts';
-
-// Checks the application's group with Kafka's `kafka-streams-groups` tool.
-
-/** Checks the tool's description of a group that has members. */
-async function checkRunningGroup(tools: JavaTools, group: string): Promise<string[]> {
-  const describeArgs = ['--describe', '--group', group];
-  const violations = [
-    expectMatch('the group list', await tools.run('streams', ['--list', '--state']), `^${group}\\s+Stable`),
-    expectMatch(
-      'the state',
-      await tools.run('streams', [...describeArgs, '--state']),
-      `^${group}\\s.*\\sStable\\s`,
-    ),
-    expectMatch(
-      'the members',
-      await tools.run('streams', [...describeArgs, '--members']),
-      `^${group}\\s.*\\d`,
-    ),
-    expectMatch(
-      'the offsets',
-      await tools.run('streams', describeArgs),
-      `^${group}\\s+${group}-\\w+\\s+0\\s+\\d+`,
-    ),
-  ];
-  return violations.flat();
-}
-
-/** Deletes the group of a stopped application and checks that it is no longer listed. */
-async function checkGroupDeletion(tools: JavaTools, group: string): Promise<string[]> {
-  await tools.run('streams', ['--delete', '--group', group]);
-  const remaining = await tools.run('streams', ['--list']);
-  return remaining.split('\n').includes(group) ? [`${group} is still listed after its deletion`] : [];
-}
-
-const expectMatch = (subject: string, text: string, pattern: string): string[] =>
-  new RegExp(pattern, 'm').test(text)
-    ? []
-    : [`unexpected kafka-streams-groups output for ${subject}: ${text}`];
 
 /** Timeout for any step. The clients' own timeouts are up to one minute. */
 const TIMEOUT_S = 150;
@@ -78,27 +42,6 @@ export interface RunResult {
   readonly violations: readonly string[];
   /** A human-readable summary of the run. */
   readonly summary: string;
-}
-
-/** Creates and fills the input topics, and creates the output topic. */
-async function createTopics(tool: TopicTool, name: string, options: RunOptions): Promise<void> {
-  const { inputs, output } = options.case;
-  for (const { topic, records } of inputs) {
-    await tool.create(`${name}-${topic}`, options.partitions);
-    await tool.write(`${name}-${topic}`, records);
-  }
-  await tool.create(`${name}-${output}`, options.partitions);
-}
-
-/** Pauses an instance until its tasks move. It must not write output for them after it resumes. */
-async function pauseDuringWork(
-  instance: ProgramProcess,
-  progress: Progress,
-  print: (line: string) => void,
-): Promise<void> {
-  await progress.waitUntilAbove(progress.total / 4, TIMEOUT_S * 1000);
-  print(`  paused the second instance at ${progress.done} of ${progress.total}`);
-  await instance.pause(PAUSE_MS);
 }
 
 export async function runStreams(options: RunOptions): Promise<RunResult> {
@@ -179,4 +122,61 @@ export async function runStreams(options: RunOptions): Promise<RunResult> {
     await second?.kill();
     rmSync(directory, { recursive: true, force: true });
   }
+}
+
+/** Checks the tool's description of a group that has members. */
+async function checkRunningGroup(tools: JavaTools, group: string): Promise<string[]> {
+  const describeArgs = ['--describe', '--group', group];
+  const violations = [
+    expectMatch('the group list', await tools.run('streams', ['--list', '--state']), `^${group}\\s+Stable`),
+    expectMatch(
+      'the state',
+      await tools.run('streams', [...describeArgs, '--state']),
+      `^${group}\\s.*\\sStable\\s`,
+    ),
+    expectMatch(
+      'the members',
+      await tools.run('streams', [...describeArgs, '--members']),
+      `^${group}\\s.*\\d`,
+    ),
+    expectMatch(
+      'the offsets',
+      await tools.run('streams', describeArgs),
+      `^${group}\\s+${group}-\\w+\\s+0\\s+\\d+`,
+    ),
+  ];
+  return violations.flat();
+}
+
+/** Deletes the group of a stopped application and checks that it is no longer listed. */
+async function checkGroupDeletion(tools: JavaTools, group: string): Promise<string[]> {
+  await tools.run('streams', ['--delete', '--group', group]);
+  const remaining = await tools.run('streams', ['--list']);
+  return remaining.split('\n').includes(group) ? [`${group} is still listed after its deletion`] : [];
+}
+
+const expectMatch = (subject: string, text: string, pattern: string): string[] =>
+  new RegExp(pattern, 'm').test(text)
+    ? []
+    : [`unexpected kafka-streams-groups output for ${subject}: ${text}`];
+
+/** Creates and fills the input topics, and creates the output topic. */
+async function createTopics(tool: TopicTool, name: string, options: RunOptions): Promise<void> {
+  const { inputs, output } = options.case;
+  for (const { topic, records } of inputs) {
+    await tool.create(`${name}-${topic}`, options.partitions);
+    await tool.write(`${name}-${topic}`, records);
+  }
+  await tool.create(`${name}-${output}`, options.partitions);
+}
+
+/** Pauses an instance until its tasks move. It must not write output for them after it resumes. */
+async function pauseDuringWork(
+  instance: ProgramProcess,
+  progress: Progress,
+  print: (line: string) => void,
+): Promise<void> {
+  await progress.waitUntilAbove(progress.total / 4, TIMEOUT_S * 1000);
+  print(`  paused the second instance at ${progress.done} of ${progress.total}`);
+  await instance.pause(PAUSE_MS);
 }
