@@ -153,8 +153,8 @@ async function summarizeLog({ logs, metadata }: MigrationEndpoint, id: Partition
   const config = getTopicConfig(image, defaultConfig(), id.topic);
   const partition = new Partition(id, config, new SimulatedClock());
   const { leaderEpoch } = image.topics.get(id.topic)!.partitions[id.partition]!;
-  const log = await logs.open(id, config.log, partition.observer, leaderEpoch);
-  partition.observer.attach(log);
+  const log = await logs.open(id, config.log, partition, leaderEpoch);
+  partition.attach(log);
   return {
     digest: await computeDigest(log),
     aborted: await log.abortedTransactions(log.startOffset, log.endOffset),

@@ -141,7 +141,7 @@ export class RequestAuthorizer {
   }
 }
 
-type GuardResult<Request, Response> =
+export type GuardResult<Request, Response> =
   | { readonly denied: Response }
   | { readonly allowed: Request; readonly finish?: (response: Response) => void };
 

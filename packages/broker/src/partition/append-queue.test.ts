@@ -30,15 +30,15 @@ function setUp(
   const appends = new AppendQueue({
     preparer,
     config: () => current,
-    append: ({ records, leaderEpoch }) => lines.push(`${leaderEpoch}: codec ${batchCodecId(records, 0)}`),
-    rejectForSchema: ({ done }, outcome) => done(outcome),
+    onPrepared: ({ records, leaderEpoch }) => lines.push(`${leaderEpoch}: codec ${batchCodecId(records, 0)}`),
+    onSchemaError: ({ done }, outcome) => done(outcome),
   });
   return {
     lines,
     configure: (next: Partial<TopicConfig>) => void (current = { ...current, ...next }),
     /** The leader epoch identifies the batch in the output. */
     append: (records: Uint8Array, leaderEpoch: number, owner: object = CONNECTION): void => {
-      appends.append({
+      appends.add({
         records,
         memory: undefined,
         leaderEpoch,

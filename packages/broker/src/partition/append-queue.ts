@@ -32,10 +32,10 @@ export interface AppendQueueOptions {
   readonly preparer: Preparer;
   /** Returns the current topic config. */
   readonly config: () => TopicConfig;
-  /** Appends the batch to the log or rejects it. */
-  readonly append: (append: ProducedAppend) => void;
+  /** Receives each valid batch, in the order of its connection. Must complete the batch. */
+  readonly onPrepared: (append: ProducedAppend) => void;
   /** Completes a batch whose error has `isSchemaError`. */
-  readonly rejectForSchema: (append: ProducedAppend, outcome: AppendResult) => void;
+  readonly onSchemaError: (append: ProducedAppend, outcome: AppendResult) => void;
 }
 
 /** An idempotent producer has at most this many batches in flight for one partition. */
@@ -56,7 +56,7 @@ export class AppendQueue {
     this.#options = options;
   }
 
-  append(append: ProducedAppend): void {
+  add(append: ProducedAppend): void {
     const queue = this.#waiting.get(append.owner);
     if (queue !== undefined) {
       queue.push({ append, prepared: undefined });
@@ -64,11 +64,11 @@ export class AppendQueue {
       return;
     }
     const prepared = this.#prepare(append);
-    if (prepared instanceof Promise) void this.#appendLater(append, prepared);
+    if (prepared instanceof Promise) void this.#finishInOrder(append, prepared);
     else this.#finish(append, prepared);
   }
 
-  async #appendLater(first: ProducedAppend, prepared: Promise<PreparedBatch>): Promise<void> {
+  async #finishInOrder(first: ProducedAppend, prepared: Promise<PreparedBatch>): Promise<void> {
     const { owner } = first;
     const queue: QueuedAppend[] = [{ append: first, prepared }];
     this.#waiting.set(owner, queue);
@@ -110,7 +110,7 @@ export class AppendQueue {
   #finish(append: ProducedAppend, prepared: PreparedBatch): void {
     const { done, records } = append;
     if (prepared === records) {
-      this.#options.append(append);
+      this.#options.onPrepared(append);
       return;
     }
     let validationError = prepared instanceof Uint8Array ? undefined : prepared;
@@ -119,11 +119,11 @@ export class AppendQueue {
       validationError =
         validateMessageSize(prepared.length, config) ?? validateSegmentSize(prepared.length, config);
       if (validationError === undefined)
-        this.#options.append({ ...append, records: prepared, memory: undefined });
+        this.#options.onPrepared({ ...append, records: prepared, memory: undefined });
     }
     if (validationError === undefined) return;
     const outcome = appendError(validationError.error, validationError.message, validationError.records);
-    if (validationError.isSchemaError) this.#options.rejectForSchema(append, outcome);
+    if (validationError.isSchemaError) this.#options.onSchemaError(append, outcome);
     else done(outcome);
   }
 }

@@ -102,12 +102,12 @@ export class FollowerPartitions {
     const { logs, logger } = this.#options;
     const { partition } = followed;
     try {
-      const log = await logs.open(partition.id, partition.observer);
+      const log = await logs.open(partition.id, partition);
       if (log === undefined) {
         this.#followed.delete(key);
         return;
       }
-      partition.observer.attach(log);
+      partition.attach(log);
       followed.log = log;
       if (this.#closed) this.#evict(key);
       else this.#timer ??= this.#scheduleCatchUp();
@@ -400,7 +400,7 @@ export class PartitionManager {
     const preparer = createPreparer(id, topic.traffic);
     const partition = new Partition(id, config, clock, preparer, producerMemory, topic.traffic);
     try {
-      partition.observer.attach(await logs.open(id, config.log, partition.observer, leaderEpoch));
+      partition.attach(await logs.open(id, config.log, partition, leaderEpoch));
     } catch (error) {
       releaseProducers(partition);
       // Another process has become the leader. A later metadata image will report that change.

@@ -21,7 +21,7 @@ test('stores records up to the largest safe offset, and rejects later ones', asy
   await fixture.kill();
   const config = getTopicConfig(emptyImage(), parseBrokerConfig('', []).config, id.topic);
   const partition = new Partition(id, config, fixture.scheduler.clock);
-  partition.observer.attach(await fixture.run(fixture.store.open(id, config.log, partition.observer)));
+  partition.attach(await fixture.run(fixture.store.open(id, config.log, partition)));
   const results: string[] = [];
   for (const value of ['last', 'too late']) {
     partition.append({

@@ -1,16 +1,34 @@
-// The leader's view of one partition. Validates and appends batches, serves reads and tracks waiting fetches.
+// The leader's view of one partition. Appends batches, and owns the high watermark and the producer state.
+// The partition is also the observer of its log, which reports commits and drives recovery.
 //
-//   produce     --> validate header and records --> set offsets, epoch and timestamps --> log.append
-//   durable     --> producer state and high watermark advance --> acknowledge producers, wake fetches
-//   discarded   --> roll back --> producers get KAFKA_STORAGE_ERROR (retriable)
+//   append                             validates the batch header
+//     v
+//   #verifyTransaction                 the first batch of a transaction waits for the coordinator
+//     v
+//   AppendQueue                        validates the records, and keeps the order of each connection
+//     v
+//   #store <-- appendFromCoordinator   checks the sequence, and updates the producer state
+//     v
+//   #write <-- appendMarker            sets offsets, epoch and timestamp in place, and calls log.append
+//     :
+//   durable                            advances the high watermark, acknowledges producers, wakes fetches
+//   or discarded                       rolls back; producers get KAFKA_STORAGE_ERROR (retriable)
+//
+// During recovery, the log calls `restore` with a producer snapshot, and then `replay` for each later batch.
+// `attach` ends recovery. On a follower, the log continues to call `replay`.
 //
 // Invariants:
 // - Nothing that a client can observe changes before the batch is durable.
+// - The high watermark is the durable end offset, so every record that a consumer has seen survives a power
+//   failure. All waiters are woken when it moves.
 // - Every append completes exactly once, in offset order.
 // - A duplicate batch of an idempotent producer gets the original's offset, once the original is durable.
+import assert from 'node:assert';
 import { CooperativeScheduler } from '@moldau/primitives';
 import { ErrorCode, isRetriable } from '@moldau/protocol';
 import {
+  batchBaseOffset,
+  batchIsControl,
   batchIsTransactional,
   batchLastOffsetDelta,
   batchMaxTimestamp,
@@ -25,22 +43,26 @@ import {
 import { type Clock, expiryNow } from '@moldau/runtime';
 import type { TopicConfig } from '../config/topic-config.ts';
 import { TopicTraffic } from '../instrumentation/metrics/topic-traffic.ts';
-import type { PooledBuffer } from '../storage/buffer-pool.ts';
+import type { AbortedTransaction } from '../storage/aborted-transaction.ts';
+import { readMarker } from '../storage/batches.ts';
 import {
   type AppendedBatch,
   LogError,
+  type LogObserver,
   type LogSlice,
   type PartitionId,
   type PartitionLog,
+  type ProducerLastRecord,
   type ReadLimits,
 } from '../storage/partition-log.ts';
 import { AppendQueue, type ProducedAppend } from './append-queue.ts';
 import { appendError, type AppendResult, appendSuccess, fromLogError } from './append-result.ts';
 import { BatchPreparer, type Preparer } from './batch-preparer.ts';
 import { validateProducedBatch } from './log-validator.ts';
-import { PartitionObserver, type PartitionWaiter } from './partition-observer.ts';
-import type { ProducerMemory, ProducerStateManager } from './producer-state-manager.ts';
-import { readSequencedBatch } from './producer-validation.ts';
+import { PendingAppends } from './pending-appends.ts';
+import { decodeProducerSnapshot, encodeProducerSnapshot } from './producer-snapshot.ts';
+import { type ProducerMemory, ProducerStateManager } from './producer-state-manager.ts';
+import { type BatchMetadata, readSequencedBatch } from './producer-validation.ts';
 import type { TransactionMarker } from './transaction-marker.ts';
 import {
   TRANSACTION_ENDED_MESSAGE,
@@ -49,32 +71,53 @@ import {
   type Verified,
 } from './transaction-verifications.ts';
 
-export type { AppendResult } from './append-result.ts';
-
 /** One partition's record batch from a produce request. */
-export type ProducedRequest = Omit<ProducedAppend, 'nowMs' | 'verified'>;
+type ProducedRequest = Omit<ProducedAppend, 'nowMs' | 'verified'>;
+/** A valid batch from a producer or a coordinator. Only a producer's batch has an `owner`. */
+type ValidBatch = Pick<ProducedAppend, 'records' | 'memory' | 'leaderEpoch' | 'done'> & {
+  readonly owner?: object;
+};
+
+/**
+ * A request that waits for new records. `wake` may be called spuriously, so the waiter must recheck its
+ * condition.
+ */
+export interface PartitionWaiter {
+  wake(): void;
+}
 
 const MAX_OFFSET = Number.MAX_SAFE_INTEGER;
 const CLOSED = appendError(ErrorCode.NOT_LEADER_OR_FOLLOWER, 'The partition is closed on this broker.');
+const LEADER_CHANGED = appendError(
+  ErrorCode.NOT_LEADER_OR_FOLLOWER,
+  'The partition leader changed while the request was being processed.',
+);
+const OFFSET_OVERFLOW = appendError(
+  ErrorCode.INVALID_RECORD,
+  'The partition has reached the maximum offset of 2^53.',
+);
 
-export class Partition {
+export class Partition implements LogObserver {
   readonly id: PartitionId;
-  /**
-   * Receives the log's events. Pass the observer to the log store when opening the log, and then call
-   * `observer.attach(log)`.
-   */
-  readonly observer: PartitionObserver;
+  readonly producers: ProducerStateManager;
   readonly verifications: TransactionVerifications;
   /** The counters of the partition's topic. */
   readonly traffic: TopicTraffic;
   readonly #clock: Clock;
+  readonly #producerMemory: ProducerMemory | undefined;
+  readonly #queue: AppendQueue;
+  readonly #pending = new PendingAppends();
+  readonly #waiters = new Set<PartitionWaiter>();
   #config: TopicConfig;
+  #log: PartitionLog | undefined;
+  #highWatermark = 0;
   /** The highest leader epoch of any append so far. */
   #leaderEpoch = 0;
-  readonly #appends: AppendQueue;
-  readonly #producerMemory: ProducerMemory | undefined;
+  /** Aborted transactions found during recovery. They are passed to the log once it is attached. */
+  #replayedAborts: AbortedTransaction[] = [];
   #closed = false;
 
+  /** Open the log with the new partition as its observer, and then call `attach`. */
   constructor(
     id: PartitionId,
     config: TopicConfig,
@@ -88,29 +131,26 @@ export class Partition {
     this.#config = config;
     this.#clock = clock;
     this.#producerMemory = producerMemory;
-    this.observer = new PartitionObserver(producerMemory);
+    this.producers = new ProducerStateManager(producerMemory);
     this.verifications = new TransactionVerifications(
       ({ producerId, producerEpoch }) => this.producers.isInTransaction(producerId, producerEpoch),
       producerMemory?.pendingLimit,
     );
-    this.#appends = new AppendQueue({
+    this.#queue = new AppendQueue({
       preparer,
       config: () => this.#config,
-      append: (append) => {
+      onPrepared: (append) => {
         if (append.verified?.() === false)
           append.done(appendError(ErrorCode.INVALID_TXN_STATE, TRANSACTION_ENDED_MESSAGE));
-        else this.#appendVerified(append);
+        else this.#store(append, this.#config.messageTimestampType);
       },
-      rejectForSchema: (append, outcome) => this.#rejectForSchema(append, outcome),
+      onSchemaError: (append, outcome) => this.#rejectForSchema(append, outcome),
     });
   }
 
   get log(): PartitionLog {
-    return this.observer.log;
-  }
-
-  get producers(): ProducerStateManager {
-    return this.observer.producers;
+    assert(this.#log !== undefined, 'the partition log is not open');
+    return this.#log;
   }
 
   get config(): TopicConfig {
@@ -124,12 +164,15 @@ export class Partition {
 
   /** The offset after the last record that consumers may see. */
   get highWatermark(): number {
-    return this.observer.highWatermark;
+    return this.#highWatermark;
   }
 
   /** The offset after the last record that read_committed consumers may see. */
   get lastStableOffset(): number {
-    return this.observer.stableEndOffset();
+    const unstable = this.producers.transactions.firstUnstableOffset;
+    if (unstable === undefined) return this.#highWatermark;
+    // An open transaction may begin before the log start offset.
+    return Math.min(this.#highWatermark, Math.max(unstable, this.log.startOffset));
   }
 
   configure(config: TopicConfig): void {
@@ -150,111 +193,106 @@ export class Partition {
   append(request: ProducedRequest, gate?: TransactionGate): void {
     const { records, done } = request;
     const validationError = validateProducedBatch(records, this.#config);
-    if (validationError !== undefined) {
-      done(appendError(validationError.error, validationError.message));
-      return;
-    }
+    if (validationError !== undefined)
+      return done(appendError(validationError.error, validationError.message));
     const nowMs = this.#clock.now();
-    if (gate === undefined || !batchIsTransactional(records, 0)) {
-      this.#appends.append({ ...request, nowMs });
-      return;
-    }
-    const batch = readSequencedBatch(records, 0);
+    if (gate !== undefined && batchIsTransactional(records, 0)) this.#verifyTransaction(request, gate, nowMs);
+    else this.#queue.add({ ...request, nowMs });
+  }
+
+  #verifyTransaction(request: ProducedRequest, gate: TransactionGate, nowMs: number): void {
+    const batch = readSequencedBatch(request.records, 0);
     const epochError = this.producers.checkEpoch(batch);
-    if (epochError !== undefined) {
-      done(appendError(epochError.error, epochError.message));
-      return;
-    }
+    if (epochError !== undefined) return request.done(appendError(epochError.error, epochError.message));
     const onVerified = (error: ErrorCode, message: string | null, verified: Verified): void => {
-      if (error === ErrorCode.NONE) this.#appends.append({ ...request, nowMs, verified });
-      else done(appendError(error, message));
+      if (error === ErrorCode.NONE) this.#queue.add({ ...request, nowMs, verified });
+      else request.done(appendError(error, message));
     };
     this.verifications.verify({ batch, gate, onVerified }, nowMs);
   }
 
-  #appendVerified({ records, memory, leaderEpoch, owner, done }: ProducedAppend): void {
-    const idempotent = batchProducerId(records, 0) >= 0;
-    if (idempotent && !this.#admitSequence(records, done)) return;
-    const timestampType = this.#config.messageTimestampType;
-    const client = idempotent ? this.#producerMemory?.getClientId(owner) : undefined;
-    this.#appendChecked(records, memory, leaderEpoch, timestampType, this.#clock.now(), done, client);
-  }
-
-  /**
-   * Rejects a batch that failed schema validation, unless it is the retry of a stored batch. The schemas or
-   * the topic's configs can have changed since the original was accepted.
-   */
-  #rejectForSchema({ records, done }: ProducedAppend, outcome: AppendResult): void {
-    if (this.#closed) return done(CLOSED);
-    if (batchProducerId(records, 0) < 0) return done(outcome);
-    const batch = readSequencedBatch(records, 0);
-    if (this.producers.check(batch, this.verifications.get(batch.producerId)).kind === 'duplicate') {
-      this.#admitSequence(records, done);
-    } else if (isRetriable(outcome.error)) {
-      this.producers.onAppendRejected(batch);
+  /** Writes the batch unless it is a duplicate or out of sequence, and updates the producer state. */
+  #store({ records, memory, leaderEpoch, owner, done }: ValidBatch, timestampType: TimestampType): void {
+    const batch = batchProducerId(records, 0) < 0 ? undefined : readSequencedBatch(records, 0);
+    if (batch !== undefined) {
+      const result = this.producers.check(batch, this.verifications.get(batch.producerId));
+      if (result.kind === 'duplicate') return this.#acknowledgeDuplicate(result.original, done);
+      if (result.kind === 'rejected') return this.#reject(appendError(result.error, result.message), done);
+    }
+    const client = batch && owner && this.#producerMemory?.getClientId(owner);
+    // Read these now, because the batch's buffer can be reused once the batch is durable.
+    const bytes = records.length;
+    const recordCount = batchRecordCount(records, 0);
+    const countAndComplete = (outcome: AppendResult): void => {
+      if (outcome.error === ErrorCode.NONE) {
+        this.traffic.bytesIn += bytes;
+        this.traffic.messagesIn += recordCount;
+      }
       done(outcome);
-    } else this.#reject(outcome, done);
-  }
-
-  /**
-   * Appends a batch built by one of this broker's coordinators. The batch is not validated, except that the
-   * producer epoch of a transactional batch is checked. A coordinator's transactional batch carries offset
-   * commits and has no sequence.
-   */
-  appendFromCoordinator(
-    records: Uint8Array,
-    leaderEpoch: number,
-    done: (outcome: AppendResult) => void,
-  ): void {
-    if (batchProducerId(records, 0) >= 0 && !this.#admitSequence(records, done)) return;
-    this.#appendChecked(records, undefined, leaderEpoch, 'CreateTime', this.#clock.now(), done);
-  }
-
-  /**
-   * Appends a transaction marker. The last stable offset advances once it is durable. The marker is appended
-   * even without an open transaction, because its epoch fences late batches.
-   */
-  appendMarker(marker: TransactionMarker, leaderEpoch: number, done: (outcome: AppendResult) => void): void {
-    const rejection = this.producers.checkMarker(marker);
-    if (rejection !== undefined) {
-      done(appendError(rejection.error, rejection.message));
-      return;
-    }
+    };
     const nowMs = this.#clock.now();
-    const { producerId, producerEpoch, coordinatorEpoch, committed } = marker;
-    const type = committed ? 'commit' : 'abort';
-    const batch = buildEndTransactionBatch({
-      type,
-      coordinatorEpoch,
-      producerId,
-      producerEpoch,
-      timestamp: nowMs,
-    });
-    const offset = this.#appendBytes(batch, undefined, leaderEpoch, 'CreateTime', nowMs, done);
-    if (offset === undefined) return;
-    this.verifications.onAppended(producerId);
-    const aborted = this.producers.appendMarker(marker, offset, nowMs, nowMs);
-    if (aborted !== undefined) this.log.recordAborted(aborted);
+    const baseOffset = this.#write(
+      { records, memory, leaderEpoch, done: countAndComplete },
+      timestampType,
+      nowMs,
+    );
+    if (batch === undefined) return;
+    if (baseOffset === undefined) return this.producers.onAppendRejected(batch);
+    this.producers.append(batch, baseOffset, batchMaxTimestamp(records, 0), nowMs, client);
+    if (batch.transactional) this.verifications.onAppended(batch.producerId);
   }
 
   /**
-   * Returns true if the batch should be appended. Returns false for a duplicate or invalid batch. In that
-   * case, this method calls `done`, either immediately or later.
+   * Assigns offsets to the batch and appends it to the log. Returns the base offset, or undefined if the
+   * append was rejected. After a rejection, `done` has already been called.
    */
-  #admitSequence(records: Uint8Array, done: (outcome: AppendResult) => void): boolean {
-    const batch = readSequencedBatch(records, 0);
-    const result = this.producers.check(batch, this.verifications.get(batch.producerId));
-    if (result.kind === 'next') return true;
-    if (result.kind === 'rejected') {
-      this.#reject(appendError(result.error, result.message), done);
-      return false;
+  #write(
+    { records, memory, leaderEpoch, done }: ValidBatch,
+    timestampType: TimestampType,
+    nowMs: number,
+  ): number | undefined {
+    if (this.#closed) return void done(CLOSED);
+    if (leaderEpoch < this.#leaderEpoch) return void done(LEADER_CHANGED);
+    this.#leaderEpoch = leaderEpoch;
+    const log = this.log;
+    const baseOffset = log.endOffset;
+    const lastOffset = baseOffset + batchLastOffsetDelta(records, 0);
+    if (lastOffset >= MAX_OFFSET) return void done(OFFSET_OVERFLOW);
+    setBatchBaseOffset(records, 0, baseOffset);
+    setBatchLeaderEpoch(records, 0, leaderEpoch);
+    if (timestampType === 'LogAppendTime') setBatchMaxTimestamp(records, 0, timestampType, nowMs);
+    const maxTimestamp = batchMaxTimestamp(records, 0);
+    try {
+      log.append([{ bytes: records, memory, baseOffset, lastOffset, leaderEpoch, maxTimestamp }]);
+    } catch (error) {
+      if (!(error instanceof LogError)) throw error;
+      return void done(fromLogError(error));
     }
-    const appendTime = this.#config.messageTimestampType === 'LogAppendTime' ? result.original.timestamp : -1;
-    const outcome = appendSuccess(result.original.baseOffset, appendTime);
-    const { lastOffset } = result.original;
-    if (lastOffset < this.highWatermark) done(outcome);
-    else this.observer.pending.addDependent({ lastOffset, outcome, done });
-    return false;
+    const outcome = appendSuccess(baseOffset, timestampType === 'LogAppendTime' ? nowMs : -1);
+    this.#pending.add({ lastOffset, outcome, done });
+    return baseOffset;
+  }
+
+  durable(endOffset: number): void {
+    if (endOffset <= this.#highWatermark) return;
+    this.#highWatermark = endOffset;
+    this.producers.onDurable(endOffset);
+    this.#pending.onDurable(endOffset);
+    this.wake();
+  }
+
+  discarded(endOffset: number, error: LogError): void {
+    this.producers.discard(endOffset);
+    this.#pending.onDiscarded(endOffset, error);
+  }
+
+  /** Responds with the offset of the original batch, once the original is durable. */
+  #acknowledgeDuplicate(original: BatchMetadata, done: (outcome: AppendResult) => void): void {
+    const { baseOffset, lastOffset, timestamp } = original;
+    const appendTime = this.#config.messageTimestampType === 'LogAppendTime' ? timestamp : -1;
+    const outcome = appendSuccess(baseOffset, appendTime);
+    if (lastOffset < this.#highWatermark) done(outcome);
+    else this.#pending.addDependent({ lastOffset, outcome, done });
   }
 
   /**
@@ -269,34 +307,56 @@ export class Partition {
     else void completeAfterConfirmation(confirmation, outcome, done);
   }
 
-  /** Appends a validated batch and updates the producer state. */
-  #appendChecked(
-    records: Uint8Array,
-    memory: PooledBuffer | undefined,
-    leaderEpoch: number,
-    timestampType: TimestampType,
-    nowMs: number,
-    done: (outcome: AppendResult) => void,
-    client?: number,
-  ): void {
-    // Read these now, because the batch's buffer can be reused once the batch is durable.
-    const bytes = records.length;
-    const recordCount = batchRecordCount(records, 0);
-    const baseOffset = this.#appendBytes(records, memory, leaderEpoch, timestampType, nowMs, (outcome) => {
-      if (outcome.error === ErrorCode.NONE) {
-        this.traffic.bytesIn += bytes;
-        this.traffic.messagesIn += recordCount;
-      }
-      done(outcome);
-    });
-    if (batchProducerId(records, 0) < 0) return;
+  /**
+   * Rejects a batch that failed schema validation, unless it is the retry of a stored batch. The schemas or
+   * the topic's configs can have changed since the original was accepted.
+   */
+  #rejectForSchema({ records, done }: ProducedAppend, outcome: AppendResult): void {
+    if (this.#closed) return done(CLOSED);
+    if (batchProducerId(records, 0) < 0) return done(outcome);
     const batch = readSequencedBatch(records, 0);
-    if (baseOffset === undefined) {
-      this.producers.onAppendRejected(batch);
-      return;
-    }
-    this.producers.append(batch, baseOffset, batchMaxTimestamp(records, 0), nowMs, client);
-    if (batch.transactional) this.verifications.onAppended(batch.producerId);
+    const result = this.producers.check(batch, this.verifications.get(batch.producerId));
+    if (result.kind === 'duplicate') return this.#acknowledgeDuplicate(result.original, done);
+    if (!isRetriable(outcome.error)) return this.#reject(outcome, done);
+    this.producers.onAppendRejected(batch);
+    done(outcome);
+  }
+
+  /**
+   * Appends a batch built by one of this broker's coordinators. The batch is not validated, except that the
+   * producer epoch of a transactional batch is checked. A coordinator's transactional batch carries offset
+   * commits and has no sequence.
+   */
+  appendFromCoordinator(
+    records: Uint8Array,
+    leaderEpoch: number,
+    done: (outcome: AppendResult) => void,
+  ): void {
+    this.#store({ records, memory: undefined, leaderEpoch, done }, 'CreateTime');
+  }
+
+  /**
+   * Appends a transaction marker. The last stable offset advances once it is durable. The marker is appended
+   * even without an open transaction, because its epoch fences late batches.
+   */
+  appendMarker(marker: TransactionMarker, leaderEpoch: number, done: (outcome: AppendResult) => void): void {
+    const rejection = this.producers.checkMarker(marker);
+    if (rejection !== undefined) return done(appendError(rejection.error, rejection.message));
+    const nowMs = this.#clock.now();
+    const { producerId, producerEpoch, coordinatorEpoch, committed } = marker;
+    const type = committed ? 'commit' : 'abort';
+    const records = buildEndTransactionBatch({
+      type,
+      coordinatorEpoch,
+      producerId,
+      producerEpoch,
+      timestamp: nowMs,
+    });
+    const offset = this.#write({ records, memory: undefined, leaderEpoch, done }, 'CreateTime', nowMs);
+    if (offset === undefined) return;
+    this.verifications.onAppended(producerId);
+    const aborted = this.producers.appendMarker(marker, offset, nowMs, nowMs);
+    if (aborted !== undefined) this.log.recordAborted(aborted);
   }
 
   /**
@@ -305,56 +365,7 @@ export class Partition {
    */
   importBatch(batch: AppendedBatch): void {
     this.log.importBatches([batch]);
-    this.observer.replay(batch.bytes, 0);
-  }
-
-  /**
-   * Assigns offsets to the batch and appends it to the log. Returns the base offset, or undefined if the
-   * append was rejected. After a rejection, `done` has already been called.
-   */
-  #appendBytes(
-    records: Uint8Array,
-    memory: PooledBuffer | undefined,
-    leaderEpoch: number,
-    timestampType: TimestampType,
-    nowMs: number,
-    done: (outcome: AppendResult) => void,
-  ): number | undefined {
-    if (this.#closed) {
-      done(CLOSED);
-      return undefined;
-    }
-    if (leaderEpoch < this.#leaderEpoch) {
-      done(
-        appendError(
-          ErrorCode.NOT_LEADER_OR_FOLLOWER,
-          'The partition leader changed while the request was being processed.',
-        ),
-      );
-      return undefined;
-    }
-    this.#leaderEpoch = leaderEpoch;
-    const log = this.log;
-    const baseOffset = log.endOffset;
-    const lastOffset = baseOffset + batchLastOffsetDelta(records, 0);
-    if (lastOffset >= MAX_OFFSET) {
-      done(appendError(ErrorCode.INVALID_RECORD, 'The partition has reached the maximum offset of 2^53.'));
-      return undefined;
-    }
-    setBatchBaseOffset(records, 0, baseOffset);
-    setBatchLeaderEpoch(records, 0, leaderEpoch);
-    if (timestampType === 'LogAppendTime') setBatchMaxTimestamp(records, 0, timestampType, nowMs);
-    const maxTimestamp = batchMaxTimestamp(records, 0);
-    try {
-      log.append([{ bytes: records, memory, baseOffset, lastOffset, leaderEpoch, maxTimestamp }]);
-    } catch (error) {
-      if (!(error instanceof LogError)) throw error;
-      done(fromLogError(error));
-      return undefined;
-    }
-    const outcome = appendSuccess(baseOffset, timestampType === 'LogAppendTime' ? nowMs : -1);
-    this.observer.pending.add({ lastOffset, outcome, done });
-    return baseOffset;
+    this.replay(batch.bytes, 0);
   }
 
   /**
@@ -368,9 +379,9 @@ export class Partition {
   /** Resolves when all appends so far are durable or discarded. */
   drain(): Promise<void> {
     const lastOffset = this.log.endOffset - 1;
-    if (lastOffset < this.highWatermark) return Promise.resolve();
+    if (lastOffset < this.#highWatermark) return Promise.resolve();
     return new Promise((resolve) => {
-      this.observer.pending.addDependent({
+      this.#pending.addDependent({
         lastOffset,
         outcome: appendSuccess(-1, -1),
         done: () => resolve(),
@@ -379,11 +390,11 @@ export class Partition {
   }
 
   addWaiter(waiter: PartitionWaiter): void {
-    this.observer.waiters.add(waiter);
+    this.#waiters.add(waiter);
   }
 
   removeWaiter(waiter: PartitionWaiter): void {
-    this.observer.waiters.delete(waiter);
+    this.#waiters.delete(waiter);
   }
 
   /** Closes the partition after a leader change or deletion, and wakes all waiters. */
@@ -405,7 +416,61 @@ export class Partition {
 
   /** Wakes all waiting fetches. */
   wake(): void {
-    this.observer.wake();
+    for (const waiter of this.#waiters) waiter.wake();
+  }
+
+  startMoved(): void {
+    this.wake();
+  }
+
+  stableEndOffset(): number {
+    return this.lastStableOffset;
+  }
+
+  lastRecordForProducer(producerId: number): ProducerLastRecord | undefined {
+    const entry = this.producers.get(producerId);
+    return entry && { lastDataOffset: entry.batches.at(-1)?.lastOffset ?? -1, epoch: entry.epoch };
+  }
+
+  takeSnapshot(): Uint8Array | undefined {
+    return encodeProducerSnapshot(this.producers);
+  }
+
+  restore(snapshot: Uint8Array | undefined): boolean {
+    this.producers.clear();
+    this.#replayedAborts = [];
+    if (snapshot === undefined) return true;
+    const entries = decodeProducerSnapshot(snapshot);
+    if (entries === undefined) return false;
+    for (const [producerId, entry] of entries) this.producers.load(producerId, entry);
+    return true;
+  }
+
+  replay(bytes: Uint8Array, position: number): void {
+    if (batchProducerId(bytes, position) < 0) return;
+    const timestamp = batchMaxTimestamp(bytes, position);
+    const offset = batchBaseOffset(bytes, position);
+    if (!batchIsControl(bytes, position)) {
+      this.producers.replay(readSequencedBatch(bytes, position), offset, timestamp, timestamp);
+      return;
+    }
+    const marker = readMarker(bytes, position);
+    if (marker === undefined) return;
+    const aborted = this.producers.replayMarker(marker, offset, timestamp, timestamp);
+    if (aborted === undefined) return;
+    // On a follower, replay continues after the log is attached.
+    if (this.#log === undefined) this.#replayedAborts.push(aborted);
+    else this.#log.recordAborted(aborted);
+  }
+
+  /** Ends recovery. Before this call, only `restore` and `replay` may be called. */
+  attach(log: PartitionLog): void {
+    assert(this.#log === undefined, 'a log is already attached to the partition');
+    this.#log = log;
+    this.#highWatermark = log.durableEndOffset;
+    this.producers.onDurable(this.#highWatermark);
+    for (const aborted of this.#replayedAborts) log.recordAborted(aborted);
+    this.#replayedAborts = [];
   }
 }
 

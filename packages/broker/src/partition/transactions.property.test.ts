@@ -135,9 +135,7 @@ class PartitionSimulation {
     const id = { topic: 'topic', topicId: TOPIC_ID, partition: 0 };
     const config = testConfig();
     this.partition = new Partition(id, config, this.log.scheduler.clock);
-    this.partition.observer.attach(
-      await this.log.run(this.log.store.open(id, config.log, this.partition.observer)),
-    );
+    this.partition.attach(await this.log.run(this.log.store.open(id, config.log, this.partition)));
     for (const item of this.producers) this.#resync(item);
   }
 

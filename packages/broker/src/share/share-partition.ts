@@ -18,8 +18,7 @@ import type { Clock, Timer } from '@moldau/runtime';
 import { EarliestTimer } from '../coordinator/runtime/earliest-timer.ts';
 import type { SharePartitionId } from '../coordinator/share/share-records.ts';
 import type { StateBatch } from '../coordinator/share/state-batches.ts';
-import type { Partition } from '../partition/partition.ts';
-import type { PartitionWaiter } from '../partition/partition-observer.ts';
+import type { Partition, PartitionWaiter } from '../partition/partition.ts';
 import type { ShareGroupConfig } from '../config/definitions/group-configs.ts';
 import type { DeadLetterWriter } from './dead-letter-writer.ts';
 import {

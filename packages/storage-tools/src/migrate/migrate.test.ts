@@ -299,7 +299,7 @@ async function append(open: () => Promise<MigrationEndpoint>, topic: string): Pr
   const partitionId = { topic, topicId: id, partition: 0 };
   const config = getTopicConfig(metadata.image, defaultConfig(), topic);
   const partition = new Partition(partitionId, config, new SimulatedClock());
-  partition.observer.attach(await logs.open(partitionId, config.log, partition.observer, leaderEpoch));
+  partition.attach(await logs.open(partitionId, config.log, partition, leaderEpoch));
   partition.appendFromCoordinator(batchAt(0, 1), leaderEpoch, () => {});
   await partition.drain();
   await close();

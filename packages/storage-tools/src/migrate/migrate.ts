@@ -257,14 +257,14 @@ class Migration {
     const logConfig = { ...config.log, deletes: false, compacts: false };
     const partition = new Partition(id, { ...config, log: logConfig }, clock);
     const { leaderEpoch } = this.#image.topics.get(id.topic)!.partitions[id.partition]!;
-    const open = () => logs.open(id, logConfig, partition.observer, leaderEpoch);
+    const open = () => logs.open(id, logConfig, partition, leaderEpoch);
     // Retry once if opening the log fails with FENCED. A delayed SQL statement from an interrupted migration
     // might reach the database only now. It uses the same leader epoch, so it can fence this attempt.
     const opened = await open().catch((error: unknown) => {
       if (error instanceof LogError && error.code === 'FENCED') return open();
       throw error;
     });
-    partition.observer.attach(opened);
+    partition.attach(opened);
     return partition;
   }
 

@@ -8,7 +8,7 @@
 //   its own partition count is at most `maxPartitions` divided by the number of waiting fetches, including
 //   itself.
 import type { Clock, Timer } from '@moldau/runtime';
-import type { PartitionWaiter } from '../../partition/partition-observer.ts';
+import type { PartitionWaiter } from '../../partition/partition.ts';
 
 /** Why a delayed fetch woke: records may be available, it timed out, or the connection or broker closed. */
 export type WakeReason = 'records' | 'time' | 'closed';

@@ -1,6 +1,20 @@
 // Produce: appends one record batch to each partition and responds once all the batches are durable. acks=1
 // behaves like acks=all: nothing is acknowledged until it would survive a power failure. acks=0 gets no
 // response.
+//
+//   produceGuard        checks the ACLs
+//     v
+//   runInOrder          waits until the connection's earlier requests have passed on their batches
+//     v
+//   #appendBatch        for each partition: checks that this broker is the leader and accepts the batch
+//     v
+//   Partition.append    calls back once the batch is durable or rejected
+//     :
+//   #complete           fills in the partition's result, and responds after the last one
+//
+// Invariants:
+// - The batches of one connection reach their partitions in request order.
+// - A request of ordinary size passes on all its batches synchronously. Only a larger one yields.
 import type { CooperativeScheduler } from '@moldau/primitives';
 import { ErrorCode, isZeroUuid, uuidToString } from '@moldau/protocol';
 import {
@@ -16,20 +30,19 @@ import {
   produceResponse,
   type ProduceResponse,
   type TopicProduceData,
-  type TopicProduceResponse,
 } from '@moldau/protocol/messages/produce';
 import { batchRecordCount, RECORD_BATCH_OVERHEAD } from '@moldau/protocol/records';
 import { AclOperation } from '@moldau/protocol/acls';
-import type { InvalidRecord } from '../../partition/append-result.ts';
-import type { AppendResult } from '../../partition/partition.ts';
+import { appendError, type AppendResult, type InvalidRecord } from '../../partition/append-result.ts';
 import { defineApi } from '../define-api.ts';
 import {
-  type Guard,
+  type RequestAuthorizer,
+  type GuardResult,
   splitByAccess,
   TOPIC_DENIED_MESSAGE,
   TRANSACTIONAL_ID_DENIED_MESSAGE,
 } from '../guard.ts';
-import { addCurrentLeader, findLeaderPartition } from '../leader-partition.ts';
+import { addCurrentLeader, findLeaderPartition, type LeaderLookup } from '../leader-partition.ts';
 import type { RequestContext, BrokerContext } from '../context.ts';
 import { readBatchIdentity, RejectedBatchTracker } from './rejected-batch-tracker.ts';
 import {
@@ -38,13 +51,235 @@ import {
   validateTransactionalRequest,
 } from './transaction-checks.ts';
 
-// The ACL check of Produce. Each topic needs WRITE. Transactional batches also need WRITE on the
-// transactional ID.
-
+/** From this version, the response can name the current leader (KIP-951). */
+const CURRENT_LEADER_VERSION = 10;
 /** From this version, topics are identified by ID. */
 const TOPIC_IDS_VERSION = 13;
+/** The number of topics and partitions processed between yields. */
+const PARTITIONS_PER_STEP = 128;
+/** The wire value of acks=all. */
+const ALL_REPLICAS = -1;
+const RESEND_MESSAGE = 'An earlier batch was rejected. Resend all batches in order.';
 
-const produceGuard: Guard<ProduceRequest, ProduceResponse> = (acl, request) => {
+export const produce = defineApi<ProduceRequest, ProduceResponse>({
+  request: produceRequest,
+  response: produceResponse,
+  guard: produceGuard,
+  handle(broker, context, request) {
+    // Record the quota usage before appending, so that a throttle also delays the requests queued after this
+    // one.
+    const { quotas, clock, scheduler } = broker;
+    if (quotas.active)
+      context.throttle(quotas.recordProduce(context, context.requestBytes, clock.monotonic()));
+    return new Promise((resolve, reject) => {
+      const operation = new ProduceOperation(broker, context, request, resolve);
+      runInOrder(scheduler, context.connection, operation.appendBatches())?.catch(reject);
+    });
+  },
+});
+
+const rejectedBatches = new RejectedBatchTracker();
+
+/** One Produce request, from its arrival to its response. */
+class ProduceOperation {
+  readonly #broker: BrokerContext;
+  readonly #context: RequestContext;
+  readonly #request: ProduceRequest;
+  readonly #respond: (response: ProduceResponse | undefined) => void;
+  /** From the same metadata image as the ACL check. A topic ID of a later image has not been authorized. */
+  readonly #topicNamesById: ReadonlyMap<string, string>;
+  readonly #response = newProduceResponse();
+  /** The number of batches without a result, plus one until `appendBatches` has finished. */
+  #pending = 1;
+
+  constructor(
+    broker: BrokerContext,
+    context: RequestContext,
+    request: ProduceRequest,
+    respond: (response: ProduceResponse | undefined) => void,
+  ) {
+    this.#broker = broker;
+    this.#context = context;
+    this.#request = request;
+    this.#respond = respond;
+    this.#topicNamesById = broker.metadata.image.topicNamesById;
+  }
+
+  /** Passes each batch to its partition. Yields after every PARTITIONS_PER_STEP topics and partitions. */
+  *appendBatches(): Generator<void, void> {
+    const requestError = validateRequest(this.#request);
+    let processed = 0;
+    for (const topic of this.#request.topicData) {
+      if (++processed % PARTITIONS_PER_STEP === 0) yield;
+      const topicResponse = newTopicProduceResponse({ name: topic.name, topicId: topic.topicId });
+      this.#response.responses.push(topicResponse);
+      const name = this.#findTopicName(topic);
+      for (const data of topic.partitionData) {
+        if (++processed % PARTITIONS_PER_STEP === 0) yield;
+        const result = newPartitionProduceResponse({ index: data.index });
+        topicResponse.partitionResponses.push(result);
+        this.#pending += 1;
+        if (requestError === undefined) this.#appendBatch(name, data, result);
+        else this.#complete(result, requestError);
+      }
+    }
+    this.#countDown();
+  }
+
+  #findTopicName({ name, topicId }: TopicProduceData): string | undefined {
+    if (this.#context.apiVersion < TOPIC_IDS_VERSION) return name;
+    return isZeroUuid(topicId) ? undefined : this.#topicNamesById.get(uuidToString(topicId));
+  }
+
+  #appendBatch(name: string | undefined, data: PartitionProduceData, result: PartitionProduceResponse): void {
+    const broker = this.#broker;
+    const { apiVersion, memory, connection, clientId } = this.#context;
+    const { acks, transactionalId } = this.#request;
+    const { index } = data;
+    const records = data.records ?? new Uint8Array(0);
+    const batch = readBatchIdentity(records);
+    const key = `${name}/${index}`;
+    const complete = (outcome: AppendResult): void => {
+      if (batch !== undefined && outcome.error !== ErrorCode.NONE)
+        rejectedBatches.record(connection, key, batch, outcome.error, broker.clock.monotonic());
+      this.#complete(result, outcome);
+    };
+
+    if (name === undefined) return complete(appendError(ErrorCode.UNKNOWN_TOPIC_ID, null));
+    const earlierError =
+      batch && rejectedBatches.takeErrorToRepeat(connection, key, batch, broker.clock.monotonic());
+    if (earlierError !== undefined) return this.#complete(result, appendError(earlierError, RESEND_MESSAGE));
+    const leader = findLeaderPartition(broker, name, index);
+    if (leader.partition === undefined) {
+      this.#reportLeaderError(leader, result);
+      return complete(appendError(leader.error, null));
+    }
+    const rejection = checkWritable(broker, leader, acks);
+    if (rejection !== undefined) return complete(rejection);
+
+    const { partition, image } = leader;
+    const gate = createTransactionGate(broker, apiVersion, transactionalId, records, {
+      topic: name,
+      index,
+      image,
+    });
+    // Read this now, because the batch's buffer can be reused once the batch is durable.
+    const recordCount = records.length < RECORD_BATCH_OVERHEAD ? 0 : batchRecordCount(records, 0);
+    const done = (outcome: AppendResult): void => {
+      if (outcome.error === ErrorCode.NONE) {
+        result.logStartOffset = partition.logStartOffset;
+        broker.activity.producers.record(clientId, name, recordCount, records.length);
+      }
+      partition.traffic.recordProduce(outcome.error, records.length);
+      complete(outcome);
+    };
+    partition.append(
+      { records, memory, leaderEpoch: image.leaderEpoch, owner: connection, clientId, done },
+      gate,
+    );
+  }
+
+  /** Counts the failed request, and names the current leader in the response if that is another broker. */
+  #reportLeaderError({ error, topic, image }: LeaderLookup, result: PartitionProduceResponse): void {
+    if (topic !== undefined) this.#broker.partitions.traffic(topic.id)?.recordProduce(error, 0);
+    if (error !== ErrorCode.NOT_LEADER_OR_FOLLOWER || image === undefined) return;
+    if (this.#context.apiVersion >= CURRENT_LEADER_VERSION)
+      addCurrentLeader(this.#broker, this.#context, image, result, this.#response);
+  }
+
+  #complete(result: PartitionProduceResponse, outcome: AppendResult): void {
+    result.errorCode = outcome.error;
+    result.errorMessage = outcome.message;
+    result.baseOffset = outcome.baseOffset;
+    result.logAppendTimeMs = outcome.logAppendTimeMs;
+    if (outcome.recordErrors.length > 0) result.recordErrors = outcome.recordErrors.map(toRecordError);
+    this.#countDown();
+  }
+
+  #countDown(): void {
+    this.#pending -= 1;
+    if (this.#pending === 0) this.#respond(this.#request.acks === 0 ? undefined : this.#response);
+  }
+}
+
+/**
+ * Maps a connection to a promise that settles once the connection's latest Produce request has passed all its
+ * batches to their partitions. The connection's next Produce request waits for that promise, so that batches
+ * are appended in order. The entry is removed when the promise settles.
+ */
+const appending = new WeakMap<object, Promise<void>>();
+
+/**
+ * Runs `steps` to its end, after the connection's earlier requests have finished theirs. Returns undefined if
+ * the work finished synchronously, in one step. Otherwise returns a promise, and may yield to the event loop
+ * between steps.
+ */
+function runInOrder(
+  scheduler: CooperativeScheduler,
+  connection: object,
+  steps: Iterator<void>,
+): Promise<void> | undefined {
+  const earlier = appending.get(connection);
+  if (earlier === undefined && steps.next().done) return undefined;
+  const finish = async (): Promise<void> => {
+    await earlier;
+    while (!steps.next().done) await scheduler.yieldIfNeeded(connection);
+  };
+  const done = finish().finally(() => {
+    if (appending.get(connection) === done) appending.delete(connection);
+  });
+  appending.set(connection, done);
+  return done;
+}
+
+/** Returns the error for all batches of an invalid request. */
+function validateRequest(request: ProduceRequest): AppendResult | undefined {
+  const error = validateTransactionalRequest(request);
+  if (error !== ErrorCode.NONE) return appendError(error, null);
+  if (request.acks >= ALL_REPLICAS && request.acks <= 1) return undefined;
+  return appendError(
+    ErrorCode.INVALID_REQUIRED_ACKS,
+    `Invalid acks=${request.acks}. Valid values are -1 (all), 0 and 1.`,
+  );
+}
+
+/** Returns the error if a partition that this broker leads does not accept a producer's records. */
+function checkWritable(
+  broker: BrokerContext,
+  { topic, partition, image }: Exclude<LeaderLookup, { partition: undefined }>,
+  acks: number,
+): AppendResult | undefined {
+  if (topic.internal)
+    return appendError(
+      ErrorCode.INVALID_TOPIC_EXCEPTION,
+      `Cannot produce to the internal topic ${topic.name}.`,
+    );
+  if (broker.logs.readOnly === true)
+    return appendError(
+      ErrorCode.POLICY_VIOLATION,
+      'The broker runs with --read-only and accepts no records.',
+    );
+  // Compare min.insync.replicas with the number of replicas, not with the size of the ISR. Replicas share
+  // storage, so durability does not depend on which brokers are up.
+  if (acks === ALL_REPLICAS && image.replicas.length < partition.config.minInsyncReplicas) {
+    return appendError(
+      ErrorCode.NOT_ENOUGH_REPLICAS,
+      `The partition has ${image.replicas.length} replicas, but min.insync.replicas is ` +
+        `${partition.config.minInsyncReplicas}.`,
+    );
+  }
+  return undefined;
+}
+
+function toRecordError({ index, message }: InvalidRecord): BatchIndexAndErrorMessage {
+  return newBatchIndexAndErrorMessage({ batchIndex: index, batchIndexErrorMessage: message });
+}
+
+/** Each topic needs WRITE. Transactional batches also need WRITE on the transactional ID. */
+function produceGuard(
+  acl: RequestAuthorizer,
+  request: ProduceRequest,
+): GuardResult<ProduceRequest, ProduceResponse> {
   const { transactionalId } = request;
   const { topicNamesById } = acl.broker.metadata.image;
   // As in Kafka, the transactional ID is checked only if the request has transactional batches. A
@@ -82,221 +317,4 @@ const produceGuard: Guard<ProduceRequest, ProduceResponse> = (acl, request) => {
     allowed: { ...request, topicData: allowed },
     finish: ({ responses }) => void responses.push(...denials),
   };
-};
-
-/** From this version, the response can name the current leader (KIP-951). */
-const CURRENT_LEADER_VERSION = 10;
-/** The number of topics and partitions processed between yields. */
-const PARTITIONS_PER_STEP = 100;
-/** The wire value of acks=all. */
-const ALL_REPLICAS = -1;
-
-export const produce = defineApi<ProduceRequest, ProduceResponse>({
-  request: produceRequest,
-  response: produceResponse,
-  guard: produceGuard,
-  handle(broker, context, request) {
-    // Record the quota usage before appending, so that a throttle also delays the requests queued after this
-    // one.
-    recordProduceQuota(broker, context);
-    // Use the same metadata image as the ACL check. A topic ID that first appears in a later image has not
-    // been authorized.
-    const { topicNamesById } = broker.metadata.image;
-    return new Promise((resolve, reject) => {
-      const response = newProduceResponse();
-      const requestError = validateTransactionalRequest(request);
-      let pending = 1;
-      const completeOne = (): void => {
-        pending -= 1;
-        if (pending === 0) resolve(request.acks === 0 ? undefined : response);
-      };
-      let topicsDone = 0;
-      let partitionsDone = 0;
-      const appendSome = (): boolean => {
-        let budget = PARTITIONS_PER_STEP;
-        for (; topicsDone < request.topicData.length; topicsDone++, partitionsDone = 0, budget--) {
-          if (budget <= 0) return false;
-          const topic = request.topicData[topicsDone] as TopicProduceData;
-          if (response.responses.length === topicsDone)
-            response.responses.push(newTopicProduceResponse({ name: topic.name, topicId: topic.topicId }));
-          const { partitionResponses } = response.responses[topicsDone] as TopicProduceResponse;
-          const name = topicName(topicNamesById, topic, context.apiVersion);
-          for (; partitionsDone < topic.partitionData.length; partitionsDone++, budget--) {
-            if (budget === 0) return false;
-            const data = topic.partitionData[partitionsDone] as PartitionProduceData;
-            const partitionResponse = newPartitionProduceResponse({ index: data.index });
-            partitionResponses.push(partitionResponse);
-            pending += 1;
-            if (requestError !== ErrorCode.NONE)
-              failPartition(partitionResponse, completeOne, requestError, null);
-            else
-              appendToPartition(
-                broker,
-                context,
-                request,
-                name,
-                data,
-                partitionResponse,
-                response,
-                completeOne,
-              );
-          }
-        }
-        completeOne();
-        return true;
-      };
-      runInOrder(broker.scheduler, context.connection, appendSome)?.catch(reject);
-    });
-  },
-});
-
-/**
- * Maps a connection to a promise that settles once the connection's latest Produce request has passed all its
- * batches to their partitions. The connection's next Produce request waits for that promise, so that batches
- * are appended in order. The entry is removed when the promise settles.
- */
-const appending = new WeakMap<object, Promise<void>>();
-
-/**
- * Calls `step` repeatedly until it returns true. The first call waits until the connection's earlier requests
- * have finished their steps. Returns undefined if the work finished synchronously, in one step. Otherwise
- * returns a promise, and may yield to the event loop between steps.
- * @param step does part of the work and returns true when finished
- */
-function runInOrder(
-  scheduler: CooperativeScheduler,
-  connection: object,
-  step: () => boolean,
-): Promise<void> | undefined {
-  const earlier = appending.get(connection);
-  if (earlier === undefined && step()) return undefined;
-  const finish = async (): Promise<void> => {
-    await earlier;
-    while (!step()) await scheduler.yieldIfNeeded(connection);
-  };
-  const done = finish().finally(() => {
-    if (appending.get(connection) === done) appending.delete(connection);
-  });
-  appending.set(connection, done);
-  return done;
-}
-
-const rejectedBatches = new RejectedBatchTracker();
-
-function recordProduceQuota({ quotas, clock }: BrokerContext, context: RequestContext): void {
-  if (quotas.active) context.throttle(quotas.recordProduce(context, context.requestBytes, clock.monotonic()));
-}
-
-function topicName(
-  names: ReadonlyMap<string, string>,
-  topic: TopicProduceData,
-  version: number,
-): string | undefined {
-  if (version < TOPIC_IDS_VERSION) return topic.name;
-  return isZeroUuid(topic.topicId) ? undefined : names.get(uuidToString(topic.topicId));
-}
-
-function appendToPartition(
-  broker: BrokerContext,
-  context: RequestContext,
-  request: ProduceRequest,
-  name: string | undefined,
-  data: PartitionProduceData,
-  partitionResponse: PartitionProduceResponse,
-  response: ProduceResponse,
-  completeOne: () => void,
-): void {
-  const { memory, connection, clientId } = context;
-  const records = data.records ?? new Uint8Array(0);
-  const batch = readBatchIdentity(records);
-  const partitionName = `${name}/${data.index}`;
-  const recordRejection = (error: ErrorCode): void => {
-    if (batch !== undefined && error !== ErrorCode.NONE)
-      rejectedBatches.record(connection, partitionName, batch, error, broker.clock.monotonic());
-  };
-  const reject = (error: ErrorCode, message: string | null): void => {
-    recordRejection(error);
-    failPartition(partitionResponse, completeOne, error, message);
-  };
-  if (request.acks < -1 || request.acks > 1) {
-    return reject(
-      ErrorCode.INVALID_REQUIRED_ACKS,
-      `Invalid acks=${request.acks}. Valid values are -1 (all), 0 and 1.`,
-    );
-  }
-  if (name === undefined) return reject(ErrorCode.UNKNOWN_TOPIC_ID, null);
-  const earlierError =
-    batch && rejectedBatches.takeErrorToRepeat(connection, partitionName, batch, broker.clock.monotonic());
-  if (earlierError !== undefined)
-    return failPartition(
-      partitionResponse,
-      completeOne,
-      earlierError,
-      'An earlier batch was rejected. Resend all batches in order.',
-    );
-  const resolved = findLeaderPartition(broker, name, data.index);
-  if (resolved.partition === undefined) {
-    if (context.apiVersion >= CURRENT_LEADER_VERSION)
-      if (resolved.image !== undefined && resolved.error === ErrorCode.NOT_LEADER_OR_FOLLOWER)
-        addCurrentLeader(broker, context, resolved.image, partitionResponse, response);
-    if (resolved.topic !== undefined)
-      broker.partitions.traffic(resolved.topic.id)?.recordProduce(resolved.error, 0);
-    return reject(resolved.error, null);
-  }
-  if (resolved.topic?.internal) {
-    return reject(ErrorCode.INVALID_TOPIC_EXCEPTION, `Cannot produce to the internal topic ${name}.`);
-  }
-  if (broker.logs.readOnly === true)
-    return reject(ErrorCode.POLICY_VIOLATION, 'The broker runs with --read-only and accepts no records.');
-  const { partition, image } = resolved;
-  // Compare min.insync.replicas with the number of replicas, not with the size of the ISR. Replicas share
-  // storage, so durability does not depend on which brokers are up.
-  if (request.acks === ALL_REPLICAS && image.replicas.length < partition.config.minInsyncReplicas) {
-    return reject(
-      ErrorCode.NOT_ENOUGH_REPLICAS,
-      `The partition has ${image.replicas.length} replicas, but min.insync.replicas is ` +
-        `${partition.config.minInsyncReplicas}.`,
-    );
-  }
-  const gate = createTransactionGate(broker, context.apiVersion, request.transactionalId, records, {
-    topic: name,
-    index: data.index,
-    image,
-  });
-  // Read this now, because the batch's buffer can be reused once the batch is durable.
-  const recordCount = records.length < RECORD_BATCH_OVERHEAD ? 0 : batchRecordCount(records, 0);
-  const done = (outcome: AppendResult): void => {
-    recordRejection(outcome.error);
-    if (outcome.error === ErrorCode.NONE)
-      broker.activity.producers.record(context.clientId, name, recordCount, records.length);
-    partition.traffic.recordProduce(outcome.error, records.length);
-    partitionResponse.errorCode = outcome.error;
-    partitionResponse.errorMessage = outcome.message;
-    partitionResponse.baseOffset = outcome.baseOffset;
-    partitionResponse.logAppendTimeMs = outcome.logAppendTimeMs;
-    if (outcome.recordErrors.length > 0)
-      partitionResponse.recordErrors = outcome.recordErrors.map(toRecordError);
-    partitionResponse.logStartOffset = outcome.error === ErrorCode.NONE ? partition.logStartOffset : -1;
-    completeOne();
-  };
-  partition.append(
-    { records, memory, leaderEpoch: image.leaderEpoch, owner: connection, clientId, done },
-    gate,
-  );
-}
-
-function failPartition(
-  partitionResponse: PartitionProduceResponse,
-  completeOne: () => void,
-  error: ErrorCode,
-  message: string | null,
-): void {
-  partitionResponse.errorCode = error;
-  partitionResponse.errorMessage = message;
-  partitionResponse.baseOffset = -1;
-  completeOne();
-}
-
-function toRecordError({ index, message }: InvalidRecord): BatchIndexAndErrorMessage {
-  return newBatchIndexAndErrorMessage({ batchIndex: index, batchIndexErrorMessage: message });
 }

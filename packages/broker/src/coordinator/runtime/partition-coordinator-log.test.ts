@@ -13,7 +13,7 @@ async function open() {
   const id = { topic: 'topic', topicId: TOPIC_ID, partition: 0 };
   const config = { ...buildTopicConfig(undefined, []), log: TEST_CONFIG };
   const partition = new Partition(id, config, fixture.scheduler.clock);
-  partition.observer.attach(await fixture.run(fixture.store.open(id, config.log, partition.observer)));
+  partition.attach(await fixture.run(fixture.store.open(id, config.log, partition)));
   return { fixture, partition };
 }
 

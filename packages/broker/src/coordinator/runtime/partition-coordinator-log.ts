@@ -15,7 +15,8 @@ import {
   readEndTransactionMarker,
 } from '@moldau/protocol/records';
 import type { Clock } from '@moldau/runtime';
-import type { AppendResult, Partition } from '../../partition/partition.ts';
+import type { AppendResult } from '../../partition/append-result.ts';
+import type { Partition } from '../../partition/partition.ts';
 import type { TransactionMarker } from '../../partition/transaction-marker.ts';
 import { isOutage, type LogSlice, type ReadLimits } from '../../storage/partition-log.ts';
 import { CoordinatorAppendError } from './coordinator-error.ts';

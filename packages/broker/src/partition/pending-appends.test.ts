@@ -4,24 +4,24 @@ import { setImmediate } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { appendSuccess } from './append-result.ts';
-import { PartitionObserver } from './partition-observer.ts';
+import { PendingAppends } from './pending-appends.ts';
 
 setFlagsFromString('--expose-gc');
 const collect = runInNewContext('gc') as () => void;
 
 test('drops a completed append while later appends are still pending', async () => {
-  const observer = new PartitionObserver(undefined);
+  const pending = new PendingAppends();
   const completed: number[] = [];
   const callbacks = [0, 1].map((lastOffset) => {
     const done = (): void => void completed.push(lastOffset);
-    observer.pending.add({ lastOffset, outcome: appendSuccess(lastOffset, -1), done });
+    pending.add({ lastOffset, outcome: appendSuccess(lastOffset, -1), done });
     return new WeakRef(done);
   });
-  observer.durable(1);
+  pending.onDurable(1);
   // A WeakRef keeps its target alive until the current task ends.
   await setImmediate();
   collect();
   assert.equal(callbacks[0]!.deref(), undefined);
-  observer.durable(2);
+  pending.onDurable(2);
   assert.deepEqual(completed, [0, 1]);
 });
