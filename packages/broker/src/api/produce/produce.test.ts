@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { ErrorCode } from '@moldau/protocol';
+import { ErrorCode, uuidToString } from '@moldau/protocol';
 import {
   newPartitionProduceData,
   newProduceRequest,
@@ -326,6 +326,31 @@ test('unknown topics, partitions and topic IDs return errors, and Produce does n
       assert.equal(response.responses[0]!.partitionResponses[0]!.errorCode, error);
       assert.deepEqual([...response.responses[0]!.topicId], [...id]);
     }
+  }));
+
+test('a batch does not overtake one that was rejected before the broker knew the topic ID', () =>
+  simulate({}, async (cluster) => {
+    const client = await cluster.connect();
+    const topicId = new Uint8Array(16).fill(9);
+    const send = async (value: string, sequence: number): Promise<number> => {
+      const partitionData = [newPartitionProduceData({ records: idempotentBatch([value], 7, sequence) })];
+      const topicData = [newTopicProduceData({ topicId, partitionData })];
+      const message = newProduceRequest({ acks: -1, topicData });
+      const response = await client.request(produceRequest, produceResponse, message, 13);
+      return response.responses[0]!.partitionResponses[0]!.errorCode;
+    };
+    assert.equal(await send('a', 0), ErrorCode.UNKNOWN_TOPIC_ID);
+    // In a cluster, a client can learn of a new topic before the topic's leader does.
+    const { id, context } = cluster.running.brokers[0]!;
+    const partitions = [{ leader: id, leaderEpoch: 0, replicas: [id], isr: [id] }];
+    const topic = { name: 'topic', id: uuidToString(topicId), internal: false, partitions, configs: {} };
+    await context.metadata.propose(() => ({
+      changes: [{ kind: 'topic-created', ...topic }],
+      response: undefined,
+    }));
+    assert.equal(await send('b', 1), ErrorCode.UNKNOWN_TOPIC_ID);
+    assert.deepEqual([await send('a', 0), await send('b', 1)], [ErrorCode.NONE, ErrorCode.NONE]);
+    assert.deepEqual(await values(client), ['a', 'b']);
   }));
 
 test('an error in one partition does not affect the others in the request', () =>

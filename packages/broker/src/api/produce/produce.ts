@@ -80,6 +80,13 @@ export const produce = defineApi<ProduceRequest, ProduceResponse>({
 
 const rejectedBatches = new RejectedBatchTracker();
 
+interface ResolvedTopic {
+  /** What the request calls the topic. It identifies rejected batches even if the topic is not known yet. */
+  readonly nameOrId: string;
+  /** Undefined if the topic ID is unknown. */
+  readonly name: string | undefined;
+}
+
 /** One Produce request, from its arrival to its response. */
 class ProduceOperation {
   readonly #broker: BrokerContext;
@@ -113,32 +120,37 @@ class ProduceOperation {
       if (++processed % PARTITIONS_PER_STEP === 0) yield;
       const topicResponse = newTopicProduceResponse({ name: topic.name, topicId: topic.topicId });
       this.#response.responses.push(topicResponse);
-      const name = this.#findTopicName(topic);
+      const resolved = this.#resolveTopic(topic);
       for (const data of topic.partitionData) {
         if (++processed % PARTITIONS_PER_STEP === 0) yield;
         const result = newPartitionProduceResponse({ index: data.index });
         topicResponse.partitionResponses.push(result);
         this.#pending += 1;
-        if (requestError === undefined) this.#appendBatch(name, data, result);
+        if (requestError === undefined) this.#appendBatch(resolved, data, result);
         else this.#complete(result, requestError);
       }
     }
     this.#countDown();
   }
 
-  #findTopicName({ name, topicId }: TopicProduceData): string | undefined {
-    if (this.#context.apiVersion < TOPIC_IDS_VERSION) return name;
-    return isZeroUuid(topicId) ? undefined : this.#topicNamesById.get(uuidToString(topicId));
+  #resolveTopic({ name, topicId }: TopicProduceData): ResolvedTopic {
+    if (this.#context.apiVersion < TOPIC_IDS_VERSION) return { nameOrId: name, name };
+    const id = uuidToString(topicId);
+    return { nameOrId: id, name: isZeroUuid(topicId) ? undefined : this.#topicNamesById.get(id) };
   }
 
-  #appendBatch(name: string | undefined, data: PartitionProduceData, result: PartitionProduceResponse): void {
+  #appendBatch(
+    { nameOrId, name }: ResolvedTopic,
+    data: PartitionProduceData,
+    result: PartitionProduceResponse,
+  ): void {
     const broker = this.#broker;
     const { apiVersion, memory, connection, clientId } = this.#context;
     const { acks, transactionalId } = this.#request;
     const { index } = data;
     const records = data.records ?? new Uint8Array(0);
     const batch = readBatchIdentity(records);
-    const key = `${name}/${index}`;
+    const key = `${nameOrId}/${index}`;
     const complete = (outcome: AppendResult): void => {
       if (batch !== undefined && outcome.error !== ErrorCode.NONE)
         rejectedBatches.record(connection, key, batch, outcome.error, broker.clock.monotonic());
