@@ -72,11 +72,11 @@ export interface StoredObject {
  * - `UNAVAILABLE`: no response, or a retriable error response. The operation might have taken effect.
  * - `NOT_FOUND`: the object does not exist.
  * - `EXISTS`: `ifAbsent` was set and the object already exists.
- * - `REFUSED`: a permanent error, such as invalid credentials, a missing bucket or an unsupported feature.
- *   Retrying does not help.
+ * - `NON_RETRIABLE`: a permanent error, such as invalid credentials, a missing bucket or an unsupported
+ *   feature. Retrying does not help.
  * - `CANCELLED`: the caller aborted the request's signal. The operation might have taken effect.
  */
-export type ObjectStoreErrorCode = 'UNAVAILABLE' | 'NOT_FOUND' | 'EXISTS' | 'REFUSED' | 'CANCELLED';
+export type ObjectStoreErrorCode = 'UNAVAILABLE' | 'NOT_FOUND' | 'EXISTS' | 'NON_RETRIABLE' | 'CANCELLED';
 
 export class ObjectStoreError extends Error {
   override readonly name = 'ObjectStoreError';

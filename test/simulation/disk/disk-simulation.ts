@@ -185,7 +185,7 @@ class CrashSimulation {
       return true;
     } catch (error) {
       // Either the whole store failed to start, or one partition is offline.
-      if (this.#flipped && error instanceof LogError && ['CORRUPT', 'DAMAGED'].includes(error.code)) {
+      if (this.#flipped && error instanceof LogError && ['CORRUPT', 'OFFLINE'].includes(error.code)) {
         this.#counts.reported += 1;
         return false;
       }

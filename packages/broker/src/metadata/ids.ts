@@ -34,8 +34,8 @@ type ClusterCreated = Extract<MetadataChange, { kind: 'cluster-created' }>;
 /**
  * Returns the change that creates the cluster, or an empty array if the cluster already exists.
  * @param configuredId the value of `moldau.cluster.id`
- * @throws MetadataError `UNFINISHED` if there are topics but no cluster id, which means that a migration is
- *   incomplete, or `FOREIGN` if the cluster exists and its id is not `configuredId`
+ * @throws MetadataError `MIGRATION_INCOMPLETE` if there are topics but no cluster id, which means that a
+ *   migration is incomplete, or `CLUSTER_ID_MISMATCH` if the cluster exists and its id is not `configuredId`
  */
 export function planClusterCreation(
   image: MetadataImage,
@@ -45,7 +45,7 @@ export function planClusterCreation(
   if (image.clusterId !== '') {
     if (configuredId === undefined || configuredId === image.clusterId) return [];
     throw new MetadataError(
-      'FOREIGN',
+      'CLUSTER_ID_MISMATCH',
       `The stored cluster id is ${image.clusterId}, but moldau.cluster.id (CLUSTER_ID) is ${configuredId}. ` +
         'Check that this is the right data. If it is, set the stored id or remove the config.',
     );
@@ -53,7 +53,7 @@ export function planClusterCreation(
   if (image.topics.size === 0)
     return [{ kind: 'cluster-created', clusterId: configuredId ?? newClusterId(random) }];
   throw new MetadataError(
-    'UNFINISHED',
+    'MIGRATION_INCOMPLETE',
     'A migration into this cluster is incomplete, so some records are missing. Run the same ' +
       '"moldau migrate" command again to resume it.',
   );

@@ -70,7 +70,7 @@ export async function admitToBucket(options: AdmissionOptions): Promise<BucketOw
 
 /** Returns true if the error or one of its causes means that PostgreSQL has lost acknowledged data. */
 export function isDataLoss(error: unknown): boolean {
-  if (error instanceof ClusterError) return error.code === 'LOST';
+  if (error instanceof ClusterError) return error.code === 'COMMITS_LOST';
   if (error instanceof LogError) return error.code === 'FAILED';
   return error instanceof Error && isDataLoss(error.cause);
 }

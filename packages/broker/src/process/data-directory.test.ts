@@ -31,7 +31,8 @@ test('rejects an unsupported or unreadable format version without changing anyth
     await file.writeDurably([Buffer.from(content)], 0);
     await assert.rejects(
       openDataDirectory(disk, '/data'),
-      (error: DataDirectoryError) => error.code === 'FORMAT' && /Nothing was changed/.test(error.message),
+      (error: DataDirectoryError) =>
+        error.code === 'UNSUPPORTED_FORMAT' && /Nothing was changed/.test(error.message),
     );
     assert.equal(await file.size(), content.length);
     // The lock was released.
@@ -46,7 +47,7 @@ test('rejects a Kafka log directory without changing it', async () => {
   await assert.rejects(
     openDataDirectory(disk, '/data'),
     (error: DataDirectoryError) =>
-      error.code === 'FORMAT' && /moldau adopt --from \/data --data/.test(error.message),
+      error.code === 'UNSUPPORTED_FORMAT' && /moldau adopt --from \/data --data/.test(error.message),
   );
   assert.equal(await disk.exists('/data/moldau.json'), false);
 });
@@ -60,7 +61,7 @@ test('rejects a directory that belongs to the other storage engine', async () =>
     await (await openDataDirectory(disk, '/data', !isCluster)).release();
     await disk.makeDirectory(`/data/${markerPath.split('/')[0]}`);
     await (await disk.open(`/data/${markerPath}`, { mode: 'create' })).close();
-    await assert.rejects(openDataDirectory(disk, '/data', isCluster), { code: 'ENGINE', message });
+    await assert.rejects(openDataDirectory(disk, '/data', isCluster), { code: 'ENGINE_MISMATCH', message });
     await (await openDataDirectory(disk, '/data', !isCluster)).release();
   }
 });

@@ -57,13 +57,17 @@ export async function openDataDirectory(
 /**
  * The data directory cannot be used. `code` gives the reason:
  * - `LOCKED`: another process holds the lock on the directory.
- * - `FORMAT`: the format version is unsupported or unreadable.
- * - `ENGINE`: the directory was created by a different storage engine (local or cluster).
+ * - `UNSUPPORTED_FORMAT`: the format version is unsupported or unreadable.
+ * - `ENGINE_MISMATCH`: the directory was created by a different storage engine (local or cluster).
  */
 export class DataDirectoryError extends Error {
   override readonly name = 'DataDirectoryError';
-  readonly code: 'LOCKED' | 'FORMAT' | 'ENGINE';
-  constructor(code: 'LOCKED' | 'FORMAT' | 'ENGINE', message: string, options?: { cause?: unknown }) {
+  readonly code: 'LOCKED' | 'UNSUPPORTED_FORMAT' | 'ENGINE_MISMATCH';
+  constructor(
+    code: 'LOCKED' | 'UNSUPPORTED_FORMAT' | 'ENGINE_MISMATCH',
+    message: string,
+    options?: { cause?: unknown },
+  ) {
     super(message, options);
     this.code = code;
   }
@@ -88,7 +92,7 @@ async function checkVersion(disk: Disk, directory: string): Promise<void> {
   if (!(await disk.exists(path))) {
     if (await disk.exists(`${directory}/meta.properties`)) {
       throw new DataDirectoryError(
-        'FORMAT',
+        'UNSUPPORTED_FORMAT',
         `the data directory ${directory} contains Apache Kafka data (meta.properties), which Moldau ` +
           'cannot use directly. Nothing was changed. Stop Kafka and import its topics with "moldau adopt ' +
           `--from ${directory} --data <dir>", or use another directory.`,
@@ -104,7 +108,7 @@ async function checkVersion(disk: Disk, directory: string): Promise<void> {
       ? 'cannot be read'
       : `has format ${found}, but this release supports format ${DATA_FORMAT}`;
   throw new DataDirectoryError(
-    'FORMAT',
+    'UNSUPPORTED_FORMAT',
     `${path} ${detail}. Nothing was changed. Use the Moldau release that wrote this directory, or ` +
       'another directory.',
   );
@@ -118,7 +122,7 @@ async function checkEngine(disk: Disk, directory: string, isCluster: boolean): P
   const otherEnginePath = isCluster ? 'logs' : 'metadata/cluster.json';
   if (!(await disk.exists(`${directory}/${otherEnginePath}`))) return;
   throw new DataDirectoryError(
-    'ENGINE',
+    'ENGINE_MISMATCH',
     isCluster
       ? `the data directory ${directory} contains topics of a standalone broker, which would not be ` +
           'served in cluster mode. Nothing was changed. Choose another directory with --data, or copy ' +

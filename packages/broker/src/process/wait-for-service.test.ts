@@ -30,9 +30,9 @@ describe('waitForService', () => {
   });
 
   it('stops after the timeout, and immediately on a permanent error', async () => {
-    const fails = (code: 'UNAVAILABLE' | 'REFUSED') => (): Promise<string> =>
+    const fails = (code: 'UNAVAILABLE' | 'NON_RETRIABLE') => (): Promise<string> =>
       Promise.reject(new DatabaseError(code, 'no'));
     assert.deepEqual(await startWith(fails('UNAVAILABLE')), { result: 'no', seconds: 60, lines: 1 });
-    assert.deepEqual(await startWith(fails('REFUSED')), { result: 'no', seconds: 0, lines: 0 });
+    assert.deepEqual(await startWith(fails('NON_RETRIABLE')), { result: 'no', seconds: 0, lines: 0 });
   });
 });

@@ -178,7 +178,7 @@ export class DeadLetterWriter {
       }
     } catch (error) {
       const isUnreadable =
-        (error instanceof LogError && (error.code === 'CORRUPT' || error.code === 'DAMAGED')) ||
+        (error instanceof LogError && (error.code === 'CORRUPT' || error.code === 'OFFLINE')) ||
         error instanceof RecordError ||
         error instanceof CompressionError;
       if (!isUnreadable) throw error;

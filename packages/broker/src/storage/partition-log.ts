@@ -190,7 +190,7 @@ export interface PartitionLog {
   /**
    * Reads complete batches, starting with the batch that contains `offset`. Returns synchronously if they are
    * in memory. `offset` must be between `startOffset` and `durableEndOffset`.
-   * @throws LogError `CORRUPT`, `DAMAGED` or `IO`, either synchronously or as a rejection
+   * @throws LogError `CORRUPT`, `OFFLINE` or `IO`, either synchronously or as a rejection
    */
   read(offset: number, limits: ReadLimits): LogSlice | Promise<LogSlice>;
   /**
@@ -360,7 +360,7 @@ export interface FollowedLogs<Log extends PartitionLog = PartitionLog> {
  * - `FAILED`: an fsync failed or the engine has stopped. The broker must restart and recover.
  * - `IO`: a read failed.
  * - `CORRUPT`: stored data failed verification. The message names the file and position.
- * - `DAMAGED`: the partition is offline because its files are missing or corrupt. Other partitions are
+ * - `OFFLINE`: the partition is offline because its files are missing or corrupt. Other partitions are
  *   unaffected.
  * - `CLOSED`: the log was closed or removed.
  * - `UNAVAILABLE`: too much data is waiting for an unreachable database or object store. Appends resume when
@@ -372,7 +372,7 @@ export type LogErrorCode =
   | 'FAILED'
   | 'IO'
   | 'CORRUPT'
-  | 'DAMAGED'
+  | 'OFFLINE'
   | 'CLOSED'
   | 'UNAVAILABLE'
   | 'FENCED';
@@ -387,7 +387,7 @@ export class LogError extends Error {
 }
 
 /** The retriable codes of DatabaseError and ObjectStoreError. */
-const TRANSIENT_CODES: ReadonlySet<unknown> = new Set(['UNAVAILABLE', 'UNKNOWN', 'CONFLICT']);
+const TRANSIENT_CODES: ReadonlySet<unknown> = new Set(['UNAVAILABLE', 'OUTCOME_UNKNOWN', 'CONFLICT']);
 
 /**
  * Returns true if the error is caused by a database or object storage outage. The caller should then retry.

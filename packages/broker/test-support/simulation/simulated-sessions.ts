@@ -182,11 +182,11 @@ export class SimulatedProcess {
       // The client closes the connection. The server notices only if the network has recovered.
       if (this.network === 'drops') this.#backend = { isOpen: false };
       else this.resetConnection();
-      throw new DatabaseError('UNKNOWN', 'timeout');
+      throw new DatabaseError('OUTCOME_UNKNOWN', 'timeout');
     }
     if (!this.#backend.isOpen) this.#backend = { isOpen: true };
     await this.#table.transmit();
-    if (!this.#backend.isOpen) throw new DatabaseError('UNKNOWN', 'connection reset');
+    if (!this.#backend.isOpen) throw new DatabaseError('OUTCOME_UNKNOWN', 'connection reset');
     const result = statement();
     await this.#table.transmit();
     await this.#waitWhilePaused();

@@ -50,7 +50,7 @@ export function classify(error: unknown): unknown {
   if (!(error instanceof DiskError || error instanceof ObjectStoreError)) return error;
   const systemCode = (error.cause as { code?: unknown } | undefined)?.code;
   const permanent =
-    error.code === 'DENIED' || error.code === 'REFUSED' || PERMANENT_SYSTEM_CODES.has(systemCode);
+    error.code === 'DENIED' || error.code === 'NON_RETRIABLE' || PERMANENT_SYSTEM_CODES.has(systemCode);
   return new (permanent ? ConnectorFailure : RetriableError)(error.message, { cause: error });
 }
 

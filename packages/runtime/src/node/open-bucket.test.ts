@@ -78,7 +78,7 @@ describe('a bucket on a real S3 server', { skip: real.missing }, () => {
   it('rejects a wrong secret key', async () => {
     const wrong = { ...real.options.credentials!, secretAccessKey: 'wrong' };
     await assert.rejects(open({ credentials: wrong }), {
-      code: 'REFUSED',
+      code: 'NON_RETRIABLE',
       message: /Cannot use s3:.* SignatureDoesNotMatch/,
     });
   });
@@ -118,7 +118,7 @@ describe('opening a bucket', () => {
     server.respond = ({ method }) =>
       method === 'GET' ? s3Error(404, 'NoSuchBucket') : s3Error(403, 'AccessDenied');
     await assert.rejects(open(), {
-      code: 'REFUSED',
+      code: 'NON_RETRIABLE',
       message:
         /^Cannot use s3:\/\/bucket at 127.0.0.1:\d+: there is no such bucket, and it cannot be created: HTTP 403 AccessDenied/,
     });
@@ -127,7 +127,7 @@ describe('opening a bucket', () => {
   it('does not create a bucket that must already exist', async () => {
     server.respond = () => s3Error(404, 'NoSuchBucket');
     await assert.rejects(open({ mustExist: true }), {
-      code: 'REFUSED',
+      code: 'NON_RETRIABLE',
       message: /no such bucket.*Check the bucket name/,
     });
     assert.deepEqual(
@@ -145,12 +145,12 @@ describe('opening a bucket', () => {
       's3://bucket//x',
       `s3://bucket/${'x'.repeat(101)}`,
     ])
-      await assert.rejects(open({ bucket }), { code: 'REFUSED', message: /is not a valid bucket URL/ });
+      await assert.rejects(open({ bucket }), { code: 'NON_RETRIABLE', message: /is not a valid bucket URL/ });
     await assert.rejects(open({ bucket: 's3://key:se/cret@bucket' }), {
       message: /^s3:\/\/\.\.\.@bucket is not a valid/,
     });
     await assert.rejects(open({ endpoint: 'localhost:9000' }), {
-      code: 'REFUSED',
+      code: 'NON_RETRIABLE',
       message: /must have the form/,
     });
   });
@@ -164,7 +164,7 @@ describe('opening a bucket', () => {
     process.env = { ...process.env, ...files, AWS_ENDPOINT_URL: server.endpoint, AWS_REGION: 'eu-west-1' };
     const none = { endpoint: undefined, credentials: undefined };
     await assert.rejects(open(none), {
-      code: 'REFUSED',
+      code: 'NON_RETRIABLE',
       message: /no credentials were found .*. Set AWS_ACCESS_KEY_ID/,
     });
     writeFileSync(
@@ -204,7 +204,7 @@ describe('opening a bucket', () => {
       headers.authorization?.includes('=newer/')
         ? { status: 200, body: '<ListBucketResult/>' }
         : s3Error(403, 'InvalidAccessKeyId');
-    await assert.rejects(store.list(''), { code: 'REFUSED' });
+    await assert.rejects(store.list(''), { code: 'NON_RETRIABLE' });
     write('newer');
     await store.list('');
     store.close();

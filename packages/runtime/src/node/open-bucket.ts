@@ -45,8 +45,8 @@ export interface BucketOptions extends S3Options {
 }
 
 /**
- * @throws ObjectStoreError with code `REFUSED` for a configuration error, or `UNAVAILABLE` if object storage
- *   is unreachable
+ * @throws ObjectStoreError with code `NON_RETRIABLE` for a configuration error, or `UNAVAILABLE` if object
+ *   storage is unreachable
  */
 export async function openBucket(options: BucketOptions): Promise<ObjectStore> {
   const configured = await loadS3Config();
@@ -73,14 +73,14 @@ function parseBucket(url: string, endpoint: string | undefined): S3Location & { 
     /^s3:\/\/([a-z\d][a-z\d.-]{1,61}[a-z\d])(?:\/([\w-][\w.-]*(?:\/[\w-][\w.-]*)*))?\/?$/.exec(url) ?? [];
   if (bucket === undefined || keyPrefix.length > MAX_PREFIX_LENGTH)
     throw new ObjectStoreError(
-      'REFUSED',
+      'NON_RETRIABLE',
       `${redactCredentials(url)} is not a valid bucket URL. Use s3://name or s3://name/prefix. The ` +
         'name may contain lowercase letters, digits, hyphens and dots. The prefix may have at most ' +
         `${MAX_PREFIX_LENGTH} characters.`,
     );
   if (endpoint !== undefined && !/^https?:\/\/[^/@]+\/?$/.test(endpoint))
     throw new ObjectStoreError(
-      'REFUSED',
+      'NON_RETRIABLE',
       'The object storage endpoint (--s3-endpoint or AWS_ENDPOINT_URL) must have the form https://host:port',
     );
   const endpointSuffix = endpoint === undefined ? '' : ` at ${new URL(endpoint).host}`;
@@ -125,7 +125,7 @@ async function ensureBucket(
     if (error.s3Code !== 'NoSuchBucket') throw error;
     if (mustExist)
       throw new ObjectStoreError(
-        'REFUSED',
+        'NON_RETRIABLE',
         `Cannot use ${name}: there is no such bucket. It was not created, because an existing bucket ` +
           'with data was expected. Check the bucket name.',
       );

@@ -167,7 +167,7 @@ export class S3Client {
         return await work(action, signal).catch((error: unknown) => {
           // The credentials may have been rotated, and are reloaded by now. The server has executed nothing.
           const isRevoked =
-            error instanceof S3Error && error.code === 'REFUSED' && CREDENTIAL_ERRORS.has(error.s3Code);
+            error instanceof S3Error && error.code === 'NON_RETRIABLE' && CREDENTIAL_ERRORS.has(error.s3Code);
           if (!isRevoked || this.#options.credentials !== undefined) throw error;
           return work(action, signal);
         });
@@ -342,7 +342,7 @@ export class S3Signer {
    *
    * @throws ObjectStoreError if no credentials are found. The code is `UNAVAILABLE` if an earlier call found
    *   credentials, because the credential provider is then probably unreachable. Otherwise the code is
-   *   `REFUSED`.
+   *   `NON_RETRIABLE`.
    */
   async sign(request: RequestToSign, nowMs: number): Promise<Record<string, string>> {
     try {
@@ -353,7 +353,7 @@ export class S3Signer {
       this.reloadCredentials();
       // The message from the library lists the sources that it tried and contains no secrets.
       throw new ObjectStoreError(
-        this.#hadCredentials ? 'UNAVAILABLE' : 'REFUSED',
+        this.#hadCredentials ? 'UNAVAILABLE' : 'NON_RETRIABLE',
         `no credentials were found (${(error as Error).message}). Set AWS_ACCESS_KEY_ID and ` +
           'AWS_SECRET_ACCESS_KEY, name a profile in AWS_PROFILE, or attach an IAM role to this machine',
       );

@@ -7,7 +7,7 @@ const ENTITIES: Readonly<Record<string, string>> = { lt: '<', gt: '>', amp: '&',
 
 /** Errors that are mapped by their S3 error code. All others are mapped by HTTP status. */
 const CODE_BY_S3_CODE: Readonly<Record<string, ObjectStoreErrorCode>> = {
-  NoSuchBucket: 'REFUSED',
+  NoSuchBucket: 'NON_RETRIABLE',
   // The next two errors mean that two conditional writes conflicted. The response does not say which write
   // won.
   ConditionalRequestConflict: 'UNAVAILABLE',
@@ -68,5 +68,5 @@ function toErrorCode(status: number, s3Code: string): ObjectStoreErrorCode {
   if (mapped !== undefined) return mapped;
   if (status === 404) return 'NOT_FOUND';
   if (status === 412) return 'EXISTS';
-  return status === TOO_MANY_REQUESTS || status >= FIRST_SERVER_ERROR ? 'UNAVAILABLE' : 'REFUSED';
+  return status === TOO_MANY_REQUESTS || status >= FIRST_SERVER_ERROR ? 'UNAVAILABLE' : 'NON_RETRIABLE';
 }

@@ -133,7 +133,7 @@ describe('S3ObjectStore', () => {
       `<DeleteResult><Error><Key>prefix/b</Key><Code>${code}</Code><Message>no</Message></Error></DeleteResult>`;
     server.respond = () => ({ status: 200, body: response('AccessDenied') });
     await assert.rejects(store.remove(['a', 'b']), {
-      code: 'REFUSED',
+      code: 'NON_RETRIABLE',
       message: /remove 2 objects from .*prefix\/b: AccessDenied/,
     });
     server.respond = (_, number) => ({
@@ -148,7 +148,7 @@ describe('S3ObjectStore', () => {
     const details = '<AWSAccessKeyId>the-key-id</AWSAccessKeyId><StringToSign>AWS4 to sign</StringToSign>';
     server.respond = () => s3Error(403, 'SignatureDoesNotMatch', { details });
     await assert.rejects(store.put('a', [Buffer.from('x')]), (error) => {
-      assert.deepEqual((error as { code: string }).code, 'REFUSED');
+      assert.deepEqual((error as { code: string }).code, 'NON_RETRIABLE');
       const shown = inspect(error, { depth: 10, showHidden: true });
       assert.match(shown, /Cannot write a to s3:\/\/bucket\/prefix: HTTP 403 SignatureDoesNotMatch It says/);
       assert.doesNotMatch(shown, /the-key-id|to sign|the-secret-key|Signature=/);

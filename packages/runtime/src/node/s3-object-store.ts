@@ -105,7 +105,7 @@ export class S3ObjectStore implements ObjectStore {
         const [firstError] = findElements(await text(response), 'Error');
         if (firstError === undefined) return;
         const s3Code = findText(firstError, 'Code') ?? '';
-        const code = s3Code === 'AccessDenied' ? 'REFUSED' : 'UNAVAILABLE';
+        const code = s3Code === 'AccessDenied' ? 'NON_RETRIABLE' : 'UNAVAILABLE';
         throw new ObjectStoreError(
           code,
           `${findText(firstError, 'Key')}: ${s3Code} ${findText(firstError, 'Message') ?? ''}`,

@@ -30,7 +30,7 @@ describe('withRetries', () => {
   it('throws the last error, or the first non-retriable error', async () => {
     for (const [code, expected] of [
       ['UNAVAILABLE', 3],
-      ['REFUSED', 1],
+      ['NON_RETRIABLE', 1],
       ['EXISTS', 1],
       ['NOT_FOUND', 1],
     ] as const) {

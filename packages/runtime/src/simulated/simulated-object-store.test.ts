@@ -70,12 +70,14 @@ describe('a failed request', () => {
       ['FAILED', false, false],
       ['LOST', true, true],
       ['LATE', false, true],
-      ['REFUSED', false, false],
+      ['NON_RETRIABLE', false, false],
     ] as const) {
       const { scheduler, store } = createFixture(1);
       store.faults.fail({ operation: 'put', path: 'a', code });
       const writing = store.put('a', [Buffer.from('a')]);
-      await scheduler.run(assertStoreError(writing, code === 'REFUSED' ? 'REFUSED' : 'UNAVAILABLE'));
+      await scheduler.run(
+        assertStoreError(writing, code === 'NON_RETRIABLE' ? 'NON_RETRIABLE' : 'UNAVAILABLE'),
+      );
       assert.equal(store.objects.has('a'), existsImmediately, code);
       await scheduler.runUntilIdle();
       assert.equal(store.objects.has('a'), existsLater, code);

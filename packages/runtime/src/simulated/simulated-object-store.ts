@@ -9,7 +9,7 @@
 // - LOST: the request takes effect, but the response is lost and the caller times out.
 // - LATE: the caller times out, and the request takes effect up to a minute later. A late `put` can recreate
 //   a deleted object.
-// - REFUSED: the request has no effect and fails permanently.
+// - NON_RETRIABLE: the request has no effect and fails permanently.
 //
 // A LOST or LATE `remove` deletes a random subset of its objects. After `setAvailable(false)`, every request
 // is FAILED, LOST or LATE. Latencies can be set and scaled. Without a scheduler, each latency is one
@@ -40,7 +40,7 @@ import type { Latency, SimulatedScheduler } from './simulated-scheduler.ts';
 
 export type ObjectOperation = 'put' | 'get' | 'remove' | 'list';
 
-export type ObjectFault = 'FAILED' | 'LOST' | 'LATE' | 'REFUSED';
+export type ObjectFault = 'FAILED' | 'LOST' | 'LATE' | 'NON_RETRIABLE';
 
 /** Typical latencies of S3 within one region. */
 const LATENCIES: Readonly<Record<ObjectOperation, Latency>> = {
@@ -205,13 +205,13 @@ export class SimulatedObjectStore implements ObjectStore {
     const tailMs = this.tail !== undefined && this.#random.chance(this.tail.probability) ? this.tail.ms : 0;
     const oneWay = { minMs: (minMs + tailMs) / 2, maxMs: (maxMs + tailMs) / 2 };
     return new Promise((resolve, reject) => {
-      const fail = (code: 'UNAVAILABLE' | 'REFUSED'): void => {
+      const fail = (code: 'UNAVAILABLE' | 'NON_RETRIABLE'): void => {
         reject(
           new ObjectStoreError(code, `The object store failed to ${operation} ${key}: ${fault} (simulated)`),
         );
       };
-      if (fault === 'FAILED' || fault === 'REFUSED') {
-        this.#after(oneWay, () => fail(fault === 'FAILED' ? 'UNAVAILABLE' : 'REFUSED'));
+      if (fault === 'FAILED' || fault === 'NON_RETRIABLE') {
+        this.#after(oneWay, () => fail(fault === 'FAILED' ? 'UNAVAILABLE' : 'NON_RETRIABLE'));
       } else if (fault === 'LATE') {
         this.#after(this.#timeout, () => {
           fail('UNAVAILABLE');

@@ -3,14 +3,20 @@
 
 /**
  * The reason for an AdoptError:
- * - `SOURCE`: a path is not a Kafka log directory, or was given twice.
- * - `RUNNING`: another process, probably Kafka, holds the directory's lock.
- * - `DAMAGED`: a required source file is corrupt or missing.
+ * - `INVALID_SOURCE`: a path is not a Kafka log directory, or was given twice.
+ * - `SOURCE_LOCKED`: another process, probably Kafka, holds the directory's lock.
+ * - `CORRUPT_SOURCE`: a required source file is corrupt or missing.
  * - `UNSUPPORTED`: the source uses legacy message formats or remote storage.
- * - `INCOMPLETE`: the directories do not contain all partitions of a topic.
- * - `TARGET`: the data directory is in use, has a conflicting topic or lacks free space.
+ * - `MISSING_PARTITIONS`: the directories do not contain all partitions of a topic.
+ * - `INVALID_TARGET`: the data directory is in use, has a conflicting topic or lacks free space.
  */
-export type AdoptErrorCode = 'SOURCE' | 'RUNNING' | 'DAMAGED' | 'UNSUPPORTED' | 'INCOMPLETE' | 'TARGET';
+export type AdoptErrorCode =
+  | 'INVALID_SOURCE'
+  | 'SOURCE_LOCKED'
+  | 'CORRUPT_SOURCE'
+  | 'UNSUPPORTED'
+  | 'MISSING_PARTITIONS'
+  | 'INVALID_TARGET';
 
 export class AdoptError extends Error {
   override readonly name = 'AdoptError';

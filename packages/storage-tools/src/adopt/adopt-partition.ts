@@ -79,7 +79,7 @@ export interface AdoptedPartition {
   readonly notices: readonly string[];
 }
 
-/** @throws DiskError, or AdoptError `DAMAGED`, `UNSUPPORTED` or `TARGET` */
+/** @throws DiskError, or AdoptError `CORRUPT_SOURCE`, `UNSUPPORTED` or `INVALID_TARGET` */
 export async function adoptPartition(
   source: PartitionToAdopt,
   target: AdoptTarget,
@@ -89,7 +89,7 @@ export async function adoptPartition(
   const unfinished = names.find((name) => name.endsWith('.swap'));
   if (unfinished !== undefined) {
     throw new AdoptError(
-      'DAMAGED',
+      'CORRUPT_SOURCE',
       `${source.directory}/${unfinished}: Kafka crashed while installing a compacted segment. Start ` +
         'Kafka once to finish that, then shut it down cleanly.',
     );
@@ -224,7 +224,7 @@ class PartitionImporter {
     if (baseOffset === end) return;
     if (!mayHaveGaps) {
       throw new AdoptError(
-        'DAMAGED',
+        'CORRUPT_SOURCE',
         `A segment is missing: ${path} starts at offset ${baseOffset}, but the previous segment ends ` +
           `at ${end}, and the topic is not compacted. Restore the missing file, or use --allow-gaps if ` +
           'the topic used to be compacted.',
@@ -236,7 +236,7 @@ class PartitionImporter {
 
   #corruptionError(problem: string): AdoptError {
     return new AdoptError(
-      'DAMAGED',
+      'CORRUPT_SOURCE',
       `${problem}. Nothing was adopted. Restore the partition directory from a backup or another ` +
         'replica, or select other topics with --topic.',
     );

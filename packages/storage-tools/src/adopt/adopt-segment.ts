@@ -62,7 +62,7 @@ export interface AdoptedSegment {
 /**
  * Imports the segment.
  * @param targetDirectory the partition's new directory, or undefined for a dry run
- * @throws DiskError, or AdoptError `UNSUPPORTED` or `DAMAGED`
+ * @throws DiskError, or AdoptError `UNSUPPORTED` or `CORRUPT_SOURCE`
  */
 export async function adoptSegment(
   source: SegmentSource,
@@ -203,7 +203,7 @@ async function link(disk: Disk, from: string, to: string): Promise<void> {
     await disk.link(from, to);
   } catch (error) {
     throw new AdoptError(
-      'TARGET',
+      'INVALID_TARGET',
       `Cannot hard-link ${from} into the data directory (${(error as Error).message}). Both must be ` +
         'on the same file system, and you need permission to link. Use --copy instead.',
       { cause: error },
@@ -221,7 +221,7 @@ async function link(disk: Disk, from: string, to: string): Promise<void> {
 function checkOrder(scan: PartitionScan, offset: number, path: string, position: number): void {
   if (offset < scan.nextOffset) {
     throw new AdoptError(
-      'DAMAGED',
+      'CORRUPT_SOURCE',
       `${path}: the batch at byte ${position} starts at offset ${offset}, but the previous batch ` +
         `ended at ${scan.nextOffset - 1}. The files belong to different logs. Restore the directory ` +
         'from a backup or another replica.',

@@ -137,7 +137,11 @@ describe('adopt', () => {
     kafka.segment('orders-0', 0, [batchAt(0, 3)]);
     kafka.segment('orders-0', 10, [batchAt(10, 1)], 11);
     await kafka.write();
-    await assertAdoptRejected(disk, 'DAMAGED', /orders-0\/0{18}10\.log starts at offset 10, .* ends at 3/);
+    await assertAdoptRejected(
+      disk,
+      'CORRUPT_SOURCE',
+      /orders-0\/0{18}10\.log starts at offset 10, .* ends at 3/,
+    );
     await runAdopt(disk, { allowGaps: true });
     assert.deepEqual(await readAdoptedBatches(disk, 'table'), ['3-3', '8-9', '25-25']);
     assert.deepEqual(await readAdoptedBatches(disk, 'orders'), ['0-2', '10-10']);
@@ -181,7 +185,7 @@ describe('adopt', () => {
       await kafka.write(clean);
       await assertAdoptRejected(
         disk,
-        'DAMAGED',
+        'CORRUPT_SOURCE',
         /orders-0\/0{20}\.log is corrupt at byte \d+: batch checksum/,
       );
     }
@@ -190,7 +194,7 @@ describe('adopt', () => {
     kafka.topic('orders');
     kafka.segment('orders-0', 0, [batchAt(0, 5)], 9);
     await kafka.write();
-    await assertAdoptRejected(disk, 'DAMAGED', /ends at offset 5, but Kafka recorded 9/);
+    await assertAdoptRejected(disk, 'CORRUPT_SOURCE', /ends at offset 5, but Kafka recorded 9/);
   });
 
   it('rejects legacy message formats and remote storage', async () => {
@@ -256,7 +260,7 @@ describe('adopt', () => {
     kafka.segment('orders-0', 0, [batchAt(0, 5)], 5);
     kafka.file(`orders-0/${'0'.repeat(20)}.log.swap`, 'x');
     await kafka.write();
-    await assertAdoptRejected(disk, 'DAMAGED', /\.swap: Kafka crashed/);
+    await assertAdoptRejected(disk, 'CORRUPT_SOURCE', /\.swap: Kafka crashed/);
   });
 
   it('combines partitions from several directories and reports missing ones', async () => {
@@ -275,7 +279,7 @@ describe('adopt', () => {
     const first = { from: ['/kafka/one'] };
     await assertAdoptRejected(
       disk,
-      'INCOMPLETE',
+      'MISSING_PARTITIONS',
       /1 of the 3 partitions of orders \(2\) .* on nodes 1, 2/,
       first,
     );
@@ -351,12 +355,12 @@ describe('adopt', () => {
     kafka.file('.lock', '');
     await kafka.write();
     const lock = await disk.lock(`${KAFKA_LOG_DIR}/.lock`);
-    await assertAdoptRejected(disk, 'RUNNING', /Kafka is running\. Stop it first/);
+    await assertAdoptRejected(disk, 'SOURCE_LOCKED', /Kafka is running\. Stop it first/);
     await lock.release();
     await runAdopt(disk, { dryRun: true });
-    await assertAdoptRejected(disk, 'SOURCE', /has no meta\.properties/, { from: ['/kafka'] });
-    await assertAdoptRejected(disk, 'SOURCE', /no such directory/, { from: ['/kafka/none'] });
-    await assertAdoptRejected(disk, 'TARGET', /overlap/, { data: `${KAFKA_LOG_DIR}/moldau` });
+    await assertAdoptRejected(disk, 'INVALID_SOURCE', /has no meta\.properties/, { from: ['/kafka'] });
+    await assertAdoptRejected(disk, 'INVALID_SOURCE', /no such directory/, { from: ['/kafka/none'] });
+    await assertAdoptRejected(disk, 'INVALID_TARGET', /overlap/, { data: `${KAFKA_LOG_DIR}/moldau` });
   });
 
   it('rejects a target that is in use or has a conflicting topic, and keeps its topics', async () => {
@@ -424,7 +428,7 @@ describe('adopt', () => {
     kafka.partitionDirectory('orders-0', testTopicId('earlier'));
     kafka.segment('orders-0', 0, [batchAt(0, 2)], 2);
     await kafka.write();
-    await assertAdoptRejected(disk, 'INCOMPLETE', /1 of the 1 partitions of orders/);
+    await assertAdoptRejected(disk, 'MISSING_PARTITIONS', /1 of the 1 partitions of orders/);
     const report = await runAdopt(disk, { allowMissing: true });
     assert.match(report.notices.join('\n'), /an earlier topic of that name/);
     const image = await readAdoptedImage(disk);

@@ -111,12 +111,12 @@ export async function adopt(options: AdoptOptions): Promise<AdoptReport> {
 }
 
 function checkPaths(from: readonly string[], data: string): void {
-  if (from.length === 0) throw new AdoptError('SOURCE', 'No Kafka log directory was given.');
+  if (from.length === 0) throw new AdoptError('INVALID_SOURCE', 'No Kafka log directory was given.');
   for (const [i, path] of from.entries()) {
-    if (from.indexOf(path) !== i) throw new AdoptError('SOURCE', `${path} was given twice.`);
+    if (from.indexOf(path) !== i) throw new AdoptError('INVALID_SOURCE', `${path} was given twice.`);
     if (`${data}/`.startsWith(`${path}/`) || `${path}/`.startsWith(`${data}/`)) {
       throw new AdoptError(
-        'TARGET',
+        'INVALID_TARGET',
         `The data directory ${data} and the log directory ${path} overlap. Kafka's directory must not ` +
           'be modified, so choose another data directory with --data.',
       );
@@ -141,7 +141,7 @@ async function newestMetadata(
   const kraft = dirs.find((dir) => !dir.zooKeeper);
   if (newest === undefined && kraft !== undefined) {
     throw new AdoptError(
-      'SOURCE',
+      'INVALID_SOURCE',
       'None of the directories contains the KRaft metadata log (__cluster_metadata-0), which lists ' +
         'the topics. Add another --from with the metadata.log.dir (or else all log.dirs) of the node ' +
         `that owns ${kraft.path}.`,
@@ -249,13 +249,13 @@ class Adoption {
           ? 'It already stores group offsets. Adopt into an empty directory, or use --without-groups.'
           : 'Adopt into another directory, or select other topics with --topic.';
         throw new AdoptError(
-          'TARGET',
+          'INVALID_TARGET',
           `The data directory ${data} already has a topic ${conflicting}. ${hint}`,
         );
       }
       if (image.topicNamesById.has(id)) {
         throw new AdoptError(
-          'TARGET',
+          'INVALID_TARGET',
           `Topic ${name} was already adopted into ${data}, where it is named ${image.topicNamesById.get(id)}.`,
         );
       }
@@ -282,7 +282,7 @@ class Adoption {
     if (free < needed) {
       const advice = link ? '' : ', or use --link if both directories are on one file system';
       throw new AdoptError(
-        'TARGET',
+        'INVALID_TARGET',
         `${link ? 'The adoption needs' : 'The copies need'} ${needed} bytes, but only ${free} are free ` +
           `in ${data}. Free some space${advice}.`,
       );

@@ -61,7 +61,7 @@ const TRANSACTION_TOPIC = '__transaction_state';
 const SHARE_TOPIC = '__share_group_state';
 const MAX_LISTED = 5;
 
-/** @throws AdoptError `SOURCE`, `INCOMPLETE` or `UNSUPPORTED` */
+/** @throws AdoptError `INVALID_SOURCE`, `MISSING_PARTITIONS` or `UNSUPPORTED` */
 export function planAdoption(
   dirs: readonly KafkaLogDir[],
   metadata: ClusterMetadata | undefined,
@@ -70,7 +70,7 @@ export function planAdoption(
   const clusterIds = new Set(dirs.map((dir) => dir.clusterId).filter((id) => id !== undefined));
   if (clusterIds.size > 1) {
     throw new AdoptError(
-      'SOURCE',
+      'INVALID_SOURCE',
       `The directories belong to different clusters (${[...clusterIds].join(', ')}). Adopt each ` +
         'cluster into its own data directory.',
     );
@@ -125,7 +125,7 @@ class Planner {
     }
     if (topics.length === 0) {
       const locationText = this.#dirs.map((dir) => dir.path).join(', ');
-      throw new AdoptError('SOURCE', `There is no topic to adopt in ${locationText}.`);
+      throw new AdoptError('INVALID_SOURCE', `There is no topic to adopt in ${locationText}.`);
     }
     return topics;
   }
@@ -168,7 +168,7 @@ class Planner {
       return;
     }
     throw new AdoptError(
-      'INCOMPLETE',
+      'MISSING_PARTITIONS',
       `${problem}${locationText}. Stop those nodes and add their log directories with --from, or use ` +
         '--allow-missing to start the partitions empty. To leave the topic out, select other topics ' +
         'with --topic (for an internal topic, use --without-groups).',
@@ -185,7 +185,7 @@ class Planner {
       const other = byNode.get(candidate.dir.nodeId);
       if (other !== undefined) {
         throw new AdoptError(
-          'SOURCE',
+          'INVALID_SOURCE',
           `${topic.name}-${index} is in both ${other.directory.path} and ${candidate.directory.path}, which belong ` +
             `to node ${candidate.dir.nodeId}. Give each directory only once. Kafka would not start on these ` +
             'directories either.',
@@ -201,7 +201,7 @@ class Planner {
       .find((candidate) => candidate !== undefined);
     if (preferred === undefined) {
       throw new AdoptError(
-        'SOURCE',
+        'INVALID_SOURCE',
         `${topic.name}-${index} is in ${candidates.map((candidate) => candidate.directory.path).join(', ')}, and it is ` +
           'unknown which replica was in sync. Give the directory of only one of these nodes.',
       );

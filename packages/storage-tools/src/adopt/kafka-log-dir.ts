@@ -60,9 +60,9 @@ export interface KafkaLogDir {
   readonly notices: readonly string[];
 }
 
-/** @throws DiskError, or AdoptError `SOURCE` or `DAMAGED` */
+/** @throws DiskError, or AdoptError `INVALID_SOURCE` or `CORRUPT_SOURCE` */
 export async function readKafkaLogDir(disk: Disk, path: string): Promise<KafkaLogDir> {
-  if (!(await disk.exists(path))) throw new AdoptError('SOURCE', `${path}: no such directory.`);
+  if (!(await disk.exists(path))) throw new AdoptError('INVALID_SOURCE', `${path}: no such directory.`);
   const entries = await disk.list(path);
   const names = new Set(entries.map((entry) => entry.name));
   const meta = await readMetaProperties(disk, path, names);
@@ -87,7 +87,7 @@ export async function readKafkaLogDir(disk: Disk, path: string): Promise<KafkaLo
     const parsed = parseOffsetsFile(content);
     if (parsed === undefined)
       throw new AdoptError(
-        'DAMAGED',
+        'CORRUPT_SOURCE',
         `${path}/${name} is not a valid offset checkpoint. Start Kafka once and shut it down cleanly ` +
           'to rewrite the file.',
       );
@@ -115,7 +115,7 @@ const SKIP_REASONS: Readonly<Record<string, string>> = {
 /**
  * Takes a shared lock on the directory's `.lock` file, which keeps Kafka from starting. Never writes to the
  * directory, so it takes no lock if that file does not exist.
- * @throws DiskError, or AdoptError `RUNNING` if Kafka is running
+ * @throws DiskError, or AdoptError `SOURCE_LOCKED` if Kafka is running
  */
 export async function lockKafkaLogDir(disk: Disk, path: string): Promise<DiskLock> {
   const lockPath = `${path}/.lock`;
@@ -126,7 +126,7 @@ export async function lockKafkaLogDir(disk: Disk, path: string): Promise<DiskLoc
   } catch (error) {
     if (!(error instanceof DiskError) || error.code !== 'LOCKED') throw error;
     throw new AdoptError(
-      'RUNNING',
+      'SOURCE_LOCKED',
       `${path} is locked (${lockPath}), so Kafka is running. Stop it first (kafka-server-stop.sh).`,
       { cause: error },
     );
@@ -184,7 +184,7 @@ async function readMetaProperties(
     const reason = names.has('moldau.json')
       ? 'it is a Moldau data directory'
       : "it has no meta.properties. Use a directory from the node's log.dirs";
-    throw new AdoptError('SOURCE', `${path} is not the log directory of a Kafka node: ${reason}.`);
+    throw new AdoptError('INVALID_SOURCE', `${path} is not the log directory of a Kafka node: ${reason}.`);
   }
   const { entries } = parseProperties(Buffer.from(content).toString('utf8'));
   const values = new Map(entries.map(({ key, value }) => [key, value]));
@@ -211,7 +211,7 @@ async function readTopicId(disk: Disk, directory: string): Promise<string | unde
   const id = decodePartitionMetadata(content);
   if (id === undefined)
     throw new AdoptError(
-      'DAMAGED',
+      'CORRUPT_SOURCE',
       `${path} is invalid: expected "version: 0" and "topic_id: ...". Restore it from a backup or ` +
         'from another partition of the topic.',
     );

@@ -77,7 +77,7 @@ const IGNORED_RECORDS: ReadonlySet<string> = new Set([
   'ClearElrRecord',
 ]);
 
-/** @throws DiskError, or AdoptError `DAMAGED` */
+/** @throws DiskError, or AdoptError `CORRUPT_SOURCE` */
 export async function readClusterMetadata(disk: Disk, directory: string): Promise<ClusterMetadata> {
   const names = (await disk.list(directory)).map((entry) => entry.name).sort();
   const snapshot = names.filter((name) => SNAPSHOT_NAME.test(name)).at(-1);
@@ -92,7 +92,7 @@ export async function readClusterMetadata(disk: Disk, directory: string): Promis
     if (next !== undefined && Number(next.slice(0, 20)) <= metadata.endOffset) continue;
     if (Number(name.slice(0, 20)) > metadata.endOffset) {
       throw new AdoptError(
-        'DAMAGED',
+        'CORRUPT_SOURCE',
         `The metadata log in ${directory} has a gap: the records from offset ${metadata.endOffset} up ` +
           `to the start of ${name} are missing. Use the log directory of another node with a complete ` +
           'copy.',
@@ -121,7 +121,7 @@ async function replayFile(
     });
     if (end.problem !== undefined && mustBeIntact) {
       throw new AdoptError(
-        'DAMAGED',
+        'CORRUPT_SOURCE',
         `${path} is corrupt at byte ${end.position}: ${describeBatchFailure(end.problem)}. Every node ` +
           'has a copy of the metadata log. Use the log directory of another node with an intact copy.',
       );
@@ -147,7 +147,7 @@ function replayBatch(
       error instanceof RecordError || error instanceof CompressionError || error instanceof DecodeError;
     if (!isDecodeError) throw error;
     throw new AdoptError(
-      'DAMAGED',
+      'CORRUPT_SOURCE',
       `Cannot read a record of the metadata log (${location}, batch at offset ` +
         `${batchBaseOffset(bytes, at)}): ${error.message}.`,
       { cause: error },

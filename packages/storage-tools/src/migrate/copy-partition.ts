@@ -80,7 +80,7 @@ async function awaitDurable(target: Partition): Promise<void> {
   await target.drain();
   if (log.durableEndOffset >= wanted) return;
   throw new MigrateError(
-    'TARGET',
+    'INVALID_TARGET',
     `Cannot write ${id.topic}-${id.partition} beyond offset ${log.durableEndOffset}. Run the ` +
       'migration again to resume.',
   );
@@ -121,7 +121,7 @@ export async function computeDigest(
 
 /**
  * Yields the batches, starting with the batch that contains `from`.
- * @throws LogError `CORRUPT`, `IO` or `DAMAGED`
+ * @throws LogError `CORRUPT`, `IO` or `OFFLINE`
  */
 async function* readBatches(log: PartitionLog, from: number): AsyncGenerator<AppendedBatch> {
   let offset = Math.max(from, log.startOffset);

@@ -4,11 +4,11 @@
 /**
  * The reason for a MigrateError:
  * - `IN_USE`: brokers are running on the source or the target.
- * - `SOURCE`: the source is empty, or it changed during the migration.
- * - `TARGET`: the target holds other data or cannot be written.
- * - `DIFFERENT`: the copy does not match the source.
+ * - `INVALID_SOURCE`: the source is empty, or it changed during the migration.
+ * - `INVALID_TARGET`: the target holds other data or cannot be written.
+ * - `VERIFICATION_FAILED`: the copy does not match the source.
  */
-export type MigrateErrorCode = 'IN_USE' | 'SOURCE' | 'TARGET' | 'DIFFERENT';
+export type MigrateErrorCode = 'IN_USE' | 'INVALID_SOURCE' | 'INVALID_TARGET' | 'VERIFICATION_FAILED';
 
 export class MigrateError extends Error {
   override readonly name = 'MigrateError';

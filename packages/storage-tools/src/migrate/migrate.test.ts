@@ -171,20 +171,23 @@ describe('migrating', () => {
       throw new Error('interrupted');
     };
     await assert.rejects(scheduler.run(runMigration({ from, to }, scheduler, { onProgress })), /interrupted/);
-    await assert.rejects(scheduler.run(startWith(to)), { code: 'UNFINISHED', message: /moldau migrate/ });
+    await assert.rejects(scheduler.run(startWith(to)), {
+      code: 'MIGRATION_INCOMPLETE',
+      message: /moldau migrate/,
+    });
 
     const other = localStorageOpener(scheduler, new SimulatedDisk(), SOURCE);
     await assert.rejects(scheduler.run(runMigration({ from: other, to }, scheduler)), {
-      code: 'SOURCE',
+      code: 'INVALID_SOURCE',
       message: /nothing to migrate/,
     });
     await scheduler.run(startWith(other));
     await assert.rejects(scheduler.run(runMigration({ from: other, to }, scheduler)), {
-      code: 'TARGET',
+      code: 'INVALID_TARGET',
       message: /topic orders differs/,
     });
     await assert.rejects(scheduler.run(runMigration({ from, to: other }, scheduler)), {
-      code: 'TARGET',
+      code: 'INVALID_TARGET',
       message: /The target contains another cluster/,
     });
 
@@ -218,7 +221,7 @@ describe('migrating', () => {
     await adoptKafka(sameNames);
     const other = localStorageOpener(scheduler, sameNames, SOURCE);
     await assert.rejects(scheduler.run(runMigration({ from: other, to: cluster.open }, scheduler)), {
-      code: 'DIFFERENT',
+      code: 'VERIFICATION_FAILED',
       message: /-\d differs between the target .* empty the target/,
     });
 
@@ -268,12 +271,12 @@ it(
       throw new Error('interrupted');
     };
     await assert.rejects(migrate({ from: directory, to: cluster, config, clock, onProgress }), /interrupted/);
-    await assert.rejects(start(), { code: 'UNFINISHED' });
+    await assert.rejects(start(), { code: 'MIGRATION_INCOMPLETE' });
     await migrate({ from: directory, to: cluster, config, clock });
     assert.deepEqual(await summarizeStorage(cluster), before);
     const elsewhere = { ...bucket.options, bucket: `${bucket.options.bucket}/elsewhere` };
     await assert.rejects(openClusterEndpoint({ ...common, ...elsewhere, postgres: database.url }), {
-      code: 'REFUSED',
+      code: 'NON_RETRIABLE',
       message: /are not in s3:.*elsewhere/,
     });
 

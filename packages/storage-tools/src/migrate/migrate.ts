@@ -189,7 +189,7 @@ class Migration {
   async run(): Promise<MigrateReport> {
     if (this.#image.clusterId === '')
       throw new MigrateError(
-        'SOURCE',
+        'INVALID_SOURCE',
         'There is nothing to migrate: no broker has ever started on the source.',
       );
     await this.#withTarget((to) => this.#copy(to));
@@ -238,7 +238,7 @@ class Migration {
     });
     if (this.#from.metadata.image !== this.#image)
       throw new MigrateError(
-        'SOURCE',
+        'INVALID_SOURCE',
         'Brokers were started on the source during the migration. Stop them and retry.',
       );
     await to.metadata.propose((image) => ({
@@ -287,14 +287,14 @@ function checkTarget(target: MetadataImage, source: MetadataImage): void {
         ? 'this cluster, which has already been migrated'
         : 'another cluster';
     throw new MigrateError(
-      'TARGET',
+      'INVALID_TARGET',
       `The target contains ${content}. Migrate to a target on which no broker has started.`,
     );
   }
   for (const topic of target.topics.values()) {
     if (isSameTopic(topic, source.topics.get(topic.name))) continue;
     throw new MigrateError(
-      'TARGET',
+      'INVALID_TARGET',
       `The target has an unfinished migration from another source: topic ${topic.name} differs. ` +
         'Empty the target and start over.',
     );
@@ -319,7 +319,7 @@ function mismatchError(
     ({ startOffset, endOffset }) => `${startOffset} to ${endOffset}`,
   );
   return new MigrateError(
-    'DIFFERENT',
+    'VERIFICATION_FAILED',
     `${topic}-${partition} differs between the target (offsets ${targetRange}) and the source (${sourceRange}). ` +
       `If the source has been used since the migration began, empty the target and start over.`,
   );

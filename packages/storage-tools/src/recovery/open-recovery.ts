@@ -39,7 +39,7 @@ export async function withCluster<Result>(
     const storeId = await readStoreId(database);
     if (storeId === undefined)
       throw new DatabaseError(
-        'REFUSED',
+        'NON_RETRIABLE',
         `PostgreSQL ${database.name} has no Moldau cluster. Check --cluster, and that the restore has finished.`,
       );
     const objects = await openBucket({ ...options, mustExist: true });

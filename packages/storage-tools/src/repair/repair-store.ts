@@ -48,7 +48,7 @@ export interface StoreReport {
 /** @throws DataDirectoryError, DiskError, or LogError `CORRUPT` if the WAL or the checkpoint is corrupt */
 export async function repairStore({ data, ...options }: RepairOptions): Promise<StoreReport> {
   if (!(await options.disk.exists(`${data}/moldau.json`)))
-    throw new DataDirectoryError('FORMAT', `${data} is not a Moldau data directory.`);
+    throw new DataDirectoryError('UNSUPPORTED_FORMAT', `${data} is not a Moldau data directory.`);
   const directory = await openDataDirectory(options.disk, data);
   try {
     return await repairLogs({ ...options, logs: directory.logs });

@@ -109,13 +109,18 @@ export interface Cluster {
 
 /**
  * Why the process cannot join or stay in the cluster:
- * - `IN_USE`: another live process has this process's broker IDs.
- * - `FOREIGN`: the data directory belongs to another cluster.
- * - `OUTDATED`: the cluster's schema is newer than this release supports.
- * - `UNSAFE`: the PostgreSQL server's config allows it to lose committed transactions.
- * - `LOST`: the PostgreSQL server has lost committed transactions.
+ * - `BROKER_ID_IN_USE`: another live process has this process's broker IDs.
+ * - `CLUSTER_ID_MISMATCH`: the data directory belongs to another cluster.
+ * - `SCHEMA_TOO_NEW`: the cluster's schema is newer than this release supports.
+ * - `DURABILITY_DISABLED`: the PostgreSQL server's config allows it to lose committed transactions.
+ * - `COMMITS_LOST`: the PostgreSQL server has lost committed transactions.
  */
-export type ClusterErrorCode = 'IN_USE' | 'FOREIGN' | 'OUTDATED' | 'UNSAFE' | 'LOST';
+export type ClusterErrorCode =
+  | 'BROKER_ID_IN_USE'
+  | 'CLUSTER_ID_MISMATCH'
+  | 'SCHEMA_TOO_NEW'
+  | 'DURABILITY_DISABLED'
+  | 'COMMITS_LOST';
 
 /** The process cannot join or stay in the cluster. The message says what to do. */
 export class ClusterError extends Error {
@@ -134,7 +139,7 @@ export class ClusterError extends Error {
  */
 export function lostHistoryError(database: string, missing: string): ClusterError {
   return new ClusterError(
-    'LOST',
+    'COMMITS_LOST',
     `PostgreSQL ${database} has lost committed data: ${missing} is not in it. Either a lagging ` +
       'standby was promoted or an old backup was restored. Acknowledged records are probably missing ' +
       'too. Stop all brokers and make the up-to-date server the primary again. If there is none, run ' +
@@ -150,7 +155,7 @@ export function brokerIdsInUseError({
   readonly host: string;
 }): ClusterError {
   return new ClusterError(
-    'IN_USE',
+    'BROKER_ID_IN_USE',
     `The broker ids ${brokerIds.join(', ')} belong to a process that is running on ${host}. Stop ` +
       'that process, or give this one another node.id or a data directory that is not a copy.',
   );
@@ -158,7 +163,7 @@ export function brokerIdsInUseError({
 
 export function outdatedError(): ClusterError {
   return new ClusterError(
-    'OUTDATED',
+    'SCHEMA_TOO_NEW',
     'The cluster was upgraded to a newer schema while this process was disconnected. Start the ' +
       "version of Moldau that the cluster's other processes run.",
   );

@@ -227,7 +227,7 @@ describe('cluster processes', { skip: postgres.missing }, () => {
     const database = await openDatabase(newSchema());
     await start(database, 'a3', { leaseMs: SHORT_LEASE_MS, firstBrokerId: 7 });
     await assert.rejects(open(database, 'b3', { leaseMs: SHORT_LEASE_MS, brokers: 2, firstBrokerId: 6 }), {
-      code: 'IN_USE',
+      code: 'BROKER_ID_IN_USE',
       message: /^The broker ids 7 belong to a process that is running on .+\. Stop that process/,
     });
   });
@@ -239,7 +239,7 @@ describe('cluster processes', { skip: postgres.missing }, () => {
     await disk.makeDirectory('/copy/metadata');
     await replaceFileAtomically(disk, '/copy/metadata/cluster.json', identity!);
     await assert.rejects(open(database, 'copy', { leaseMs: SHORT_LEASE_MS }), {
-      code: 'IN_USE',
+      code: 'BROKER_ID_IN_USE',
       message: /a data directory that is not a copy/,
     });
     const { id, secret, findSecret } = original.members;
@@ -359,7 +359,7 @@ describe('a process cannot join', { skip: postgres.missing }, () => {
   it('when its data directory belongs to another cluster', async () => {
     await open(await openDatabase(newSchema()), 'x');
     await assert.rejects(open(await openDatabase(newSchema()), 'x'), {
-      code: 'FOREIGN',
+      code: 'CLUSTER_ID_MISMATCH',
       message: /\/x\/metadata/,
     });
   });
@@ -372,14 +372,14 @@ describe('a process cannot join', { skip: postgres.missing }, () => {
     await cluster.leave();
     assert.equal(await findSecret(id), undefined);
     await database.query({ name: '', text: 'update migrations set needs = 1000 where version = 1' });
-    await assert.rejects(open(database, 'v'), { code: 'OUTDATED' });
+    await assert.rejects(open(database, 'v'), { code: 'SCHEMA_TOO_NEW' });
   });
 
   it('when PostgreSQL runs with fsync off', async () => {
     const database = await openDatabase(newSchema());
     const fsyncOff = { query: async () => [{ fsync: 'off' }] };
     const unsafe = Object.assign(Object.create(database) as Database, fsyncOff);
-    await assert.rejects(open(unsafe, 'y'), { code: 'UNSAFE', message: /fsync off/ });
+    await assert.rejects(open(unsafe, 'y'), { code: 'DURABILITY_DISABLED', message: /fsync off/ });
   });
 
   it('when PostgreSQL has lost metadata that the process has seen', async () => {
@@ -395,7 +395,7 @@ describe('a process cannot join', { skip: postgres.missing }, () => {
     const rewind = `delete from changes where version > 3; update metadata set (version, change_id) =
       (select version, change_id from changes order by version desc limit 1)`;
     await database.query({ name: '', text: rewind });
-    await assert.rejects(open(database, 'z'), { code: 'LOST', message: /Stop all brokers/ });
+    await assert.rejects(open(database, 'z'), { code: 'COMMITS_LOST', message: /Stop all brokers/ });
   });
 
   it('when PostgreSQL was restored from a backup after which the metadata did not change', async () => {
@@ -415,7 +415,7 @@ describe('a process cannot join', { skip: postgres.missing }, () => {
     await before.close();
     await database.query({ name: '', text: 'update sessions set renewals = 1' });
     await assert.rejects(open(database, 'w'), {
-      code: 'LOST',
+      code: 'COMMITS_LOST',
       message: /the last lease renewal is not in it/,
     });
   });

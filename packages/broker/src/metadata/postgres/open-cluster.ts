@@ -40,8 +40,8 @@ const SAVE_LEASE_INTERVAL_MS = 30_000;
 
 /**
  * Opens the cluster's metadata and registers this process. The schema must already be migrated. If another
- * session holds the broker IDs, waits until that session expires. Fails with `IN_USE` if that session is
- * renewed instead.
+ * session holds the broker IDs, waits until that session expires. Fails with `BROKER_ID_IN_USE` if that
+ * session is renewed instead.
  */
 export async function openCluster(options: ClusterOptions): Promise<Cluster> {
   const { database, disk, directory, random, config } = options;
@@ -126,7 +126,8 @@ class IdentityFile {
 
 /**
  * Checks that the database has not lost committed data.
- * @throws ClusterError `LOST` if the database is older than the state that the data directory has recorded
+ * @throws ClusterError `COMMITS_LOST` if the database is older than the state that the data directory has
+ *   recorded
  */
 async function checkHistory(database: Database, { seen, session }: DirectoryIdentity): Promise<void> {
   if (!(await containsPosition(database, seen)))
@@ -144,7 +145,7 @@ function foreignClusterError(
 ): ClusterError {
   const actual = databaseClusterId === '' ? 'no cluster yet' : `the cluster ${databaseClusterId}`;
   return new ClusterError(
-    'FOREIGN',
+    'CLUSTER_ID_MISMATCH',
     `According to ${file.path}, this data directory belongs to the cluster ${cluster}, but ` +
       `PostgreSQL ${name} has ${actual}. Use a separate data directory for each cluster.`,
   );

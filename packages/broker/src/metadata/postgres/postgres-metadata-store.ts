@@ -275,7 +275,7 @@ export class PostgresMetadataStore implements MetadataStore {
     return this.#withRetry(async () => {
       const result = await appendIf(database, condition, append).catch((error: unknown) => {
         if (error instanceof DatabaseError) {
-          if (error.code === 'UNKNOWN' && pendingAppend.state === 'new') pendingAppend.state = 'sent';
+          if (error.code === 'OUTCOME_UNKNOWN' && pendingAppend.state === 'new') pendingAppend.state = 'sent';
           throw error;
         }
         return { rejection: error };
@@ -375,7 +375,7 @@ export class PostgresMetadataStore implements MetadataStore {
         this.#unreachableSince = undefined;
         return result;
       } catch (error) {
-        if (!(error instanceof DatabaseError) || error.code === 'REFUSED') throw error;
+        if (!(error instanceof DatabaseError) || error.code === 'NON_RETRIABLE') throw error;
         this.#unreachableSince ??= startedAt;
         if (this.#closed || clock.monotonic() - this.#unreachableSince >= retryTimeoutMs) throw error;
       }

@@ -39,7 +39,7 @@ export interface ServerMonitor {
 
 /**
  * Checks the server once, then keeps polling it.
- * @throws ClusterError `UNSAFE` or DatabaseError, if the first check fails
+ * @throws ClusterError `DURABILITY_DISABLED` or DatabaseError, if the first check fails
  */
 export async function startServerMonitor(options: ServerMonitorOptions): Promise<ServerMonitor> {
   const { database, clock: local, limits, logger, onFatal } = options;
@@ -128,14 +128,14 @@ export interface ServerState {
  * Only the configs that a session cannot override are checked. Every session pins `synchronous_commit`
  * (postgres/postgres-connection.ts).
  *
- * @throws ClusterError `UNSAFE` if the server can lose acknowledged commits
+ * @throws ClusterError `DURABILITY_DISABLED` if the server can lose acknowledged commits
  * @throws DatabaseError if the query fails
  */
 export async function checkServer(database: Database): Promise<ServerState> {
   const [state] = await database.query<ServerState>(SERVER_STATE);
   if (state!.fsync === 'on') return state!;
   throw new ClusterError(
-    'UNSAFE',
+    'DURABILITY_DISABLED',
     `PostgreSQL ${database.name} runs with fsync off, so a power failure can lose acknowledged records. Set fsync = on, reload PostgreSQL and start the broker again.`,
   );
 }

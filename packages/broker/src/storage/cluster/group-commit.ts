@@ -209,7 +209,7 @@ export class GroupCommit {
         mayBeCommitted = rejected.length > 0;
       } catch (error) {
         if (!(error instanceof DatabaseError)) throw error;
-        mayBeCommitted ||= error.code === 'UNKNOWN';
+        mayBeCommitted ||= error.code === 'OUTCOME_UNKNOWN';
         failures += 1;
         this.#deps.metrics.commitFailures += 1;
         await database.backOff(failures, error);

@@ -85,8 +85,9 @@ export class MeasuredObjectStore implements ObjectStore {
     try {
       return await operation();
     } catch (error) {
-      if (error instanceof ObjectStoreError && (error.code === 'UNAVAILABLE' || error.code === 'REFUSED'))
-        metrics.errors[error.code] += 1;
+      const code = error instanceof ObjectStoreError ? error.code : undefined;
+      if (code === 'UNAVAILABLE') metrics.errors.UNAVAILABLE += 1;
+      if (code === 'NON_RETRIABLE') metrics.errors.REFUSED += 1;
       throw error;
     } finally {
       metrics.seconds.observe((this.#clock.monotonic() - startMs) / 1000);
@@ -96,6 +97,7 @@ export class MeasuredObjectStore implements ObjectStore {
 
 class OperationMetrics {
   readonly seconds = new Histogram();
+  /** The keys are the values of the `code` label, which are a stable interface. */
   readonly errors = { UNAVAILABLE: 0, REFUSED: 0 };
   bytes = 0;
 }

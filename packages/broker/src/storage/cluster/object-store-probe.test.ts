@@ -99,7 +99,7 @@ describe('probeObjectStore', () => {
       };
       await assert.rejects(probeObjectStore(faulty, simulated()), (error) => {
         assert(error instanceof ObjectStoreError);
-        assert.equal(error.code, 'REFUSED');
+        assert.equal(error.code, 'NON_RETRIABLE');
         assert.match(error.message, message);
         assert.match(error.message, /^s3:\/\/bucket at http:\/\/localhost is not safe .* Use a store with/);
         return true;
@@ -119,7 +119,7 @@ describe('probeObjectStore', () => {
   it('reports an unreachable store and denied access', async () => {
     for (const [code, expected] of [
       ['FAILED', 'UNAVAILABLE'],
-      ['REFUSED', 'REFUSED'],
+      ['NON_RETRIABLE', 'NON_RETRIABLE'],
     ] as const) {
       const store = new SimulatedObjectStore();
       store.faults.fail({ operation: 'put', code });

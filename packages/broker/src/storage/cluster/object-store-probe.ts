@@ -24,8 +24,8 @@ const ADVICE =
   'a caching proxy';
 
 /**
- * @throws ObjectStoreError with code `REFUSED` if the store is unsuitable, or with another code if the probe
- *   could not run
+ * @throws ObjectStoreError with code `NON_RETRIABLE` if the store is unsuitable, or with another code if the
+ *   probe could not run
  */
 export async function probeObjectStore(
   store: ObjectStore,
@@ -125,7 +125,7 @@ async function getIfExists(store: ObjectStore, key: string): Promise<Uint8Array 
 
 function unsuitableStoreError(store: ObjectStore, problem: string): ObjectStoreError {
   return new ObjectStoreError(
-    'REFUSED',
+    'NON_RETRIABLE',
     `${store.name} is not safe for cluster data: it ${problem}. ${ADVICE}.`,
   );
 }

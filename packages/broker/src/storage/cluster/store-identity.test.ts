@@ -29,7 +29,7 @@ describe('checkStoreIdentity', { skip: postgres.missing }, () => {
       assert.equal(own.objects.size, 1);
       await checkStoreIdentity(database, own);
       const other = new SimulatedObjectStore();
-      await assert.rejects(checkStoreIdentity(database, other), { code: 'REFUSED' });
+      await assert.rejects(checkStoreIdentity(database, other), { code: 'NON_RETRIABLE' });
       assert.equal(other.objects.size, 0);
       assert.equal(await hasStore(database), true);
 
@@ -38,7 +38,7 @@ describe('checkStoreIdentity', { skip: postgres.missing }, () => {
       const object = newObjectId(random);
       await new PostgresSequencer(database).reserve([object]);
       await database.query({ name: '', text: `update objects set state = 'used'` });
-      const message = (text: RegExp) => ({ code: 'REFUSED', message: text });
+      const message = (text: RegExp) => ({ code: 'NON_RETRIABLE', message: text });
       await assert.rejects(checkStoreIdentity(database, own), message(/another bucket.*If you already do/));
       await own.put(`log/${object}`, [Buffer.from('records')]);
       await assert.rejects(

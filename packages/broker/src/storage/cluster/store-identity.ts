@@ -56,7 +56,7 @@ export async function hasStore(database: Queries): Promise<boolean> {
  * Registers a new cluster in the bucket, or checks that an existing one is registered there.
  *
  * @returns the store ID
- * @throws ObjectStoreError with code `REFUSED` if the prefix does not belong to this cluster
+ * @throws ObjectStoreError with code `NON_RETRIABLE` if the prefix does not belong to this cluster
  * @throws DatabaseError
  */
 export async function checkStoreIdentity(database: Queries, objects: ObjectStore): Promise<string> {
@@ -66,7 +66,7 @@ export async function checkStoreIdentity(database: Queries, objects: ObjectStore
   const recent = await database.query<{ id: string }>(RECENT_OBJECTS, []);
   const found = await Promise.all(recent.map((object) => exists(objects, objectKey(object.id))));
   throw new ObjectStoreError(
-    'REFUSED',
+    'NON_RETRIABLE',
     found.includes(true)
       ? `${objects.name} has records of this cluster, but the object ${marker} is missing. Find out what deletes objects there, and run "moldau cluster verify". Then create an object of that name, with any content.`
       : `The records of this cluster are not in ${objects.name}, but in another bucket or under ` +
@@ -113,7 +113,7 @@ async function register(database: Queries, objects: ObjectStore): Promise<string
   const [{ id } = { id: '' }] = await database.query<{ id: string }>(NEW_STORE_ID, []);
   if ((await otherClusters(objects, id)).length > 0)
     throw new ObjectStoreError(
-      'REFUSED',
+      'NON_RETRIABLE',
       `${objects.name} belongs to another cluster, and this database is empty. Check that --cluster names the right database. To recover that cluster, restore a backup of its database. For a new cluster, use an unused prefix.`,
     );
   await objects.put(MARKER_PREFIX + id, [Buffer.from(MARKER_TEXT)]);
@@ -125,7 +125,10 @@ async function register(database: Queries, objects: ObjectStore): Promise<string
 export function readOnlyStore(objects: ObjectStore): ObjectStore {
   const reject = (): Promise<never> =>
     Promise.reject(
-      new ObjectStoreError('REFUSED', `Cannot change ${objects.name}: the broker runs with --read-only.`),
+      new ObjectStoreError(
+        'NON_RETRIABLE',
+        `Cannot change ${objects.name}: the broker runs with --read-only.`,
+      ),
     );
   return {
     name: objects.name,

@@ -47,9 +47,9 @@ export class DiskState {
   /** Classifies a failed write or fsync and updates the state. Returns the error to pass to waiters. */
   writeFailed(error: unknown): LogError {
     if (this.#writeError?.code === 'FAILED') return this.#writeError;
-    // These LogErrors do not change the disk state. NO_SPACE has already been classified, and DAMAGED
+    // These LogErrors do not change the disk state. NO_SPACE has already been classified, and OFFLINE
     // (corruption) takes only the affected partition offline.
-    if (error instanceof LogError && (error.code === 'NO_SPACE' || error.code === 'DAMAGED')) return error;
+    if (error instanceof LogError && (error.code === 'NO_SPACE' || error.code === 'OFFLINE')) return error;
     if (error instanceof DiskError && error.code === 'NO_SPACE') return this.#enterFullState(error);
     const writeError = new LogError(
       'FAILED',

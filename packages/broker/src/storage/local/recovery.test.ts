@@ -189,7 +189,7 @@ describe('recovery', () => {
     await fixture.run(fixture.disk.remove(`${DIRECTORY}/topic-0/00000000000000000003.snapshot`));
     await fixture.overwrite('topic-0/00000000000000000000.log', 100, Buffer.from('corrupt'));
     const [corrupt, healthy] = [await fixture.open(0), await fixture.open(1)];
-    await assert.rejects(readAll(fixture, corrupt), { code: 'DAMAGED' });
+    await assert.rejects(readAll(fixture, corrupt), { code: 'OFFLINE' });
     for (let i = 0; i < 40; i++) {
       appendMany(healthy, 1, { size: 20 * KB });
       await fixture.runFor(20);
@@ -333,7 +333,7 @@ describe('segment corruption', () => {
       const log = await fixture.open();
       await assert.rejects(readAll(fixture, log, 50), (error) => {
         assert(error instanceof LogError);
-        assert.equal(error.code, 'DAMAGED');
+        assert.equal(error.code, 'OFFLINE');
         assert.match(error.message, /topic-0\/00000000000000000000.log is corrupt at byte 51200/);
         return true;
       });

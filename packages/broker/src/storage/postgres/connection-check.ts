@@ -6,7 +6,7 @@
 // of reading a config, so they work for any pooler.
 //
 // Invariants: every connection that is opened here is closed. A problem that only an operator can fix is
-// reported as a DatabaseError with code `REFUSED`.
+// reported as a DatabaseError with code `NON_RETRIABLE`.
 import { type Connect, type Connection, DatabaseError, type Statement } from './database.ts';
 
 /** Five pooled connections, plus one each for commits, lease renewal and LISTEN. */
@@ -49,7 +49,7 @@ export async function checkConnections(database: string, connect: Connect): Prom
     const limit = (await connections[0]!.query<ConnectionLimit>(LIMIT))[0]!;
     if (limit.value < CONNECTIONS_PER_PROCESS) {
       throw new DatabaseError(
-        'REFUSED',
+        'NON_RETRIABLE',
         `The connection limit of PostgreSQL ${database} is too low: ${limit.name} allows ${limit.value}, and each Moldau process needs up to ${CONNECTIONS_PER_PROCESS}. Raise the limit.`,
       );
     }
@@ -66,7 +66,7 @@ export async function checkConnections(database: string, connect: Connect): Prom
     }
     if (!(await hasOwnSessions(connections))) {
       throw new DatabaseError(
-        'REFUSED',
+        'NON_RETRIABLE',
         `PostgreSQL ${database} is reached through a connection pooler in transaction or statement mode, such as PgBouncer with pool_mode = transaction. Moldau needs a server session for each connection. Set pool_mode = session, or connect to PostgreSQL directly.`,
       );
     }

@@ -2,10 +2,10 @@
 // classified errors.
 //
 // Invariants:
-// - If a failed statement might have taken effect, the error code is `UNKNOWN`.
-// - If a write fails with `UNKNOWN`, the caller must find out its outcome with a statement that also writes.
-//   A read is not enough: after a server crash, it can see rows that the synchronous standby lacks. Only a
-//   later acknowledged commit proves that the standby has those rows.
+// - If a failed statement might have taken effect, the error code is `OUTCOME_UNKNOWN`.
+// - If a write fails with `OUTCOME_UNKNOWN`, the caller must find out its outcome with a statement that also
+//   writes. A read is not enough: after a server crash, it can see rows that the synchronous standby lacks.
+//   Only a later acknowledged commit proves that the standby has those rows.
 
 /**
  * A statement parameter. Numbers must be safe integers. Arrays become PostgreSQL arrays, as in
@@ -33,8 +33,8 @@ export interface Statement {
    */
   readonly text: string;
   /**
-   * The client-side timeout. When it expires, the statement fails with `UNKNOWN` and the connection is
-   * closed. Defaults to the timeout configured for the Database.
+   * The client-side timeout. When it expires, the statement fails with `OUTCOME_UNKNOWN` and the connection
+   * is closed. Defaults to the timeout configured for the Database.
    */
   readonly limitMs?: number;
 }
@@ -53,16 +53,16 @@ export interface Database extends Queries {
   /** The host, port and database name, for messages. Contains no credentials. */
   readonly name: string;
   /**
-   * Runs `work` in a transaction, and reruns it after a conflict. `UNKNOWN` is thrown only if the outcome of
-   * the COMMIT statement is unknown. Prefer a single statement to a transaction, because a process that
-   * pauses inside a transaction blocks other processes for seconds.
+   * Runs `work` in a transaction, and reruns it after a conflict. `OUTCOME_UNKNOWN` is thrown only if the
+   * outcome of the COMMIT statement is unknown. Prefer a single statement to a transaction, because a process
+   * that pauses inside a transaction blocks other processes for seconds.
    * @throws DatabaseError, or the error from `work`
    */
   transaction<Result>(work: (queries: Queries) => Promise<Result>): Promise<Result>;
   /**
    * Opens a dedicated connection that pipelines statements and executes them in order. A failed statement
-   * does not affect later ones. If the connection fails, in-flight statements fail with `UNKNOWN` and the
-   * next statement reconnects.
+   * does not affect later ones. If the connection fails, in-flight statements fail with `OUTCOME_UNKNOWN` and
+   * the next statement reconnects.
    * @param onDisconnect called each time a connection ends, and with it the server's session state
    */
   ordered(onDisconnect?: () => void): OrderedQueries;
@@ -83,13 +83,13 @@ export interface OrderedQueries extends Queries {
 
 /**
  * - `UNAVAILABLE`: the server is unreachable or not serving. Nothing was executed. Retry later.
- * - `UNKNOWN`: the connection failed or timed out during the statement. The statement might have been
+ * - `OUTCOME_UNKNOWN`: the connection failed or timed out during the statement. The statement might have been
  *   executed, or might still be running.
  * - `CONFLICT`: a deadlock, serialization failure or lock timeout. Nothing was executed. Retry now.
- * - `REFUSED`: a permanent error, such as a constraint violation or missing permission. Nothing was executed.
- *   See `sqlState`.
+ * - `NON_RETRIABLE`: a permanent error, such as a constraint violation or missing permission. Nothing was
+ *   executed. See `sqlState`.
  */
-export type DatabaseErrorCode = 'UNAVAILABLE' | 'UNKNOWN' | 'CONFLICT' | 'REFUSED';
+export type DatabaseErrorCode = 'UNAVAILABLE' | 'OUTCOME_UNKNOWN' | 'CONFLICT' | 'NON_RETRIABLE';
 
 export class DatabaseError extends Error {
   override readonly name = 'DatabaseError';
@@ -113,8 +113,8 @@ export interface Connection extends Queries {
   readonly ended: boolean;
   /**
    * Commits the current transaction.
-   * @throws DatabaseError `REFUSED` if the transaction was rolled back because one of its statements had
-   *   failed
+   * @throws DatabaseError `NON_RETRIABLE` if the transaction was rolled back because one of its statements
+   *   had failed
    */
   commit(): Promise<void>;
   /** Registers a callback that runs once when the connection fails or is closed. */

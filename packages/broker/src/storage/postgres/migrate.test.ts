@@ -85,7 +85,7 @@ describe('schema migrations', { skip: real.missing }, () => {
     await migrate(database);
     await run('delete from sessions');
     assert.equal(await lockOutOlder(database, steps.length), true);
-    await assert.rejects(migrate(database), { code: 'REFUSED' });
+    await assert.rejects(migrate(database), { code: 'NON_RETRIABLE' });
   });
 
   it('name the likely cause if a long transaction blocks a step', async () => {
@@ -103,7 +103,7 @@ describe('schema migrations', { skip: real.missing }, () => {
     const database = await open('failing');
     await migrate(database, [step(1, 1)]);
     const broken = [step(1, 1), step(2, 1), step(3, 1, 'create table t4 (x int); create table t1 (x int)')];
-    await assert.rejects(migrate(database, broken), { code: 'REFUSED', sqlState: '42P07' });
+    await assert.rejects(migrate(database, broken), { code: 'NON_RETRIABLE', sqlState: '42P07' });
     assert.deepEqual(await versions(database), [{ version: 1 }]);
     await migrate(database, [step(1, 1), step(2, 1)]);
   });

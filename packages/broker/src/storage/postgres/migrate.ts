@@ -70,7 +70,8 @@ const RECORD_MIGRATION = {
 
 /**
  * Applies the migrations that the database does not have yet.
- * @throws DatabaseError `REFUSED` if the schema is incompatible or the role lacks permission to create it
+ * @throws DatabaseError `NON_RETRIABLE` if the schema is incompatible or the role lacks permission to create
+ *   it
  */
 export function migrate(database: Database, steps: readonly Migration[] = MIGRATIONS): Promise<void> {
   const supported = steps.at(-1)?.version ?? 0;
@@ -107,7 +108,7 @@ async function throwIfOlderRunning(queries: Queries, { version, needs }: Migrati
   const [older] = await queries.query<{ hosts: string | null }>(OLDER_HOSTS, [needs]);
   if (typeof older?.hosts !== 'string') return;
   throw new DatabaseError(
-    'REFUSED',
+    'NON_RETRIABLE',
     `Schema version ${version} is incompatible with the older version of Moldau that runs on ` +
       `${older.hosts}. Nothing was changed. Stop those processes, or first upgrade them to a Moldau ` +
       `that supports schema version ${needs}.`,
@@ -136,7 +137,7 @@ function schemaTooNewError(
   current?: { version: number; needs: number },
 ): DatabaseError {
   return new DatabaseError(
-    'REFUSED',
+    'NON_RETRIABLE',
     `The schema in PostgreSQL ${database.name} has version ${current?.version} and requires a Moldau ` +
       `that supports version ${current?.needs}, but this one supports only ${supported}. Nothing was ` +
       'changed. Run the same version of Moldau as the other brokers.',

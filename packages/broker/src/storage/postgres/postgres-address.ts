@@ -19,7 +19,7 @@ const URL_PATTERN = /^(postgres(?:ql)?:\/\/(?:[^/?]*@)?)([^/?]*)(.*)$/;
 
 /**
  * Returns one address per host in the URL.
- * @throws DatabaseError `REFUSED` if the URL is invalid
+ * @throws DatabaseError `NON_RETRIABLE` if the URL is invalid
  */
 export async function parsePostgresUrl(url: string): Promise<readonly PostgresAddress[]> {
   const [, before, hosts, after] = URL_PATTERN.exec(url) ?? [];
@@ -50,7 +50,10 @@ async function parseClientConfig(url: string): Promise<ClientConfig> {
     // Do not attach the original error as a cause, because it may contain the URL, including the password.
     const { path } = error as { path?: unknown };
     if (typeof path !== 'string') throw invalidUrlError();
-    throw new DatabaseError('REFUSED', `Cannot read the file ${path}, which the PostgreSQL URL refers to.`);
+    throw new DatabaseError(
+      'NON_RETRIABLE',
+      `Cannot read the file ${path}, which the PostgreSQL URL refers to.`,
+    );
   }
 }
 
@@ -65,14 +68,14 @@ async function fromPasswordFile(connection?: object): Promise<string> {
   });
   if (password !== undefined) return password;
   throw new DatabaseError(
-    'REFUSED',
+    'NON_RETRIABLE',
     'PostgreSQL requires a password. Put it in the URL, in PGPASSWORD or in the password file.',
   );
 }
 
 function invalidUrlError(): DatabaseError {
   return new DatabaseError(
-    'REFUSED',
+    'NON_RETRIABLE',
     'The PostgreSQL URL is invalid. Use the form postgres://user@host:5432/database, and ' +
       'percent-encode special characters in the user and password.',
   );

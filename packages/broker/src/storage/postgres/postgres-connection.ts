@@ -11,7 +11,7 @@
 // Invariants:
 // - A statement succeeds only after the server, and its synchronous standby if any, has committed. If the
 //   wait for the standby is canceled, PostgreSQL reports success and only sends a notice. This module then
-//   throws a DatabaseError with code `UNKNOWN`.
+//   throws a DatabaseError with code `OUTCOME_UNKNOWN`.
 import type { Clock } from '@moldau/runtime';
 import { Client, type CustomTypesConfig, type QueryResult, types } from 'pg';
 import {
@@ -115,12 +115,12 @@ function encodeByteArrays(list: readonly Uint8Array[]): Buffer {
   return encoded;
 }
 
-/** Error codes by SQLSTATE prefix. The longest matching prefix wins. Unlisted states are `REFUSED`. */
+/** Error codes by SQLSTATE prefix. The longest matching prefix wins. Unlisted states are `NON_RETRIABLE`. */
 const CODES_BY_SQLSTATE: Readonly<Record<string, DatabaseErrorCode>> = {
   // The connection or server failed during the statement, possibly after the commit.
-  '08': 'UNKNOWN',
-  '57P': 'UNKNOWN',
-  '40003': 'UNKNOWN',
+  '08': 'OUTCOME_UNKNOWN',
+  '57P': 'OUTCOME_UNKNOWN',
+  '40003': 'OUTCOME_UNKNOWN',
   // Serialization failure, deadlock, lock timeout, or a statement that must be prepared again.
   '40': 'CONFLICT',
   '55P03': 'CONFLICT',
@@ -145,7 +145,7 @@ function getSqlState(error: unknown): string | undefined {
 export function statementError(database: string, statement: string, error: unknown): DatabaseError {
   if (error instanceof DatabaseError) return error;
   const sqlState = getSqlState(error);
-  const code = sqlState === undefined ? 'UNKNOWN' : classifySqlState(sqlState);
+  const code = sqlState === undefined ? 'OUTCOME_UNKNOWN' : classifySqlState(sqlState);
   const subject = statement === '' ? 'a statement' : `the statement ${statement}`;
   const outcome = sqlState === undefined ? 'got no response' : 'failed';
   return new DatabaseError(code, `${subject} ${outcome} at PostgreSQL ${database}: ${errorText(error)}`, {
@@ -160,7 +160,7 @@ export function connectionError(database: string, error: unknown): DatabaseError
   const sqlState = getSqlState(error);
   const isPermanent = sqlState !== undefined && PERMANENT_CONNECT_ERRORS.test(sqlState);
   return new DatabaseError(
-    isPermanent ? 'REFUSED' : 'UNAVAILABLE',
+    isPermanent ? 'NON_RETRIABLE' : 'UNAVAILABLE',
     `PostgreSQL ${database} ${isPermanent ? 'refused the connection' : 'is unreachable'}: ${errorText(error)}`,
     { cause: error, sqlState },
   );
@@ -171,7 +171,7 @@ function classifySqlState(sqlState: string): DatabaseErrorCode {
     CODES_BY_SQLSTATE[sqlState] ??
     CODES_BY_SQLSTATE[sqlState.slice(0, 3)] ??
     CODES_BY_SQLSTATE[sqlState.slice(0, 2)] ??
-    'REFUSED'
+    'NON_RETRIABLE'
   );
 }
 
@@ -301,7 +301,7 @@ class PostgresConnection implements Connection {
     const { command } = await this.#run(COMMIT, []);
     if (command === 'COMMIT') return;
     throw new DatabaseError(
-      'REFUSED',
+      'NON_RETRIABLE',
       'The transaction was rolled back because one of its statements failed.',
     );
   }

@@ -110,7 +110,7 @@ describe('PostgresDatabase', { skip: real.missing }, () => {
         await queries.query(insert, [3]);
         await queries.query(insert, [3]).catch(() => undefined);
       }),
-      failsWith('REFUSED'),
+      failsWith('NON_RETRIABLE'),
     );
     assert.deepEqual(await database.query(one('select id from t')), [{ id: 1 }]);
     assert.equal(attempts, 2);
@@ -132,16 +132,16 @@ describe('PostgresDatabase', { skip: real.missing }, () => {
     assert.deepEqual(results, [[{ id: 2 }], [{ id: 3 }], '22012', [], [{ id: 4 }]]);
   });
 
-  it('reports UNKNOWN if a statement may have been executed', async () => {
+  it('reports OUTCOME_UNKNOWN if a statement may have been executed', async () => {
     proxy = await TcpProxy.start(real);
     const database = await throughProxy();
     proxy.disconnectAfter = (bytes) => bytes.includes('insert into t');
     const insert = one('insert into t (id) values (100)');
-    await assert.rejects(database.query(insert), failsWith('UNKNOWN'));
+    await assert.rejects(database.query(insert), failsWith('OUTCOME_UNKNOWN'));
     proxy.disconnectAfter = (bytes) => bytes.includes('commit');
     await assert.rejects(
       database.transaction((queries) => queries.query(one('select 1'))),
-      failsWith('UNKNOWN'),
+      failsWith('OUTCOME_UNKNOWN'),
     );
     proxy.disconnectAfter = (bytes) => bytes.includes('insert into t');
     const before = database.transaction((queries) => queries.query(one('insert into t (id) values (101)')));
@@ -149,7 +149,7 @@ describe('PostgresDatabase', { skip: real.missing }, () => {
     assert.deepEqual(await database.query(one('select id from t where id >= 100')), [{ id: 100 }]);
   });
 
-  it('reports UNKNOWN on a timeout and continues on a new connection', async () => {
+  it('reports OUTCOME_UNKNOWN on a timeout and continues on a new connection', async () => {
     proxy = await TcpProxy.start(real);
     const database = await throughProxy();
     const queries = database.ordered();
@@ -157,8 +157,11 @@ describe('PostgresDatabase', { skip: real.missing }, () => {
     proxy.pauseResponses();
     const select = one('select 1 as one');
     const slow = { ...select, limitMs: 20 };
-    await assert.rejects(database.query(slow), failsWith('UNKNOWN'));
-    await assert.rejects(Promise.all([queries.query(slow), queries.query(slow)]), failsWith('UNKNOWN'));
+    await assert.rejects(database.query(slow), failsWith('OUTCOME_UNKNOWN'));
+    await assert.rejects(
+      Promise.all([queries.query(slow), queries.query(slow)]),
+      failsWith('OUTCOME_UNKNOWN'),
+    );
     proxy.resumeResponses();
     assert.deepEqual(await database.query(select), [{ one: 1 }]);
     assert.deepEqual(await queries.query(select), [{ one: 1 }]);

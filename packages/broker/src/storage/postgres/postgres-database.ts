@@ -279,7 +279,7 @@ async function createConnectFunction(options: PostgresOptions): Promise<{ name: 
   const { url, clock, schema = 'moldau', connectMs = 3000, statementMs = STATEMENT_MS } = options;
   if (!SCHEMA.test(schema)) {
     throw new DatabaseError(
-      'REFUSED',
+      'NON_RETRIABLE',
       `Invalid schema name "${schema}". Use a lowercase letter followed by lowercase letters, digits or _.`,
     );
   }
@@ -356,7 +356,7 @@ async function inTransaction<Result>(
   } catch (error) {
     await connection.query(ROLLBACK).catch(() => connection.close());
     // COMMIT was never sent, so the transaction definitely had no effect.
-    if (!(error instanceof DatabaseError) || error.code !== 'UNKNOWN') throw error;
+    if (!(error instanceof DatabaseError) || error.code !== 'OUTCOME_UNKNOWN') throw error;
     throw new DatabaseError('UNAVAILABLE', error.message, { cause: error, sqlState: error.sqlState });
   }
   await connection.commit();

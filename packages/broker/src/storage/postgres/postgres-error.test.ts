@@ -7,20 +7,20 @@ const withCode = (code: string): Error => Object.assign(new Error('no'), { code 
 
 it('classifies statement errors by SQLSTATE', () => {
   const expected: Record<string, DatabaseErrorCode> = {
-    ECONNRESET: 'UNKNOWN', // no response
-    EPIPE: 'UNKNOWN',
-    '08006': 'UNKNOWN', // connection failure
-    '57P01': 'UNKNOWN', // server shutdown
-    '40003': 'UNKNOWN', // completion unknown
+    ECONNRESET: 'OUTCOME_UNKNOWN', // no response
+    EPIPE: 'OUTCOME_UNKNOWN',
+    '08006': 'OUTCOME_UNKNOWN', // connection failure
+    '57P01': 'OUTCOME_UNKNOWN', // server shutdown
+    '40003': 'OUTCOME_UNKNOWN', // completion unknown
     '40001': 'CONFLICT', // serialization
     '40P01': 'CONFLICT', // deadlock
     '55P03': 'CONFLICT', // lock timeout
     '53100': 'UNAVAILABLE', // disk full
     '57014': 'UNAVAILABLE', // statement timeout
     '25006': 'UNAVAILABLE', // read-only standby
-    '23505': 'REFUSED', // unique violation
-    '42P01': 'REFUSED', // no such table
-    XX000: 'REFUSED', // internal error
+    '23505': 'NON_RETRIABLE', // unique violation
+    '42P01': 'NON_RETRIABLE', // no such table
+    XX000: 'NON_RETRIABLE', // internal error
   };
   for (const [code, meaning] of Object.entries(expected)) {
     assert.equal(statementError('db', 's', withCode(code)).code, meaning, code);
@@ -31,6 +31,6 @@ it('treats only authentication failures and unknown databases as permanent conne
   const codes = ['ECONNREFUSED', '57P03', '53300', '28P01', '3D000'];
   assert.deepEqual(
     codes.map((code) => connectionError('db', withCode(code)).code),
-    ['UNAVAILABLE', 'UNAVAILABLE', 'UNAVAILABLE', 'REFUSED', 'REFUSED'],
+    ['UNAVAILABLE', 'UNAVAILABLE', 'UNAVAILABLE', 'NON_RETRIABLE', 'NON_RETRIABLE'],
   );
 });

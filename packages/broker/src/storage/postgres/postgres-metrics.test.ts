@@ -29,7 +29,7 @@ it('measures pooled and ordered statements, errors and the pool', { skip: server
   t.after(() => database.close());
   const select = { name: '', text: 'select 1' };
   await database.ordered().query(select);
-  await assert.rejects(database.query({ name: '', text: 'select 1 / 0' }), { code: 'REFUSED' });
+  await assert.rejects(database.query({ name: '', text: 'select 1 / 0' }), { code: 'NON_RETRIABLE' });
   assert.deepEqual(
     await read('query_duration_seconds', 'errors_total REFUSED', 'errors_total UNKNOWN'),
     [2, 1, 0],

@@ -13,15 +13,18 @@ export interface PoolUsage {
   readonly waiting: number;
 }
 
+/** The value of the `code` label for each error code. Label values are a stable interface. */
+const ERROR_LABELS = {
+  UNAVAILABLE: 'UNAVAILABLE',
+  OUTCOME_UNKNOWN: 'UNKNOWN',
+  CONFLICT: 'CONFLICT',
+  NON_RETRIABLE: 'REFUSED',
+} as const satisfies Record<DatabaseErrorCode, string>;
+
 export class PostgresMetrics {
   readonly #clock: Clock;
   readonly #querySeconds = new Histogram();
-  readonly #errors: Record<DatabaseErrorCode, number> = {
-    UNAVAILABLE: 0,
-    UNKNOWN: 0,
-    CONFLICT: 0,
-    REFUSED: 0,
-  };
+  readonly #errors = { UNAVAILABLE: 0, UNKNOWN: 0, CONFLICT: 0, REFUSED: 0 };
   /** Set when the database is opened. */
   pool: { readonly usage: PoolUsage } | undefined;
 
@@ -50,7 +53,7 @@ export class PostgresMetrics {
   }
 
   recordError(error: unknown): void {
-    if (error instanceof DatabaseError) this.#errors[error.code] += 1;
+    if (error instanceof DatabaseError) this.#errors[ERROR_LABELS[error.code]] += 1;
   }
 
   collect(out: BrokerCollection): void {

@@ -3,9 +3,9 @@
 //   fault      what happens                               error code
 //   FAILED     not executed, fails quickly                UNAVAILABLE
 //   CONFLICT   not executed, serialization conflict       CONFLICT
-//   LOST       executed, but the response is lost         UNKNOWN after the timeout
-//   DROPPED    the request never arrives                  UNKNOWN after the timeout
-//   LATE       executed after the caller has timed out    UNKNOWN after the timeout
+//   LOST       executed, but the response is lost         OUTCOME_UNKNOWN after the timeout
+//   DROPPED    the request never arrives                  OUTCOME_UNKNOWN after the timeout
+//   LATE       executed after the caller has timed out    OUTCOME_UNKNOWN after the timeout
 //
 // A paused process receives its responses when it resumes. A killed process receives none, but its in-flight
 // requests still execute.
@@ -126,11 +126,11 @@ export class FaultyConnection {
     const oneWay = { minMs: minMs / 2, maxMs: maxMs / 2 };
     return new Promise((resolve, reject) => {
       if (!this.#alive) return;
-      const fail = (code: 'UNAVAILABLE' | 'CONFLICT' | 'UNKNOWN'): void =>
+      const fail = (code: 'UNAVAILABLE' | 'CONFLICT' | 'OUTCOME_UNKNOWN'): void =>
         this.#respond(() => reject(new DatabaseError(code, `${operation}: ${fault} (simulated)`)));
       const timeOut = (then?: () => void): void => {
         scheduler.schedule({ minMs: TIMEOUT_MS, maxMs: TIMEOUT_MS }, random, () => {
-          fail('UNKNOWN');
+          fail('OUTCOME_UNKNOWN');
           then?.();
         });
       };

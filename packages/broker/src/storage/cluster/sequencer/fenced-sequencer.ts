@@ -147,7 +147,8 @@ export class FencedSequencer implements Sequencer {
         return { lostObjects, rejected: group.heads.map(({ logId }) => logId) };
       }
     } catch (error) {
-      if (error instanceof DatabaseError && error.code !== 'UNKNOWN') this.#fencingToken = fencingToken;
+      if (error instanceof DatabaseError && error.code !== 'OUTCOME_UNKNOWN')
+        this.#fencingToken = fencingToken;
       throw error;
     }
     this.#fencingToken = fencingToken + 1;

@@ -460,7 +460,7 @@ await describeOnBothBackends('sequencer', (setUp) => {
     await fixture.lead(1, 0);
     const [to] = await lossy.open([{ topicId: TOPIC_ID, partition: 1, leaderEpoch: 0 }]);
     const first = commitGroup({ to: to!, from: 0, texts: ['a'] });
-    await assert.rejects(lossy.commit(first), { code: 'UNKNOWN' });
+    await assert.rejects(lossy.commit(first), { code: 'OUTCOME_UNKNOWN' });
     assert.deepEqual((await lossy.commit(first)).rejected, [to!.logId], 'the batch would be duplicated');
     assert.deepEqual((await lossy.claim(first.heads)).get(to!.logId)?.nextOffset, 1);
   });
@@ -474,7 +474,7 @@ function withLostCommitResponses(tables: SequencerTables): SequencerTables {
       async (...args: unknown[]) => {
         const method = Reflect.get(target, name) as (...args: unknown[]) => Promise<unknown>;
         const result = await method.apply(target, args);
-        if (name === 'commit') throw new DatabaseError('UNKNOWN', 'no response');
+        if (name === 'commit') throw new DatabaseError('OUTCOME_UNKNOWN', 'no response');
         return result;
       },
   });

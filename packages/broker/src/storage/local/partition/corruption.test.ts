@@ -70,9 +70,9 @@ describe('takes only the affected partition offline', () => {
       for (let start = 0; start < 3; start++) {
         const log = await fixture.open();
         assert.match(log.offlineError!.message, /^Partition topic-0 is offline: .*topic-0/);
-        assert.throws(() => log.append([batchAt(log.endOffset)]), { code: 'DAMAGED' });
+        assert.throws(() => log.append([batchAt(log.endOffset)]), { code: 'OFFLINE' });
         assert.throws(() => log.read(0, { maxBytes: KB, atLeastOneBatch: true, upToOffset: Infinity }), {
-          code: 'DAMAGED',
+          code: 'OFFLINE',
         });
         await assertOthersServe(fixture);
         assert.equal(log.endOffset, 25);
@@ -159,8 +159,8 @@ describe('a read that finds corruption in an older segment takes the partition o
       await fixture.openStore();
       const log = await fixture.open();
       assert.deepEqual(await readAll(fixture, log, 10), range(10, 20));
-      await assert.rejects(readAll(fixture, log), { code: 'DAMAGED', message });
-      assert.throws(() => log.append([batchAt(log.endOffset)]), { code: 'DAMAGED' });
+      await assert.rejects(readAll(fixture, log), { code: 'OFFLINE', message });
+      assert.throws(() => log.append([batchAt(log.endOffset)]), { code: 'OFFLINE' });
       assert.equal(fixture.errors.length, 1);
       await assertOthersServe(fixture);
       await fixture.runFor(200);
@@ -181,7 +181,7 @@ it('flushed but unsynced data of an offline partition survives a power failure',
     appendMany(log, 5);
     await fixture.runFor(20);
   }
-  await assert.rejects(readAll(fixture, log), { code: 'DAMAGED' });
+  await assert.rejects(readAll(fixture, log), { code: 'OFFLINE' });
   await fixture.run(fixture.store.close());
   fixture.disk.powerCut();
   fixture.disk = fixture.disk.restart();

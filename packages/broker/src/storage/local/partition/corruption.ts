@@ -18,7 +18,7 @@ import { KEPT_SUFFIX, offsetName } from './partition-files.ts';
 /** Returns true if the error concerns the files of one partition rather than the whole disk. */
 export function isCorruption(error: unknown): error is LogError | DiskError {
   return (
-    (error instanceof LogError && (error.code === 'CORRUPT' || error.code === 'DAMAGED')) ||
+    (error instanceof LogError && (error.code === 'CORRUPT' || error.code === 'OFFLINE')) ||
     (error instanceof DiskError && error.code === 'NOT_FOUND')
   );
 }

@@ -228,7 +228,7 @@ export class LogState {
   #markOffline(cause: Error): LogError {
     this.closed = true;
     this.offlineError = new LogError(
-      'DAMAGED',
+      'OFFLINE',
       `Partition ${partitionDirectoryName(this.id)} is offline: ${cause.message}`,
       { cause },
     );

@@ -22,7 +22,7 @@ import type { LogState } from './log-state.ts';
 
 /**
  * Reads durable batches, starting with the batch that contains `offset`.
- * @throws LogError `DAMAGED` or `IO`, either synchronously or as a rejection
+ * @throws LogError `OFFLINE` or `IO`, either synchronously or as a rejection
  */
 export function readLog(log: LogState, offset: number, limits: ReadLimits): LogSlice | Promise<LogSlice> {
   if (log.offlineError !== undefined) throw log.offlineError;
