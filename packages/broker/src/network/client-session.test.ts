@@ -86,7 +86,7 @@ test('non-reading clients are evicted when memory is needed, while a slow reader
     const slowResponse = fetch(slow, 'topic', 0);
     void (async () => {
       for (let i = 0; i < 20; i++) {
-        slow.yieldIfNeeded();
+        slow.pause();
         await cluster.sleep(400);
         slow.resume();
         await cluster.sleep(10);
@@ -94,7 +94,7 @@ test('non-reading clients are evicted when memory is needed, while a slow reader
     })();
     const nonReading = await connections(cluster, 20);
     for (const client of nonReading) {
-      client.yieldIfNeeded();
+      client.pause();
       sendFetch(client, request).catch(() => {});
     }
     await cluster.sleep(500);
@@ -137,7 +137,7 @@ test('a large fetch does not wait for memory held by other connections', () =>
     const request = await setUpLargeFetch(cluster);
     const nonReading = await connections(cluster, 20);
     for (const client of nonReading) {
-      client.yieldIfNeeded();
+      client.pause();
       sendFetch(client, request).catch(() => {});
     }
     await cluster.sleep(100);

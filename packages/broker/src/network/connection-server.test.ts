@@ -186,7 +186,7 @@ test('stops reading from a client that does not read its responses, and serves o
     const [nonReading, good] = [await cluster.connect(), await cluster.connect()];
     await createTopic(good, 'topic');
     await produce(good, 'topic', testBatch(['x'.repeat(900_000)]));
-    nonReading.yieldIfNeeded();
+    nonReading.pause();
     const responses = Array.from({ length: 40 }, () => fetch(nonReading, 'topic', 0));
     await cluster.sleep(1000);
     assert.equal((await versions(good)).errorCode, ErrorCode.NONE);
@@ -242,7 +242,7 @@ test('a client that reads no responses is closed as idle', () =>
     const nonReading = await cluster.connect();
     await createTopic(nonReading, 'topic');
     await produce(nonReading, 'topic', testBatch(['x'.repeat(900_000)]));
-    nonReading.yieldIfNeeded();
+    nonReading.pause();
     for (let i = 0; i < 10; i++) nonReading.send(fetchRequest, buildFetchRequest('topic', 0), 12);
     await cluster.sleep(70_000);
     assert.equal((await versions(await cluster.connect())).errorCode, ErrorCode.NONE);

@@ -99,7 +99,7 @@ export class SimulatedClient implements ConnectionHandler {
   }
 
   /** Stops reading responses until `resume` is called. */
-  yieldIfNeeded(): void {
+  pause(): void {
     this.#connection.pause();
   }
 

@@ -119,7 +119,7 @@ export class TransactionalCopier {
       const positions = this.#choose();
       if (positions.length === 0) return true;
       if ((await this.#transaction(positions)) !== 'done') return false;
-      await this.#yieldIfNeeded(1);
+      await this.#sleepAtRandom(1);
     }
     return false;
   }
@@ -204,7 +204,7 @@ export class TransactionalCopier {
     for (const step of steps) {
       const outcome = await step();
       if (outcome !== 'done') return outcome;
-      await this.#yieldIfNeeded(0.3);
+      await this.#sleepAtRandom(0.3);
       if (this.#isStopped) return 'failed';
     }
     return 'done';
@@ -291,7 +291,7 @@ export class TransactionalCopier {
     return 'failed';
   }
 
-  async #yieldIfNeeded(probability: number): Promise<void> {
+  async #sleepAtRandom(probability: number): Promise<void> {
     if (this.#state.draining) return;
     if (this.#random.chance(probability)) await this.#state.cluster.sleep(this.#random.integer(MAX_PAUSE_MS));
     if (this.#random.chance(0.03)) await this.#state.cluster.sleep(this.#random.integer(MAX_STALL_MS));

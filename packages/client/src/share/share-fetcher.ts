@@ -89,7 +89,7 @@ export class ShareFetcher {
   #closed = false;
   #paused = false;
   readonly #unsubscribe: () => void;
-  readonly #connectionKey: ConnectionKeyLease;
+  readonly #connectionLease: ConnectionKeyLease;
 
   // oxlint-disable-next-line eslint/max-params -- constructed in one place
   constructor(
@@ -107,7 +107,7 @@ export class ShareFetcher {
     this.#events = events;
     this.#brokerBackoff = new BackoffTracker(cluster);
     this.#partitionBackoff = new BackoffTracker(cluster);
-    this.#connectionKey = acquireConnectionKey(cluster, 'fetch');
+    this.#connectionLease = acquireConnectionKey(cluster, 'fetch');
     // New metadata might name a leader for a leaderless partition.
     this.#unsubscribe = cluster.onImage(
       () => this.sendRequests(),
@@ -217,7 +217,7 @@ export class ShareFetcher {
         broker.abandon(clientError('CLOSED', 'the share consumer was closed'));
       }),
     );
-    this.#connectionKey.release();
+    this.#connectionLease.release();
     this.#wakeIdle();
   }
 
@@ -257,7 +257,7 @@ export class ShareFetcher {
   #getOrCreateSession(id: number): ShareBrokerSession {
     let broker = this.#brokers.get(id);
     if (broker === undefined) {
-      const config = { ...this.#config, connectionKey: this.#connectionKey.key };
+      const config = { ...this.#config, connectionKey: this.#connectionLease.key };
       broker = new ShareBrokerSession(id, this.#cluster, config, this.#memberId, (results) =>
         this.#reportResults(results),
       );

@@ -101,7 +101,7 @@ export class Fetcher {
    * Selects this consumer's dedicated connection to each broker, so that its long polls do not delay other
    * consumers.
    */
-  readonly #connectionKey: ConnectionKeyLease;
+  readonly #connectionLease: ConnectionKeyLease;
   readonly #closing = new AbortController();
   #wakeScheduled = false;
   /** Whether a partition was skipped because the budget is exhausted. */
@@ -122,7 +122,7 @@ export class Fetcher {
     this.#partitions = partitions;
     this.#budget = budget;
     this.#events = events;
-    this.#connectionKey = acquireConnectionKey(cluster, 'fetch');
+    this.#connectionLease = acquireConnectionKey(cluster, 'fetch');
     this.#responseHandler = new FetchResponseHandler(cluster, options, partitions, budget, events);
   }
 
@@ -151,7 +151,7 @@ export class Fetcher {
     if (this.#closing.signal.aborted) return;
     this.#closing.abort();
     this.#timer?.cancel();
-    this.#connectionKey.release();
+    this.#connectionLease.release();
     if (this.#cluster.closed.aborted) return;
     await Promise.all([...this.#brokerStates].map(([broker, state]) => this.#endSession(broker, state)));
   }
@@ -271,7 +271,7 @@ export class Fetcher {
           return this.#buildRequest(sessionRequest, wait, requestMaxBytes, version);
         },
         {
-          connectionKey: this.#connectionKey.key,
+          connectionKey: this.#connectionLease.key,
           brokerWaitMs: wait,
           disconnectOnTimeout: true,
           signal: this.#closing.signal,

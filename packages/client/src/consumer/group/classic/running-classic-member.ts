@@ -43,7 +43,7 @@ export class RunningClassicMember implements Member {
   readonly #options: GroupOptions;
   readonly #handler: MembershipHandler;
   readonly #requests: GroupRequests;
-  readonly #connectionKey: ConnectionKeyLease;
+  readonly #connectionLease: ConnectionKeyLease;
   /** Aborts the in-flight JoinGroup or SyncGroup. */
   #joinAbort = new AbortController();
   readonly #machine: ClassicMember;
@@ -63,7 +63,7 @@ export class RunningClassicMember implements Member {
     this.#options = options;
     this.#handler = handler;
     this.#requests = new GroupRequests(cluster, options.groupId);
-    this.#connectionKey = acquireConnectionKey(cluster, 'group');
+    this.#connectionLease = acquireConnectionKey(cluster, 'group');
     this.#machine = new ClassicMember(options, (failures) =>
       backoff(cluster.retryBackoff, failures, cluster.random),
     );
@@ -101,7 +101,7 @@ export class RunningClassicMember implements Member {
     this.#removeMetadataListener();
     this.#joinAbort.abort();
     await this.#leaving;
-    this.#connectionKey.release();
+    this.#connectionLease.release();
   }
 
   #perform(effect: ClassicEffect): void {
@@ -145,7 +145,7 @@ export class RunningClassicMember implements Member {
     this.#joinAbort.abort();
     this.#joinAbort = new AbortController();
     const options = {
-      connectionKey: this.#connectionKey.key,
+      connectionKey: this.#connectionLease.key,
       maxWaitMs: this.#options.rebalanceTimeout,
       signal: this.#joinAbort.signal,
       disconnectOnTimeout: true,
