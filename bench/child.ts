@@ -4,6 +4,8 @@
 // Invariants:
 // - No child outlives the benchmark. `killAll` is synchronous and runs on every exit path, including Ctrl-C.
 // - Every wait has a timeout.
+import { rmSync } from 'node:fs';
+import { constants } from 'node:os';
 import { basename } from 'node:path';
 import { ProgramProcess } from '@moldau/runtime/test-support';
 
@@ -48,7 +50,7 @@ const STOP_GRACE_MS = 15_000;
 const groups = new Map<ProgramProcess, NodeJS.Signals>();
 
 /** Kills all remaining process groups. It is synchronous, so an exit handler can call it. */
-export function killAll(): void {
+function killAll(): void {
   for (const [program, signal] of groups) program.signal(signal);
   groups.clear();
 }
@@ -140,4 +142,17 @@ function programName(command: readonly string[]): string {
 function failureMessage(command: readonly string[], problem: string, child: Child): string {
   // The first line goes into the published report, so it must not contain local paths.
   return `${programName(command)} ${problem}.\n${command.join(' ')}\nThe end of its output:\n${child.tail()}`;
+}
+
+/** Makes this process kill its children and remove the data directory at exit, also after a signal. */
+export function cleanUpAtExit(dataDir: string): void {
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
+    process.once(signal, () => {
+      process.stderr.write('\nbench: interrupted; stopping servers and load generators\n');
+      process.exit(128 + constants.signals[signal]);
+    });
+  process.on('exit', () => {
+    killAll();
+    rmSync(dataDir, { recursive: true, force: true });
+  });
 }

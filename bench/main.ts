@@ -1,24 +1,36 @@
 // `npm run bench`: benchmarks Moldau against Apache Kafka on this machine, in the same run. See README.md.
-import { mkdirSync, readFileSync, rmSync } from 'node:fs';
+import { mkdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import { flag } from '../test/harness/flags.ts';
 import { drawChart } from './chart.ts';
-import { CommandFailed, killAll, run } from './child.ts';
-import { CLIENT_USAGE, clientBench } from './clients/client-bench.ts';
-import { COMPRESSED_USAGE, compressedBench } from './compressed/compressed-bench.ts';
-import { CONNECT_USAGE, connectorBench } from './connectors/connector-bench.ts';
+import { cleanUpAtExit, CommandFailed, run } from './child.ts';
+import { clientBench } from './clients/client-bench.ts';
+import { compressedBench } from './compressed/compressed-bench.ts';
+import { connectorBench } from './connectors/connector-bench.ts';
 import { JavaLoad } from './load/java.ts';
 import { librdkafkaLoad, type LibrdkafkaLoad } from './load/librdkafka.ts';
-import { checkDataDir, coresInUse, machine, NOISY_CORES, UnsuitableDisk } from './machine.ts';
-import { type Failure, type Measurement, METRICS, type Sample, summarize } from './measurement.ts';
-import { type Options, parseOptions, USAGE, UsageError } from './options.ts';
-import { OVERHEAD_USAGE, overheadBench } from './paired/overhead-bench.ts';
-import { PAIRED_USAGE, pairedBench } from './paired/paired-bench.ts';
-import { POSTGRES_USAGE, postgresBench } from './processes/postgres-bench.ts';
-import { PROCESSES_USAGE, processesBench } from './processes/processes-bench.ts';
-import { comparison, log, markdown, number, type RunResult, writeResult } from './report.ts';
-import { CONSOLE_USAGE, consoleBench } from './scale/console-bench.ts';
-import { REGISTRY_USAGE, registryBench } from './scale/registry-bench.ts';
-import { SCRAPE_USAGE, scrapeBench } from './scale/scrape-bench.ts';
+import { checkDataDir, coresInUse, machine, UnsuitableDisk } from './machine.ts';
+import { type Failure, type Group, GROUPS, type Measurement, type Sample, summarize } from './measurement.ts';
+import { applyDefaults, comparisonFlags, type ComparisonOptions, readOptions } from './options.ts';
+import { overheadBench } from './paired/overhead-bench.ts';
+import { pairedBench } from './paired/paired-bench.ts';
+import { postgresBench } from './processes/postgres-bench.ts';
+import { processesBench } from './processes/processes-bench.ts';
+import {
+  comparison,
+  describeValue,
+  log,
+  markdown,
+  noiseWarning,
+  readNote,
+  readResult,
+  type RunResult,
+  today,
+  writeResult,
+} from './report.ts';
+import { consoleBench } from './scale/console-bench.ts';
+import { registryBench } from './scale/registry-bench.ts';
+import { scrapeBench } from './scale/scrape-bench.ts';
 import { compactedScenario } from './scenarios/compacted.ts';
 import { durableScenario } from './scenarios/durable.ts';
 import { groupsScenario, jobsScenario } from './scenarios/groups.ts';
@@ -28,13 +40,13 @@ import type { Bench, Scenario } from './scenarios/scenario.ts';
 import { startScenario } from './scenarios/start.ts';
 import { tlsScenario } from './scenarios/tls.ts';
 import { transactionsScenario } from './scenarios/transactions.ts';
-import { SOAK_USAGE, soakBench } from './soak/soak-bench.ts';
+import { soakBench } from './soak/soak-bench.ts';
 import { findKafka, NotFound } from './systems/kafka.ts';
 import { moldauInstalled, moldauThroughNpm } from './systems/moldau.ts';
 import { selectSystems } from './systems/select.ts';
 import type { System } from './systems/system.ts';
-import { TARGETS_USAGE, targetsBench } from './targets/targets-bench.ts';
-import { VALIDATION_USAGE, validationBench } from './validation/validation-bench.ts';
+import { targetsBench } from './targets/targets-bench.ts';
+import { validationBench } from './validation/validation-bench.ts';
 
 const root = resolve(import.meta.dirname, '..');
 const SCENARIOS: readonly Scenario[] = [
@@ -96,16 +108,11 @@ function headline(measurements: readonly Measurement[]): string {
   const shown = measurements.filter(
     ({ metric }) => metric !== 'megabytesPerSecond' && metric !== 'busyCores',
   );
-  return shown
-    .map(({ row, metric, value }) => {
-      const { title, unit, digits } = METRICS[metric];
-      return `    ${row}: ${title} ${number(value, digits)} ${unit}`;
-    })
-    .join('\n');
+  return shown.map(({ row, metric, value }) => `    ${row}: ${describeValue(metric, value)}`).join('\n');
 }
 
 async function measure(
-  options: Options,
+  options: ComparisonOptions,
   list: readonly System[],
   bench: Bench,
 ): Promise<Pick<RunResult, 'samples' | 'failures' | 'otherWork'>> {
@@ -119,8 +126,7 @@ async function measure(
       for (const system of round % 2 === 1 ? list : list.toReversed()) {
         const cores = await coresInUse();
         otherWork.push(cores);
-        const noise = cores > NOISY_CORES ? ` (NOISY: other programs use ${number(cores, 1)} cores)` : '';
-        log(`round ${round}/${options.rounds}, ${scenario.name}: ${system.name}${noise}`);
+        log(`round ${round}/${options.rounds}, ${scenario.name}: ${system.name}${noiseWarning(cores)}`);
         try {
           const measurements = (await scenario.run(system, bench)).filter(({ group }) =>
             bench.isSelected(group),
@@ -143,7 +149,7 @@ async function measure(
 }
 
 /** Writes the run's Markdown, JSON and SVG files. Returns the path of the Markdown file. */
-function write(result: RunResult, out: string, note: string): string {
+function write(result: RunResult, out: string | undefined, note: string): string {
   const { subject, bases } = comparison(result);
   const getTitle = (systemName: string) =>
     result.systems.find(({ name }) => name === systemName)?.title ?? systemName;
@@ -157,10 +163,14 @@ function write(result: RunResult, out: string, note: string): string {
   return writeResult(result, out, svg, (chartFile) => markdown(result, note, chartFile));
 }
 
-async function bench(options: Options, cache: string, dataDir: string): Promise<RunResult> {
+async function bench(
+  options: ComparisonOptions & { readonly only: readonly Group[] },
+  cache: string,
+  dataDir: string,
+): Promise<RunResult> {
   await checkPrograms();
   const home = await findKafka(root, dataDir);
-  const groups = new Set(options.groups);
+  const groups = new Set(options.only);
   const context: Bench = {
     java: new JavaLoad(home),
     librdkafka: await librdkafka(
@@ -176,7 +186,7 @@ async function bench(options: Options, cache: string, dataDir: string): Promise<
   };
   const list = selectSystems(root, home, options);
   return {
-    date: new Date().toISOString().slice(0, 10),
+    date: today(),
     name: options.name,
     rounds: options.rounds,
     scale: options.scale,
@@ -186,97 +196,63 @@ async function bench(options: Options, cache: string, dataDir: string): Promise<
   };
 }
 
-/** Kills all child processes and removes the data directory when this process exits. */
-function cleanUpAtExit(dataDir: string): void {
-  const clean = () => {
-    killAll();
-    rmSync(dataDir, { recursive: true, force: true });
-  };
-  for (const [signal, code] of [
-    ['SIGINT', 130],
-    ['SIGTERM', 143],
-    ['SIGHUP', 129],
-  ] as const) {
-    process.once(signal, () => {
-      process.stderr.write('\nbench: interrupted; stopping servers and load generators\n');
-      process.exit(code);
-    });
-  }
-  process.on('exit', clean);
-}
+/** Each benchmark returns the path of its report. One that continues after a failure sets the exit code. */
+type Benchmark = (args: readonly string[], dataDir: string) => Promise<string>;
 
-const readNote = (name: string): string => readFileSync(name, 'utf8');
+const SUBCOMMANDS = new Map<string, Benchmark>([
+  ['client', clientBench],
+  ['compressed', compressedBench],
+  ['connect', connectorBench],
+  ['console', consoleBench],
+  ['overhead', overheadBench],
+  ['paired', pairedBench],
+  ['postgres', postgresBench],
+  ['processes', processesBench],
+  ['registry', registryBench],
+  ['scrape', scrapeBench],
+  ['soak', soakBench],
+  ['targets', targetsBench],
+  ['validation', validationBench],
+]);
 
-/** The other benchmarks, by subcommand. */
-const SUBCOMMANDS: Readonly<
-  Record<string, { usage: string; run: (args: readonly string[], dataDir: string) => Promise<string> }>
-> = {
-  client: { usage: CLIENT_USAGE, run: (args, dataDir) => clientBench(args, dataDir, readNote) },
-  compressed: { usage: COMPRESSED_USAGE, run: compressedBench },
-  connect: { usage: CONNECT_USAGE, run: connectorBench },
-  console: { usage: CONSOLE_USAGE, run: consoleBench },
-  overhead: { usage: OVERHEAD_USAGE, run: overheadBench },
-  paired: { usage: PAIRED_USAGE, run: pairedBench },
-  postgres: { usage: POSTGRES_USAGE, run: postgresBench },
-  processes: { usage: PROCESSES_USAGE, run: processesBench },
-  registry: { usage: REGISTRY_USAGE, run: registryBench },
-  scrape: { usage: SCRAPE_USAGE, run: scrapeBench },
-  soak: { usage: SOAK_USAGE, run: soakBench },
-  targets: { usage: TARGETS_USAGE, run: targetsBench },
-  validation: { usage: VALIDATION_USAGE, run: validationBench },
+const USAGE = `npm run bench -- [NAME] [FLAG...]
+NAME: ${[...SUBCOMMANDS.keys()].join(', ')}
+Each NAME has its own flags. Without one, the scenarios run:`;
+const DEFAULTS = { name: 'side-by-side', rounds: 3, systems: ['moldau', 'kafka', 'kafka-fsync'] } as const;
+const FLAGS = {
+  only: flag.choices('the groups of scenarios', GROUPS),
+  ...comparisonFlags(DEFAULTS),
+  data: flag.text("the servers' data directory, on a real disk (default: .cache/bench-data)", 'DIR'),
 };
 
-async function runSubcommand(name: string, args: readonly string[]): Promise<number> {
-  const { usage, run: start } = SUBCOMMANDS[name]!;
-  const dataDir = join(root, '.cache', 'bench-data', String(process.pid));
-  cleanUpAtExit(dataDir);
-  try {
-    const file = await start(args, dataDir);
-    process.stdout.write(`${readFileSync(file, 'utf8')}\n${file}\n`);
-    // A benchmark that continues after a failure sets the exit code.
-    return Number(process.exitCode ?? 0);
-  } catch (error) {
-    if (!(error instanceof UsageError)) throw error;
-    process.stderr.write(`bench: ${error.message}\n\n${usage}\n`);
-    return 2;
-  }
-}
-
-async function main(): Promise<number> {
-  const [, , first = ''] = process.argv;
-  if (Object.hasOwn(SUBCOMMANDS, first)) return await runSubcommand(first, process.argv.slice(3));
-  const options = parseOptions(process.argv.slice(2));
-  const note = options.note === undefined ? '' : readFileSync(options.note, 'utf8');
-  const out = resolve(options.out ?? join(import.meta.dirname, 'results'));
-  if (options.render !== undefined) {
-    const earlier = JSON.parse(readFileSync(options.render, 'utf8')) as RunResult;
-    process.stdout.write(`${write(earlier, out, note)}\n`);
-    return 0;
-  }
+async function scenariosBench(args: readonly string[], defaultDataDir: string): Promise<string> {
+  const options = applyDefaults(readOptions(USAGE, FLAGS, args), DEFAULTS);
+  const note = readNote(options.note);
+  if (options.render !== undefined) return write(readResult(options.render), options.out, note);
   const cache = join(root, '.cache', 'bench');
-  const dataDir = resolve(options.data ?? join(root, '.cache', 'bench-data'), String(process.pid));
-  cleanUpAtExit(dataDir);
+  const dataDir = options.data === undefined ? defaultDataDir : resolve(options.data, String(process.pid));
+  if (dataDir !== defaultDataDir) cleanUpAtExit(dataDir);
   mkdirSync(dataDir, { recursive: true });
   mkdirSync(cache, { recursive: true });
   checkDataDir(dataDir);
   const result = await bench(options, cache, dataDir);
   if (result.samples.length === 0) {
     log('nothing was measured; no files written');
-    return 1;
+    process.exit(1);
   }
-  const file = write(result, out, note);
-  process.stdout.write(`${readFileSync(file, 'utf8')}\n${file}\n`);
-  return result.failures.length === 0 ? 0 : 1;
+  if (result.failures.length > 0) process.exitCode = 1;
+  return write(result, options.out, note);
 }
 
 try {
-  process.exitCode = await main();
+  const args = process.argv.slice(2);
+  const subcommand = SUBCOMMANDS.get(args[0] ?? '');
+  const dataDir = join(root, '.cache', 'bench-data', String(process.pid));
+  cleanUpAtExit(dataDir);
+  const file = await (subcommand?.(args.slice(1), dataDir) ?? scenariosBench(args, dataDir));
+  process.stdout.write(`${readFileSync(file, 'utf8')}\n${file}\n`);
 } catch (error) {
-  if (error instanceof UsageError) {
-    const others = `npm run bench -- NAME [OPTION...]\n  NAME: ${Object.keys(SUBCOMMANDS).join(', ')}`;
-    process.stderr.write(`bench: ${error.message}\n\n${USAGE}\n\n${others}\n`);
-  } else if (EXPECTED_ERRORS.some((kind) => error instanceof kind)) {
-    process.stderr.write(`bench: ${(error as Error).message}\n`);
-  } else throw error;
+  if (!EXPECTED_ERRORS.some((kind) => error instanceof kind)) throw error;
+  process.stderr.write(`bench: ${(error as Error).message}\n`);
   process.exitCode = 2;
 }

@@ -1,18 +1,29 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseOptions, UsageError } from './options.ts';
+import { applyDefaults, comparisonFlags, readOptions } from './options.ts';
 
-test('without flags everything is measured in three rounds', () => {
-  const options = parseOptions([]);
-  assert.equal(options.rounds, 3);
-  assert.equal(options.scale, 1);
-  assert.deepEqual(options.systems, ['moldau', 'kafka', 'kafka-fsync']);
+const DEFAULTS = { name: 'full', rounds: 3, systems: ['moldau'] } as const;
+
+function read(...args: string[]): unknown[] {
+  const { name, rounds, scale } = applyDefaults(readOptions('', comparisonFlags(DEFAULTS), args), DEFAULTS);
+  return [name, rounds, scale];
+}
+
+test('--quick changes the defaults, but not the flags that are given', () => {
+  assert.deepEqual(read(), ['full', 3, 1]);
+  assert.deepEqual(read('--quick'), ['quick', 1, 0.25]);
+  assert.deepEqual(read('--quick', '--rounds', '2', '--scale', '0.5', '--name', 'x'), ['x', 2, 0.5]);
 });
 
-test('rejects invalid values and lists the valid ones', () => {
-  assert.throws(() => parseOptions(['--only', 'produce,speed']), /choose from produce, consume, durable/);
-  assert.throws(() => parseOptions(['--rounds', '0']), UsageError);
-  assert.throws(() => parseOptions(['--scale', 'x']), UsageError);
-  assert.throws(() => parseOptions(['--fast']), UsageError);
-  assert.throws(() => parseOptions(['--name', '../x']), UsageError);
+test('exits with status 2 for an invalid command line', (t) => {
+  t.mock.method(process.stderr, 'write', () => true);
+  t.mock.method(process, 'exit', (status: number) => assert.fail(`status ${status}`));
+  for (const args of [
+    ['--systems', 'x'],
+    ['--rounds', '0'],
+    ['--scale', 'x'],
+    ['--fast'],
+    ['--name', '../x'],
+  ])
+    assert.throws(() => read(...args), /status 2/);
 });

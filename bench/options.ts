@@ -1,21 +1,35 @@
-// Parses the command line of `npm run bench`.
-import { parseArgs } from 'node:util';
-import { GROUPS, type Group } from './measurement.ts';
+// The command lines of the benchmarks. The flags are those of the test harness.
+import { describeFlags, flag, type Flags, type FlagValues, parseFlags } from '../test/harness/flags.ts';
 import type { SystemName } from './systems/system.ts';
 
-export const USAGE = `npm run bench [-- OPTION...]
-  --quick              smoke test: one round at a quarter of the size
-  --only GROUP,...     any of ${GROUPS.join(', ')}
-  --systems NAME,...   default: moldau, kafka (default configs), kafka-fsync (log.flush.interval.messages=1);
-                       also moldau-cluster (with injected latency), moldau-loopback, kafka-cluster
-  --before DIR         also measure the Moldau in this checkout, as moldau-before
-  --rounds N           number of rounds; medians are reported (3; 1 with --quick)
-  --scale F            multiply the workload sizes by this factor (1; 0.25 with --quick)
-  --out DIR            directory for the report, the raw results and the chart (bench/results)
-  --name NAME          file name after the date (side-by-side)
-  --data DIR           data directory for the servers, on a real disk (.cache/bench-data)
-  --note FILE          Markdown notes to include in the report
-  --render FILE.json   regenerate the report and the chart from raw results`;
+/**
+ * Parses the command line. Exits with status 0 for `--help`, and with status 2 for invalid flags.
+ * @param usage the first lines of the help text
+ */
+export function readOptions<F extends Flags>(
+  usage: string,
+  flags: F,
+  args: readonly string[] = process.argv.slice(2),
+): FlagValues<F> {
+  if (args.includes('--help')) {
+    process.stdout.write(`usage: ${usage}\n\n${describeFlags(flags)}\n`);
+    process.exit(0);
+  }
+  try {
+    return parseFlags(flags, args);
+  } catch (error) {
+    return rejectOptions((error as Error).message);
+  }
+}
+
+/** Prints the message and exits with status 2. */
+export function rejectOptions(message: string): never {
+  process.stderr.write(`bench: ${message}\nAdd --help to list the flags.\n`);
+  return process.exit(2);
+}
+
+export const OUT_FLAG = flag.text('the directory for the report (default: bench/results)', 'DIR');
+export const NOTE_FLAG = flag.text('Markdown notes to include in the report', 'FILE');
 
 const SYSTEMS = [
   'moldau',
@@ -25,112 +39,43 @@ const SYSTEMS = [
   'moldau-loopback',
   'kafka-cluster',
 ] as const satisfies readonly SystemName[];
-type SelectableSystem = (typeof SYSTEMS)[number];
-type Defaults = Pick<Options, 'name' | 'rounds' | 'systems'>;
-const DEFAULTS: Defaults = { name: 'side-by-side', rounds: 3, systems: ['moldau', 'kafka', 'kafka-fsync'] };
 const QUICK_SCALE = 0.25;
-const MIN_SCALE = 0.01;
-const MAX_SCALE = 10;
-const MAX_ROUNDS = 50;
 
-export interface Options {
-  readonly groups: readonly Group[];
-  /** The unparsed value of `--rows`, which only `targets` uses. */
-  readonly rows: string | undefined;
-  readonly update: string | undefined;
-  readonly systems: readonly SelectableSystem[];
-  readonly before: string | undefined;
-  readonly rounds: number;
-  readonly scale: number;
-  readonly out: string | undefined;
+interface Defaults {
   readonly name: string;
-  readonly data: string | undefined;
-  readonly note: string | undefined;
-  readonly render: string | undefined;
+  readonly rounds: number;
+  readonly systems: readonly (typeof SYSTEMS)[number][];
 }
 
-/** The command line is invalid. */
-export class UsageError extends Error {
-  override readonly name = 'UsageError';
-  readonly code = 'USAGE';
+/** The options of a benchmark that compares systems. */
+export interface ComparisonOptions extends Defaults {
+  readonly scale: number;
+  readonly before: string | undefined;
 }
 
-/** Returns the names that a comma-separated `value` selects, or all known names if it is undefined. */
-export function choose<T extends string>(
-  flag: string,
-  value: string | undefined,
-  known: readonly T[],
-): readonly T[] {
-  if (value === undefined) return known;
-  const names = value.split(',').filter((name) => name !== '');
-  const unknown = names.filter((name) => !known.some((other) => other === name));
-  if (unknown.length > 0 || names.length === 0) {
-    throw new UsageError(`${flag} ${value}: choose from ${known.join(', ')}`);
-  }
-  return known.filter((name) => names.includes(name));
-}
-
-function rounds(value: string | undefined, byDefault: number): number {
-  if (value === undefined) return byDefault;
-  const count = Number(value);
-  if (!Number.isInteger(count) || count < 1 || count > MAX_ROUNDS) {
-    throw new UsageError(`--rounds ${value}: expected an integer from 1 to ${MAX_ROUNDS}`);
-  }
-  return count;
-}
-
-function scale(value: string | undefined, quick: boolean): number {
-  if (value === undefined) return quick ? QUICK_SCALE : 1;
-  const factor = Number(value);
-  if (!(factor >= MIN_SCALE && factor <= MAX_SCALE)) {
-    throw new UsageError(`--scale ${value}: expected a number from ${MIN_SCALE} to ${MAX_SCALE}`);
-  }
-  return factor;
-}
-
-function parse(args: readonly string[]) {
-  const text = { type: 'string' } as const;
-  try {
-    return parseArgs({
-      args: [...args],
-      options: {
-        quick: { type: 'boolean', default: false },
-        only: text,
-        rows: text,
-        update: text,
-        systems: text,
-        before: text,
-        rounds: text,
-        scale: text,
-        out: text,
-        name: text,
-        data: text,
-        note: text,
-        render: text,
-      },
-    }).values;
-  } catch (cause) {
-    throw new UsageError((cause as Error).message, { cause });
-  }
-}
-
-export function parseOptions(args: readonly string[], defaults = DEFAULTS): Options {
-  const values = parse(args);
-  const name = values.name ?? (values.quick ? 'quick' : defaults.name);
-  if (!/^[\w.-]+$/.test(name))
-    throw new UsageError(`--name ${name}: use only letters, digits, dots, dashes and underscores`);
+/** The flags of a benchmark that compares systems. Pass their values to `applyDefaults`. */
+export function comparisonFlags({ name, rounds, systems }: Defaults) {
   return {
-    groups: choose('--only', values.only, GROUPS),
-    systems: values.systems === undefined ? defaults.systems : choose('--systems', values.systems, SYSTEMS),
-    rows: values.rows,
-    update: values.update,
-    before: values.before,
-    rounds: rounds(values.rounds, values.quick ? 1 : defaults.rounds),
-    scale: scale(values.scale, values.quick),
-    out: values.out,
-    name,
-    data: values.data,
-    note: values.note,
-    render: values.render,
+    systems: flag.choices('the systems', SYSTEMS, systems),
+    before: flag.text('also measure the Moldau in this checkout, as moldau-before', 'DIR'),
+    quick: flag.boolean('a smoke test: one round at a quarter of the size'),
+    rounds: flag.integer(`the number of rounds, whose median is reported (default: ${rounds})`, undefined),
+    scale: flag.number('multiplies the sizes and durations of the loads (default: 1)', undefined),
+    name: flag.text(`the file name after the date (default: ${name})`, 'NAME'),
+    out: OUT_FLAG,
+    note: NOTE_FLAG,
+    render: flag.text('only regenerate the report and the chart from these raw results', 'FILE'),
   };
+}
+
+/** Fills in the options whose default depends on `--quick`. */
+export function applyDefaults<V extends FlagValues<ReturnType<typeof comparisonFlags>>>(
+  values: V,
+  defaults: Defaults,
+): V & ComparisonOptions {
+  const { quick, name = quick ? 'quick' : defaults.name } = values;
+  if (!/^[\w.-]+$/.test(name))
+    rejectOptions(`--name ${name}: use only letters, digits, dots, dashes and underscores`);
+  const { rounds = quick ? 1 : defaults.rounds, scale = quick ? QUICK_SCALE : 1 } = values;
+  return { ...values, name, rounds, scale };
 }

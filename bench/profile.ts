@@ -1,55 +1,44 @@
 // Profiles Moldau under load and prints the functions with the most self time.
 //
-//   node tools/run.mjs bench/profile.ts [--load produce|consume|latency|java] [--records N] [--size BYTES]
-//                                       [--partitions N] [--top N] [--out DIR]
-//
 // As in the benchmark, the server runs on one core and the load on another. V8's .cpuprofile is saved in
 // .cache/profiles (or --out), and Chrome DevTools can open it.
-import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { parseArgs } from 'node:util';
-import { killAll } from './child.ts';
+import { flag, type FlagValues } from '../test/harness/flags.ts';
+import { cleanUpAtExit } from './child.ts';
 import { summarizeProfile, type CpuProfile, type SelfTime } from './cpu-profile.ts';
 import { findKafka } from './systems/kafka.ts';
 import { JavaLoad } from './load/java.ts';
 import { librdkafkaLoad, type LibrdkafkaLoad } from './load/librdkafka.ts';
 import { checkDataDir } from './machine.ts';
+import { readOptions } from './options.ts';
 import { number } from './report.ts';
 import { withCpu, withDataDir, withServer } from './scenarios/scenario.ts';
 import { moldau } from './systems/moldau.ts';
 import type { Server } from './systems/system.ts';
 
-const LOADS = ['produce', 'consume', 'latency', 'java'] as const;
-type LoadName = (typeof LOADS)[number];
+const FLAGS = {
+  load: flag.choice('the load', ['produce', 'consume', 'latency', 'java']),
+  records: flag.integer('the number of records', 2_000_000),
+  size: flag.integer('the bytes in each record', 1024),
+  partitions: flag.integer('the number of partitions', 1),
+  top: flag.integer('the number of functions to print', 35),
+  out: flag.text('the directory for the profile (default: .cache/profiles)', 'DIR'),
+};
 
 const root = resolve(import.meta.dirname, '..');
 const TOPIC = 'profile';
 
-interface Load {
-  readonly name: LoadName;
-  readonly records: number;
-  readonly size: number;
-  readonly partitions: number;
-}
-
-function parsePositiveInteger(flag: string, text: string): number {
-  const value = Number(text);
-  if (!Number.isSafeInteger(value) || value < 1)
-    throw new RangeError(`--${flag} ${text}: expected a positive integer`);
-  return value;
-}
-
 /** Runs the load and returns its summary. The consume load produces first, and the profile includes that. */
 async function drive(
-  load: Load,
+  { load, records, size, partitions }: FlagValues<typeof FLAGS>,
   server: Server,
   java: JavaLoad,
   librdkafka: LibrdkafkaLoad,
 ): Promise<string> {
-  const { records, size, partitions } = load;
   const { address } = server;
   await java.createTopic(address, TOPIC, partitions);
-  switch (load.name) {
+  switch (load) {
     case 'produce':
       return `${number(await librdkafka.produce(address, TOPIC, size, records), 0)} records/s produced`;
     case 'consume': {
@@ -67,7 +56,7 @@ async function drive(
       return `${number(result.recordsPerSecond, 0)} records/s produced`;
     }
     default:
-      return load.name satisfies never;
+      return load satisfies never;
   }
 }
 
@@ -93,52 +82,26 @@ function largestProfile(dir: string): string {
   return largest.path;
 }
 
-function parse() {
-  const { values } = parseArgs({
-    options: {
-      load: { type: 'string', default: 'produce' },
-      records: { type: 'string', default: '2000000' },
-      size: { type: 'string', default: '1024' },
-      partitions: { type: 'string', default: '1' },
-      top: { type: 'string', default: '35' },
-      out: { type: 'string' },
-    },
-  });
-  const name = LOADS.find((known) => known === values.load);
-  if (name === undefined) throw new RangeError(`--load ${values.load}: one of ${LOADS.join(', ')}`);
-  const load: Load = {
-    name,
-    records: parsePositiveInteger('records', values.records),
-    size: parsePositiveInteger('size', values.size),
-    partitions: parsePositiveInteger('partitions', values.partitions),
-  };
-  return { load, top: parsePositiveInteger('top', values.top), out: values.out };
-}
-
 async function main(): Promise<void> {
-  const { load, top, out } = parse();
+  const options = readOptions('node tools/run.mjs bench/profile.ts [FLAG...]', FLAGS);
+  const { load, records, size, partitions, top, out } = options;
   const cache = join(root, '.cache', 'bench');
   const dataDir = join(root, '.cache', 'bench-data', `profile-${process.pid}`);
   const stamp = new Date().toISOString().replaceAll(/[:.]/g, '-');
-  const profiles = resolve(out ?? join(root, '.cache', 'profiles'), `${stamp}-${load.name}`);
-  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
-    process.once(signal, () => process.exit(130));
-  process.on('exit', () => {
-    killAll();
-    rmSync(dataDir, { recursive: true, force: true });
-  });
+  const profiles = resolve(out ?? join(root, '.cache', 'profiles'), `${stamp}-${load}`);
+  cleanUpAtExit(dataDir);
   for (const dir of [cache, dataDir, profiles]) mkdirSync(dir, { recursive: true });
   checkDataDir(dataDir);
   const java = new JavaLoad(await findKafka(root, dataDir));
   const librdkafka = await librdkafkaLoad(import.meta.dirname, cache);
   const system = moldau(root, ['--cpu-prof', `--cpu-prof-dir=${profiles}`]);
   const { result, cpu } = await withDataDir(dataDir, () =>
-    withServer(system, dataDir, (server) => withCpu(server, () => drive(load, server, java, librdkafka))),
+    withServer(system, dataDir, (server) => withCpu(server, () => drive(options, server, java, librdkafka))),
   );
   const file = largestProfile(profiles);
   const summary = summarizeProfile(JSON.parse(readFileSync(file, 'utf8')) as CpuProfile, root);
   process.stdout.write(
-    `${load.name}, ${number(load.records, 0)} records of ${load.size} B, ${load.partitions} partitions: ${result}\n` +
+    `${load}, ${number(records, 0)} records of ${size} B, ${partitions} partitions: ${result}\n` +
       `server CPU ${number(cpu, 1)} s in all threads; the main thread was busy for ${number(summary.busySeconds, 1)} s ` +
       `and idle for ${number(summary.idleSeconds, 1)} s. Self time, of the busy part:\n` +
       `${lines(summary.functions, summary.busySeconds, top)}\n${file}\n`,

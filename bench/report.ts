@@ -1,7 +1,7 @@
-// Renders a run's Markdown report: the systems, the goals, all measurements with their ratios, and the
-// method.
-import { mkdirSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+// Prints the progress and writes the reports of all benchmarks. The report of the scenarios has the systems,
+// the goals, all measurements with their ratios, and the method.
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
 import { type Machine, NOISY_CORES } from './machine.ts';
 import {
   type Failure,
@@ -135,14 +135,19 @@ function ratioText(value: number | undefined): string {
   return value === undefined ? '' : number(value, value < 0.1 ? 3 : 2);
 }
 
-export function table(
-  header: readonly string[],
-  right: readonly boolean[],
-  rows: readonly (readonly string[])[],
-): string {
-  const line = (cells: readonly string[]) => `| ${cells.join(' | ')} |`;
-  const rule = `|${right.map((numeric) => (numeric ? '---:' : '---')).join('|')}|`;
+export type Cells = readonly (string | number)[];
+
+/** Renders a Markdown table. A column is right-aligned if all its cells start with a number or are empty. */
+export function table(header: Cells, rows: readonly Cells[]): string {
+  const line = (cells: Cells) => `| ${cells.join(' | ')} |`;
+  const isNumeric = (column: number) => rows.every((row) => /^(?:$|[*-]*\d)/.test(String(row[column])));
+  const rule = `|${header.map((_, column) => (isNumeric(column) ? '---:' : '---')).join('|')}|`;
   return [line(header), rule, ...rows.map(line)].join('\n');
+}
+
+/** Joins the blocks of a Markdown page, and omits the empty ones. */
+export function page(...blocks: readonly string[]): string {
+  return `${blocks.filter((block) => block !== '').join('\n\n')}\n`;
 }
 
 /** Returns the subject system and the baselines that it is compared with. */
@@ -162,7 +167,6 @@ function measurementsTable(result: RunResult, rows: readonly SummaryRow[]): stri
   ];
   return table(
     header,
-    header.map((_, index) => index >= 2),
     rows.map((row) => {
       const { title, unit, digits } = METRICS[row.metric];
       const absolute = result.systems.map(({ name }) => {
@@ -190,7 +194,7 @@ function goalsSection(rows: readonly SummaryRow[]): string {
     goal.met ? 'yes' : '**no**',
   ]);
   const header = ['goal', 'row', 'ratio to Kafka with default configs', 'measured', 'met'];
-  return `## Goals\n\n${table(header, [false, false, false, true, false], lines)}\n`;
+  return `## Goals\n\n${table(header, lines)}\n`;
 }
 
 function backgroundLoadNote(otherWork: readonly number[]): string {
@@ -229,7 +233,7 @@ export function failuresSection({ failures }: RunResult): string {
 
 export function markdown(result: RunResult, note: string, chartFile: string | undefined): string {
   const rows = summarize(result.samples);
-  const parts = [
+  return page(
     introduction(result),
     chartFile === undefined ? '' : `![How many times better](${chartFile})`,
     note.trim(),
@@ -237,28 +241,55 @@ export function markdown(result: RunResult, note: string, chartFile: string | un
     `## All measurements\n\n${measurementsTable(result, rows)}`,
     failuresSection(result),
     `## Method\n\n${METHOD}`,
-  ];
-  return `${parts.filter((part) => part !== '').join('\n\n')}\n`;
+  );
 }
 
 /**
- * Writes a run's JSON, SVG and Markdown files. Returns the path of the Markdown file.
- * @param render receives the name of the chart's file, if there is a chart
+ * Writes the files of a run, as `out`/`base`.{md,json,svg}. Returns the path of the Markdown file.
+ * @param out undefined for bench/results
+ * @param base the date and the benchmark's name
  */
+export function writeReport(
+  out: string | undefined,
+  base: string,
+  files: { readonly md: string; readonly json?: object; readonly svg?: string | undefined },
+): string {
+  const directory = resolve(out ?? join(import.meta.dirname, 'results'));
+  mkdirSync(directory, { recursive: true });
+  const path = join(directory, base);
+  if (files.json !== undefined) writeFileSync(`${path}.json`, `${JSON.stringify(files.json, null, 1)}\n`);
+  if (files.svg !== undefined) writeFileSync(`${path}.svg`, files.svg);
+  writeFileSync(`${path}.md`, files.md);
+  return `${path}.md`;
+}
+
+/** @param render receives the name of the chart's file, if there is a chart */
 export function writeResult(
   result: RunResult,
-  out: string,
+  out: string | undefined,
   svg: string | undefined,
   render: (chartFile: string | undefined) => string,
 ): string {
-  mkdirSync(out, { recursive: true });
   const base = `${result.date}-${result.name}`;
-  writeFileSync(join(out, `${base}.json`), `${JSON.stringify(result, null, 1)}\n`);
-  if (svg !== undefined) writeFileSync(join(out, `${base}.svg`), svg);
-  const file = join(out, `${base}.md`);
-  writeFileSync(file, render(svg === undefined ? undefined : `${base}.svg`));
-  return file;
+  return writeReport(out, base, { json: result, svg, md: render(svg && `${base}.svg`) });
 }
+
+export const today = (): string => new Date().toISOString().slice(0, 10);
+
+export const readNote = (file: string | undefined): string =>
+  file === undefined ? '' : readFileSync(file, 'utf8');
+
+export const readResult = (file: string): RunResult => JSON.parse(readFileSync(file, 'utf8')) as RunResult;
+
+/** Returns a value with its metric's title and unit. */
+export function describeValue(metric: Metric, value: number): string {
+  const { title, unit, digits } = METRICS[metric];
+  return `${title} ${number(value, digits)} ${unit}`;
+}
+
+/** Returns a warning for a line of progress if other programs use that many cores, and otherwise ''. */
+export const noiseWarning = (cores: number): string =>
+  cores > NOISY_CORES ? ` (NOISY: other programs use ${number(cores, 1)} cores)` : '';
 
 /** Prints a line of progress. */
 export function log(text: string): void {

@@ -8,55 +8,40 @@
 // ones, and prints that line again. storage.json in the data directory has the addresses of the services.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { parseArgs } from 'node:util';
 import { ProgramProcess, READY_LINE } from '@moldau/runtime/test-support';
+import { flag } from '../test/harness/flags.ts';
 import { serveCommand } from '../test/harness/serve-command.ts';
 import { BUCKET, Services } from '../test/harness/services.ts';
+import { readOptions, rejectOptions } from './options.ts';
 import { delayRequests, delayRoundTrips } from './systems/latency-proxy.ts';
 import { STORAGE_FILE } from './systems/moldau.ts';
 import type { ClusterStorage } from './systems/system.ts';
 
-const USAGE = `node tools/run.mjs bench/serve-cluster.ts --port PORT --dir DIR [OPTION...] [-- BROKER_FLAG...]
-  --brokers N        number of brokers, on consecutive ports (3)
-  --loopback         add no latency; requests to the store are still counted
-  --store-ms MS      latency of each request to the store (50)
-  --slow-one-in N    one request in N takes 500 ms; 0 for none (100)
-  --seed N           determines which requests are slow (1)
-  --postgres-ms MS   latency of each round trip to PostgreSQL (2)
-  --no-warm-up       start sooner; PostgreSQL then pauses whenever it creates a WAL file
-  --checkout DIR     the checkout that provides the brokers (this one)
-  --node-flag=FLAG   pass a flag to each broker's Node.js, such as --cpu-prof; repeatable`;
+const USAGE = 'node tools/run.mjs bench/serve-cluster.ts --port N --dir DIR [FLAG...] [-- BROKER_FLAG...]';
+const FLAGS = {
+  port: flag.integer("the first broker's port (required)", undefined),
+  dir: flag.text('the data directory (required)', 'DIR'),
+  brokers: flag.integer('the number of brokers, on consecutive ports', 3),
+  loopback: flag.boolean('add no latency; requests to the store are still counted'),
+  'store-ms': flag.integer('the latency of each request to the store', 50, 0),
+  'slow-one-in': flag.integer('one request in N takes 500 ms; 0 for none', 100, 0),
+  seed: flag.integer('determines which requests are slow', 1, 0),
+  'postgres-ms': flag.integer('the latency of each round trip to PostgreSQL', 2, 0),
+  'no-warm-up': flag.boolean('start sooner; PostgreSQL then pauses whenever it creates a WAL file'),
+  checkout: flag.text('the checkout that provides the brokers (default: this one)', 'DIR'),
+  'node-flag': flag.texts("a flag for each broker's Node.js, as in --node-flag=--cpu-prof", 'FLAG'),
+};
 const SLOW_MS = 500;
 const MAX_REPLICATION_FACTOR = 3;
 const STOP_GRACE_MS = 10_000;
 
-const text = { type: 'string' } as const;
-const { values, positionals: brokerFlags } = parseArgs({
-  allowPositionals: true,
-  options: {
-    port: text,
-    dir: text,
-    brokers: { ...text, default: '3' },
-    loopback: { type: 'boolean', default: false },
-    'store-ms': { ...text, default: '50' },
-    'slow-one-in': { ...text, default: '100' },
-    seed: { ...text, default: '1' },
-    'postgres-ms': { ...text, default: '2' },
-    'no-warm-up': { type: 'boolean', default: false },
-    checkout: { ...text, default: resolve(import.meta.dirname, '..') },
-    'node-flag': { ...text, multiple: true, default: [] },
-  },
-});
-if (values.port === undefined || values.dir === undefined) {
-  process.stderr.write(`${USAGE}\n`);
-  process.exit(2);
-}
-const dir = resolve(values.dir);
-const root = resolve(values.checkout);
-const addresses = Array.from(
-  { length: Number(values.brokers) },
-  (_, index) => `127.0.0.1:${Number(values.port) + index}`,
-);
+const args = process.argv.slice(2);
+const brokerFlags = args.includes('--') ? args.splice(args.indexOf('--')).slice(1) : [];
+const values = readOptions(USAGE, FLAGS, args);
+const port = values.port ?? rejectOptions('--port is required');
+const dir = resolve(values.dir ?? rejectOptions('--dir is required'));
+const root = resolve(values.checkout ?? join(import.meta.dirname, '..'));
+const addresses = Array.from({ length: values.brokers }, (_, index) => `127.0.0.1:${port + index}`);
 let brokers: ProgramProcess[] = [];
 // Services stops PostgreSQL and the store on exit, and the proxies exit with this process.
 process.once('exit', () => brokers.forEach((broker) => broker.signal('SIGKILL')));
@@ -71,12 +56,12 @@ await startBrokers();
 process.on('SIGUSR2', () => void restartBrokers());
 
 async function startProxies(): Promise<ClusterStorage> {
-  const unlessLoopback = (value: string): number => (values.loopback ? 0 : Number(value));
+  const unlessLoopback = (value: number): number => (values.loopback ? 0 : value);
   const store = await delayRequests(services.storePort, {
     delayMs: unlessLoopback(values['store-ms']),
     slowOneIn: unlessLoopback(values['slow-one-in']),
     slowMs: SLOW_MS,
-    seed: Number(values.seed),
+    seed: values.seed,
   });
   const postgresMs = unlessLoopback(values['postgres-ms']);
   const { primaryPort, storePort, credentials } = services;

@@ -6,14 +6,15 @@
 //
 // The broker is pinned to one core and the library's process to another. All libraries consume the same
 // records.
-import { mkdirSync, writeFileSync } from 'node:fs';
-import { join, resolve } from 'node:path';
-import { parseArgs } from 'node:util';
+import { mkdirSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { flag, type FlagValues } from '../../test/harness/flags.ts';
 import { startChild } from '../child.ts';
 import { JavaLoad } from '../load/java.ts';
 import { checkDataDir, coresInUse, machine } from '../machine.ts';
-import { UsageError } from '../options.ts';
+import { NOTE_FLAG, OUT_FLAG, readOptions } from '../options.ts';
 import { cpuSeconds } from '../process-tree.ts';
+import { log, noiseWarning, number, readNote, today, writeReport } from '../report.ts';
 import { withDataDir, withServer } from '../scenarios/scenario.ts';
 import { findKafka, kafka } from '../systems/kafka.ts';
 import { moldau } from '../systems/moldau.ts';
@@ -24,21 +25,21 @@ import { runOrder } from './run-order.ts';
 import type { LoadName, WorkerResult } from './worker.ts';
 import { prepareWorkspace } from './workspace.ts';
 
-export const CLIENT_USAGE = `npm run bench -- client [OPTION...]
-  --libraries NAME,...  any of moldau, kafkajs, platformatic, confluent
-  --systems NAME,...    brokers: any of kafka, moldau
-  --loads NAME,...      any of batches, pipelined, awaited, consume
-  --sizes BYTES,...     any of 100, 1024, 10240
-  --rounds N            number of rounds (4, so that each library runs first once)
-  --scale F             multiply the workload sizes by this factor (1)
-  --name NAME           file name after the date (clients)
-  --out DIR             output directory (bench/results)
-  --note FILE           Markdown notes to include in the report`;
-
 const root = resolve(import.meta.dirname, '..', '..');
 const LIBRARIES = ['moldau', 'kafkajs', 'platformatic', 'confluent'] as const;
 type Library = (typeof LIBRARIES)[number];
 const LOADS: readonly LoadName[] = ['batches', 'pipelined', 'awaited', 'consume'];
+const FLAGS = {
+  libraries: flag.choices('the libraries', LIBRARIES),
+  systems: flag.choices('the brokers', ['kafka', 'moldau']),
+  loads: flag.choices('the loads', LOADS),
+  sizes: flag.choices('the record sizes in bytes', ['100', '1024', '10240']),
+  rounds: flag.integer('the number of rounds; with 4, each library runs first once', 4),
+  scale: flag.number('multiplies the sizes of the loads', 1),
+  name: flag.text('the file name after the date (default: clients)', 'NAME'),
+  out: OUT_FLAG,
+  note: NOTE_FLAG,
+};
 const PARTITIONS = 6;
 const WORKER_TIMEOUT_MS = 240_000;
 
@@ -66,30 +67,7 @@ const BROKER_WARMUP = 1_500_000;
 /** Size of the discarded run before each cell, as a fraction of the load. */
 const DISCARDED_RUN_FRACTION = 0.5;
 
-interface Plan {
-  readonly libraries: readonly Library[];
-  readonly systems: readonly string[];
-  readonly loads: readonly LoadName[];
-  readonly sizes: readonly number[];
-  readonly rounds: number;
-  readonly scale: number;
-}
-
-function log(text: string): void {
-  process.stderr.write(`${new Date().toTimeString().slice(0, 8)} ${text}\n`);
-}
-
-function select<T extends string>(
-  flag: string,
-  value: string | undefined,
-  known: readonly T[],
-): readonly T[] {
-  if (value === undefined) return known;
-  const names = value.split(',');
-  const unknown = names.filter((name) => !known.some((candidate) => candidate === name));
-  if (unknown.length > 0) throw new UsageError(`${flag} ${value}: choose from ${known.join(', ')}`);
-  return known.filter((name) => names.includes(name));
-}
+type Plan = FlagValues<typeof FLAGS>;
 
 /**
  * Returns the Node.js binary for a library. Confluent's native addon may need an older one
@@ -172,7 +150,7 @@ async function runLibrary(
 }
 
 function formatResult(result: CellResult): string {
-  const rate = Math.round(result.records / result.seconds).toLocaleString('en');
+  const rate = number(result.records / result.seconds, 0);
   const latency =
     result.p50 === undefined ? '' : `, p50 ${result.p50.toFixed(2)} p99 ${result.p99?.toFixed(2)} ms`;
   const cpu = ((result.cpuSeconds / result.records) * 1e6).toFixed(1);
@@ -202,8 +180,7 @@ async function runCell(
     await runLibrary(cell, warmup, shared, DISCARDED_RUN_FRACTION).catch(() => {});
   }
   for (const library of order) {
-    const cores = await coresInUse();
-    const noise = cores > 0.3 ? ` (NOISY: ${cores.toFixed(1)} cores in use)` : '';
+    const noise = noiseWarning(await coresInUse());
     try {
       const result = await runLibrary(cell, library, shared, 1);
       log(`    ${load} ${bytes} B, ${library}: ${formatResult(result)}${noise}`);
@@ -224,10 +201,12 @@ async function measure(
   const java = new JavaLoad(home);
   const samples: ClientSample[] = [];
   const failures: string[] = [];
-  const systems = [kafka(home), moldau(root)].filter(({ name }) => plan.systems.includes(name));
+  const systems = [kafka(home), moldau(root)].filter(({ name }) =>
+    plan.systems.some((selected) => selected === name),
+  );
   for (let round = 1; round <= plan.rounds; round++) {
     let index = 0;
-    for (const bytes of plan.sizes) {
+    for (const bytes of plan.sizes.map(Number)) {
       for (const system of systems) {
         log(`round ${round}/${plan.rounds}, ${bytes} B on ${system.name}`);
         await withDataDir(dataDir, () =>
@@ -259,62 +238,21 @@ async function measure(
   return { samples, failures };
 }
 
-function parse(args: readonly string[]) {
-  const text = { type: 'string' } as const;
-  const options = {
-    libraries: text,
-    systems: text,
-    loads: text,
-    sizes: text,
-    rounds: text,
-    scale: text,
-    name: text,
-    out: text,
-    note: text,
-  };
-  try {
-    return parseArgs({ args: [...args], options }).values;
-  } catch (cause) {
-    throw new UsageError((cause as Error).message, { cause });
-  }
-}
-
-/**
- * Runs the benchmark and returns the path of its report.
- * @throws UsageError
- */
-export async function clientBench(
-  args: readonly string[],
-  dataDir: string,
-  note: (file: string) => string,
-): Promise<string> {
-  const values = parse(args);
-  const rounds = Number(values.rounds ?? 4);
-  const scale = Number(values.scale ?? 1);
-  if (!(rounds >= 1) || !(scale > 0)) throw new UsageError('--rounds and --scale must be positive numbers');
-  const plan: Plan = {
-    libraries: select('--libraries', values.libraries, LIBRARIES),
-    systems: select('--systems', values.systems, ['kafka', 'moldau']),
-    loads: select('--loads', values.loads, LOADS),
-    sizes: select('--sizes', values.sizes, ['100', '1024', '10240']).map(Number),
-    rounds,
-    scale,
-  };
+/** Runs the benchmark and returns the path of its report. */
+export async function clientBench(args: readonly string[], dataDir: string): Promise<string> {
+  const plan = readOptions('npm run bench -- client [FLAG...]', FLAGS, args);
+  const { name = 'clients', rounds, scale } = plan;
+  const note = readNote(plan.note);
   mkdirSync(dataDir, { recursive: true });
   checkDataDir(dataDir);
-  const script = await prepareWorkspace(root, log);
+  const script = await prepareWorkspace(root);
   const run: ClientRun = {
-    date: new Date().toISOString().slice(0, 10),
-    name: values.name ?? 'clients',
+    date: today(),
+    name,
     rounds,
     scale,
     machine: machine(dataDir),
     ...(await measure(plan, dataDir, script)),
   };
-  const out = resolve(values.out ?? join(root, 'bench', 'results'));
-  mkdirSync(out, { recursive: true });
-  const base = join(out, `${run.date}-${run.name}`);
-  writeFileSync(`${base}.json`, `${JSON.stringify(run, null, 1)}\n`);
-  writeFileSync(`${base}.md`, clientReport(run, values.note === undefined ? '' : note(values.note)));
-  return `${base}.md`;
+  return writeReport(plan.out, `${run.date}-${name}`, { json: run, md: clientReport(run, note) });
 }

@@ -3,6 +3,7 @@
 // client is slower or uses more resources are listed again with the bottleneck.
 import type { Machine } from '../machine.ts';
 import { median } from '../measurement.ts';
+import { type Cells, number, page, table } from '../report.ts';
 import type { LoadName, WorkerResult } from './worker.ts';
 
 // Interprets results: which side was the bottleneck, and whether two medians differ significantly.
@@ -127,10 +128,6 @@ const METHOD =
   'of the others. Above 1 is better for rates, and below 1 is better for everything else.\n- ' +
   'Core utilization shows the bottleneck: 1.00 means that the core was saturated.';
 
-function number(value: number, digits: number): string {
-  return value.toLocaleString('en', { minimumFractionDigits: digits, maximumFractionDigits: digits });
-}
-
 function title(bytes: number): string {
   return bytes < 1024 ? `${bytes} B` : `${bytes / 1024} KB`;
 }
@@ -219,10 +216,7 @@ export function clientReport(run: ClientRun, note: string): string {
   const deficits: string[] = [];
   let rows = 0;
   for (const [load, loadSamples] of Map.groupBy(run.samples, (sample) => sample.load)) {
-    const lines = [
-      `| broker | size | measure | ${libraries.join(' | ')} | ours / best |`,
-      `|---|---|---|${libraries.map(() => '---:|').join('')}---:|`,
-    ];
+    const lines: Cells[] = [];
     for (const samples of Map.groupBy(loadSamples, ({ system, bytes }) => `${system} ${bytes}`).values()) {
       const [{ system, bytes }] = samples as [ClientSample, ...ClientSample[]];
       for (const measure of MEASURES) {
@@ -230,13 +224,16 @@ export function clientReport(run: ClientRun, note: string): string {
         if (found === undefined) continue;
         if (measure.better !== undefined) rows += 1;
         if (found.deficit !== undefined) deficits.push(explainDeficit(samples, measure, found.deficit));
-        lines.push(`| ${system} | ${title(bytes)} | ${measure.title} | ${found.cells.join(' | ')} |`);
+        lines.push([system, title(bytes), measure.title, ...found.cells]);
       }
     }
-    tables.push(`## ${TITLES[load]}\n\n${lines.join('\n')}`);
+    tables.push(
+      `## ${TITLES[load]}`,
+      table(['broker', 'size', 'measure', ...libraries, 'ours / best'], lines),
+    );
   }
   const { machine } = run;
-  return `${[
+  return page(
     `# ${run.date} ${run.name}`,
     `${run.rounds} ${run.rounds === 1 ? 'round' : 'rounds'}, amounts × ${run.scale}. ${machine.cores} cores of ${machine.cpu}, ${machine.memoryGb} GB, Node ${machine.node}.`,
     `Worse than the best of the others in ${deficits.length} of ${rows} rows (bold).`,
@@ -247,7 +244,5 @@ export function clientReport(run: ClientRun, note: string): string {
       ? ''
       : `## Failures\n\n${run.failures.map((failure) => `- ${failure}`).join('\n')}`,
     `## Method\n\n${METHOD}`,
-  ]
-    .filter((part) => part !== '')
-    .join('\n\n')}\n`;
+  );
 }

@@ -3,6 +3,7 @@
 // Runs one load with one library. Prints BEGIN when the measurement starts, and a `WorkerResult` as one line
 // of JSON at the end. Producer loads first send WARMUP unmeasured records. A consumer is measured from its
 // first record.
+import { percentile } from '../measurement.ts';
 import { BEGIN, type Driver, type Load } from './driver.ts';
 
 const LOADS = ['batches', 'pipelined', 'awaited', 'consume'] as const;
@@ -57,10 +58,7 @@ async function run(
     cpuSeconds: cpuSeconds() - cpu,
   };
   if (latencies.length === 0) return result;
-  latencies.sort((a, b) => a - b);
-  const at = (quantile: number) =>
-    latencies[Math.min(latencies.length - 1, Math.floor(latencies.length * quantile))] ?? 0;
-  return { ...result, p50: at(0.5), p99: at(0.99) };
+  return { ...result, p50: percentile(latencies, 0.5), p99: percentile(latencies, 0.99) };
 }
 
 const [library = '', name = '', brokers = '', topic = '', records = '0', valueBytes = '0', warmup = '0'] =

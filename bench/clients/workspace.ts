@@ -9,11 +9,13 @@
 // would add about 40 MB of memory to each process.
 import { existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { stripTypeScriptTypes } from 'node:module';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { buildPackages } from '../../tools/build-packages.ts';
 import { run } from '../child.ts';
+import { log } from '../report.ts';
 
 const SCRIPTS = [
+  '../measurement',
   'worker',
   'driver',
   'driver-moldau',
@@ -24,7 +26,7 @@ const SCRIPTS = [
 const THIRD_PARTY_PACKAGES = ['kafkajs', '@platformatic'];
 
 /** Recreates the directory and returns the path of the worker script in it. */
-export async function prepareWorkspace(root: string, log: (text: string) => void): Promise<string> {
+export async function prepareWorkspace(root: string): Promise<string> {
   const installed = join(import.meta.dirname, 'node_modules');
   if (!existsSync(join(installed, 'kafkajs'))) {
     log('installing the other clients');
@@ -41,7 +43,7 @@ export async function prepareWorkspace(root: string, log: (text: string) => void
   for (const name of SCRIPTS) {
     const source = readFileSync(join(import.meta.dirname, `${name}.ts`), 'utf8');
     const plain = stripTypeScriptTypes(source).replaceAll(/\.ts(['`])/g, '.mjs$1');
-    writeFileSync(join(directory, `${name}.mjs`), plain);
+    writeFileSync(join(directory, `${basename(name)}.mjs`), plain.replaceAll("from '../", "from './"));
   }
   const modules = join(directory, 'node_modules');
   await buildPackages(join(modules, '@moldau'), ['client']);

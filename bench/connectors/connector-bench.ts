@@ -5,17 +5,18 @@
 // until it has committed the whole topic.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { parseArgs } from 'node:util';
 import { connect, type Kafka } from '@moldau/client';
 import { freePort, waitUntil } from '@moldau/runtime/test-support';
 import { ConnectRestClient, writeWorkerProperties } from '../../test/connect/worker.ts';
 import { JavaPrograms } from '../../test/crash/java-programs.ts';
+import { flag } from '../../test/harness/flags.ts';
 import { KillableService } from '../../test/harness/killable-service.ts';
 import { type Child, startChild } from '../child.ts';
 import { checkDataDir, coresInUse, type Machine, machine } from '../machine.ts';
 import { median } from '../measurement.ts';
-import { UsageError } from '../options.ts';
+import { OUT_FLAG, readOptions } from '../options.ts';
 import { cpuSeconds, memory, processTree } from '../process-tree.ts';
+import { log, noiseWarning, number, page, table, today, writeReport } from '../report.ts';
 import { withDataDir, withServer } from '../scenarios/scenario.ts';
 import { installedCommand, moldau } from '../systems/moldau.ts';
 import { LOAD_CORE } from '../systems/system.ts';
@@ -121,11 +122,12 @@ async function until(done: () => boolean, child: Child): Promise<void> {
   });
 }
 
-export const CONNECT_USAGE = `npm run bench -- connect [OPTION...]
-  --records N     records in the topic, each 150 bytes of JSON (2000000)
-  --rounds N      number of rounds; medians are reported (3)
-  --only NAME,... any of files, file-of-kafka-connect, search
-  --out DIR       output directory (bench/results)`;
+const FLAGS = {
+  records: flag.integer('the records in the topic, each 150 bytes of JSON', 2_000_000, 1000),
+  rounds: flag.integer('the number of rounds, whose median is reported', 3),
+  only: flag.choices('the workers', ['files', 'file-of-kafka-connect', 'search']),
+  out: OUT_FLAG,
+};
 
 const root = resolve(import.meta.dirname, '..', '..');
 const PARTITIONS = 3;
@@ -137,10 +139,6 @@ interface WorkerMetrics {
   readonly recordsPerSecond: number;
   readonly cpuPerMillion: number;
   readonly peakMegabytes: number;
-}
-
-function log(text: string): void {
-  process.stderr.write(`${new Date().toTimeString().slice(0, 8)} ${text}\n`);
 }
 
 async function fill(kafka: Kafka, records: number): Promise<void> {
@@ -203,26 +201,14 @@ async function measure(worker: Worker, kafka: Kafka, records: number): Promise<W
   }
 }
 
-/**
- * Runs the benchmark and returns the path of its report.
- * @throws UsageError
- */
+/** Runs the benchmark and returns the path of its report. */
 export async function connectorBench(args: readonly string[], dataDir: string): Promise<string> {
-  const text = { type: 'string' } as const;
-  const { values } = parseArgs({
-    args: [...args],
-    options: { records: text, rounds: text, only: text, out: text },
-  });
-  const [records, rounds] = [Number(values.records ?? 2_000_000), Number(values.rounds ?? 3)];
-  if (!(records >= 1000) || !(rounds >= 1))
-    throw new UsageError('--records must be at least 1000, and --rounds at least 1');
-  const only = values.only?.split(',');
-  const isSelected = (name: string): boolean => only === undefined || only.includes(name);
+  const { records, rounds, only, out } = readOptions('npm run bench -- connect [FLAG...]', FLAGS, args);
   mkdirSync(dataDir, { recursive: true });
   checkDataDir(dataDir);
   const host = machine(dataDir);
   const command = await installedCommand(join(root, '.cache', 'bench'));
-  const search = isSelected('search') ? await KillableService.start('opensearch') : undefined;
+  const search = only.includes('search') ? await KillableService.start('opensearch') : undefined;
   const found = new Map<string, WorkerMetrics[]>();
   try {
     for (let round = 1; round <= rounds; round++)
@@ -232,11 +218,11 @@ export async function connectorBench(args: readonly string[], dataDir: string): 
           await fill(kafka, records);
           const setup = { address, command, directory: join(dataDir, 'workers'), round };
           const workers: Worker[] = [];
-          if (isSelected('files')) {
+          if (only.includes('files')) {
             const archive = { directory: join(dataDir, 'archive'), 'rotate.interval.ms': COMMIT_MS };
             workers.push(moldauWorker('files', setup, archive));
           }
-          if (isSelected('file-of-kafka-connect')) workers.push(await kafkaConnect(setup));
+          if (only.includes('file-of-kafka-connect')) workers.push(await kafkaConnect(setup));
           if (search !== undefined) {
             const url = `http://127.0.0.1:${search.port}`;
             const index = { 'connection.url': url, 'key.ignore': true, index: `clicks-${round}` };
@@ -247,7 +233,7 @@ export async function connectorBench(args: readonly string[], dataDir: string): 
             const metrics = await measure(worker, kafka, records);
             found.set(worker.name, [...(found.get(worker.name) ?? []), metrics]);
             log(
-              `round ${round}/${rounds}, ${worker.name}: ${line(metrics).join(', ')}${cores > 0.3 ? ` (NOISY: ${cores.toFixed(1)} cores in use)` : ''}`,
+              `round ${round}/${rounds}, ${worker.name}: ${line(metrics).join(', ')}${noiseWarning(cores)}`,
             );
           }
         }),
@@ -255,7 +241,7 @@ export async function connectorBench(args: readonly string[], dataDir: string): 
   } finally {
     await search?.stop();
   }
-  return write(found, records, rounds, host, resolve(values.out ?? join(root, 'bench', 'results')));
+  return write(found, records, rounds, host, out);
 }
 
 const COLUMNS = ['records/s', 'CPU s per million', 'peak memory, MB', 'startup, ms'];
@@ -263,7 +249,7 @@ const COLUMNS = ['records/s', 'CPU s per million', 'peak memory, MB', 'startup, 
 function line(metrics: WorkerMetrics): readonly string[] {
   const { recordsPerSecond, cpuPerMillion, peakMegabytes, startMs } = metrics;
   return [
-    Math.round(recordsPerSecond).toLocaleString('en'),
+    number(recordsPerSecond, 0),
     cpuPerMillion.toFixed(1),
     peakMegabytes.toFixed(0),
     startMs.toFixed(0),
@@ -275,7 +261,7 @@ function write(
   records: number,
   rounds: number,
   { cores, cpu, memoryGb, node }: Machine,
-  out: string,
+  out: string | undefined,
 ): string {
   const rows = [...found].map(([name, all]) => {
     const medianFor = (key: keyof WorkerMetrics): number => median(all.map((metrics) => metrics[key]));
@@ -285,20 +271,13 @@ function write(
       cpuPerMillion: medianFor('cpuPerMillion'),
       peakMegabytes: medianFor('peakMegabytes'),
     };
-    return `| ${[name, ...line(medians)].join(' | ')} |`;
+    return [name, ...line(medians)];
   });
-  const page = [
-    `# ${new Date().toISOString().slice(0, 10)} connectors`,
-    '',
-    `${records.toLocaleString('en')} records of JSON in ${PARTITIONS} partitions of a Moldau broker; medians of ${rounds}. ${cores} cores of ${cpu}, ${memoryGb} GB, Node ${node}.`,
-    '',
-    `| | ${COLUMNS.join(' | ')} |`,
-    `|---|${'---:|'.repeat(COLUMNS.length)}`,
-    ...rows,
-    '',
-  ].join('\n');
-  mkdirSync(out, { recursive: true });
-  const file = join(out, `${new Date().toISOString().slice(0, 10)}-connectors.md`);
-  writeFileSync(file, page);
-  return file;
+  const md = page(
+    `# ${today()} connectors`,
+    `${number(records, 0)} records of JSON in ${PARTITIONS} partitions of a Moldau broker; medians of ${rounds}. ` +
+      `${cores} cores of ${cpu}, ${memoryGb} GB, Node ${node}.`,
+    table(['', ...COLUMNS], rows),
+  );
+  return writeReport(out, `${today()}-connectors`, { md });
 }

@@ -4,6 +4,7 @@
 // no work.
 import { connect } from '@moldau/client';
 import { waitUntil } from '@moldau/runtime/test-support';
+import { percentile } from '../measurement.ts';
 import { JOINED, type JobsDone } from './lines.ts';
 
 const [brokers = '', group = '', topic = '', workers = '1', jobs = '1'] = process.argv.slice(2);
@@ -21,13 +22,11 @@ function onJob(sentAt: number): void {
   latencies.push(now - sentAt);
   if (latencies.length < (jobCounts[0] ?? Infinity)) return;
   jobCounts.shift();
-  latencies.sort((one, other) => one - other);
-  const at = (quantile: number): number => latencies[Math.floor((latencies.length - 1) * quantile)] ?? 0;
   const result: JobsDone = {
     jobs: latencies.length,
     seconds: Math.max(1, now - begin) / 1000,
-    p50: at(0.5),
-    p99: at(0.99),
+    p50: percentile(latencies, 0.5),
+    p99: percentile(latencies, 0.99),
   };
   process.stdout.write(`${JSON.stringify(result)}\n`);
   latencies = [];

@@ -1,16 +1,15 @@
-// `node bench/micro/log.ts [--dir DIR] [--mb N] [--durability fsync|os] [--set name=value]...`
-//
 // Benchmarks the local log store in isolation on a real disk. One loop appends prebuilt batches as fast as
 // backpressure allows, and the timer stops when all are durable. CPU time covers the whole process, including
 // the kernel. `disk/user` is the write amplification.
 import { readFileSync, rmSync } from 'node:fs';
-import { parseArgs } from 'node:util';
-
 import { type LogConfig, type LogObserver, openLocalLogStore } from '@moldau/broker/test-support/internals';
 import type { AppendedBatch, PartitionLog } from '@moldau/broker/storage';
 import { setBatchBaseOffset, writeBatchHeader } from '@moldau/protocol/records';
 import { NodeClock } from '@moldau/runtime/node';
 import { NodeDisk } from '@moldau/runtime/node/files';
+import { flag } from '../../test/harness/flags.ts';
+import { readOptions } from '../options.ts';
+import { type Cells, table } from '../report.ts';
 
 const MB = 1024 * 1024;
 /** Batches are reused after this many bytes, long after the log has released them. */
@@ -18,14 +17,12 @@ const RING_BYTES = 160 * MB;
 /** Bytes appended per event loop iteration, about what a busy broker reads in one poll. */
 const BYTES_PER_ITERATION = 1 * MB;
 
-const { values } = parseArgs({
-  options: {
-    dir: { type: 'string', default: 'data-bench-log' },
-    mb: { type: 'string', default: '1024' },
-    durability: { type: 'string', default: 'fsync' },
-    only: { type: 'string' },
-    set: { type: 'string', multiple: true, default: [] },
-  },
+const { dir = 'data-bench-log', ...values } = readOptions('node tools/run.mjs bench/micro/log.ts [FLAG...]', {
+  dir: flag.text('the data directory, which is deleted (default: data-bench-log)', 'DIR'),
+  mb: flag.integer('the megabytes to append in each row', 1024),
+  durability: flag.choice('when a batch counts as durable', ['fsync', 'os']),
+  only: flag.text('one row, as batch KB x partitions, such as 16x12', 'ROW'),
+  set: flag.texts('a numeric config of the log store', 'NAME=VALUE'),
 });
 
 const CONFIG: LogConfig = {
@@ -100,8 +97,8 @@ function diskBytes(): number {
   }
 }
 
-async function run(batchBytes: number, partitions: number): Promise<string> {
-  rmSync(values.dir, { recursive: true, force: true });
+async function run(batchBytes: number, partitions: number): Promise<Cells> {
+  rmSync(dir, { recursive: true, force: true });
   const overrides: Record<string, unknown> = { durability: values.durability };
   for (const override of values.set)
     overrides[override.slice(0, override.indexOf('='))] = Number(override.slice(override.indexOf('=') + 1));
@@ -109,7 +106,7 @@ async function run(batchBytes: number, partitions: number): Promise<string> {
   const store = await openLocalLogStore({
     disk: new NodeDisk(),
     clock,
-    directory: values.dir,
+    directory: dir,
     config: overrides,
     onFatal: (reason) => {
       throw reason;
@@ -123,7 +120,7 @@ async function run(batchBytes: number, partitions: number): Promise<string> {
     );
   }
   const batches = ring(batchBytes);
-  const total = Number(values.mb) * MB;
+  const total = values.mb * MB;
   const cpuBefore = process.cpuUsage();
   const diskBefore = diskBytes();
   const started = performance.now();
@@ -163,27 +160,37 @@ async function run(batchBytes: number, partitions: number): Promise<string> {
   const gigabytes = appended / 1e9;
   const { commits } = store;
   const row = [
-    `${batchBytes / 1024} KB`.padStart(8),
-    String(partitions).padStart(10),
-    (appended / 1e6 / seconds).toFixed(0).padStart(7),
-    ((cpu.user + cpu.system) / 1e6 / gigabytes).toFixed(2).padStart(9),
-    (cpu.user / 1e6 / gigabytes).toFixed(2).padStart(6),
-    (commits / seconds).toFixed(0).padStart(10),
-    ((diskBytes() - diskBefore) / appended).toFixed(2).padStart(10),
-    `${(peak / MB).toFixed(0)} MB`.padStart(10),
-    `${(process.memoryUsage.rss() / MB - RING_BYTES / MB).toFixed(0)} MB`.padStart(9),
-  ].join(' ');
+    `${batchBytes / 1024} KB`,
+    partitions,
+    (appended / 1e6 / seconds).toFixed(0),
+    ((cpu.user + cpu.system) / 1e6 / gigabytes).toFixed(2),
+    (cpu.user / 1e6 / gigabytes).toFixed(2),
+    (commits / seconds).toFixed(0),
+    ((diskBytes() - diskBefore) / appended).toFixed(2),
+    `${(peak / MB).toFixed(0)} MB`,
+    `${(process.memoryUsage.rss() / MB - RING_BYTES / MB).toFixed(0)} MB`,
+  ];
   await store.close();
-  rmSync(values.dir, { recursive: true, force: true });
+  rmSync(dir, { recursive: true, force: true });
   return row;
 }
 
-process.stdout.write(
-  '   batch partitions    MB/s CPU s/GB   user  commits/s  disk/user      tails  RSS-ring\n',
-);
+const rows: Cells[] = [];
 for (const batchBytes of [16 * 1024, 1024 * 1024]) {
   for (const partitions of [1, 12, 1000]) {
     if (values.only !== undefined && values.only !== `${batchBytes / 1024}x${partitions}`) continue;
-    process.stdout.write(`${await run(batchBytes, partitions)}\n`);
+    rows.push(await run(batchBytes, partitions));
   }
 }
+const header = [
+  'batch',
+  'partitions',
+  'MB/s',
+  'CPU s/GB',
+  'user',
+  'commits/s',
+  'disk/user',
+  'tails',
+  'RSS-ring',
+];
+console.log(table(header, rows));

@@ -5,6 +5,8 @@
 // variants alternate, so that machine load affects both equally.
 import { batchComputedCrc, buildBatch, RECORD_BATCH_OVERHEAD } from '@moldau/protocol/records';
 import { RecordValidator, type RecordRules } from '@moldau/protocol/records/validator';
+import { median } from '../measurement.ts';
+import { type Cells, number, table } from '../report.ts';
 
 const BATCH_BYTES = 1_000_000;
 const BATCHES = 64;
@@ -28,10 +30,7 @@ const cpuMs = (): number => {
   return (user + system) / 1000;
 };
 
-function median(values: readonly number[]): number {
-  return values.toSorted((a, b) => a - b)[Math.floor(values.length / 2)] as number;
-}
-
+const rows: Cells[] = [];
 for (const recordBytes of [10, 100, 1000, 10_000]) {
   for (const headers of [0, 2]) {
     const record = {
@@ -56,9 +55,8 @@ for (const recordBytes of [10, 100, 1000, 10_000]) {
       }
       both.push(cpuMs() - startedAt);
     }
-    const perGb = (ms: number): string => ((ms * 1e9) / bytes).toFixed(0).padStart(5);
-    console.log(
-      `values of ${String(recordBytes).padStart(5)} B, ${headers} headers: CRC-32C ${perGb(median(crc))} ms/GB, with the walk ${perGb(median(both))} ms/GB`,
-    );
+    const perGb = [crc, both].map((values) => number((median(values) * 1e9) / bytes, 0));
+    rows.push([recordBytes, headers, ...perGb]);
   }
 }
+console.log(table(['value, bytes', 'headers', 'CRC-32C, ms/GB', 'with the walk, ms/GB'], rows));

@@ -2,23 +2,25 @@
 // idle memory and CPU time per GB. Each result comes from pairs of measurements of the two checkouts.
 //
 // CPU time is reported next to wall-clock time, because it is the more reliable figure on a busy machine.
-import { mkdirSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '@moldau/client';
+import { flag } from '../../test/harness/flags.ts';
 import { type LibrdkafkaLoad, librdkafkaLoad } from '../load/librdkafka.ts';
 import { median } from '../measurement.ts';
-import { parseOptions, UsageError } from '../options.ts';
+import { OUT_FLAG, readOptions, rejectOptions } from '../options.ts';
 import { memory, threadSeconds } from '../process-tree.ts';
-import { number } from '../report.ts';
+import { log, number, page, table, today, writeReport } from '../report.ts';
 import { withDataDir, withServer } from '../scenarios/scenario.ts';
 import { moldau } from '../systems/moldau.ts';
 import type { Server, System } from '../systems/system.ts';
 import { pairedRatio } from './paired-ratio.ts';
 
-export const OVERHEAD_USAGE = `npm run bench -- overhead --before DIR [--rounds 3] [--out DIR]
-  --before DIR   a checkout without metrics, such as commit d9b2359e; its dependencies must be installed
-  --rounds N     number of times both brokers are started for the load; a round takes two minutes`;
+const FLAGS = {
+  before: flag.text('a checkout without metrics, such as commit d9b2359e (required)', 'DIR'),
+  rounds: flag.integer('the starts of both brokers for the load; a round takes two minutes', 3),
+  out: OUT_FLAG,
+};
 
 const root = resolve(import.meta.dirname, '..', '..');
 const STARTS_PER_ROUND = 5;
@@ -51,18 +53,15 @@ class Results extends Map<string, Pair[]> {
   }
 }
 
-/**
- * Runs the benchmark and returns the path of its report.
- * @throws UsageError
- */
+/** Runs the benchmark and returns the path of its report. */
 export async function overheadBench(args: readonly string[], dataDir: string): Promise<string> {
-  const { before: checkout, rounds, out = join(root, 'bench', 'results') } = parseOptions(args);
-  if (checkout === undefined) throw new UsageError('--before DIR is required');
+  const { before: checkout, rounds, out } = readOptions('npm run bench -- overhead FLAG...', FLAGS, args);
+  if (checkout === undefined) rejectOptions('--before DIR is required');
   const systems = { now: moldau(root), before: moldau(resolve(checkout)) };
   const load = await librdkafkaLoad(join(root, 'bench'), join(root, '.cache', 'bench'));
   const results = new Results();
   for (let round = 1; round <= rounds; round++) {
-    process.stderr.write(`round ${round}/${rounds}\n`);
+    log(`round ${round}/${rounds}`);
     await withDataDir(dataDir, async () => {
       await measureStartup(systems, dataDir, results);
       await withServer(systems.now, join(dataDir, 'now'), (now) =>
@@ -73,11 +72,8 @@ export async function overheadBench(args: readonly string[], dataDir: string): P
       );
     });
   }
-  const name = `${new Date().toISOString().slice(0, 10)}-overhead`;
-  const file = join(out, `${name}.md`);
-  mkdirSync(out, { recursive: true });
-  writeFileSync(file, renderReport(name, results));
-  return file;
+  const name = `${today()}-overhead`;
+  return writeReport(out, name, { md: renderReport(name, results) });
 }
 
 /** Measures both sides. The order alternates with `turn`, so that drift affects both equally. */
@@ -157,15 +153,12 @@ function renderReport(name: string, results: Results): string {
     );
     const interval = `${change.lower.toFixed(1)} to ${change.upper.toFixed(1)}`;
     const difference = `${change.median.toFixed(1)}${isRelative ? ' %' : ''} (${interval})`;
-    return `| ${row} | ${value('now')} | ${value('before')} | ${difference} | ${pairs.length} |`;
+    return [row, value('now'), value('before'), difference, pairs.length];
   });
-  return `# ${name}
-
-Values are medians. A difference is the median over the pairs, with its 95% confidence interval. With fewer than
-six pairs, the interval is their range.
-
-| measurement | now | before | difference | pairs |
-|---|---:|---:|---:|---:|
-${lines.join('\n')}
-`;
+  return page(
+    `# ${name}`,
+    'Values are medians. A difference is the median over the pairs, with its 95% confidence interval. With\n' +
+      'fewer than six pairs, the interval is their range.',
+    table(['measurement', 'now', 'before', 'difference', 'pairs'], lines),
+  );
 }

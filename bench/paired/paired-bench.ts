@@ -5,15 +5,15 @@
 //   start both --> per load: warm up, then  now before | before now | now before ... --> stop
 //
 // This is repeated for several rounds, because V8 compiles slightly differently in each process.
-import { mkdirSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { connect } from '@moldau/client';
+import { flag } from '../../test/harness/flags.ts';
 import { run } from '../child.ts';
 import { type LibrdkafkaLoad, librdkafkaLoad } from '../load/librdkafka.ts';
 import { median, type Metric, METRICS } from '../measurement.ts';
-import { parseOptions, UsageError } from '../options.ts';
+import { OUT_FLAG, readOptions, rejectOptions } from '../options.ts';
 import { threadSeconds } from '../process-tree.ts';
-import { number } from '../report.ts';
+import { log, number, page, table, today, writeReport } from '../report.ts';
 import { withDataDir, withServer } from '../scenarios/scenario.ts';
 import { moldau } from '../systems/moldau.ts';
 import type { Server } from '../systems/system.ts';
@@ -68,9 +68,11 @@ const BURSTS: readonly Burst[] = [
   },
 ];
 
-export const PAIRED_USAGE = `npm run bench -- paired --before DIR [--rounds 3] [--out DIR]
-  --before DIR   the checkout to compare with; its dependencies must be installed
-  --rounds N     number of times both brokers are started; a round takes four minutes`;
+const FLAGS = {
+  before: flag.text('the checkout to compare with (required)', 'DIR'),
+  rounds: flag.integer('the starts of both brokers; a round takes four minutes', 3),
+  out: OUT_FLAG,
+};
 
 const root = resolve(import.meta.dirname, '..', '..');
 const SYNC_TIMEOUT_MS = 120_000;
@@ -83,17 +85,14 @@ interface Both<T> {
 
 type Measured = Readonly<Record<'value' | 'cpu', number>>;
 
-/**
- * Runs the benchmark and returns the path of its report.
- * @throws UsageError
- */
+/** Runs the benchmark and returns the path of its report. */
 export async function pairedBench(args: readonly string[], dataDir: string): Promise<string> {
-  const { before: checkout, rounds, out = join(root, 'bench', 'results') } = parseOptions(args);
-  if (checkout === undefined) throw new UsageError('--before DIR is required');
+  const { before: checkout, rounds, out } = readOptions('npm run bench -- paired FLAG...', FLAGS, args);
+  if (checkout === undefined) rejectOptions('--before DIR is required');
   const load = await librdkafkaLoad(join(root, 'bench'), join(root, '.cache', 'bench'));
   const found = new Map(BURSTS.map((burst) => [burst, [] as Both<Measured>[]]));
   for (let round = 1; round <= rounds; round++) {
-    process.stderr.write(`round ${round}/${rounds}\n`);
+    log(`round ${round}/${rounds}`);
     await withDataDir(dataDir, () =>
       withServer(moldau(root), join(dataDir, 'now'), (now) =>
         withServer(moldau(resolve(checkout)), join(dataDir, 'before'), async (before) => {
@@ -104,11 +103,8 @@ export async function pairedBench(args: readonly string[], dataDir: string): Pro
       ),
     );
   }
-  const name = `${new Date().toISOString().slice(0, 10)}-paired`;
-  const file = join(out, `${name}.md`);
-  mkdirSync(out, { recursive: true });
-  writeFileSync(file, page(name, rounds, found));
-  return file;
+  const name = `${today()}-paired`;
+  return writeReport(out, name, { md: renderReport(name, rounds, found) });
 }
 
 async function createTopics({ address }: Server): Promise<void> {
@@ -140,7 +136,11 @@ async function runPairs(
   return pairs.slice(WARMUP_BURSTS);
 }
 
-function page(name: string, rounds: number, found: ReadonlyMap<Burst, readonly Both<Measured>[]>): string {
+function renderReport(
+  name: string,
+  rounds: number,
+  found: ReadonlyMap<Burst, readonly Both<Measured>[]>,
+): string {
   const lines = Array.from(found, ([{ row, metric }, pairs]) => {
     const { title, unit, digits } = METRICS[metric];
     const value = (side: keyof Both<unknown>) =>
@@ -149,14 +149,12 @@ function page(name: string, rounds: number, found: ReadonlyMap<Burst, readonly B
       const all = pairedRatio(pairs.map(({ now, before }) => now[key] / before[key]));
       return `${number(all.median, 2)} (${number(all.lower, 2)} to ${number(all.upper, 2)})`;
     };
-    return `| ${row} | ${title}, ${unit} | ${value('now')} | ${value('before')} | ${ratio('value')} | ${ratio('cpu')} |`;
+    return [row, `${title}, ${unit}`, value('now'), value('before'), ratio('value'), ratio('cpu')];
   });
-  return `# ${name}
-
-${rounds * PAIRS_PER_ROUND} pairs of bursts per row, over ${rounds} starts of both brokers. Ratios are medians of the pairs, with their 95% confidence interval.
-
-| workload | metric | now | before | now / before | server CPU, now / before |
-|---|---|---:|---:|---:|---:|
-${lines.join('\n')}
-`;
+  return page(
+    `# ${name}`,
+    `${rounds * PAIRS_PER_ROUND} pairs of bursts per row, over ${rounds} starts of both brokers. Ratios are ` +
+      'medians of the pairs, with their 95% confidence interval.',
+    table(['workload', 'metric', 'now', 'before', 'now / before', 'server CPU, now / before'], lines),
+  );
 }

@@ -2,10 +2,7 @@
 // docs/operations/scaling.md turns the results into a model.
 //
 // Every load is light and paced, so that dozens of processes fit on two cores. The server has no standby.
-import { mkdirSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { parseArgs } from 'node:util';
 import { openPostgres } from '@moldau/broker/postgres';
 import { connect } from '@moldau/client';
 import { ErrorCode, errorName } from '@moldau/protocol';
@@ -17,22 +14,19 @@ import {
 } from '@moldau/protocol/messages/produce';
 import { buildBatch } from '@moldau/protocol/records';
 import { NodeClock, NodeRandom } from '@moldau/runtime/node';
-import { root } from '../../test/harness/install-cache.ts';
+import { flag } from '../../test/harness/flags.ts';
 import { Services } from '../../test/harness/services.ts';
 import { WireClient } from '../../test/harness/wire-client.ts';
-import { UsageError } from '../options.ts';
+import { OUT_FLAG, readOptions, rejectOptions } from '../options.ts';
 import { memory } from '../process-tree.ts';
-import { number } from '../report.ts';
+import { type Cells, log, number, page, table, today, writeReport } from '../report.ts';
 import { Host } from './host.ts';
 
-export const POSTGRES_USAGE = `npm run bench -- postgres [options]
-
-Measures the statements, WAL and CPU time of PostgreSQL for idle processes, commits and metadata changes.
-
-  --processes LIST   the sizes of the cluster; each process needs 110 MB (default: 2,8,24)
-  --seconds N        the length of each measurement (default: 3)
-  --out DIR          where the report is written (default: bench/results)
-`;
+const FLAGS = {
+  processes: flag.text('the sizes of the cluster; each process needs 110 MB (default: 2,8,24)', 'N,...'),
+  seconds: flag.integer('the length of each measurement', 3),
+  out: OUT_FLAG,
+};
 
 const COMMITS_PER_SECOND = 20;
 const CHANGES_PER_SECOND = 10;
@@ -97,7 +91,7 @@ async function measureLoads(host: Host, durationMs: number, readCounters: () => 
   // The other processes learn of the topic, and then prepare their statements.
   await delay(WARMUP_MS);
   await commit(leaders, 1000, WARMUP_MS);
-  const rows: string[] = [];
+  const rows: Cells[] = [];
   for (const [name, load] of Object.entries(loads)) {
     const before = await readCounters();
     const { result, seconds, cores } = await host.measure(load);
@@ -106,34 +100,20 @@ async function measureLoads(host: Host, durationMs: number, readCounters: () => 
     const cells = [result / seconds, after.connections, rate('statements'), rate('writes')];
     const costs = [rate('walBytes') / 1000, cores.postgres * 1000, cores.brokers * 1000];
     const numbers = [...cells.map((cell) => number(cell, 0)), ...costs.map((cost) => number(cost, 1))];
-    rows.push(`| ${[processes, name, ...numbers].join(' | ')} |`);
-    process.stderr.write(`${rows.at(-1)}\n`);
+    rows.push([processes, name, ...numbers]);
+    log(rows.at(-1)!.join(' | '));
   }
   return rows;
 }
 
 /** Returns the path of the report. */
 export async function postgresBench(args: readonly string[], dataDir: string): Promise<string> {
-  const { values } = parseArgs({
-    args: [...args],
-    options: {
-      processes: { type: 'string', default: '2,8,24' },
-      seconds: { type: 'string', default: '3' },
-      out: { type: 'string', default: join(root, 'bench', 'results') },
-    },
-  });
-  const sizes = values.processes.split(',').map(Number);
-  if (![...sizes, Number(values.seconds)].every((value) => Number.isInteger(value) && value > 0))
-    throw new UsageError('--processes and --seconds: expected positive integers');
-  const date = new Date().toISOString().slice(0, 10);
-  const loadTable = [
-    '| Processes | Load | Operations/s | Connections | Statements/s | Write transactions/s | WAL, KB/s | PostgreSQL CPU, ms/s | Broker CPU, ms/s |',
-    `|${'---|'.repeat(9)}`,
-  ];
-  const hostTable = [
-    '| Processes | Startup, s | Shutdown, s | Supervisor, MB | Each process, MB |',
-    `|${'---|'.repeat(5)}`,
-  ];
+  const options = readOptions('npm run bench -- postgres [FLAG...]', FLAGS, args);
+  const sizes = (options.processes ?? '2,8,24').split(',').map(Number);
+  if (!sizes.every((size) => Number.isInteger(size) && size > 0))
+    rejectOptions(`--processes ${options.processes}: expected positive integers`);
+  const loadRows: Cells[] = [];
+  const hostRows: Cells[] = [];
   const services = await Services.start({ standby: false });
   try {
     await services.query(`alter system set max_connections = ${Math.max(...sizes) * 8 + 20}`);
@@ -151,19 +131,21 @@ export async function postgresBench(args: readonly string[], dataDir: string): P
       const sizesMb = [memory([host.pid]).resident, memory(host.brokerPids).resident / processes].map(
         (bytes) => number(bytes / 2 ** 20, 0),
       );
-      loadTable.push(...(await measureLoads(host, Number(values.seconds) * 1000, readCounters)));
+      loadRows.push(...(await measureLoads(host, options.seconds * 1000, readCounters)));
       const times = [startup, await host.stop()].map((seconds) => number(seconds, 1));
-      hostTable.push(`| ${[processes, ...times, ...sizesMb].join(' | ')} |`);
-      process.stderr.write(`${hostTable.at(-1)}\n`);
+      hostRows.push([processes, ...times, ...sizesMb]);
+      log(hostRows.at(-1)!.join(' | '));
     }
     await database.close();
   } finally {
     await services.stop();
   }
-  mkdirSync(values.out, { recursive: true });
-  const file = join(values.out, `${date}-postgres.md`);
-  const title = `# Many processes on one PostgreSQL (${date})`;
-  const note = 'Everything shares two cores. The brokers run from a checkout, and PostgreSQL has no standby.';
-  writeFileSync(file, `${[title, '', note, '', ...loadTable, '', ...hostTable].join('\n')}\n`);
-  return file;
+  const rates = ['Operations/s', 'Connections', 'Statements/s', 'Write transactions/s', 'WAL, KB/s'];
+  const md = page(
+    `# Many processes on one PostgreSQL (${today()})`,
+    'Everything shares two cores. The brokers run from a checkout, and PostgreSQL has no standby.',
+    table(['Processes', 'Load', ...rates, 'PostgreSQL CPU, ms/s', 'Broker CPU, ms/s'], loadRows),
+    table(['Processes', 'Startup, s', 'Shutdown, s', 'Supervisor, MB', 'Each process, MB'], hostRows),
+  );
+  return writeReport(options.out, `${today()}-postgres`, { md });
 }

@@ -3,10 +3,7 @@
 // PostgreSQL, the object store and the generator run on the second core. The one-core broker therefore has a
 // core to itself, and the two-core brokers share their second core. The report shows the CPU use of each.
 // All setups run side by side and get short bursts in turn, because the machine's speed drifts.
-import { mkdirSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
-import { join } from 'node:path';
-import { parseArgs } from 'node:util';
 import { connect as connectKafka } from '@moldau/client';
 import { ErrorCode, Reader } from '@moldau/protocol';
 import {
@@ -17,22 +14,19 @@ import {
   newFetchTopic,
 } from '@moldau/protocol/messages/fetch';
 import { encodeRequestFrame } from '@moldau/protocol/request-frame';
-import { root } from '../../test/harness/install-cache.ts';
+import { flag } from '../../test/harness/flags.ts';
 import { Services } from '../../test/harness/services.ts';
 import { buildRequests, replay } from '../compressed/replay.ts';
 import { run } from '../child.ts';
-import { UsageError } from '../options.ts';
-import { number } from '../report.ts';
+import { OUT_FLAG, readOptions } from '../options.ts';
+import { type Cells, number, page, table, today, writeReport } from '../report.ts';
 import { LOAD_CORE } from '../systems/system.ts';
 import { type CpuUse, Host } from './host.ts';
 
-export const PROCESSES_USAGE = `npm run bench -- processes [options]
-
-Runs two broker-bound loads on a cluster: one process on one core, one on two, and two on two.
-
-  --rounds N    bursts of 1.5 s for each setup and load, after one to warm up (default: 3)
-  --out DIR     where the report is written (default: bench/results)
-`;
+const FLAGS = {
+  rounds: flag.integer('the bursts of 1.5 s for each setup and load, after one to warm up', 3),
+  out: OUT_FLAG,
+};
 
 const SETUPS = [
   { processes: 1, cores: '0' },
@@ -149,7 +143,7 @@ async function measureMachineGain(): Promise<number> {
 }
 
 /** Runs one load on the hosts of all SETUPS. Returns their table rows. */
-async function compare(name: string, hosts: readonly Host[], rounds: number): Promise<string[]> {
+async function compare(name: string, hosts: readonly Host[], rounds: number): Promise<Cells[]> {
   const loads = await Promise.all(hosts.map(LOADS[name]!));
   for (const load of loads) await load(BURST_MS);
   const bursts = hosts.map(() => [] as { readonly rate: number; readonly cores: CpuUse }[]);
@@ -168,7 +162,7 @@ async function compare(name: string, hosts: readonly Host[], rounds: number): Pr
     const busy = (party: keyof CpuUse): number => total(own.map(({ cores }) => cores[party])) / rounds;
     const gains = own.map((burst, round) => burst.rate / oneCore[round]!.rate);
     const range = [Math.min(...gains), Math.max(...gains)].map((gain) => number(gain, 2)).join(' to ');
-    const cells = [
+    return [
       name,
       allowed.split(',').length,
       processes,
@@ -178,49 +172,34 @@ async function compare(name: string, hosts: readonly Host[], rounds: number): Pr
       number((busy('brokers') / rate) * 1e6, 2),
       ...Object.keys(own[0]!.cores).map((party) => number(busy(party as keyof CpuUse), 2)),
     ];
-    return `| ${cells.join(' | ')} |`;
   });
 }
 
 /** Returns the path of the report. */
 export async function processesBench(args: readonly string[], dataDir: string): Promise<string> {
-  const { values } = parseArgs({
-    args: [...args],
-    options: {
-      rounds: { type: 'string', default: '3' },
-      out: { type: 'string', default: join(root, 'bench', 'results') },
-    },
-  });
-  if (!/^[1-9]\d*$/.test(values.rounds))
-    throw new UsageError(`--rounds ${values.rounds}: expected a positive integer`);
+  const { rounds, out } = readOptions('npm run bench -- processes [FLAG...]', FLAGS, args);
   const machineGain = await measureMachineGain();
   const services = await Services.start({ standby: false });
-  const rows: string[] = [];
+  const rows: Cells[] = [];
   try {
     const hosts = await Promise.all(
       SETUPS.map(({ processes, cores }) => Host.start(services, dataDir, processes, cores)),
     );
     for (const host of hosts) host.pin(LOAD_CORE);
-    for (const name of Object.keys(LOADS)) rows.push(...(await compare(name, hosts, Number(values.rounds))));
+    for (const name of Object.keys(LOADS)) rows.push(...(await compare(name, hosts, rounds)));
     await Promise.all(hosts.map((host) => host.stop()));
   } finally {
     await services.stop();
   }
-  const date = new Date().toISOString().slice(0, 10);
-  const lines = [
-    `# A cluster on one core and on two (${date})`,
-    '',
-    'Writes are batches of 200 JSON records of 1 KB, with acks=all. PostgreSQL and the object store are on',
-    'loopback. They share the second core with the generator. The last five columns are busy cores. The',
-    'predicted gain is two cores divided by the busy cores of all parties in the one-core run.',
-    `Two independent compression loops did ${number(machineGain, 2)} times the work of one on this machine.`,
-    '',
-    '| Load | Cores | Processes | Records/s | Gain (range of the rounds) | Predicted | Broker µs/record | Brokers | Supervisor | PostgreSQL | Store | Generator |',
-    `|${'---|'.repeat(12)}`,
-    ...rows,
-  ];
-  mkdirSync(values.out, { recursive: true });
-  const file = join(values.out, `${date}-processes.md`);
-  writeFileSync(file, `${lines.join('\n')}\n`);
-  return file;
+  const results = ['Records/s', 'Gain (range of the rounds)', 'Predicted', 'Broker µs/record'];
+  const parties = ['Brokers', 'Supervisor', 'PostgreSQL', 'Store', 'Generator'];
+  const md = page(
+    `# A cluster on one core and on two (${today()})`,
+    `Writes are batches of 200 JSON records of 1 KB, with acks=all. PostgreSQL and the object store are on
+loopback. They share the second core with the generator. The last five columns are busy cores. The
+predicted gain is two cores divided by the busy cores of all parties in the one-core run.
+Two independent compression loops did ${number(machineGain, 2)} times the work of one on this machine.`,
+    table(['Load', 'Cores', 'Processes', ...results, ...parties], rows),
+  );
+  return writeReport(out, `${today()}-processes`, { md });
 }

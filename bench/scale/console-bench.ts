@@ -14,9 +14,6 @@ import type { Server } from '../systems/system.ts';
 import { percentiles, produceFor, runOnOneBroker, summarize } from './one-broker.ts';
 import { createTopics, populate, produce } from './populate.ts';
 
-export const CONSOLE_USAGE = `npm run bench -- console [--rounds 3] [--out DIR]
-  --rounds N   number of produce phases with consoles, and without; a round takes 30 seconds`;
-
 const POPULATION = { topics: 5000, partitionsPerTopic: 10, groups: 15_000 };
 const LARGE_TOPIC_BATCHES = 5000;
 const PHASE_MS = 15_000;
@@ -29,7 +26,12 @@ const LISTS = { Topics: 'topic-1000', Groups: 'group-1000', Cluster: 'Controller
 /** Runs the benchmark and returns the path of its report. */
 export function consoleBench(args: readonly string[], dataDir: string): Promise<string> {
   const title = 'The console with 5,000 topics, 50,000 partitions and 15,000 groups';
-  return runOnOneBroker(args, dataDir, { name: 'console', title, measure });
+  return runOnOneBroker(args, dataDir, {
+    name: 'console',
+    roundsHelp: 'the produce phases with consoles, and without; a round takes 30 seconds',
+    title,
+    measure,
+  });
 }
 
 async function measure(server: Server, url: string, rounds: number): Promise<(readonly string[])[]> {

@@ -1,13 +1,14 @@
 // Runs a benchmark on one broker with an HTTP listener, and measures produce latency during it.
-import { mkdirSync, writeFileSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { freePort } from '@moldau/runtime/test-support';
+import { flag } from '../../test/harness/flags.ts';
 import { serveCommand } from '../../test/harness/serve-command.ts';
 import type { WireClient } from '../../test/harness/wire-client.ts';
 import { run } from '../child.ts';
-import { median } from '../measurement.ts';
-import { parseOptions } from '../options.ts';
+import { median, percentile } from '../measurement.ts';
+import { OUT_FLAG, readOptions } from '../options.ts';
+import { page, table, today, writeReport } from '../report.ts';
 import { LOAD_CORE, type Server, startServer } from '../systems/system.ts';
 import { produce } from './populate.ts';
 
@@ -15,9 +16,11 @@ const root = resolve(import.meta.dirname, '..', '..');
 const VALUE = [new Uint8Array(1024)];
 
 interface Benchmark {
-  /** The last part of the report's file name. */
+  /** The subcommand, and the last part of the report's file name. */
   readonly name: string;
   readonly title: string;
+  /** The help text of `--rounds`. */
+  readonly roundsHelp: string;
   readonly nodeFlags?: readonly string[];
   /** Returns the rows of the report, each a measurement and its result. */
   measure(server: Server, httpUrl: string, rounds: number): Promise<(readonly string[])[]>;
@@ -29,7 +32,11 @@ export async function runOnOneBroker(
   dataDir: string,
   benchmark: Benchmark,
 ): Promise<string> {
-  const { rounds, out = join(root, 'bench', 'results') } = parseOptions(args);
+  const { rounds, out } = readOptions(
+    `npm run bench -- ${benchmark.name} [FLAG...]`,
+    { rounds: flag.integer(benchmark.roundsHelp, 3), out: OUT_FLAG },
+    args,
+  );
   await run(['taskset', '-acp', LOAD_CORE, String(process.pid)], { timeoutMs: 10_000 });
   const http = `127.0.0.1:${await freePort()}`;
   const flags = ['--http', http, '--data', dataDir];
@@ -45,18 +52,8 @@ export async function runOnOneBroker(
   });
   try {
     const rows = await benchmark.measure(server, `http://${http}`, rounds);
-    const date = new Date().toISOString().slice(0, 10);
-    const lines = [
-      `# ${benchmark.title} (${date})`,
-      '',
-      '| Measurement | Result |',
-      '|---|---|',
-      ...rows.map((row) => `| ${row.join(' | ')} |`),
-    ];
-    mkdirSync(out, { recursive: true });
-    const file = join(out, `${date}-${benchmark.name}.md`);
-    writeFileSync(file, `${lines.join('\n')}\n`);
-    return file;
+    const md = page(`# ${benchmark.title} (${today()})`, table(['Measurement', 'Result'], rows));
+    return writeReport(out, `${today()}-${benchmark.name}`, { md });
   } finally {
     await server.stop();
   }
@@ -79,7 +76,5 @@ export async function produceFor(client: WireClient, durationMs: number): Promis
 export const summarize = (values: readonly number[]): string =>
   `${Math.round(median(values))} ms (${Math.round(Math.max(...values))} ms)`;
 
-export function percentiles(values: readonly number[]): string {
-  const sorted = Float64Array.from(values).sort();
-  return `${[0.5, 0.99, 0.999].map((rank) => sorted[Math.floor(sorted.length * rank)]!.toFixed(2)).join(', ')} ms`;
-}
+export const percentiles = (values: readonly number[]): string =>
+  `${[0.5, 0.99, 0.999].map((fraction) => percentile(values, fraction).toFixed(2)).join(', ')} ms`;

@@ -20,9 +20,6 @@ import { memory, threadSeconds } from '../process-tree.ts';
 import { SERVER_CORE, type Server } from '../systems/system.ts';
 import { runOnOneBroker } from './one-broker.ts';
 
-export const REGISTRY_USAGE = `npm run bench -- registry [--rounds 3] [--out DIR]
-  --rounds N   number of times that each kind of lookup is measured; a round takes 6 seconds`;
-
 const SCHEMAS = 100_000;
 const VERSIONS_PER_SUBJECT = 10;
 const PIPELINED_REQUESTS = 1000;
@@ -53,6 +50,7 @@ const get = (path: string): string => `GET ${PREFIX}${path} HTTP/1.1\r\nhost: lo
 export function registryBench(args: readonly string[], dataDir: string): Promise<string> {
   return runOnOneBroker(args, dataDir, {
     name: 'registry',
+    roundsHelp: 'the measurements of each kind of lookup; a round takes 6 seconds',
     title: `The schema registry with ${SCHEMAS.toLocaleString('en')} schemas`,
     measure,
   });

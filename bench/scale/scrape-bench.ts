@@ -14,9 +14,6 @@ import type { Server } from '../systems/system.ts';
 import { percentiles, produceFor, runOnOneBroker, summarize } from './one-broker.ts';
 import { createTopics, FULL_POPULATION, populate, totalLag } from './populate.ts';
 
-export const SCRAPE_USAGE = `npm run bench -- scrape [--rounds 3] [--out DIR]
-  --rounds N   number of produce phases with a scrape, and without one; a round takes 30 seconds`;
-
 const SCRAPE_INTERVAL_MS = 15_000;
 const IDLE_SCRAPES = 7;
 /** Lets the checkpoint of the population finish, and warms up the produce path. */
@@ -27,6 +24,7 @@ export function scrapeBench(args: readonly string[], dataDir: string): Promise<s
   const { topics, partitionsPerTopic, groups } = FULL_POPULATION;
   return runOnOneBroker(args, dataDir, {
     name: 'scrape',
+    roundsHelp: 'the produce phases with a scrape, and without one; a round takes 30 seconds',
     title: `Scrapes with ${topics * partitionsPerTopic} partitions and ${groups} groups`,
     nodeFlags: ['--import', join(import.meta.dirname, 'stall-probe.ts')],
     measure: (server, url, rounds) => measure(server, `${url}/metrics`, rounds),

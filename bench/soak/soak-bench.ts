@@ -4,31 +4,33 @@
 // Invariants:
 // - The report is rewritten after each sample, so an interrupted run keeps its measurements.
 // - The exit status is 1 if the load fails or if a measurement grows.
-import { mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
+import { readdirSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { inspect, parseArgs } from 'node:util';
+import { inspect } from 'node:util';
 import { openPostgres } from '@moldau/broker/postgres';
 import { NodeClock, NodeRandom } from '@moldau/runtime/node';
 import { openBucket } from '@moldau/runtime/node/s3';
+import { flag } from '../../test/harness/flags.ts';
 import { librdkafkaLoad, type LibrdkafkaLoad } from '../load/librdkafka.ts';
-import { choose, UsageError } from '../options.ts';
+import { OUT_FLAG, readOptions } from '../options.ts';
 import { cpuSeconds, findListenerPid, listeningPorts, memory } from '../process-tree.ts';
+import { log, today, writeReport } from '../report.ts';
 import { moldau, moldauCluster } from '../systems/moldau.ts';
 import type { ClusterStorage, Server } from '../systems/system.ts';
 import { expiryConfigs, LATENCY_TOPIC, MixedLoad } from './mixed-load.ts';
 import { type EngineResult, soakChart, soakMarkdown, type SoakSample, trends } from './soak-report.ts';
 
-export const SOAK_USAGE = `npm run bench -- soak [--minutes 60] [--engines local,cluster] [--out DIR]
-  --minutes N   duration of the load, from 1 to 1440; it needs about 30 to reach a steady state`;
-
 const ENGINES = { local: startLocal, cluster: startCluster };
-type EngineName = keyof typeof ENGINES;
+const FLAGS = {
+  minutes: flag.integer('the duration of the load, which needs about 30 to reach a steady state', 60),
+  engines: flag.choices('the engines', ['local', 'cluster']),
+  out: OUT_FLAG,
+};
 
 const root = resolve(import.meta.dirname, '..', '..');
 const WINDOWS = 60;
 const MIN_WINDOW_MS = 10_000;
 const MAX_WINDOW_MS = 60_000;
-const MAX_MINUTES = 1440;
 const CLUSTER_BROKERS = 3;
 const LATENCY_PACE = { perSecond: 200, recordSize: 1024, warmupSeconds: 1 };
 const MB = 1024 * 1024;
@@ -42,66 +44,38 @@ interface Engine {
 
 /** Runs the soak test and returns the path of its report. */
 export async function soakBench(args: readonly string[], dataDir: string): Promise<string> {
-  const { minutes, engineNames, out } = parse(args);
+  const { minutes, engines: names, out } = readOptions('npm run bench -- soak [FLAG...]', FLAGS, args);
   const windowMs = Math.min(MAX_WINDOW_MS, Math.max(MIN_WINDOW_MS, (minutes * 60_000) / WINDOWS));
   const librdkafka = await librdkafkaLoad(join(root, 'bench'), join(root, '.cache', 'bench'));
   const configs = expiryConfigs(windowMs);
   const engines = new Map<string, Engine>();
-  for (const name of engineNames) engines.set(name, await ENGINES[name](join(dataDir, name), configs));
-  const date = new Date().toISOString().slice(0, 10);
-  const base = join(out, `${date}-soak`);
+  for (const name of new Set(names)) engines.set(name, await ENGINES[name](join(dataDir, name), configs));
+  const date = today();
   const results: EngineResult[] = [];
-  const save = (): void => {
-    const title = `A mixed load for ${minutes} minutes (${date})`;
-    mkdirSync(out, { recursive: true });
-    writeFileSync(`${base}.json`, `${JSON.stringify(results)}\n`);
-    writeFileSync(`${base}.svg`, soakChart(results));
-    writeFileSync(`${base}.md`, soakMarkdown(title, results, `${date}-soak.svg`));
+  const save = (): string => {
+    const md = soakMarkdown(`A mixed load for ${minutes} minutes (${date})`, results, `${date}-soak.svg`);
+    return writeReport(out, `${date}-soak`, { md, json: results, svg: soakChart(results) });
   };
   const runs = [...engines].map(async ([name, engine]) => {
     const result: EngineResult = { engine: name, samples: [], outcome: 'not finished' };
     results.push(result);
     try {
       result.outcome = await soak(engine, librdkafka, { minutes, windowMs }, (sample) => {
-        process.stderr.write(`${name} ${JSON.stringify(sample)}\n`);
+        log(`${name} ${JSON.stringify(sample)}`);
         result.samples.push(sample);
         save();
       });
     } catch (error) {
       result.outcome = `**failed**: ${(error as Error).message.split('\n')[0]}`;
-      process.stderr.write(`${name}: ${inspect(error)}\n${engine.server.tail()}\n`);
+      log(`${name}: ${inspect(error)}\n${engine.server.tail()}`);
       process.exitCode = 1;
     } finally {
       await engine.server.stop();
     }
   });
   await Promise.all(runs);
-  save();
   if (!results.flatMap(trends).every(({ isFlat }) => isFlat)) process.exitCode = 1;
-  return `${base}.md`;
-}
-
-function parse(args: readonly string[]): {
-  minutes: number;
-  engineNames: readonly EngineName[];
-  out: string;
-} {
-  const options = {
-    minutes: { type: 'string', default: '60' },
-    engines: { type: 'string' },
-    out: { type: 'string', default: join(root, 'bench', 'results') },
-  } as const;
-  let values: { minutes: string; engines?: string; out: string };
-  try {
-    ({ values } = parseArgs({ args: [...args], options }));
-  } catch (cause) {
-    throw new UsageError((cause as Error).message, { cause });
-  }
-  const minutes = Number(values.minutes);
-  if (!Number.isInteger(minutes) || minutes < 1 || minutes > MAX_MINUTES)
-    throw new UsageError(`--minutes ${values.minutes}: expected an integer from 1 to ${MAX_MINUTES}`);
-  const engineNames = choose('--engines', values.engines, Object.keys(ENGINES) as EngineName[]);
-  return { minutes, engineNames, out: resolve(values.out) };
+  return save();
 }
 
 /** Runs the load on one engine, and returns a description of what it did. */

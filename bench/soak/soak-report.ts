@@ -7,6 +7,7 @@ import { GridComponent, LegendComponent, TitleComponent } from 'echarts/componen
 import { init, use } from 'echarts/core';
 import { SVGRenderer } from 'echarts/renderers';
 import { median } from '../measurement.ts';
+import { page, table } from '../report.ts';
 
 use([LineChart, GridComponent, LegendComponent, TitleComponent, SVGRenderer]);
 
@@ -56,21 +57,15 @@ export function soakMarkdown(title: string, results: readonly EngineResult[], ch
   const format = (value: number): number => Number(value.toPrecision(3));
   const rows = results.flatMap(trends).map(({ engine, series, early, late, isFlat }) => {
     const { title: name, tolerance } = SERIES[series];
-    const cells = [engine, name, format(early), format(late), `${tolerance * 100}%`];
-    return `| ${cells.join(' | ')} | ${isFlat ? 'flat' : '**grew**'} |`;
+    return [engine, name, format(early), format(late), `${tolerance * 100}%`, isFlat ? 'flat' : '**grew**'];
   });
-  return [
+  const medians = ['Median of the second quarter', 'Median of the last quarter'];
+  return page(
     `# ${title}`,
-    '',
     `![The measurements over time](${chartFile})`,
-    '',
-    '| Engine | Measurement | Median of the second quarter | Median of the last quarter | Tolerance | Result |',
-    '|---|---|---:|---:|---:|---|',
-    ...rows,
-    '',
-    ...results.map(({ engine, outcome }) => `- ${engine}: ${outcome}`),
-    '',
-  ].join('\n');
+    table(['Engine', 'Measurement', ...medians, 'Tolerance', 'Result'], rows),
+    results.map(({ engine, outcome }) => `- ${engine}: ${outcome}`).join('\n'),
+  );
 }
 
 const PANEL = { width: 500, height: 220 };

@@ -1,12 +1,12 @@
 // Maps the names in `--systems` to the systems under test.
 import { resolve } from 'node:path';
-import type { Options } from '../options.ts';
+import type { ComparisonOptions } from '../options.ts';
 import { kafka, kafkaCluster, kafkaFsync, type KafkaHome } from './kafka.ts';
 import { moldau, moldauBefore, moldauCluster } from './moldau.ts';
 import type { System } from './system.ts';
 
 /** With `--before`, each Moldau system is followed by the same system from the other checkout. */
-export function selectSystems(root: string, home: KafkaHome, options: Options): System[] {
+export function selectSystems(root: string, home: KafkaHome, options: ComparisonOptions): System[] {
   const before = options.before === undefined ? undefined : resolve(options.before);
   const warmUpPostgres = options.scale >= 1;
   const cluster = (loopback: boolean) => (): System[] => [

@@ -5,17 +5,18 @@
 // Invariants:
 // - The report is rewritten after every row, so an interrupted run keeps its results.
 // - A failed row is reported, and the run continues. A server that has exited is replaced by a new one.
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import { flag } from '../../test/harness/flags.ts';
 import { JavaLoad } from '../load/java.ts';
 import { jsonEvents } from '../load/json-events.ts';
 import { librdkafkaLoad } from '../load/librdkafka.ts';
 import { LoadJvm } from '../load/load-jvm.ts';
 import { checkDataDir, coresInUse, machine } from '../machine.ts';
-import { type Metric, METRICS, type Values } from '../measurement.ts';
-import { choose, type Options, parseOptions } from '../options.ts';
+import type { Metric } from '../measurement.ts';
+import { applyDefaults, comparisonFlags, type ComparisonOptions, readOptions } from '../options.ts';
 import { pin } from '../process-tree.ts';
-import { log, number, type RunResult, writeResult } from '../report.ts';
+import { describeValue, log, readNote, readResult, type RunResult, today, writeResult } from '../report.ts';
 import { findKafka } from '../systems/kafka.ts';
 import { moldauThroughNpm } from '../systems/moldau.ts';
 import { selectSystems } from '../systems/select.ts';
@@ -27,24 +28,17 @@ import { SINGLE_NODE_ROWS } from './single-node-rows.ts';
 import { targetsChart, targetsMarkdown } from './targets-report.ts';
 import { warmUp } from './warm-up.ts';
 
-const ids = (rows: readonly Row[]): string[] => rows.map(({ id }) => id);
-
-export const TARGETS_USAGE = `npm run bench -- targets [OPTION...]
-  --rows ROW,...       single node: ${ids(SINGLE_NODE_ROWS).join(', ')}
-                       cluster: ${ids(CLUSTER_ROWS).join(', ')}
-  --systems NAME,...   default: moldau, kafka, moldau-cluster, moldau-loopback, kafka-cluster
-  --before DIR         also measure the Moldau in this checkout
-  --rounds N           number of rounds (2)
-  --scale F            multiply the durations and sizes by this factor (1); below 1, skip PostgreSQL's warm-up
-  --quick              one round at a quarter of the size
-  --update FILE.json   start from an earlier result, and replace the rows that are measured again
-  --out, --name, --note, --render   as for npm run bench`;
-
 const DEFAULTS = {
   name: 'targets',
   rounds: 2,
   systems: ['moldau', 'kafka', 'moldau-cluster', 'moldau-loopback', 'kafka-cluster'],
 } as const;
+const ROW_IDS = [...new Set([...SINGLE_NODE_ROWS, ...CLUSTER_ROWS].map(({ id }) => id))];
+const FLAGS = {
+  rows: flag.choices('only these rows', ROW_IDS, []),
+  ...comparisonFlags(DEFAULTS),
+  update: flag.text('start from these raw results, and replace the rows that are measured again', 'FILE'),
+};
 /** To save time, the loopback cluster runs other rows only if `--rows` names them. */
 const LOOPBACK_ROWS = ['cluster-librdkafka', 'cluster-java', 'cold-read', 'cold-read-1000'];
 const LOAD_TIMEOUT_MS = 90_000;
@@ -52,16 +46,6 @@ const LOAD_TIMEOUT_MS = 90_000;
 const EVENTS = 10_000;
 
 const root = resolve(import.meta.dirname, '..', '..');
-
-const readResult = (file: string): RunResult => JSON.parse(readFileSync(file, 'utf8')) as RunResult;
-
-function describe(values: Values): string {
-  const parts = (Object.entries(values) as [Metric, number][]).map(([metric, value]) => {
-    const { title, unit, digits } = METRICS[metric];
-    return `${title} ${number(value, digits)} ${unit}`;
-  });
-  return parts.join(', ');
-}
 
 class TargetsRun {
   result: RunResult;
@@ -128,10 +112,10 @@ class TargetsRun {
       failures: this.result.failures.filter((each) => each.system !== system || each.scenario !== row.id),
     };
     session.onValues = (values, round) => {
-      log(`    ${describe(values)}`);
       const samples = (Object.entries(values) as [Metric, number][]).map(
         ([metric, value]) => ({ group: 'targets', row: row.id, metric, value, system, round }) as const,
       );
+      log(`    ${samples.map(({ metric, value }) => describeValue(metric, value)).join(', ')}`);
       this.result = { ...this.result, samples: [...this.result.samples, ...samples] };
     };
     await row.measure(session);
@@ -161,11 +145,15 @@ class TargetsRun {
 }
 
 /** Returns the result that the run adds to. */
-function initialResult(options: Options, systems: readonly System[], dataDir: string): RunResult {
+function initialResult(
+  options: ComparisonOptions & { readonly update: string | undefined },
+  systems: readonly System[],
+  dataDir: string,
+): RunResult {
   const earlier = options.update === undefined ? undefined : readResult(options.update);
   const titles = [...(earlier?.systems ?? []), ...systems].map(({ name, title }) => [name, title] as const);
   return {
-    date: new Date().toISOString().slice(0, 10),
+    date: today(),
     name: options.name,
     rounds: options.rounds,
     scale: options.scale,
@@ -180,16 +168,15 @@ function initialResult(options: Options, systems: readonly System[], dataDir: st
 
 /** Runs the benchmark and returns the path of its report. */
 export async function targetsBench(args: readonly string[], dataDir: string): Promise<string> {
-  const options = parseOptions(args, DEFAULTS);
-  const note = options.note === undefined ? '' : readFileSync(options.note, 'utf8');
-  const out = resolve(options.out ?? join(root, 'bench', 'results'));
+  const options = applyDefaults(readOptions('npm run bench -- targets [FLAG...]', FLAGS, args), DEFAULTS);
+  const note = readNote(options.note);
   const save = (result: RunResult): string =>
-    writeResult(result, out, targetsChart(result), (chart) => targetsMarkdown(result, note, chart));
+    writeResult(result, options.out, targetsChart(result), (chart) => targetsMarkdown(result, note, chart));
   if (options.render !== undefined) return save(readResult(options.render));
 
-  const selected = choose('--rows', options.rows, ids([...SINGLE_NODE_ROWS, ...CLUSTER_ROWS]));
   const rowsOf = ({ name }: System): Row[] => {
-    const wanted = isLoopback(name) && options.rows === undefined ? LOOPBACK_ROWS : selected;
+    const byDefault = isLoopback(name) ? LOOPBACK_ROWS : ROW_IDS;
+    const wanted = options.rows.length > 0 ? options.rows : byDefault;
     return (isCluster(name) ? CLUSTER_ROWS : SINGLE_NODE_ROWS).filter(({ id }) => wanted.includes(id));
   };
   mkdirSync(dataDir, { recursive: true });

@@ -1,7 +1,7 @@
 // Renders the report and the chart of `npm run bench -- targets`.
 import { drawBars } from '../chart.ts';
 import { median, type Metric, METRICS } from '../measurement.ts';
-import { failuresSection, introduction, number, type RunResult, table } from '../report.ts';
+import { failuresSection, introduction, number, page, type RunResult, table } from '../report.ts';
 import { isCluster, isKafka, type SystemName } from '../systems/system.ts';
 import { CLUSTER_ROWS } from './cluster-rows.ts';
 import type { Row } from './session.ts';
@@ -77,7 +77,7 @@ function outcomeText({ outcome, roundsDisagree }: Verdict): string {
 const workload = ({ target }: Verdict): string =>
   `${titleOf(target.row)}${target.system === 'moldau-loopback' ? ', on loopback' : ''}`;
 
-/** A table whose columns for the systems are right-aligned. Returns '' if there are no rows. */
+/** Returns '' if there are no rows. */
 function systemsTable(
   title: string,
   columns: { before: readonly string[]; systems: readonly string[]; after?: readonly string[] },
@@ -85,8 +85,7 @@ function systemsTable(
 ): string {
   const { before, systems, after = [] } = columns;
   const header = [...before, ...systems, ...after];
-  const right = header.map((name) => systems.includes(name));
-  return rows.length === 0 ? '' : `### ${title}\n\n${table(header, right, rows)}`;
+  return rows.length === 0 ? '' : `### ${title}\n\n${table(header, rows)}`;
 }
 
 function limitsTable(result: RunResult, rows: readonly Row[], systems: readonly SystemName[]): string {
@@ -140,7 +139,7 @@ function tally(result: RunResult): string {
 }
 
 export function targetsMarkdown(result: RunResult, note: string, chartFile: string | undefined): string {
-  const parts = [
+  return page(
     introduction(result),
     `**${tally(result)}.**`,
     chartFile === undefined ? '' : `![Moldau compared with Kafka and with its targets](${chartFile})`,
@@ -148,8 +147,7 @@ export function targetsMarkdown(result: RunResult, note: string, chartFile: stri
     ...TOPOLOGIES.map((topology) => topologySection(result, topology)),
     failuresSection(result),
     `## Method\n\n${METHOD}`,
-  ];
-  return `${parts.filter((part) => part !== '').join('\n\n')}\n`;
+  );
 }
 
 /** Draws each target's measurement relative to Kafka and relative to the target. */

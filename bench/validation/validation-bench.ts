@@ -3,32 +3,29 @@
 // Each row alternates short bursts between a topic that validates and one that does not, on the same broker
 // and with the same records. The generator replays encoded requests and the data is in memory, so the
 // broker's CPU is the bottleneck. That is the worst case for validation.
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { parseArgs } from 'node:util';
 import { connect } from '@moldau/client';
 import type { CodecName } from '@moldau/protocol/compression';
 import type { SchemaType } from '@moldau/schemas/language';
+import { flag } from '../../test/harness/flags.ts';
 import { serveCommand } from '../../test/harness/serve-command.ts';
 import { run } from '../child.ts';
 import { buildRequests, RECORD_BYTES, replay } from '../compressed/replay.ts';
 import { median } from '../measurement.ts';
-import { UsageError } from '../options.ts';
+import { OUT_FLAG, readOptions, rejectOptions } from '../options.ts';
 import { type PairedRatio, pairedRatio } from '../paired/paired-ratio.ts';
 import { threadSeconds } from '../process-tree.ts';
-import { number } from '../report.ts';
+import { type Cells, log, number, page, table, today, writeReport } from '../report.ts';
 import { LOAD_CORE, type Server, startServer } from '../systems/system.ts';
 import { ITEMS_PER_ORDER, ORDER_SCHEMAS, orderValues } from './orders.ts';
 
-export const VALIDATION_USAGE = `npm run bench -- validation [options]
-
-Measures the produce throughput and CPU time with schema id validation and with payload validation.
-
-  --pairs N     pairs of bursts for each id row; a payload row has a quarter as many (default: 40)
-  --only TEXT   only the rows whose name contains the text
-  --data DIR    where the broker's data is stored (default: /dev/shm, which needs 2 GB)
-  --out DIR     where the report is written (default: bench/results)
-`;
+const FLAGS = {
+  pairs: flag.integer('the pairs of bursts for each id row; a payload row has a quarter as many', 40),
+  only: flag.text('only the rows whose name contains the text'),
+  data: flag.text("the broker's data directory (default: /dev/shm, which needs 2 GB)", 'DIR'),
+  out: OUT_FLAG,
+};
 
 const root = resolve(import.meta.dirname, '..', '..');
 const CONNECTIONS = 4;
@@ -100,7 +97,7 @@ async function measureRow(
   topic: string,
   id: number,
   pairs: number,
-): Promise<string> {
+): Promise<Cells> {
   const { type, codec, recordsPerBatch, decodes } = row;
   const port = Number(server.address.split(':')[1]);
   await using kafka = connect({ brokers: [server.address] });
@@ -140,7 +137,7 @@ async function measureRow(
   const medians = (field: keyof Burst, digits: number): string[] =>
     (['off', 'on'] as const).map((side) => number(median(results.map((pair) => pair[side][field])), digits));
   const verdict = kept.median >= TARGET ? 'met' : 'missed';
-  const cells = [
+  return [
     row.name,
     ...medians('recordsPerSecond', 0),
     percent(kept),
@@ -148,40 +145,18 @@ async function measureRow(
     percent(keptPerCpu),
     decodes ? '' : verdict,
   ];
-  return `| ${cells.join(' | ')} |`;
 }
 
 /** Returns the path of the report. */
 export async function validationBench(args: readonly string[]): Promise<string> {
-  const { values } = parseArgs({
-    args: [...args],
-    options: {
-      pairs: { type: 'string', default: '40' },
-      only: { type: 'string', default: '' },
-      data: { type: 'string', default: '/dev/shm' },
-      out: { type: 'string', default: join(root, 'bench', 'results') },
-    },
-  });
-  if (!/^[1-9]\d*$/.test(values.pairs))
-    throw new UsageError(`--pairs ${values.pairs}: expected a positive integer`);
-  const rows = ROWS.filter(({ name }) => name.includes(values.only));
-  if (rows.length === 0) throw new UsageError(`--only ${values.only}: no row has this text in its name`);
-  const dataDir = mkdtempSync(join(values.data, 'moldau-bench-'));
+  const options = readOptions('npm run bench -- validation [FLAG...]', FLAGS, args);
+  const { pairs, only = '', data = '/dev/shm' } = options;
+  const rows = ROWS.filter(({ name }) => name.includes(only));
+  if (rows.length === 0) rejectOptions(`--only ${only}: no row has this text in its name`);
+  const dataDir = mkdtempSync(join(data, 'moldau-bench-'));
   process.on('exit', () => rmSync(dataDir, { recursive: true, force: true }));
   await run(['taskset', '-acp', LOAD_CORE, String(process.pid)], { timeoutMs: 10_000 });
-  const date = new Date().toISOString().slice(0, 10);
-  const lines = [
-    `# Schema validation on produce (${date})`,
-    '',
-    `One broker on one core, data in ${values.data}, ${CONNECTIONS} connections, acks=all, records of 1 KB. Payload rows`,
-    'have 200 uncompressed records per batch. Sizes are before compression. Values are medians of alternating',
-    `bursts of ${BURST_MS} ms: ${values.pairs} pairs for an id row, and a quarter as many for a payload row. "Kept" is the`,
-    `median ratio of the pairs, with its 95% confidence interval. The target for ids is ${TARGET * 100} %.`,
-    'On a busy machine, the throughput per CPU second is the more reliable ratio.',
-    '',
-    '| Validation | Records/s without | Records/s with | Kept | CPU s/GB without | CPU s/GB with | Kept per CPU second | Target |',
-    '|---|---:|---:|---:|---:|---:|---:|---|',
-  ];
+  const results: Cells[] = [];
   const flags = [
     '--data',
     dataDir,
@@ -199,14 +174,21 @@ export async function validationBench(args: readonly string[]): Promise<string> 
     for (const [index, { type }] of rows.entries())
       ids.push(await register(server, `row${index}-value`, type));
     for (const [index, row] of rows.entries()) {
-      lines.push(await measureRow(server, row, `row${index}`, ids[index]!, Number(values.pairs)));
-      process.stderr.write(`${lines.at(-1)}\n`);
+      results.push(await measureRow(server, row, `row${index}`, ids[index]!, pairs));
+      log(results.at(-1)!.join(' | '));
     }
   } finally {
     await server.stop();
   }
-  const file = join(values.out, `${date}-validation.md`);
-  mkdirSync(values.out, { recursive: true });
-  writeFileSync(file, `${lines.join('\n')}\n`);
-  return file;
+  const cpu = ['CPU s/GB without', 'CPU s/GB with', 'Kept per CPU second'];
+  const md = page(
+    `# Schema validation on produce (${today()})`,
+    `One broker on one core, data in ${data}, ${CONNECTIONS} connections, acks=all, records of 1 KB. Payload rows
+have 200 uncompressed records per batch. Sizes are before compression. Values are medians of alternating
+bursts of ${BURST_MS} ms: ${pairs} pairs for an id row, and a quarter as many for a payload row. "Kept" is the
+median ratio of the pairs, with its 95% confidence interval. The target for ids is ${TARGET * 100} %.
+On a busy machine, the throughput per CPU second is the more reliable ratio.`,
+    table(['Validation', 'Records/s without', 'Records/s with', 'Kept', ...cpu, 'Target'], results),
+  );
+  return writeReport(options.out, `${today()}-validation`, { md });
 }
