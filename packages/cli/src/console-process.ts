@@ -6,6 +6,7 @@
 import { timingSafeEqual } from 'node:crypto';
 import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
+import { flushCompileCache } from 'node:module';
 import type { AddressInfo } from 'node:net';
 import { isDeepStrictEqual } from 'node:util';
 import { getRequestListener } from '@hono/node-server';
@@ -100,6 +101,8 @@ async function serve({ access, options }: ConsoleSetup, token: Buffer): Promise<
   send({ type: 'listening', port: (server.address() as AddressInfo).port });
 }
 
+// Node.js would write the cache at exit, but a broker that stops kills this process.
+flushCompileCache();
 process.title = 'moldau-console';
 ignoreStopSignals();
 process.once('disconnect', () => setTimeout(() => process.exit(0), EXIT_TIMEOUT_MS).unref());
