@@ -202,22 +202,33 @@ if (major < ${major} || (major === ${major} && minor < ${minor}))
 }
 
 /**
- * Third-party packages that every broker loads at startup. They are bundled, because loading their many small
- * files would take longer than Moldau's own code.
+ * Every broker loads the first three at startup, and their many small files would take longer than Moldau's
+ * own code. The CLI uses only a small part of Amazon's libraries.
  */
-const BUNDLED_INTO_CLI: ReadonlySet<string> = new Set(['commander', 'pino', 're2js']);
+const BUNDLED_INTO_CLI: ReadonlySet<string> = new Set([
+  'commander',
+  'pino',
+  're2js',
+  '@aws-sdk/credential-provider-node',
+  '@smithy/core',
+  '@smithy/signature-v4',
+]);
 
 /** Builds the CLI and returns the fields for its package.json. */
 async function buildCli(directory: string): Promise<object> {
   const dist = join(directory, 'dist');
   const { direct, inherited, optional } = findThirdPartyDependencies(root, 'cli');
+  const webInputs = await buildWeb(join(dist, 'console-web'));
+  const browserLibraries = findPackageDirectories(webInputs);
   const dependencies = Object.fromEntries(
-    Object.entries({ ...direct, ...inherited }).filter(([name]) => !BUNDLED_INTO_CLI.has(name)),
+    Object.entries({ ...direct, ...inherited }).filter(
+      ([name]) => !BUNDLED_INTO_CLI.has(name) && !browserLibraries.includes(`node_modules/${name}`),
+    ),
   );
   const external = Object.keys({ ...dependencies, ...optional });
   writeLicenses(directory, [
     ...(await bundlePackage(root, 'cli', ['main', 'broker-process', 'console-process'], dist, external)),
-    ...(await buildWeb(join(dist, 'console-web'))),
+    ...webInputs,
   ]);
   const file = join(dist, 'main.js');
   const code = readFileSync(file, 'utf8');

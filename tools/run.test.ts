@@ -1,10 +1,12 @@
 // Tests run.mjs and the `serve` script in a temporary project, with a fake npm that records its calls.
 import assert from 'node:assert/strict';
-import { spawn, spawnSync } from 'node:child_process';
+import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+
+const CLI = 'packages/cli/src/main.ts';
 
 /** On its first call, the fake npm starts a second run.mjs and exits once that one has written to stderr. */
 const FAKE_NPM = `#!/usr/bin/env node
@@ -27,7 +29,7 @@ function createProject(t: TestContext, npm: string): { root: string; env: NodeJS
   const root = mkdtempSync(join(tmpdir(), 'moldau-run-'));
   t.after(() => rmSync(root, { recursive: true, force: true }));
   const bin = join(root, 'bin');
-  for (const directory of ['bin', 'node_modules/.bin', 'tools', 'packages/cli/src'])
+  for (const directory of ['bin', 'node_modules/.bin', 'node_modules/a', 'tools', 'packages/cli/src'])
     mkdirSync(join(root, directory), { recursive: true });
   for (const file of ['run.mjs', 'own-imports.ts', 'serve'])
     cpSync(join(import.meta.dirname, file), join(root, 'tools', file));
@@ -74,7 +76,7 @@ test(
   (t) => {
     const { root, env } = createProject(t, `#!/bin/sh\nln -s '${process.execPath}' node_modules/.bin/node\n`);
     writeFileSync(
-      join(root, 'packages/cli/src/main.ts'),
+      join(root, CLI),
       'console.log(JSON.stringify({ pid: process.pid, args: process.argv.slice(2) }));',
     );
 
@@ -82,5 +84,51 @@ test(
     const { pid, stdout } = spawnSync(serve, ['--data', 'a b'], { cwd: root, env, encoding: 'utf8' });
 
     assert.deepEqual(JSON.parse(stdout), { pid, args: ['serve', '--data', 'a b'] });
+  },
+);
+
+/** Creates a project with an installation for the CLI. `run` returns the calls of npm that it causes. */
+function createCliProject(t: TestContext) {
+  const { root, env } = createProject(t, '#!/bin/sh\necho "$1 $2" >>calls\n');
+  // This replacement for the pinned Node.js makes the warm-ups free.
+  writeFileSync(join(root, 'node_modules/.bin/node'), '#!/bin/sh\n', { mode: 0o755 });
+  const write = (file: string, text: string): void => writeFileSync(join(root, file), text);
+  const run = (program: string): string => {
+    write(program, '');
+    write('calls', '');
+    execFileSync(process.execPath, ['tools/run.mjs', program], { cwd: root, env, stdio: 'ignore' });
+    return readFileSync(join(root, 'calls'), 'utf8').trim();
+  };
+  assert.equal(run(CLI), 'ci --omit=dev');
+  return { write, run };
+}
+
+test(
+  'another program adds packages to those of the CLI, and the CLI never removes them',
+  { skip: process.platform === 'win32' },
+  (t) => {
+    const { write, run } = createCliProject(t);
+    assert.equal(run(CLI), '');
+    assert.equal(run('tools/test.mjs'), 'install --no-save');
+    assert.equal(run(CLI), '');
+
+    write('package-lock.json', '{ }');
+    assert.equal(run(CLI), 'ci --include=dev');
+  },
+);
+
+test(
+  'does not call npm if every package of the lock file is there',
+  { skip: process.platform === 'win32' },
+  (t) => {
+    const { write, run } = createCliProject(t);
+    const lock = (version: string): string => JSON.stringify({ packages: { 'node_modules/a': { version } } });
+    write('node_modules/.package-lock.json', '');
+    write('node_modules/a/package.json', '{ "version": "1" }');
+
+    write('package-lock.json', lock('1'));
+    assert.equal(run('tools/test.mjs'), '');
+    write('package-lock.json', lock('2'));
+    assert.equal(run('tools/test.mjs'), 'ci --include=dev');
   },
 );

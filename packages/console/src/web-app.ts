@@ -1,7 +1,7 @@
 // Serves the page and its assets.
 //
-// A published package contains the built assets. In a source checkout, the first request builds them in a
-// child process, so that `npm start` needs no build step and the broker does not load the bundler.
+// A published package contains the built assets. In a source checkout, the first request gets them from a
+// child process, which builds them unless they are cached. The console therefore never loads the bundler.
 //
 // Invariants:
 // - Only files of the build are served. A request path is never used as a file path.
