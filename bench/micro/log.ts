@@ -102,7 +102,7 @@ async function run(batchBytes: number, partitions: number): Promise<Cells> {
   const overrides: Record<string, unknown> = { durability: values.durability };
   for (const override of values.set)
     overrides[override.slice(0, override.indexOf('='))] = Number(override.slice(override.indexOf('=') + 1));
-  const clock = new NodeClock();
+  const clock = new NodeClock({ keepAlive: true });
   const store = await openLocalLogStore({
     disk: new NodeDisk(),
     clock,
