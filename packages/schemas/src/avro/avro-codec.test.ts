@@ -150,10 +150,22 @@ void test('rejects a few bytes that declare a huge value', () => {
   assert.throws(() => read('string', ...huge), /needs 2147483648 bytes/);
   assert.throws(() => read(TREE, ...Array.from({ length: 1000 }, () => 2)), /nested more than/);
   assert.throws(() => read(record([{ name: 'self', type: 'R' }])), /nested more than/);
-  assert.throws(
-    () => createCodec({ type: 'bytes', logicalType: 'decimal', precision: 2e9, scale: 2e9 }),
-    /scale must be/,
-  );
+  const decimal = { type: 'bytes', logicalType: 'decimal', precision: 2e9, scale: 2e9 };
+  assert.deepEqual(read(decimal, 1), Uint8Array.of(1));
+});
+
+void test('rejects map entries whose expansion is exponential', () => {
+  let items: unknown = 'int';
+  let name = 'int';
+  for (let level = 0; level < 18; name = `E${level++}`)
+    items = record(
+      [
+        { name: 'key', type: { type: 'array', items } },
+        { name: 'value', type: { type: 'array', items: name } },
+      ],
+      { name: `E${level}`, 'connect.internal.type': 'MapEntry' },
+    );
+  assert.throws(() => createCodec({ type: 'array', items }), /more than 20000 fields/);
 });
 
 void test('throws only DataError for arbitrary bytes', () => {

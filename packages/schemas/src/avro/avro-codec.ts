@@ -42,12 +42,12 @@ import {
   type AvroRecord,
   type AvroScalar,
   avroSchemaFor,
-  AvroSchemaParser,
   type AvroType,
   type AvroUnion,
   defaultValue,
   hasAvroStringKeys,
   onlyBranch,
+  toAvroType,
   toDataSchema,
 } from './avro-type.ts';
 import { expandSchema, RecordNesting } from '../codec/record-nesting.ts';
@@ -71,10 +71,8 @@ export function avroFormat(options: AvroOptions = {}): SchemaFormat {
   const { qualifiedUnionFields = false, metadata = true, replaceNull = false } = options;
   return {
     schemaFor: (schema) => JSON.stringify(avroSchemaFor(schema, metadata)),
-    createCodec({ text, references }) {
-      const parser = new AvroSchemaParser(qualifiedUnionFields);
-      for (const reference of references) parser.parse(reference.text);
-      const type = parser.parse(text);
+    createCodec(source) {
+      const type = toAvroType(source, qualifiedUnionFields);
       const { schema, typedDepth } = expandSchema((nesting) => toDataSchema(type, nesting));
       return {
         read(bytes) {

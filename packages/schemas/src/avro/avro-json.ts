@@ -37,6 +37,13 @@ function removePrefixes(value: unknown): Json {
   return new Map(Object.entries(value).map(([key, item]) => [key.slice(1), removePrefixes(item)]));
 }
 
+/** Converts the objects in a value from Maps to plain objects, as parseJson() returns them. */
+export function toPlainJson(value: Json | undefined): unknown {
+  if (Array.isArray(value)) return value.map(toPlainJson);
+  if (!(value instanceof Map)) return value;
+  return Object.fromEntries(Array.from(value, ([key, item]) => [key, toPlainJson(item)]));
+}
+
 /** @throws DataError if readAvroJson() would reject the result because of its depth */
 export function writeAvroJson(value: Json, depth = 1): string {
   if (typeof value === 'string') return quote(value);

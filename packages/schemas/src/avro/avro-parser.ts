@@ -7,7 +7,7 @@
 
 import { ExactNumber } from '../data/exact-number.ts';
 import { MAX_DEPTH } from '../data/limits.ts';
-import { InvalidSchemaError } from '../language.ts';
+import { InvalidSchemaError, type SchemaSource } from '../language.ts';
 import { type Json, type JsonObject, readAvroJson, writeAvroJson } from './avro-json.ts';
 import {
   type Definition,
@@ -35,6 +35,17 @@ const ENUM_RESERVED = new Set([...RESERVED, 'default']);
 const FIELD_RESERVED = new Set(['name', 'type', 'doc', 'default', 'order', 'aliases']);
 const ORDERS = new Set(['ascending', 'descending', 'ignore']);
 const NON_FINITE = new Set<Json>(['NaN', 'Infinity', '-Infinity']);
+
+/**
+ * Parses a stored schema and its references, as the registry does.
+ *
+ * @throws InvalidSchemaError, or DataError if a text is not JSON
+ */
+export function parseAvro({ text, references }: SchemaSource): Schema {
+  const parser = new AvroParser();
+  for (const reference of references) parser.parse(reference.text, false);
+  return parser.parse(text, false);
+}
 
 /** A schema can use the named types of the schemas that the same parser has parsed earlier. */
 export class AvroParser {

@@ -1,5 +1,5 @@
-// The model of an Avro schema that a registry needs, and its conversion to text. Unlike the types in
-// avro-type.ts, which describe values, it keeps every attribute of the schema.
+// The model of an Avro schema, and its conversion to text. It keeps every attribute of the schema. The
+// registry and all codecs use it.
 //
 // Invariant: without options, the text equals that of `Schema.toString()` in Apache Avro's Java library.
 // docs/reference/schema-compatibility.md lists the exceptions.

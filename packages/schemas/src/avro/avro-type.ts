@@ -1,19 +1,18 @@
-// Parses an Avro schema into a graph of types, and derives the DataSchema of its values. The mapping is that
-// of Confluent's AvroConverter, including its `connect.*` attributes:
+// Maps the types of a parsed Avro schema to the data model, and derives the DataSchema of their values. The
+// mapping is that of Confluent's AvroConverter, including its `connect.*` attributes:
 //
 //     union of null and one type    that type, optional
 //     other union                   a struct with one optional field per branch: { string: 'x', int: null }
 //     enum                          string
 //     array of MapEntry records     map
 //
-// The parser rejects a schema only if data cannot be decoded with it. Registries hold schemas with invalid
-// names, defaults and logical types, because older versions of Avro's Java library did not check them.
+// The mapping ignores invalid defaults and logical types. Registries hold such schemas, because older
+// versions of Avro's Java library did not check them.
 
 import { conform, getDefault, hasDefault } from '../data/conform.ts';
-import { DataError, mismatch } from '../data/data-error.ts';
-import { bigIntFromBytes, checkScale, fromUnscaled, isNumeric } from '../data/exact-number.ts';
-import { parseJson } from '../data/json.ts';
-import { checkDepth } from '../data/limits.ts';
+import { DataError } from '../data/data-error.ts';
+import { bigIntFromBytes, fromUnscaled, isNumeric } from '../data/exact-number.ts';
+import { checkDepth, MAX_DEPTH, MAX_DIGITS } from '../data/limits.ts';
 import {
   AVRO_PREFIX,
   getLogicalType,
@@ -37,6 +36,10 @@ import {
 } from '../data/schema.ts';
 import { readConnectAttributes, toConnectAttributes } from '../codec/connect-attributes.ts';
 import type { RecordNesting } from '../codec/record-nesting.ts';
+import type { SchemaSource } from '../language.ts';
+import { toPlainJson } from './avro-json.ts';
+import { parseAvro } from './avro-parser.ts';
+import type { NamedSchema, RecordSchema, Schema } from './avro-schema.ts';
 
 const UNION_NAME = 'io.confluent.connect.avro.Union';
 const MAP_ENTRY = 'io.confluent.connect.avro.MapEntry';
@@ -112,103 +115,85 @@ export type AvroType = AvroScalar | AvroRecord | AvroArray | AvroMap | AvroUnion
 const NULL: AvroScalar = { kind: 'null', name: 'null', schema: { type: 'string', optional: true } };
 
 /**
- * Parses Avro schemas. A schema can refer to named types from schemas that the same parser has parsed
- * earlier.
+ * Returns the type of a schema's values.
+ *
+ * @param qualifiedUnionFields in the struct that represents a union, whether the field for a named type is
+ *   named after the type's full name instead of its short name
+ * @throws InvalidSchemaError, or DataError if the text is not JSON
  */
-export class AvroSchemaParser {
-  readonly #named = new Map<string, AvroType>();
+export function toAvroType(source: SchemaSource, qualifiedUnionFields = false): AvroType {
+  return new TypeMapper(qualifiedUnionFields).map(parseAvro(source));
+}
+
+class TypeMapper {
+  readonly #named = new Map<NamedSchema, AvroType>();
+  /** The records that get their fields later. A chain of references can be longer than the stack allows. */
+  readonly #deferred = new Map<RecordSchema, AvroRecord>();
   readonly #qualifiedUnionFields: boolean;
 
-  /**
-   * @param qualifiedUnionFields in the struct that represents a union, whether the field for a named type is
-   *   named after the type's full name instead of its short name
-   */
   constructor(qualifiedUnionFields: boolean) {
     this.#qualifiedUnionFields = qualifiedUnionFields;
   }
 
-  /**
-   * Parses the text of a schema.
-   *
-   * @throws DataError if the schema is invalid
-   */
-  parse(text: string): AvroType {
-    return this.#type(parseJson(text), '');
+  map(root: Schema): AvroType {
+    const type = this.#type(root, 0);
+    for (const [schema, record] of this.#deferred) this.#addFields(record, schema, 0);
+    return type;
   }
 
-  #type(json: unknown, namespace: string): AvroType {
-    if (Array.isArray(json)) return this.#union(json.map((branch) => this.#type(branch, namespace)));
-    const attributes = typeof json === 'string' ? { type: json } : json;
-    if (!isPlainObject(attributes)) throw mismatch('an Avro type', json);
-    const { type } = attributes;
-    if (typeof type !== 'string') return this.#type(type, namespace);
-    switch (type) {
+  #type(schema: Schema, depth: number): AvroType {
+    switch (schema.kind) {
       case 'null':
         return NULL;
+      case 'union':
+        return this.#union(schema.branches.map((branch) => this.#type(branch, depth + 1)));
       case 'record':
-      case 'error':
-        return this.#record(attributes, fullName(attributes, namespace));
+        return this.#named.get(schema) ?? this.#record(schema, depth);
       case 'enum':
-      case 'fixed': {
-        const named = namedScalar(type, attributes, fullName(attributes, namespace));
-        this.#named.set(named.name, named);
-        return named;
-      }
+      case 'fixed':
+        if (!this.#named.has(schema)) this.#named.set(schema, namedScalar(schema));
+        return this.#named.get(schema)!;
       case 'array':
-        return arrayOrMap(attributes, this.#type(attributes.items, namespace));
+        return arrayOrMap(attributesOf(schema), this.#type(schema.element, depth + 1));
       case 'map':
         return {
           kind: 'map',
-          name: type,
-          attributes,
-          keys: this.#type('string', ''),
-          values: this.#type(attributes.values, namespace),
+          name: 'map',
+          attributes: attributesOf(schema),
+          keys: scalar('string', {}),
+          values: this.#type(schema.element, depth + 1),
         };
-      default: {
-        if (Object.hasOwn(PRIMITIVES, type)) return scalar(type as keyof typeof PRIMITIVES, attributes);
-        const named = this.#named.get(`${namespace}.${type}`) ?? this.#named.get(type.replace(/^\./, ''));
-        if (named === undefined) throw mismatch('the name of a defined Avro type', type);
-        return named;
-      }
+      default:
+        return scalar(schema.kind, attributesOf(schema));
     }
   }
 
-  #record(attributes: Attributes, name: string): AvroRecord {
-    const record: AvroRecord = { kind: 'record', name, attributes, fields: new Map() };
-    this.#named.set(name, record);
-    if (!Array.isArray(attributes.fields)) throw mismatch(`the fields of ${name}`, attributes.fields);
-    const namespace = name.slice(0, Math.max(0, name.lastIndexOf('.')));
-    for (const field of attributes.fields as unknown[]) {
-      if (!isPlainObject(field) || typeof field.name !== 'string' || record.fields.has(field.name))
-        throw new DataError(`Each field of ${name} must have a unique name.`);
-      record.fields.set(field.name, {
-        type: this.#type(field.type, namespace),
-        default: field.default,
-        doc: field.doc,
-      });
-    }
+  #record(schema: RecordSchema, depth: number): AvroRecord {
+    const attributes = { ...attributesOf(schema), doc: schema.doc };
+    const record: AvroRecord = { kind: 'record', name: schema.fullName, attributes, fields: new Map() };
+    this.#named.set(schema, record);
+    if (depth > MAX_DEPTH) this.#deferred.set(schema, record);
+    else this.#addFields(record, schema, depth);
     return record;
   }
 
+  #addFields(record: AvroRecord, { fields }: RecordSchema, depth: number): void {
+    for (const { name, type, default: fallback, doc } of fields.values())
+      record.fields.set(name, { type: this.#type(type, depth + 1), default: toPlainJson(fallback), doc });
+  }
+
   #union(branches: readonly AvroType[]): AvroUnion {
-    if (branches.some(({ kind }) => kind === 'union'))
-      throw new DataError('An Avro union cannot contain a union.');
     const shortName = ({ name }: AvroType): string => name.slice(name.lastIndexOf('.') + 1);
     const qualified = this.#qualifiedUnionFields || new Set(branches.map(shortName)).size < branches.length;
     const members = new Map<string, number>();
-    for (const [index, branch] of branches.entries()) {
-      const name = qualified ? branch.name : shortName(branch);
-      if (members.has(name)) throw new DataError(`An Avro union contains ${name} twice.`);
-      if (branch !== NULL) members.set(name, index);
-    }
+    for (const [index, branch] of branches.entries())
+      if (branch !== NULL) members.set(qualified ? branch.name : shortName(branch), index);
     return { kind: 'union', name: 'union', branches, nullIndex: branches.indexOf(NULL), members };
   }
 }
 
-function fullName({ name, namespace: declared }: Attributes, enclosing: string): string {
-  if (typeof name !== 'string') throw mismatch('the name of an Avro type', name);
-  const namespace = typeof declared === 'string' ? declared : enclosing;
-  return name.includes('.') || namespace === '' ? name.replace(/^\./, '') : `${namespace}.${name}`;
+function attributesOf({ properties }: Exclude<Schema, { kind: 'union' }>): Attributes {
+  return toPlainJson(properties) as Attributes;
 }
 
 /**
@@ -227,15 +212,11 @@ function arrayOrMap(attributes: Attributes, items: AvroType): AvroType {
   return { kind: 'array', name: 'array', attributes, items };
 }
 
-function namedScalar(kind: 'enum' | 'fixed', attributes: Attributes, name: string): AvroScalar {
-  const { symbols, size } = attributes;
-  if (kind === 'enum') {
-    if (!Array.isArray(symbols) || !symbols.every((symbol) => typeof symbol === 'string'))
-      throw mismatch(`the symbols of ${name}`, symbols);
-    return { ...scalar('string', attributes), kind, name, symbols };
-  }
-  if (typeof size !== 'number' || !Number.isInteger(size) || size < 0)
-    throw mismatch(`the size of ${name}`, size);
+function namedScalar(schema: Exclude<NamedSchema, RecordSchema>): AvroScalar {
+  const { kind, fullName: name } = schema;
+  const attributes = attributesOf(schema);
+  if (kind === 'enum') return { ...scalar('string', attributes), kind, name, symbols: [...schema.symbols] };
+  const { size } = schema;
   const uuid = attributes.logicalType === 'uuid' && size === 16;
   return { ...scalar(uuid ? 'string' : 'bytes', attributes), kind, name, size };
 }
@@ -245,17 +226,16 @@ function scalar(kind: keyof typeof PRIMITIVES, attributes: Attributes): AvroScal
   const type =
     kind === 'int' && (narrowType === 'int8' || narrowType === 'int16') ? narrowType : PRIMITIVES[kind];
   const declared: DataSchema = { type, ...readConnectAttributes(attributes) };
-  if (type === 'bytes' && logicalType === 'decimal') {
+  const hasScale =
+    isNumeric(scale) && Number.isInteger(Number(scale)) && Math.abs(Number(scale)) <= MAX_DIGITS;
+  if (type === 'bytes' && logicalType === 'decimal' && hasScale) {
     const digits =
       Number.isSafeInteger(precision) && (precision as number) > 0 ? (precision as number) : undefined;
     // Confluent's converter writes precision 64 if the Connect schema has no precision. `connect.parameters`
     // takes priority over the Avro attributes, so that this 64 is not mistaken for a declared precision.
     const hasConnectParameters =
       declared.name === DECIMAL && declared.parameters?.['scale'] === String(scale);
-    const schema = hasConnectParameters
-      ? declared
-      : decimalSchema(isNumeric(scale) ? Number(scale) : Number.NaN, digits);
-    checkScale(getScale(schema));
+    const schema = hasConnectParameters ? declared : decimalSchema(Number(scale), digits);
     return { kind, name: kind, schema, ...(digits === undefined ? {} : { precision: digits }) };
   }
   if (typeof logicalType !== 'string' || getLogicalType(declared) !== undefined)
@@ -287,6 +267,8 @@ export function toDataSchema(type: AvroType, nesting: RecordNesting, depth = 0):
     case 'array':
       return { type: 'array', items: recurse(type.items), ...readConnectAttributes(type.attributes) };
     case 'map':
+      // The entries are not expanded as records, but their key and value can both nest other entries.
+      if (type.name === 'array') nesting.countFields(2);
       return {
         type: 'map',
         keys: recurse(type.keys),

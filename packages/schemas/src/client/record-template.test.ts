@@ -81,7 +81,10 @@ test('limits the template of a schema that doubles at each level', () => {
 
 test('rejects a schema that repeats a long text in its template', () => {
   const long = 'x'.repeat(50_000);
-  const names = Array.from({ length: 100 }, (_, index) => `f${index}`);
+  // The Avro and Protobuf parsers reject a name of more than 1,000 characters.
+  const word = 'x'.repeat(900);
+  const names = Array.from({ length: 1500 }, (_, index) => `f${index}`);
+  const numbers = [1, 2, 3, 4, 5, 6, 7, 8];
   const json = (item: object) => ({
     definitions: { item },
     properties: Object.fromEntries(names.map((name) => [name, { $ref: '#/definitions/item' }])),
@@ -97,11 +100,11 @@ test('rejects a schema that repeats a long text in its template', () => {
   for (const [type, definition] of [
     ['JSON', json({ const: long })],
     ['JSON', json({ properties: { [long]: true } })],
-    ['AVRO', avro({ type: 'enum', symbols: [long] })],
-    ['AVRO', avro({ type: 'record', fields: [{ name: long, type: 'int' }] })],
+    ['AVRO', avro({ type: 'enum', symbols: [word] })],
+    ['AVRO', avro({ type: 'record', fields: numbers.map((n) => ({ name: word + n, type: 'int' })) })],
     ['AVRO', avro({ type: 'record', fields: [{ name: 'a', type: 'string', default: long }] })],
-    ['PROTOBUF', proto(`int32 ${long} = 1;`)],
-    ['PROTOBUF', proto(`enum State { ${long} = 0; } State state = 1;`)],
+    ['PROTOBUF', proto(numbers.map((n) => `int32 ${word}${n} = ${n};`).join(' '))],
+    ['PROTOBUF', proto(`enum E { ${word} = 0; } ${numbers.map((n) => `E e${n} = ${n};`).join(' ')}`)],
   ] as const) {
     const text = typeof definition === 'string' ? definition : JSON.stringify(definition);
     assert.throws(

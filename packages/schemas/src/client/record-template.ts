@@ -5,7 +5,7 @@
 // can be recursive or hostile. It may violate constraints such as a pattern, so the caller must still
 // validate the edited text.
 
-import { AvroSchemaParser, type AvroType, defaultValue, hasAvroStringKeys } from '../avro/avro-type.ts';
+import { type AvroType, defaultValue, hasAvroStringKeys, toAvroType } from '../avro/avro-type.ts';
 import { isObject, parseJson } from '../data/json.ts';
 import { getLogicalType, temporalValue } from '../data/logical-type.ts';
 import { READABLE, stringifyJson, toPayload } from '../data/payload.ts';
@@ -50,9 +50,7 @@ export function createTemplate(schema: ResolvedSchema): string {
   return withTimeout(() => create(schema, admit, copy));
 }
 
-function avroTemplate({ text, references }: ResolvedSchema, admit: Admit, copy: Copy): string {
-  const parser = new AvroSchemaParser(false);
-  for (const reference of references) parser.parse(reference.text);
+function avroTemplate(source: ResolvedSchema, admit: Admit, copy: Copy): string {
   /** @param parents the enclosing types. A recursive type ends with null or an empty array. */
   const example = (type: AvroType, parents: readonly AvroType[], fallback?: unknown): unknown => {
     if (!admit(parents.length) || type.kind === 'null') return null;
@@ -83,7 +81,7 @@ function avroTemplate({ text, references }: ResolvedSchema, admit: Admit, copy: 
       }
     }
   };
-  return stringifyJson(example(parser.parse(text), []));
+  return stringifyJson(example(toAvroType(source), []));
 }
 
 function zeroOf(schema: DataSchema, size = 0): unknown {

@@ -5,7 +5,7 @@
 
 import { isUint8Array } from 'node:util/types';
 import { AvroReader, AvroWriter } from '../avro/avro-binary.ts';
-import { AvroParser, typeName } from '../avro/avro-parser.ts';
+import { parseAvro, typeName } from '../avro/avro-parser.ts';
 import { isNamed, type RecordSchema, type Schema, type UnionSchema } from '../avro/avro-schema.ts';
 import { requireFields } from '../codec/adapt-value.ts';
 import { isFieldHolder } from '../data/conform.ts';
@@ -42,10 +42,8 @@ export class AvroNativeCodec implements NativeCodec {
   readonly #records = new Map<RecordSchema, Encode>();
   #encode: Encode | undefined;
 
-  constructor({ text, references }: SchemaSource, options: NativeOptions) {
-    const parser = new AvroParser();
-    for (const reference of references) parser.parse(reference.text, false);
-    this.#root = parser.parse(text, false);
+  constructor(source: SchemaSource, options: NativeOptions) {
+    this.#root = parseAvro(source);
     this.#options = options;
     this.recordName = isNamed(this.#root) ? this.#root.fullName : undefined;
   }

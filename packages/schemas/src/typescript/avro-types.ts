@@ -3,7 +3,7 @@
 // Invariant: native/avro-values.ts decides the kind of each value and which unions are wrapped, as it does
 // for the codec.
 
-import { AvroParser } from '../avro/avro-parser.ts';
+import { parseAvro } from '../avro/avro-parser.ts';
 import type { EnumSchema, RecordSchema, Schema } from '../avro/avro-schema.ts';
 import type { SchemaSource } from '../language.ts';
 import { branchName, isWrappedUnion, logicalType, schemaKind } from '../native/avro-values.ts';
@@ -18,14 +18,8 @@ import {
   union,
 } from './type-file.ts';
 
-export function declareAvroTypes(
-  file: TypeFile,
-  { text, references }: SchemaSource,
-  options: TypeOptions,
-): void {
-  const parser = new AvroParser();
-  for (const reference of references) parser.parse(reference.text, false);
-  const root = parser.parse(text, false);
+export function declareAvroTypes(file: TypeFile, source: SchemaSource, options: TypeOptions): void {
+  const root = parseAvro(source);
 
   const declare = (schema: RecordSchema | EnumSchema): Type =>
     file.declare(schema, {
