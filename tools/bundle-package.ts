@@ -13,7 +13,6 @@
 
 import { globSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import { build as esbuild, type BuildOptions, transformSync, type Plugin } from 'esbuild';
 
 /** Maps each module that starts a worker thread to the program that the thread runs. */
@@ -48,7 +47,7 @@ export async function bundlePackage(
     minify: false,
     legalComments: 'none',
     external: [...external],
-    plugins: [commonJsBuiltinsPlugin, brokerCodecsPlugin, protoFilesPlugin],
+    plugins: [commonJsBuiltinsPlugin, brokerCodecsPlugin],
     metafile: true,
     logLevel: 'error',
   } satisfies BuildOptions;
@@ -103,18 +102,6 @@ const brokerCodecsPlugin: Plugin = {
   },
 };
 const BROKER_PATH = /packages[\\/](?:broker|storage-tools)[\\/]src[\\/]/;
-
-/** Inlines the .proto files of protobufjs. A bundle cannot read them, because protobufjs is not installed. */
-const protoFilesPlugin: Plugin = {
-  name: 'files-of-protobufjs',
-  setup(build) {
-    build.onLoad({ filter: /[\\/]protobufjs-files\.ts$/ }, async ({ path }) => ({
-      contents: Object.entries((await import(pathToFileURL(path).href)) as object)
-        .map(([name, value]) => `export const ${name} = ${JSON.stringify(value)};`)
-        .join('\n'),
-    }));
-  },
-};
 
 /** Converts the modules to CommonJS. The output needs no ES module loader, which Jest lacks. */
 export function writeCommonJs(modules: string, directory: string): void {

@@ -10,7 +10,7 @@ const id = 2n ** 63n - 1n;
 const cases: readonly (readonly [RegistrySerde<unknown>, unknown])[] = [
   [registry.avro({ schema: { type: 'array', items: 'long' } }), [id]],
   [
-    // protobufjs ships source_context.proto as a file, which the build must include.
+    // The build must include the descriptors of the well-known types.
     registry.protobuf({
       schema: `syntax = "proto3"; import "google/protobuf/source_context.proto";
         message M { int64 id = 1; google.protobuf.SourceContext source = 2; }`,

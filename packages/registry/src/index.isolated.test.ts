@@ -20,7 +20,7 @@ test('loads no server code, and loads a format when a serde first needs it', asy
   await serde.encode(1, 'numbers');
   assert.notDeepEqual(matching(/\/avro\//), []);
   assert.deepEqual(
-    matching(/protobufjs|\/json-schema\/|registry\/src\/(?!serde|index)|client\/src\/(?!serde)/),
+    matching(/protobufjs|@bufbuild|\/json-schema\/|registry\/src\/(?!serde|index)|client\/src\/(?!serde)/),
     [],
   );
 });

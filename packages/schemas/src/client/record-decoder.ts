@@ -14,7 +14,7 @@ import { stringifyJson } from '../data/payload.ts';
 import { decodeUtf8 } from '../data/value-text.ts';
 import { createJsonValidator } from '../json-schema/json-schema-validator.ts';
 import { protobufFormat } from '../protobuf/protobuf-codec.ts';
-import { parseProto } from '../protobuf/protobuf-schema.ts';
+import { loadMessages } from '../protobuf/protobuf-messages.ts';
 import type { SchemaSource } from '../language.ts';
 import type { RegistryClient, ResolvedSchema } from './registry-client.ts';
 import {
@@ -103,10 +103,9 @@ export function createDecoder(
       }
     });
   }
-  const messages = withTimeout(() => parseProto(schema));
+  const messages = withTimeout(() => loadMessages(schema));
   const index = messages.findIndex(
-    ({ name, fullName }) =>
-      messageType === undefined || messageType === name || `.${messageType}` === fullName,
+    ({ name, typeName }) => messageType === undefined || messageType === name || messageType === typeName,
   );
   if (index < 0) throw new DataError(`The schema has no top-level message ${messageType ?? 'at all'}.`);
   const indexes = writeMessageIndexes([index]);
@@ -190,7 +189,7 @@ function writeJson(codec: Codec, json: string, name: string | undefined): Uint8A
   return codec.write({ value, schema: typeof value === 'object' ? schema : undefined });
 }
 
-/** Interrupts `parse` at the timeout. protobufjs has no limit of its own on the time to resolve names. */
+/** Interrupts `parse` at the timeout. It covers the inputs that the limits of the parsers miss. */
 export function withTimeout<Result>(parse: () => Result): Result {
   try {
     return runInNewContext(

@@ -5,7 +5,8 @@
 // would decode it. The writer's schema only confirms the name of the message.
 
 import { isDate, isUint8Array } from 'node:util/types';
-import type protobuf from 'protobufjs';
+import type { DescMessage } from '@bufbuild/protobuf';
+import type protobuf from 'protobufjs/minimal.js';
 import { readMessageIndexes, writeMessageIndexes } from '../client/wire-format.ts';
 import { isFieldHolder } from '../data/conform.ts';
 import { DataError, mismatch } from '../data/data-error.ts';
@@ -31,7 +32,7 @@ import {
   type ProtoMapping,
   type WireScalar,
 } from '../protobuf/protobuf-codec.ts';
-import { originalName, parseProto } from '../protobuf/protobuf-schema.ts';
+import { loadMessages } from '../protobuf/protobuf-messages.ts';
 import {
   type KnownType,
   type ProtoMessage,
@@ -68,7 +69,7 @@ const RANGES = {
 
 export class ProtobufNativeCodec implements NativeCodec {
   readonly recordName: string;
-  readonly #messages: readonly protobuf.Type[];
+  readonly #messages: readonly DescMessage[];
   readonly #message: ProtoMessage;
   readonly #mapping: ProtoMapping;
   /** Set by the first `encode`, because some messages can be read but not written. */
@@ -76,13 +77,13 @@ export class ProtobufNativeCodec implements NativeCodec {
 
   constructor(source: SchemaSource, options: NativeOptions) {
     const { message: name } = options;
-    this.#messages = parseProto(source);
+    this.#messages = loadMessages(source);
     this.#message = toProtoMessage(
       name === undefined
         ? findMessageTypes(this.#messages, [0])[0]!
         : findMessageByName(this.#messages, name),
     );
-    this.recordName = this.#message.type.fullName.slice(1);
+    this.recordName = this.#message.type.typeName;
     this.#mapping = {
       known: knownType,
       decodeScalar: (scalar, raw) => decodeScalar(scalar, raw, options),
@@ -97,11 +98,11 @@ export class ProtobufNativeCodec implements NativeCodec {
   }
 
   decoder(reader?: this): (bytes: Uint8Array) => unknown {
-    const messages = new Map<protobuf.Type, ProtoMessage>();
-    const select = (type: protobuf.Type): ProtoMessage => {
+    const messages = new Map<DescMessage, ProtoMessage>();
+    const select = (type: DescMessage): ProtoMessage => {
       if (reader === undefined) return toProtoMessage(type);
-      if (type.fullName === reader.#message.type.fullName) return reader.#message;
-      throw new DataError(`The record has the message ${type.fullName.slice(1)}, not ${reader.recordName}.`);
+      if (type.typeName === reader.#message.type.typeName) return reader.#message;
+      throw new DataError(`The record has the message ${type.typeName}, not ${reader.recordName}.`);
     };
     return (bytes) => {
       const { indexes, length } = readMessageIndexes(bytes);
@@ -109,7 +110,7 @@ export class ProtobufNativeCodec implements NativeCodec {
       const type =
         reader === undefined || types.length === 1
           ? requireUnambiguous(types)
-          : (types.find(({ fullName }) => fullName === reader.#message.type.fullName) ?? types[0]!);
+          : (types.find(({ typeName }) => typeName === reader.#message.type.typeName) ?? types[0]!);
       if (!messages.has(type)) messages.set(type, select(type));
       return decodeMessage(messages.get(type)!, bytes.subarray(length), this.#mapping);
     };
@@ -120,18 +121,18 @@ const knownTypes = new WeakMap<KnownType, KnownType | undefined>();
 
 function knownType({ type, known }: ProtoMessage): KnownType | undefined {
   if (known === undefined) return undefined;
-  if (!knownTypes.has(known)) knownTypes.set(known, adaptKnownType(type.fullName, known));
+  if (!knownTypes.has(known)) knownTypes.set(known, adaptKnownType(type.typeName, known));
   return knownTypes.get(known);
 }
 
-function adaptKnownType(fullName: string, known: KnownType): KnownType | undefined {
+function adaptKnownType(typeName: string, known: KnownType): KnownType | undefined {
   const { schema } = known;
-  switch (fullName) {
+  switch (typeName) {
     // A google.type.Date can be partial, such as a birthday without a year, so it stays a message.
-    case '.google.type.Date':
-    case '.google.type.TimeOfDay':
+    case 'google.type.Date':
+    case 'google.type.TimeOfDay':
       return undefined;
-    case '.google.protobuf.Timestamp':
+    case 'google.protobuf.Timestamp':
       return {
         schema,
         decode: (fields) => known.decode(fields),
@@ -140,7 +141,7 @@ function adaptKnownType(fullName: string, known: KnownType): KnownType | undefin
             isDate(value) ? new Date(value) : requireString(value, 'a Date or an ISO 8601 timestamp'),
           ),
       };
-    case '.confluent.type.Decimal':
+    case 'confluent.type.Decimal':
       return {
         schema,
         decode: ([bytes, , scale]) =>
@@ -153,7 +154,7 @@ function adaptKnownType(fullName: string, known: KnownType): KnownType | undefin
             isNumeric(value) ? value : new ExactNumber(requireString(value, 'a decimal in a string')),
           ),
       };
-    case '.google.protobuf.Value':
+    case 'google.protobuf.Value':
       return {
         schema,
         decode: ([, ...kinds]) => kinds.find((kind) => kind !== null) ?? null,
@@ -169,10 +170,7 @@ function adaptKnownType(fullName: string, known: KnownType): KnownType | undefin
 }
 
 function decodeScalar({ type, enumeration }: ProtoScalar, raw: unknown, options: NativeOptions): unknown {
-  if (enumeration !== undefined) {
-    const name = enumeration.valuesById[(raw ?? 0) as number];
-    return name === undefined ? (raw ?? 0) : originalName(name);
-  }
+  if (enumeration !== undefined) return enumeration.value[(raw ?? 0) as number]?.name ?? raw ?? 0;
   switch (type) {
     case 'string':
       return raw ?? '';
@@ -184,7 +182,7 @@ function decodeScalar({ type, enumeration }: ProtoScalar, raw: unknown, options:
       return shortestFloat32((raw ?? 0) as number);
     default: {
       if (!type.endsWith('64')) return raw ?? 0;
-      if (typeof raw !== 'object') return toLong((raw ?? 0) as number, options);
+      if (typeof raw !== 'object') return toLong((raw ?? 0) as number | bigint, options);
       const { low, high } = raw as protobuf.Long;
       const bits = (BigInt(high) << 32n) | BigInt(low >>> 0);
       return toLong(RANGES[type as 'int64'] === UINT64 ? BigInt.asUintN(64, bits) : bits, options);

@@ -8,13 +8,12 @@
 // - Both numberings are read.
 // - Indexes are written only if both numberings agree, so that no client decodes another type.
 
-import type protobuf from 'protobufjs';
+import type { DescMessage } from '@bufbuild/protobuf';
 import { DataError } from '../data/data-error.ts';
-import { nestedMessages, nestedSlots } from './protobuf-schema.ts';
 
-type Numbering = (parent: protobuf.Type) => readonly (protobuf.Type | undefined)[];
+type Numbering = (parent: DescMessage) => readonly (DescMessage | undefined)[];
 
-const NUMBERINGS: readonly Numbering[] = [(parent) => nestedSlots(parent).filter(Boolean), nestedSlots];
+const NUMBERINGS: readonly Numbering[] = [(parent) => parent.nestedMessages, withMapEntries];
 const FIX = 'Declare nested messages before the map fields, or at the top level.';
 
 /**
@@ -24,9 +23,9 @@ const FIX = 'Declare nested messages before the map fields, or at the top level.
  * @throws DataError if there is none
  */
 export function findMessageTypes(
-  messages: readonly protobuf.Type[],
+  messages: readonly DescMessage[],
   indexes: readonly number[],
-): readonly protobuf.Type[] {
+): readonly DescMessage[] {
   const root = messages[indexes[0]!];
   if (root !== undefined && indexes.length === 1) return [root];
   const types = NUMBERINGS.flatMap(
@@ -37,9 +36,9 @@ export function findMessageTypes(
 }
 
 /** @throws DataError if `findMessageTypes` has returned two types */
-export function requireUnambiguous(types: readonly protobuf.Type[]): protobuf.Type {
+export function requireUnambiguous(types: readonly DescMessage[]): DescMessage {
   if (types.length === 1) return types[0]!;
-  const names = types.map(({ fullName }) => fullName.slice(1)).join(' or ');
+  const names = types.map(({ typeName }) => typeName).join(' or ');
   throw new DataError(`The record's message is ${names}, depending on the client that wrote it. ${FIX}`);
 }
 
@@ -49,20 +48,20 @@ export function requireUnambiguous(types: readonly protobuf.Type[]): protobuf.Ty
  * @param name with or without its package
  * @throws DataError if there is none
  */
-export function findMessageByName(messages: readonly protobuf.Type[], name: string): protobuf.Type {
+export function findMessageByName(messages: readonly DescMessage[], name: string): DescMessage {
   const type =
-    findMessage(messages, (fullName) => fullName === `.${name}`) ??
+    findMessage(messages, (fullName) => fullName === name) ??
     findMessage(messages, (fullName) => fullName.endsWith(`.${name}`));
   if (type === undefined) throw new DataError(`The schema has no message ${name}.`);
   return type;
 }
 
 function findMessage(
-  messages: readonly protobuf.Type[],
+  messages: readonly DescMessage[],
   isMatch: (fullName: string) => boolean,
-): protobuf.Type | undefined {
-  let found = messages.find(({ fullName }) => isMatch(fullName));
-  for (const message of messages) found ??= findMessage(nestedMessages(message), isMatch);
+): DescMessage | undefined {
+  let found = messages.find(({ typeName }) => isMatch(typeName));
+  for (const message of messages) found ??= findMessage(message.nestedMessages, isMatch);
   return found;
 }
 
@@ -71,12 +70,20 @@ function findMessage(
  *
  * @throws DataError if the numberings disagree
  */
-export function toMessageIndexes(messages: readonly protobuf.Type[], type: protobuf.Type): number[] {
+export function toMessageIndexes(messages: readonly DescMessage[], type: DescMessage): number[] {
   if (messages.includes(type)) return [messages.indexOf(type)];
-  const parent = type.parent as protobuf.Type;
+  const parent = type.parent!;
   const [index, other] = NUMBERINGS.map((children) => children(parent).indexOf(type));
   if (index === other && index! >= 0) return [...toMessageIndexes(messages, parent), index!];
   throw new DataError(
-    `Other clients could decode ${type.fullName.slice(1)} as another message, because it follows a map field. ${FIX}`,
+    `Other clients could decode ${type.typeName} as another message, because it follows a map field. ${FIX}`,
+  );
+}
+
+/** Returns the nested messages at their positions in a descriptor. The entry type of a map is undefined. */
+function withMapEntries({ proto, nestedMessages }: DescMessage): (DescMessage | undefined)[] {
+  let next = 0;
+  return proto.nestedType.map(({ options }) =>
+    options?.mapEntry === true ? undefined : nestedMessages[next++],
   );
 }

@@ -2,8 +2,8 @@
 // a ProtoMapping replaces that mapping. In a record, the message is preceded by the message indexes of
 // wire-format.ts.
 //
-// protobufjs parses the schema and reads and writes the wire types. Its generated decoders are not used. They
-// allocate without a limit, and they mishandle fields that have the name of a built-in JavaScript property.
+// protobufjs reads and writes the wire types. Its generated decoders are not used. They allocate without a
+// limit, and they mishandle fields that have the name of a built-in JavaScript property.
 //
 // Invariants:
 // - Every decoded field, even an absent one, is charged to the ValueBudget (the limit on values decoded from
@@ -12,7 +12,8 @@
 // - The encoder orders fields by number, packs repeated scalars and omits zero values without presence, as
 //   Google's libraries do. Equal keys must have equal bytes to reach the same partition.
 
-import protobuf from 'protobufjs';
+import type { DescEnum, DescMessage, DescOneof } from '@bufbuild/protobuf';
+import protobuf from 'protobufjs/minimal.js';
 import { readMessageIndexes, writeMessageIndexes } from '../client/wire-format.ts';
 import { conform, mapItems } from '../data/conform.ts';
 import { atField, DataError, describeValue, mismatch } from '../data/data-error.ts';
@@ -36,10 +37,10 @@ import {
   requireUnambiguous,
   toMessageIndexes,
 } from './message-indexes.ts';
-import { originalName, parseProto, protoFor } from './protobuf-schema.ts';
+import { loadMessages } from './protobuf-messages.ts';
+import { protoFor } from './protobuf-schema.ts';
 import {
   getLayout,
-  isNullable,
   type KnownType,
   type ProtoField,
   type ProtoMessage,
@@ -51,9 +52,23 @@ import {
 import { expandSchema, RecordNesting } from '../codec/record-nesting.ts';
 import type { SchemaFormat } from '../codec/codec.ts';
 
+const VARINT = 0;
+const FIXED_64 = 1;
 const LENGTH_DELIMITED = 2;
 const START_GROUP = 3;
 const END_GROUP = 4;
+const FIXED_32 = 5;
+/** The wire types of the scalars that are not varints. */
+const WIRE_TYPES: Readonly<Partial<Record<ProtoScalar['type'], number>>> = {
+  double: FIXED_64,
+  fixed64: FIXED_64,
+  sfixed64: FIXED_64,
+  float: FIXED_32,
+  fixed32: FIXED_32,
+  sfixed32: FIXED_32,
+  string: LENGTH_DELIMITED,
+  bytes: LENGTH_DELIMITED,
+};
 const NO_BYTES = new Uint8Array(0);
 
 export interface ProtobufOptions {
@@ -83,7 +98,7 @@ export type WireScalar = number | bigint | boolean | Uint8Array;
 export interface ProtoMapping {
   /** Returns the conversion of a message type to a single value, if it has one. */
   known(message: ProtoMessage): KnownType | undefined;
-  /** @param raw the value from protobufjs's reader, or undefined for the type's zero value */
+  /** @param raw the value from protobufjs's reader, a declared default, or undefined for the zero value */
   decodeScalar(scalar: ProtoScalar, raw: unknown): unknown;
   encodeScalar(scalar: ProtoScalar, value: unknown): WireScalar;
   /** Converts a property name to a map key of this type. */
@@ -118,13 +133,13 @@ export function protobufFormat({
   return {
     schemaFor: protoFor,
     createCodec(registered) {
-      const messages = parseProto(registered);
+      const messages = loadMessages(registered);
       const selected =
         messageName === undefined
           ? undefined
           : toMessageIndexes(messages, findMessageByName(messages, messageName));
-      const roots = new Map<protobuf.Type, Root>();
-      const getRoot = (type: protobuf.Type): Root => {
+      const roots = new Map<DescMessage, Root>();
+      const getRoot = (type: DescMessage): Root => {
         if (!roots.has(type)) {
           const message = toProtoMessage(type);
           roots.set(type, {
@@ -134,7 +149,7 @@ export function protobufFormat({
         }
         return roots.get(type)!;
       };
-      const decode = (type: protobuf.Type, bytes: Uint8Array, start: number): Data => {
+      const decode = (type: DescMessage, bytes: Uint8Array, start: number): Data => {
         const { message, schema, typedDepth } = getRoot(type);
         const decoder = new Decoder(
           new ValueBudget(bytes.length),
@@ -157,7 +172,7 @@ export function protobufFormat({
         write({ schema, value }) {
           const index = Math.max(
             0,
-            messages.findIndex(({ fullName }) => fullName.slice(1) === schema?.name),
+            messages.findIndex(({ typeName }) => typeName === schema?.name),
           );
           if (messages.length === 0) throw new DataError('The schema defines no message.');
           const indexes = selected ?? [index];
@@ -185,7 +200,7 @@ function withDataErrors<T>(read: () => T): T {
 }
 
 function getWireType(value: ProtoValue, delimited = false): number {
-  if (value.kind === 'scalar') return protobuf.types.basic[value.type];
+  if (value.kind === 'scalar') return WIRE_TYPES[value.type] ?? VARINT;
   return delimited ? START_GROUP : LENGTH_DELIMITED;
 }
 
@@ -253,13 +268,12 @@ class Decoder {
     for (const field of fields)
       try {
         this.#budget.reserveText(field.name.length);
-        if (this.#mapping !== undefined && !found.has(field.source.id) && isNullable(field)) continue;
+        if (this.#mapping !== undefined && !found.has(field.number) && field.nullable) continue;
         const union = this.#flattenUnions ? undefined : field.union;
         if (union !== undefined && !Object.hasOwn(struct, union))
-          struct[union] = field.source.partOf!.fieldsArray.some(({ id }) => found.has(id)) ? {} : null;
+          struct[union] = field.oneof!.fields.some(({ number }) => found.has(number)) ? {} : null;
         const parent = union === undefined ? struct : (struct[union] as Record<string, unknown> | null);
-        if (parent !== null)
-          setField(parent, field.name, this.#field(field, found.get(field.source.id), depth));
+        if (parent !== null) setField(parent, field.name, this.#field(field, found.get(field.number), depth));
       } catch (error) {
         throw atField(field.name, error);
       }
@@ -281,7 +295,8 @@ class Decoder {
           reader.skipType(wireType, 0, number);
           continue;
         }
-        for (const { id } of field.source?.partOf?.fieldsArray ?? []) if (id !== number) found.delete(id);
+        for (const other of field.oneof?.fields ?? [])
+          if (other.number !== number) found.delete(other.number);
         const occurrences = found.get(number) ?? [];
         found.set(number, occurrences);
         this.#readField(reader, field, tag, occurrences);
@@ -289,18 +304,17 @@ class Decoder {
     return found;
   }
 
-  #readField(reader: protobuf.Reader, { value, key, source }: WireField, tag: number, into: unknown[]): void {
+  #readField(reader: protobuf.Reader, field: WireField, tag: number, into: unknown[]): void {
+    const { value, key, repeated = false, delimited } = field;
     const wireType = tag & 7;
-    const expected = key === undefined ? getWireType(value, source?.delimited) : LENGTH_DELIMITED;
+    const expected = key === undefined ? getWireType(value, delimited) : LENGTH_DELIMITED;
     if (wireType === expected) {
       // A Uint8Array view costs about as much memory as four other values.
-      this.#budget.reserve(
-        wireType === LENGTH_DELIMITED && source?.repeated === true && value.kind === 'message' ? 4 : 1,
-      );
+      this.#budget.reserve(wireType === LENGTH_DELIMITED && repeated && value.kind === 'message' ? 4 : 1);
       if (wireType === START_GROUP) into.push(readGroup(reader, tag));
       else
         into.push(key === undefined && value.kind === 'scalar' ? readScalar(reader, value) : reader.bytes());
-    } else if (wireType === LENGTH_DELIMITED && value.kind === 'scalar' && source?.repeated === true) {
+    } else if (wireType === LENGTH_DELIMITED && value.kind === 'scalar' && repeated) {
       for (const packed = protobuf.Reader.create(reader.bytes()); packed.pos < packed.len;) {
         this.#budget.reserve(1);
         into.push(readScalar(packed, value));
@@ -312,7 +326,7 @@ class Decoder {
   }
 
   #field(field: ProtoField, occurrences: readonly unknown[] | undefined, depth: number): unknown {
-    const { source, key, value } = field;
+    const { key, value } = field;
     if (key !== undefined) {
       const entries = (occurrences ?? []).map((entry) => {
         const found = withDataErrors(() => this.#scan(entryFields(field), [entry as Uint8Array]));
@@ -325,11 +339,11 @@ class Decoder {
         return Object.fromEntries(entries as (readonly [string, unknown])[]);
       return this.#untyped ? entries : new Map(entries);
     }
-    if (source.repeated) return mapItems(occurrences ?? [], (item) => this.#value(value, [item], depth + 1));
+    if (field.repeated) return mapItems(occurrences ?? [], (item) => this.#value(value, [item], depth + 1));
     if (occurrences !== undefined) return this.#value(value, occurrences, depth);
-    if (source.required) throw new DataError('Invalid Protobuf data: the required field is missing.');
-    if (source.options?.default !== undefined) return this.#value(value, [source.typeDefault], depth);
-    return isNullable(field) ? null : this.#value(value, undefined, depth);
+    if (field.required) throw new DataError('Invalid Protobuf data: the required field is missing.');
+    if (field.default !== undefined) return this.#value(value, [field.default], depth);
+    return field.nullable ? null : this.#value(value, undefined, depth);
   }
 
   /**
@@ -368,7 +382,7 @@ function readGroup(reader: protobuf.Reader, tag: number): Uint8Array {
 function scalarValue({ type, schema, enumeration }: ProtoScalar, raw: unknown): unknown {
   if (enumeration !== undefined) {
     const number = (raw ?? 0) as number;
-    return originalName(enumeration.valuesById[number] ?? String(number));
+    return enumeration.value[number]?.name ?? String(number);
   }
   switch (type) {
     case 'string':
@@ -392,10 +406,7 @@ function scalarValue({ type, schema, enumeration }: ProtoScalar, raw: unknown): 
   }
 }
 
-/**
- * Encodes a value as Protobuf. In every method, the `source` parameter is the value's own schema, if it has
- * one. `field.source` is different: it is the protobufjs definition of a field.
- */
+/** Encodes a value as Protobuf. In every method, `source` is the value's own schema, if it has one. */
 class Encoder {
   readonly #writer: protobuf.Writer;
   readonly #flattenUnions: boolean;
@@ -429,24 +440,27 @@ class Encoder {
       new Set(fields.map((field) => unionName(field) ?? field.name)),
       type.name,
     );
-    const usedOneofs = new Set<protobuf.OneOf>();
+    const usedOneofs = new Set<DescOneof>();
     for (const field of byNumber.values())
       try {
         const union = unionName(field);
-        const { partOf } = field.source;
+        const { oneof } = field;
         const parent =
           union === undefined
             ? struct
-            : requireFields(getField(struct, union) ?? {}, new Set(partOf!.oneof), union);
+            : requireFields(
+                getField(struct, union) ?? {},
+                new Set(oneof!.fields.map(({ name }) => name)),
+                union,
+              );
         const fieldSchema = sourceFieldSchema(
           union === undefined ? source : sourceFieldSchema(source, union),
           field.name,
         );
         const input = withDefault(getField(parent, field.name), fieldSchema, this.#replaceNull);
-        if (partOf !== null && input !== null && input !== undefined) {
-          if (usedOneofs.has(partOf))
-            throw new DataError(`Another field of the oneof ${partOf.name} is set.`);
-          usedOneofs.add(partOf);
+        if (oneof !== undefined && input !== null && input !== undefined) {
+          if (usedOneofs.has(oneof)) throw new DataError(`Another field of the oneof ${oneof.name} is set.`);
+          usedOneofs.add(oneof);
         }
         this.#field(field, input, fieldSchema, depth + 1);
       } catch (error) {
@@ -455,15 +469,15 @@ class Encoder {
   }
 
   #field(field: ProtoField, value: unknown, source: DataSchema | undefined, depth: number): void {
-    const { id, repeated, required, delimited } = field.source;
+    const { number: id, repeated, required, delimited } = field;
     const type = field.value;
     const holdsNull =
       this.#mapping !== undefined &&
-      isNullable(field) &&
-      field.source.resolvedType?.fullName === '.google.protobuf.Value';
+      field.nullable &&
+      field.descriptor.message?.typeName === 'google.protobuf.Value';
     if (value === undefined || (value === null && !holdsNull)) {
       if (required) throw new DataError('The field is required, but it is null or missing.');
-      if (value === null && !isNullable(field))
+      if (value === null && !field.nullable)
         throw new DataError(
           'Protobuf cannot store null in this field: a reader would see an empty or zero value.',
         );
@@ -480,12 +494,7 @@ class Encoder {
         this.#value(2, field.value, item, sourcePartSchema(source, 'values'), depth + 1);
         this.#writer.ldelim();
       }
-    else if (
-      repeated &&
-      type.kind === 'scalar' &&
-      field.source.packed &&
-      getWireType(type) !== LENGTH_DELIMITED
-    ) {
+    else if (field.packed && type.kind === 'scalar') {
       const items = mapItems(value, (item) => this.#scalar(type, item, sourcePartSchema(source, 'items')));
       if (items.length === 0) return;
       this.#writer.uint32(id * 8 + LENGTH_DELIMITED).fork();
@@ -495,7 +504,7 @@ class Encoder {
       mapItems(value, (item) =>
         this.#value(id, field.value, item, sourcePartSchema(source, 'items'), depth + 1, delimited),
       );
-    else if (type.kind === 'scalar' && !required && !isNullable(field)) {
+    else if (type.kind === 'scalar' && !required && !field.nullable) {
       const scalar = this.#scalar(type, value, source);
       if (!isZero(scalar)) writeScalar(this.#writer.uint32(id * 8 + getWireType(type)), type, scalar);
     } else this.#value(id, type, value, source, depth, delimited);
@@ -560,8 +569,8 @@ function isZero(value: WireScalar): boolean {
 }
 
 /** @throws DataError if the enum has no such value */
-export function enumNumber({ values, name }: protobuf.Enum, symbol: string): number {
-  const number = Object.entries(values).find(([item]) => originalName(item) === symbol)?.[1];
+export function enumNumber({ values, name }: DescEnum, symbol: string): number {
+  const number = values.find((value) => value.name === symbol)?.number;
   if (number !== undefined) return number;
   if (/^-?\d{1,9}$/.test(symbol)) return Number(symbol);
   throw mismatch(`a value of the enum ${name}`, symbol);

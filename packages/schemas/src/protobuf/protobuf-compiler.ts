@@ -19,7 +19,7 @@ import { quote } from './protobuf-tokens.ts';
 const MAX_IMPORT_DEPTH = 100;
 
 /** Confluent's Protobuf converter uses the options of this file without importing it. */
-const META_FILE = 'confluent/meta.proto';
+export const META_FILE = 'confluent/meta.proto';
 const META_OPTION = /^\(\.?confluent\.(?:file|message|field|enum|enum_value)_meta\)$/;
 
 const WELL_KNOWN: ReadonlyMap<string, wkt.FileDescriptorProto> = new Map(
@@ -46,6 +46,8 @@ export interface CompiledProto extends Definitions {
   readonly file: DescFile;
   /** False if the descriptor of a stored schema lacks imports or options that could not be resolved. */
   readonly isComplete: boolean;
+  /** The schema and its imports, with what descriptors omit: comments, and the text of options. */
+  readonly parsedFiles: readonly ParsedFile[];
 }
 
 /** A .proto file with any statement has a character that base64 does not use. */
@@ -73,6 +75,7 @@ class Compilation {
   readonly #linker = new Linker();
   /** The linked imports by path. Each follows its own imports. */
   readonly #files = new Map<string, wkt.FileDescriptorProto>();
+  readonly #parsedFiles: ParsedFile[] = [];
   readonly #importChain: string[] = [];
   #isComplete = true;
 
@@ -87,7 +90,12 @@ class Compilation {
     const definitions = { linker: this.#linker, registry };
     for (const [element, texts] of options)
       this.#attempt(isNew, () => setOptions(element, texts.filter(isCustom), definitions));
-    return { ...definitions, file: registry.getFile('')!, isComplete: this.#isComplete };
+    return {
+      ...definitions,
+      file: registry.getFile('')!,
+      isComplete: this.#isComplete,
+      parsedFiles: this.#parsedFiles,
+    };
   }
 
   /** Runs a step that a stored schema may fail. */
@@ -104,6 +112,7 @@ class Compilation {
     const parsed = this.#inFile(path, () =>
       isDescriptor(text) ? decodeDescriptor(text) : parseProtoText(text, isNew),
     );
+    this.#parsedFiles.push(parsed);
     const { file } = parsed;
     file.name = path;
     const imports = [...file.dependency, ...file.optionDependency];
@@ -213,7 +222,7 @@ function decodeDescriptor(text: string): ParsedFile {
     [...file.publicDependency, ...file.weakDependency].some((index) => file.dependency[index] === undefined)
   )
     fail('The descriptor has a public or weak dependency with an invalid index.');
-  return { file, options: new Map() };
+  return { file, options: new Map(), comments: new Map() };
 }
 
 function removeImports(file: wkt.FileDescriptorProto, paths: ReadonlySet<string>): void {

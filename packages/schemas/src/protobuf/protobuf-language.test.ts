@@ -6,7 +6,6 @@ import fc from 'fast-check';
 import { INVALID_PROTOS, VALID_PROTOS } from '../../test-support/protobuf-samples.ts';
 import { InvalidSchemaError } from '../language.ts';
 import { protobufLanguage } from './protobuf-language.ts';
-import { parseProto } from './protobuf-schema.ts';
 
 const SAMPLES = Object.entries(VALID_PROTOS).map(([name, text]) => ({ name, text }));
 
@@ -88,20 +87,6 @@ enum E {
       normalized('message A { bool b = 2; bool a = 1; }'),
     );
     assert.notEqual(normalized('message A {} message B {}'), normalized('message B {} message A {}'));
-  });
-
-  it('prints text that the codec can parse', () => {
-    // protobufjs cannot parse a group inside a oneof.
-    const supported = (text: string): string => text.replace(/group Pick = 11 \{.*?\}/, '');
-    const references = SAMPLES.map(({ name, text }) => ({ name, text: parse(supported(text)).canonical() }));
-    for (const { name, text } of references)
-      parseProto({
-        text,
-        references: references.slice(
-          0,
-          references.findIndex((item) => item.name === name),
-        ),
-      });
   });
 
   it('accepts references as descriptors', () => {

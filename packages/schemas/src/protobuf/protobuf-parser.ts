@@ -67,6 +67,8 @@ export type Element =
   | ServiceDescriptorProto
   | MethodDescriptorProto;
 
+type Container = 'message' | 'oneof' | 'extend';
+
 export interface OptionText {
   /** The parts of the name. An extension keeps its parentheses: `['(acme.rules)', 'min']`. */
   readonly name: readonly string[];
@@ -77,6 +79,8 @@ export interface OptionText {
 export interface ParsedFile {
   readonly file: FileDescriptorProto;
   readonly options: ReadonlyMap<Element, readonly OptionText[]>;
+  /** The comment that documents a message, an enum or a field. */
+  readonly comments: ReadonlyMap<Element, string>;
 }
 
 /** @throws InvalidSchemaError */
@@ -93,6 +97,7 @@ class Parser {
   readonly #isNew: boolean;
   readonly #file = create(FileDescriptorProtoSchema);
   readonly #options = new Map<Element, OptionText[]>();
+  readonly #comments = new Map<Element, string>();
   #depth = 0;
 
   constructor(text: string, isNew: boolean) {
@@ -113,7 +118,7 @@ class Parser {
         this.#in.expect(';');
       } else this.#in.unexpected('a top-level statement, such as "message"');
     }
-    return { file, options: this.#options };
+    return { file, options: this.#options, comments: this.#comments };
   }
 
   #syntax(): void {
@@ -187,10 +192,12 @@ class Parser {
       this.#file.edition >= Edition.EDITION_2024 && ['export', 'local'].includes(this.#in.current);
     const keyword = hasModifier ? this.#in.lookAhead() : this.#in.current;
     if (keyword !== 'message' && keyword !== 'enum') return false;
+    const { leading } = this.#in.comments();
     const modifier = hasModifier ? this.#in.next() : undefined;
     this.#in.next();
     const name = this.#in.identifier();
     const type = keyword === 'message' ? this.#message(name, messages) : this.#enum(name, enums);
+    if (leading !== '') this.#comments.set(type, leading);
     if (modifier === 'export') type.visibility = SymbolVisibility.VISIBILITY_EXPORT;
     if (modifier === 'local') type.visibility = SymbolVisibility.VISIBILITY_LOCAL;
     return true;
@@ -232,7 +239,15 @@ class Parser {
   }
 
   /** @param messages receives the type that a map or a group defines */
-  #field(messages: DescriptorProto[], container: 'message' | 'oneof' | 'extend'): FieldDescriptorProto {
+  #field(messages: DescriptorProto[], container: Container): FieldDescriptorProto {
+    const { leading } = this.#in.comments();
+    const field = this.#fieldDeclaration(messages, container);
+    const comment = leading || this.#in.comments().trailing;
+    if (comment !== '') this.#comments.set(field, comment);
+    return field;
+  }
+
+  #fieldDeclaration(messages: DescriptorProto[], container: Container): FieldDescriptorProto {
     const field = create(FieldDescriptorProtoSchema, { label: Label.OPTIONAL });
     const { syntax } = this.#file;
     const label = LABELS.get(this.#in.current);

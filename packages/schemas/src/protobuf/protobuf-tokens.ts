@@ -23,7 +23,7 @@ export class Tokens {
   current = '';
   readonly #text: string;
   #start = 0;
-  #followsSpace = false;
+  #previousEnd = 0;
 
   constructor(text: string) {
     this.#text = text;
@@ -35,7 +35,7 @@ export class Tokens {
     const token = this.current;
     const end = this.#start + token.length;
     this.#start = this.#skipIgnored(end);
-    this.#followsSpace = this.#start > end;
+    this.#previousEnd = end;
     TOKEN.lastIndex = this.#start;
     this.current = TOKEN.exec(this.#text)?.[0] ?? '';
     if (this.current === '' && this.#start < this.#text.length)
@@ -47,6 +47,25 @@ export class Tokens {
     let position = start;
     for (IGNORED.lastIndex = start; IGNORED.test(this.#text);) position = IGNORED.lastIndex;
     return position;
+  }
+
+  /**
+   * Returns the comments between the previous token and the current one. `trailing` starts on the line of the
+   * previous token. `leading` precedes the current token without an empty line.
+   */
+  comments(): { trailing: string; leading: string } {
+    const trailing: string[] = [];
+    const leading: string[] = [];
+    let isSameLine = this.#previousEnd > 0;
+    for (IGNORED.lastIndex = this.#previousEnd; IGNORED.lastIndex < this.#start;) {
+      const part = IGNORED.exec(this.#text)![0];
+      if (part.startsWith('/')) (isSameLine ? trailing : leading).push(commentText(part));
+      else if (part.includes('\n')) {
+        isSameLine = false;
+        if (part.indexOf('\n') < part.lastIndexOf('\n')) leading.length = 0;
+      }
+    }
+    return { trailing: trailing.join('\n'), leading: leading.join('\n') };
   }
 
   /** Returns the token after the current one. */
@@ -143,7 +162,7 @@ export class Tokens {
     let text = '';
     let depth = 0;
     do {
-      const separator = this.#followsSpace ? ' ' : '';
+      const separator = this.#start > this.#previousEnd ? ' ' : '';
       const token = this.next();
       if (token === '') this.unexpected('"}"');
       if (token === '{') depth++;
@@ -152,6 +171,15 @@ export class Tokens {
     } while (depth > 0);
     return text;
   }
+}
+
+function commentText(comment: string): string {
+  if (comment.startsWith('//')) return comment.replace(/^\/+/, '').trim();
+  const lines = comment.slice(2, -2).split('\n');
+  return lines
+    .map((line) => line.replace(/^\s*\**/, '').trim())
+    .join('\n')
+    .trim();
 }
 
 function parseInteger(token: string): bigint | undefined {

@@ -7,7 +7,15 @@
 //     field with presence   optional; other absent fields have their zero value
 //     oneof                 optional fields, in the message or in a struct named `<oneof>_<index>`
 
-import protobuf from 'protobufjs';
+import {
+  type DescEnum,
+  type DescExtension,
+  type DescField,
+  type DescMessage,
+  type DescOneof,
+  ScalarType,
+} from '@bufbuild/protobuf';
+import { FeatureSet_FieldPresence as Presence } from '@bufbuild/protobuf/wkt';
 import { DataError } from '../data/data-error.ts';
 import {
   bigIntFromBytes,
@@ -29,7 +37,7 @@ import {
 } from '../data/logical-type.ts';
 import { toPayload } from '../data/payload.ts';
 import { type DataSchema, DATE, decimalSchema, type FieldSchema, isPlainObject } from '../data/schema.ts';
-import { originalName } from './protobuf-schema.ts';
+import { fieldsOf, metaParameters } from './protobuf-messages.ts';
 import type { RecordNesting } from '../codec/record-nesting.ts';
 
 // In this module, a "known type" is a Protobuf message type that is converted to a single value:
@@ -177,24 +185,23 @@ function findKnownType(
   scalarSchema: (type: string) => DataSchema,
 ): KnownType | undefined {
   switch (signature) {
-    case '.google.protobuf.Timestamp int64 int32':
+    case 'google.protobuf.Timestamp int64 int32':
       return timestamp;
-    case '.google.type.Date int32 int32 int32':
+    case 'google.type.Date int32 int32 int32':
       return date;
-    case '.google.type.TimeOfDay int32 int32 int32 int32':
+    case 'google.type.TimeOfDay int32 int32 int32 int32':
       return timeOfDay;
-    case '.confluent.type.Decimal bytes uint32 int32':
+    case 'confluent.type.Decimal bytes uint32 int32':
       return decimal(parameters);
-    case '.google.protobuf.Value NullValue double string bool Struct ListValue':
+    case 'google.protobuf.Value NullValue double string bool Struct ListValue':
       return jsonValue;
-    case '.google.protobuf.Struct Value':
-    case '.google.protobuf.ListValue Value':
+    case 'google.protobuf.Struct Value':
+    case 'google.protobuf.ListValue Value':
       return wrapper(JSON_VALUE);
     default: {
       const [, scalar] =
-        /^\.google\.protobuf\.(?:Double|Float|U?Int\d\d|Bool|String|Bytes)Value ([a-z\d]+)$/.exec(
-          signature,
-        ) ?? [];
+        /^google\.protobuf\.(?:Double|Float|U?Int\d\d|Bool|String|Bytes)Value ([a-z\d]+)$/.exec(signature) ??
+        [];
       return scalar === undefined ? undefined : wrapper(scalarSchema(scalar));
     }
   }
@@ -228,21 +235,33 @@ export interface ProtoScalar {
   /** The Protobuf scalar type. It is `int32` for an enum. */
   readonly type: keyof typeof SCALARS;
   readonly schema: DataSchema;
-  readonly enumeration?: protobuf.Enum;
+  readonly enumeration?: DescEnum;
 }
 
 export interface ProtoMessage {
   readonly kind: 'message';
-  readonly type: protobuf.Type;
+  readonly type: DescMessage;
   readonly known: KnownType | undefined;
 }
 
 export type ProtoValue = ProtoScalar | ProtoMessage;
 
 export interface ProtoField {
+  /** The name of an extension is its full name, with a leading dot. */
   readonly name: string;
-  /** The protobufjs definition of the field. */
-  readonly source: protobuf.Field;
+  readonly number: number;
+  readonly descriptor: DescField | DescExtension;
+  readonly oneof: DescOneof | undefined;
+  /** False for a map. */
+  readonly repeated: boolean;
+  readonly packed: boolean;
+  readonly required: boolean;
+  /** Whether a message is encoded as a group. */
+  readonly delimited: boolean;
+  /** Whether the field can be null, because a reader can distinguish its absence from its zero value. */
+  readonly nullable: boolean;
+  /** The declared default. An enum's default is its number. */
+  readonly default: unknown;
   readonly value: ProtoValue;
   /** The key type, if the field is a map. */
   readonly key: ProtoScalar | undefined;
@@ -259,46 +278,75 @@ export interface MessageLayout {
   readonly byNumber: ReadonlyMap<number, ProtoField>;
 }
 
-const layouts = new WeakMap<protobuf.Type, MessageLayout>();
+const layouts = new WeakMap<DescMessage, MessageLayout>();
 
-export function getLayout(type: protobuf.Type): MessageLayout {
+/** @throws DataError if two fields have the same name or number, which only an unvalidated schema can have */
+export function getLayout(type: DescMessage): MessageLayout {
   let layout = layouts.get(type);
   if (layout !== undefined) return layout;
-  const oneofs = type.oneofsArray.filter((oneof) => !oneof.isProto3Optional);
-  const fields = type.fieldsArray.map((source): ProtoField => {
-    const index = source.partOf === null ? -1 : oneofs.indexOf(source.partOf);
-    return {
-      name: originalName(source.name),
-      source,
-      value: toProtoValue(source),
-      key: source instanceof protobuf.MapField ? toProtoScalar(source.keyType, new Map()) : undefined,
-      union: index < 0 ? undefined : `${source.partOf!.name}_${index}`,
-    };
-  });
-  const sorted = fields.toSorted((a, b) => a.source.id - b.source.id);
-  layout = { fields, byNumber: new Map(sorted.map((field) => [field.source.id, field])) };
+  const unions = new Map(type.oneofs.map((oneof, index) => [oneof, `${oneof.name}_${index}`]));
+  const fields = fieldsOf(type).map((field) => toProtoField(field, field.oneof && unions.get(field.oneof)));
+  const byNumber = new Map(
+    fields.toSorted((a, b) => a.number - b.number).map((field) => [field.number, field]),
+  );
+  if (byNumber.size < fields.length || new Set(fields.map(({ name }) => name)).size < fields.length)
+    throw new DataError(`Two fields of ${type.typeName} have the same name or number.`);
+  layout = { fields, byNumber };
   layouts.set(type, layout);
   return layout;
 }
 
+function toProtoField(descriptor: DescField | DescExtension, union: string | undefined): ProtoField {
+  const { fieldKind, presence } = descriptor;
+  return {
+    name: descriptor.kind === 'extension' ? `.${descriptor.typeName}` : descriptor.name,
+    number: descriptor.number,
+    descriptor,
+    oneof: descriptor.oneof,
+    repeated: fieldKind === 'list',
+    packed: fieldKind === 'list' && descriptor.packed,
+    required: presence === Presence.LEGACY_REQUIRED,
+    delimited: 'delimitedEncoding' in descriptor && descriptor.delimitedEncoding,
+    nullable: presence === Presence.EXPLICIT,
+    default: declaredDefault(descriptor),
+    value: toProtoValue(descriptor),
+    key: fieldKind === 'map' ? toProtoScalar(scalarName(descriptor.mapKey), new Map()) : undefined,
+    union,
+  };
+}
+
+function declaredDefault(field: DescField | DescExtension): unknown {
+  if (field.fieldKind === 'scalar') return field.getDefaultValue();
+  // An unvalidated schema can name a value that the enum lacks.
+  return field.fieldKind === 'enum'
+    ? field.enum.values.find(({ name }) => name === field.proto.defaultValue)?.number
+    : undefined;
+}
+
+function scalarName(type: ScalarType): string {
+  return ScalarType[type].toLowerCase();
+}
+
 export function toProtoMessage(
-  type: protobuf.Type,
+  type: DescMessage,
   parameters: ReadonlyMap<string, string> = new Map(),
 ): ProtoMessage {
-  const fieldTypes = type.fieldsArray.toSorted((a, b) => a.id - b.id).map((field) => field.type);
+  if (!/^(?:google|confluent)\./.test(type.typeName)) return { kind: 'message', type, known: undefined };
+  const fieldTypes = fieldsOf(type)
+    .toSorted((a, b) => a.number - b.number)
+    .map((field) => (field.message ?? field.enum)?.name ?? scalarName(field.scalar!));
   const known = findKnownType(
-    [type.fullName, ...fieldTypes].join(' '),
+    [type.typeName, ...fieldTypes].join(' '),
     parameters,
     (name) => toProtoScalar(name, new Map()).schema,
   );
   return { kind: 'message', type, known };
 }
 
-function toProtoValue(field: protobuf.Field): ProtoValue {
-  const { resolvedType } = field;
-  if (resolvedType instanceof protobuf.Type) return toProtoMessage(resolvedType, metaParameters(field));
-  if (resolvedType === null) return toProtoScalar(field.type, metaParameters(field));
-  return { kind: 'scalar', type: 'int32', schema: STRING, enumeration: resolvedType };
+function toProtoValue(field: DescField | DescExtension): ProtoValue {
+  if (field.message !== undefined) return toProtoMessage(field.message, metaParameters(field));
+  if (field.enum === undefined) return toProtoScalar(scalarName(field.scalar), metaParameters(field));
+  return { kind: 'scalar', type: 'int32', schema: STRING, enumeration: field.enum };
 }
 
 function toProtoScalar(name: string, parameters: ReadonlyMap<string, string>): ProtoScalar {
@@ -314,18 +362,6 @@ function toProtoScalar(name: string, parameters: ReadonlyMap<string, string>): P
     type,
     schema: logical === undefined || plain.type === 'bytes' ? plain : { ...plain, name: logical, version: 1 },
   };
-}
-
-/**
- * Returns the parameters in a field option such as `[(confluent.field_meta) = { params: [{ key: "scale",
- * value: "2" }] }]`.
- */
-function metaParameters({ parsedOptions }: protobuf.Field): ReadonlyMap<string, string> {
-  const entries = (parsedOptions ?? []).flatMap((option): unknown => {
-    const meta: unknown = option['(confluent.field_meta)'] ?? option['(.confluent.field_meta)'];
-    return isPlainObject(meta) ? meta.params : [];
-  });
-  return new Map(entries.filter(isPlainObject).map(({ key, value }) => [String(key), String(value)]));
 }
 
 /**
@@ -356,7 +392,7 @@ export function toDataSchema(
       unions.set(union, []);
       fields.push({
         type: 'struct',
-        name: `io.confluent.connect.protobuf.Union.${field.source.partOf!.name}`,
+        name: `io.confluent.connect.protobuf.Union.${field.oneof!.name}`,
         optional: true,
         fields: unions.get(union)!,
         field: union,
@@ -365,20 +401,11 @@ export function toDataSchema(
     (union === undefined ? fields : unions.get(union)!).push(schema);
   }
   nesting.leave();
-  return { type: 'struct', name: value.type.fullName.slice(1), fields };
+  return { type: 'struct', name: value.type.typeName, fields };
 }
 
 function fieldSchema(field: ProtoField, schema: DataSchema): DataSchema {
   if (field.key !== undefined) return { type: 'map', keys: field.key.schema, values: schema };
-  if (field.source.repeated) return { type: 'array', items: schema };
-  return isNullable(field) ? { ...schema, optional: true } : schema;
-}
-
-/**
- * Returns whether a field can be null. That is the case if a reader can distinguish the field's absence from
- * its zero value.
- */
-export function isNullable({ source, value }: ProtoField): boolean {
-  if (source.repeated || source.map || source.required) return false;
-  return value.kind === 'message' || source.partOf !== null || source.hasPresence;
+  if (field.repeated) return { type: 'array', items: schema };
+  return field.nullable ? { ...schema, optional: true } : schema;
 }
