@@ -37,11 +37,11 @@ import {
   withDefault,
 } from '../codec/adapt-value.ts';
 import { AvroReader, AvroWriter } from './avro-binary.ts';
+import { avroSchemaFor } from './avro-schema-for.ts';
 import {
   type AvroMap,
   type AvroRecord,
   type AvroScalar,
-  avroSchemaFor,
   type AvroType,
   type AvroUnion,
   defaultValue,

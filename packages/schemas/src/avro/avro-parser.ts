@@ -36,17 +36,6 @@ const FIELD_RESERVED = new Set(['name', 'type', 'doc', 'default', 'order', 'alia
 const ORDERS = new Set(['ascending', 'descending', 'ignore']);
 const NON_FINITE = new Set<Json>(['NaN', 'Infinity', '-Infinity']);
 
-/**
- * Parses a stored schema and its references, as the registry does.
- *
- * @throws InvalidSchemaError, or DataError if a text is not JSON
- */
-export function parseAvro({ text, references }: SchemaSource): Schema {
-  const parser = new AvroParser();
-  for (const reference of references) parser.parse(reference.text, false);
-  return parser.parse(text, false);
-}
-
 /** A schema can use the named types of the schemas that the same parser has parsed earlier. */
 export class AvroParser {
   readonly #named = new Map<string, NamedSchema>();
@@ -243,6 +232,17 @@ export class AvroParser {
         return typeof value === 'string';
     }
   }
+}
+
+/**
+ * Parses a stored schema and its references, as the registry does.
+ *
+ * @throws InvalidSchemaError, or DataError if a text is not JSON
+ */
+export function parseAvro({ text, references }: SchemaSource): Schema {
+  const parser = new AvroParser();
+  for (const reference of references) parser.parse(reference.text, false);
+  return parser.parse(text, false);
 }
 
 /** Returns a short description of a type, such as `array<string>` or `record shop.Order`. */

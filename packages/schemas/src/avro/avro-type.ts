@@ -9,18 +9,11 @@
 // The mapping ignores invalid defaults and logical types. Registries hold such schemas, because older
 // versions of Avro's Java library did not check them.
 
-import { conform, getDefault, hasDefault } from '../data/conform.ts';
+import { conform } from '../data/conform.ts';
 import { DataError } from '../data/data-error.ts';
 import { bigIntFromBytes, fromUnscaled, isNumeric } from '../data/exact-number.ts';
 import { checkDepth, MAX_DEPTH, MAX_DIGITS } from '../data/limits.ts';
-import {
-  AVRO_PREFIX,
-  getLogicalType,
-  getScale,
-  isDecimal,
-  JSON_TEXT,
-  LOGICAL_TYPES,
-} from '../data/logical-type.ts';
+import { AVRO_PREFIX, getLogicalType, getScale, isDecimal, LOGICAL_TYPES } from '../data/logical-type.ts';
 import { toPayload } from '../data/payload.ts';
 import {
   type DataSchema,
@@ -34,7 +27,7 @@ import {
   TIME,
   TIMESTAMP,
 } from '../data/schema.ts';
-import { readConnectAttributes, toConnectAttributes } from '../codec/connect-attributes.ts';
+import { readConnectAttributes } from '../codec/connect-attributes.ts';
 import type { RecordNesting } from '../codec/record-nesting.ts';
 import type { SchemaSource } from '../language.ts';
 import { toPlainJson } from './avro-json.ts';
@@ -42,10 +35,10 @@ import { parseAvro } from './avro-parser.ts';
 import type { NamedSchema, RecordSchema, Schema } from './avro-schema.ts';
 
 const UNION_NAME = 'io.confluent.connect.avro.Union';
-const MAP_ENTRY = 'io.confluent.connect.avro.MapEntry';
+export const MAP_ENTRY = 'io.confluent.connect.avro.MapEntry';
 
 /** Maps the names of Avro's logical types to the names of Kafka Connect's logical types. */
-const CONNECT_LOGICAL_TYPES: ReadonlyMap<string, string> = new Map([
+export const CONNECT_LOGICAL_TYPES: ReadonlyMap<string, string> = new Map([
   ['date', DATE],
   ['time-millis', TIME],
   ['timestamp-millis', TIMESTAMP],
@@ -364,148 +357,4 @@ function scalarDefault({ schema, symbols }: AvroScalar, json: unknown): unknown 
     if (error instanceof DataError) return undefined;
     throw error;
   }
-}
-
-// The rest of this file is the inverse mapping. It generates the Avro schema for a DataSchema, as Confluent's
-// AvroConverter does.
-
-const TYPES: Readonly<Partial<Record<SchemaType, string>>> = {
-  int8: 'int',
-  int16: 'int',
-  int32: 'int',
-  int64: 'long',
-};
-const DEFAULT_NAME = 'io.confluent.connect.avro.ConnectDefault';
-/**
- * The precision of a decimal that declares none. Avro requires a precision, and Confluent's converter uses
- * this one.
- */
-const DEFAULT_PRECISION = 64;
-const NAME = /^[A-Za-z_]\w*$/;
-const RESERVED_NAME = /^(?:null|boolean|int|long|float|double|bytes|string|record|enum|array|map|fixed)$/;
-
-/**
- * Returns the JSON of an Avro schema.
- *
- * @param includeConnectAttributes whether to add the `connect.*` attributes (`connect.meta.data`)
- * @throws DataError if a field name is not valid in Avro
- */
-export function avroSchemaFor(schema: DataSchema, includeConnectAttributes = true): unknown {
-  return new AvroSchemaBuilder(includeConnectAttributes).buildType(schema);
-}
-
-class AvroSchemaBuilder {
-  readonly #includeConnectAttributes: boolean;
-  /**
-   * The definitions of the Avro record types that have been built so far, by name. Avro allows each name to
-   * be defined only once.
-   */
-  readonly #records = new Map<string, string>();
-
-  constructor(includeConnectAttributes: boolean) {
-    this.#includeConnectAttributes = includeConnectAttributes;
-  }
-
-  buildType(schema: DataSchema): unknown {
-    const type = this.#buildRequiredType(schema);
-    if (schema.optional !== true) return type;
-    // Before Avro 1.12, a default must match the first branch of its union.
-    return defaultJson(schema) === undefined ? ['null', type] : [type, 'null'];
-  }
-
-  #buildRequiredType(schema: DataSchema): unknown {
-    const { type, keys, values } = schema;
-    if (type === 'json') return this.#buildRequiredType({ type: 'string', name: JSON_TEXT, version: 1 });
-    const attributes = this.#includeConnectAttributes ? toConnectAttributes(schema) : {};
-    if (type === 'struct') return this.#record(schema, schema.name ?? DEFAULT_NAME, attributes);
-    if (type === 'array') return { type, items: this.buildType(schema.items!), ...attributes };
-    if (type === 'map') {
-      const native = keys!.type === 'string' && keys!.optional !== true && keys!.name === undefined;
-      if (native) return { type, values: this.buildType(values!), ...attributes };
-      const entry: DataSchema = {
-        type: 'struct',
-        fields: [
-          { ...keys!, field: 'key' },
-          { ...values!, field: 'value' },
-        ],
-      };
-      return {
-        type: 'array',
-        items: this.#record(entry, MAP_ENTRY, { 'connect.internal.type': 'MapEntry' }),
-        ...attributes,
-      };
-    }
-    const narrowType = type === 'int8' || type === 'int16' ? { 'connect.type': type } : {};
-    const avroType = {
-      type: TYPES[type] ?? type,
-      ...narrowType,
-      ...logicalAttributes(schema),
-      ...attributes,
-    };
-    return Object.values(avroType).filter((item) => item !== undefined).length === 1
-      ? avroType.type
-      : avroType;
-  }
-
-  #record(schema: DataSchema, preferredName: string, attributes: Record<string, unknown>): unknown {
-    const definition = JSON.stringify([schema.fields, attributes]);
-    const base = preferredName.split('.').map(toValidName).join('.');
-    let name = base;
-    for (let suffix = 2; this.#records.has(name); suffix++) {
-      if (this.#records.get(name) === definition) return name;
-      name = `${base}${suffix}`;
-    }
-    this.#records.set(name, definition);
-    const dot = name.lastIndexOf('.');
-    return {
-      type: 'record',
-      name: name.slice(dot + 1),
-      // The empty namespace must be explicit, or a nested record would inherit its parent's namespace.
-      namespace: dot < 0 && this.#records.size === 1 ? undefined : name.slice(0, Math.max(0, dot)),
-      doc: schema.doc,
-      fields: schema.fields!.map((field) => this.#field(field)),
-      ...attributes,
-    };
-  }
-
-  #field(field: FieldSchema): unknown {
-    if (!NAME.test(field.field))
-      throw new DataError('Avro does not allow this field name. Rename it with the ReplaceField transform.', {
-        path: [field.field],
-      });
-    const fallback = defaultJson(field) ?? (field.optional === true ? null : undefined);
-    return { name: field.field, type: this.buildType(field), doc: field.doc, default: fallback };
-  }
-}
-
-/**
- * Converts one part of a dotted name to a valid Avro name. The original name is preserved in `connect.name`.
- */
-function toValidName(part: string): string {
-  const name = part.replaceAll(/\W/g, '_');
-  return NAME.test(name) && !RESERVED_NAME.test(name) ? name : `_${name}`;
-}
-
-function logicalAttributes(schema: DataSchema): Record<string, unknown> {
-  const logical = getLogicalType(schema);
-  if (logical === undefined) return {};
-  if (logical.kind === 'decimal') {
-    const { scale = 0, precision = DEFAULT_PRECISION } = logical;
-    // Avro's decimal has no negative scale, so only the Connect attributes can describe one.
-    if (scale < 0) return toConnectAttributes(schema);
-    return { logicalType: 'decimal', precision: Math.max(precision, scale), scale };
-  }
-  if (schema.name!.startsWith(AVRO_PREFIX)) return { logicalType: schema.name!.slice(AVRO_PREFIX.length) };
-  return { logicalType: CONNECT_LOGICAL_TYPES.entries().find(([, name]) => name === schema.name)?.[0] };
-}
-
-/**
- * Returns the schema's default in Avro's JSON encoding. Returns undefined if the schema has no default or is
- * not a scalar.
- */
-function defaultJson(schema: DataSchema): unknown {
-  if (!hasDefault(schema) || ['array', 'map', 'struct', 'json'].includes(schema.type)) return undefined;
-  const payload = toPayload(schema, getDefault(schema));
-
-  return schema.type === 'bytes' ? Buffer.from(payload as string, 'base64').toString('latin1') : payload;
 }

@@ -32,13 +32,9 @@ import {
   type ProtoMapping,
   type WireScalar,
 } from '../protobuf/protobuf-codec.ts';
+import type { KnownType } from '../protobuf/protobuf-known-types.ts';
 import { loadMessages } from '../protobuf/protobuf-messages.ts';
-import {
-  type KnownType,
-  type ProtoMessage,
-  type ProtoScalar,
-  toProtoMessage,
-} from '../protobuf/protobuf-type.ts';
+import { type ProtoMessage, type ProtoScalar, toProtoMessage } from '../protobuf/protobuf-type.ts';
 import {
   INT32,
   INT64,

@@ -37,11 +37,11 @@ import {
   requireUnambiguous,
   toMessageIndexes,
 } from './message-indexes.ts';
+import type { KnownType } from './protobuf-known-types.ts';
 import { loadMessages } from './protobuf-messages.ts';
 import { protoFor } from './protobuf-schema.ts';
 import {
   getLayout,
-  type KnownType,
   type ProtoField,
   type ProtoMessage,
   type ProtoScalar,
