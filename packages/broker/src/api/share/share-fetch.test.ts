@@ -200,6 +200,12 @@ test('lists a partition without records only in the response that adds it to the
     assert.deepEqual(await listed({ topics }), [ErrorCode.NONE]);
   }));
 
+test('lists no partition if the request that opens the session has maxRecords 0', () =>
+  withMembers(async ({ first }) => {
+    const { errorCode, responses } = await first.fetch([], { maxRecords: 0 });
+    assert.deepEqual([errorCode, responses], [ErrorCode.NONE, []]);
+  }));
+
 test('returns INVALID_RECORD_STATE for a renewal when the group has disabled renewals', () =>
   withMembers(async ({ producer, first }) => {
     const group = { resourceType: ConfigResourceType.GROUP, resourceName: first.groupId };

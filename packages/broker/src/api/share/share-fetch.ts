@@ -78,7 +78,7 @@ export const shareFetch = defineApi<ShareFetchRequest, ShareFetchResponse>({
     await session.released;
     const fetched = await acquireForRequest(broker, context, session, request, acknowledged);
     return buildShareFetchResponse(broker, context, config.recordLockDurationMs, {
-      added: epoch === FINAL_EPOCH ? [] : added,
+      added: epoch === FINAL_EPOCH || maxRecords <= 0 ? [] : added,
       fetched,
       acknowledged,
     });
@@ -136,6 +136,7 @@ async function acquireForRequest(
 interface ShareFetchResults {
   /**
    * Partitions that this request added to the session. The response lists them even if they have no records.
+   * As in Kafka 4.4, it does not if the request asks for no records.
    */
   readonly added: readonly SessionPartition[];
   readonly fetched: readonly AcquiredPartitionRecords[];
