@@ -106,9 +106,9 @@ const SUITES: Readonly<Record<string, Suite>> = {
   oracle: {
     program: 'oracle/main.ts',
     description: "Sends the same requests to Moldau and Apache Kafka and compares the responses' fields",
-    needs: 'a running Moldau and a running Kafka (KAFKA_VERSION=4.4.0 test/services/kafka.sh start)',
-    short: '--moldau 127.0.0.1:9092 --kafka 127.0.0.1:19092',
-    runs: [],
+    needs: JAVA,
+    short: '',
+    runs: [['nightly', 120, '']],
   },
   'java-api': {
     program: 'oracle/java-api/main.ts',

@@ -1,10 +1,8 @@
 // Runs one test file in its own process, with a timeout, and captures its output.
 import { spawn } from 'node:child_process';
-import { dirname, join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { join } from 'node:path';
+import { root } from '../harness/install-cache.ts';
 import type { StartedCluster } from './clusters.ts';
-
-const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
 
 /** The maximum number of output characters to show for a failed file. */
 const MAX_OUTPUT_CHARS = 6000;
@@ -13,7 +11,6 @@ export interface FileResult {
   readonly ok: boolean;
   readonly passed: number;
   readonly skipped: number;
-  readonly seconds: number;
   /** The exit reason and output of a failed file. Empty on success. */
   readonly failureOutput: string;
 }
@@ -27,7 +24,6 @@ export function runFile(
   cluster: StartedCluster | undefined,
   limitMs: number,
 ): Promise<FileResult> {
-  const started = performance.now();
   const clusterEnv =
     cluster === undefined ? {} : { MOLDAU_TEST_BROKERS: cluster.bootstrap, MOLDAU_TEST_KIND: cluster.kind };
   const options = ['--import=./tools/own-imports.ts', '--expose-gc', '--test', '--test-reporter=spec'];
@@ -76,7 +72,6 @@ export function runFile(
         ok,
         passed,
         skipped,
-        seconds: (performance.now() - started) / 1000,
         failureOutput: ok ? '' : `${exitReason}\n${output.trim().slice(-MAX_OUTPUT_CHARS)}`,
       });
     });

@@ -2,17 +2,15 @@
 //
 // Invariants: the exit status is 0 only if every selected test passed or failed as differences.ts describes.
 // A selected test that did not run counts as failed.
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { parseArgs } from 'node:util';
 import { freePorts } from '@moldau/runtime/test-support';
 import { Services } from '../harness/services.ts';
-import { isSkippable } from '../harness/missing-tool.ts';
+import { flag } from '../harness/flags.ts';
+import { print, Suite } from '../harness/suite.ts';
 import { DIFFERENCES } from './differences.ts';
 import { installJars, JUnitProcess, PORTS_PER_JVM, type JUnitOptions } from './junit-process.ts';
 import { classify, methodName, shortName, type Outcome } from './outcome.ts';
-import { readTests, SUITES } from './suites.ts';
+import { readTests, selectSlice, SLICES, SUITES } from './suites.ts';
 import type { Target } from './test-brokers.ts';
 
 const MAX_FAILURE_CHARS = 300;
@@ -23,46 +21,29 @@ const PROBLEMS: Partial<Record<Outcome, string>> = {
   stale: 'passes, so remove it from differences.ts',
 };
 
-const print = (line: string): void => void process.stdout.write(`${line}\n`);
-
-function fail(message: string): never {
-  process.stderr.write(`${message} See test/conformance/README.md.\n`);
-  process.exit(2);
-}
-
-const { values } = parseArgs({
-  options: {
-    suite: { type: 'string', multiple: true, default: [...SUITES] },
-    short: { type: 'boolean', default: false },
-    only: { type: 'string', default: '' },
-    on: { type: 'string', default: 'local' },
-    jobs: { type: 'string', default: '3' },
-    retries: { type: 'string', default: '2' },
-  },
+const suite = new Suite('conformance', {
+  suite: flag.choices('the test lists', SUITES),
+  short: flag.boolean('runs only the smoke tests'),
+  slice: flag.integer(`runs the smoke tests, and slice N modulo ${SLICES} of the others`, undefined, 0),
+  only: flag.custom('runs only the tests whose names match', 'REGEX', (text) => new RegExp(text)),
+  on: flag.choice('the brokers', ['local', 'cluster', 'kafka']),
+  jobs: flag.integer('JVMs that run in parallel', 3),
+  retries: flag.integer('how often a failed test is retried', 2, 0),
 });
-const { on } = values;
-if (on !== 'local' && on !== 'cluster' && on !== 'kafka')
-  fail(`--on must be local, cluster or kafka, not ${on}.`);
-const [jobs, retries] = [Number(values.jobs), Number(values.retries)];
-if (!Number.isInteger(jobs) || jobs < 1) fail(`--jobs must be a positive integer, not ${values.jobs}.`);
-if (!Number.isInteger(retries) || retries < 0) fail(`--retries must be 0 or more, not ${values.retries}.`);
+const { on, jobs, retries, short, slice, only = /./ } = suite.flags;
 
-const only = new RegExp(values.only);
-const short = new Set(readTests('short'));
-const suites = values.suite.map((name) => {
-  const suite =
-    SUITES.find((known) => known === name) ?? fail(`--suite must be clients or wire, not ${name}.`);
-  return {
-    suite,
-    tests: readTests(suite).filter((test) => only.test(test) && (!values.short || short.has(test))),
-  };
-});
-const selected = suites.flatMap(({ tests }) => tests);
-if (selected.length === 0) fail('The options select no test.');
+const subset = slice === undefined ? (short ? readTests('short') : undefined) : selectSlice(slice);
+const lists = suite.flags.suite.map((name) => ({
+  name,
+  tests: readTests(name).filter((test) => only.test(test) && (subset?.includes(test) ?? true)),
+}));
+const selected = lists.flatMap(({ tests }) => tests);
+if (selected.length === 0) suite.rejectFlags('The flags select no test.');
 
 const differences = on === 'kafka' ? [] : DIFFERENCES;
-const outcomes = new Map<string, Outcome>();
-const getOutcome = (test: string): Outcome => outcomes.get(test) ?? 'failed';
+/** The last attempt of each test. */
+const attempts = new Map<string, { outcome: Outcome; ms: number; failure: string }>();
+const getOutcome = (test: string): Outcome => attempts.get(test)?.outcome ?? 'failed';
 
 type Environment = Pick<JUnitOptions, 'classPath' | 'target' | 'directory'>;
 
@@ -77,10 +58,10 @@ async function runRound(
     // A method also runs its invocations that are not selected.
     if (!tests.includes(result.test)) return;
     const outcome = classify(result, differences);
-    outcomes.set(result.test, outcome);
+    const failure = result.failure.split('\n')[0]!.slice(0, MAX_FAILURE_CHARS);
+    attempts.set(result.test, { outcome, ms: seconds * 1000, failure });
     print(`${outcome.padEnd(9)} ${shortName(result.test)} ${seconds.toFixed(1)} s`);
-    if (outcome === 'failed')
-      print(`          ${result.failure.split('\n')[0]?.slice(0, MAX_FAILURE_CHARS)}`);
+    if (outcome === 'failed') print(`          ${failure}`);
   };
   const claim = (method: string): boolean => unclaimed.delete(method);
   const workers = ports.slice(0, unclaimed.size).map(async (firstPort) => {
@@ -112,37 +93,27 @@ async function runAll(environment: Environment): Promise<void> {
   }
 }
 
-/** Returns whether the run succeeded. */
-function report(): boolean {
-  const withOutcome = (tests: readonly string[], outcome: Outcome): string[] =>
-    tests.filter((test) => getOutcome(test) === outcome);
-  const failures = selected.flatMap((test) => {
-    const problem = outcomes.has(test) ? PROBLEMS[getOutcome(test)] : 'did not run';
-    return problem === undefined ? [] : [`FAILED ${shortName(test)}: ${problem}`];
-  });
-  for (const failure of failures) print(failure);
-  for (const { suite, tests } of suites) {
-    if (tests.length === 0) continue;
-    const [passed, different] = [withOutcome(tests, 'passed').length, withOutcome(tests, 'different').length];
-    print(`${suite} on ${on}: ${passed} of ${tests.length} passed, ${different} known differences`);
-  }
-  print(`${withOutcome(selected, 'passed').length} passed, ${failures.length} failed, 0 skipped`);
-  return failures.length === 0;
+function report(test: string): void {
+  const { outcome, ms = 0, failure = '' } = attempts.get(test) ?? {};
+  const problem = outcome === undefined ? 'did not run' : PROBLEMS[outcome];
+  const name = shortName(test);
+  const common = { ms, replay: { only: name.replaceAll(/[()]/g, '.'), slice: undefined }, quiet: true };
+  if (outcome === 'different') suite.record(name, 'skipped', { ...common, detail: 'a known difference' });
+  else suite.check(name, { violations: problem === undefined ? [] : [problem, failure] }, common);
 }
 
-let services: Services | undefined;
-try {
+await suite.run(async () => {
   const classPath = await installJars();
   const target: Target =
-    on === 'cluster' ? { on, services: (services = await Services.start({ standby: false })) } : { on };
-  const directory = await mkdtemp(join(tmpdir(), 'moldau-conformance-'));
+    on === 'cluster' ? { on, services: await Services.start({ standby: false }) } : { on };
+  const directory = suite.scratchDirectory({ keepOnFailure: true });
   print(`${selected.length} tests. Logs of failed tests: ${directory}`);
   await runAll({ classPath, target, directory });
-  if (report()) await rm(directory, { recursive: true, force: true });
-  else process.exitCode = 1;
-} catch (error) {
-  if (!isSkippable(error)) throw error;
-  print(`${(error as Error).message}\n0 passed, 0 failed, ${selected.length} skipped`);
-} finally {
-  await services?.stop();
-}
+  selected.forEach(report);
+  for (const { name, tests } of lists) {
+    const count = (outcome: Outcome): number => tests.filter((test) => getOutcome(test) === outcome).length;
+    print(
+      `${name} on ${on}: ${count('passed')} of ${tests.length} passed, ${count('different')} known differences`,
+    );
+  }
+});

@@ -1,49 +1,30 @@
 // `npm run suite -- connect`: a Kafka Connect worker in distributed mode, with compacted internal topics,
 // copies a file through a topic into another file. During the copy, the broker and then the worker are killed
 // with SIGKILL. See README.md.
-import { parseArgs } from 'node:util';
 import { JavaPrograms } from '../crash/java-programs.ts';
 import { startBrokerUnderTest } from '../harness/broker-under-test.ts';
-import { isSkippable } from '../harness/missing-tool.ts';
+import { flag } from '../harness/flags.ts';
+import { print, Suite } from '../harness/suite.ts';
 import { runConnect } from './run-connect.ts';
 
-const { values } = parseArgs({
-  options: {
-    lines: { type: 'string', default: '20000' },
-    'no-kills': { type: 'boolean', default: false },
-    'at-least-once': { type: 'boolean', default: false },
-    brokers: { type: 'string', default: '3' },
-    broker: { type: 'string' },
-    bootstrap: { type: 'string' },
-    seed: { type: 'string' },
-  },
+const suite = new Suite('connect', {
+  lines: flag.integer('lines in the file', 20_000),
+  'no-kills': flag.boolean('kills nothing'),
+  'at-least-once': flag.boolean('runs without exactly.once.source.support'),
+  brokers: flag.integer('brokers in the Moldau process', 3),
+  broker: flag.text('starts another broker, with {port} and {data}', 'COMMAND'),
+  bootstrap: flag.text('uses a running broker', 'HOST:PORT'),
+  seed: flag.seed(),
 });
-const print = (line: string): void => void process.stdout.write(`${line}\n`);
-const seed = Number(values.seed ?? Date.now() % 1_000_000);
-const exactlyOnce = !values['at-least-once'];
-const count = { passed: 0, failed: 0, skipped: 0 };
+const { flags } = suite;
+const exactlyOnce = !flags['at-least-once'];
 
-async function run(): Promise<void> {
+async function run() {
   const programs = await JavaPrograms.install('java-connect', import.meta.dirname);
-  const broker = await startBrokerUnderTest({
-    bootstrap: values.bootstrap,
-    command: values.broker,
-    brokers: Number(values.brokers),
-  });
+  const broker = await startBrokerUnderTest({ ...flags, command: flags.broker });
   try {
-    const { summary, violations } = await runConnect({
-      broker,
-      programs,
-      lines: Number(values.lines),
-      kills: !values['no-kills'],
-      exactlyOnce,
-      seed,
-      print,
-    });
-    for (const violation of violations.slice(0, 10)) print(`VIOLATION ${violation}`);
-    const name = `connect, source ${exactlyOnce ? 'exactly once' : 'at least once'}`;
-    print(`${name}: ${summary}; ${violations.length} violations (seed ${seed})`);
-    count[violations.length === 0 ? 'passed' : 'failed'] += 1;
+    const { lines, seed } = flags;
+    return await runConnect({ broker, programs, lines, kills: !flags['no-kills'], exactlyOnce, seed, print });
   } catch (error) {
     print(`end of the broker log: ${broker.process?.log.slice(-1500) ?? ''}`);
     throw error;
@@ -52,11 +33,4 @@ async function run(): Promise<void> {
   }
 }
 
-try {
-  await run();
-} catch (error) {
-  count[isSkippable(error) ? 'skipped' : 'failed'] += 1;
-  print(`connect (seed ${seed}): ${error instanceof Error ? error.message : String(error)}`);
-}
-print(`${count.passed} passed, ${count.failed} failed, ${count.skipped} skipped`);
-process.exitCode = count.failed === 0 ? 0 : 1;
+await suite.run(() => suite.test(`source ${exactlyOnce ? 'exactly once' : 'at least once'}`, run));

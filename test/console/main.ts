@@ -1,12 +1,10 @@
 // Walks every view and action of the console in Chromium, against a live cluster under load.
-//
-//   npm run suite -- console [--on local|cluster|kafka]... [--only WALK]... [--screenshots DIR]
-//   npm run suite -- console --serve      keeps the cluster and its load running, and prints the URL
 import { readdirSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { inspect, parseArgs } from 'node:util';
 import { connect } from '@moldau/client';
 import type { Browser } from 'playwright-core';
+import { flag } from '../harness/flags.ts';
+import { print, Suite } from '../harness/suite.ts';
 import { ConsoleTab, launchBrowser } from './browser.ts';
 import { startShopLoad } from './shop-load.ts';
 import { startTarget } from './targets.ts';
@@ -14,17 +12,15 @@ import type { TargetName, Walk, WalkContext } from './walk.ts';
 
 const WALKS = readdirSync(join(import.meta.dirname, 'walks')).map((file) => basename(file, '.ts'));
 
-const { values: flags } = parseArgs({
-  options: {
-    on: { type: 'string', multiple: true, default: ['local'] },
-    only: { type: 'string', multiple: true, default: WALKS },
-    screenshots: { type: 'string' },
-    serve: { type: 'boolean' },
-  },
+const suite = new Suite('console', {
+  on: flag.choices('the clusters', ['local', 'cluster', 'kafka'], ['local']),
+  only: flag.choices('the walks', WALKS),
+  screenshots: flag.text('saves screenshots in this directory', 'DIR'),
+  serve: flag.boolean('only keeps the cluster and its load running, and prints the URL'),
 });
+const { flags } = suite;
 
-/** Returns the number of failed walks. */
-async function walkTarget(browser: Browser, target: TargetName): Promise<number> {
+async function walkTarget(browser: Browser, target: TargetName): Promise<void> {
   await using cluster = await startTarget(target);
   const { brokers, url } = cluster;
   await using _load = await startShopLoad(brokers);
@@ -32,39 +28,35 @@ async function walkTarget(browser: Browser, target: TargetName): Promise<number>
   const { screenshots } = flags;
   const openTab: WalkContext['openTab'] = (options) =>
     ConsoleTab.open(browser, { url, screenshots, ...options });
-  let failures = 0;
   for (const name of flags.only) {
     const walk = ((await import(`./walks/${name}.ts`)) as { default: Walk }).default;
     if (walk.targets?.includes(target) === false) continue;
-    const started = performance.now();
-    await using tab = await openTab({});
-    try {
-      await walk.run({ target, brokers, kafka, tab, openTab });
-      await using korean = await openTab({ locale: 'ko' });
-      for (const [screen, path] of Object.entries(target === 'local' ? walk.screens : {})) {
-        await korean.page.goto(path);
-        await korean.check(screen);
+    const run = async (): Promise<void> => {
+      await using tab = await openTab({});
+      try {
+        await walk.run({ target, brokers, kafka, tab, openTab });
+        await using korean = await openTab({ locale: 'ko' });
+        for (const [screen, path] of Object.entries(target === 'local' ? walk.screens : {})) {
+          await korean.page.goto(path);
+          await korean.check(screen);
+        }
+      } catch (error) {
+        const text = [...tab.problems, await tab.page.locator('body').innerText().catch(String)].join('\n');
+        print(`Page text at ${tab.page.url()}:\n${text.slice(0, 1500)}`);
+        throw error;
       }
-      process.stdout.write(
-        `ok     ${name} on ${target} (${Math.round((performance.now() - started) / 1000)} s)\n`,
-      );
-    } catch (error) {
-      failures += 1;
-      const text = [...tab.problems, await tab.page.locator('body').innerText()].join('\n');
-      process.stdout.write(
-        `FAILED ${name} on ${target} at ${tab.page.url()}\n${inspect(error)}\nPage text:\n${text.slice(0, 1500)}\n`,
-      );
-    }
+    };
+    await suite.test(`${name} on ${target}`, run, { on: target, only: name });
   }
-  return failures;
 }
 
-if (flags.serve === true) {
-  const { brokers, url } = await startTarget(flags.on[0] as TargetName);
-  await startShopLoad(brokers);
-  process.stdout.write(`Console: ${url}\nBrokers: ${brokers.join()}\n`);
-} else {
+await suite.run(async () => {
+  if (flags.serve) {
+    const { brokers, url } = suite.cleanup.use(await startTarget(flags.on[0]!));
+    suite.cleanup.use(await startShopLoad(brokers));
+    print(`Console: ${url}\nBrokers: ${brokers.join()}`);
+    await new Promise(() => {});
+  }
   await using browser = await launchBrowser();
-  for (const target of flags.on)
-    if ((await walkTarget(browser, target as TargetName)) > 0) process.exitCode = 1;
-}
+  for (const target of flags.on) await walkTarget(browser, target);
+});

@@ -1,12 +1,10 @@
 // `npm run suite -- deploy [--only CHECK]... [--release DIR]`: tests the Helm chart and the systemd unit. See
 // README.md.
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
-import { inspect, parseArgs } from 'node:util';
-import { isSkippable } from '../harness/missing-tool.ts';
+import { resolve } from 'node:path';
 import { Services } from '../harness/services.ts';
 import { buildUnpackedRelease } from '../harness/unpacked-release.ts';
+import { flag } from '../harness/flags.ts';
+import { Suite } from '../harness/suite.ts';
 import { checkClusterEngine, checkLocalEngine, prepareCluster } from './chart-releases.ts';
 import { checkChartValues } from './chart-values.ts';
 import { ControlPlane } from './control-plane.ts';
@@ -14,32 +12,22 @@ import { Kubelet } from './kubelet.ts';
 import { installPrograms } from './programs.ts';
 import { checkSystemdUnit } from './systemd-unit.ts';
 
-const CHECKS = ['values', 'systemd', 'local', 'cluster'];
-
-const { values } = parseArgs({
-  options: { only: { type: 'string', multiple: true, default: CHECKS }, release: { type: 'string' } },
+const suite = new Suite('deploy', {
+  only: flag.choices('the checks', ['values', 'systemd', 'local', 'cluster']),
+  release: flag.text('uses an unpacked archive instead of building one', 'DIR'),
 });
-const unknown = values.only.find((name) => !CHECKS.includes(name));
-if (unknown !== undefined)
-  throw new Error(`Unknown check "${unknown}". The checks are: ${CHECKS.join(', ')}.`);
-const print = (line: string): void => void process.stdout.write(`${line}\n`);
-const directory = mkdtempSync(join(tmpdir(), 'moldau-deploy-'));
-// Runs the exit listeners, which stop the control plane and the services.
-for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1));
+const { flags } = suite;
 
-async function check(name: string, description: string, run: () => Promise<void>): Promise<void> {
-  if (!values.only.includes(name)) return;
-  try {
-    await run();
-    print(`ok      ${name}: ${description} (at ${Math.round(process.uptime())} s)`);
-  } catch (error) {
-    print(`FAILED  ${name}: ${description}\n${inspect(error)}`);
-    process.exitCode = 1;
-  }
+async function check(
+  only: (typeof flags.only)[number],
+  description: string,
+  run: () => Promise<void>,
+): Promise<void> {
+  if (flags.only.includes(only)) await suite.test(`${only}: ${description}`, run, { only });
 }
 
-async function checkReleases(release: Promise<string>): Promise<void> {
-  if (!values.only.includes('local') && !values.only.includes('cluster')) return;
+async function checkReleases(directory: string, release: Promise<string>): Promise<void> {
+  if (!flags.only.includes('local') && !flags.only.includes('cluster')) return;
   const plane = await ControlPlane.start(directory);
   await prepareCluster(plane);
   const kubelet = new Kubelet(plane, directory, await release);
@@ -55,22 +43,17 @@ async function checkReleases(release: Promise<string>): Promise<void> {
   await plane.stop();
 }
 
-try {
+await suite.run(async () => {
   await installPrograms();
+  const directory = suite.scratchDirectory();
   const release =
-    values.release === undefined ? buildUnpackedRelease() : Promise.resolve(resolve(values.release));
+    flags.release === undefined ? buildUnpackedRelease() : Promise.resolve(resolve(flags.release));
   await Promise.all([
     release,
-    checkReleases(release),
+    checkReleases(directory, release),
     check('values', 'the chart rejects invalid values', checkChartValues),
     check('systemd', 'the unit is valid and allows what a broker does', async () =>
       checkSystemdUnit(directory, await release),
     ),
   ]);
-} catch (error) {
-  if (!isSkippable(error)) throw error;
-  print(`skipped: ${(error as Error).message}`);
-} finally {
-  // Services registers its own exit listener, which stops PostgreSQL and the object store.
-  process.once('exit', () => rmSync(directory, { recursive: true, force: true, maxRetries: 3 }));
-}
+});

@@ -1,9 +1,10 @@
 // `npm run suite -- fuzz`: the wire protocol fuzzer. See README.md.
-import { parseArgs } from 'node:util';
 import { CLEAN_EXIT, freePort } from '@moldau/runtime/test-support';
 import { randomBelow } from '@moldau/protocol/test-support';
 import { type MoldauProcess, startMoldau } from '../harness/broker-under-test.ts';
-import { allAttacks, type Attack, closeHalfOpen, type Target } from './attacks.ts';
+import { flag } from '../harness/flags.ts';
+import { print, Suite } from '../harness/suite.ts';
+import { allAttacks, closeHalfOpen, type Target } from './attacks.ts';
 import { ControlClient } from './control-client.ts';
 import { Findings } from './findings.ts';
 import { createFuzzTopics, GROUP_NAMES, type KnownNames, TOPIC_NAMES } from './known-names.ts';
@@ -15,24 +16,24 @@ import { probe } from './raw-connection.ts';
 const PROBE_MS = 5000;
 const PROBE_AFTER_MS = 1000;
 
-async function main(): Promise<number> {
-  const { values } = parseArgs({
-    options: {
-      bootstrap: { type: 'string' },
-      seconds: { type: 'string', default: '60' },
-      seed: { type: 'string', default: String(Date.now() % 1_000_000_000) },
-      only: { type: 'string', multiple: true },
-    },
-  });
-  const seconds = Number(values.seconds);
-  const seed = Number(values.seed);
-  if (!(seconds > 0) || !Number.isSafeInteger(seed)) throw new Error('--seconds and --seed must be numbers');
-  process.stdout.write(`fuzz: seed ${seed}, ${seconds} s\n`);
-  const attacks = allAttacks.filter(({ name }) => values.only?.includes(name) ?? true);
+const suite = new Suite('fuzz', {
+  bootstrap: flag.text('attacks a running broker', 'HOST:PORT'),
+  seconds: flag.number('the duration', 60),
+  seed: flag.seed(),
+  only: flag.choices(
+    'the attacks',
+    allAttacks.map(({ name }) => name),
+  ),
+});
+const { flags } = suite;
+const { seed, seconds } = flags;
+const attacks = allAttacks.filter(({ name }) => flags.only.includes(name));
+
+async function run(): Promise<{ violations: string[] }> {
   const findings = new Findings();
   const saslPort = await freePort();
   const moldau =
-    values.bootstrap === undefined
+    flags.bootstrap === undefined
       ? await startMoldau([
           '--set',
           'group.initial.rebalance.delay.ms=0',
@@ -45,24 +46,20 @@ async function main(): Promise<number> {
         ])
       : undefined;
   try {
-    const bootstrap = moldau?.bootstrap ?? values.bootstrap ?? '';
+    const bootstrap = moldau?.bootstrap ?? flags.bootstrap ?? '';
     const managed = moldau && { ...moldau, saslPort };
-    await attackBroker(managed, bootstrap, attacks, seed, seconds, findings);
+    await attackBroker(managed, bootstrap, findings);
+  } catch (error) {
+    findings.add('the run was aborted', (error as Error).stack);
   } finally {
     if (moldau !== undefined) await stopAndCheck(moldau, findings);
   }
-  for (const line of findings.lines()) process.stdout.write(`FOUND ${line}\n`);
-  const failed = findings.size;
-  process.stdout.write(`fuzz: replay with --seed ${seed}\n${attacks.length} passed, ${failed} failed\n`);
-  return failed === 0 ? 0 : 1;
+  return { violations: findings.lines() };
 }
 
 async function attackBroker(
   moldau: (MoldauProcess & { readonly saslPort: number }) | undefined,
   bootstrap: string,
-  attacks: readonly Attack[],
-  seed: number,
-  seconds: number,
   findings: Findings,
 ): Promise<void> {
   const [host = '', portText = ''] = (bootstrap.split(',')[0] ?? '').split(':');
@@ -129,9 +126,7 @@ async function attackBroker(
   const growth = memory?.growth();
   if (growth !== undefined) findings.add('memory grows', growth);
   report(counts, delays, controlClient, memory);
-  for (const line of notes.lines())
-    process.stdout.write(`  note: ${line}
-`);
+  for (const line of notes.lines()) print(`  note: ${line}`);
 }
 
 function report(
@@ -140,20 +135,19 @@ function report(
   controlClient: ControlClient,
   memory: MemoryMonitor | undefined,
 ): void {
-  for (const [name, count] of [...counts].sort(([a], [b]) => (a < b ? -1 : 1)))
-    process.stdout.write(`  ${name}: ${count}\n`);
+  for (const [name, count] of [...counts].sort(([a], [b]) => (a < b ? -1 : 1))) print(`  ${name}: ${count}`);
   delays.sort((a, b) => a - b);
   const at = (quantile: number): string =>
     `${(delays[Math.floor((delays.length - 1) * quantile)] ?? 0).toFixed(0)} ms`;
-  process.stdout.write(
-    `  ApiVersions on a new connection: p50 ${at(0.5)}, p99 ${at(0.99)}, max ${at(1)} (${delays.length} times)\n`,
+  print(
+    `  ApiVersions on a new connection: p50 ${at(0.5)}, p99 ${at(0.99)}, max ${at(1)} (${delays.length} times)`,
   );
-  process.stdout.write(
+  print(
     `  control client: ${controlClient.rounds} rounds of 200 records, slowest ` +
-      `${controlClient.slowestMs.toFixed(0)} ms\n`,
+      `${controlClient.slowestMs.toFixed(0)} ms`,
   );
   if (memory !== undefined)
-    process.stdout.write(`  memory: ${megabytes(memory.last)} at the end, peak ${megabytes(memory.peak)}\n`);
+    print(`  memory: ${megabytes(memory.last)} at the end, peak ${megabytes(memory.peak)}`);
 }
 
 async function stopAndCheck(moldau: MoldauProcess, findings: Findings): Promise<void> {
@@ -171,4 +165,4 @@ function hash(name: string): number {
   return value >>> 1;
 }
 
-process.exitCode = await main();
+await suite.run(() => suite.test(`the broker survives ${attacks.length} attacks`, run));

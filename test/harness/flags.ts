@@ -37,6 +37,10 @@ export const flag = {
   text: (help: string, value = 'TEXT'): Flag<string | undefined> =>
     single(help, value, undefined, (text) => text),
 
+  /** `convert` throws for an invalid value. */
+  custom: <T>(help: string, value: string, convert: (text: string) => T): Flag<T | undefined> =>
+    single(help, value, undefined, convert),
+
   integer: <D extends number | undefined>(help: string, fallback: D, min = 1): Flag<number | D> =>
     numeric(help, fallback, `an integer of at least ${min}`, (n) => Number.isSafeInteger(n) && n >= min),
 

@@ -36,6 +36,13 @@ export const NODE_CONFIGS: readonly string[] = [
   'log.flush.start.offset.checkpoint.interval.ms=100',
 ];
 
+/** Kafka's defaults for share groups require three brokers. */
+export const SHARE_GROUP_CONFIGS: readonly string[] = [
+  'share.coordinator.state.topic.num.partitions=1',
+  'share.coordinator.state.topic.replication.factor=1',
+  'share.coordinator.state.topic.min.isr=1',
+];
+
 export interface KafkaInstallation {
   readonly java: string;
   readonly classPath: string;

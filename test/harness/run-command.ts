@@ -1,5 +1,6 @@
-// Runs a command to completion with a timeout.
+// Runs a command to completion.
 import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { DEFAULT_TIMEOUT_MS } from './wait.ts';
 
 export interface CommandOptions {
@@ -50,4 +51,17 @@ export function runCommand(
       reject(new Error(`${[command, ...args].join(' ').slice(0, 300)} ${exit}: ${output}`));
     });
   });
+}
+
+/** Runs a command on this process's stdout and stderr, without a timeout. Rejects if the command fails. */
+export async function runAttached(
+  command: string,
+  args: readonly string[],
+  { cwd, env }: Pick<CommandOptions, 'cwd' | 'env'> = {},
+): Promise<void> {
+  const child = spawn(command, args, { cwd, env: { ...process.env, ...env }, stdio: 'inherit' });
+  process.once('exit', () => child.kill());
+  const [code, signal] = (await once(child, 'exit')) as [number | null, string | null];
+  if (code !== 0)
+    throw new Error(`${command} ended with ${signal ?? `status ${code}`}. See its output above.`);
 }

@@ -60,6 +60,13 @@ test('skips for a missing tool, but fails with CI=true', () => {
   assert.deepEqual(runSuite(body, [], 'true').outcome, [1, '1 passed, 1 failed, 0 skipped']);
 });
 
+test('records a failed setup and an explicit skip', () => {
+  const body = `await suite.setUp('fine', async () => 1);
+    await suite.setUp('broken', async () => { throw new Error('boom'); });
+    await suite.test('unsupported', async () => ({ skipped: 'no such feature' }));`;
+  assert.deepEqual(runSuite(body, [], 'true').outcome, [1, '0 passed, 1 failed, 1 skipped']);
+});
+
 for (const [name, body] of Object.entries({
   'exits with status 0': 'process.exit(0);',
   'waits for an event that cannot occur': 'await new Promise(() => {});',

@@ -111,7 +111,7 @@ export class Suite<F extends Flags = Flags> {
    */
   async test(
     name: string,
-    run: () => Promise<Verdict | string | void>,
+    run: () => Promise<Verdict | { readonly skipped: string } | string | void>,
     replay: Replay = {},
   ): Promise<boolean> {
     const startedAt = performance.now();
@@ -119,10 +119,21 @@ export class Suite<F extends Flags = Flags> {
     try {
       const result = await run();
       const verdict = typeof result === 'object' ? result : { summary: result ?? '', violations: [] };
-      return this.check(name, verdict, common());
+      if (!('skipped' in verdict)) return this.check(name, verdict, common());
+      this.record(name, 'skipped', { ...common(), detail: verdict.skipped });
     } catch (error) {
       this.#recordError(name, error, common());
-      return false;
+    }
+    return false;
+  }
+
+  /** Starts what several cases need. If that throws, records one case and resolves to undefined. */
+  async setUp<T>(name: string, start: () => Promise<T>, replay: Replay = {}): Promise<T | undefined> {
+    try {
+      return await start();
+    } catch (error) {
+      this.#recordError(name, error, { replay });
+      return undefined;
     }
   }
 

@@ -1,5 +1,5 @@
 // Runs one client's scenarios sequentially and reports each result.
-import { isSkippable } from '../harness/missing-tool.ts';
+import { print, type Suite } from '../harness/suite.ts';
 import {
   type ClientFactory,
   type InteropClient,
@@ -9,7 +9,6 @@ import {
   UnsupportedError,
 } from './client.ts';
 import type { Row } from './dataset.ts';
-import type { Result } from './result.ts';
 import { allScenarios } from './scenarios.ts';
 
 export interface ClientRun {
@@ -17,47 +16,38 @@ export interface ClientRun {
   readonly bootstrap: string;
   readonly rows: readonly Row[];
   /** Selects the scenarios to run. */
-  readonly isSelected: (scenario: Scenario) => boolean;
-  readonly report: (result: Result) => void;
+  readonly isSelected: (scenario: string) => boolean;
 }
 
 /** Unique to this run, so that the suite can be repeated against the same broker. */
 const runId = `${process.pid}-${Date.now().toString(36)}`;
 
-export async function runClient(options: ClientRun): Promise<void> {
-  const { factory, report } = options;
-  let client: InteropClient;
+export async function runClient(
+  suite: Suite,
+  { factory, bootstrap, rows, isSelected }: ClientRun,
+): Promise<void> {
+  const replay = { client: factory.name };
+  const client = await suite.setUp(`${factory.name}: start`, () => factory.prepare(bootstrap), replay);
+  if (client === undefined) return;
+  print(`${client.name} is version ${client.version}`);
   try {
-    client = await factory.prepare(options.bootstrap);
-  } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error);
-    report({
-      client: factory.name,
-      scenario: 'start',
-      outcome: isSkippable(error) ? 'skip' : 'fail',
-      reason,
-      seconds: 0,
-    });
-    return;
-  }
-  process.stdout.write(`${client.name} is version ${client.version}\n`);
-  try {
-    for (const scenario of [...allScenarios, ...client.extraScenarios]) {
-      if (options.isSelected(scenario)) report(await runScenario(client, scenario, options.rows));
-    }
+    for (const scenario of [...allScenarios, ...client.extraScenarios].filter(({ name }) => isSelected(name)))
+      await suite.test(`${client.name}: ${scenario.name}`, () => runScenario(client, scenario, rows), {
+        ...replay,
+        scenario: scenario.name,
+      });
   } finally {
     await client.close();
   }
 }
 
-async function runScenario(client: InteropClient, scenario: Scenario, rows: readonly Row[]): Promise<Result> {
-  const started = performance.now();
-  const result = (outcome: Result['outcome'], reason = ''): Result => {
-    const seconds = (performance.now() - started) / 1000;
-    return { client: client.name, scenario: scenario.name, outcome, reason, seconds };
-  };
+async function runScenario(
+  client: InteropClient,
+  scenario: Scenario,
+  rows: readonly Row[],
+): Promise<{ skipped: string } | void> {
   const missing = client.unsupported[scenario.name];
-  if (missing !== undefined) return result('skip', missing);
+  if (missing !== undefined) return { skipped: missing };
   const members: Member[] = [];
   const context: ScenarioContext = {
     client,
@@ -71,10 +61,9 @@ async function runScenario(client: InteropClient, scenario: Scenario, rows: read
   };
   try {
     await scenario.run(context);
-    return result('pass');
   } catch (error) {
-    if (error instanceof UnsupportedError) return result('skip', error.message);
-    return result('fail', error instanceof Error ? error.message : String(error));
+    if (error instanceof UnsupportedError) return { skipped: error.message };
+    throw error;
   } finally {
     await Promise.all(members.map((member) => member.kill()));
   }

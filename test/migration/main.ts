@@ -4,16 +4,15 @@
 // The group `billing` moves while the producer is writing, so it may repeat records. The group `audit` moves
 // while the producer is stopped, so it must not. Neither may miss a record.
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect, type Kafka } from '@moldau/client';
 import { eventually, ProgramProcess, waitUntil } from '@moldau/runtime/test-support';
 import { JavaPrograms } from '../crash/java-programs.ts';
 import { startMoldau } from '../harness/broker-under-test.ts';
 import { KafkaProcess } from '../harness/kafka-process.ts';
-import { isSkippable } from '../harness/missing-tool.ts';
 import { DEFAULT_TIMEOUT_MS } from '../harness/wait.ts';
+import { print, Suite } from '../harness/suite.ts';
 import { GroupMember, OrderProducer, ORDERS, PARTITIONS } from './applications.ts';
 import { Guide } from './guide.ts';
 
@@ -23,7 +22,7 @@ const TOPIC_CONFIGS = { 'retention.ms': '2592000000', 'compression.type': 'lz4' 
 /** Records per partition that the producer writes in each phase, at least. */
 const PHASE_RECORDS = 100;
 
-const print = (line: string): void => void process.stdout.write(`${line}\n`);
+const suite = new Suite('migration', {});
 
 async function waitFor(description: string, check: () => boolean | Promise<boolean>): Promise<void> {
   await waitUntil(check, {
@@ -204,9 +203,8 @@ class Migration implements AsyncDisposable {
 
 async function run(): Promise<void> {
   const programs = await JavaPrograms.install('java-migration', import.meta.dirname);
-  await using cleanup = new AsyncDisposableStack();
-  const directory = mkdtempSync(join(tmpdir(), 'moldau-migration-'));
-  cleanup.defer(() => rmSync(directory, { recursive: true, force: true }));
+  const { cleanup } = suite;
+  const directory = suite.scratchDirectory();
   const moldau = await startMoldau(['--set', 'group.initial.rebalance.delay.ms=0']);
   cleanup.defer(async () => void (await moldau.stop()));
   const kafka = await KafkaProcess.start(programs.installation, directory);
@@ -232,11 +230,4 @@ async function run(): Promise<void> {
   assert.deepEqual(topics, ['orders'], 'MirrorMaker must not create topics on Kafka');
 }
 
-try {
-  await run();
-  print('1 passed, 0 failed, 0 skipped');
-} catch (error) {
-  print(`migration: ${error instanceof Error ? error.stack : String(error)}`);
-  print(isSkippable(error) ? '0 passed, 0 failed, 1 skipped' : '0 passed, 1 failed, 0 skipped');
-  if (!isSkippable(error)) process.exitCode = 1;
-}
+await suite.run(() => suite.test('migrates to Moldau and rolls back', run));

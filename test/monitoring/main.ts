@@ -1,13 +1,10 @@
 // `npm run suite -- monitoring`: a real Prometheus monitors loaded brokers with the shipped alert rules,
 // while faults are injected. See README.md.
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { inspect, parseArgs } from 'node:util';
 import { eventually, freePort } from '@moldau/runtime/test-support';
-import { isSkippable } from '../harness/missing-tool.ts';
+import { flag } from '../harness/flags.ts';
+import { print, Suite } from '../harness/suite.ts';
 import { checkAccuracy } from './accuracy.ts';
 import { startConnectWorker } from './connect-worker.ts';
 import { checkDashboard } from './dashboard.ts';
@@ -17,20 +14,23 @@ import { FAULTS } from './faults.ts';
 import { installPrometheus, Prometheus, promtool, RULES_FILE, type Sample } from './prometheus.ts';
 import { Workload } from './workload.ts';
 
-const { values: options } = parseArgs({
-  options: {
-    short: { type: 'boolean', default: false },
-    speedup: { type: 'string' },
-    only: { type: 'string', multiple: true },
-  },
+const suite = new Suite('monitoring', {
+  short: flag.boolean('runs the form that CI runs'),
+  speedup: flag.integer("divides the rules' durations (default: 10, or 20 with --short)", undefined),
+  only: flag.choices(
+    'runs only these faults, and no other check',
+    FAULTS.map(({ name }) => name),
+    [],
+  ),
 });
+const options = suite.flags;
 
 /** Without `--only`, the suite also checks the rules, the healthy run, the accuracy and the dashboard. */
-const ONLY_FAULTS = options.only !== undefined;
+const ONLY_FAULTS = options.only.length > 0;
 const DEPLOYMENTS = (['cluster', 'local', 'small-disk', 'low-limits'] as const).filter(
   (name) => selectFaults(name).length > 0,
 );
-const SPEEDUP = Number(options.speedup ?? (options.short ? 20 : 10));
+const SPEEDUP = options.speedup ?? (options.short ? 20 : 10);
 const RECORDS = options.short ? 10_000 : 200_000;
 /** Converts minutes of the rules' time to real milliseconds. */
 const ruleMinutes = (minutes: number): number => (minutes * 60_000) / SPEEDUP;
@@ -41,32 +41,13 @@ const HEALTHY_MS = ruleMinutes(options.short ? 6 : 32);
 /** It only ends a wait that fails, so it allows for a loaded machine. */
 const POLLING = { timeoutMs: ruleMinutes(40) + 90_000, intervalMs: 250 };
 
-const print = (line: string): void => void process.stdout.write(`${line}\n`);
 const isFiring = ({ alertstate }: Sample['labels']): boolean => alertstate === 'firing';
-const results = { passed: 0, failed: 0 };
 
 function selectFaults(deployment: DeploymentName): Fault[] {
-  return FAULTS.filter(({ name }) => options.only?.includes(name) !== false).filter(({ on, fullFormOnly }) =>
-    options.short ? on[0] === deployment && fullFormOnly !== true : on.includes(deployment),
+  return FAULTS.filter(({ name }) => !ONLY_FAULTS || options.only.includes(name)).filter(
+    ({ on, fullFormOnly }) =>
+      options.short ? on[0] === deployment && fullFormOnly !== true : on.includes(deployment),
   );
-}
-
-/** Runs one check and prints its result, followed by the text that the check returns. */
-async function check(name: string, run: () => Promise<string | void>): Promise<boolean> {
-  const startedAt = performance.now();
-  const elapsed = (): string => `${((performance.now() - startedAt) / 1000).toFixed(0).padStart(4)} s`;
-  try {
-    const details = await run();
-    print(`ok     ${elapsed()}  ${name}${details === undefined ? '' : `: ${details}`}`);
-    results.passed += 1;
-    return true;
-  } catch (error) {
-    print(
-      `FAILED ${elapsed()}  ${name}\n${(error instanceof assert.AssertionError ? error.message : inspect(error)).slice(0, 6000)}`,
-    );
-    results.failed += 1;
-    return false;
-  }
 }
 
 async function checkExposition(instance: string): Promise<void> {
@@ -119,10 +100,12 @@ async function checkDeployment(deployment: Deployment, monitors: Monitors, start
   const workload = await Workload.start(deployment);
   const healthyPeriod = delay(HEALTHY_MS);
   if (!ONLY_FAULTS && (name === 'cluster' || (name === 'local' && !options.short)))
-    await check(`${name}: metrics equal Kafka's tools`, () => checkAccuracy(deployment, prometheus, RECORDS));
+    await suite.test(`${name}: metrics equal Kafka's tools`, () =>
+      checkAccuracy(deployment, prometheus, RECORDS),
+    );
   // The faults of `small-disk` take the longest, and `local` has the same engine.
   if (!ONLY_FAULTS && (name !== 'small-disk' || !options.short))
-    await check(`${name}: a healthy run fires no alert`, async () => {
+    await suite.test(`${name}: a healthy run fires no alert`, async () => {
       await healthyPeriod;
       assert.equal(
         (await prometheus.query(`max_over_time(up{job="${name}"}[1h]) == 1`)).length,
@@ -130,30 +113,28 @@ async function checkDeployment(deployment: Deployment, monitors: Monitors, start
       );
       assert.deepEqual(await prometheus.firedSince(name, startedAt), []);
     });
-  await check(`${name}: promtool check metrics`, async () => {
+  await suite.test(`${name}: promtool check metrics`, async () => {
     for (const { instance } of brokers) await checkExposition(instance);
   });
   for (const fault of selectFaults(name)) {
+    const run = () => checkFault(fault, deployment, workload, monitors);
     // After a failure the fault may still be present, so later results would mean nothing.
-    if (!(await check(`${name}: ${fault.name}`, () => checkFault(fault, deployment, workload, monitors))))
-      break;
+    if (!(await suite.test(`${name}: ${fault.name}`, run, { only: fault.name }))) break;
   }
   if (!ONLY_FAULTS && (name === 'cluster' || name === 'local'))
-    await check(`${name}: the dashboard has data`, () => checkDashboard(deployment, prometheus, startedAt));
+    await suite.test(`${name}: the dashboard has data`, () =>
+      checkDashboard(deployment, prometheus, startedAt),
+    );
   workload.stop();
 }
 
-async function main(): Promise<void> {
-  assert.ok(SPEEDUP >= 1, `--speedup must be at least 1, but is ${options.speedup}`);
-  const names = FAULTS.map(({ name }) => name);
-  for (const name of options.only ?? [])
-    assert.ok(names.includes(name), `Unknown fault "${name}". Faults: ${names.join(', ')}`);
+await suite.run(async () => {
   await installPrometheus();
-  const directory = mkdtempSync(join(tmpdir(), 'moldau-monitoring-'));
+  const directory = suite.scratchDirectory({ keepOnFailure: true });
   const [deployments] = await Promise.all([
     Promise.all(DEPLOYMENTS.map((name) => Deployment.start(name, directory))),
     ONLY_FAULTS ||
-      check('promtool check rules and test rules', async () => {
+      suite.test('promtool check rules and test rules', async () => {
         await promtool(['check', 'rules', '--lint-fatal', RULES_FILE]);
         await promtool(['test', 'rules', RULES_FILE.replace(/yml$/, 'test.yml')]);
       }),
@@ -176,24 +157,13 @@ async function main(): Promise<void> {
     deployments.map((deployment) => checkDeployment(deployment, { prometheus, worker }, startedAt)),
   );
   if (local !== undefined) {
-    await check('connect: promtool check metrics', () => checkExposition(worker));
+    await suite.test('connect: promtool check metrics', () => checkExposition(worker));
     const failed =
       'ALERTS{alertname="MoldauConnectorFailed",alertstate="firing",connector=~"access|archive"}';
-    await check('connect: no healthy connector failed', async () =>
+    await suite.test('connect: no healthy connector failed', async () =>
       assert.deepEqual(await prometheus.query(`count_over_time(${failed}[1d])`), []),
     );
   }
-  await check('every rule evaluates', async () => assert.deepEqual(await prometheus.ruleErrors(), []));
+  await suite.test('every rule evaluates', async () => assert.deepEqual(await prometheus.ruleErrors(), []));
   await Promise.all(deployments.map((deployment) => deployment.stop()));
-  if (results.failed === 0) process.once('exit', () => rmSync(directory, { recursive: true, force: true }));
-  print(`${results.passed} passed, ${results.failed} failed`);
-}
-
-try {
-  await main();
-  process.exit(results.failed === 0 ? 0 : 1);
-} catch (error) {
-  if (!isSkippable(error)) throw error;
-  print(`skipped: ${(error as Error).message}`);
-  process.exit(0);
-}
+});

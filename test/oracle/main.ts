@@ -1,23 +1,28 @@
-// `npm run suite -- oracle --moldau HOST:PORT --kafka HOST:PORT`
-//
-// Sends the same requests to a real Kafka and to Moldau, and compares the responses field by field. Kafka's
-// behavior is authoritative where its documentation is silent.
-import { parseArgs } from 'node:util';
+// `npm run suite -- oracle`: sends the same requests to a new Apache Kafka and a new Moldau, and compares the
+// responses field by field. Kafka's behavior is authoritative where its documentation is silent.
 import type { StructValue } from '@moldau/protocol/test-support';
+import { startMoldau } from '../harness/broker-under-test.ts';
+import { KafkaProcess, SHARE_GROUP_CONFIGS } from '../harness/kafka-process.ts';
+import { installKafka } from '../interop/java/tools.ts';
+import { pollUntil } from '../harness/wait.ts';
 import { WireClient } from '../harness/wire-client.ts';
+import { flag } from '../harness/flags.ts';
+import { print, Suite } from '../harness/suite.ts';
 import { requestByName } from './request-by-name.ts';
 import { differences, type Difference } from './compare.ts';
 import { INTENDED, type IntendedDifference } from './intended-differences.ts';
 import { newRunState, type RunState, type Step } from './step.ts';
 import { STEPS } from './steps.ts';
 
-const { values } = parseArgs({
-  options: { moldau: { type: 'string' }, kafka: { type: 'string' }, only: { type: 'string' } },
+/** Lets the steps wait for an acquisition lock to expire. */
+const SHORT_LOCKS = 'group.share.min.record.lock.duration.ms=1000';
+
+const suite = new Suite('oracle', {
+  moldau: flag.text(`uses a running Moldau, which needs ${SHORT_LOCKS}`, 'HOST:PORT'),
+  kafka: flag.text('uses a running Kafka, which needs the same config', 'HOST:PORT'),
+  only: flag.text('compares only the steps whose name contains this text, but sends all requests'),
 });
-if (values.moldau === undefined || values.kafka === undefined) {
-  process.stderr.write('usage: npm run suite -- oracle --moldau HOST:PORT --kafka HOST:PORT [--only TEXT]\n');
-  process.exit(2);
-}
+const { only } = suite.flags;
 const run = String(Date.now() % 10_000_000);
 
 /** A server, with the state saved from its earlier responses. */
@@ -29,6 +34,23 @@ class Server {
 
   constructor(address: string) {
     this.#port = Number(address.slice(address.lastIndexOf(':') + 1));
+  }
+
+  /** A new Kafka returns errors until it has a block of producer IDs and has created its internal topics. */
+  async warmUp(): Promise<void> {
+    const requests = [
+      ['InitProducerId', 5, { transactionalId: null, transactionTimeoutMs: 1000 }],
+      ['FindCoordinator', 6, { keyType: 0, coordinatorKeys: ['warm-up'] }],
+      ['FindCoordinator', 6, { keyType: 1, coordinatorKeys: ['warm-up'] }],
+      ['FindCoordinator', 6, { keyType: 2, coordinatorKeys: ['warm-up:b2Fvb2Fvb2Fvb2Fvb2FvbQ:0'] }],
+    ] as const;
+    for (const [api, version, fields] of requests)
+      await pollUntil(
+        api,
+        () => this.send({ name: 'warm-up', api, version, fields: () => fields }),
+        (response) =>
+          ((response['coordinators'] as StructValue[] | undefined)?.[0] ?? response)['errorCode'] === 0,
+      );
   }
 
   /** Returns the response, or an object with the error message if there is none. */
@@ -47,10 +69,6 @@ class Server {
       this.#clients.delete(by);
       return { noResponse: (error as Error).message };
     }
-  }
-
-  close(): void {
-    for (const client of this.#clients.values()) client.close();
   }
 }
 
@@ -75,36 +93,44 @@ function covers(path: string, { path: field, where }: Difference): boolean {
   return field.startsWith(path) || isConfig;
 }
 
-const kafka = new Server(values.kafka);
-const moldau = new Server(values.moldau);
-const used = new Set<IntendedDifference>();
-let differing = 0;
-for (const step of STEPS) {
-  const [theirs, ours] = await Promise.all([kafka.send(step), moldau.send(step)]);
-  if (step.waitMs !== undefined) await new Promise((resolve) => setTimeout(resolve, step.waitMs));
-  if (values.only !== undefined && !step.name.includes(values.only)) continue;
-  const compared = step.compared ?? ((response: StructValue): unknown => response);
-  const found = differences(compared(theirs), compared(ours)).filter((difference) => {
-    const intended = INTENDED.find(
-      ({ step: name, path }) => step.name.startsWith(name) && covers(path, difference),
-    );
-    if (intended !== undefined) used.add(intended);
-    return intended === undefined;
-  });
-  if (found.length === 0) continue;
-  differing += 1;
-  process.stdout.write(`DIFFERS ${step.name} (${step.api})\n`);
-  for (const { where, kafka: k, moldau: m } of found.slice(0, 12))
-    process.stdout.write(`    ${where}: Kafka ${k}, Moldau ${m}\n`);
+async function startKafkaServer(): Promise<string> {
+  const configs = [SHORT_LOCKS, ...SHARE_GROUP_CONFIGS];
+  const kafka = await KafkaProcess.start(await installKafka(), suite.scratchDirectory(), configs);
+  suite.cleanup.defer(() => kafka.stop('SIGKILL'));
+  return kafka.bootstrap;
 }
-kafka.close();
-moldau.close();
-for (const intended of INTENDED) {
-  if (values.only === undefined && !used.has(intended))
-    process.stdout.write(`no longer differs: ${intended.step} ${intended.path}\n`);
+
+async function startMoldauServer(): Promise<string> {
+  const moldau = await startMoldau(['--set', SHORT_LOCKS]);
+  suite.cleanup.defer(async () => void (await moldau.stop()));
+  return moldau.bootstrap;
 }
-process.stdout.write(
-  `${STEPS.length} requests compared, ${differing} with unintended differences, ${used.size} ` +
-    'intended differences\n',
-);
-process.exitCode = differing === 0 ? 0 : 1;
+
+await suite.run(async () => {
+  const kafka = new Server(suite.flags.kafka ?? (await startKafkaServer()));
+  const moldau = new Server(suite.flags.moldau ?? (await startMoldauServer()));
+  await Promise.all([kafka.warmUp(), moldau.warmUp()]);
+  const used = new Set<IntendedDifference>();
+  for (const step of STEPS) {
+    const startedAt = performance.now();
+    const [theirs, ours] = await Promise.all([kafka.send(step), moldau.send(step)]);
+    if (step.waitMs !== undefined) await new Promise((resolve) => setTimeout(resolve, step.waitMs));
+    if (only !== undefined && !step.name.includes(only)) continue;
+    const compared = step.compared ?? ((response: StructValue): unknown => response);
+    const violations = differences(compared(theirs), compared(ours)).flatMap((difference) => {
+      const intended = INTENDED.find(
+        ({ step: name, path }) => step.name.startsWith(name) && covers(path, difference),
+      );
+      if (intended === undefined)
+        return `${difference.where}: Kafka ${difference.kafka}, Moldau ${difference.moldau}`;
+      used.add(intended);
+      return [];
+    });
+    const options = { ms: performance.now() - startedAt, replay: { only: step.name }, quiet: true };
+    suite.check(`${step.name} (${step.api})`, { violations }, options);
+  }
+  for (const intended of INTENDED)
+    if (only === undefined && !used.has(intended))
+      print(`no longer differs: ${intended.step} ${intended.path}`);
+  print(`${STEPS.length} requests, ${used.size} intended differences`);
+});

@@ -1,8 +1,8 @@
 // Runs the integration tests of the schema registry. See README.md.
 //
 //   npm run suite -- registry [--only PART[,PART...]] [--short]
-import { parseArgs } from 'node:util';
-import { isSkippable } from '../harness/missing-tool.ts';
+import { flag } from '../harness/flags.ts';
+import { Suite } from '../harness/suite.ts';
 
 interface Part {
   /** Rejects if the part fails. With `short`, it takes at most 30 seconds. */
@@ -24,24 +24,13 @@ const PARTS: Readonly<Record<string, () => Promise<Part>>> = {
   'json-soundness': () => import('./json-soundness.ts'),
 };
 
-const { values } = parseArgs({
-  options: { only: { type: 'string' }, short: { type: 'boolean', default: false } },
+const suite = new Suite('registry', {
+  only: flag.choices('the parts', Object.keys(PARTS)),
+  short: flag.boolean('runs the short form of each part'),
 });
-const names = values.only?.split(',') ?? Object.keys(PARTS);
-const unknown = names.find((name) => !Object.hasOwn(PARTS, name));
-if (unknown !== undefined) {
-  console.error(`There is no part "${unknown}". The parts are ${Object.keys(PARTS).join(', ')}.`);
-  process.exit(2);
-}
-let hasFailed = false;
-for (const name of names) {
-  const startMs = performance.now();
-  try {
-    await (await PARTS[name]!()).run({ short: values.short });
-    console.log(`PASS ${name} (${((performance.now() - startMs) / 1000).toFixed(1)} s)`);
-  } catch (error) {
-    hasFailed ||= !isSkippable(error);
-    console.error(`${isSkippable(error) ? 'SKIP' : 'FAIL'} ${name}:`, error);
-  }
-}
-process.exit(hasFailed ? 1 : 0);
+
+await suite.run(async () => {
+  const { short } = suite.flags;
+  for (const only of suite.flags.only)
+    await suite.test(only, async () => (await PARTS[only]!()).run({ short }), { only });
+});

@@ -1,27 +1,29 @@
 // `npm run suite -- release [--from DIR] [--only NAME]`: builds a release for this platform, and tests its
 // files as a user receives them. See README.md.
-import { spawnSync } from 'node:child_process';
-import { globSync, mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
-import { parseArgs } from 'node:util';
+import { globSync } from 'node:fs';
+import { basename, join, resolve } from 'node:path';
 import { root } from '../harness/install-cache.ts';
-import { runCommand } from '../harness/run-command.ts';
+import { runAttached, runCommand } from '../harness/run-command.ts';
+import { flag } from '../harness/flags.ts';
+import { Suite } from '../harness/suite.ts';
 import { installTools, PLATFORM, TIMEOUT_MS } from './release-files.ts';
 
 /** Passed to the build, which must then not need git. */
 const COMMIT = '0123456789abcdef0123456789abcdef01234567';
 
-const { values: options } = parseArgs({
-  options: { from: { type: 'string' }, only: { type: 'string', default: '*' } },
-});
+const FILES = globSync('*.integration.ts', { cwd: import.meta.dirname });
 
-const files = globSync(`test/release/${options.only}.integration.ts`, { cwd: root });
-if (files.length === 0) throw new Error(`There is no test file test/release/${options.only}.integration.ts.`);
+const suite = new Suite('release', {
+  from: flag.text('tests an existing build of HEAD', 'DIR'),
+  only: flag.choices(
+    'the test files',
+    FILES.map((file) => basename(file, '.integration.ts')),
+  ),
+});
+const { from } = suite.flags;
 
 async function buildRelease(): Promise<string> {
-  const directory = mkdtempSync(join(tmpdir(), 'moldau-release-'));
-  process.once('exit', () => rmSync(directory, { recursive: true, force: true }));
+  const directory = suite.scratchDirectory();
   const args = ['--out', directory, '--platform', PLATFORM, '--commit', COMMIT];
   await runCommand(process.execPath, [join(root, 'tools', 'release', 'main.ts'), ...args], {
     deadlineMs: TIMEOUT_MS,
@@ -29,21 +31,11 @@ async function buildRelease(): Promise<string> {
   return directory;
 }
 
-const [release] = await Promise.all([
-  options.from === undefined ? buildRelease() : resolve(options.from),
-  installTools(),
-]);
-const { status } = spawnSync(
-  process.execPath,
-  ['--test', '--test-reporter=spec', '--test-concurrency=2', `--test-timeout=${TIMEOUT_MS}`, ...files],
-  {
-    cwd: root,
-    stdio: 'inherit',
-    env: {
-      ...process.env,
-      MOLDAU_TEST_RELEASE: release,
-      ...(options.from === undefined && { MOLDAU_TEST_COMMIT: COMMIT }),
-    },
-  },
-);
-process.exitCode = status ?? 1;
+await suite.run(async () => {
+  const [release] = await Promise.all([from === undefined ? buildRelease() : resolve(from), installTools()]);
+  const env = { MOLDAU_TEST_RELEASE: release, ...(from === undefined && { MOLDAU_TEST_COMMIT: COMMIT }) };
+  const args = ['--test', '--test-reporter=spec', `--test-timeout=${TIMEOUT_MS}`];
+  const run = (name: string): Promise<void> =>
+    runAttached(process.execPath, [...args, `test/release/${name}.integration.ts`], { cwd: root, env });
+  await Promise.all(suite.flags.only.map((only) => suite.test(only, () => run(only), { only })));
+});

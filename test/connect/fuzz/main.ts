@@ -1,27 +1,25 @@
 // `npm run suite -- connect-fuzz`: sends fuzzed records into every sink of one worker with a 256 MB heap.
 // See ../README.md.
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { parseArgs } from 'node:util';
 import { connect, type Kafka } from '@moldau/client';
 import { startTestRegistry } from '@moldau/connect/test-support';
 import { ProgramProcess, waitUntil } from '@moldau/runtime/test-support';
 import { startBrokerUnderTest } from '../../harness/broker-under-test.ts';
-import { isSkippable } from '../../harness/missing-tool.ts';
 import { KillableService } from '../../harness/killable-service.ts';
+import { flag } from '../../harness/flags.ts';
+import { print, Suite } from '../../harness/suite.ts';
 import { converterConfig, type Input, INPUTS, ORDINARY_KEY, RecordGenerator } from './records.ts';
 import { type OpenDestination, SINKS } from './sinks.ts';
 
-const { values: flags } = parseArgs({
-  options: {
-    seconds: { type: 'string', default: '600' },
-    seed: { type: 'string', default: String(Date.now() % 1_000_000) },
-    sinks: { type: 'string', default: Object.keys(SINKS).join(',') },
-    inputs: { type: 'string', default: INPUTS.join(',') },
-    port: { type: 'string', multiple: true, default: [] },
-  },
+const suite = new Suite('connect-fuzz', {
+  seconds: flag.number('the duration', 600),
+  seed: flag.seed(),
+  sinks: flag.choices('the sinks', Object.keys(SINKS)),
+  inputs: flag.choices('the input formats', INPUTS),
+  port: flag.texts('uses a service that is already running', 'NAME=PORT'),
 });
+const { flags } = suite;
 
 const CLI = join(import.meta.dirname, '..', '..', '..', 'packages', 'cli', 'src', 'main.ts');
 const RECORDS_PER_ROUND = 100;
@@ -33,14 +31,12 @@ interface Connector extends OpenDestination {
   readonly input: Input;
 }
 
-const print = (line: string): void => void process.stdout.write(`${line}\n`);
-
 /**
  * Returns the ports of the services by name. `--port NAME=PORT` selects a service that is already running.
  */
 async function startServices(stack: AsyncDisposableStack): Promise<Map<string, number>> {
   const ports = new Map(flags.port.map((text) => [text.split('=')[0]!, Number(text.split('=')[1])]));
-  const needed = new Set(flags.sinks.split(',').flatMap((sink) => SINKS[sink]!.service ?? []));
+  const needed = new Set(flags.sinks.flatMap((sink) => SINKS[sink]!.service ?? []));
   await Promise.all(
     [...needed]
       .filter((name) => !ports.has(name))
@@ -55,8 +51,8 @@ async function startServices(stack: AsyncDisposableStack): Promise<Map<string, n
 
 async function openConnectors(directory: string, ports: Map<string, number>): Promise<Connector[]> {
   const connectors: Connector[] = [];
-  for (const sink of flags.sinks.split(','))
-    for (const input of flags.inputs.split(',') as Input[]) {
+  for (const sink of flags.sinks)
+    for (const input of flags.inputs) {
       const name = `${sink}_${input}`;
       const { service = '', open } = SINKS[sink]!;
       mkdirSync(join(directory, name));
@@ -102,11 +98,8 @@ async function waitUntilCaughtUp(
   }
 }
 
-/**
- * Checks that stored + dead-lettered = sent and that no ordinary record was dead-lettered. Returns the
- * violations.
- */
-async function audit(kafka: Kafka, { name, countStored }: Connector, sent: number): Promise<string[]> {
+/** Checks that stored + dead-lettered = sent, and that no ordinary record was dead-lettered. */
+async function audit(kafka: Kafka, { name, countStored }: Connector, sent: number) {
   const violations: string[] = [];
   const rejected = new Set<string | null | undefined>();
   const assign = [{ topic: `letters_${name}`, partition: 0 }];
@@ -122,13 +115,13 @@ async function audit(kafka: Kafka, { name, countStored }: Connector, sent: numbe
       if (offset + 1 === end!.offset) break;
     }
   const stored = await countStored();
-  print(`${name.padEnd(20)} sent ${sent}, stored ${stored}, dead-lettered ${rejected.size}`);
   if (stored + rejected.size !== sent) violations.push('stored + dead-lettered does not equal sent');
-  return violations.map((violation) => `${name}: ${violation}`);
+  return { summary: `sent ${sent}, stored ${stored}, dead-lettered ${rejected.size}`, violations };
 }
 
-async function run(directory: string): Promise<string[]> {
-  await using stack = new AsyncDisposableStack();
+await suite.run(async () => {
+  const directory = suite.scratchDirectory({ keepOnFailure: true });
+  const stack = suite.cleanup;
   const connectors = await openConnectors(directory, await startServices(stack));
   const registry = stack.use(await startTestRegistry());
   const broker = await startBrokerUnderTest({
@@ -179,14 +172,14 @@ async function run(directory: string): Promise<string[]> {
   stack.defer(() => worker.kill());
 
   const generators = await Promise.all(
-    inputs.map((input) => RecordGenerator.open(input, registry, Number(flags.seed))),
+    inputs.map((input) => RecordGenerator.open(input, registry, flags.seed)),
   );
   const producer = kafka.producer();
   const sent = new Map<Input, number>();
   let rounds = 0;
   // Four rounds include every known attack, however slow the machine is.
   for (
-    const end = performance.now() + Number(flags.seconds) * 1000;
+    const end = performance.now() + flags.seconds * 1000;
     performance.now() < end || rounds < 4;
     rounds++
   ) {
@@ -198,25 +191,7 @@ async function run(directory: string): Promise<string[]> {
     await waitUntilCaughtUp(kafka, connectors, sent, died.signal);
   }
   print(`${rounds} rounds`);
-  const violations: string[] = [];
   for (const connector of connectors)
-    violations.push(...(await audit(kafka, connector, sent.get(connector.input)!)));
+    await suite.test(connector.name, () => audit(kafka, connector, sent.get(connector.input)!));
   died.signal.throwIfAborted();
-  return violations;
-}
-
-const directory = mkdtempSync(join(tmpdir(), 'moldau-connect-fuzz-'));
-const count = { passed: 0, failed: 0, skipped: 0 };
-print(`connect-fuzz: --seed ${flags.seed}`);
-try {
-  const violations = await run(directory);
-  for (const violation of violations) print(`VIOLATION ${violation}`);
-  count[violations.length === 0 ? 'passed' : 'failed']++;
-} catch (error) {
-  count[isSkippable(error) ? 'skipped' : 'failed']++;
-  print(`connect-fuzz: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`);
-}
-if (count.failed === 0) rmSync(directory, { recursive: true });
-else print(`The worker's log and files are in ${directory}.`);
-print(`${count.passed} passed, ${count.failed} failed, ${count.skipped} skipped`);
-process.exitCode = count.failed === 0 ? 0 : 1;
+});

@@ -1,22 +1,20 @@
 // `npm run suite -- connect-rest`: sends the same calls to a Kafka Connect worker and a Moldau worker, and
 // compares the responses. Fails on any unintended difference. See ../README.md.
-import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { parseArgs } from 'node:util';
 import { connect } from '@moldau/client';
 import { serveConnectors } from '@moldau/connect';
 import { startBroker, type TestBroker } from '@moldau/testing';
 import { freePort, poll, waitUntil } from '@moldau/runtime/test-support';
 import { JavaPrograms } from '../../crash/java-programs.ts';
-import { cacheDirectory } from '../../harness/install-cache.ts';
-import { isSkippable } from '../../harness/missing-tool.ts';
 import { differences } from '../../oracle/compare.ts';
 import { startWorker } from '../worker.ts';
+import { flag } from '../../harness/flags.ts';
+import { print, Suite } from '../../harness/suite.ts';
 import { type Call, CALLS } from './calls.ts';
 import { INTENDED_DIFFERENCES } from './intended-differences.ts';
 
-const { values: options } = parseArgs({ options: { show: { type: 'boolean', default: false } } });
-const print = (line: string): void => void process.stdout.write(`${line}\n`);
+const suite = new Suite('connect-rest', { show: flag.boolean('prints every response') });
+
 /** Reached only on failure. On a busy machine, a step that normally takes seconds can take a minute. */
 const TIMEOUT_MS = 90_000;
 const POLL_MS = 50;
@@ -66,36 +64,35 @@ function parseBody(text: string): unknown {
   }
 }
 
-/** Returns the number of calls with unintended differences, plus the number of stale intended differences. */
-async function compareAll(kafka: Worker, moldau: Worker): Promise<number> {
+async function compareAll(kafka: Worker, moldau: Worker): Promise<void> {
   const used = new Set<object>();
-  let failed = 0;
   for (const call of CALLS) {
+    const startedAt = performance.now();
     const [theirs, ours] = await Promise.all([send(kafka, call), send(moldau, call)]);
-    if (options.show)
+    if (suite.flags.show)
       print(
         `${call.name}: ${call.call}\n  kafka  ${JSON.stringify(theirs)}\n  moldau ${JSON.stringify(ours)}`,
       );
-    const found = differences(theirs, ours).map((difference) => {
+    const violations = differences(theirs, ours).flatMap((difference) => {
       const intended = INTENDED_DIFFERENCES.find(
         ({ calls, path }) => calls.includes(call.name) && difference.path.startsWith(path),
       );
-      if (intended !== undefined) used.add(intended);
-      return { ...difference, intended };
+      if (intended === undefined)
+        return `${difference.where}: Kafka Connect ${difference.kafka}, Moldau ${difference.moldau}`;
+      used.add(intended);
+      return [];
     });
-    const unintended = found.filter(({ intended }) => intended === undefined);
-    for (const { where, kafka: left, moldau: right } of unintended)
-      print(`DIFFERENT ${call.name} (${call.call}): ${where}: Kafka Connect ${left}, Moldau ${right}`);
-    if (unintended.length > 0) failed++;
+    suite.check(
+      `${call.name} (${call.call})`,
+      { violations },
+      { ms: performance.now() - startedAt, quiet: true },
+    );
   }
   for (const intended of INTENDED_DIFFERENCES) {
-    if (used.has(intended)) print(`intended: ${intended.calls.join('; ')}: ${intended.reason}`);
-    else
-      print(
-        `NO LONGER DIFFERENT ${intended.calls.join('; ')}, ${intended.path}: remove it from the intended differences`,
-      );
+    const name = `intended: ${intended.calls.join('; ')}`;
+    if (used.has(intended)) print(`${name}: ${intended.reason}`);
+    else suite.record(name, 'failed', { detail: `${intended.path} no longer differs, so remove the entry` });
   }
-  return failed + INTENDED_DIFFERENCES.filter((intended) => !used.has(intended)).length;
 }
 
 /** Produces a record for the connector to read. */
@@ -104,14 +101,13 @@ async function produceRecord({ brokers }: TestBroker): Promise<void> {
   await kafka.producer().send('lines', { key: null, value: Buffer.from('a line') });
 }
 
-async function run(): Promise<number> {
+async function run(): Promise<void> {
   const programs = await JavaPrograms.install('java-connect', join(import.meta.dirname, '..'));
   // Each worker gets a separate broker, because connectors with the same name would share a consumer group.
   await using broker = await startBroker({ topics: { lines: 1 } });
   await using moldauBroker = await startBroker({ topics: { lines: 1 } });
   await Promise.all([broker, moldauBroker].map(produceRecord));
-  const directory = join(cacheDirectory, `connect-rest-${process.pid}`);
-  mkdirSync(directory, { recursive: true });
+  const directory = suite.scratchDirectory();
   const port = await freePort();
   let failure: Error | undefined;
   const java = startWorker({
@@ -131,10 +127,9 @@ async function run(): Promise<number> {
     });
     const theirs = { address: `127.0.0.1:${port}`, file: join(directory, 'kafka.txt') };
     await waitUntilHealthy(theirs, () => failure);
-    return await compareAll(theirs, { address: moldau.address, file: join(directory, 'moldau.txt') });
+    await compareAll(theirs, { address: moldau.address, file: join(directory, 'moldau.txt') });
   } finally {
     await java.kill();
-    rmSync(directory, { recursive: true, force: true });
   }
 }
 
@@ -155,16 +150,4 @@ async function waitUntilHealthy({ address }: Worker, failure: () => Error | unde
   );
 }
 
-const startedAt = performance.now();
-try {
-  const failed = await run();
-  print(
-    `${CALLS.length - failed} passed, ${failed} failed, 0 skipped in ${((performance.now() - startedAt) / 1000).toFixed(0)} s`,
-  );
-  process.exitCode = failed === 0 ? 0 : 1;
-} catch (error) {
-  const skipped = isSkippable(error);
-  print(`connect-rest: ${error instanceof Error ? error.message : String(error)}`);
-  print(`0 passed, ${skipped ? '0 failed, 1 skipped' : '1 failed, 0 skipped'}`);
-  process.exitCode = skipped ? 0 : 1;
-}
+await suite.run(run);

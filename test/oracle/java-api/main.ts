@@ -1,15 +1,14 @@
 // `npm run suite -- java-api`: starts a new Kafka and a new Moldau with the same configs, runs
 // CompareJavaApi.java against both, and fails on any method that was not called or any difference that
-// intended.ts does not list. `--verbose` prints every compared field.
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+// intended.ts does not list.
 import { freePort } from '@moldau/runtime/test-support';
 import { BrokerProcess } from '../../harness/broker-process.ts';
 import { JavaPrograms } from '../../crash/java-programs.ts';
-import { KafkaProcess, NODE_CONFIGS } from '../../harness/kafka-process.ts';
+import { KafkaProcess, NODE_CONFIGS, SHARE_GROUP_CONFIGS } from '../../harness/kafka-process.ts';
 import { installKafka } from '../../interop/java/tools.ts';
 import { securedConfigs } from '../secured-server.ts';
+import { flag } from '../../harness/flags.ts';
+import { print, Suite } from '../../harness/suite.ts';
 import { INTENDED, type IntendedDifference } from './intended.ts';
 import { configFlags } from '../../harness/serve-command.ts';
 
@@ -24,69 +23,67 @@ const CONFIGS = [
   ]),
   'group.streams.initial.rebalance.delay.ms=0',
   'group.streams.topology.description.plugin.class=org.apache.kafka.server.streams.InMemoryTopologyDescriptionPlugin',
-  'share.coordinator.state.topic.num.partitions=1',
-  'share.coordinator.state.topic.replication.factor=1',
-  'share.coordinator.state.topic.min.isr=1',
+  ...SHARE_GROUP_CONFIGS,
   'auto.create.topics.enable=false',
 ];
+
+const suite = new Suite('java-api', { verbose: flag.boolean('prints every compared field') });
 
 const freeAddress = async (): Promise<string> => `127.0.0.1:${await freePort()}`;
 
 /** Returns the address of the SASL listener. */
-async function startKafkaServer(cleanup: AsyncDisposableStack): Promise<string> {
-  const directory = await mkdtemp(join(tmpdir(), 'moldau-java-api-'));
-  cleanup.defer(() => rm(directory, { recursive: true, force: true }));
+async function startKafkaServer(): Promise<string> {
   const installation = await installKafka();
   const [plain, sasl, controller] = [await freeAddress(), await freeAddress(), await freeAddress()];
-  const kafka = await KafkaProcess.start(installation, directory, [
+  const kafka = await KafkaProcess.start(installation, suite.scratchDirectory(), [
     ...securedConfigs(plain, sasl),
     ...CONFIGS,
     `listeners=IN://${sasl},PLAINTEXT://${plain},CONTROLLER://${controller}`,
     `advertised.listeners=IN://${sasl},PLAINTEXT://${plain}`,
     `controller.quorum.voters=0@${controller}`,
   ]);
-  cleanup.defer(() => kafka.stop('SIGKILL'));
+  suite.cleanup.defer(() => kafka.stop('SIGKILL'));
   return sasl;
 }
 
 /** Returns the address of the SASL listener. */
-async function startMoldauServer(cleanup: AsyncDisposableStack): Promise<string> {
+async function startMoldauServer(): Promise<string> {
   const [plain, sasl] = [await freeAddress(), await freeAddress()];
   const configs = ['node.id=0', ...NODE_CONFIGS, ...securedConfigs(plain, sasl), ...CONFIGS];
-  const directory = await mkdtemp(join(tmpdir(), 'moldau-java-api-'));
-  cleanup.defer(() => rm(directory, { recursive: true, force: true }));
-  const broker = new BrokerProcess(directory, Number(sasl.split(':')[1]), configFlags(configs));
-  cleanup.defer(async () => void (await broker.stop()));
+  const broker = new BrokerProcess(
+    suite.scratchDirectory(),
+    Number(sasl.split(':')[1]),
+    configFlags(configs),
+  );
+  suite.cleanup.defer(async () => void (await broker.stop()));
   await broker.start();
   return sasl;
 }
 
-async function compare(): Promise<string[]> {
+async function compare(): Promise<{ summary: string; violations: string[] }> {
   const programs = await JavaPrograms.install('java-api', import.meta.dirname);
-  await using cleanup = new AsyncDisposableStack();
-  const addresses = [await startKafkaServer(cleanup), await startMoldauServer(cleanup)];
-  return (await programs.run('CompareJavaApi', addresses, '', RUN_TIMEOUT_MS)).split('\n');
-}
+  const addresses = [await startKafkaServer(), await startMoldauServer()];
+  const lines = (await programs.run('CompareJavaApi', addresses, '', RUN_TIMEOUT_MS)).split('\n');
+  const linesOfKind = (kind: string): string[] =>
+    lines.filter((line) => line.startsWith(`${kind}\t`)).map((line) => line.slice(kind.length + 1));
+  if (suite.flags.verbose) print(lines.join('\n'));
 
-const lines = await compare();
-const linesOfKind = (kind: string): string[] =>
-  lines.filter((line) => line.startsWith(`${kind}\t`)).map((line) => line.slice(kind.length + 1));
-if (process.argv.includes('--verbose')) console.log(lines.join('\n'));
-
-const matched = new Set<IntendedDifference>();
-const failures = linesOfKind('NOT_CALLED').map((method) => `not called: ${method}`);
-for (const difference of linesOfKind('DIFFERS')) {
-  const intended = INTENDED.find(({ pattern }) => pattern.test(difference));
-  if (intended !== undefined) matched.add(intended);
-  else {
-    const [field, kafka, moldau] = difference.split('\t');
-    failures.push(`${field}: Kafka ${kafka}, Moldau ${moldau}`);
+  const matched = new Set<IntendedDifference>();
+  const failures = linesOfKind('NOT_CALLED').map((method) => `not called: ${method}`);
+  for (const difference of linesOfKind('DIFFERS')) {
+    const intended = INTENDED.find(({ pattern }) => pattern.test(difference));
+    if (intended !== undefined) matched.add(intended);
+    else {
+      const [field, kafka, moldau] = difference.split('\t');
+      failures.push(`${field}: Kafka ${kafka}, Moldau ${moldau}`);
+    }
   }
+  for (const intended of INTENDED)
+    if (!matched.has(intended)) failures.push(`no longer differs: ${intended.reason}`);
+  return {
+    summary: `${linesOfKind('SUMMARY').join('')}: ${matched.size} intended differences`,
+    violations: failures,
+  };
 }
-for (const intended of INTENDED)
-  if (!matched.has(intended)) failures.push(`no longer differs: ${intended.reason}`);
-for (const failure of failures) console.log(`FAIL ${failure}`);
-console.log(
-  `${linesOfKind('SUMMARY').join('')}: ${matched.size} intended differences, ${failures.length} failures`,
-);
-process.exitCode = failures.length === 0 ? 0 : 1;
+
+await suite.run(() => suite.test('every method returns what it returns on Kafka', compare));

@@ -6,7 +6,6 @@ export const groups: Step[] = [
   {
     name: 'coordinator',
     api: 'FindCoordinator',
-    waitMs: 3000,
     fields: (m) => ({ keyType: 0, coordinatorKeys: [group(m)] }),
   },
   produce('internal topic', () => batch(['x'], { key: 'k' }), { topic: () => '__consumer_offsets' }),

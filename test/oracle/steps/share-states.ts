@@ -5,15 +5,11 @@ import type { RunState, Step } from '../step.ts';
 import { create, group, list, UNKNOWN_TOPIC_ID } from './requests.ts';
 import { shareTopic } from './share-records.ts';
 
-/** Time for Kafka to create and load the state topic after the first FindCoordinator. */
-const LOAD_MS = 8000;
-
 const stateGroupId = (m: RunState): string => `${group(m)}-states`;
 
-const find = (name: string, key: (m: RunState) => string, waitMs?: number): Step => ({
+const find = (name: string, key: (m: RunState) => string): Step => ({
   name: `share coordinator: ${name}`,
   api: 'FindCoordinator',
-  ...(waitMs === undefined ? {} : { waitMs }),
   fields: (m) => ({ keyType: 2, coordinatorKeys: [key(m)] }),
   // The key contains the topic ID, which differs between servers.
   compared: ({ coordinators }) => list(coordinators).map((coordinator) => ({ ...coordinator, key: '' })),
@@ -33,7 +29,7 @@ export const shareStates: readonly Step[] = [
     save: (response, m) => (m.shareTopicId = list(response['topics'])[0]!['topicId'] as Uint8Array),
   },
   {
-    ...find('first', (m) => `${stateGroupId(m)}:${uuidToString(m.shareTopicId)}:0`, LOAD_MS),
+    ...find('first', (m) => `${stateGroupId(m)}:${uuidToString(m.shareTopicId)}:0`),
     compared: () => ({}),
   },
   find('again', (m) => `${stateGroupId(m)}:${uuidToString(m.shareTopicId)}:0`),

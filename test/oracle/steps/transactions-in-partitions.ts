@@ -163,11 +163,7 @@ function init(producer: ProducerName): Step {
 
 function find(producer: ProducerName): Step {
   const fields = (m: RunState) => ({ keyType: 1, coordinatorKeys: [transactionalIdFor(m, producer)] });
-  // The first lookup creates `__transaction_state`.
-  return step(`coordinator of ${producer}`, 'FindCoordinator', fields, {
-    waitMs: 3000,
-    compared: () => null,
-  });
+  return step(`coordinator of ${producer}`, 'FindCoordinator', fields, { compared: () => null });
 }
 
 interface ProduceOptions {

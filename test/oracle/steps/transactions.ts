@@ -4,8 +4,6 @@ import type { StructValue } from '@moldau/protocol/test-support';
 import type { RunState, Step } from '../step.ts';
 
 const ID_PREFIX = 'oracle-coordinated';
-/** Time to create and load `__transaction_state`. */
-const LOAD_MS = 3000;
 /** Time to write the markers. */
 const MARKERS_MS = 500;
 
@@ -76,10 +74,7 @@ export const transactions: readonly Step[] = [
     'the coordinator',
     'FindCoordinator',
     (m) => ({ keyType: 1, coordinatorKeys: [transactionalIdFor(m), 'x'] }),
-    {
-      compared: () => null,
-      waitMs: LOAD_MS,
-    },
+    { compared: () => null },
   ),
   describe('an unknown id'),
   step('describe nothing', 'DescribeTransactions', () => ({ transactionalIds: [''] })),
