@@ -25,7 +25,7 @@ export class GroupLedger {
     return {
       assigned: (partitions) => {
         this.#log(name, 'assigned', partitions);
-        for (const key of partitions.map(partitionKey)) {
+        for (const key of partitions.map(formatPartition)) {
           const other = this.owners.get(key);
           if (other !== undefined)
             this.violations.push(`${this.#now()} ${name} was assigned ${key}, which ${other} still owns`);
@@ -64,13 +64,14 @@ export class GroupLedger {
   }
 
   #free(name: string, partitions: readonly TopicPartition[]): void {
-    for (const key of partitions.map(partitionKey))
+    for (const key of partitions.map(formatPartition))
       if (this.owners.get(key) === name) this.owners.delete(key);
   }
 
   #log(name: string, event: string, partitions: readonly TopicPartition[]): void {
-    this.events.push(`${this.#now()} ${name} ${event} ${partitions.map(partitionKey).join(' ')}`);
+    this.events.push(`${this.#now()} ${name} ${event} ${partitions.map(formatPartition).join(' ')}`);
   }
 }
 
-const partitionKey = ({ topic, partition }: TopicPartition): string => `${topic}-${partition}`;
+/** Formats a partition as the Java client prints it. */
+const formatPartition = ({ topic, partition }: TopicPartition): string => `${topic}-${partition}`;

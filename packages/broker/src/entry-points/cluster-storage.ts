@@ -24,11 +24,7 @@ export { newObjectId, objectKey } from '../storage/cluster/object-ids.ts';
 export { assessTakeover, claimBucket, type LostRange } from '../storage/cluster/ownership/claim-bucket.ts';
 export { Generations } from '../storage/cluster/ownership/generations.ts';
 export { explainOwnership } from '../storage/cluster/ownership/ownership-error.ts';
-export {
-  type BlockReason,
-  type LogEnd,
-  partitionKey,
-} from '../storage/cluster/ownership/ownership-tables.ts';
+export { type BlockReason, type LogEnd } from '../storage/cluster/ownership/ownership-tables.ts';
 export { PostgresOwnership } from '../storage/cluster/ownership/postgres-ownership.ts';
 export { FencedSequencer } from '../storage/cluster/sequencer/fenced-sequencer.ts';
 export { decodeEntries } from '../storage/cluster/sequencer/journal.ts';
@@ -52,3 +48,4 @@ export { fetchVerifiedRow, verifyRow } from '../storage/cluster/read/row-verific
 export { type Database, DatabaseError, type Queries, type Statement } from '../storage/postgres/database.ts';
 export { migrate } from '../storage/postgres/migrate.ts';
 export { HAS_SYNCHRONOUS_STANDBY } from '../storage/postgres/synchronous-standby.ts';
+export { partitionIdKey } from '../storage/partition-log.ts';

@@ -11,6 +11,7 @@
 import { ErrorCode } from '@moldau/protocol';
 import { nextInt32 } from '../resources/int32-counter.ts';
 import { FairPool, toHolderPath, type HolderPath, type PoolClient } from '../resources/fair-pool.ts';
+import { partitionIdKey } from '../storage/partition-log.ts';
 
 export const FINAL_EPOCH = -1;
 export const INITIAL_EPOCH = 0;
@@ -30,8 +31,6 @@ export interface ShareSessionLimits {
   /** The maximum number of partitions, summed over all sessions. */
   readonly maxPartitions: number;
 }
-
-const partitionKey = ({ topicId, partition }: SessionPartition): string => `${topicId}:${partition}`;
 
 export class ShareSessionCache {
   readonly #limits: ShareSessionLimits;
@@ -95,7 +94,7 @@ export class ShareSessionCache {
    * session can be evicted.
    */
   add(session: ShareSession, partition: SessionPartition): boolean {
-    const key = partitionKey(partition);
+    const key = partitionIdKey(partition);
     // An ended session no longer counts towards the limit.
     if (session.ended || session.partitions.has(key)) return true;
     if (this.#partitionPool.weight >= this.#limits.maxPartitions && !this.#evictFor(session)) return false;
@@ -105,7 +104,7 @@ export class ShareSessionCache {
   }
 
   removePartition(session: ShareSession, partition: SessionPartition): void {
-    if (session.partitions.delete(partitionKey(partition)) && !session.ended)
+    if (session.partitions.delete(partitionIdKey(partition)) && !session.ended)
       this.#updatePartitionCount(session);
   }
 
@@ -174,12 +173,12 @@ export class ShareSession {
   }
 
   has(partition: SessionPartition): boolean {
-    return this.partitions.has(partitionKey(partition));
+    return this.partitions.has(partitionIdKey(partition));
   }
 
   /** Moves the partition to the end of the fetch order. */
   rotate(partition: SessionPartition): void {
-    const key = partitionKey(partition);
+    const key = partitionIdKey(partition);
     if (this.partitions.delete(key)) this.partitions.set(key, partition);
   }
 }

@@ -5,6 +5,7 @@ import fc from 'fast-check';
 import { ClusterFixture } from '../../test-support/storage/cluster/cluster-fixture.ts';
 import { LocalLogFixture } from '../../test-support/storage/local-log-fixture.ts';
 import { KB, appendMany, sliceBaseOffsets, batchAt, range } from '../../test-support/storage/log-fixture.ts';
+import { partitionIdKey } from './partition-log.ts';
 
 const LOW_MEMORY = { tailMaxBytes: 2 * KB, readCacheBytes: 16 * KB, readAheadBytes: 2 * KB };
 
@@ -83,3 +84,7 @@ for (const [name, open] of Object.entries(ENGINES)) {
     assert.equal((await fixture.run(log.findMaxTimestamp()))?.baseOffset, 2);
   });
 }
+
+test('partitionIdKey keeps the format that existing checkpoint files contain', () => {
+  assert.equal(partitionIdKey({ topicId: 'topicId', partition: 3 }), 'topicId-3');
+});

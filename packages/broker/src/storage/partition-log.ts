@@ -405,3 +405,11 @@ export interface StorageLogger {
   warn(details: Readonly<Record<string, unknown>>, message: string): void;
   error?(details: Readonly<Record<string, unknown>>, message: string): void;
 }
+
+/**
+ * Returns a map key that distinguishes a partition from that of an earlier topic with the same name. The
+ * local engine's checkpoint file stores these keys, so their format must not change.
+ */
+export function partitionIdKey({ topicId, partition }: Pick<PartitionId, 'topicId' | 'partition'>): string {
+  return `${topicId}-${partition}`;
+}

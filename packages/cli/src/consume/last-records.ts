@@ -3,6 +3,7 @@
 // the end in growing steps until it has found enough records.
 
 import type { Consumer, Kafka } from '@moldau/client';
+import { partitionKey } from '@moldau/primitives';
 import { createEndSignal, EndWatch } from './end-watch.ts';
 
 export interface OffsetRange {
@@ -83,6 +84,3 @@ export function createOffsetsReader(
     return [...found.values()].map(({ offsets }) => offsets.slice(-count));
   };
 }
-
-const partitionKey = ({ topic, partition }: { readonly topic: string; readonly partition: number }): string =>
-  `${topic} ${partition}`;

@@ -4,9 +4,10 @@
 // sample is appended to the output (one line per sample with -o json).
 
 import { setTimeout as pause } from 'node:timers/promises';
-import type { Admin, TopicPartition } from '@moldau/client';
+import type { Admin } from '@moldau/client';
 import type { CallOptions, GroupLag, ShareGroupOffset } from '@moldau/client/admin';
 import type { Command } from 'commander';
+import { partitionKey } from '@moldau/primitives';
 import { collectResults } from '../command/batch-results.ts';
 import { clientCommand, commandAction, type CommandContext } from '../command/client-command.ts';
 import { EXIT, type ExitCode } from '../command/exit-code.ts';
@@ -55,7 +56,6 @@ async function fetchShareGroupLags(
       group: item,
       offsets: value.filter(({ topic }) => topics?.includes(topic) ?? true),
     }));
-  const partitionKey = ({ topic, partition }: TopicPartition): string => `${topic} ${partition}`;
   const uniquePartitions = new Map(
     groupOffsets.flatMap(({ offsets }) => offsets.map((offset) => [partitionKey(offset), offset] as const)),
   );

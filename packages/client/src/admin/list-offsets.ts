@@ -1,5 +1,6 @@
 // The `admin.offsets` API. It groups the partitions by leader and sends ListOffsets to each leader.
 
+import { partitionKey } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
 import {
   listOffsetsRequest,
@@ -10,7 +11,7 @@ import {
 import { clientError } from '../errors/kafka-error.ts';
 import type { TopicPartition } from '../record.ts';
 import type { AdminContext } from './core/admin-context.ts';
-import { groupBy, partitionKey, requireInteger, topicName, type TopicName } from './core/arguments.ts';
+import { groupBy, requireInteger, topicName, type TopicName } from './core/arguments.ts';
 import type { CallOptions } from './core/call-options.ts';
 import { executeBatch, routeToLeaders, unknownTopic } from './core/executor.ts';
 import { oneOrMany, type OneOrMany } from './core/results.ts';
@@ -121,12 +122,13 @@ export function listOffsets(
             const found = new Map(
               response.message.topics.flatMap(({ name, partitions }) =>
                 partitions.map(
-                  (partition) => [partitionKey(name, partition.partitionIndex), partition] as const,
+                  (partition) =>
+                    [partitionKey({ topic: name, partition: partition.partitionIndex }), partition] as const,
                 ),
               ),
             );
             for (const { item, index } of round) {
-              const response = found.get(partitionKey(item.topic, item.partition));
+              const response = found.get(partitionKey(item));
               if (response === undefined) responses.set(index, { errorCode: ErrorCode.UNKNOWN_SERVER_ERROR });
               else if (response.errorCode === 0) responses.set(index, response);
               else if (response.errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
@@ -181,7 +183,7 @@ function distinctRounds<Item extends TopicPartition>(items: readonly Item[]): In
   const rounds: Indexed<Item>[][] = [];
   const seen = new Map<string, number>();
   for (const [index, item] of items.entries()) {
-    const key = partitionKey(item.topic, item.partition);
+    const key = partitionKey(item);
     const round = seen.get(key) ?? 0;
     seen.set(key, round + 1);
     (rounds[round] ??= []).push({ item, index });

@@ -1,5 +1,6 @@
 // The `admin.logDirs` API: DescribeLogDirs and AlterReplicaLogDirs (KIP-113).
 
+import { partitionKey } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
 import {
   alterReplicaLogDirsRequest,
@@ -14,7 +15,7 @@ import {
 import { brokerError, type KafkaError } from '../errors/kafka-error.ts';
 import type { TopicPartition } from '../record.ts';
 import type { AdminContext } from './core/admin-context.ts';
-import { groupBy, partitionKey, requireInteger, requireNonEmpty } from './core/arguments.ts';
+import { groupBy, requireInteger, requireNonEmpty } from './core/arguments.ts';
 import type { CallOptions } from './core/call-options.ts';
 import { executeBatch, executeOnBrokers, fetchBrokerIds } from './core/executor.ts';
 import { oneOrMany, type OneOrMany, type Results } from './core/results.ts';
@@ -154,12 +155,16 @@ function moveReplicas(context: AdminContext): OneOrMany<ReplicaMove, void, CallO
           const codes = new Map(
             response.message.results.flatMap(({ topicName, partitions }) =>
               partitions.map(
-                (replica) => [partitionKey(topicName, replica.partitionIndex), replica.errorCode] as const,
+                (replica) =>
+                  [
+                    partitionKey({ topic: topicName, partition: replica.partitionIndex }),
+                    replica.errorCode,
+                  ] as const,
               ),
             ),
           );
           return batch.map(({ topic, partition }) => {
-            const errorCode = codes.get(partitionKey(topic, partition)) ?? ErrorCode.UNKNOWN_SERVER_ERROR;
+            const errorCode = codes.get(partitionKey({ topic, partition })) ?? ErrorCode.UNKNOWN_SERVER_ERROR;
             // The broker remembers the target directory even if it returns REPLICA_NOT_AVAILABLE, so a retry
             // would change nothing.
             return errorCode === 0 ? { value: undefined } : { errorCode, retry: 'never' as const };

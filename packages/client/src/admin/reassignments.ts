@@ -1,5 +1,6 @@
 // Partition reassignments (KIP-455, Kafka 2.4) and leader elections.
 
+import { partitionKey } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
 import {
   alterPartitionReassignmentsRequest,
@@ -19,14 +20,7 @@ import {
 import { brokerError } from '../errors/kafka-error.ts';
 import type { TopicPartition } from '../record.ts';
 import type { AdminContext } from './core/admin-context.ts';
-import {
-  groupBy,
-  partitionKey,
-  requireInteger,
-  requireOneOf,
-  topicName,
-  type TopicName,
-} from './core/arguments.ts';
+import { groupBy, requireInteger, requireOneOf, topicName, type TopicName } from './core/arguments.ts';
 import type { CallOptions } from './core/call-options.ts';
 import { executeBatch, executeOne } from './core/executor.ts';
 import { type ItemResult, oneOrMany, type OneOrMany, Results } from './core/results.ts';
@@ -100,11 +94,14 @@ export function alterReassignments(
           }
           const found = new Map(
             message.responses.flatMap(({ name, partitions }) =>
-              partitions.map((response) => [partitionKey(name, response.partitionIndex), response] as const),
+              partitions.map(
+                (response) =>
+                  [partitionKey({ topic: name, partition: response.partitionIndex }), response] as const,
+              ),
             ),
           );
           return batch.map(({ topic, partition }) => {
-            const response = found.get(partitionKey(topic, partition));
+            const response = found.get(partitionKey({ topic, partition }));
             if (response?.errorCode === 0) return { value: undefined };
             const errorCode = response?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
             return { errorCode, message: response?.errorMessage ?? null };

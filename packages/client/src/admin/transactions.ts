@@ -1,6 +1,7 @@
 // The `admin.transactions` API (KIP-664). It lists, describes and aborts transactions, finds hanging
 // transactions, and describes and fences producers.
 
+import { partitionKey } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
 import {
   describeProducersRequest,
@@ -31,7 +32,7 @@ import {
 import { clientError } from '../errors/kafka-error.ts';
 import type { TopicPartition } from '../record.ts';
 import type { AdminContext } from './core/admin-context.ts';
-import { groupBy, partitionKey, requireInteger, requireNonEmpty } from './core/arguments.ts';
+import { groupBy, requireInteger, requireNonEmpty } from './core/arguments.ts';
 import type { CallOptions } from './core/call-options.ts';
 import {
   executeBatch,
@@ -167,11 +168,13 @@ export function describeProducers(
           ).message;
           const found = new Map(
             response.topics.flatMap(({ name, partitions: responses }) =>
-              responses.map((entry) => [partitionKey(name, entry.partitionIndex), entry] as const),
+              responses.map(
+                (entry) => [partitionKey({ topic: name, partition: entry.partitionIndex }), entry] as const,
+              ),
             ),
           );
           return batch.map(({ topic, partition }) => {
-            const entry = found.get(partitionKey(topic, partition));
+            const entry = found.get(partitionKey({ topic, partition }));
             if (entry?.errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
               return unknownTopic(context, topic);
             if (entry?.errorCode !== 0) {
@@ -496,12 +499,12 @@ export async function findHanging(
   if (failure !== undefined) throw failure;
   const trackedByCoordinators = new Set(
     described.values.flatMap(({ producerId, partitions: topicPartitions }) =>
-      topicPartitions.map(({ topic, partition }) => `${producerId} ${partitionKey(topic, partition)}`),
+      topicPartitions.map(({ topic, partition }) => `${producerId} ${partitionKey({ topic, partition })}`),
     ),
   );
   return open.filter(
     ({ producerId, topic, partition }) =>
-      !trackedByCoordinators.has(`${producerId} ${partitionKey(topic, partition)}`),
+      !trackedByCoordinators.has(`${producerId} ${partitionKey({ topic, partition })}`),
   );
 }
 

@@ -25,6 +25,7 @@
 // - The processed offset never passes the delivered offset.
 // - A closed partition stays closed. A reassigned partition gets a new object.
 
+import { partitionKey } from '@moldau/primitives';
 import type { SerdeLoadContext } from '../cluster/load-serde.ts';
 import type { OffsetResetMessage } from '../diagnostics/channels.ts';
 import { clientError, KafkaError } from '../errors/kafka-error.ts';
@@ -163,7 +164,7 @@ export class AssignedPartition {
   constructor(options: AssignedPartitionOptions) {
     this.topic = options.topic;
     this.partition = options.partition;
-    this.key = partitionKey(options.topic, options.partition);
+    this.key = partitionKey(options);
     this.buffer = new PartitionBuffer({ ...options, onReadable: () => options.onReadable(this) });
     this.#beforeSeek = options.beforeSeek ?? (() => {});
     this.#owned = new OwnedPosition(this);
@@ -482,8 +483,4 @@ export class OwnedPosition implements OwnedPartition {
  */
 export function hasMoved({ signal }: OwnedPartition): boolean {
   return signal.reason instanceof KafkaError && signal.reason.code === 'POSITION_MOVED';
-}
-
-export function partitionKey(topic: string, partition: number): string {
-  return `${topic}:${partition}`;
 }

@@ -18,13 +18,13 @@
 // - A renewal repeats only the group's current offset. If the offset had to be read, a transaction can change
 //   it before the commit that follows. It would have to be the partition's first in hours.
 
-import { Mutex } from '@moldau/primitives';
+import { Mutex, partitionKey } from '@moldau/primitives';
 import { isTopicRecreated } from '@moldau/protocol';
 import type { Timer } from '@moldau/runtime';
 
 import type { Cluster } from '../cluster/cluster.ts';
 import { clientError, type KafkaError } from '../errors/kafka-error.ts';
-import { type AssignedPartition, partitionKey } from './assigned-partition.ts';
+import type { AssignedPartition } from './assigned-partition.ts';
 import type { OffsetToCommit } from './membership.ts';
 import type { OffsetStore } from './group/offset-store.ts';
 
@@ -153,7 +153,7 @@ export class Committer {
   commit(offsets: readonly OffsetToCommit[], signal?: AbortSignal, timeout?: number): Promise<void> {
     // The topic might be recreated while the commit is queued or retried.
     const withIds = offsets.map((offset) => {
-      const topicId = this.#options.partitions.get(partitionKey(offset.topic, offset.partition))?.topicId;
+      const topicId = this.#options.partitions.get(partitionKey(offset))?.topicId;
       return topicId === undefined ? offset : { ...offset, topicId };
     });
     return this.#commits.run(() => this.#send(withIds, signal, timeout));
@@ -212,7 +212,7 @@ export class Committer {
     // The result omits a partition for which an open transaction has an offset.
     const { found } = await this.#options.offsetStore!.tryFetchCommitted(partitions);
     for (const committed of found) {
-      const assigned = this.#options.partitions.get(partitionKey(committed.topic, committed.partition));
+      const assigned = this.#options.partitions.get(partitionKey(committed));
       if (assigned === undefined || !this.#topicStillExists(assigned)) continue;
       const isQuiet = before.get(assigned) === progress(assigned);
       if (isQuiet && this.#readOffsets.get(assigned) === committed.offset) unchanged.set(assigned, committed);
@@ -233,7 +233,9 @@ export class Committer {
       });
     }
     const { cluster, partitions } = this.#options;
-    const assigned = offsets.map(({ topic, partition }) => partitions.get(partitionKey(topic, partition)));
+    const assigned = offsets.map(({ topic, partition }) =>
+      partitions.get(partitionKey({ topic, partition })),
+    );
     const topicIds = assigned.map((partition) => partition?.topicId);
     const previous = assigned.map((partition) => partition?.lastCommit);
     await store.commit(offsets, signal, timeout);

@@ -12,13 +12,14 @@
 // - Nothing is committed if a `revoked` listener fails or times out, because the listener might not have
 //   finished storing the results of processing.
 
+import { partitionKey } from '@moldau/primitives';
 import { isTopicRecreated, isZeroUuid } from '@moldau/protocol';
 import type { Clock } from '@moldau/runtime';
 import { waitAtMost } from '../cluster/close-options.ts';
 import type { Cluster, ClusterImage, TopicInfo } from '../cluster/cluster.ts';
 import { clientError } from '../errors/kafka-error.ts';
 import type { TopicPartition } from '../record.ts';
-import { AssignedPartition, partitionKey } from './assigned-partition.ts';
+import { AssignedPartition } from './assigned-partition.ts';
 import type { RebalanceListener } from './consumer-options.ts';
 import type { ByteBudget } from './fetch/byte-budget.ts';
 import type { RecordSerdes } from './fetch/partition-buffer.ts';
@@ -69,7 +70,7 @@ export class SubscriptionState {
   }
 
   get(topicPartition: TopicPartition): AssignedPartition | undefined {
-    return this.partitions.get(partitionKey(topicPartition.topic, topicPartition.partition));
+    return this.partitions.get(partitionKey(topicPartition));
   }
 
   /**

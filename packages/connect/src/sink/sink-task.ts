@@ -23,6 +23,7 @@ import {
   type TopicPartition,
 } from '@moldau/client';
 import { EXTERNAL_OFFSETS_METADATA } from '@moldau/client/internal';
+import { partitionKey } from '@moldau/primitives';
 import type { Timer } from '@moldau/runtime';
 import {
   ConnectorFailure,
@@ -521,8 +522,4 @@ export class SinkTask {
     this.#failure ??= error;
     this.#abortController.abort(error);
   }
-}
-
-function partitionKey({ topic, partition }: TopicPartition): string {
-  return `${topic}:${partition}`;
 }

@@ -1,6 +1,7 @@
 // The group and offset methods of the KafkaJS admin.
 
 import type { Kafka as Client } from '@moldau/client';
+import { partitionKey } from '@moldau/primitives';
 import { asKafkaJSError, throwIfUnreachable } from '../error-mapping.ts';
 import { KafkaJSDeleteGroupsError, KafkaJSNonRetriableError, type KafkaJSProtocolError } from '../errors.ts';
 import { describeGroup } from '../group-description.ts';
@@ -53,9 +54,7 @@ export async function fetchOffsets(
   checkGroup(groupId);
   if (!Array.isArray(topics)) throw new KafkaJSNonRetriableError('Expected topics array to be set');
   const committed = await client.admin.groups.committed(groupId);
-  const committedByPartition = new Map(
-    committed.map((entry) => [`${entry.topic}:${entry.partition}`, entry]),
-  );
+  const committedByPartition = new Map(committed.map((entry) => [partitionKey(entry), entry]));
   const requested =
     topics.length === 0
       ? committed.map(({ topic, partition }) => ({ topic, partition }))
@@ -67,7 +66,7 @@ export async function fetchOffsets(
           )
         ).flat();
   const result = groupByTopic(requested, ({ topic, partition }) => {
-    const entry = committedByPartition.get(`${topic}:${partition}`);
+    const entry = committedByPartition.get(partitionKey({ topic, partition }));
     const metadata = entry === undefined || entry.metadata === '' ? null : entry.metadata;
     return { partition, offset: String(entry?.offset ?? LATEST_OFFSET), metadata };
   });

@@ -13,7 +13,7 @@
 
 import { waitAtMost } from '@moldau/client/cluster';
 import { type CommonConsumerOptions, isInHandler, runOutsideHandlers } from '@moldau/client/internal';
-import { sleep } from '@moldau/primitives';
+import { partitionKey, sleep } from '@moldau/primitives';
 import type { Clock, Timer } from '@moldau/runtime';
 import { ClientConnection } from '../client-connection.ts';
 import { asFinalError, isRestartable, withErrorMapping } from '../error-mapping.ts';
@@ -212,7 +212,7 @@ class KafkaJSConsumer {
     const running = this.#requireRunning();
     const target = { topic, partition, offset };
     if (this.#isAssigned(target)) this.#seekNow(running, target);
-    else if (!running.joined) running.pendingSeeks.set(`${topic}:${partition}`, target);
+    else if (!running.joined) running.pendingSeeks.set(partitionKey({ topic, partition }), target);
   }
 
   async describeGroup(): Promise<GroupDescription> {
@@ -322,7 +322,7 @@ class KafkaJSConsumer {
   #onAssigned(running: ActiveRun, partitions: readonly TopicPartition[]): void {
     this.#applyPauses();
     for (const target of partitions) {
-      const key = `${target.topic}:${target.partition}`;
+      const key = partitionKey(target);
       const pendingSeek = running.pendingSeeks.get(key);
       if (pendingSeek !== undefined) this.#seekNow(running, pendingSeek);
     }
@@ -330,7 +330,8 @@ class KafkaJSConsumer {
     if (this.#subscriptions.fromBeginning === undefined) {
       const latestPartitions = partitions.filter(
         ({ topic, partition }) =>
-          !this.#subscriptions.startsAtBeginning(topic) && !running.pendingSeeks.has(`${topic}:${partition}`),
+          !this.#subscriptions.startsAtBeginning(topic) &&
+          !running.pendingSeeks.has(partitionKey({ topic, partition })),
       );
       if (latestPartitions.length > 0) positioned = this.#startAtEnd(running, latestPartitions);
     }
@@ -350,9 +351,9 @@ class KafkaJSConsumer {
     consumer.pause(partitions);
     try {
       const committed = await consumer.committed(partitions);
-      const committedKeys = new Set(committed.map(({ topic, partition }) => `${topic}:${partition}`));
+      const committedKeys = new Set(committed.map(partitionKey));
       for (const target of partitions)
-        if (!committedKeys.has(`${target.topic}:${target.partition}`) && this.#isAssigned(target))
+        if (!committedKeys.has(partitionKey(target)) && this.#isAssigned(target))
           consumer.seek(target, 'latest');
     } catch (error) {
       this.#logger.error(`Failed to determine the start offsets: ${(error as Error).message}`, {
@@ -390,18 +391,10 @@ class KafkaJSConsumer {
     const consumer = this.#activeRun?.consumer;
     if (consumer === undefined) return;
     const isPaused = ({ topic, partition }: TopicPartition): boolean => this.#paused.has(topic, partition);
-    const pausedKeys = new Set(consumer.paused.map(({ topic, partition }) => `${topic}:${partition}`));
+    const pausedKeys = new Set(consumer.paused.map(partitionKey));
     const { assignment } = consumer;
-    consumer.pause(
-      assignment.filter(
-        (target) => isPaused(target) && !pausedKeys.has(`${target.topic}:${target.partition}`),
-      ),
-    );
-    consumer.resume(
-      assignment.filter(
-        (target) => !isPaused(target) && pausedKeys.has(`${target.topic}:${target.partition}`),
-      ),
-    );
+    consumer.pause(assignment.filter((target) => isPaused(target) && !pausedKeys.has(partitionKey(target))));
+    consumer.resume(assignment.filter((target) => !isPaused(target) && pausedKeys.has(partitionKey(target))));
   }
 
   #seekNow({ consumer, run }: ActiveRun, target: TopicPartition & { readonly offset: number }): void {

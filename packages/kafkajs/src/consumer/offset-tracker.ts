@@ -8,6 +8,7 @@
 // - A revoked partition is no longer tracked.
 // - An offset of a deleted topic is never offered for a recreated topic, whose first records it would skip.
 
+import { partitionKey } from '@moldau/primitives';
 import { isTopicRecreated } from '@moldau/protocol';
 import type { TopicPartition, TopicPartitionOffset } from '../offsets.ts';
 
@@ -25,8 +26,6 @@ interface Entry extends TopicPartition {
 
 /** Undefined or zero if the id is unknown. */
 type TopicId = Uint8Array | undefined;
-
-const partitionKey = ({ topic, partition }: TopicPartition): string => `${topic}:${partition}`;
 
 export class OffsetTracker {
   readonly #entries = new Map<string, Entry>();

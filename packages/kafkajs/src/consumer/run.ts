@@ -21,7 +21,7 @@
 import type { Consumer as ClientConsumer, OwnedPartition, RecordSource } from '@moldau/client';
 import { waitAtMost } from '@moldau/client/cluster';
 import { runInHandlerScope } from '@moldau/client/internal';
-import { sleep } from '@moldau/primitives';
+import { partitionKey, sleep } from '@moldau/primitives';
 import type { Clock, Random, Timer } from '@moldau/runtime';
 import { asFinalError, asKafkaJSError } from '../error-mapping.ts';
 import {
@@ -204,7 +204,7 @@ export class ConsumerRun implements BatchTaskHost {
   onSeek(topicPartition: TopicPartition, offset: number | undefined): void {
     this.#makeStale([topicPartition]);
     this.#startOffsets.remove([topicPartition]);
-    this.#failures.delete(`${topicPartition.topic}:${topicPartition.partition}`);
+    this.#failures.delete(partitionKey(topicPartition));
     if (offset === undefined || !this.#autoCommit) this.#tracker.remove([topicPartition]);
     else {
       this.#tracker.resolve(topicPartition, offset, 0);
@@ -231,7 +231,7 @@ export class ConsumerRun implements BatchTaskHost {
     const { partition } = task.fetched;
     if (partition.signal.aborted) return;
     this.#forgetWhenMoved(partition);
-    this.#failures.delete(`${partition.topic}:${partition.partition}`);
+    this.#failures.delete(partitionKey(partition));
     this.#tracker.resolve(partition, nextOffset, messageCount);
     if (this.#autoCommit && this.#isCommitDue()) void this.#committer.commit();
   }
@@ -380,7 +380,7 @@ export class ConsumerRun implements BatchTaskHost {
     const handlerName = this.#config.eachMessage === undefined ? 'eachBatch' : 'eachMessage';
     const position = { topic, partition: partitionIndex, offset: String(task.next) };
     logger.error(`Error when calling ${handlerName}`, { ...position, error: message, stack });
-    const key = `${topic}:${partitionIndex}`;
+    const key = partitionKey({ topic, partition: partitionIndex });
     const failures = (this.#failures.get(key) ?? 0) + 1;
     this.#failures.set(key, failures);
     const retryTime = retryBackoffMs(retry, failures, this.#deps.random);
@@ -427,9 +427,8 @@ export class ConsumerRun implements BatchTaskHost {
 
   /** Marks running batches of these partitions as stale and drops waiting ones. */
   #makeStale(partitions: readonly TopicPartition[]): void {
-    const keys = new Set(partitions.map(({ topic, partition }) => `${topic}:${partition}`));
-    const isAffected = ({ fetched: { partition } }: BatchTask): boolean =>
-      keys.has(`${partition.topic}:${partition.partition}`);
+    const keys = new Set(partitions.map(partitionKey));
+    const isAffected = ({ fetched: { partition } }: BatchTask): boolean => keys.has(partitionKey(partition));
     for (const task of this.#scheduler.running) if (isAffected(task)) task.stale = true;
     this.#scheduler.drop(isAffected);
   }
@@ -499,8 +498,6 @@ export class AutoCommitter {
     }
   }
 }
-
-const partitionKey = ({ topic, partition }: TopicPartition): string => `${topic}:${partition}`;
 
 /**
  * Commits the start offsets of partitions that have no committed offset. A start offset is the position at

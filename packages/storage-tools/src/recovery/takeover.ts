@@ -27,7 +27,7 @@ import {
   type LostRange,
   migrate,
   otherClusters,
-  partitionKey,
+  partitionIdKey,
   PostgresOwnership,
   type Statement,
 } from '@moldau/broker/cluster-storage';
@@ -148,7 +148,7 @@ function epochAndProducerIdChanges(
   const changes: MetadataChange[] = [];
   for (const { name: topic, id: topicId, partitions } of image.topics.values()) {
     for (const [partition, state] of partitions.entries()) {
-      const oldEpoch = oldLogEnds.get(partitionKey({ topicId, partition }))?.leaderEpoch ?? 0;
+      const oldEpoch = oldLogEnds.get(partitionIdKey({ topicId, partition }))?.leaderEpoch ?? 0;
       const leaderEpoch = Math.max(state.leaderEpoch, oldEpoch) + EPOCH_MARGIN;
       changes.push({ kind: 'partition-changed', topic, partition, state: { ...state, leaderEpoch } });
     }

@@ -29,6 +29,7 @@ import {
   type RequestedPartition,
   resolveShareSession,
 } from './share-session-request.ts';
+import { partitionIdKey } from '../../storage/partition-log.ts';
 
 /** The `shareAcquireMode` value that makes `maxRecords` a strict limit. */
 const RECORD_LIMIT_MODE = 1;
@@ -153,7 +154,7 @@ async function buildShareFetchResponse(
   const topics = new Map<string, PartitionData[]>();
   const partitions = new Map<string, PartitionData>();
   const getOrAddPartition = ({ topicId, partition }: SessionPartition): PartitionData => {
-    const key = `${topicId}:${partition}`;
+    const key = partitionIdKey({ topicId, partition });
     let data = partitions.get(key);
     if (data === undefined) {
       data = newPartitionData({ partitionIndex: partition });

@@ -6,6 +6,7 @@ import { AcknowledgeType, type AcknowledgedBatch, type AcknowledgeError } from '
 import { INITIAL_EPOCH, type SessionPartition, type ShareSession } from '../../share/share-session-cache.ts';
 import { findLeaderPartition, type LeaderLookup } from '../leader-partition.ts';
 import type { RequestContext, BrokerContext } from '../context.ts';
+import { partitionIdKey } from '../../storage/partition-log.ts';
 
 /** One partition of a request, with its acknowledgements. */
 export interface RequestedPartition {
@@ -32,7 +33,7 @@ export async function listRequestedPartitions(
 ): Promise<RequestedPartition[]> {
   const requested = new Map<string, RequestedPartition>();
   await scheduler.forEach(connection, iteratePartitions(topics), (entry) =>
-    requested.set(`${entry.partition.topicId}:${entry.partition.partition}`, entry),
+    requested.set(partitionIdKey(entry.partition), entry),
   );
   return requested.values().toArray();
 }

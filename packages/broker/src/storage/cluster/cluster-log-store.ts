@@ -18,11 +18,12 @@ import {
   LogError,
   type LogObserver,
   type PartitionId,
+  partitionIdKey,
   type PartitionLog,
   type SharedLogStore,
   type StorageLogger,
-  type StorageProblem,
   type StorageMemory,
+  type StorageProblem,
   type StorageService,
 } from '../partition-log.ts';
 import { StorageMetrics } from '../storage-metrics.ts';
@@ -269,14 +270,14 @@ export class ClusterLogStore implements SharedLogStore {
     });
     this.#throwIfClosed();
     if (replayed > 0) this.#snapshots.appended(log, replayed);
-    const key = partitionKey(id);
+    const key = partitionIdKey(id);
     this.#open.get(key)?.release();
     this.#open.set(key, log);
     return log;
   }
 
   async release(id: PartitionId): Promise<void> {
-    const key = partitionKey(id);
+    const key = partitionIdKey(id);
     this.#open.get(key)?.release();
     this.#open.delete(key);
   }
@@ -477,8 +478,4 @@ export async function openClusterLogStore(
     supportsIdChecksums: () => lockOutOlder(database, HEALTH_VERSION),
     close: () => sequencer.close(),
   });
-}
-
-function partitionKey({ topicId, partition }: PartitionId): string {
-  return `${partition} ${topicId}`;
 }

@@ -20,6 +20,7 @@ import {
   type LogObserver,
   type LogStore,
   type PartitionId,
+  partitionIdKey,
   type PartitionLog,
   type StorageLogger,
   type StorageMemory,
@@ -40,7 +41,7 @@ import { FilePool } from './segment/file-pool.ts';
 import { ReadCache } from './segment/read-cache.ts';
 import { SpaceReserve } from './space-reserve.ts';
 import { TopicNameIndex } from './topic-names.ts';
-import { emptyCheckpoint, partitionKey, RECOVERY_CONFIG } from './wal-replay.ts';
+import { emptyCheckpoint, RECOVERY_CONFIG } from './wal-replay.ts';
 import { type CommitMember, GroupCommit } from './wal/group-commit.ts';
 import { WalFiles } from './wal/wal-files.ts';
 
@@ -222,7 +223,7 @@ export class LocalLogStore implements LogStore {
 
   async open(id: PartitionId, config: LogConfig, observer: LogObserver): Promise<PartitionLog> {
     this.#throwIfClosed();
-    const key = partitionKey(id);
+    const key = partitionIdKey(id);
     if (this.#open.has(key))
       throw new LogError('FAILED', `The log ${partitionDirectoryName(id)} is already open.`);
     await this.#names.register(id, () => this.#removeStaleTopicPartitions(id));
@@ -255,7 +256,7 @@ export class LocalLogStore implements LogStore {
 
   async remove(id: PartitionId): Promise<void> {
     this.#throwIfClosed();
-    const key = partitionKey(id);
+    const key = partitionIdKey(id);
     const log =
       this.#open.get(key) ??
       new LocalPartitionLog(

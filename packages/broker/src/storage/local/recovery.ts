@@ -20,8 +20,9 @@ import {
 import { DEFAULT_LOCAL_LOG_CONFIG } from './config.ts';
 import { isAccessError } from './partition/corruption.ts';
 import { parseRemovedDirectoryName } from './partition/partition-files.ts';
-import { partitionKey, type RecoveryOptions, WalReplay } from './wal-replay.ts';
+import { type RecoveryOptions, WalReplay } from './wal-replay.ts';
 import { type WalFile, walFileNameOf } from './wal/wal-files.ts';
+import { partitionIdKey } from '../partition-log.ts';
 
 export interface RecoveredStore {
   readonly partitions: Map<string, PartitionCheckpoint>;
@@ -172,8 +173,7 @@ async function removedPartitions(disk: Disk, directory: string): Promise<Map<str
   if (!(await disk.exists(directory))) return removed;
   for (const entry of await disk.list(directory)) {
     const parsed = parseRemovedDirectoryName(entry.name);
-    if (parsed !== undefined)
-      removed.set(partitionKey({ topic: '', ...parsed }), `${directory}/${entry.name}`);
+    if (parsed !== undefined) removed.set(partitionIdKey(parsed), `${directory}/${entry.name}`);
   }
   return removed;
 }

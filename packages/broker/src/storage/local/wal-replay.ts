@@ -18,7 +18,13 @@ import { forEachConcurrent } from '@moldau/primitives';
 import { batchMaxTimestamp } from '@moldau/protocol/records';
 import { type Clock, type Disk, DiskError } from '@moldau/runtime';
 import { DEFAULT_CLEANER_CONFIG } from '../compaction/compactor.ts';
-import { type AppendedBatch, type LogConfig, LogError, type PartitionId } from '../partition-log.ts';
+import {
+  type AppendedBatch,
+  type LogConfig,
+  LogError,
+  type PartitionId,
+  partitionIdKey,
+} from '../partition-log.ts';
 import { StorageMetrics } from '../storage-metrics.ts';
 import { TailMemory } from '../tail.ts';
 import { addDurableBatch } from './carry-over.ts';
@@ -105,7 +111,7 @@ export class WalReplay {
   ) {
     this.#options = options;
     for (const partition of partitions) {
-      const key = partitionKey(partition.id);
+      const key = partitionIdKey(partition.id);
       if (removed?.has(key) !== true) this.partitions.set(key, partition);
     }
     this.#removed = removed;
@@ -190,7 +196,7 @@ export class WalReplay {
   }
 
   #ignores(id: PartitionId): boolean {
-    const key = partitionKey(id);
+    const key = partitionIdKey(id);
     return this.#removed?.has(key) ?? !this.partitions.has(key);
   }
 
@@ -255,7 +261,7 @@ export class WalReplay {
   async #checkSegment(section: SegmentSection, id: PartitionId): Promise<string | undefined> {
     // Skip the check if a checkpoint covers these batches, because compaction may have replaced the segment
     // after that checkpoint.
-    const covered = this.partitions.get(partitionKey(id))?.endOffset ?? 0;
+    const covered = this.partitions.get(partitionIdKey(id))?.endOffset ?? 0;
     if (section.batches.every((batch) => batch.lastOffset < covered)) return undefined;
     const path = `${this.#options.directory}/${partitionDirectoryName(id)}/${offsetName(section.segmentBase)}.log`;
     if (!(await this.#options.disk.exists(path))) return `${path} is missing`;
@@ -373,7 +379,7 @@ export class WalReplay {
   }
 
   #log(id: PartitionId): LocalPartitionLog {
-    const key = partitionKey(id);
+    const key = partitionIdKey(id);
     let log = this.#logs.get(key);
     if (log === undefined) {
       log = new LocalPartitionLog(
@@ -489,8 +495,4 @@ async function rewriteFrame({ file, position, length }: FrameLocation): Promise<
   const bytes = new Uint8Array(length);
   await file.read(bytes, position);
   await file.write([bytes], position);
-}
-
-export function partitionKey(id: PartitionId): string {
-  return `${id.topicId}-${id.partition}`;
 }

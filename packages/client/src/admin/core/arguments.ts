@@ -64,8 +64,3 @@ export function groupBy<Key, Item>(items: Iterable<Item>, getKey: (item: Item) =
   }
   return groups;
 }
-
-/** Returns a map key for a partition, for example `orders-3`. */
-export function partitionKey(topic: string, partition: number): string {
-  return `${topic}-${partition}`;
-}

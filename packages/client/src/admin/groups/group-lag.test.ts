@@ -10,14 +10,14 @@ test('lag counts only the retained records between the committed offset and the 
   ];
   const partitions = [0, 1, 2].map((partition) => ({ topic: 't', partition }));
   const starts = new Map([
-    ['t-0', 0],
-    ['t-1', 5],
-    ['t-2', 0],
+    ['t:0', 0],
+    ['t:1', 5],
+    ['t:2', 0],
   ]);
   const ends = new Map([
-    ['t-0', 10],
-    ['t-1', 6],
-    ['t-2', 3],
+    ['t:0', 10],
+    ['t:1', 6],
+    ['t:2', 3],
   ]);
   const lag = computeLag('g', committed, new Set(['t', 'gone']), partitions, starts, ends);
   assert.deepEqual(

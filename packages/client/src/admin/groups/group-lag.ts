@@ -4,11 +4,11 @@
 // OffsetFetch does not distinguish an unknown group from a group without offsets. If a group has no offsets,
 // we describe it to check that it exists.
 
+import { partitionKey } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
 
 import type { KafkaError } from '../../errors/kafka-error.ts';
 import type { TopicPartition } from '../../record.ts';
-import { partitionKey } from '../core/arguments.ts';
 import { withSharedDeadline, type CallOptions } from '../core/call-options.ts';
 import type { AdminContext } from '../core/admin-context.ts';
 import { oneOrMany, Results, type OneOrMany } from '../core/results.ts';
@@ -136,7 +136,7 @@ async function offsetsAt(
   );
   const offsets = new Map<string, number>();
   for (const { item, value } of results) {
-    if (value !== undefined) offsets.set(partitionKey(item.topic, item.partition), value.offset);
+    if (value !== undefined) offsets.set(partitionKey(item), value.offset);
   }
   return offsets;
 }
@@ -150,12 +150,12 @@ export function computeLag(
   starts: ReadonlyMap<string, number>,
   ends: ReadonlyMap<string, number>,
 ): GroupLag {
-  const byKey = new Map(committed.map((offset) => [partitionKey(offset.topic, offset.partition), offset]));
+  const byKey = new Map(committed.map((offset) => [partitionKey(offset), offset]));
   // Also include the partitions of deleted topics that still have committed offsets. Such partitions appear
   // in `committed` but not in `partitions`.
   const all = new Map<string, TopicPartition>();
   for (const partition of [...partitions.filter(({ topic }) => topics.has(topic)), ...committed]) {
-    all.set(partitionKey(partition.topic, partition.partition), partition);
+    all.set(partitionKey(partition), partition);
   }
   const rows = Array.from(all, ([key, { topic, partition }]) => {
     const commit = byKey.get(key);

@@ -1,6 +1,7 @@
 // Reads, sets and deletes the committed offsets of groups. From OffsetFetch version 8 (KIP-709, Kafka 3.0),
 // groups with the same coordinator share a request.
 
+import { partitionKey } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
 import {
   newOffsetCommitRequest,
@@ -28,7 +29,7 @@ import {
 import type { RequestOptions, Target } from '../../cluster/cluster.ts';
 import type { TopicPartition } from '../../record.ts';
 import type { AdminContext } from '../core/admin-context.ts';
-import { groupBy, partitionKey, requireInteger, requireNonEmpty } from '../core/arguments.ts';
+import { groupBy, requireInteger, requireNonEmpty } from '../core/arguments.ts';
 import type { CallOptions } from '../core/call-options.ts';
 import {
   executeBatch,
@@ -268,10 +269,10 @@ export async function alterOffsets(
         });
         for (const { name, partitions } of response.message.topics) {
           for (const { partitionIndex, errorCode } of partitions)
-            codes.set(partitionKey(name, partitionIndex), errorCode);
+            codes.set(partitionKey({ topic: name, partition: partitionIndex }), errorCode);
         }
         return batch.map(({ topic, partition }) => {
-          const errorCode = codes.get(partitionKey(topic, partition)) ?? ErrorCode.UNKNOWN_SERVER_ERROR;
+          const errorCode = codes.get(partitionKey({ topic, partition })) ?? ErrorCode.UNKNOWN_SERVER_ERROR;
           return errorCode === 0 ? { value: undefined } : { errorCode };
         });
       },
@@ -279,7 +280,7 @@ export async function alterOffsets(
         topic,
         partition,
         group: key,
-        hint: GROUP_NOT_EMPTY_CODES.has(codes.get(partitionKey(topic, partition)))
+        hint: GROUP_NOT_EMPTY_CODES.has(codes.get(partitionKey({ topic, partition })))
           ? GROUP_NOT_EMPTY_HINT
           : undefined,
       }),
@@ -326,12 +327,13 @@ export function deleteOffsets(
         const codes = new Map(
           message.topics.flatMap(({ name, partitions: responses }) =>
             responses.map(
-              ({ partitionIndex, errorCode }) => [partitionKey(name, partitionIndex), errorCode] as const,
+              ({ partitionIndex, errorCode }) =>
+                [partitionKey({ topic: name, partition: partitionIndex }), errorCode] as const,
             ),
           ),
         );
         return batch.map(({ topic, partition }) => {
-          const errorCode = codes.get(partitionKey(topic, partition)) ?? ErrorCode.UNKNOWN_SERVER_ERROR;
+          const errorCode = codes.get(partitionKey({ topic, partition })) ?? ErrorCode.UNKNOWN_SERVER_ERROR;
           return errorCode === 0 ? { value: undefined } : { errorCode };
         });
       },

@@ -4,17 +4,12 @@
 // As in Kafka, a target offset outside the log is clamped to the log's start or end. For a share group, the
 // reset changes the start offsets of its share partitions.
 
+import { partitionKey } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
 import { brokerError, clientError, KafkaError } from '../../errors/kafka-error.ts';
 import type { TopicPartition } from '../../record.ts';
 import type { AdminContext } from '../core/admin-context.ts';
-import {
-  partitionKey,
-  requireInteger,
-  requireNonEmpty,
-  topicName,
-  type TopicName,
-} from '../core/arguments.ts';
+import { requireInteger, requireNonEmpty, topicName, type TopicName } from '../core/arguments.ts';
 import { type CallOptions, withSharedDeadline } from '../core/call-options.ts';
 import { getCurrentTopicMetadata } from '../core/executor.ts';
 import type { Results } from '../core/results.ts';
@@ -76,9 +71,7 @@ export async function seekGroup(
   checkTarget(target);
   const described = await findGroup(context, group, call);
   const store = described?.type === 'share' ? shareOffsetStore(context) : consumerOffsetStore(context);
-  const committed = new Map(
-    (await store.read(group, call)).map((offset) => [partitionKey(offset.topic, offset.partition), offset]),
-  );
+  const committed = new Map((await store.read(group, call)).map((offset) => [partitionKey(offset), offset]));
   const selected =
     options.topics ??
     (typeof target === 'object' && 'offsets' in target
@@ -94,7 +87,7 @@ export async function seekGroup(
   }
   const steps = await planSeek(context, partitions, target, committed, call);
   const isExternal = ({ topic, partition }: TopicPartition): boolean =>
-    committed.get(partitionKey(topic, partition))?.metadata === EXTERNAL_OFFSETS_METADATA;
+    committed.get(partitionKey({ topic, partition }))?.metadata === EXTERNAL_OFFSETS_METADATA;
   if (steps.some((step) => isExternal(step) && step.to < step.from!))
     throw clientError(
       'INVALID_ARGUMENT',
@@ -179,7 +172,7 @@ async function resolvePartitions(
       ? [entry.partition]
       : Array.from({ length: count }, (_, number) => number);
     for (const partition of numbers)
-      partitions.set(partitionKey(name, partition), { topic: name, partition });
+      partitions.set(partitionKey({ topic: name, partition }), { topic: name, partition });
   }
   return [...partitions.values()];
 }
@@ -202,7 +195,7 @@ async function planSeek(
   const time = targetTime(target, context.cluster.clock.now());
   const byTime = time === undefined ? [] : await fetchOffsets({ time });
   return partitions.map((partition, index) => {
-    const from = committed.get(partitionKey(partition.topic, partition.partition))?.offset;
+    const from = committed.get(partitionKey(partition))?.offset;
     const start = starts[index]!;
     const end = ends[index]!;
     const offsetByTime = byTime[index] ?? -1;

@@ -1,6 +1,7 @@
 // The `admin.shareGroups` API, which manages the start offsets of share groups (KIP-932). It does not expose
 // in-flight records.
 
+import { partitionKey } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
 import {
   alterShareGroupOffsetsRequest,
@@ -19,7 +20,7 @@ import {
 } from '@moldau/protocol/messages/describe-share-group-offsets';
 import type { TopicPartition } from '../../record.ts';
 import type { AdminContext } from '../core/admin-context.ts';
-import { groupBy, partitionKey, requireInteger, requireNonEmpty } from '../core/arguments.ts';
+import { groupBy, requireInteger, requireNonEmpty } from '../core/arguments.ts';
 import type { CallOptions } from '../core/call-options.ts';
 import { executeBatch, createGroupCoordinatorInvalidator, routeToCoordinators } from '../core/executor.ts';
 import { oneOrMany, type OneOrMany, type Results } from '../core/results.ts';
@@ -148,11 +149,14 @@ async function alterOffsets(
         }
         const found = new Map(
           response.responses.flatMap(({ topicName, partitions }) =>
-            partitions.map((entry) => [partitionKey(topicName, entry.partitionIndex), entry] as const),
+            partitions.map(
+              (entry) =>
+                [partitionKey({ topic: topicName, partition: entry.partitionIndex }), entry] as const,
+            ),
           ),
         );
         return batch.map(({ topic, partition }) => {
-          const entry = found.get(partitionKey(topic, partition));
+          const entry = found.get(partitionKey({ topic, partition }));
           if (entry?.errorCode === 0) return { value: undefined };
           return {
             errorCode: entry?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR,

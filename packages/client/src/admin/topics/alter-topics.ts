@@ -1,5 +1,6 @@
 // Changes existing topics: adds partitions, deletes topics and deletes records.
 
+import { partitionKey } from '@moldau/primitives';
 import { ErrorCode, uuidToString, ZERO_UUID } from '@moldau/protocol';
 import {
   createPartitionsRequest,
@@ -19,14 +20,7 @@ import {
 import type { TopicPartition } from '../../record.ts';
 import type { AnyTopic } from '../../topic.ts';
 import type { AdminContext } from '../core/admin-context.ts';
-import {
-  groupBy,
-  partitionKey,
-  requireInteger,
-  requireUuid,
-  topicName,
-  type TopicName,
-} from '../core/arguments.ts';
+import { groupBy, requireInteger, requireUuid, topicName, type TopicName } from '../core/arguments.ts';
 import type { CallOptions } from '../core/call-options.ts';
 import { executeBatch, routeToLeaders, unknownTopic } from '../core/executor.ts';
 import { oneOrMany, type OneOrMany } from '../core/results.ts';
@@ -206,12 +200,13 @@ export function deleteRecords(
           const found = new Map(
             response.message.topics.flatMap(({ name, partitions }) =>
               partitions.map(
-                (partition) => [partitionKey(name, partition.partitionIndex), partition] as const,
+                (partition) =>
+                  [partitionKey({ topic: name, partition: partition.partitionIndex }), partition] as const,
               ),
             ),
           );
           return batch.map(({ topic, partition }) => {
-            const result = found.get(partitionKey(topic, partition));
+            const result = found.get(partitionKey({ topic, partition }));
             if (result?.errorCode === 0) return { value: { startOffset: result.lowWatermark } };
             if (result?.errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
               return unknownTopic(context, topic);

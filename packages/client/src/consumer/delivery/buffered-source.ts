@@ -7,7 +7,7 @@
 // - No reader keeps waiting while the queue is not empty.
 // - After `fail()` every poll throws that error. After `close()` every poll returns undefined.
 
-import { Fifo } from '@moldau/primitives';
+import { Fifo, partitionKey } from '@moldau/primitives';
 import { abortedError, clientError, type KafkaError } from '../../errors/kafka-error.ts';
 import type { ConsumerRecord } from '../../record.ts';
 import { type AssignedPartition, OwnedPosition } from '../assigned-partition.ts';
@@ -133,7 +133,7 @@ export class BufferedSource implements RecordSource {
   }
 
   raw(record: ConsumerRecord): RawRecord {
-    const partition = this.#partitions.get(`${record.topic}:${record.partition}`);
+    const partition = this.#partitions.get(partitionKey(record));
     const raw = partition?.buffer.raw(record.offset);
     if (raw !== undefined) return raw;
     throw clientError(

@@ -5,7 +5,7 @@
 // - A partition's part of a response (a chunk) is copied if it is a small fraction of the response. Otherwise
 //   one slowly read partition would keep the whole response in memory.
 
-import { backoff, fixedJitter, type JitterSource } from '@moldau/primitives';
+import { backoff, fixedJitter, type JitterSource, partitionKey } from '@moldau/primitives';
 import { ErrorCode, uuidToString } from '@moldau/protocol';
 import type { FetchResponse, PartitionData } from '@moldau/protocol/messages/fetch';
 import { batchSizeInBytes, concatRecords, RECORD_BATCH_OVERHEAD } from '@moldau/protocol/records';
@@ -89,8 +89,9 @@ export class FetchResponseHandler {
     responseBuffer.retain();
     for (const { topic, topicId, partitions } of message.responses) {
       const name = topic === '' ? names.get(uuidToString(topicId)) : topic;
+      if (name === undefined) continue;
       for (const data of partitions) {
-        const key = `${name}:${data.partitionIndex}`;
+        const key = partitionKey({ topic: name, partition: data.partitionIndex });
         const partition = this.#partitions.get(key);
         // Skip a partition that was revoked after the request was sent, even if it has since been assigned
         // again.

@@ -9,7 +9,7 @@
 // - Commits are serialized, so a retry cannot overwrite a later commit.
 // - A commit resolves only if the coordinator acknowledged every partition.
 
-import { backoff, Mutex, sleep } from '@moldau/primitives';
+import { backoff, Mutex, partitionKey, sleep } from '@moldau/primitives';
 import { ErrorCode, isTopicRecreated, isZeroUuid, uuidToString } from '@moldau/protocol';
 import {
   newOffsetCommitRequest,
@@ -209,8 +209,8 @@ export class GroupOffsets implements OffsetStore {
             ({ errorCode }) => !isRetriableGroupError(errorCode) && !isUnknownTopic(errorCode),
           );
           if (fatal !== undefined) throw this.#error(fatal);
-          const failedKeys = new Set(outcome.map(({ topic, partition }) => `${topic}/${partition}`));
-          remaining = remaining.filter(({ topic, partition }) => failedKeys.has(`${topic}/${partition}`));
+          const failedKeys = new Set(outcome.map(partitionKey));
+          remaining = remaining.filter((offset) => failedKeys.has(partitionKey(offset)));
         }
         if (this.#cluster.clock.monotonic() >= deadline) throw this.#error(first);
       } else if (!outcome.retriable || this.#cluster.clock.monotonic() >= deadline) throw outcome;

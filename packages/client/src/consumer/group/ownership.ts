@@ -11,8 +11,9 @@
 // - A partition gets one `assigned` effect, then either `revoke` (possibly followed by `lost`) or `lost`.
 // - A partition counts as owned until its revocation completes or it is lost.
 
+import { partitionKey } from '@moldau/primitives';
 import type { TopicPartition } from '../../record.ts';
-import { PartitionSet, partitionKey } from './partition-set.ts';
+import { PartitionSet } from './partition-set.ts';
 
 export type OwnershipEffect =
   | { readonly type: 'assigned'; readonly partitions: readonly TopicPartition[] }

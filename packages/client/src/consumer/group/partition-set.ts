@@ -1,10 +1,8 @@
 // A set of `{topic, partition}` objects, compared by value. Keys are unambiguous because topic names cannot
 // contain `/`.
 
+import { partitionKey } from '@moldau/primitives';
 import type { TopicPartition } from '../../record.ts';
-
-export const partitionKey = (topicPartition: TopicPartition): string =>
-  `${topicPartition.topic}/${topicPartition.partition}`;
 
 /** Orders by topic, then by partition. */
 export const byTopicAndPartition = (a: TopicPartition, b: TopicPartition): number =>

@@ -1,6 +1,6 @@
 // Looks up the earliest offset, the latest offset or the offset for a timestamp with ListOffsets.
 
-import { backoff } from '@moldau/primitives';
+import { backoff, partitionKey } from '@moldau/primitives';
 import { ErrorCode, isRetriable, refreshesMetadata } from '@moldau/protocol';
 import {
   listOffsetsRequest,
@@ -14,7 +14,7 @@ import {
 import type { Cluster } from '../../cluster/cluster.ts';
 import { cancellableSleep } from '../../cluster/wait.ts';
 import { brokerError, clientError, KafkaError } from '../../errors/kafka-error.ts';
-import { partitionKey, type StartPoint } from '../assigned-partition.ts';
+import type { StartPoint } from '../assigned-partition.ts';
 
 export interface OffsetQuery {
   readonly topic: string;
@@ -69,7 +69,7 @@ export async function listOffsets(
       { ...options, timeout, allowMissing: false },
       onFound,
     );
-    remaining = remaining.filter(({ topic, partition }) => !found.has(partitionKey(topic, partition)));
+    remaining = remaining.filter(({ topic, partition }) => !found.has(partitionKey({ topic, partition })));
     if (remaining.length === 0) return found;
     const remainingMs = deadline - cluster.clock.monotonic();
     const [firstError] = errors.values();
@@ -121,7 +121,7 @@ async function sendToLeaders(
     if (info === undefined || info.leader < 0) {
       const code = info === undefined ? ErrorCode.UNKNOWN_TOPIC_OR_PARTITION : ErrorCode.LEADER_NOT_AVAILABLE;
       const { topic, partition } = query;
-      errors.set(partitionKey(topic, partition), brokerError(code, { topic, partition }));
+      errors.set(partitionKey({ topic, partition }), brokerError(code, { topic, partition }));
       continue;
     }
     const list = byLeader.get(info.leader);
@@ -176,7 +176,7 @@ async function sendToLeader(
     );
     for (const { name: topic, partitions } of message.topics) {
       for (const { partitionIndex: partition, errorCode, offset, timestamp, leaderEpoch } of partitions) {
-        const key = partitionKey(topic, partition);
+        const key = partitionKey({ topic, partition });
         if (errorCode === 0) results.set(key, { topic, partition, offset, timestamp, leaderEpoch });
         else {
           const error = brokerError(errorCode, { topic, partition, broker });
@@ -190,7 +190,7 @@ async function sendToLeader(
     fallbackError = error;
   }
   for (const { topic, partition } of queries) {
-    const key = partitionKey(topic, partition);
+    const key = partitionKey({ topic, partition });
     if (!results.has(key) && !errors.has(key)) errors.set(key, fallbackError);
   }
   return results;

@@ -13,7 +13,7 @@
 // Invariants:
 // - A response is ignored if the partition's position changed after the request was sent.
 
-import { backoff, fixedJitter, type JitterSource } from '@moldau/primitives';
+import { backoff, fixedJitter, type JitterSource, partitionKey } from '@moldau/primitives';
 import {
   newOffsetForLeaderEpochRequest,
   newOffsetForLeaderPartition,
@@ -25,12 +25,7 @@ import type { Timer } from '@moldau/runtime';
 import type { Cluster } from '../../cluster/cluster.ts';
 import { brokerError, clientError, KafkaError } from '../../errors/kafka-error.ts';
 import type { TopicPartition } from '../../record.ts';
-import {
-  type AssignedPartition,
-  partitionKey,
-  type ResetCause,
-  type StartPoint,
-} from '../assigned-partition.ts';
+import type { AssignedPartition, ResetCause, StartPoint } from '../assigned-partition.ts';
 import type { CommittedOffsetsResult } from '../membership.ts';
 import { type FoundOffset, listOffsetsOnce, type OffsetQuery } from './list-offsets.ts';
 
@@ -171,11 +166,9 @@ export class OffsetFetcher {
     const { committed } = this.#options;
     const positionVersions = partitions.map(({ positionVersion }) => positionVersion);
     const response = await committed?.(partitions, this.#closing.signal);
-    const byKey = new Map(
-      response?.found.map((offset) => [partitionKey(offset.topic, offset.partition), offset]),
-    );
+    const byKey = new Map(response?.found.map((offset) => [partitionKey(offset), offset]));
     const pendingKeys = new Set(
-      response?.pending.map(({ topic, partition }) => partitionKey(topic, partition)),
+      response?.pending.map(({ topic, partition }) => partitionKey({ topic, partition })),
     );
     for (const [index, partition] of partitions.entries()) {
       if (partition.positionVersion !== positionVersions[index] || partition.state.phase !== 'finding')

@@ -26,12 +26,11 @@
 // - If the process must stop using the database, it stores the reason in the database before it exits.
 import { sleep } from '@moldau/primitives';
 import type { Clock, Random, Timer } from '@moldau/runtime';
-import type { StorageLogger } from '../../partition-log.ts';
+import { partitionIdKey, type StorageLogger } from '../../partition-log.ts';
 import { isWrittenBy, type Generation, type Generations } from './generations.ts';
 import { OwnershipError, type OwnershipErrorCode } from './ownership-error.ts';
 import {
   highestEnds,
-  partitionKey,
   type BlockReason,
   type LogEnd,
   type OwnershipState,
@@ -380,7 +379,7 @@ export class BucketOwnership {
       const stored = highestEnds(await tables.logEnds(true));
       // Ignore partitions that the database lacks. Either such a partition was deleted, or the database lost
       // its creation. The metadata log detects a lost creation separately.
-      if (expected.some((end) => end.endOffset > (stored.get(partitionKey(end))?.endOffset ?? Infinity)))
+      if (expected.some((end) => end.endOffset > (stored.get(partitionIdKey(end))?.endOffset ?? Infinity)))
         throw await this.#block(state, 'lost');
     }
     // A new server instance might be stale, so make the next poll inspect the bucket immediately.

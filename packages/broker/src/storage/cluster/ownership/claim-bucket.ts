@@ -76,7 +76,7 @@ export interface TakeoverAssessment {
   readonly lost: readonly LostRange[];
   /**
    * The highest end offset and leader epoch that each partition is known to have reached before the takeover,
-   * keyed by `partitionKey()`.
+   * keyed by `partitionIdKey()`.
    */
   readonly known: ReadonlyMap<string, LogEnd>;
 }

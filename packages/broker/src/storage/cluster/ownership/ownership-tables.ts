@@ -6,6 +6,7 @@
 // owner. A "blocked" database is marked so that brokers refuse to start on it. A session is a broker
 // process's registration in the database.
 // Invariants: every method is atomic. A method that writes resolves only once the write is durable.
+import { partitionIdKey } from '../../partition-log.ts';
 
 /** Distinguishes a database from its copies. */
 export interface ServerIdentity {
@@ -127,14 +128,11 @@ export interface OwnershipTables {
   finishTakeover(generation: number, token: string): Promise<void>;
 }
 
-export const partitionKey = ({ topicId, partition }: Pick<LogEnd, 'topicId' | 'partition'>): string =>
-  `${partition} ${topicId}`;
-
 /** Merges lists by partition, keeping the highest end offset and the highest leader epoch. */
 export function highestEnds(...lists: readonly (readonly LogEnd[])[]): Map<string, LogEnd> {
   const highest = new Map<string, LogEnd>();
   for (const end of lists.flat()) {
-    const key = partitionKey(end);
+    const key = partitionIdKey(end);
     const other = highest.get(key) ?? end;
     highest.set(key, {
       topicId: end.topicId,

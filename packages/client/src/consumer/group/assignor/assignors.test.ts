@@ -5,7 +5,8 @@ import { test } from 'node:test';
 
 import fc from 'fast-check';
 
-import { PartitionSet, partitionKey } from '../partition-set.ts';
+import { partitionKey } from '@moldau/primitives';
+import { PartitionSet } from '../partition-set.ts';
 import { resolveAssignor } from './assignors.ts';
 import type { GroupAssignment, GroupTopics, MemberSubscription } from './assignor.ts';
 

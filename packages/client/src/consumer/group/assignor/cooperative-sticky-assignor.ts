@@ -6,8 +6,9 @@
 // in the user data. We still write it there for older group leaders.
 
 import assert from 'node:assert/strict';
+import { partitionKey } from '@moldau/primitives';
 import type { TopicPartition } from '../../../record.ts';
-import { byTopicAndPartition, partitionKey, PartitionSet } from '../partition-set.ts';
+import { byTopicAndPartition, PartitionSet } from '../partition-set.ts';
 import {
   type Assignor,
   compareStrings,
