@@ -251,13 +251,18 @@ export class Partition implements LogObserver {
     timestampType: TimestampType,
     nowMs: number,
   ): number | undefined {
-    if (this.#closed) return void done(CLOSED);
-    if (leaderEpoch < this.#leaderEpoch) return void done(LEADER_CHANGED);
+    if (this.#closed || leaderEpoch < this.#leaderEpoch) {
+      done(this.#closed ? CLOSED : LEADER_CHANGED);
+      return undefined;
+    }
     this.#leaderEpoch = leaderEpoch;
     const log = this.log;
     const baseOffset = log.endOffset;
     const lastOffset = baseOffset + batchLastOffsetDelta(records, 0);
-    if (lastOffset >= MAX_OFFSET) return void done(OFFSET_OVERFLOW);
+    if (lastOffset >= MAX_OFFSET) {
+      done(OFFSET_OVERFLOW);
+      return undefined;
+    }
     setBatchBaseOffset(records, 0, baseOffset);
     setBatchLeaderEpoch(records, 0, leaderEpoch);
     if (timestampType === 'LogAppendTime') setBatchMaxTimestamp(records, 0, timestampType, nowMs);
@@ -266,7 +271,8 @@ export class Partition implements LogObserver {
       log.append([{ bytes: records, memory, baseOffset, lastOffset, leaderEpoch, maxTimestamp }]);
     } catch (error) {
       if (!(error instanceof LogError)) throw error;
-      return void done(fromLogError(error));
+      done(fromLogError(error));
+      return undefined;
     }
     const outcome = appendSuccess(baseOffset, timestampType === 'LogAppendTime' ? nowMs : -1);
     this.#pending.add({ lastOffset, outcome, done });
