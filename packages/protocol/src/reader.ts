@@ -278,6 +278,12 @@ export class Reader {
     return length < 0 ? null : this.int64Array(length, field);
   }
 
+  float64Array(length: number, field: string): number[] {
+    const array: number[] = [];
+    for (let i = 0; i < length; i++) array.push(this.float64(field));
+    return array;
+  }
+
   uuidArray(length: number, field: string): Uint8Array[] {
     const array: Uint8Array[] = [];
     for (let i = 0; i < length; i++) array.push(this.uuid(field));

@@ -296,6 +296,10 @@ export class Writer {
     for (let i = 0; i < array.length; i++) this.int64(array[i]!, field);
   }
 
+  float64Array(array: readonly number[], field: string): void {
+    for (let i = 0; i < array.length; i++) this.float64(array[i]!, field);
+  }
+
   uuidArray(array: readonly Uint8Array[], field: string): void {
     for (let i = 0; i < array.length; i++) this.uuid(array[i]!, field);
   }

@@ -13,7 +13,7 @@ export default {
     const responses: Response[] = [];
     page.on('response', (response) => responses.push(response));
     await page.goto('/');
-    await page.getByRole('img', { name: 'Throughput' }).waitFor();
+    await page.getByRole('img', { name: 'Record rate' }).waitFor();
     await page.getByRole('link', { name: 'fraud-report' }).waitFor();
     await tab.check('overview');
     assert.deepEqual(

@@ -1,6 +1,6 @@
 // Collects what DescribeActivity reports about this process.
 //
-//   every 5 s, once started     the traffic of each topic, produce latency and disk space
+//   every 5 s, once started     the traffic of each topic, disk space and the metrics of console-metrics.ts
 //   every 5 s, while watched    also the lag of groups and the traffic of each producer
 //
 // The process is watched for an hour after each DescribeActivity request. A console that is opened for the
@@ -9,8 +9,6 @@
 // Invariants:
 // - Sample times are multiples of the interval, so that the console can merge the samples of all processes.
 // - Requests share one lag measurement, and measurements take a bounded share of the time.
-import { Histogram } from '@moldau/metrics';
-import { ApiKey } from '@moldau/protocol';
 import type {
   ActivityAuditEntry,
   ActivityClient,
@@ -25,7 +23,8 @@ import type { ActivitySource, BrokerContext, GroupHistory } from '../api/context
 import type { HealthReport } from '../instrumentation/health/health-report.ts';
 import type { TopicTraffic } from '../instrumentation/metrics/topic-traffic.ts';
 import { truncateClientId } from '../instrumentation/producer-rates.ts';
-import { appendSample, GroupHistories, quantileSince } from './activity-history.ts';
+import { appendSample, GroupHistories } from './activity-history.ts';
+import { CONSOLE_METRICS, type MetricSources, type Sampler } from './console-metrics.ts';
 import { findLocalPartition } from './leader-queries.ts';
 import type { StateMetrics } from './state-metrics.ts';
 
@@ -78,12 +77,13 @@ export class ActivityMonitor implements ActivitySource {
   readonly #process: BrokerContext;
   readonly #startTimeMs: number;
   readonly #traffic = new WeakMap<TopicTraffic, TrafficSample>();
+  readonly #totalTraffic: MetricSources['traffic'] = { messagesIn: 0, bytesIn: 0, bytesOut: 0 };
   readonly #history: ActivitySample[] = [];
   readonly #groupHistories = new GroupHistories();
   #timer: Timer | undefined;
   #isClosed = false;
   #sampledAtMs = 0;
-  #produceDurations = new Histogram();
+  #samplers: readonly Sampler[] = [];
   #watchedUntilMs = -Infinity;
   #groups: Promise<ReadonlyMap<string, ActivityGroup>> | undefined;
   #groupsExpireAtMs = 0;
@@ -102,7 +102,8 @@ export class ActivityMonitor implements ActivitySource {
     if (this.#timer !== undefined || this.#isClosed) return;
     // The first sample only records the counters, because their start time is unknown.
     this.#sampleTraffic(Infinity);
-    this.#produceDurations = this.#process.requestMetrics.api(ApiKey.Produce).durations.plus();
+    const sources = { process: this.#process, traffic: this.#totalTraffic };
+    this.#samplers = Object.values(CONSOLE_METRICS).map((metric) => metric.start(sources));
     this.#sampledAtMs = this.#process.clock.monotonic();
     this.#scheduleSample();
   }
@@ -152,6 +153,7 @@ export class ActivityMonitor implements ActivitySource {
       startTimeMs: this.#startTimeMs,
       holdsLease: this.#process.holdsLease(),
       problems: [...problems],
+      metrics: Object.entries(CONSOLE_METRICS).map(([name, { merge }]) => ({ name, merge })),
       history: [...this.#history],
     };
   }
@@ -194,25 +196,14 @@ export class ActivityMonitor implements ActivitySource {
   }
 
   async #sample(timeMs: number): Promise<void> {
-    const { clock, requestMetrics, logs, activity } = this.#process;
+    const { clock, logs, activity } = this.#process;
     const nowMs = clock.monotonic();
     const seconds = (nowMs - this.#sampledAtMs) / 1000;
     this.#sampledAtMs = nowMs;
-    const [previous, current] = [this.#produceDurations, requestMetrics.api(ApiKey.Produce).durations.plus()];
-    this.#produceDurations = current;
-    const latencyMs = (quantile: number): number => {
-      const latency = quantileSince(current, previous, quantile);
-      return latency === undefined ? UNKNOWN : latency * 1000;
-    };
+    this.#sampleTraffic(seconds);
+    const values = this.#samplers.map((sampler) => sampler(seconds) ?? UNKNOWN);
     const { diskFreeBytes = UNKNOWN, diskTotalBytes = UNKNOWN } = this.#history.at(-1) ?? {};
-    const sample = {
-      timeMs,
-      ...this.#sampleTraffic(seconds),
-      produceP50Ms: latencyMs(0.5),
-      produceP99Ms: latencyMs(0.99),
-      diskFreeBytes,
-      diskTotalBytes,
-    };
+    const sample = { timeMs, values, diskFreeBytes, diskTotalBytes };
     appendSample(this.#history, sample);
     activity.producers.sample(seconds);
     if (nowMs > this.#watchedUntilMs) this.#stopWatching();
@@ -230,27 +221,26 @@ export class ActivityMonitor implements ActivitySource {
     this.#committed = [];
   }
 
-  /** Updates the rates of each topic, and returns their sum without the internal topics. */
-  #sampleTraffic(seconds: number): Rates {
+  /** Updates the rates of each topic, and the total traffic. */
+  #sampleTraffic(seconds: number): void {
     const { metadata, partitions } = this.#process;
-    const total = { ...NO_TRAFFIC };
+    const total = this.#totalTraffic;
     for (const topic of metadata.image.topics.values()) {
       const traffic = partitions.traffic(topic.id);
       if (traffic === undefined || traffic.bytesIn + traffic.bytesOut === 0) continue;
       const { messagesIn, bytesIn, bytesOut } = traffic;
-      const previous = this.#traffic.get(traffic);
+      const previous = this.#traffic.get(traffic) ?? { messagesIn: 0, bytesIn: 0, bytesOut: 0 };
       const rates = {
-        recordsInPerSecond: (messagesIn - (previous?.messagesIn ?? 0)) / seconds,
-        bytesInPerSecond: (bytesIn - (previous?.bytesIn ?? 0)) / seconds,
-        bytesOutPerSecond: (bytesOut - (previous?.bytesOut ?? 0)) / seconds,
+        recordsInPerSecond: (messagesIn - previous.messagesIn) / seconds,
+        bytesInPerSecond: (bytesIn - previous.bytesIn) / seconds,
+        bytesOutPerSecond: (bytesOut - previous.bytesOut) / seconds,
       };
       this.#traffic.set(traffic, { messagesIn, bytesIn, bytesOut, rates });
       if (topic.internal) continue;
-      total.recordsInPerSecond += rates.recordsInPerSecond;
-      total.bytesInPerSecond += rates.bytesInPerSecond;
-      total.bytesOutPerSecond += rates.bytesOutPerSecond;
+      total.messagesIn += messagesIn - previous.messagesIn;
+      total.bytesIn += bytesIn - previous.bytesIn;
+      total.bytesOut += bytesOut - previous.bytesOut;
     }
-    return total;
   }
 
   #recentGroups(): Promise<ReadonlyMap<string, ActivityGroup>> {

@@ -43,11 +43,12 @@ const timeMs = z.number().describe('Milliseconds since the Unix epoch.');
 export const LagSample = Lag.pick({ lag: true, lagSeconds: true }).extend({ timeMs }).openapi('LagSample');
 export type LagSample = z.infer<typeof LagSample>;
 
-export const ClusterSample = TopicActivity.omit({ sizeBytes: true, records: true })
-  .extend({
+export const ClusterSample = z
+  .object({
     timeMs,
-    produceP50Ms: measured('The median produce latency of the slowest process.'),
-    produceP99Ms: measured('The 99th percentile of the produce latency of the slowest process.'),
+    metrics: z
+      .record(z.string(), z.number().nullable())
+      .describe('The metrics that the cluster reports, such as bytesInPerSecond. Null means no measurement.'),
     diskFreeBytes: measured('The free space on the fullest disk. Null for object storage.'),
     diskTotalBytes: measured('The size of that disk.'),
   })

@@ -1,11 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect, type Kafka } from '@moldau/client';
+import { describeActivity } from '@moldau/client/admin';
 import { GROUP_STALLED_AFTER_MS } from '@moldau/client/internal';
 import { SimulatedClock } from '@moldau/runtime/simulated';
 import { eventually } from '@moldau/runtime/test-support';
 import { startBroker } from '@moldau/testing';
 import { removeLeader } from '../../test-support/offline-partition.ts';
+import { OVERVIEW_CHARTS } from '../api/overview/overview-charts.ts';
 import { groupCondition } from './group-condition.ts';
 import { mergeHistories, MoldauActivity } from './moldau-activity.ts';
 import { interpolateTimestamp, SampledActivity } from './sampled-activity.ts';
@@ -47,7 +49,7 @@ test('both sources report the same sizes and lag, and count each of three broker
   await commit(kafka, 'billing', 'orders', 9);
   clock.advance(5000);
   assert.equal((await sampled.topics()).get('orders')!.recordsInPerSecond, 2);
-  assert.equal((await sampled.history()).at(-1)!.recordsInPerSecond, 2, 'the commit is not counted');
+  assert.equal((await sampled.history()).at(-1)!.metrics.recordsInPerSecond, 2, 'the commit is not counted');
   assert.equal((await sampled.groups())[0]!.recordsPerSecond, 1);
   assert.deepEqual(
     (await sampled.groupHistory('billing')).map(({ lag }) => lag),
@@ -66,7 +68,7 @@ test('Moldau reports rates, producers, connections and history', async () => {
   await commit(kafka, 'billing', 'orders', 4);
   await broker.clock.advance(5000);
   assert.equal((await activity.topics()).get('orders')!.recordsInPerSecond, 2);
-  assert.equal((await activity.history()).at(-1)!.recordsInPerSecond, 2);
+  assert.equal((await activity.history()).at(-1)!.metrics.recordsInPerSecond, 2);
   await eventually(async () => assert.equal((await activity.groupHistory('billing')).at(-1)?.lag, 6));
   const { producers, connections } = await activity.clients();
   assert.deepEqual(
@@ -135,29 +137,37 @@ test('reloads the metadata only after a change', async () => {
 });
 
 test('merges the histories of processes up to the last time that all have sampled', () => {
-  const sample = (timeMs: number, rate: number, diskFreeBytes = -1) => ({
+  const [rate, latency] = [
+    { name: 'rate', merge: 'sum' },
+    { name: 'latency', merge: 'max' },
+  ];
+  const sample = (timeMs: number, values: number[], diskFreeBytes = -1) => ({
     timeMs,
-    recordsInPerSecond: rate,
-    bytesInPerSecond: 0,
-    bytesOutPerSecond: 0,
-    produceP50Ms: -1,
-    produceP99Ms: rate,
+    values,
     diskFreeBytes,
     diskTotalBytes: 100,
   });
-  const merged = mergeHistories([[sample(0, 1), sample(5, 2, 40), sample(10, 3)], [sample(5, 7, 30)], []]);
+  const merged = mergeHistories([
+    { metrics: [rate, latency], history: [sample(0, [1, -1]), sample(5, [2, 4], 40), sample(10, [3, 3])] },
+    { metrics: [latency, { name: 'newer', merge: 'sum' }, rate], history: [sample(5, [6, 1, 7], 30)] },
+    { metrics: [], history: [] },
+  ]);
   assert.deepEqual(
-    merged.map((it) => [
-      it.timeMs,
-      it.recordsInPerSecond,
-      it.produceP50Ms,
-      it.produceP99Ms,
-      it.diskFreeBytes,
-    ]),
+    merged.map((it) => [it.timeMs, it.metrics, it.diskFreeBytes]),
     [
-      [0, 1, null, 1, null],
-      [5, 9, null, 7, 30],
+      [0, { rate: 1, latency: null }, null],
+      [5, { rate: 9, latency: 6, newer: 1 }, 30],
     ],
+  );
+});
+
+test('charts exactly the metrics that a broker reports', async () => {
+  await using broker = await startBroker();
+  await using kafka = connect(broker.connection);
+  const [report] = await describeActivity(kafka.cluster, { includeProcess: true }, {});
+  assert.deepEqual(
+    new Set(OVERVIEW_CHARTS.flatMap(({ lines }) => Object.keys(lines))),
+    new Set(report!.value!.process!.metrics.map(({ name }) => name)),
   );
 });
 

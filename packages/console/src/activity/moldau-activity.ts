@@ -113,7 +113,7 @@ export class MoldauActivity implements ActivitySource {
 
   async history(): Promise<ClusterSample[]> {
     const { reports } = await this.#describe({ includeProcess: true });
-    return mergeHistories(reports.map(({ process }) => process?.history ?? []));
+    return mergeHistories(reports.map(({ process }) => process ?? { metrics: [], history: [] }));
   }
 
   async processes(): Promise<Processes> {
@@ -163,27 +163,33 @@ export class MoldauActivity implements ActivitySource {
   }
 }
 
-type ProcessSample = NonNullable<DescribeActivityResponse['process']>['history'][number];
+type ProcessHistory = Pick<NonNullable<DescribeActivityResponse['process']>, 'metrics' | 'history'>;
 
-/** Merges the samples of the same time. Every process rounds its sample times to the same interval. */
-export function mergeHistories(histories: readonly (readonly ProcessSample[])[]): ClusterSample[] {
+/**
+ * Merges the samples of the same time. Every process rounds its sample times to the same interval. Processes
+ * of different versions can report different metrics.
+ */
+export function mergeHistories(processes: readonly ProcessHistory[]): ClusterSample[] {
   // The newest interval would look like a drop in traffic while some process has not sampled it yet.
-  const lastTimes = histories.flatMap((history) => history.at(-1)?.timeMs ?? []);
-  const complete = histories.flat().filter(({ timeMs }) => timeMs <= Math.min(...lastTimes));
+  const lastTimes = processes.flatMap(({ history }) => history.at(-1)?.timeMs ?? []);
+  const complete = processes
+    .flatMap(({ metrics, history }) => history.map((sample) => ({ ...sample, metrics })))
+    .filter(({ timeMs }) => timeMs <= Math.min(...lastTimes));
   return Array.from(
     Map.groupBy(complete, ({ timeMs }) => timeMs),
     ([timeMs, samples]) => {
-      const values = (field: keyof ClusterSample) => samples.map((sample) => known(sample[field]));
+      const merged = new Map<string, number | null>();
+      for (const { metrics, values } of samples)
+        for (const [index, { name, merge }] of metrics.entries()) {
+          const combine = merge === 'max' ? maxKnown : sumKnown;
+          merged.set(name, combine([merged.get(name) ?? null, known(values[index]!)]));
+        }
       const [fullest] = samples
         .filter(({ diskFreeBytes }) => diskFreeBytes >= 0)
         .sort((a, b) => a.diskFreeBytes - b.diskFreeBytes);
       return {
         timeMs,
-        recordsInPerSecond: sumKnown(values('recordsInPerSecond')),
-        bytesInPerSecond: sumKnown(values('bytesInPerSecond')),
-        bytesOutPerSecond: sumKnown(values('bytesOutPerSecond')),
-        produceP50Ms: maxKnown(values('produceP50Ms')),
-        produceP99Ms: maxKnown(values('produceP99Ms')),
+        metrics: Object.fromEntries(merged),
         diskFreeBytes: fullest?.diskFreeBytes ?? null,
         diskTotalBytes: fullest?.diskTotalBytes ?? null,
       };

@@ -114,13 +114,11 @@ export class SampledActivity implements ActivitySource {
       .sort((a, b) => a.usableBytes - b.usableBytes);
     appendSample(this.#history, {
       timeMs: this.#clock.now(),
-      recordsInPerSecond: sumKnown(
-        listed.map(({ name, internal }) => (internal ? null : topics.get(name)!.recordsInPerSecond)),
-      ),
-      bytesInPerSecond: null,
-      bytesOutPerSecond: null,
-      produceP50Ms: null,
-      produceP99Ms: null,
+      metrics: {
+        recordsInPerSecond: sumKnown(
+          listed.map(({ name, internal }) => (internal ? null : topics.get(name)!.recordsInPerSecond)),
+        ),
+      },
       diskFreeBytes: fullest?.usableBytes ?? null,
       diskTotalBytes: fullest?.totalBytes ?? null,
     });

@@ -138,13 +138,16 @@ export interface ActivityProblem {
   unknownTaggedFields?: UnknownTaggedField[];
 }
 
+export interface ActivityMetric {
+  name: string;
+  merge: string;
+  /** Tagged fields that are not in this schema. Absent if there are none. */
+  unknownTaggedFields?: UnknownTaggedField[];
+}
+
 export interface ActivitySample {
   timeMs: number;
-  recordsInPerSecond: number;
-  bytesInPerSecond: number;
-  bytesOutPerSecond: number;
-  produceP50Ms: number;
-  produceP99Ms: number;
+  values: number[];
   diskFreeBytes: number;
   diskTotalBytes: number;
   /** Tagged fields that are not in this schema. Absent if there are none. */
@@ -157,6 +160,7 @@ export interface ActivityProcess {
   startTimeMs: number;
   holdsLease: boolean;
   problems: ActivityProblem[];
+  metrics: ActivityMetric[];
   history: ActivitySample[];
   /** Tagged fields that are not in this schema. Absent if there are none. */
   unknownTaggedFields?: UnknownTaggedField[];
@@ -280,15 +284,21 @@ export function newActivityProblem(init: Partial<ActivityProblem> = {}): Activit
   return m;
 }
 
+/** Creates a ActivityMetric from `init`, with schema defaults for omitted fields. */
+export function newActivityMetric(init: Partial<ActivityMetric> = {}): ActivityMetric {
+  const m: ActivityMetric = {
+    name: init.name ?? '',
+    merge: init.merge ?? '',
+  };
+  if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
+  return m;
+}
+
 /** Creates a ActivitySample from `init`, with schema defaults for omitted fields. */
 export function newActivitySample(init: Partial<ActivitySample> = {}): ActivitySample {
   const m: ActivitySample = {
     timeMs: init.timeMs ?? 0,
-    recordsInPerSecond: init.recordsInPerSecond ?? 0,
-    bytesInPerSecond: init.bytesInPerSecond ?? 0,
-    bytesOutPerSecond: init.bytesOutPerSecond ?? 0,
-    produceP50Ms: init.produceP50Ms ?? 0,
-    produceP99Ms: init.produceP99Ms ?? 0,
+    values: init.values ?? [],
     diskFreeBytes: init.diskFreeBytes ?? 0,
     diskTotalBytes: init.diskTotalBytes ?? 0,
   };
@@ -304,6 +314,7 @@ export function newActivityProcess(init: Partial<ActivityProcess> = {}): Activit
     startTimeMs: init.startTimeMs ?? 0,
     holdsLease: init.holdsLease ?? false,
     problems: init.problems ?? [],
+    metrics: init.metrics ?? [],
     history: init.history ?? [],
   };
   if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
@@ -658,14 +669,50 @@ function writeActivityProblemArray(
   }
 }
 
+function readActivityMetric(r: Reader, _v: number): ActivityMetric {
+  const m: ActivityMetric = {
+    name: r.compactString('name'),
+    merge: r.compactString('merge'),
+  };
+  const unknown = r.unknownTags();
+  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  return m;
+}
+
+function readActivityMetricArray(r: Reader, v: number, n: number, field: string): ActivityMetric[] {
+  const array: ActivityMetric[] = [];
+  try {
+    for (let i = 0; i < n; i++) array.push(readActivityMetric(r, v));
+  } catch (error) {
+    throw within(error, field, array.length);
+  }
+  return array;
+}
+
+function writeActivityMetric(w: Writer, m: ActivityMetric, _v: number): void {
+  w.compactString(m.name, 'name');
+  w.compactString(m.merge, 'merge');
+  w.unknownTags(m.unknownTaggedFields);
+}
+
+function writeActivityMetricArray(
+  w: Writer,
+  array: readonly ActivityMetric[],
+  v: number,
+  field: string,
+): void {
+  let i = 0;
+  try {
+    for (; i < array.length; i++) writeActivityMetric(w, array[i]!, v);
+  } catch (error) {
+    throw within(error, field, i);
+  }
+}
+
 function readActivitySample(r: Reader, _v: number): ActivitySample {
   const m: ActivitySample = {
     timeMs: r.int64('timeMs'),
-    recordsInPerSecond: r.float64('recordsInPerSecond'),
-    bytesInPerSecond: r.float64('bytesInPerSecond'),
-    bytesOutPerSecond: r.float64('bytesOutPerSecond'),
-    produceP50Ms: r.float64('produceP50Ms'),
-    produceP99Ms: r.float64('produceP99Ms'),
+    values: r.float64Array(r.compactArrayLength('values', 8), 'values'),
     diskFreeBytes: r.int64('diskFreeBytes'),
     diskTotalBytes: r.int64('diskTotalBytes'),
   };
@@ -686,11 +733,8 @@ function readActivitySampleArray(r: Reader, v: number, n: number, field: string)
 
 function writeActivitySample(w: Writer, m: ActivitySample, _v: number): void {
   w.int64(m.timeMs, 'timeMs');
-  w.float64(m.recordsInPerSecond, 'recordsInPerSecond');
-  w.float64(m.bytesInPerSecond, 'bytesInPerSecond');
-  w.float64(m.bytesOutPerSecond, 'bytesOutPerSecond');
-  w.float64(m.produceP50Ms, 'produceP50Ms');
-  w.float64(m.produceP99Ms, 'produceP99Ms');
+  w.compactArrayLength(m.values, 'values');
+  w.float64Array(m.values, 'values');
   w.int64(m.diskFreeBytes, 'diskFreeBytes');
   w.int64(m.diskTotalBytes, 'diskTotalBytes');
   w.unknownTags(m.unknownTaggedFields);
@@ -717,7 +761,8 @@ function readActivityProcess(r: Reader, v: number): ActivityProcess {
     startTimeMs: r.int64('startTimeMs'),
     holdsLease: r.bool('holdsLease'),
     problems: readActivityProblemArray(r, v, r.compactArrayLength('problems', 5), 'problems'),
-    history: readActivitySampleArray(r, v, r.compactArrayLength('history', 65), 'history'),
+    metrics: readActivityMetricArray(r, v, r.compactArrayLength('metrics', 3), 'metrics'),
+    history: readActivitySampleArray(r, v, r.compactArrayLength('history', 26), 'history'),
   };
   const unknown = r.unknownTags();
   if (unknown !== undefined) m.unknownTaggedFields = unknown;
@@ -739,6 +784,8 @@ function writeActivityProcess(w: Writer, m: ActivityProcess, v: number): void {
   w.bool(m.holdsLease, 'holdsLease');
   w.compactArrayLength(m.problems, 'problems');
   writeActivityProblemArray(w, m.problems, v, 'problems');
+  w.compactArrayLength(m.metrics, 'metrics');
+  writeActivityMetricArray(w, m.metrics, v, 'metrics');
   w.compactArrayLength(m.history, 'history');
   writeActivitySampleArray(w, m.history, v, 'history');
   w.unknownTags(m.unknownTaggedFields);

@@ -70,7 +70,7 @@ export function overviewEndpoints(worker: ConnectWorker | undefined): Endpoints 
       method: 'get',
       path: '/overview/history',
       tags,
-      summary: 'Get the recent throughput, latency and disk space',
+      summary: 'Get the recent metrics and disk space',
       responses: returnsJson('Up to 30 minutes of samples.', History),
     }),
     async (c) => {

@@ -3,7 +3,8 @@ import { Alert, Anchor, Badge, Group, Paper, Progress, SimpleGrid, Stack, Text }
 import { CircleAlert, CircleCheck, TriangleAlert } from 'lucide-react';
 import { lazy, Suspense } from 'react';
 import { Link } from 'wouter';
-import type { ClusterSample, GroupActivity } from '../../../src/activity/activity-contract.ts';
+import type { GroupActivity } from '../../../src/activity/activity-contract.ts';
+import { type Chart, OVERVIEW_CHARTS } from '../../../src/api/overview/overview-charts.ts';
 import type { History, Overview as Summary } from '../../../src/api/overview/overview-contract.ts';
 import { type Column, DataTable } from '../../components/data-table.tsx';
 import { ConditionBadge } from '../../components/group-lag.tsx';
@@ -20,7 +21,7 @@ import {
   formatDuration,
   formatRate,
 } from '../../i18n/format.ts';
-import { defineMessages } from '../../i18n/locale.ts';
+import { defineMessages, locale } from '../../i18n/locale.ts';
 
 const FirstRecord = lazy(() => import('./first-record.tsx'));
 
@@ -56,12 +57,6 @@ const t = defineMessages({
     stored: 'Stored',
     records: (count: string) => `${count} records`,
     viewAll: 'View all',
-    throughput: 'Throughput',
-    throughputDetail: 'The bytes that clients write and read.',
-    produced: 'Produced',
-    consumed: 'Consumed',
-    latency: 'Produce latency',
-    latencyDetail: 'The time until a write is durable and acknowledged.',
     collecting: 'Collecting the first samples…',
     storage: 'Storage',
     diskUse: 'Disk use',
@@ -108,12 +103,6 @@ const t = defineMessages({
     stored: '저장 용량',
     records: (count) => `레코드 ${count}개`,
     viewAll: '모두 보기',
-    throughput: '처리량',
-    throughputDetail: '클라이언트가 쓰고 읽는 바이트 수입니다.',
-    produced: '쓰기',
-    consumed: '읽기',
-    latency: '쓰기 지연 시간',
-    latencyDetail: '쓰기가 영구 저장되고 응답될 때까지 걸린 시간입니다.',
     collecting: '첫 샘플을 수집하는 중…',
     storage: '스토리지',
     diskUse: '디스크 사용량',
@@ -132,6 +121,14 @@ const t = defineMessages({
   },
 });
 
+const FORMATS: Readonly<Record<Chart['unit'], typeof formatCount>> = {
+  count: formatCompact,
+  perSecond: formatRate,
+  bytes: formatBytes,
+  bytesPerSecond: formatByteRate,
+  milliseconds: formatDuration,
+};
+
 const DAY_SECONDS = 86_400;
 const MIN_FORECAST_HISTORY_MS = 120_000;
 
@@ -139,7 +136,7 @@ export default function Overview() {
   const summary = useApi<Summary>('/overview');
   const history = useApi<History>('/overview/history');
   const { data } = summary;
-  const latest = history.data?.samples.at(-1);
+  const latest = history.data?.samples.at(-1)?.metrics;
   // During an outage, the last report says nothing about the current health.
   const isCurrent = summary.error === null;
   const isHealthy = isCurrent && data?.problems.length === 0;
@@ -284,40 +281,24 @@ function Charts({ history }: { readonly history: ApiQuery<History> }) {
       </Paper>
     );
   const times = samples.map(({ timeMs }) => timeMs);
-  const line = (label: string, field: keyof ClusterSample) => ({
-    label,
-    values: samples.map((sample) => sample[field]),
-  });
-  // Apache Kafka's APIs reveal neither byte rates nor latency.
-  if (samples.every(({ bytesInPerSecond }) => bytesInPerSecond === null))
-    return (
-      <Section title={t.throughput}>
-        <TimeChart
-          label={t.throughput}
-          times={times}
-          series={[line(t.produced, 'recordsInPerSecond')]}
-          format={formatRate}
-        />
-      </Section>
-    );
+  const charts = OVERVIEW_CHARTS.filter(({ lines }) =>
+    Object.keys(lines).some((name) => name in samples.at(-1)!.metrics),
+  );
   return (
-    <SimpleGrid cols={{ base: 1, md: 2 }}>
-      <Section title={t.throughput} description={t.throughputDetail}>
-        <TimeChart
-          label={t.throughput}
-          times={times}
-          series={[line(t.produced, 'bytesInPerSecond'), line(t.consumed, 'bytesOutPerSecond')]}
-          format={formatByteRate}
-        />
-      </Section>
-      <Section title={t.latency} description={t.latencyDetail}>
-        <TimeChart
-          label={t.latency}
-          times={times}
-          series={[line('p50', 'produceP50Ms'), line('p99', 'produceP99Ms')]}
-          format={formatDuration}
-        />
-      </Section>
+    <SimpleGrid cols={{ base: 1, md: Math.min(2, charts.length) }}>
+      {charts.map(({ title, description, unit, lines }) => (
+        <Section key={title.en} title={title[locale]} description={description[locale]}>
+          <TimeChart
+            label={title[locale]}
+            times={times}
+            series={Object.entries(lines).map(([name, label]) => ({
+              label: label[locale],
+              values: samples.map(({ metrics }) => metrics[name] ?? null),
+            }))}
+            format={FORMATS[unit]}
+          />
+        </Section>
+      ))}
     </SimpleGrid>
   );
 }

@@ -11,6 +11,7 @@ import {
   type ActivityGroup,
   type ActivityLagSample,
   type ActivityProblem,
+  type ActivityMetric,
   type ActivitySample,
   type ActivityProcess,
   type ActivityClient,
@@ -205,13 +206,33 @@ function* writeActivityProblemArray(
   }
 }
 
+function writeActivityMetric(w: Writer, m: ActivityMetric, _v: number): void {
+  w.compactString(m.name, 'name');
+  w.compactString(m.merge, 'merge');
+  w.unknownTags(m.unknownTaggedFields);
+}
+
+function* writeActivityMetricArray(
+  w: Writer,
+  array: readonly ActivityMetric[],
+  v: number,
+  field: string,
+): Generator<undefined, void> {
+  let i = 0;
+  try {
+    for (; i < array.length; i++) {
+      writeActivityMetric(w, array[i]!, v);
+      if (w.shouldYield()) yield;
+    }
+  } catch (error) {
+    throw within(error, field, i);
+  }
+}
+
 function writeActivitySample(w: Writer, m: ActivitySample, _v: number): void {
   w.int64(m.timeMs, 'timeMs');
-  w.float64(m.recordsInPerSecond, 'recordsInPerSecond');
-  w.float64(m.bytesInPerSecond, 'bytesInPerSecond');
-  w.float64(m.bytesOutPerSecond, 'bytesOutPerSecond');
-  w.float64(m.produceP50Ms, 'produceP50Ms');
-  w.float64(m.produceP99Ms, 'produceP99Ms');
+  w.compactArrayLength(m.values, 'values');
+  w.float64Array(m.values, 'values');
   w.int64(m.diskFreeBytes, 'diskFreeBytes');
   w.int64(m.diskTotalBytes, 'diskTotalBytes');
   w.unknownTags(m.unknownTaggedFields);
@@ -241,6 +262,8 @@ function* writeActivityProcess(w: Writer, m: ActivityProcess, v: number): Genera
   w.bool(m.holdsLease, 'holdsLease');
   w.compactArrayLength(m.problems, 'problems');
   yield* writeActivityProblemArray(w, m.problems, v, 'problems');
+  w.compactArrayLength(m.metrics, 'metrics');
+  yield* writeActivityMetricArray(w, m.metrics, v, 'metrics');
   w.compactArrayLength(m.history, 'history');
   yield* writeActivitySampleArray(w, m.history, v, 'history');
   w.unknownTags(m.unknownTaggedFields);
