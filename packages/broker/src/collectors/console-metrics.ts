@@ -14,6 +14,7 @@ export const CONSOLE_METRICS: Readonly<Record<string, ConsoleMetric>> = {
   bytesOutPerSecond: rate(({ traffic }) => traffic.bytesOut),
   produceP50Ms: quantileMs(0.5, ({ process }) => process.requestMetrics.api(ApiKey.Produce).durations),
   produceP99Ms: quantileMs(0.99, ({ process }) => process.requestMetrics.api(ApiKey.Produce).durations),
+  connections: gauge(({ process }) => process.requestMetrics.openConnections()),
 };
 
 interface ConsoleMetric {

@@ -28,6 +28,10 @@ export class RequestMetrics {
     return metrics;
   }
 
+  openConnections(): number {
+    return this.#listeners.values().reduce((sum, { opened, closed }) => sum + opened - closed, 0);
+  }
+
   collect(out: BrokerCollection): void {
     for (const [api, apiKey] of Object.entries(ApiKey)) {
       const metrics = this.#apis[apiKey];

@@ -29,6 +29,12 @@ export const OVERVIEW_CHARTS: readonly Chart[] = [
     unit: 'perSecond',
     lines: { recordsInPerSecond: { en: 'Produced', ko: '쓰기' } },
   },
+  {
+    title: { en: 'Connections', ko: '연결' },
+    description: { en: 'The open connections of all brokers.', ko: '모든 브로커에 열려 있는 연결 수입니다.' },
+    unit: 'count',
+    lines: { connections: { en: 'Open', ko: '열림' } },
+  },
 ];
 
 export interface Chart {
