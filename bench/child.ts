@@ -29,12 +29,6 @@ export interface Child {
   stop(graceMs?: number): Promise<void>;
 }
 
-/** A command failed or timed out. The message includes the end of its output. */
-export class CommandFailed extends Error {
-  override readonly name = 'CommandFailed';
-  readonly code = 'COMMAND_FAILED';
-}
-
 export interface SpawnOptions {
   readonly cwd?: string;
   readonly env?: NodeJS.ProcessEnv;
@@ -48,12 +42,6 @@ export interface SpawnOptions {
 const TAIL_BYTES = 4_000;
 const STOP_GRACE_MS = 15_000;
 const groups = new Map<ProgramProcess, NodeJS.Signals>();
-
-/** Kills all remaining process groups. It is synchronous, so an exit handler can call it. */
-function killAll(): void {
-  for (const [program, signal] of groups) program.signal(signal);
-  groups.clear();
-}
 
 /** Starts a process. If the spawn fails, `exited` rejects. */
 export function startChild(command: readonly string[], options: SpawnOptions = {}): Child {
@@ -93,6 +81,18 @@ export function startChild(command: readonly string[], options: SpawnOptions = {
       groups.delete(program);
     },
   };
+}
+
+/** A command failed or timed out. The message includes the end of its output. */
+export class CommandFailed extends Error {
+  override readonly name = 'CommandFailed';
+  readonly code = 'COMMAND_FAILED';
+}
+
+/** Kills all remaining process groups. It is synchronous, so an exit handler can call it. */
+function killAll(): void {
+  for (const [program, signal] of groups) program.signal(signal);
+  groups.clear();
 }
 
 /**

@@ -15,8 +15,6 @@ import {
 } from './measurement.ts';
 import type { SystemName } from './systems/system.ts';
 
-// Moldau's performance goals, as ratios to Kafka with default configs in the same run.
-
 interface Goal {
   readonly name: string;
   readonly row: RegExp;
@@ -24,6 +22,7 @@ interface Goal {
   readonly target: { readonly atLeast: number } | { readonly atMost: number };
 }
 
+/** Moldau's performance goals, as ratios to Kafka with default configs in the same run. */
 const GOALS: readonly Goal[] = [
   {
     name: 'durable produce, librdkafka, 1 KB',

@@ -27,7 +27,6 @@ import { prepareWorkspace } from './workspace.ts';
 
 const root = resolve(import.meta.dirname, '..', '..');
 const LIBRARIES = ['moldau', 'kafkajs', 'platformatic', 'confluent'] as const;
-type Library = (typeof LIBRARIES)[number];
 const LOADS: readonly LoadName[] = ['batches', 'pipelined', 'awaited', 'consume'];
 const FLAGS = {
   libraries: flag.choices('the libraries', LIBRARIES),
@@ -66,6 +65,27 @@ const AWAITED_WARMUP = 3000;
 const BROKER_WARMUP = 1_500_000;
 /** Size of the discarded run before each cell, as a fraction of the load. */
 const DISCARDED_RUN_FRACTION = 0.5;
+
+/** Runs the benchmark and returns the path of its report. */
+export async function clientBench(args: readonly string[], dataDir: string): Promise<string> {
+  const plan = readOptions('npm run bench -- client [FLAG...]', FLAGS, args);
+  const { name = 'clients', rounds, scale } = plan;
+  const note = readNote(plan.note);
+  mkdirSync(dataDir, { recursive: true });
+  checkDataDir(dataDir);
+  const script = await prepareWorkspace(root);
+  const run: ClientRun = {
+    date: today(),
+    name,
+    rounds,
+    scale,
+    machine: machine(dataDir),
+    ...(await measure(plan, dataDir, script)),
+  };
+  return writeReport(plan.out, `${run.date}-${name}`, { json: run, md: clientReport(run, note) });
+}
+
+type Library = (typeof LIBRARIES)[number];
 
 type Plan = FlagValues<typeof FLAGS>;
 
@@ -236,23 +256,4 @@ async function measure(
     }
   }
   return { samples, failures };
-}
-
-/** Runs the benchmark and returns the path of its report. */
-export async function clientBench(args: readonly string[], dataDir: string): Promise<string> {
-  const plan = readOptions('npm run bench -- client [FLAG...]', FLAGS, args);
-  const { name = 'clients', rounds, scale } = plan;
-  const note = readNote(plan.note);
-  mkdirSync(dataDir, { recursive: true });
-  checkDataDir(dataDir);
-  const script = await prepareWorkspace(root);
-  const run: ClientRun = {
-    date: today(),
-    name,
-    rounds,
-    scale,
-    machine: machine(dataDir),
-    ...(await measure(plan, dataDir, script)),
-  };
-  return writeReport(plan.out, `${run.date}-${name}`, { json: run, md: clientReport(run, note) });
 }

@@ -6,34 +6,8 @@ import { median } from '../measurement.ts';
 import { type Cells, number, page, table } from '../report.ts';
 import type { LoadName, WorkerResult } from './worker.ts';
 
-// Interprets results: which side was the bottleneck, and whether two medians differ significantly.
-
-/** Core utilization during a run, from 0 to 1. All threads of a library share one core. */
-export interface BusyCores {
-  /** Utilization of the library's core. */
-  readonly client: number;
-  /** Utilization of the broker's core. Undefined if it was not measured. */
-  readonly broker: number | undefined;
-}
-
 /** A core with at least this utilization is saturated. */
 const SATURATED = 0.9;
-
-export function describeBottleneck({ client, broker }: BusyCores): string {
-  const used = `client core ${client.toFixed(2)}`;
-  if (client >= SATURATED) return `the client was the bottleneck (${used})`;
-  if (broker === undefined) return `the client was not the bottleneck (${used})`;
-  const both = `${used}, broker core ${broker.toFixed(2)}`;
-  return broker >= SATURATED
-    ? `the broker was the bottleneck (${both})`
-    : `neither was saturated; they waited for each other or for the disk (${both})`;
-}
-
-/** Returns whether the two ranges overlap, in which case the order of the medians may be due to chance. */
-export function overlap(ours: readonly number[], others: readonly number[]): boolean {
-  if (ours.length < 2 || others.length < 2) return false;
-  return Math.max(...ours) >= Math.min(...others) && Math.min(...ours) <= Math.max(...others);
-}
 
 /**
  * A worker's result, with the broker's CPU seconds during the measurement. Older result files lack that
@@ -98,14 +72,6 @@ const MEASURES: readonly Measure[] = [
   { title: 'broker core, busy', extract: brokerCore, digits: 2, better: undefined },
 ];
 
-function clientCore({ cpuSeconds, seconds }: CellResult): number {
-  return cpuSeconds / seconds;
-}
-
-function brokerCore({ brokerCpuSeconds, seconds }: CellResult): number | undefined {
-  return brokerCpuSeconds === undefined ? undefined : brokerCpuSeconds / seconds;
-}
-
 const SUBJECT = 'moldau';
 
 const TITLES: Readonly<Record<LoadName, string>> = {
@@ -127,6 +93,79 @@ const METHOD =
   "the rounds, with the minimum and maximum. The last column divides Moldau's value by the best " +
   'of the others. Above 1 is better for rates, and below 1 is better for everything else.\n- ' +
   'Core utilization shows the bottleneck: 1.00 means that the core was saturated.';
+
+/** Renders the whole report as Markdown, including the text in `note`. */
+export function clientReport(run: ClientRun, note: string): string {
+  // Moldau's client is always the first column.
+  const libraries = [...new Set(run.samples.map(({ library }) => library))].toSorted(
+    (a, b) => Number(b === SUBJECT) - Number(a === SUBJECT) || (a < b ? -1 : 1),
+  );
+  const tables: string[] = [];
+  const deficits: string[] = [];
+  let rows = 0;
+  for (const [load, loadSamples] of Map.groupBy(run.samples, (sample) => sample.load)) {
+    const lines: Cells[] = [];
+    for (const samples of Map.groupBy(loadSamples, ({ system, bytes }) => `${system} ${bytes}`).values()) {
+      const [{ system, bytes }] = samples as [ClientSample, ...ClientSample[]];
+      for (const measure of MEASURES) {
+        const found = line(samples, libraries, measure);
+        if (found === undefined) continue;
+        if (measure.better !== undefined) rows += 1;
+        if (found.deficit !== undefined) deficits.push(explainDeficit(samples, measure, found.deficit));
+        lines.push([system, title(bytes), measure.title, ...found.cells]);
+      }
+    }
+    tables.push(
+      `## ${TITLES[load]}`,
+      table(['broker', 'size', 'measure', ...libraries, 'ours / best'], lines),
+    );
+  }
+  const { machine } = run;
+  return page(
+    `# ${run.date} ${run.name}`,
+    `${run.rounds} ${run.rounds === 1 ? 'round' : 'rounds'}, amounts × ${run.scale}. ${machine.cores} cores of ${machine.cpu}, ${machine.memoryGb} GB, Node ${machine.node}.`,
+    `Worse than the best of the others in ${deficits.length} of ${rows} rows (bold).`,
+    note.trim(),
+    ...tables,
+    deficits.length === 0 ? '' : `## Where Moldau's client is worse\n\n${deficits.join('\n')}`,
+    run.failures.length === 0
+      ? ''
+      : `## Failures\n\n${run.failures.map((failure) => `- ${failure}`).join('\n')}`,
+    `## Method\n\n${METHOD}`,
+  );
+}
+
+/** Core utilization during a run, from 0 to 1. All threads of a library share one core. */
+export interface BusyCores {
+  /** Utilization of the library's core. */
+  readonly client: number;
+  /** Utilization of the broker's core. Undefined if it was not measured. */
+  readonly broker: number | undefined;
+}
+
+export function describeBottleneck({ client, broker }: BusyCores): string {
+  const used = `client core ${client.toFixed(2)}`;
+  if (client >= SATURATED) return `the client was the bottleneck (${used})`;
+  if (broker === undefined) return `the client was not the bottleneck (${used})`;
+  const both = `${used}, broker core ${broker.toFixed(2)}`;
+  return broker >= SATURATED
+    ? `the broker was the bottleneck (${both})`
+    : `neither was saturated; they waited for each other or for the disk (${both})`;
+}
+
+/** Returns whether the two ranges overlap, in which case the order of the medians may be due to chance. */
+export function overlap(ours: readonly number[], others: readonly number[]): boolean {
+  if (ours.length < 2 || others.length < 2) return false;
+  return Math.max(...ours) >= Math.min(...others) && Math.min(...ours) <= Math.max(...others);
+}
+
+function clientCore({ cpuSeconds, seconds }: CellResult): number {
+  return cpuSeconds / seconds;
+}
+
+function brokerCore({ brokerCpuSeconds, seconds }: CellResult): number | undefined {
+  return brokerCpuSeconds === undefined ? undefined : brokerCpuSeconds / seconds;
+}
 
 function title(bytes: number): string {
   return bytes < 1024 ? `${bytes} B` : `${bytes / 1024} KB`;
@@ -204,45 +243,4 @@ function explainDeficit(
   const reason = measure.bound === 'speed' ? `: ${bottleneck}` : '';
   const overlapNote = overlaps ? '; the rounds overlap' : '';
   return `- ${load}, ${title(bytes)} on ${system}, ${measure.title}: ${number(ratio, 2)} of ${best}${reason}${overlapNote}`;
-}
-
-/** Renders the whole report as Markdown, including the text in `note`. */
-export function clientReport(run: ClientRun, note: string): string {
-  // Moldau's client is always the first column.
-  const libraries = [...new Set(run.samples.map(({ library }) => library))].toSorted(
-    (a, b) => Number(b === SUBJECT) - Number(a === SUBJECT) || (a < b ? -1 : 1),
-  );
-  const tables: string[] = [];
-  const deficits: string[] = [];
-  let rows = 0;
-  for (const [load, loadSamples] of Map.groupBy(run.samples, (sample) => sample.load)) {
-    const lines: Cells[] = [];
-    for (const samples of Map.groupBy(loadSamples, ({ system, bytes }) => `${system} ${bytes}`).values()) {
-      const [{ system, bytes }] = samples as [ClientSample, ...ClientSample[]];
-      for (const measure of MEASURES) {
-        const found = line(samples, libraries, measure);
-        if (found === undefined) continue;
-        if (measure.better !== undefined) rows += 1;
-        if (found.deficit !== undefined) deficits.push(explainDeficit(samples, measure, found.deficit));
-        lines.push([system, title(bytes), measure.title, ...found.cells]);
-      }
-    }
-    tables.push(
-      `## ${TITLES[load]}`,
-      table(['broker', 'size', 'measure', ...libraries, 'ours / best'], lines),
-    );
-  }
-  const { machine } = run;
-  return page(
-    `# ${run.date} ${run.name}`,
-    `${run.rounds} ${run.rounds === 1 ? 'round' : 'rounds'}, amounts × ${run.scale}. ${machine.cores} cores of ${machine.cpu}, ${machine.memoryGb} GB, Node ${machine.node}.`,
-    `Worse than the best of the others in ${deficits.length} of ${rows} rows (bold).`,
-    note.trim(),
-    ...tables,
-    deficits.length === 0 ? '' : `## Where Moldau's client is worse\n\n${deficits.join('\n')}`,
-    run.failures.length === 0
-      ? ''
-      : `## Failures\n\n${run.failures.map((failure) => `- ${failure}`).join('\n')}`,
-    `## Method\n\n${METHOD}`,
-  );
 }

@@ -42,6 +42,43 @@ const WARMUP_MS = 1500;
 const COLUMNS = ['CPU s/GB', 'Busy cores', 'p50 / p99, ms', 'Memory, MB'];
 const CORE_SETS = ['0', '0,1'] as const;
 
+/** Returns the path of the report. */
+export async function compressedBench(args: readonly string[]): Promise<string> {
+  const options = readOptions('npm run bench -- compressed [FLAG...]', FLAGS, args);
+  const { data = '/dev/shm' } = options;
+  const dataDir = mkdtempSync(join(data, 'moldau-bench-'));
+  process.on('exit', () => rmSync(dataDir, { recursive: true, force: true }));
+  await run(['taskset', '-acp', LOAD_CORE, String(process.pid)], { timeoutMs: 10_000 });
+  const checkouts = new Map([['moldau', root]]);
+  if (options.before !== undefined) checkouts.set('before', resolve(options.before));
+  const rows: Cells[] = [];
+  for (const codec of options.codecs) {
+    for (const [name, checkout] of checkouts) {
+      let oneCore: number | undefined;
+      for (const [index, cores] of CORE_SETS.entries()) {
+        const { recordsPerSecond, cells } = await measureOn(
+          checkout,
+          cores,
+          join(dataDir, 'broker'),
+          codec,
+          options,
+        );
+        const gain = oneCore === undefined ? '' : `${number(recordsPerSecond / oneCore, 2)}x`;
+        oneCore ??= recordsPerSecond;
+        rows.push([codec, name, index + 1, number(recordsPerSecond, 0), gain, ...cells]);
+        log(rows.at(-1)!.join(' | '));
+      }
+    }
+  }
+  const md = page(
+    `# Compressed batches on one core and on two (${today()})`,
+    `${options.connections} connections, ${options.records} records of 1 KB per batch, acks=all, ` +
+      `compression.type=${options.recompress}, data in ${data}. Sizes are before compression.`,
+    table(['Codec', 'Broker', 'Cores', 'Records/s', 'Gain', ...COLUMNS], rows),
+  );
+  return writeReport(options.out, `${today()}-compressed`, { md });
+}
+
 type Options = FlagValues<typeof FLAGS>;
 
 async function measure(server: Server, codec: CodecName, options: Options) {
@@ -95,41 +132,4 @@ async function measureOn(
     await server.stop();
     rmSync(dataDir, { recursive: true, force: true });
   }
-}
-
-/** Returns the path of the report. */
-export async function compressedBench(args: readonly string[]): Promise<string> {
-  const options = readOptions('npm run bench -- compressed [FLAG...]', FLAGS, args);
-  const { data = '/dev/shm' } = options;
-  const dataDir = mkdtempSync(join(data, 'moldau-bench-'));
-  process.on('exit', () => rmSync(dataDir, { recursive: true, force: true }));
-  await run(['taskset', '-acp', LOAD_CORE, String(process.pid)], { timeoutMs: 10_000 });
-  const checkouts = new Map([['moldau', root]]);
-  if (options.before !== undefined) checkouts.set('before', resolve(options.before));
-  const rows: Cells[] = [];
-  for (const codec of options.codecs) {
-    for (const [name, checkout] of checkouts) {
-      let oneCore: number | undefined;
-      for (const [index, cores] of CORE_SETS.entries()) {
-        const { recordsPerSecond, cells } = await measureOn(
-          checkout,
-          cores,
-          join(dataDir, 'broker'),
-          codec,
-          options,
-        );
-        const gain = oneCore === undefined ? '' : `${number(recordsPerSecond / oneCore, 2)}x`;
-        oneCore ??= recordsPerSecond;
-        rows.push([codec, name, index + 1, number(recordsPerSecond, 0), gain, ...cells]);
-        log(rows.at(-1)!.join(' | '));
-      }
-    }
-  }
-  const md = page(
-    `# Compressed batches on one core and on two (${today()})`,
-    `${options.connections} connections, ${options.records} records of 1 KB per batch, acks=all, ` +
-      `compression.type=${options.recompress}, data in ${data}. Sizes are before compression.`,
-    table(['Codec', 'Broker', 'Cores', 'Records/s', 'Gain', ...COLUMNS], rows),
-  );
-  return writeReport(options.out, `${today()}-compressed`, { md });
 }

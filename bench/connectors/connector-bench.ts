@@ -21,8 +21,7 @@ import { withDataDir, withServer } from '../scenarios/scenario.ts';
 import { installedCommand, moldau } from '../systems/moldau.ts';
 import { LOAD_CORE } from '../systems/system.ts';
 
-// The workers under comparison: how to start each, detect that it is ready, and start its connector.
-
+/** A worker under comparison: how to start it, detect that it is ready, and start its connector. */
 interface Worker {
   /** The worker's name in the report. */
   readonly name: string;
@@ -33,14 +32,6 @@ interface Worker {
   readonly started: (child: Child) => Promise<void>;
   /** Starts the connector, unless it starts automatically. */
   readonly begin: () => Promise<void>;
-}
-
-interface WorkerSetup {
-  readonly address: string;
-  /** Path of the installed `moldau` command. */
-  readonly command: string;
-  readonly directory: string;
-  readonly round: number;
 }
 
 const START_TIMEOUT_MS = 120_000;
@@ -56,71 +47,6 @@ const KAFKA_JVM = [
   '-XX:+ExplicitGCInvokesConcurrent',
   '-Djava.awt.headless=true',
 ];
-
-/** `moldau connect run` with one connector. */
-function moldauWorker(kind: string, setup: WorkerSetup, config: object): Worker {
-  const name = `${kind}-${setup.round}`;
-  const file = join(setup.directory, `${name}.json`);
-  mkdirSync(setup.directory, { recursive: true });
-  const common = { 'connector.class': kind, topics: 'clicks', 'offset.flush.interval.ms': COMMIT_MS };
-  writeFileSync(file, JSON.stringify({ connectors: { [name]: { ...common, ...config } } }));
-  return {
-    name: `Moldau, ${kind}`,
-    command: [process.execPath, setup.command, 'connect', 'run', file, '--brokers', setup.address],
-    group: `connect-${name}`,
-    started: (child) => until(() => child.tail().includes('Running'), child),
-    begin: () => Promise.resolve(),
-  };
-}
-
-/** Kafka Connect's worker with FileStreamSink. */
-async function kafkaConnect({ address, directory, round }: WorkerSetup): Promise<Worker> {
-  const programs = await JavaPrograms.install(
-    'java-connect',
-    join(import.meta.dirname, '..', '..', 'test', 'connect'),
-  );
-  const port = await freePort();
-  const rest = new ConnectRestClient(port);
-  const workerDirectory = join(directory, `kafka-${round}`);
-  const file = writeWorkerProperties({
-    bootstrap: address,
-    group: 'workers',
-    port,
-    directory: workerDirectory,
-    exactlyOnce: false,
-  });
-  const config = {
-    'connector.class': 'org.apache.kafka.connect.file.FileStreamSinkConnector',
-    topics: 'clicks',
-    file: join(workerDirectory, 'sink.txt'),
-    'tasks.max': '1',
-  };
-  return {
-    name: 'Kafka Connect, FileStreamSink',
-    command: programs.command(
-      'org.apache.kafka.connect.cli.ConnectDistributed',
-      [file],
-      'warn',
-      '2g',
-      KAFKA_JVM,
-    ),
-    group: 'connect-file',
-    started: () =>
-      rest
-        .retry('the worker', START_TIMEOUT_MS, async () => ({ value: await rest.call('GET', '/connectors') }))
-        .then(() => {}),
-    begin: async () =>
-      void (await rest.callWithRetry('PUT', '/connectors/file/config', config, START_TIMEOUT_MS)),
-  };
-}
-
-async function until(done: () => boolean, child: Child): Promise<void> {
-  await waitUntil(done, {
-    timeoutMs: START_TIMEOUT_MS,
-    intervalMs: 5,
-    message: () => `the worker did not start: ${child.tail()}`,
-  });
-}
 
 const FLAGS = {
   records: flag.integer('the records in the topic, each 150 bytes of JSON', 2_000_000, 1000),
@@ -139,66 +65,6 @@ interface WorkerMetrics {
   readonly recordsPerSecond: number;
   readonly cpuPerMillion: number;
   readonly peakMegabytes: number;
-}
-
-async function fill(kafka: Kafka, records: number): Promise<void> {
-  await kafka.admin.topics.create({ topic: 'clicks', partitions: PARTITIONS });
-  const producer = kafka.producer();
-  for (let at = 0; at < records; at += BATCH_SIZE) {
-    const batch = Array.from({ length: Math.min(BATCH_SIZE, records - at) }, (_, index) => ({
-      value: Buffer.from(JSON.stringify(click(at + index))),
-    }));
-    await producer.sendMany('clicks', batch);
-  }
-}
-
-function click(n: number): object {
-  const at = new Date(1_797_768_000_000 + n).toISOString();
-  return {
-    n,
-    at,
-    page: `/books/${n % 500}`,
-    visitor: `v-${(n * 7919) % 100_003}`,
-    source: 'newsletter',
-    amount: n % 90,
-  };
-}
-
-/** Waits until the worker's group has committed the whole topic. */
-async function committed(kafka: Kafka, group: string, records: number, worker: Child): Promise<void> {
-  const assign = Array.from({ length: PARTITIONS }, (_, partition) => ({ topic: 'clicks', partition }));
-  await using consumer = kafka.consumer({ group, assign });
-  await waitUntil(
-    async () =>
-      (await consumer.committed()).reduce((sum, { offset }) => sum + Math.max(0, offset), 0) >= records,
-    {
-      timeoutMs: RUN_TIMEOUT_MS,
-      intervalMs: 100,
-      message: () => `${group} did not reach the end of the topic: ${worker.tail()}`,
-    },
-  );
-}
-
-async function measure(worker: Worker, kafka: Kafka, records: number): Promise<WorkerMetrics> {
-  const child = startChild(['taskset', '-c', LOAD_CORE, ...worker.command], { cwd: root });
-  try {
-    await worker.started(child);
-    const startMs = performance.now() - child.spawnedAt;
-    const before = cpuSeconds(processTree(child.pid));
-    const begin = performance.now();
-    await worker.begin();
-    await committed(kafka, worker.group, records, child);
-    const seconds = (performance.now() - begin) / 1000;
-    const pids = processTree(child.pid);
-    return {
-      startMs,
-      recordsPerSecond: records / seconds,
-      cpuPerMillion: ((cpuSeconds(pids) - before) / records) * 1e6,
-      peakMegabytes: memory(pids).peak / 1e6,
-    };
-  } finally {
-    await child.stop();
-  }
 }
 
 /** Runs the benchmark and returns the path of its report. */
@@ -280,4 +146,137 @@ function write(
     table(['', ...COLUMNS], rows),
   );
   return writeReport(out, `${today()}-connectors`, { md });
+}
+
+interface WorkerSetup {
+  readonly address: string;
+  /** Path of the installed `moldau` command. */
+  readonly command: string;
+  readonly directory: string;
+  readonly round: number;
+}
+
+/** `moldau connect run` with one connector. */
+function moldauWorker(kind: string, setup: WorkerSetup, config: object): Worker {
+  const name = `${kind}-${setup.round}`;
+  const file = join(setup.directory, `${name}.json`);
+  mkdirSync(setup.directory, { recursive: true });
+  const common = { 'connector.class': kind, topics: 'clicks', 'offset.flush.interval.ms': COMMIT_MS };
+  writeFileSync(file, JSON.stringify({ connectors: { [name]: { ...common, ...config } } }));
+  return {
+    name: `Moldau, ${kind}`,
+    command: [process.execPath, setup.command, 'connect', 'run', file, '--brokers', setup.address],
+    group: `connect-${name}`,
+    started: (child) => until(() => child.tail().includes('Running'), child),
+    begin: () => Promise.resolve(),
+  };
+}
+
+/** Kafka Connect's worker with FileStreamSink. */
+async function kafkaConnect({ address, directory, round }: WorkerSetup): Promise<Worker> {
+  const programs = await JavaPrograms.install(
+    'java-connect',
+    join(import.meta.dirname, '..', '..', 'test', 'connect'),
+  );
+  const port = await freePort();
+  const rest = new ConnectRestClient(port);
+  const workerDirectory = join(directory, `kafka-${round}`);
+  const file = writeWorkerProperties({
+    bootstrap: address,
+    group: 'workers',
+    port,
+    directory: workerDirectory,
+    exactlyOnce: false,
+  });
+  const config = {
+    'connector.class': 'org.apache.kafka.connect.file.FileStreamSinkConnector',
+    topics: 'clicks',
+    file: join(workerDirectory, 'sink.txt'),
+    'tasks.max': '1',
+  };
+  return {
+    name: 'Kafka Connect, FileStreamSink',
+    command: programs.command(
+      'org.apache.kafka.connect.cli.ConnectDistributed',
+      [file],
+      'warn',
+      '2g',
+      KAFKA_JVM,
+    ),
+    group: 'connect-file',
+    started: () =>
+      rest
+        .retry('the worker', START_TIMEOUT_MS, async () => ({ value: await rest.call('GET', '/connectors') }))
+        .then(() => {}),
+    begin: async () =>
+      void (await rest.callWithRetry('PUT', '/connectors/file/config', config, START_TIMEOUT_MS)),
+  };
+}
+
+async function until(done: () => boolean, child: Child): Promise<void> {
+  await waitUntil(done, {
+    timeoutMs: START_TIMEOUT_MS,
+    intervalMs: 5,
+    message: () => `the worker did not start: ${child.tail()}`,
+  });
+}
+
+async function fill(kafka: Kafka, records: number): Promise<void> {
+  await kafka.admin.topics.create({ topic: 'clicks', partitions: PARTITIONS });
+  const producer = kafka.producer();
+  for (let at = 0; at < records; at += BATCH_SIZE) {
+    const batch = Array.from({ length: Math.min(BATCH_SIZE, records - at) }, (_, index) => ({
+      value: Buffer.from(JSON.stringify(click(at + index))),
+    }));
+    await producer.sendMany('clicks', batch);
+  }
+}
+
+function click(n: number): object {
+  const at = new Date(1_797_768_000_000 + n).toISOString();
+  return {
+    n,
+    at,
+    page: `/books/${n % 500}`,
+    visitor: `v-${(n * 7919) % 100_003}`,
+    source: 'newsletter',
+    amount: n % 90,
+  };
+}
+
+/** Waits until the worker's group has committed the whole topic. */
+async function committed(kafka: Kafka, group: string, records: number, worker: Child): Promise<void> {
+  const assign = Array.from({ length: PARTITIONS }, (_, partition) => ({ topic: 'clicks', partition }));
+  await using consumer = kafka.consumer({ group, assign });
+  await waitUntil(
+    async () =>
+      (await consumer.committed()).reduce((sum, { offset }) => sum + Math.max(0, offset), 0) >= records,
+    {
+      timeoutMs: RUN_TIMEOUT_MS,
+      intervalMs: 100,
+      message: () => `${group} did not reach the end of the topic: ${worker.tail()}`,
+    },
+  );
+}
+
+async function measure(worker: Worker, kafka: Kafka, records: number): Promise<WorkerMetrics> {
+  const child = startChild(['taskset', '-c', LOAD_CORE, ...worker.command], { cwd: root });
+  try {
+    await worker.started(child);
+    const startMs = performance.now() - child.spawnedAt;
+    const before = cpuSeconds(processTree(child.pid));
+    const begin = performance.now();
+    await worker.begin();
+    await committed(kafka, worker.group, records, child);
+    const seconds = (performance.now() - begin) / 1000;
+    const pids = processTree(child.pid);
+    return {
+      startMs,
+      recordsPerSecond: records / seconds,
+      cpuPerMillion: ((cpuSeconds(pids) - before) / records) * 1e6,
+      peakMegabytes: memory(pids).peak / 1e6,
+    };
+  } finally {
+    await child.stop();
+  }
 }

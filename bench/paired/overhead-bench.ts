@@ -43,16 +43,6 @@ const SHAPES = [
   },
 ];
 
-type Side = 'now' | 'before';
-type Pair = Readonly<Record<Side, number>>;
-
-/** The pairs of each row of the report. */
-class Results extends Map<string, Pair[]> {
-  add(row: string, pair: Pair): void {
-    this.set(row, [...(this.get(row) ?? []), pair]);
-  }
-}
-
 /** Runs the benchmark and returns the path of its report. */
 export async function overheadBench(args: readonly string[], dataDir: string): Promise<string> {
   const { before: checkout, rounds, out } = readOptions('npm run bench -- overhead FLAG...', FLAGS, args);
@@ -74,6 +64,16 @@ export async function overheadBench(args: readonly string[], dataDir: string): P
   }
   const name = `${today()}-overhead`;
   return writeReport(out, name, { md: renderReport(name, results) });
+}
+
+type Side = 'now' | 'before';
+type Pair = Readonly<Record<Side, number>>;
+
+/** The pairs of each row of the report. */
+class Results extends Map<string, Pair[]> {
+  add(row: string, pair: Pair): void {
+    this.set(row, [...(this.get(row) ?? []), pair]);
+  }
 }
 
 /** Measures both sides. The order alternates with `turn`, so that drift affects both equally. */

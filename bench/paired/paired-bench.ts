@@ -19,8 +19,6 @@ import { moldau } from '../systems/moldau.ts';
 import type { Server } from '../systems/system.ts';
 import { pairedRatio } from './paired-ratio.ts';
 
-// Loads of about one second each. They use librdkafka, because a JVM would need that long to start.
-
 interface Burst {
   readonly row: string;
   readonly topic: string;
@@ -41,6 +39,7 @@ const SHAPES = [
 ];
 const PACE = { perSecond: 1_000, recordSize: 1_024, warmupSeconds: 0, seconds: 1 };
 
+/** Loads of about one second each. They use librdkafka, because a JVM would need that long to start. */
 const BURSTS: readonly Burst[] = [
   ...SHAPES.flatMap(({ title, bytes, records, configs }, index): Burst[] => {
     const topic = `shape-${index}`;

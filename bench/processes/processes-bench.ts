@@ -51,6 +51,35 @@ const LOADS: Readonly<Record<string, (host: Host) => Promise<Load>>> = {
 
 const total = (counts: readonly number[]): number => counts.reduce((sum, count) => sum + count, 0);
 
+/** Returns the path of the report. */
+export async function processesBench(args: readonly string[], dataDir: string): Promise<string> {
+  const { rounds, out } = readOptions('npm run bench -- processes [FLAG...]', FLAGS, args);
+  const machineGain = await measureMachineGain();
+  const services = await Services.start({ standby: false });
+  const rows: Cells[] = [];
+  try {
+    const hosts = await Promise.all(
+      SETUPS.map(({ processes, cores }) => Host.start(services, dataDir, processes, cores)),
+    );
+    for (const host of hosts) host.pin(LOAD_CORE);
+    for (const name of Object.keys(LOADS)) rows.push(...(await compare(name, hosts, rounds)));
+    await Promise.all(hosts.map((host) => host.stop()));
+  } finally {
+    await services.stop();
+  }
+  const results = ['Records/s', 'Gain (range of the rounds)', 'Predicted', 'Broker µs/record'];
+  const parties = ['Brokers', 'Supervisor', 'PostgreSQL', 'Store', 'Generator'];
+  const md = page(
+    `# A cluster on one core and on two (${today()})`,
+    `Writes are batches of 200 JSON records of 1 KB, with acks=all. PostgreSQL and the object store are on
+loopback. They share the second core with the generator. The last five columns are busy cores. The
+predicted gain is two cores divided by the busy cores of all parties in the one-core run.
+Two independent compression loops did ${number(machineGain, 2)} times the work of one on this machine.`,
+    table(['Load', 'Cores', 'Processes', ...results, ...parties], rows),
+  );
+  return writeReport(out, `${today()}-processes`, { md });
+}
+
 /** The topic's compression.type differs from the producer's, so the broker compresses each batch again. */
 async function prepareWrites(host: Host): Promise<Load> {
   const topic = 'recompressed';
@@ -173,33 +202,4 @@ async function compare(name: string, hosts: readonly Host[], rounds: number): Pr
       ...Object.keys(own[0]!.cores).map((party) => number(busy(party as keyof CpuUse), 2)),
     ];
   });
-}
-
-/** Returns the path of the report. */
-export async function processesBench(args: readonly string[], dataDir: string): Promise<string> {
-  const { rounds, out } = readOptions('npm run bench -- processes [FLAG...]', FLAGS, args);
-  const machineGain = await measureMachineGain();
-  const services = await Services.start({ standby: false });
-  const rows: Cells[] = [];
-  try {
-    const hosts = await Promise.all(
-      SETUPS.map(({ processes, cores }) => Host.start(services, dataDir, processes, cores)),
-    );
-    for (const host of hosts) host.pin(LOAD_CORE);
-    for (const name of Object.keys(LOADS)) rows.push(...(await compare(name, hosts, rounds)));
-    await Promise.all(hosts.map((host) => host.stop()));
-  } finally {
-    await services.stop();
-  }
-  const results = ['Records/s', 'Gain (range of the rounds)', 'Predicted', 'Broker µs/record'];
-  const parties = ['Brokers', 'Supervisor', 'PostgreSQL', 'Store', 'Generator'];
-  const md = page(
-    `# A cluster on one core and on two (${today()})`,
-    `Writes are batches of 200 JSON records of 1 KB, with acks=all. PostgreSQL and the object store are on
-loopback. They share the second core with the generator. The last five columns are busy cores. The
-predicted gain is two cores divided by the busy cores of all parties in the one-core run.
-Two independent compression loops did ${number(machineGain, 2)} times the work of one on this machine.`,
-    table(['Load', 'Cores', 'Processes', ...results, ...parties], rows),
-  );
-  return writeReport(out, `${today()}-processes`, { md });
 }

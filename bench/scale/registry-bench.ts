@@ -34,16 +34,6 @@ const BARE_SERVER = `
 
 const subjectOf = (id: number): string => `topic-${Math.floor((id - 1) / VERSIONS_PER_SUBJECT)}-value`;
 
-/** Returns an Avro record of about 500 bytes. */
-function schemaOf(id: number): string {
-  const fields = Array.from({ length: 8 }, (_, i) => ({
-    name: `field_${id}_${i}`,
-    type: 'string',
-    default: '',
-  }));
-  return JSON.stringify({ type: 'record', name: 'Order', namespace: 'com.example', fields });
-}
-
 const get = (path: string): string => `GET ${PREFIX}${path} HTTP/1.1\r\nhost: localhost\r\n\r\n`;
 
 /** Runs the benchmark and returns the path of its report. */
@@ -157,4 +147,14 @@ async function sendFor(url: string, request: (id: number) => string): Promise<nu
   };
   await Promise.all(Array.from({ length: CONNECTIONS }, runConnection));
   return count;
+}
+
+/** Returns an Avro record of about 500 bytes. */
+function schemaOf(id: number): string {
+  const fields = Array.from({ length: 8 }, (_, i) => ({
+    name: `field_${id}_${i}`,
+    type: 'string',
+    default: '',
+  }));
+  return JSON.stringify({ type: 'record', name: 'Order', namespace: 'com.example', fields });
 }

@@ -47,6 +47,53 @@ const EVENTS = 10_000;
 
 const root = resolve(import.meta.dirname, '..', '..');
 
+/** Runs the benchmark and returns the path of its report. */
+export async function targetsBench(args: readonly string[], dataDir: string): Promise<string> {
+  const options = applyDefaults(readOptions('npm run bench -- targets [FLAG...]', FLAGS, args), DEFAULTS);
+  const note = readNote(options.note);
+  const save = (result: RunResult): string =>
+    writeResult(result, options.out, targetsChart(result), (chart) => targetsMarkdown(result, note, chart));
+  if (options.render !== undefined) return save(readResult(options.render));
+
+  const rowsOf = ({ name }: System): Row[] => {
+    const byDefault = isLoopback(name) ? LOOPBACK_ROWS : ROW_IDS;
+    const wanted = options.rows.length > 0 ? options.rows : byDefault;
+    return (isCluster(name) ? CLUSTER_ROWS : SINGLE_NODE_ROWS).filter(({ id }) => wanted.includes(id));
+  };
+  mkdirSync(dataDir, { recursive: true });
+  checkDataDir(dataDir);
+  const home = await findKafka(root, dataDir);
+  // Kafka comes first, because its long warm-up also warms up the load JVM.
+  const systems = selectSystems(root, home, options)
+    .filter((system) => rowsOf(system).length > 0)
+    .toSorted((a, b) => order(a) - order(b));
+  const jvm = new LoadJvm(home, LOAD_TIMEOUT_MS);
+  const checkouts: Partial<Record<System['name'], string | undefined>> = {
+    moldau: root,
+    'moldau-before': options.before,
+  };
+  const setup: Setup = {
+    jvm,
+    java: new JavaLoad(home, jvm),
+    librdkafka: await librdkafkaLoad(join(root, 'bench'), join(root, '.cache', 'bench'), LOAD_TIMEOUT_MS),
+    eventsFile: join(dataDir, 'events.json'),
+    dataDir,
+    rounds: options.rounds,
+    scale: options.scale,
+    throughNpm: ({ name }) => (checkouts[name] === undefined ? undefined : moldauThroughNpm(checkouts[name])),
+  };
+  writeFileSync(setup.eventsFile, jsonEvents(EVENTS, RECORD_BYTES).join('\n'));
+  const run = new TargetsRun(initialResult(options, systems, dataDir), setup, save);
+  pin([process.pid], LOAD_CORE);
+  try {
+    for (const system of systems) await run.measureSystem(system, rowsOf(system));
+  } finally {
+    await jvm.stop();
+  }
+  if (run.result.failures.length > 0) process.exitCode = 1;
+  return save(run.result);
+}
+
 class TargetsRun {
   result: RunResult;
   readonly #setup: Setup;
@@ -164,53 +211,6 @@ function initialResult(
     ...earlier,
     systems: [...new Map(titles)].map(([name, title]) => ({ name, title })),
   };
-}
-
-/** Runs the benchmark and returns the path of its report. */
-export async function targetsBench(args: readonly string[], dataDir: string): Promise<string> {
-  const options = applyDefaults(readOptions('npm run bench -- targets [FLAG...]', FLAGS, args), DEFAULTS);
-  const note = readNote(options.note);
-  const save = (result: RunResult): string =>
-    writeResult(result, options.out, targetsChart(result), (chart) => targetsMarkdown(result, note, chart));
-  if (options.render !== undefined) return save(readResult(options.render));
-
-  const rowsOf = ({ name }: System): Row[] => {
-    const byDefault = isLoopback(name) ? LOOPBACK_ROWS : ROW_IDS;
-    const wanted = options.rows.length > 0 ? options.rows : byDefault;
-    return (isCluster(name) ? CLUSTER_ROWS : SINGLE_NODE_ROWS).filter(({ id }) => wanted.includes(id));
-  };
-  mkdirSync(dataDir, { recursive: true });
-  checkDataDir(dataDir);
-  const home = await findKafka(root, dataDir);
-  // Kafka comes first, because its long warm-up also warms up the load JVM.
-  const systems = selectSystems(root, home, options)
-    .filter((system) => rowsOf(system).length > 0)
-    .toSorted((a, b) => order(a) - order(b));
-  const jvm = new LoadJvm(home, LOAD_TIMEOUT_MS);
-  const checkouts: Partial<Record<System['name'], string | undefined>> = {
-    moldau: root,
-    'moldau-before': options.before,
-  };
-  const setup: Setup = {
-    jvm,
-    java: new JavaLoad(home, jvm),
-    librdkafka: await librdkafkaLoad(join(root, 'bench'), join(root, '.cache', 'bench'), LOAD_TIMEOUT_MS),
-    eventsFile: join(dataDir, 'events.json'),
-    dataDir,
-    rounds: options.rounds,
-    scale: options.scale,
-    throughNpm: ({ name }) => (checkouts[name] === undefined ? undefined : moldauThroughNpm(checkouts[name])),
-  };
-  writeFileSync(setup.eventsFile, jsonEvents(EVENTS, RECORD_BYTES).join('\n'));
-  const run = new TargetsRun(initialResult(options, systems, dataDir), setup, save);
-  pin([process.pid], LOAD_CORE);
-  try {
-    for (const system of systems) await run.measureSystem(system, rowsOf(system));
-  } finally {
-    await jvm.stop();
-  }
-  if (run.result.failures.length > 0) process.exitCode = 1;
-  return save(run.result);
 }
 
 const order = ({ name }: System): number => (isCluster(name) ? 2 : 0) + (isKafka(name) ? 0 : 1);

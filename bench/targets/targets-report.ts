@@ -48,6 +48,54 @@ const metricName = (metric: Metric): string => `${METRICS[metric].title}, ${METR
 const titleOf = (id: string): string =>
   TOPOLOGIES.flatMap(({ rows }) => rows).find((row) => row.id === id)?.title ?? id;
 
+export function targetsMarkdown(result: RunResult, note: string, chartFile: string | undefined): string {
+  return page(
+    introduction(result),
+    `**${tally(result)}.**`,
+    chartFile === undefined ? '' : `![Moldau compared with Kafka and with its targets](${chartFile})`,
+    note.trim(),
+    ...TOPOLOGIES.map((topology) => topologySection(result, topology)),
+    failuresSection(result),
+    `## Method\n\n${METHOD}`,
+  );
+}
+
+/** Draws each target's measurement relative to Kafka and relative to the target. */
+export function targetsChart(result: RunResult): string | undefined {
+  const verdicts = evaluateTargets(result.samples).filter(({ bound }) => bound !== undefined);
+  if (verdicts.length === 0) return undefined;
+  const toKafka = verdicts.map(({ target: { row, metric, system }, value }) => {
+    const peer = result.systems.find(({ name }) => isKafka(name) && isCluster(name) === isCluster(system));
+    const base = peer === undefined ? undefined : medianOf(result, row, metric, peer.name);
+    return base === undefined ? undefined : advantage(metric, value, base);
+  });
+  const toTarget = verdicts.map(({ target, value, bound }) => advantage(target.metric, value, bound!.value));
+  const withOutcome = (outcome: Verdict['outcome']) =>
+    toTarget.map((value, index) => (verdicts[index]!.outcome === outcome ? value : undefined));
+  return drawBars({
+    title: 'How many times better Moldau is than Kafka and than its targets',
+    subtitle:
+      `${result.date}, ${tally(result)}, medians of ${result.rounds} rounds. ` +
+      'Cluster: object store +50 ms, PostgreSQL +2 ms, unless on loopback.',
+    labels: verdicts.map((verdict) => {
+      const { metric, system } = verdict.target;
+      const { title, unit } = METRICS[metric];
+      const where = isCluster(system) ? 'Cluster' : 'Single node';
+      return `${where}: ${workload(verdict).replaceAll('`', '')}\n${title}: ${format(metric, verdict.value)} ${unit}`;
+    }),
+    series: [
+      { name: 'than Kafka', color: COLORS.kafka, values: toKafka },
+      { name: 'than the target (met)', color: COLORS.met, values: withOutcome('met'), lane: 'target' },
+      {
+        name: 'than the target (missed)',
+        color: COLORS.missed,
+        values: withOutcome('missed'),
+        lane: 'target',
+      },
+    ],
+  });
+}
+
 function medianOf({ samples }: RunResult, row: string, metric: Metric, system: SystemName) {
   const values = valuesOf(samples, { row, metric, system });
   return values.length === 0 ? undefined : median(values);
@@ -136,52 +184,4 @@ function topologySection(result: RunResult, topology: Topology): string {
 function tally(result: RunResult): string {
   const decided = evaluateTargets(result.samples).filter(({ outcome }) => outcome !== 'unknown');
   return `${decided.filter(({ outcome }) => outcome === 'met').length} of ${decided.length} targets met`;
-}
-
-export function targetsMarkdown(result: RunResult, note: string, chartFile: string | undefined): string {
-  return page(
-    introduction(result),
-    `**${tally(result)}.**`,
-    chartFile === undefined ? '' : `![Moldau compared with Kafka and with its targets](${chartFile})`,
-    note.trim(),
-    ...TOPOLOGIES.map((topology) => topologySection(result, topology)),
-    failuresSection(result),
-    `## Method\n\n${METHOD}`,
-  );
-}
-
-/** Draws each target's measurement relative to Kafka and relative to the target. */
-export function targetsChart(result: RunResult): string | undefined {
-  const verdicts = evaluateTargets(result.samples).filter(({ bound }) => bound !== undefined);
-  if (verdicts.length === 0) return undefined;
-  const toKafka = verdicts.map(({ target: { row, metric, system }, value }) => {
-    const peer = result.systems.find(({ name }) => isKafka(name) && isCluster(name) === isCluster(system));
-    const base = peer === undefined ? undefined : medianOf(result, row, metric, peer.name);
-    return base === undefined ? undefined : advantage(metric, value, base);
-  });
-  const toTarget = verdicts.map(({ target, value, bound }) => advantage(target.metric, value, bound!.value));
-  const withOutcome = (outcome: Verdict['outcome']) =>
-    toTarget.map((value, index) => (verdicts[index]!.outcome === outcome ? value : undefined));
-  return drawBars({
-    title: 'How many times better Moldau is than Kafka and than its targets',
-    subtitle:
-      `${result.date}, ${tally(result)}, medians of ${result.rounds} rounds. ` +
-      'Cluster: object store +50 ms, PostgreSQL +2 ms, unless on loopback.',
-    labels: verdicts.map((verdict) => {
-      const { metric, system } = verdict.target;
-      const { title, unit } = METRICS[metric];
-      const where = isCluster(system) ? 'Cluster' : 'Single node';
-      return `${where}: ${workload(verdict).replaceAll('`', '')}\n${title}: ${format(metric, verdict.value)} ${unit}`;
-    }),
-    series: [
-      { name: 'than Kafka', color: COLORS.kafka, values: toKafka },
-      { name: 'than the target (met)', color: COLORS.met, values: withOutcome('met'), lane: 'target' },
-      {
-        name: 'than the target (missed)',
-        color: COLORS.missed,
-        values: withOutcome('missed'),
-        lane: 'target',
-      },
-    ],
-  });
 }

@@ -74,6 +74,52 @@ const ROWS: readonly Row[] = [
   })),
 ];
 
+/** Returns the path of the report. */
+export async function validationBench(args: readonly string[]): Promise<string> {
+  const options = readOptions('npm run bench -- validation [FLAG...]', FLAGS, args);
+  const { pairs, only = '', data = '/dev/shm' } = options;
+  const rows = ROWS.filter(({ name }) => name.includes(only));
+  if (rows.length === 0) rejectOptions(`--only ${only}: no row has this text in its name`);
+  const dataDir = mkdtempSync(join(data, 'moldau-bench-'));
+  process.on('exit', () => rmSync(dataDir, { recursive: true, force: true }));
+  await run(['taskset', '-acp', LOAD_CORE, String(process.pid)], { timeoutMs: 10_000 });
+  const results: Cells[] = [];
+  const flags = [
+    '--data',
+    dataDir,
+    '--http',
+    '127.0.0.1:0',
+    ...BROKER_CONFIGS.flatMap((config) => ['--set', config]),
+  ];
+  const server = await startServer('Moldau', {
+    command: (port) => [...serveCommand(root), '--listen', `127.0.0.1:${port}`, ...flags],
+    cwd: root,
+    timeoutMs: 30_000,
+  });
+  try {
+    const ids: number[] = [];
+    for (const [index, { type }] of rows.entries())
+      ids.push(await register(server, `row${index}-value`, type));
+    for (const [index, row] of rows.entries()) {
+      results.push(await measureRow(server, row, `row${index}`, ids[index]!, pairs));
+      log(results.at(-1)!.join(' | '));
+    }
+  } finally {
+    await server.stop();
+  }
+  const cpu = ['CPU s/GB without', 'CPU s/GB with', 'Kept per CPU second'];
+  const md = page(
+    `# Schema validation on produce (${today()})`,
+    `One broker on one core, data in ${data}, ${CONNECTIONS} connections, acks=all, records of 1 KB. Payload rows
+have 200 uncompressed records per batch. Sizes are before compression. Values are medians of alternating
+bursts of ${BURST_MS} ms: ${pairs} pairs for an id row, and a quarter as many for a payload row. "Kept" is the
+median ratio of the pairs, with its 95% confidence interval. The target for ids is ${TARGET * 100} %.
+On a busy machine, the throughput per CPU second is the more reliable ratio.`,
+    table(['Validation', 'Records/s without', 'Records/s with', 'Kept', ...cpu, 'Target'], results),
+  );
+  return writeReport(options.out, `${today()}-validation`, { md });
+}
+
 interface Burst {
   readonly recordsPerSecond: number;
   readonly cpuSecondsPerGb: number;
@@ -145,50 +191,4 @@ async function measureRow(
     percent(keptPerCpu),
     decodes ? '' : verdict,
   ];
-}
-
-/** Returns the path of the report. */
-export async function validationBench(args: readonly string[]): Promise<string> {
-  const options = readOptions('npm run bench -- validation [FLAG...]', FLAGS, args);
-  const { pairs, only = '', data = '/dev/shm' } = options;
-  const rows = ROWS.filter(({ name }) => name.includes(only));
-  if (rows.length === 0) rejectOptions(`--only ${only}: no row has this text in its name`);
-  const dataDir = mkdtempSync(join(data, 'moldau-bench-'));
-  process.on('exit', () => rmSync(dataDir, { recursive: true, force: true }));
-  await run(['taskset', '-acp', LOAD_CORE, String(process.pid)], { timeoutMs: 10_000 });
-  const results: Cells[] = [];
-  const flags = [
-    '--data',
-    dataDir,
-    '--http',
-    '127.0.0.1:0',
-    ...BROKER_CONFIGS.flatMap((config) => ['--set', config]),
-  ];
-  const server = await startServer('Moldau', {
-    command: (port) => [...serveCommand(root), '--listen', `127.0.0.1:${port}`, ...flags],
-    cwd: root,
-    timeoutMs: 30_000,
-  });
-  try {
-    const ids: number[] = [];
-    for (const [index, { type }] of rows.entries())
-      ids.push(await register(server, `row${index}-value`, type));
-    for (const [index, row] of rows.entries()) {
-      results.push(await measureRow(server, row, `row${index}`, ids[index]!, pairs));
-      log(results.at(-1)!.join(' | '));
-    }
-  } finally {
-    await server.stop();
-  }
-  const cpu = ['CPU s/GB without', 'CPU s/GB with', 'Kept per CPU second'];
-  const md = page(
-    `# Schema validation on produce (${today()})`,
-    `One broker on one core, data in ${data}, ${CONNECTIONS} connections, acks=all, records of 1 KB. Payload rows
-have 200 uncompressed records per batch. Sizes are before compression. Values are medians of alternating
-bursts of ${BURST_MS} ms: ${pairs} pairs for an id row, and a quarter as many for a payload row. "Kept" is the
-median ratio of the pairs, with its 95% confidence interval. The target for ids is ${TARGET * 100} %.
-On a busy machine, the throughput per CPU second is the more reliable ratio.`,
-    table(['Validation', 'Records/s without', 'Records/s with', 'Kept', ...cpu, 'Target'], results),
-  );
-  return writeReport(options.out, `${today()}-validation`, { md });
 }

@@ -12,6 +12,41 @@ import { type RoleContext, TOPIC, toDelivery, toRecord } from './roles.ts';
 
 const BYTES = 'org.apache.kafka.connect.converters.ByteArrayConverter';
 
+export function sink(context: RoleContext): Promise<Application> {
+  const plugin = defineSink({
+    name: 'sink',
+    doc: 'passes records to the handler',
+    configDef: {},
+    open: () => ({
+      async write(records, { signal }) {
+        for (const record of records) {
+          signal.throwIfAborted();
+          await context.handle(toDelivery(record));
+        }
+      },
+    }),
+  });
+  return startWorker(context, plugin, { topics: TOPIC, 'key.converter': BYTES, 'value.converter': BYTES });
+}
+
+export async function source(context: RoleContext): Promise<Application> {
+  let opened = Promise.withResolvers<SourceContext<{}>>();
+  const plugin = defineSource({
+    name: 'source',
+    doc: 'produces the records that the simulation chooses',
+    configDef: {},
+    async open(task) {
+      opened.resolve(task);
+      return { close: async () => void (opened = Promise.withResolvers()) };
+    },
+  });
+  return {
+    ...(await startWorker(context, plugin, { topic: TOPIC })),
+    send: (entries) =>
+      entries.map(async (entry) => (await opened.promise).send({ topic: entry.topic, ...toRecord(entry) })),
+  };
+}
+
 /** Starts a worker, and creates the connector unless it exists. */
 async function startWorker(
   { process, credentials }: RoleContext,
@@ -45,40 +80,5 @@ async function startWorker(
       await worker.close();
       await kafka.close();
     },
-  };
-}
-
-export function sink(context: RoleContext): Promise<Application> {
-  const plugin = defineSink({
-    name: 'sink',
-    doc: 'passes records to the handler',
-    configDef: {},
-    open: () => ({
-      async write(records, { signal }) {
-        for (const record of records) {
-          signal.throwIfAborted();
-          await context.handle(toDelivery(record));
-        }
-      },
-    }),
-  });
-  return startWorker(context, plugin, { topics: TOPIC, 'key.converter': BYTES, 'value.converter': BYTES });
-}
-
-export async function source(context: RoleContext): Promise<Application> {
-  let opened = Promise.withResolvers<SourceContext<{}>>();
-  const plugin = defineSource({
-    name: 'source',
-    doc: 'produces the records that the simulation chooses',
-    configDef: {},
-    async open(task) {
-      opened.resolve(task);
-      return { close: async () => void (opened = Promise.withResolvers()) };
-    },
-  });
-  return {
-    ...(await startWorker(context, plugin, { topic: TOPIC })),
-    send: (entries) =>
-      entries.map(async (entry) => (await opened.promise).send({ topic: entry.topic, ...toRecord(entry) })),
   };
 }

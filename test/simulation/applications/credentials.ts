@@ -15,28 +15,6 @@ const OPERATOR = { mechanism: 'PLAIN', username: 'operator', password: 'secret' 
 
 const { privateKey, publicKey } = crypto.generateKeyPairSync('ed25519');
 
-/** Returns the broker options for a SASL listener. Without a session lifetime, no credential would expire. */
-export function securityOptions({
-  security,
-}: Pick<Plan, 'security'>): Pick<BrokersOptions, 'config' | 'readUrl'> {
-  if (security === 'none') return {};
-  const keys = [{ ...publicKey.export({ format: 'jwk' }), alg: 'EdDSA' }];
-  return {
-    readUrl: async () => JSON.stringify({ keys }),
-    config: [
-      'listeners=SASL_PLAINTEXT://:9092',
-      `sasl.enabled.mechanisms=PLAIN,${security === 'oauth' ? 'OAUTHBEARER' : 'SCRAM-SHA-256'}`,
-      'listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.' +
-        `PlainLoginModule required user_${OPERATOR.username}="${OPERATOR.password}";`,
-      `connections.max.reauth.ms=${6 * HOUR}`,
-      'delegation.token.secret.key=secret',
-      `sasl.oauthbearer.jwks.endpoint.url=${ISSUER}/keys`,
-      `sasl.oauthbearer.expected.issuer=${ISSUER}`,
-      'sasl.oauthbearer.expected.audience=kafka',
-    ],
-  };
-}
-
 export class Credentials {
   /** The options of the operator's client, whose password never changes. */
   readonly operator: { readonly sasl?: SaslOptions };
@@ -94,4 +72,26 @@ export class Credentials {
     const signature = crypto.sign(null, Buffer.from(signed), privateKey).toString('base64url');
     return { value: `${signed}.${signature}`, expiresAt: exp * SECOND };
   }
+}
+
+/** Returns the broker options for a SASL listener. Without a session lifetime, no credential would expire. */
+export function securityOptions({
+  security,
+}: Pick<Plan, 'security'>): Pick<BrokersOptions, 'config' | 'readUrl'> {
+  if (security === 'none') return {};
+  const keys = [{ ...publicKey.export({ format: 'jwk' }), alg: 'EdDSA' }];
+  return {
+    readUrl: async () => JSON.stringify({ keys }),
+    config: [
+      'listeners=SASL_PLAINTEXT://:9092',
+      `sasl.enabled.mechanisms=PLAIN,${security === 'oauth' ? 'OAUTHBEARER' : 'SCRAM-SHA-256'}`,
+      'listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.' +
+        `PlainLoginModule required user_${OPERATOR.username}="${OPERATOR.password}";`,
+      `connections.max.reauth.ms=${6 * HOUR}`,
+      'delegation.token.secret.key=secret',
+      `sasl.oauthbearer.jwks.endpoint.url=${ISSUER}/keys`,
+      `sasl.oauthbearer.expected.issuer=${ISSUER}`,
+      'sasl.oauthbearer.expected.audience=kafka',
+    ],
+  };
 }

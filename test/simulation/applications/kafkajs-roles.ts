@@ -4,23 +4,6 @@ import { Kafka, type KafkaConfig, logLevel, Partitioners } from '@moldau/kafkajs
 import type { Application } from './deployment.ts';
 import { type RoleContext, TOPIC, toRecord } from './roles.ts';
 
-function toSaslConfig(sasl: SaslOptions | undefined): Pick<KafkaConfig, 'sasl'> {
-  if (sasl === undefined || 'exchange' in sasl) return {};
-  if ('token' in sasl)
-    return { sasl: { mechanism: 'oauthbearer', oauthBearerProvider: async () => await sasl.token() } };
-  return { sasl: { mechanism: 'scram-sha-256', username: sasl.username, password: sasl.password } };
-}
-
-function createKafka({ process, credentials }: RoleContext): Kafka {
-  const { connectOptions, runtime } = process;
-  return new Kafka({
-    brokers: [...connectOptions.brokers],
-    runtime,
-    logLevel: logLevel.NOTHING,
-    ...toSaslConfig(credentials.sasl),
-  });
-}
-
 export async function kafkajsProducer(context: RoleContext): Promise<Application> {
   const producer = createKafka(context).producer({ createPartitioner: Partitioners.DefaultPartitioner });
   await producer.connect();
@@ -53,4 +36,21 @@ export async function kafkajsConsumer(context: RoleContext): Promise<Application
     setPaused: (paused) => consumer[paused ? 'pause' : 'resume']([{ topic: TOPIC }]),
     close: () => consumer.disconnect(),
   };
+}
+
+function toSaslConfig(sasl: SaslOptions | undefined): Pick<KafkaConfig, 'sasl'> {
+  if (sasl === undefined || 'exchange' in sasl) return {};
+  if ('token' in sasl)
+    return { sasl: { mechanism: 'oauthbearer', oauthBearerProvider: async () => await sasl.token() } };
+  return { sasl: { mechanism: 'scram-sha-256', username: sasl.username, password: sasl.password } };
+}
+
+function createKafka({ process, credentials }: RoleContext): Kafka {
+  const { connectOptions, runtime } = process;
+  return new Kafka({
+    brokers: [...connectOptions.brokers],
+    runtime,
+    logLevel: logLevel.NOTHING,
+    ...toSaslConfig(credentials.sasl),
+  });
 }

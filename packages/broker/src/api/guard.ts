@@ -7,6 +7,9 @@
 // `finish` adds the errors and removes what the client may not see. Guards run only if an authorizer is
 // configured.
 //
+// This module also computes the authorized-operations bit fields of KIP-430, in which bit n stands for the
+// AclOperation with code n. The guards clear the bits of the operations that the client may not perform.
+//
 // Invariants:
 // - Where Kafka does so, a resource that the client may not describe appears not to exist.
 // - A denial produces a response and never closes the connection.
@@ -30,6 +33,48 @@ const AUTHORIZATION_ERROR_BY_RESOURCE: Readonly<Record<number, ErrorCode>> = {
   [ResourceType.TRANSACTIONAL_ID]: ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
 };
 const AUTHORIZATION_ERRORS: ReadonlySet<unknown> = new Set(Object.values(AUTHORIZATION_ERROR_BY_RESOURCE));
+
+export type GuardResult<Request, Response> =
+  | { readonly denied: Response }
+  | { readonly allowed: Request; readonly finish?: (response: Response) => void };
+
+export type Guard<Request, Response> = (
+  acl: RequestAuthorizer,
+  request: Request,
+) => GuardResult<Request, Response>;
+
+/** Wraps an API's handler with its guard. */
+export function withGuard<Request, Response>(
+  api: ApiHandler<Request, Response>,
+  guard: Guard<Request, Response>,
+): ApiHandler<Request, Response> {
+  return {
+    request: api.request,
+    response: api.response,
+    handle(broker, context, request) {
+      if (!broker.access.enabled) return api.handle(broker, context, request);
+      const denials = new DenialRecorder();
+      const checked = guard(new RequestAuthorizer(broker, context, denials), request);
+      // Checks made by `finish` only filter the response, so they are not audited.
+      denials.close();
+      if ('denied' in checked) {
+        denials.writeToAudit(broker.audit, context, checked.denied);
+        return checked.denied;
+      }
+      const response = api.handle(broker, context, checked.allowed);
+      const { finish } = checked;
+      if (finish === undefined) return response;
+      const complete = (result: Response | undefined): Response | undefined => {
+        if (result !== undefined) {
+          finish(result);
+          denials.writeToAudit(broker.audit, context, result);
+        }
+        return result;
+      };
+      return response instanceof Promise ? response.then(complete) : complete(response);
+    },
+  };
+}
 
 interface Denial {
   readonly operation: number;
@@ -141,48 +186,6 @@ export class RequestAuthorizer {
   }
 }
 
-export type GuardResult<Request, Response> =
-  | { readonly denied: Response }
-  | { readonly allowed: Request; readonly finish?: (response: Response) => void };
-
-export type Guard<Request, Response> = (
-  acl: RequestAuthorizer,
-  request: Request,
-) => GuardResult<Request, Response>;
-
-/** Wraps an API's handler with its guard. */
-export function withGuard<Request, Response>(
-  api: ApiHandler<Request, Response>,
-  guard: Guard<Request, Response>,
-): ApiHandler<Request, Response> {
-  return {
-    request: api.request,
-    response: api.response,
-    handle(broker, context, request) {
-      if (!broker.access.enabled) return api.handle(broker, context, request);
-      const denials = new DenialRecorder();
-      const checked = guard(new RequestAuthorizer(broker, context, denials), request);
-      // Checks made by `finish` only filter the response, so they are not audited.
-      denials.close();
-      if ('denied' in checked) {
-        denials.writeToAudit(broker.audit, context, checked.denied);
-        return checked.denied;
-      }
-      const response = api.handle(broker, context, checked.allowed);
-      const { finish } = checked;
-      if (finish === undefined) return response;
-      const complete = (result: Response | undefined): Response | undefined => {
-        if (result !== undefined) {
-          finish(result);
-          denials.writeToAudit(broker.audit, context, result);
-        }
-        return result;
-      };
-      return response instanceof Promise ? response.then(complete) : complete(response);
-    },
-  };
-}
-
 /** Splits items into allowed and denied ones, preserving their order. */
 export function splitByAccess<Item>(
   items: readonly Item[],
@@ -223,10 +226,6 @@ export function requireClusterOperation<Request, Response>(
 export const GROUP_TOPICS_DENIED_MESSAGE =
   'The group has described topic(s) that the client is not authorized to describe.';
 
-// The authorized-operations bit fields of KIP-430. Each constant below has a bit set for every operation that
-// applies to its resource type. Bit n stands for the AclOperation with code n. If an authorizer is
-// configured, the guards clear the bits of the operations that the client may not perform.
-
 const { READ, WRITE, CREATE, DELETE, ALTER, DESCRIBE } = AclOperation;
 const { CLUSTER_ACTION, DESCRIBE_CONFIGS, ALTER_CONFIGS, IDEMPOTENT_WRITE } = AclOperation;
 
@@ -234,6 +233,7 @@ function bits(...operations: number[]): number {
   return operations.reduce((field, operation) => field | (1 << operation), 0);
 }
 
+/** The bit field of all operations that apply to the cluster. */
 export const CLUSTER_OPERATIONS = bits(
   CREATE,
   ALTER,
@@ -243,6 +243,7 @@ export const CLUSTER_OPERATIONS = bits(
   ALTER_CONFIGS,
   IDEMPOTENT_WRITE,
 );
+/** The bit field of all operations that apply to a topic. */
 export const TOPIC_OPERATIONS = bits(
   READ,
   WRITE,
@@ -253,6 +254,7 @@ export const TOPIC_OPERATIONS = bits(
   DESCRIBE_CONFIGS,
   ALTER_CONFIGS,
 );
+/** The bit field of all operations that apply to a group. */
 export const GROUP_OPERATIONS = bits(READ, DELETE, DESCRIBE, DESCRIBE_CONFIGS, ALTER_CONFIGS);
 
 /**

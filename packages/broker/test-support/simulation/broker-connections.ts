@@ -17,11 +17,6 @@ const REQUEST_TIMEOUT_MS = 5000;
 /** The FindCoordinator key type for transactional IDs. */
 const TRANSACTION_KEY_TYPE = 1;
 
-/** No response arrived. The request may or may not have taken effect. */
-export class NoResponseError extends Error {
-  override readonly name = 'NoResponseError';
-}
-
 export class BrokerConnections {
   readonly #cluster: SimulatedBrokers;
   readonly #host: string;
@@ -151,6 +146,11 @@ export class BrokerConnections {
       work.finally(() => timer.cancel()).then(resolve, reject);
     });
   }
+}
+
+/** No response arrived. The request may or may not have taken effect. */
+export class NoResponseError extends Error {
+  override readonly name = 'NoResponseError';
 }
 
 /**

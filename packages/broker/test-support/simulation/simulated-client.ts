@@ -7,11 +7,6 @@ import { Reader, responseHeaderVersion, type Codec } from '@moldau/protocol';
 import { encodeRequestFrame } from '@moldau/protocol/request-frame';
 import type { Address, Connection, ConnectionHandler, Network } from '@moldau/runtime';
 
-/** The connection closed before the response arrived. */
-export class DisconnectedError extends Error {
-  override readonly name = 'DisconnectedError';
-}
-
 interface PendingRequest {
   readonly correlationId: number;
   readonly resolve: (pendingResponse: Buffer) => void;
@@ -138,6 +133,11 @@ export class SimulatedClient implements ConnectionHandler {
     if (this.#isClosed) return Promise.reject(new DisconnectedError('the connection is closed'));
     return new Promise((resolve, reject) => this.#pending.push({ correlationId, resolve, reject }));
   }
+}
+
+/** The connection closed before the response arrived. */
+export class DisconnectedError extends Error {
+  override readonly name = 'DisconnectedError';
 }
 
 /** Encodes a request, including its length prefix. */

@@ -4,9 +4,17 @@
 // The command creates the topics, copies every partition, rereads and compares both sides, and then copies
 // the remaining metadata. An interrupted migration resumes when it is run again with the same source.
 //
+// The metadata is copied in two steps, one before and one after the logs are copied.
+// 1. Topics are created first, with their IDs and epochs but without leaders. Brokers assign leaders at
+//    startup.
+// 2. After the logs are copied and verified, the configs, ACLs, quotas, users and producer IDs follow. The
+//    cluster ID is last.
+//
 // Invariants:
 // - The source is modified only in the ways that a normal broker startup would modify it.
 // - No broker starts on the target until the migration has been verified and completed.
+// - A target that has topics but no cluster ID holds an unfinished migration. No broker starts on such a
+//   target.
 import { type BrokerConfig, getTopicConfig, GROUP_METADATA_TOPIC } from '@moldau/broker/config';
 import type {
   ConfigOverrides,
@@ -24,91 +32,7 @@ import { CommittedGroups } from '../adopt/committed-groups.ts';
 import { computeDigest, copyPartition } from './copy-partition.ts';
 import { MigrateError } from './migrate-error.ts';
 
-// The metadata is copied in two steps, one before and one after the logs are copied.
-// 1. Topics are created first, with their IDs and epochs but without leaders. Brokers assign leaders at
-//    startup.
-// 2. After the logs are copied and verified, the configs, ACLs, quotas, users and producer IDs follow. The
-//    cluster ID is last.
-//
-// Invariant: a target that has topics but no cluster ID holds an unfinished migration. No broker starts on
-// such a target.
-
 const NO_LEADER = -1;
-
-/**
- * Returns the metadata changes that create the missing topics in the target. If an earlier attempt already
- * created a topic, the changes only update the leader epochs that have since changed in the source.
- */
-function topicChanges(source: MetadataImage, target: MetadataImage): MetadataChange[] {
-  return [...source.topics.values()].flatMap(({ name, id, internal, partitions }): MetadataChange[] => {
-    const states = partitions.map(withoutLeader);
-    const existing = target.topics.get(name);
-    if (existing === undefined)
-      return [{ kind: 'topic-created', name, id, internal, partitions: states, configs: {} }];
-    return states.flatMap((state, partition) =>
-      state.leaderEpoch === existing.partitions[partition]?.leaderEpoch
-        ? []
-        : [{ kind: 'partition-changed', topic: name, partition, state }],
-    );
-  });
-}
-
-/**
- * Clears the leader and ISR. The replica list is kept, which preserves the replication factor. Broker IDs
- * that do not exist in the target are replaced later.
- */
-function withoutLeader({ leaderEpoch, replicas }: PartitionImage): PartitionImage {
-  return { leader: NO_LEADER, leaderEpoch, replicas, isr: [] };
-}
-
-/**
- * Returns the metadata changes that `topicChanges` leaves out: configs, feature levels, quotas, ACLs,
- * credentials, producer IDs and the cluster ID.
- */
-function remainingMetadataChanges(source: MetadataImage, target: MetadataImage): MetadataChange[] {
-  const levels = new Map([
-    ...Array.from(target.features.keys(), (name) => [name, 0] as const),
-    ...source.features,
-  ]);
-  const changes: MetadataChange[] = [
-    ...configChanges('topic', source.topicConfigs),
-    ...configChanges('broker', source.brokerConfigs),
-    ...configChanges('group', source.groupConfigs),
-    ...configChanges('client-metrics', source.clientMetricsConfigs),
-    { kind: 'features-changed', levels: Object.fromEntries(levels) },
-    ...Array.from(source.clientQuotas.values(), ({ entity, values }) => ({
-      kind: 'client-quotas-changed' as const,
-      entity,
-      values: Object.fromEntries(values),
-    })),
-    { kind: 'acls-changed', added: [...source.acls.values()], removed: [] },
-    {
-      kind: 'scram-credentials-changed',
-      added: [...source.scramCredentials.values()],
-      removed: [],
-      startupUsers: [...source.startupUsers],
-    },
-    { kind: 'delegation-tokens-changed', added: [...source.delegationTokens.values()], removed: [] },
-  ];
-  if (source.logouts.size > 0)
-    changes.push({ kind: 'logouts-changed', added: [...source.logouts.values()], removed: [] });
-  if (source.nextProducerId > target.nextProducerId)
-    changes.push({ kind: 'producer-ids-allocated', next: source.nextProducerId });
-  changes.push({ kind: 'cluster-created', clusterId: source.clusterId });
-  return changes;
-}
-
-function configChanges(
-  resource: ConfigResource,
-  configsByResource: ReadonlyMap<string, ConfigOverrides>,
-): MetadataChange[] {
-  return Array.from(configsByResource, ([name, configs]) => ({
-    kind: 'configs-changed',
-    resource,
-    name,
-    configs: Object.fromEntries(configs),
-  }));
-}
 
 /**
  * The number of partitions that are processed concurrently. Copying a small partition consists mostly of
@@ -323,4 +247,79 @@ function mismatchError(
     `${topic}-${partition} differs between the target (offsets ${targetRange}) and the source (${sourceRange}). ` +
       `If the source has been used since the migration began, empty the target and start over.`,
   );
+}
+
+/**
+ * Returns the metadata changes that create the missing topics in the target. If an earlier attempt already
+ * created a topic, the changes only update the leader epochs that have since changed in the source.
+ */
+function topicChanges(source: MetadataImage, target: MetadataImage): MetadataChange[] {
+  return [...source.topics.values()].flatMap(({ name, id, internal, partitions }): MetadataChange[] => {
+    const states = partitions.map(withoutLeader);
+    const existing = target.topics.get(name);
+    if (existing === undefined)
+      return [{ kind: 'topic-created', name, id, internal, partitions: states, configs: {} }];
+    return states.flatMap((state, partition) =>
+      state.leaderEpoch === existing.partitions[partition]?.leaderEpoch
+        ? []
+        : [{ kind: 'partition-changed', topic: name, partition, state }],
+    );
+  });
+}
+
+/**
+ * Clears the leader and ISR. The replica list is kept, which preserves the replication factor. Broker IDs
+ * that do not exist in the target are replaced later.
+ */
+function withoutLeader({ leaderEpoch, replicas }: PartitionImage): PartitionImage {
+  return { leader: NO_LEADER, leaderEpoch, replicas, isr: [] };
+}
+
+/**
+ * Returns the metadata changes that `topicChanges` leaves out: configs, feature levels, quotas, ACLs,
+ * credentials, producer IDs and the cluster ID.
+ */
+function remainingMetadataChanges(source: MetadataImage, target: MetadataImage): MetadataChange[] {
+  const levels = new Map([
+    ...Array.from(target.features.keys(), (name) => [name, 0] as const),
+    ...source.features,
+  ]);
+  const changes: MetadataChange[] = [
+    ...configChanges('topic', source.topicConfigs),
+    ...configChanges('broker', source.brokerConfigs),
+    ...configChanges('group', source.groupConfigs),
+    ...configChanges('client-metrics', source.clientMetricsConfigs),
+    { kind: 'features-changed', levels: Object.fromEntries(levels) },
+    ...Array.from(source.clientQuotas.values(), ({ entity, values }) => ({
+      kind: 'client-quotas-changed' as const,
+      entity,
+      values: Object.fromEntries(values),
+    })),
+    { kind: 'acls-changed', added: [...source.acls.values()], removed: [] },
+    {
+      kind: 'scram-credentials-changed',
+      added: [...source.scramCredentials.values()],
+      removed: [],
+      startupUsers: [...source.startupUsers],
+    },
+    { kind: 'delegation-tokens-changed', added: [...source.delegationTokens.values()], removed: [] },
+  ];
+  if (source.logouts.size > 0)
+    changes.push({ kind: 'logouts-changed', added: [...source.logouts.values()], removed: [] });
+  if (source.nextProducerId > target.nextProducerId)
+    changes.push({ kind: 'producer-ids-allocated', next: source.nextProducerId });
+  changes.push({ kind: 'cluster-created', clusterId: source.clusterId });
+  return changes;
+}
+
+function configChanges(
+  resource: ConfigResource,
+  configsByResource: ReadonlyMap<string, ConfigOverrides>,
+): MetadataChange[] {
+  return Array.from(configsByResource, ([name, configs]) => ({
+    kind: 'configs-changed',
+    resource,
+    name,
+    configs: Object.fromEntries(configs),
+  }));
 }

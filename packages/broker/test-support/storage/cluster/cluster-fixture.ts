@@ -15,10 +15,6 @@ import { RecordingObserver, TEST_CONFIG, TOPIC_ID } from '../log-fixture.ts';
 import { databaseFaults, FaultyConnection } from './faulty-connection.ts';
 import { type DisabledChecks, SimulatedMaintenance, SimulatedSequencer } from './simulated-sequencer.ts';
 
-export function partitionId(partition: number): PartitionId {
-  return { topic: 'topic', topicId: TOPIC_ID, partition };
-}
-
 export class ClusterFixture {
   readonly scheduler: SimulatedScheduler;
   readonly sequencer: SimulatedSequencer;
@@ -104,4 +100,8 @@ export class ClusterProcess {
     this.observers[partition] = observer;
     return this.#fixture.run(this.store.open(partitionId(partition), config, observer, leaderEpoch));
   }
+}
+
+export function partitionId(partition: number): PartitionId {
+  return { topic: 'topic', topicId: TOPIC_ID, partition };
 }

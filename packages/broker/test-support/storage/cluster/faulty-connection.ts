@@ -25,53 +25,6 @@ const QUERY = { minMs: 0.3, maxMs: 2 };
 const TIMEOUT_MS = 8_000;
 const LATE = { minMs: 0, maxMs: 30_000 };
 
-export function databaseFaults(): DatabaseFaults {
-  return new SimulatedFaults<DatabaseOperation, DatabaseFault>(
-    {
-      assign: COMMIT,
-      open: COMMIT,
-      advanceFencingToken: COMMIT,
-      journalEnds: QUERY,
-      journal: QUERY,
-      claim: COMMIT,
-      reserve: COMMIT,
-      commit: COMMIT,
-      materialize: COMMIT,
-      saveSnapshots: COMMIT,
-      moveStart: COMMIT,
-      rowsOfMany: QUERY,
-      describe: QUERY,
-      follow: QUERY,
-      readJournalBytes: QUERY,
-      awaitReplication: COMMIT,
-      isLeader: QUERY,
-      aborted: QUERY,
-      spans: QUERY,
-      findByTimestamp: QUERY,
-      findMaxTimestamp: QUERY,
-      listUnmerged: QUERY,
-      inlineBytes: QUERY,
-      listDeletable: QUERY,
-      replace: COMMIT,
-      markForDeletion: COMMIT,
-      markRemoved: COMMIT,
-      purge: COMMIT,
-      listPurged: QUERY,
-      dropPartitions: COMMIT,
-      read: QUERY,
-      prepare: COMMIT,
-      confirmGeneration: COMMIT,
-      block: COMMIT,
-      acknowledgedEnds: QUERY,
-      logEnds: QUERY,
-      vouch: COMMIT,
-      sessions: QUERY,
-      finishTakeover: COMMIT,
-    },
-    ['FAILED', 'CONFLICT', 'LOST', 'DROPPED', 'LATE'],
-  );
-}
-
 export interface FaultyConnectionDeps {
   readonly faults: DatabaseFaults;
   readonly scheduler: SimulatedScheduler;
@@ -154,4 +107,51 @@ export class FaultyConnection {
       }
     });
   }
+}
+
+export function databaseFaults(): DatabaseFaults {
+  return new SimulatedFaults<DatabaseOperation, DatabaseFault>(
+    {
+      assign: COMMIT,
+      open: COMMIT,
+      advanceFencingToken: COMMIT,
+      journalEnds: QUERY,
+      journal: QUERY,
+      claim: COMMIT,
+      reserve: COMMIT,
+      commit: COMMIT,
+      materialize: COMMIT,
+      saveSnapshots: COMMIT,
+      moveStart: COMMIT,
+      rowsOfMany: QUERY,
+      describe: QUERY,
+      follow: QUERY,
+      readJournalBytes: QUERY,
+      awaitReplication: COMMIT,
+      isLeader: QUERY,
+      aborted: QUERY,
+      spans: QUERY,
+      findByTimestamp: QUERY,
+      findMaxTimestamp: QUERY,
+      listUnmerged: QUERY,
+      inlineBytes: QUERY,
+      listDeletable: QUERY,
+      replace: COMMIT,
+      markForDeletion: COMMIT,
+      markRemoved: COMMIT,
+      purge: COMMIT,
+      listPurged: QUERY,
+      dropPartitions: COMMIT,
+      read: QUERY,
+      prepare: COMMIT,
+      confirmGeneration: COMMIT,
+      block: COMMIT,
+      acknowledgedEnds: QUERY,
+      logEnds: QUERY,
+      vouch: COMMIT,
+      sessions: QUERY,
+      finishTakeover: COMMIT,
+    },
+    ['FAILED', 'CONFLICT', 'LOST', 'DROPPED', 'LATE'],
+  );
 }

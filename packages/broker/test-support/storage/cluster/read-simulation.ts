@@ -53,6 +53,11 @@ export interface ReadSimulationResult {
   readonly badReads: number;
 }
 
+/** @throws AssertionError if the checker finds a problem */
+export function simulateReads(seed: number): Promise<ReadSimulationResult> {
+  return new ReadSimulation(seed).run();
+}
+
 class ReadSimulation {
   readonly #fixture: ClusterFixture;
   readonly #random: SeededRandom;
@@ -201,9 +206,4 @@ class ReadSimulation {
       await work();
     }
   }
-}
-
-/** @throws AssertionError if the checker finds a problem */
-export function simulateReads(seed: number): Promise<ReadSimulationResult> {
-  return new ReadSimulation(seed).run();
 }

@@ -400,9 +400,10 @@ function toHeldPartition({ logId, leaderEpoch, claim, nextOffset }: SimulatedPar
   return { logId, leaderEpoch, claim, nextOffset };
 }
 
-// Storage maintenance for the simulated sequencer. It follows the same rules as the PostgreSQL
-// implementation.
-
+/**
+ * Storage maintenance for the simulated sequencer. It follows the same rules as the PostgreSQL
+ * implementation.
+ */
 export class SimulatedMaintenance implements Maintenance {
   readonly #tables: SimulatedSequencer;
 

@@ -5,6 +5,11 @@
 // - an acknowledged append is in the log exactly once, at the acknowledged offset;
 // - a rejected append is in the log at most once;
 // - all reads of an offset return the same batch.
+//
+// Invariants:
+// - All random choices derive from the seed.
+// - A response from object storage is tampered with only if the previous response for that object was
+//   correct, so a retry succeeds.
 import {
   batchBaseOffset,
   batchLastOffset,
@@ -28,16 +33,6 @@ import { TEST_CONFIG, TOPIC_ID } from '../log-fixture.ts';
 import { ClusterFixture, type ClusterProcess, partitionId } from './cluster-fixture.ts';
 import type { DisabledChecks } from './simulated-sequencer.ts';
 
-// Faults for the cluster simulation: wrong wall clocks, and corrupt or swapped responses from object storage.
-//
-// In a simulation, no record is older than the retention time and no stored data is corrupt. The checker can
-// therefore treat every deleted record, wrong read and CORRUPT error as an anomaly.
-//
-// Invariants:
-// - All random choices derive from the seed.
-// - A response is tampered with only if the previous response for that object was correct, so a retry
-//   succeeds.
-
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
 const RETENTION_MS = 7 * DAY_MS;
@@ -59,6 +54,38 @@ interface RemovedClockAndReadGuards {
   readonly readRetries?: boolean;
 }
 
+const PROCESSES = 3;
+const PARTITIONS = 3;
+const KB = 1024;
+const CONFIG = { ...TEST_CONFIG, retentionMs: RETENTION_MS };
+
+export interface SimulationOptions {
+  readonly seed: number;
+  /** How long to inject faults, in simulated ms. */
+  readonly ms?: number;
+  readonly disabledChecks?: DisabledChecks & RemovedClockAndReadGuards;
+}
+
+export interface SimulationResult {
+  readonly problems: readonly string[];
+  readonly acknowledged: number;
+  readonly rejected: number;
+  readonly leaderChanges: number;
+  readonly badReads: number;
+  /** The number of slow PUTs and GETs that a hedge completed. */
+  readonly hedgesWon: { readonly put: number; readonly get: number };
+}
+
+export async function simulate(options: SimulationOptions): Promise<SimulationResult> {
+  return new Simulation(options).run();
+}
+
+/**
+ * Injects wrong wall clocks, and corrupt or swapped responses from object storage.
+ *
+ * In a simulation, no record is older than the retention time and no stored data is corrupt. The checker can
+ * therefore treat every deleted record, wrong read and CORRUPT error as an anomaly.
+ */
 export class ClockAndReadFaults {
   readonly #trueClock: Clock;
   readonly #random: SeededRandom;
@@ -157,18 +184,7 @@ export class ClockAndReadFaults {
   }
 }
 
-const PROCESSES = 3;
-const PARTITIONS = 3;
-const KB = 1024;
 export const ID_AT = 61;
-const CONFIG = { ...TEST_CONFIG, retentionMs: RETENTION_MS };
-
-export interface SimulationOptions {
-  readonly seed: number;
-  /** How long to inject faults, in simulated ms. */
-  readonly ms?: number;
-  readonly disabledChecks?: DisabledChecks & RemovedClockAndReadGuards;
-}
 
 export interface Append {
   readonly id: number;
@@ -228,20 +244,6 @@ export class Leadership implements LogObserver {
   takeSnapshot = (): undefined => undefined;
   restore = (): boolean => true;
   replay(): void {}
-}
-
-export interface SimulationResult {
-  readonly problems: readonly string[];
-  readonly acknowledged: number;
-  readonly rejected: number;
-  readonly leaderChanges: number;
-  readonly badReads: number;
-  /** The number of slow PUTs and GETs that a hedge completed. */
-  readonly hedgesWon: { readonly put: number; readonly get: number };
-}
-
-export async function simulate(options: SimulationOptions): Promise<SimulationResult> {
-  return new Simulation(options).run();
 }
 
 class Simulation {

@@ -50,41 +50,6 @@ export interface WriteLoadResult {
   readonly dollarsPerTb: number;
 }
 
-class Producer {
-  readonly latencies: number[] = [];
-  readonly requestBytes: number;
-  isStopped = false;
-  readonly #fixture: ClusterFixture;
-  readonly #model: ProducerModel;
-  readonly #logs: readonly PartitionLog[];
-  readonly #inFlight: { readonly sentMs: number; readonly endOffsets: readonly number[] }[] = [];
-  #isSending = false;
-
-  constructor(fixture: ClusterFixture, model: ProducerModel, logs: readonly PartitionLog[]) {
-    this.#fixture = fixture;
-    this.#model = model;
-    this.#logs = model.partitions.map((partition) => logs[partition]!);
-    this.requestBytes = model.batchBytes * model.partitions.length;
-  }
-
-  /** Completes the committed requests, and sends the next one if the in-flight limit allows it. */
-  poll(): void {
-    const { clock } = this.#fixture.scheduler;
-    const { batchBytes, maxInFlight, intervalMs } = this.#model;
-    if (this.isStopped) return;
-    while (this.#inFlight[0]?.endOffsets.every((end, i) => this.#logs[i]!.durableEndOffset >= end) === true)
-      this.latencies.push(clock.monotonic() - this.#inFlight.shift()!.sentMs);
-    if (this.#isSending || this.#inFlight.length === maxInFlight) return;
-    this.#isSending = true;
-    clock.setTimer(intervalMs ?? SEND_MS + (SEND_MS_PER_MB * this.requestBytes) / MB, () => {
-      for (const log of this.#logs) log.append([batchAt(log.endOffset, { size: batchBytes / SCALE })]);
-      this.#inFlight.push({ sentMs: clock.monotonic(), endOffsets: this.#logs.map((log) => log.endOffset) });
-      this.#isSending = false;
-      this.poll();
-    });
-  }
-}
-
 export async function runWriteLoad(load: WriteLoad): Promise<WriteLoadResult> {
   const config = Object.entries({ ...DEFAULT_CLUSTER_LOG_CONFIG, ...load.config }).map(([name, value]) => [
     name,
@@ -137,4 +102,39 @@ export async function runWriteLoad(load: WriteLoad): Promise<WriteLoadResult> {
     dollarsPerTb:
       (objects.requests.put * DOLLARS_PER_PUT + objects.requests.get * DOLLARS_PER_GET) / terabytes,
   };
+}
+
+class Producer {
+  readonly latencies: number[] = [];
+  readonly requestBytes: number;
+  isStopped = false;
+  readonly #fixture: ClusterFixture;
+  readonly #model: ProducerModel;
+  readonly #logs: readonly PartitionLog[];
+  readonly #inFlight: { readonly sentMs: number; readonly endOffsets: readonly number[] }[] = [];
+  #isSending = false;
+
+  constructor(fixture: ClusterFixture, model: ProducerModel, logs: readonly PartitionLog[]) {
+    this.#fixture = fixture;
+    this.#model = model;
+    this.#logs = model.partitions.map((partition) => logs[partition]!);
+    this.requestBytes = model.batchBytes * model.partitions.length;
+  }
+
+  /** Completes the committed requests, and sends the next one if the in-flight limit allows it. */
+  poll(): void {
+    const { clock } = this.#fixture.scheduler;
+    const { batchBytes, maxInFlight, intervalMs } = this.#model;
+    if (this.isStopped) return;
+    while (this.#inFlight[0]?.endOffsets.every((end, i) => this.#logs[i]!.durableEndOffset >= end) === true)
+      this.latencies.push(clock.monotonic() - this.#inFlight.shift()!.sentMs);
+    if (this.#isSending || this.#inFlight.length === maxInFlight) return;
+    this.#isSending = true;
+    clock.setTimer(intervalMs ?? SEND_MS + (SEND_MS_PER_MB * this.requestBytes) / MB, () => {
+      for (const log of this.#logs) log.append([batchAt(log.endOffset, { size: batchBytes / SCALE })]);
+      this.#inFlight.push({ sentMs: clock.monotonic(), endOffsets: this.#logs.map((log) => log.endOffset) });
+      this.#isSending = false;
+      this.poll();
+    });
+  }
 }
