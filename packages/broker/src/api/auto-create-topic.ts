@@ -60,7 +60,7 @@ function internalTopicSpec(name: string, config: BrokerConfig, brokerCount: numb
         { name: 'compression.type', value: 'producer' },
         { name: 'min.insync.replicas', value: String(Math.min(share.topicMinIsr, replicationFactor)) },
         { name: 'retention.ms', value: '-1' },
-        { name: 'segment.bytes', value: String(share.topicSegmentBytes) },
+        segmentSizeConfig(share.topicSegmentBytes),
       ],
     };
   }
@@ -78,7 +78,7 @@ function internalTopicSpec(name: string, config: BrokerConfig, brokerCount: numb
           name: 'min.insync.replicas',
           value: String(Math.min(config.transactionTopicMinIsr, replicationFactor)),
         },
-        { name: 'segment.bytes', value: String(config.transactionTopicSegmentBytes) },
+        segmentSizeConfig(config.transactionTopicSegmentBytes),
         { name: 'unclean.leader.election.enable', value: 'false' },
       ],
     };
@@ -91,10 +91,20 @@ function internalTopicSpec(name: string, config: BrokerConfig, brokerCount: numb
     configs: [
       { name: 'cleanup.policy', value: 'compact' },
       { name: 'compression.type', value: 'producer' },
-      { name: 'segment.bytes', value: String(config.offsetsTopicSegmentBytes) },
+      segmentSizeConfig(config.offsetsTopicSegmentBytes),
     ],
   };
 }
+
+/** The configs of the internal topics allow smaller segments than `segment.bytes` does. */
+function segmentSizeConfig(bytes: number): { name: string; value: string } {
+  return bytes >= MIN_SEGMENT_BYTES
+    ? { name: 'segment.bytes', value: String(bytes) }
+    : { name: 'internal.segment.bytes', value: String(Math.max(bytes, MIN_INTERNAL_SEGMENT_BYTES)) };
+}
+
+const MIN_SEGMENT_BYTES = 1_048_576;
+const MIN_INTERNAL_SEGMENT_BYTES = 14;
 
 async function create(
   broker: BrokerContext,

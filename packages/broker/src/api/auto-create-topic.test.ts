@@ -1,0 +1,21 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { ErrorCode } from '@moldau/protocol';
+import { simulate } from '../../test-support/simulation/simulated-cluster.ts';
+import { ensureInternalTopic } from './auto-create-topic.ts';
+
+const SEGMENT_CONFIGS = {
+  __consumer_offsets: 'offsets.topic.segment.bytes=1',
+  __transaction_state: 'transaction.state.log.segment.bytes=1048575',
+  __share_group_state: 'share.coordinator.state.topic.segment.bytes=2000',
+};
+
+test('creates the internal topics with segments below the minimum of segment.bytes', () =>
+  simulate({ config: Object.values(SEGMENT_CONFIGS) }, async (cluster) => {
+    for (const topic of Object.keys(SEGMENT_CONFIGS))
+      assert.equal(
+        await ensureInternalTopic(cluster.running.brokers[0]!.context, topic),
+        ErrorCode.NONE,
+        topic,
+      );
+  }));
