@@ -3,6 +3,8 @@
 import { availableParallelism } from 'node:os';
 import { flag } from '../harness/flags.ts';
 import { print, Suite } from '../harness/suite.ts';
+import { countBranches } from './runner/branches.ts';
+import { isKnownGap } from './runner/known-gaps.ts';
 import { Search } from './runner/search.ts';
 import { type Kind, SIMULATIONS } from './simulations.ts';
 
@@ -14,6 +16,7 @@ const suite = new Suite('simulate', {
   regressions: flag.boolean('runs the seeds that once failed, instead of fresh ones'),
   jobs: flag.integer('the number of worker processes', availableParallelism()),
   'stop-at-failure': flag.boolean('stops at the first failure'),
+  branches: flag.boolean('counts the error and recovery branches, and fails if one is never reached'),
   'shrink-seconds': flag.integer('the time for shrinking a failure', 20, 0),
 });
 const { minutes, only: kinds, seed, regressions, jobs } = suite.flags;
@@ -22,6 +25,7 @@ const isFresh = !regressions && seed === undefined;
 const seedsOf = (kind: Kind) => (seed === undefined ? SIMULATIONS[kind].regressions : [seed]);
 
 await suite.run(async () => {
+  const coverage = suite.flags.branches ? suite.scratchDirectory() : undefined;
   const search = new Search({
     kinds,
     runs: isFresh
@@ -32,10 +36,17 @@ await suite.run(async () => {
     stopsAtFailure: suite.flags['stop-at-failure'],
     shrinkSeconds: suite.flags['shrink-seconds'],
     printsHistory: seed !== undefined,
-    env: {},
+    // Code from the compile cache has no block counters.
+    env: coverage === undefined ? {} : { NODE_V8_COVERAGE: coverage, NODE_DISABLE_COMPILE_CACHE: '1' },
     print,
     onFailure: ({ run, outcome }) => {
-      const replay = { only: run.kind, seed: run.seed, minutes: undefined, regressions: undefined };
+      const replay = {
+        only: run.kind,
+        seed: run.seed,
+        minutes: undefined,
+        regressions: undefined,
+        branches: undefined,
+      };
       suite.record(`${run.kind} seed ${run.seed}`, 'failed', {
         detail: outcome.violations[0]!.split('\n')[0]!,
         replay,
@@ -55,4 +66,17 @@ await suite.run(async () => {
         detail: `${passed} seeds`,
         replay: { only: kind },
       });
+  if (coverage !== undefined) checkBranches(coverage);
 });
+
+function checkBranches(coverage: string): void {
+  const branches = countBranches(coverage).toSorted((a, b) => b.count - a.count);
+  for (const { count, name, line } of branches) print(`${String(count).padStart(9)}  ${name}, line ${line}`);
+  const unreached = branches.filter(({ count }) => count === 0);
+  suite.check('error and recovery branches', {
+    summary: `${branches.length - unreached.length} of ${branches.length} reached`,
+    violations: unreached
+      .filter(({ name }) => !isKnownGap(name))
+      .map(({ name, line }) => `never reached: ${name}, line ${line}`),
+  });
+}

@@ -7,8 +7,8 @@ export const SIMULATIONS = {
     description: 'The local log store under power failures, failed calls, a full disk and bit flips',
     weight: 6,
     regressions: [564, 1728, 5134, 9500, 10229, 10372, 10433, 19842],
-    run: async ({ seed }) => {
-      await (await import('./disk/disk-simulation.ts')).runSimulatedCrash(seed);
+    run: async (swarm) => {
+      await (await import('./disk/disk-simulation.ts')).runDiskSimulation(swarm);
       return [];
     },
   },
@@ -16,31 +16,31 @@ export const SIMULATIONS = {
     description: 'Idempotent producers and a consumer group on the local engine',
     weight: 1,
     regressions: [1_000_001, 1_000_002],
-    run: async ({ seed }) => (await (await loadBroker()).runClusterSimulation(seed)).violations,
+    run: async (swarm) => (await (await loadBroker()).runClusterSimulation(swarm)).violations,
   },
   transactions: {
     description: 'Transactional copiers and their zombies on the local engine',
     weight: 1,
     regressions: [7, 8, 23, 56, 1_000_001],
-    run: async ({ seed }) => (await (await loadBroker()).runTransactionSimulation(seed)).violations,
+    run: async (swarm) => (await (await loadBroker()).runTransactionSimulation(swarm)).violations,
   },
   shares: {
     description: 'A share group on the local engine',
     weight: 0.5,
     regressions: [1_000_001, 1_000_002],
-    run: async ({ seed }) => (await (await loadBroker()).runShareSimulation(seed)).violations,
+    run: async (swarm) => (await (await loadBroker()).runShareSimulation(swarm)).violations,
   },
   machines: {
     description: 'The workload of `cluster` on three machines with the cluster engine',
     weight: 1,
     regressions: [900_019, 1_000_001],
-    run: async ({ seed }) => (await (await loadBroker()).runMachinesSimulation(seed)).violations,
+    run: async (swarm) => (await (await loadBroker()).runMachinesSimulation(swarm)).violations,
   },
   'machines-transactions': {
     description: 'The workload of `transactions` on three machines with the cluster engine',
     weight: 1,
     regressions: [10, 18, 1_000_001],
-    run: async ({ seed }) => (await (await loadBroker()).runMachinesTransactions(seed)).violations,
+    run: async (swarm) => (await (await loadBroker()).runMachinesTransactions(swarm)).violations,
   },
   sequencer: {
     description: 'The cluster log store with deposed leaders, wrong clocks and corrupt responses',

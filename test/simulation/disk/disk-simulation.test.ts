@@ -1,27 +1,31 @@
 // Tier: ci, because it is slow.
-// Runs a few seeds of the simulated crash test as a quick check, and verifies that the test can detect a bug.
-// `npm run simulate` runs more seeds.
+// Verifies that the disk simulation is deterministic, and that it can detect a bug. `npm run simulate` runs it.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { withoutSync } from '@moldau/broker/test-support/storage';
+import { FIRST_SWARM_SEED, Swarm } from '@moldau/broker/test-support/swarm';
+import { runDiskSimulation } from './disk-simulation.ts';
 
-import { type RemovedSync, runSimulatedCrash, STORE_VARIANTS } from './disk-simulation.ts';
-
-describe('the log store on a failing disk', () => {
-  it('keeps all acknowledged data', async () => {
-    for (let seed = 1; seed <= 25; seed++) await runSimulatedCrash(seed);
+describe('the disk simulation', () => {
+  it('gives the same history for the same seed', async () => {
+    const [first, second] = [new Swarm(FIRST_SWARM_SEED), new Swarm(FIRST_SWARM_SEED)];
+    for (const swarm of [first, second]) await runDiskSimulation(swarm);
+    assert.deepEqual(second.history, first.history);
   });
 
-  const removedSyncs: Record<string, RemovedSync & { variant: number }> = {
-    'a preallocated WAL file': { method: 'writeDurably', suffix: '.wal', variant: 0 },
-    'a sparse WAL file': { method: 'writeDurably', suffix: '00002.wal', variant: 1 },
-    'a segment at a checkpoint': { method: 'sync', suffix: '.log', variant: 1 },
-    'a direct write': { method: 'writeDurably', suffix: '.log', variant: 2 },
-  };
-  for (const [name, removedSync] of Object.entries(removedSyncs)) {
-    it(`fails the test if it does not sync ${name}`, async () => {
+  const removedSyncs = {
+    'a WAL file': ['writeDurably', /\.wal$/],
+    'a later WAL file': ['writeDurably', /00002\.wal$/],
+    'a segment at a checkpoint': ['sync', /\.log$/],
+    'a direct write': ['writeDurably', /\.log$/],
+  } as const;
+  for (const [name, [method, paths]] of Object.entries(removedSyncs)) {
+    it(`fails if the store does not sync ${name}`, async () => {
       await assert.rejects(async () => {
-        for (let i = 1; i <= 10; i++)
-          await runSimulatedCrash(i * STORE_VARIANTS.length + removedSync.variant, { removedSync });
+        for (let i = 0; i < 200; i++)
+          await runDiskSimulation(new Swarm(FIRST_SWARM_SEED + i), (disk) =>
+            withoutSync(disk, method, paths),
+          );
       }, /acknowledged|corrupt/);
     });
   }

@@ -1,7 +1,8 @@
 // Runs the local log store on a simulated disk with power loss, process kills, failed writes and syncs, a
-// full disk, inaccessible partitions and bit flips. A seed determines the whole run.
+// full disk, inaccessible partitions and bit flips. A seed determines the whole run, and which of these
+// faults and operations it uses.
 //
-//   round:  start and verify -> (an outage) -> random operations -> crash or shutdown -> next round
+//   round:  (faults during recovery) -> start and verify -> (an outage) -> operations -> crash or shutdown
 //
 // A run fails if:
 // - An acknowledged batch is missing or altered.
@@ -10,18 +11,20 @@
 // - The store does not start. After a bit flip it may report corruption instead, but must not silently serve
 //   less data.
 // - On a full disk, the store does not restart, cannot delete data, or does not resume by itself.
-// - An inaccessible partition keeps the others from starting or from writing.
+// - An inaccessible or corrupt partition keeps the others from starting or from writing.
 //
 // In the last frame written, a bit flip is indistinguishable from a torn write. The store closes that gap by
 // writing a marker when it becomes idle, so the test flips bits only after an idle period.
 import assert from 'node:assert/strict';
 
 import { type LocalLogStore, type LogConfig, openLocalLogStore } from '@moldau/broker/test-support/internals';
+import { aimFaults } from '@moldau/broker/test-support/storage';
+import type { Swarm } from '@moldau/broker/test-support/swarm';
 import { LogError } from '@moldau/broker/storage';
 import { writeBatchHeader } from '@moldau/protocol/records';
-import type { Disk, DiskFile } from '@moldau/runtime';
+import type { Disk } from '@moldau/runtime';
 import {
-  type SeededRandom,
+  SeededRandom,
   SimulatedDisk,
   type SimulatedProcessClock,
   SimulatedScheduler,
@@ -29,67 +32,53 @@ import {
 
 import { ModelPartition } from './log-model.ts';
 
-export interface RemovedSync {
-  readonly method: 'writeDurably' | 'sync';
-  /** The method skips the sync for files whose name ends with this text. */
-  readonly suffix: string;
-}
-
-export interface SimulatedCrashOptions {
-  /** Injects a bug by removing one kind of sync. The run is then expected to fail for many seeds. */
-  readonly removedSync?: RemovedSync;
-}
-
-export interface SimulatedCrashResult {
-  readonly seed: number;
-  readonly rounds: number;
-  readonly appended: number;
-  readonly powerCuts: number;
-  readonly kills: number;
-  readonly failures: number;
-  readonly flips: number;
-  /** Number of rounds in which the store reported corruption. */
-  readonly reported: number;
+/**
+ * Runs one seed.
+ * @param wrapDisk wraps the disk, to verify that the simulation detects a broken guarantee
+ * @throws if a guarantee was violated
+ */
+export function runDiskSimulation(swarm: Swarm, wrapDisk = (disk: Disk) => disk): Promise<void> {
+  return new DiskSimulation(swarm, wrapDisk).run();
 }
 
 const DIRECTORY = '/data/log';
-const PARTITIONS = 4;
-const MAX_ROUNDS = 5;
+const MAX_ROUNDS = 8;
 const KB = 1024;
 const PROGRESS_TIMEOUT_MS = 10_000;
 
-const STORE_CONFIG = {
-  walFileBytes: 64 * KB,
+/** Batches are slices of these bytes, because generating each would take a tenth of the time. */
+const PAYLOAD = new SeededRandom(0).bytes(64 * KB);
+
+const chooseStoreConfig = (swarm: Swarm) => ({
+  walFileBytes: swarm.limit('walFileBytes', 16 * KB, 8 * KB, 64 * KB),
   walMaxBytes: 256 * KB,
-  walCheckpointBytes: 64 * KB,
-  walKeptBytes: 128 * KB,
-  commitMaxBytes: 48 * KB,
-  tailMaxBytes: 48 * KB,
-  flushBytes: 24 * KB,
+  walCheckpointBytes: swarm.limit('walCheckpointBytes', 32 * KB, 8 * KB, 192 * KB),
+  walCheckpointBytesPerPartition: swarm.limit('walCheckpointBytesPerPartition', 256 * KB, 32 * KB),
+  // With 1, all WAL files but the first are sparse.
+  walZeroFillMaxCommitBytes: swarm.limit('walZeroFillMaxCommitBytes', 128 * KB, 1),
+  walKeptBytes: swarm.limit('walKeptBytes', 128 * KB, 0),
+  walSmallFileBytes: 8 * KB,
+  commitMaxBytes: swarm.limit('commitMaxBytes', 48 * KB, 4 * KB),
+  commitLingerMs: swarm.limit('commitLingerMs', 0, 0, 2),
+  tailMaxBytes: swarm.limit('tailMaxBytes', 48 * KB, 4 * KB),
+  flushBytes: swarm.limit('flushBytes', 24 * KB, 1),
   pressureBytes: 64 * KB,
-  directMinBytes: 8 * KB,
-  directMaxPartitions: 2,
+  directMinBytes: swarm.limit('directMinBytes', 8 * KB, 2 * KB, Infinity, Infinity),
+  directMaxPartitions: swarm.limit('directMaxPartitions', 2, 4),
+  directCheckpointBytes: swarm.limit('directCheckpointBytes', 1024 * KB, 32 * KB),
+  // With 0, recovery leaves the batches in the WAL.
+  maxFlushedAtStartup: swarm.limit('maxFlushedAtStartup', 100, 0),
   idleMarkMs: 5,
-  closeTimeoutMs: 4,
-  readCacheBytes: 32 * KB,
-  readAheadBytes: 8 * KB,
-  maxOpenFiles: 3,
-  retentionCheckIntervalMs: 40,
+  closeTimeoutMs: swarm.limit('closeTimeoutMs', 4, 0, 1000),
+  readCacheBytes: swarm.limit('readCacheBytes', 32 * KB, KB),
+  readAheadBytes: swarm.limit('readAheadBytes', 8 * KB, 512),
+  maxOpenFiles: swarm.limit('maxOpenFiles', 1, 3, 100),
+  retentionCheckIntervalMs: swarm.limit('retentionCheckIntervalMs', 40, 5, 1000),
   diskFullProbeMs: 3,
   diskFullRetentionMs: 10,
   diskFullResumeBytes: 96 * KB,
   reserveBytes: 256 * KB,
-  walSmallFileBytes: 8 * KB,
-} as const;
-
-/** The write paths. The seed modulo the number of variants selects one. */
-export const STORE_VARIANTS = [
-  {},
-  // All WAL files but the first are sparse. The checkpoint interval depends on the dirty partitions.
-  { walZeroFillMaxCommitBytes: 1, walCheckpointBytes: 192 * KB, walCheckpointBytesPerPartition: 32 * KB },
-  // Commits linger, and most of them are direct writes.
-  { commitLingerMs: 2, directMinBytes: 2 * KB, directMaxPartitions: PARTITIONS },
-] as const;
+});
 
 const LOG_CONFIG: LogConfig = {
   segmentBytes: 24 * KB,
@@ -108,93 +97,117 @@ const LOG_CONFIG: LogConfig = {
   minCleanableDirtyRatio: 0.5,
 };
 
-type Termination = 'power-cut' | 'kill' | 'close' | 'flip';
+/** Appends are always enabled. */
+const OPERATIONS = ['read', 'delete-records', 'delete-all', 'retention', 'recreate', 'idle'] as const;
+const TERMINATIONS = ['power-cut', 'kill', 'kill', 'close'] as const;
+const FAULTS = ['failed-sync', 'failed-write', 'failed-metadata', 'full-wal', 'full-disk'] as const;
 
-/**
- * Runs one seed.
- * @throws if a guarantee was violated; the message includes the seed
- */
-export async function runSimulatedCrash(
-  seed: number,
-  options: SimulatedCrashOptions = {},
-): Promise<SimulatedCrashResult> {
-  const simulation = new CrashSimulation(seed, options);
-  try {
-    await simulation.run();
-  } catch (error) {
-    throw new Error(`seed ${seed}, round ${simulation.round}: ${(error as Error).message}`, { cause: error });
-  }
-  return simulation.result();
-}
+const CORRUPTIONS = ['flip', 'corrupt-partition'] as const;
 
-class CrashSimulation {
-  round = 0;
-  readonly #seed: number;
-  readonly #options: SimulatedCrashOptions;
+type Termination = (typeof TERMINATIONS | typeof CORRUPTIONS)[number];
+
+class DiskSimulation {
+  readonly #swarm: Swarm;
+  readonly #wrapDisk: (disk: Disk) => Disk;
+  readonly #config: ReturnType<typeof chooseStoreConfig>;
+  readonly #logConfig: LogConfig;
   readonly #scheduler: SimulatedScheduler;
-  readonly #random: SeededRandom;
+  /** Each step has its own generator, so that removing a step does not change what the others do. */
+  #random: SeededRandom;
+  #round = 0;
   #disk: SimulatedDisk;
   #store: LocalLogStore | undefined;
   #processClock: SimulatedProcessClock | undefined;
   #models: ModelPartition[] = [];
   #nextTopicId = 1;
   #fatal = false;
-  #alive = true;
   #faulty = false;
   #flipped = false;
   #appendedBytes = 0;
   #unverified: ModelPartition | undefined;
   /** The number of processes that have ended. */
   #terminations = 0;
-  readonly #counts = { powerCuts: 0, kills: 0, failures: 0, flips: 0, reported: 0, appended: 0 };
 
-  constructor(seed: number, options: SimulatedCrashOptions) {
-    this.#seed = seed;
-    this.#options = options;
-    this.#scheduler = SimulatedScheduler.fromSeed(seed);
+  constructor(swarm: Swarm, wrapDisk: (disk: Disk) => Disk) {
+    this.#swarm = swarm;
+    this.#wrapDisk = wrapDisk;
+    this.#config = chooseStoreConfig(swarm);
+    this.#logConfig = { ...LOG_CONFIG, segmentBytes: swarm.limit('segmentBytes', 4 * KB, 24 * KB, 512 * KB) };
+    this.#scheduler = SimulatedScheduler.fromSeed(swarm.seed);
     this.#random = this.#scheduler.random.fork();
     this.#disk = new SimulatedDisk({ scheduler: this.#scheduler });
-    for (let i = 0; i < PARTITIONS; i++) this.#models.push(this.#newPartition(i));
-  }
-
-  result(): SimulatedCrashResult {
-    return { seed: this.#seed, rounds: this.round, ...this.#counts };
+    for (let i = swarm.limit('partitions', 2, 1, 4); i > 0; i--)
+      this.#models.unshift(this.#newPartition(i - 1));
   }
 
   async run(): Promise<void> {
-    const rounds = 2 + this.#random.integer(MAX_ROUNDS - 1);
-    for (this.round = 1; this.round <= rounds; this.round++) {
-      if (!(await this.#start())) return;
-      if (!this.#flipped && this.#chance(8)) await this.#fillDisk();
-      if (!this.#flipped && this.#chance(8)) await this.#denyAccess();
-      const termination = this.#pickTermination();
-      await this.#work(termination);
+    const swarm = this.#swarm;
+    const root = this.#random;
+    let termination: Termination | undefined;
+    const rounds = 2 + root.integer(MAX_ROUNDS - 1);
+    for (this.#round = 1; this.#round <= rounds; this.#round++) {
+      const random = root.fork();
+      if (!swarm.runs(`${this.#round}`)) continue;
+      this.#random = random.fork();
+      while (swarm.enables('recovery-faults') && this.#chance(3)) await this.#interruptRecovery();
+      await this.#start();
+      this.#random = random.fork();
+      if (swarm.enables('fill-disk', 0.06) && this.#chance(3)) await this.#fillDisk();
+      if (swarm.enables('deny-access', 0.06) && this.#chance(3)) await this.#denyAccess();
+      // After a bit flip, the store may report corruption. That would hide other faults, so it comes last.
+      const corruption = this.#round === rounds ? swarm.pick(random.fork(), CORRUPTIONS) : undefined;
+      // What a killed process has left unsynced matters only if the power fails soon afterwards.
+      const isExposed: boolean = termination === 'kill' && random.chance(0.7);
+      termination =
+        corruption ?? (isExposed ? 'power-cut' : swarm.pick(random.fork(), TERMINATIONS)) ?? 'kill';
+      await this.#work(termination, random);
       await this.#terminate(termination);
     }
     await this.#start();
   }
 
-  /** Starts the store and verifies it. Returns false if the store reported a bit flip, which ends the run. */
-  async #start(): Promise<boolean> {
-    this.#fatal = false;
-    this.#alive = true;
-    this.#disk.faults.clear();
-    this.#disk.setCapacity(2 ** 40);
+  /** Starts a process that crashes, or fails, during its recovery or right after it. */
+  async #interruptRecovery(): Promise<void> {
+    this.#heal();
+    const crashed = Promise.withResolvers<void>();
+    this.#aim(this.#random, crashed.resolve, true);
+    await this.#scheduler.run(Promise.race([this.#open(), crashed.promise])).catch((error: unknown) => {
+      if (!(error instanceof LogError) || isCorruption(error)) throw error;
+    });
+    await this.#terminate(this.#chance(2) ? 'kill' : 'power-cut');
+  }
+
+  /** Starts the store and verifies it. After a bit flip, it may report corruption instead. */
+  async #start(): Promise<void> {
+    this.#heal();
+    const corrupt = new Set<ModelPartition>();
     try {
-      await this.#scheduler.run(this.#openAll());
-      return true;
+      await this.#scheduler.run(this.#open());
     } catch (error) {
-      // Either the whole store failed to start, or one partition is offline.
-      if (this.#flipped && error instanceof LogError && ['CORRUPT', 'OFFLINE'].includes(error.code)) {
-        this.#counts.reported += 1;
-        return false;
-      }
+      if (this.#flipped && isCorruption(error)) return;
       throw error;
     }
+    for (const model of this.#models) {
+      await this.#scheduler.run(this.#verify(model)).catch((error: unknown) => {
+        if (!this.#flipped || !isCorruption(error)) throw error;
+        this.#note(`${model.id.topic} is corrupt`);
+        corrupt.add(model);
+      });
+    }
+    const healthy = this.#models.filter((model) => !corrupt.has(model));
+    if (corrupt.size > 0 && healthy.length > 0)
+      await this.#checkProgress(healthy, this.#config.walMaxBytes + 50 * KB);
+  }
+
+  #heal(): void {
+    this.#fatal = false;
+    this.#disk.faults.clear();
+    this.#disk.setCapacity(2 ** 40);
   }
 
   /** Fills the disk, possibly restarts, and checks that deleting data makes the store writable again. */
   async #fillDisk(): Promise<void> {
+    this.#note('fill the disk');
     const leaveFree = async (bytes: number) => this.#disk.setCapacity((await this.#usedBytes()) + bytes);
     await leaveFree(700 * KB);
     for (let fills = 1 + this.#random.integer(2); fills > 0; fills--) {
@@ -228,16 +241,18 @@ class CrashSimulation {
     const method = this.#random.integer(3);
     if (method === 0) return this.#recreate(model);
     if (method === 1) return log.deleteBefore(log.endOffset);
-    log.configure({ ...LOG_CONFIG, retentionBytes: 0 });
+    log.configure({ ...this.#logConfig, retentionBytes: 0 });
     await log.applyRetention(this.#scheduler.clock.now());
-    log.configure(LOG_CONFIG);
+    log.configure(this.#logConfig);
     return undefined;
   }
 
   /** Makes one partition's files inaccessible for a few restarts, and checks that the others keep working. */
   async #denyAccess(): Promise<void> {
+    if (this.#models.length === 1) return;
     await this.#scheduler.run(this.#write(this.#models, this.#random.integer(100 * KB)));
-    const denied = this.#models[this.#random.integer(PARTITIONS)]!;
+    const denied = this.#models[this.#random.integer(this.#models.length)]!;
+    this.#note(`deny access to ${denied.id.topic}`);
     const others = this.#models.filter((model) => model !== denied);
     const path = `/${denied.id.topic}-${denied.id.partition}/`;
     for (const operation of ['open', 'metadata'] as const)
@@ -245,7 +260,7 @@ class CrashSimulation {
     for (let restarts = 1 + this.#random.integer(2); restarts > 0; restarts--) {
       if (this.#chance(2)) await this.#scheduler.run(this.#write(this.#models, 100 * KB));
       await this.#restart(denied);
-      await this.#checkProgress(others, STORE_CONFIG.walMaxBytes + 50 * KB);
+      await this.#checkProgress(others, this.#config.walMaxBytes + 50 * KB);
     }
     this.#disk.faults.clear();
     await this.#restart();
@@ -258,7 +273,7 @@ class CrashSimulation {
     while (this.#appendedBytes < end && !this.#store!.isDiskFull) {
       assert(!this.#fatal, 'the store has failed');
       assert(this.#scheduler.clock.monotonic() < deadline, 'appends make no progress');
-      if (!this.#store!.pressure) await this.#append(models[this.#random.integer(models.length)]!);
+      if (!this.#store!.pressure) await this.#append(models[this.#random.integer(models.length)]!, true);
       if (this.#store!.pressure || this.#chance(2)) await this.#sleep(1);
     }
   }
@@ -275,72 +290,72 @@ class CrashSimulation {
   /** Restarts without ending the current faults, and verifies all partitions except `unreadable`. */
   async #restart(unreadable?: ModelPartition): Promise<void> {
     await this.#terminate((['power-cut', 'kill', 'close'] as const)[this.#random.integer(3)]!);
-    this.#alive = true;
     // A simulated power loss can restore deleted files. Unlike a real disk, it may exceed the capacity.
     const { total } = await this.#scheduler.run(this.#disk.space(DIRECTORY));
     this.#disk.setCapacity(Math.max(total, await this.#usedBytes()));
-    await this.#scheduler.run(this.#openAll(unreadable));
+    await this.#scheduler.run(this.#open());
+    // The model accepts appends only after it has been verified.
+    this.#unverified = unreadable;
+    for (const model of this.#models)
+      if (model !== unreadable) await this.#scheduler.run(this.#verify(model));
   }
 
-  async #openAll(unreadable?: ModelPartition): Promise<void> {
-    const { removedSync } = this.#options;
+  async #open(): Promise<void> {
+    this.#note('start');
     this.#unverified = undefined;
     this.#processClock = this.#scheduler.clock.forProcess();
     this.#store = await openLocalLogStore({
-      disk: removedSync === undefined ? this.#disk : withoutSync(this.#disk, removedSync),
+      disk: this.#wrapDisk(this.#disk),
       clock: this.#processClock,
       directory: DIRECTORY,
-      config: {
-        ...STORE_CONFIG,
-        ...STORE_VARIANTS[this.#seed % STORE_VARIANTS.length],
-        // Half of the runs leave the recovered batches in the write-ahead log.
-        maxFlushedAtStartup: this.#seed % 2 === 0 ? 0 : PARTITIONS,
-      },
-      onFatal: () => {
+      config: this.#config,
+      onFatal: (reason) => {
+        this.#note(`the store has failed: ${reason.message}`);
         this.#fatal = true;
       },
     });
     for (const model of this.#models) {
       model.alive = true;
-      model.log = await this.#store.open(model.id, LOG_CONFIG, model);
-      // The model accepts appends only after it has been verified.
-      if (model === unreadable) this.#unverified = model;
-    }
-    for (const model of this.#models) {
-      if (model.mayBeRemoved && model.log!.endOffset === 0) {
-        // The deletion was not acknowledged, but it was durable.
-        const next = this.#newPartition(model.id.partition);
-        this.#models = this.#models.map((other) => (other === model ? next : other));
-        next.log = await this.#store.open(next.id, LOG_CONFIG, next);
-      } else if (model !== unreadable) {
-        await model.verify();
-      }
+      model.log = await this.#store.open(model.id, this.#logConfig, model);
     }
   }
 
-  #pickTermination(): Termination {
-    return (['power-cut', 'power-cut', 'power-cut', 'kill', 'close', 'flip'] as const)[
-      this.#random.integer(6)
-    ]!;
+  async #verify(model: ModelPartition): Promise<void> {
+    if (!model.mayBeRemoved || model.log!.endOffset > 0) return model.verify();
+    // The deletion was not acknowledged, but it was durable.
+    const next = this.#newPartition(model.id.partition);
+    this.#models = this.#models.map((other) => (other === model ? next : other));
+    next.log = await this.#store!.open(next.id, this.#logConfig, next);
+    return undefined;
   }
 
-  /** Runs random operations. A power loss or a kill interrupts them at a random time. */
-  async #work(termination: Termination): Promise<void> {
-    const graceful = termination === 'close' || termination === 'flip';
-    if (!graceful && this.#chance(3)) this.#scheduleFault();
-    const work = this.#operations(20 + this.#random.integer(60));
-    if (graceful) {
-      await this.#scheduler.run(work);
-    } else {
-      const abrupt = new Promise<void>((resolve) => {
-        this.#scheduler.clock.setTimer(this.#random.integer(40), resolve);
-      });
-      await this.#scheduler.run(Promise.race([work, abrupt]));
+  /** Runs random operations. A power loss or a kill may interrupt them. */
+  async #work(termination: Termination, random: SeededRandom): Promise<void> {
+    const crashed = Promise.withResolvers<void>();
+    if (termination === 'power-cut' || termination === 'kill') {
+      this.#random = random.fork();
+      if (this.#chance(3)) this.#scheduleFault();
+      const aim = random.fork();
+      if (this.#swarm.runs(`${this.#round}.aim`)) this.#aim(aim, crashed.resolve);
+      const afterMs = random.integer(40);
+      if (this.#swarm.enables('random-crash', 0.3)) this.#scheduler.clock.setTimer(afterMs, crashed.resolve);
     }
+    const count = 1 + random.integer(this.#swarm.limit('operations', 20, 6, 80));
+    await this.#scheduler.run(Promise.race([this.#operations(count, random), crashed.promise]));
   }
 
-  async #operations(count: number): Promise<void> {
+  #aim(random: SeededRandom, crash: () => void, inRecovery = false): void {
+    this.#faulty = true;
+    aimFaults(
+      { swarm: this.#swarm, scheduler: this.#scheduler, disk: this.#disk, random, crash },
+      inRecovery,
+    );
+  }
+
+  async #operations(count: number, random: SeededRandom): Promise<void> {
     for (let i = 0; i < count && !this.#fatal; i++) {
+      this.#random = random.fork();
+      if (!this.#swarm.runs(`${this.#round}.${i}`)) continue;
       await this.#operation(this.#models[this.#random.integer(this.#models.length)]!);
       if (this.#chance(2)) await this.#sleep(this.#random.integer(3));
     }
@@ -348,35 +363,36 @@ class CrashSimulation {
 
   async #operation(model: ModelPartition): Promise<void> {
     const log = model.log!;
-    switch (this.#random.integer(12)) {
-      case 0:
-        return this.#tolerate(
-          model.spotCheck(log.startOffset + this.#random.integer(log.durableEndOffset - log.startOffset + 1)),
-        );
-      case 1: {
-        if (!this.#chance(3)) return undefined;
-        const offset = this.#random.integer(log.durableEndOffset + 1);
+    const operation = this.#chance(3) ? this.#swarm.pick(this.#random, OPERATIONS) : undefined;
+    if (operation === undefined || (operation === 'recreate' && !this.#chance(4))) {
+      const { endOffset } = log;
+      await this.#append(model);
+      return this.#note(`append ${endOffset} to ${log.endOffset - 1} to ${model.id.topic}`);
+    }
+    const { startOffset, durableEndOffset: end } = log;
+    const offset =
+      operation === 'delete-all' ? end : startOffset + this.#random.integer(end - startOffset + 1);
+    this.#note(`${operation} ${model.id.topic} at ${offset}`);
+    switch (operation) {
+      case 'read':
+        return this.#tolerate(model.spotCheck(offset));
+      case 'delete-records':
+      case 'delete-all':
         model.possibleStart = Math.max(model.possibleStart, offset);
         return this.#tolerate(log.deleteBefore(offset));
-      }
-      case 2: {
-        if (!this.#chance(3)) return undefined;
+      case 'retention':
         model.possibleStart = Math.max(model.possibleStart, log.endOffset);
-        log.configure({ ...LOG_CONFIG, retentionBytes: 30 * KB });
+        log.configure({ ...this.#logConfig, retentionBytes: 30 * KB });
         await this.#tolerate(log.applyRetention(this.#scheduler.clock.now()));
-        log.configure(LOG_CONFIG);
-        return undefined;
-      }
-      case 3:
-        return this.#chance(10) ? this.#recreate(model) : undefined;
-      case 4:
+        return log.configure(this.#logConfig);
+      case 'recreate':
+        return this.#recreate(model);
+      case 'idle':
         return this.#sleep(this.#random.integer(15));
-      default:
-        return this.#append(model);
     }
   }
 
-  async #append(model: ModelPartition): Promise<void> {
+  async #append(model: ModelPartition, isBulk = false): Promise<void> {
     if (model === this.#unverified) return;
     const log = model.log!;
     while (this.#store!.pressure && !this.#fatal) await this.#sleep(1);
@@ -384,7 +400,7 @@ class CrashSimulation {
     let offset = log.endOffset;
     for (let i = 1 + this.#random.integer(3); i > 0; i--) {
       const records = 1 + this.#random.integer(5);
-      const size = this.#chance(8)
+      const size = (isBulk ? this.#chance(2) : this.#swarm.enables('large-batches') && this.#chance(8))
         ? 8 * KB + this.#random.integer(20 * KB)
         : 100 + this.#random.integer(3000);
       batches.push(this.#batch(offset, records, size));
@@ -392,7 +408,6 @@ class CrashSimulation {
     }
     try {
       model.append(batches);
-      this.#counts.appended += batches.length;
       for (const { bytes } of batches) this.#appendedBytes += bytes.length;
     } catch (error) {
       if (!(error instanceof LogError)) throw error;
@@ -401,9 +416,10 @@ class CrashSimulation {
   }
 
   #batch(baseOffset: number, records: number, sizeInBytes: number) {
-    const bytes = this.#random.bytes(sizeInBytes);
+    const from = this.#random.integer(PAYLOAD.length - sizeInBytes);
+    const bytes = PAYLOAD.slice(from, from + sizeInBytes);
     const maxTimestamp = this.#scheduler.clock.now();
-    const [leaderEpoch, producerEpoch] = [this.round, 0];
+    const [leaderEpoch, producerEpoch] = [this.#round, 0];
     writeBatchHeader(bytes, 0, {
       baseOffset,
       sizeInBytes,
@@ -428,14 +444,14 @@ class CrashSimulation {
       await store.remove(model.id);
       model.alive = false;
       this.#models = this.#models.map((other) => (other === model ? next : other));
-      next.log = await store.open(next.id, LOG_CONFIG, next);
+      next.log = await store.open(next.id, this.#logConfig, next);
       assert.equal(
         next.log.endOffset,
         0,
         'a recreated topic contains data of the deleted topic with the same name',
       );
     } catch (error) {
-      if (!(error instanceof LogError) || !this.#hasFault()) throw error;
+      if (!(error instanceof LogError) || !this.#faulty) throw error;
       this.#fatal = true;
     }
   }
@@ -450,35 +466,23 @@ class CrashSimulation {
   #scheduleFault(): void {
     const { faults } = this.#disk;
     const after = this.#random.integer(30);
-    switch (this.#random.integer(5)) {
-      case 0:
-        faults.fail({ operation: 'sync', after });
-        break;
-      case 1:
-        faults.fail({ operation: 'write', after });
-        break;
-      case 2:
-        faults.fail({ operation: 'metadata', after });
-        break;
-      case 3:
-        // A sparse WAL file can run out of space. The reserve absorbs a few failures.
-        faults.fail({
-          operation: 'write',
-          path: '.wal',
-          code: 'NO_SPACE',
-          after: after % 10,
-          times: 1 + after ** 2,
-        });
-        break;
-      default:
-        this.#scheduleDiskFull(
-          this.#random.integer(10),
-          this.#random.integer(400 * KB),
-          10 + this.#random.integer(20),
-        );
-    }
+    const fault = this.#swarm.pick(this.#random, FAULTS);
+    if (fault === undefined) return;
+    this.#note(`schedule ${fault}`);
     this.#faulty = true;
-    this.#counts.failures += 1;
+    if (fault === 'failed-sync') faults.fail({ operation: 'sync', after });
+    else if (fault === 'failed-write') faults.fail({ operation: 'write', after });
+    else if (fault === 'failed-metadata') faults.fail({ operation: 'metadata', after });
+    // A sparse WAL file can run out of space. The reserve absorbs a few failures.
+    else if (fault === 'full-wal')
+      faults.fail({
+        operation: 'write',
+        path: '.wal',
+        code: 'NO_SPACE',
+        after: after % 10,
+        times: 1 + after ** 2,
+      });
+    else this.#scheduleDiskFull(after % 10, this.#random.integer(400 * KB), 10 + this.#random.integer(20));
   }
 
   #scheduleDiskFull(afterMs: number, capacity: number, untilMs: number): void {
@@ -490,41 +494,46 @@ class CrashSimulation {
     this.#scheduler.clock.setTimer(untilMs, set(2 ** 40));
   }
 
-  #hasFault(): boolean {
-    return this.#faulty;
-  }
-
   async #tolerate(work: Promise<unknown>): Promise<void> {
     try {
       await work;
     } catch (error) {
-      if (!this.#hasFault() || !(error instanceof LogError)) throw error;
+      if (!this.#faulty || !(error instanceof LogError)) throw error;
     }
   }
 
   async #terminate(termination: Termination): Promise<void> {
-    if (termination === 'close') await this.#scheduler.run(this.#store!.close());
-    if (termination === 'flip') {
-      if (this.#chance(2)) await this.#scheduler.run(this.#store!.close());
-      else await this.#scheduler.runFor(30);
-    }
-    this.#alive = false;
+    const corrupts = termination === 'flip' || termination === 'corrupt-partition';
+    if (termination === 'close' || (corrupts && this.#chance(3)))
+      await this.#scheduler.run(this.#store!.close());
+    else if (corrupts) await this.#scheduler.runFor(30);
     this.#terminations += 1;
     this.#processClock!.kill();
     for (const model of this.#models) model.alive = false;
-    if (termination === 'power-cut' || termination === 'flip' || this.#chance(2)) {
-      this.#disk.powerCut();
-      this.#counts.powerCuts += 1;
-    } else {
-      this.#disk.processCrash();
-      this.#counts.kills += 1;
-    }
+    const losesPower = termination !== 'kill' && (termination !== 'close' || this.#chance(2));
+    this.#note(losesPower && termination !== 'power-cut' ? `${termination}, power-cut` : termination);
+    if (losesPower) this.#disk.powerCut();
+    else this.#disk.processCrash();
     this.#disk = this.#disk.restart();
     this.#faulty = false;
-    if (termination === 'flip' && this.#disk.flipBit({ path: DIRECTORY }) !== undefined) {
-      this.#flipped = true;
-      this.#counts.flips += 1;
-    }
+    if (termination === 'flip') this.#flip(DIRECTORY);
+    if (termination !== 'corrupt-partition') return;
+    const { topic, partition } = this.#models[this.#random.integer(this.#models.length)]!.id;
+    const directory = `${DIRECTORY}/${topic}-${partition}`;
+    if (!(await this.#scheduler.run(this.#disk.exists(directory)))) return;
+    for (const { name } of await this.#scheduler.run(this.#disk.list(directory)))
+      if (!this.#chance(4)) this.#flip(`${directory}/${name}`);
+  }
+
+  #flip(path: string): void {
+    const flipped = this.#disk.flipBit({ path });
+    if (flipped === undefined) return;
+    this.#note(`flip a bit of byte ${flipped.position} in ${flipped.path}`);
+    this.#flipped = true;
+  }
+
+  #note(text: string): void {
+    this.#swarm.note(this.#scheduler.clock.monotonic(), text);
   }
 
   #chance(outOf: number): boolean {
@@ -536,27 +545,11 @@ class CrashSimulation {
     const terminations = this.#terminations;
     return new Promise((resolve) => {
       this.#scheduler.clock.setTimer(ms, () => {
-        if (this.#terminations === terminations && this.#alive) resolve();
+        if (this.#terminations === terminations) resolve();
       });
     });
   }
 }
 
-/** Wraps a disk so that one method of some files skips the sync. */
-function withoutSync(disk: Disk, { method, suffix }: RemovedSync): Disk {
-  return new Proxy(disk, {
-    get(target, property) {
-      if (property !== 'open') {
-        const value = Reflect.get(target, property) as unknown;
-        return typeof value === 'function' ? (value as (...args: unknown[]) => unknown).bind(target) : value;
-      }
-      return async (...args: Parameters<Disk['open']>): Promise<DiskFile> => {
-        const file = await target.open(...args);
-        if (!file.path.endsWith(suffix)) return file;
-        if (method === 'sync') file.sync = async () => {};
-        else file.writeDurably = (buffers, position) => file.write(buffers, position);
-        return file;
-      };
-    },
-  });
-}
+const isCorruption = (error: unknown): boolean =>
+  error instanceof LogError && ['CORRUPT', 'DAMAGED'].includes(error.code);

@@ -146,6 +146,7 @@ export class ModelPartition implements LogObserver {
       `${label} ends at ${log.endOffset}: acknowledged up to ${this.acknowledgedEnd}`,
     );
     assert.equal(log.durableEndOffset, log.endOffset);
+    if (log.offlineError !== undefined) throw log.offlineError;
     assert(
       log.startOffset >= this.acknowledgedStart &&
         log.startOffset <= Math.max(this.possibleStart, this.acknowledgedStart),

@@ -30,7 +30,7 @@ async function runSeed({ kind, seed, without }: SeedRun): Promise<Outcome | 'rep
     return 'replace';
   isUsed = true;
   const swarm = new Swarm(seed, without);
-  const violations = await simulation.run(swarm).catch((error: unknown) => [inspect(error, { depth: 1 })]);
+  const violations = await simulation.run(swarm).catch((error: unknown) => [describe(error)]);
   const choices = [...swarm.choices].map(([name, value]) =>
     value === true ? name : `${name}=${String(value)}`,
   );
@@ -40,4 +40,9 @@ async function runSeed({ kind, seed, without }: SeedRun): Promise<Outcome | 'rep
     removable: [...swarm.choices.keys(), ...swarm.steps],
     history: swarm.history,
   };
+}
+
+function describe(error: unknown): string {
+  if (!(error instanceof Error)) return inspect(error);
+  return `${error.stack}${error.cause === undefined ? '' : `\ncaused by ${describe(error.cause)}`}`;
 }

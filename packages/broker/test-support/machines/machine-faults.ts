@@ -4,6 +4,7 @@
 import type { FaultObserver } from '../simulation/fault-injector.ts';
 import { recordViolation, type SimulatedRun } from '../simulation/run-state.ts';
 import { machineHost, type SimulatedMachines } from './simulated-machines.ts';
+import { LEASE_MS } from './simulated-metadata.ts';
 
 const SUPERVISION_MS = 10;
 /** Sometimes longer than a lease, so that the machine's partitions fail over before it returns. */
@@ -11,6 +12,36 @@ const MAX_DISCONNECT_MS = 2500;
 /** The probability that an in-flight operation triggers a fault, and the maximum delay of that fault. */
 const PROVOKE_PROBABILITY = 0.1;
 const MAX_PROVOKE_DELAY_MS = 50;
+
+/** A fault that is repeated is more likely. */
+const FAULTS = [
+  'crash',
+  'crash',
+  'crash',
+  'shutdown',
+  'database-disconnect',
+  'database-disconnect',
+  'database-disconnect',
+  'dropped-connections',
+  'network-partition',
+  'object-storage-outage',
+  'lost-commit-response',
+] as const;
+/** The calls with which a new leader takes over a partition, and those of the work in the background. */
+const DATABASE_CALLS = [
+  'open',
+  'advanceFencingToken',
+  'journalEnds',
+  'journal',
+  'claim',
+  'reserve',
+  'commit',
+  'materialize',
+  'saveSnapshots',
+  'rowsOfMany',
+  'replace',
+] as const;
+const DATABASE_ERRORS = ['FAILED', 'CONFLICT', 'LOST', 'DROPPED', 'LATE'] as const;
 
 export class MachineFaults {
   readonly #state: SimulatedRun;
@@ -54,7 +85,7 @@ export class MachineFaults {
   }
 
   async #start(machine: number): Promise<void> {
-    this.#count('started');
+    this.#count('start', machine);
     try {
       await this.#machines.start(machine);
       this.#observer?.started();
@@ -70,9 +101,12 @@ export class MachineFaults {
     const { scheduler, random } = this.#machines;
     this.#active = true;
     const end = scheduler.clock.monotonic() + durationMs;
-    while (scheduler.clock.monotonic() < end) {
-      await this.#machines.sleep(10 + random.integer(600));
+    const { swarm } = this.#state;
+    for (let step = 0; scheduler.clock.monotonic() < end; step++) {
+      await this.#machines.sleep(10 + random.integer(swarm.limit('faultIntervalMs', 600, 150)));
+      if (!swarm.runs(`${step}`)) continue;
       this.#injectFault();
+      if (swarm.limit('failed-calls', false, true) && random.chance(0.5)) this.#failCall();
     }
     this.#active = false;
     this.#heal();
@@ -83,14 +117,39 @@ export class MachineFaults {
   provoke(): void {
     const machines = this.#machines;
     const { random, scheduler } = machines;
-    if (!this.#active || !random.chance(PROVOKE_PROBABILITY)) return;
-    this.#count('provoked faults');
+    if (!this.#active || !this.#state.swarm.enables('provoked-faults')) return;
+    if (!random.chance(PROVOKE_PROBABILITY)) return;
     const machine = random.integer(machines.machines);
+    this.#count('provoked-fault', machine);
     scheduler.clock.setTimer(random.integer(MAX_PROVOKE_DELAY_MS), () => {
       if (!this.#active) return;
       if (random.chance(0.5)) return this.#crash(machine);
       machines.disconnectFromDatabase(machine);
       scheduler.clock.setTimer(random.integer(MAX_DISCONNECT_MS), () => machines.reconnect(machine));
+    });
+  }
+
+  /** Fails an upcoming call to PostgreSQL or object storage. After a crash, that is often part of the failover. */
+  #failCall(): void {
+    const { random, faults, objects } = this.#machines;
+    const { swarm } = this.#state;
+    const operation = swarm.pick(random, [...DATABASE_CALLS, 'put', 'get'] as const, (name) => `at-${name}`);
+    const code = swarm.pick(random, DATABASE_ERRORS);
+    if (operation === undefined || code === undefined) return;
+    this.#count(`${code} at ${operation}`);
+    if (operation !== 'put' && operation !== 'get') faults.fail({ operation, code });
+    else objects.faults.fail({ operation, code: code === 'LOST' || code === 'LATE' ? code : 'FAILED' });
+  }
+
+  /** May crash a machine while partitions fail over: right away, or once the lease has expired. */
+  #crashDuringFailover(): void {
+    const { random, scheduler, machines } = this.#machines;
+    if (!this.#state.swarm.limit('failover-faults', false, true) || random.chance(0.5)) return;
+    const machine = random.integer(machines);
+    scheduler.clock.setTimer(random.integer(2) * LEASE_MS + random.integer(MAX_PROVOKE_DELAY_MS), () => {
+      if (!this.#active) return;
+      this.#count('crash during failover', machine);
+      this.#crash(machine);
     });
   }
 
@@ -119,40 +178,34 @@ export class MachineFaults {
     const later = (action: () => void, withinMs = 800): void => {
       machines.scheduler.clock.setTimer(random.integer(withinMs), action);
     };
-    switch (random.integer(11)) {
-      case 0:
-      case 1:
-      case 2:
-        this.#count('crashes');
+    const fault = this.#state.swarm.pick(random, FAULTS);
+    if (fault === undefined) return undefined;
+    this.#count(fault, machine);
+    if (fault === 'crash' || fault === 'shutdown' || fault === 'database-disconnect')
+      this.#crashDuringFailover();
+    switch (fault) {
+      case 'crash':
         return this.#crash(machine);
-      case 3:
+      case 'shutdown':
         return void this.#stop(machine);
-      case 4:
-      case 5:
-      case 6:
-        this.#count('disconnected from PostgreSQL');
+      case 'database-disconnect':
         machines.disconnectFromDatabase(machine);
         return later(() => machines.reconnect(machine), MAX_DISCONNECT_MS);
-      case 7:
-        this.#count('connections dropped');
+      case 'dropped-connections':
         return network.resetConnections(host, machineHost(machine));
-      case 8:
-        this.#count('partitions');
+      case 'network-partition':
         network.partition(host, machineHost(machine));
         return later(() => network.heal(host, machineHost(machine)));
-      case 9:
-        this.#count('object storage unavailable');
+      case 'object-storage-outage':
         machines.objects.setAvailable(false);
         return later(() => machines.objects.setAvailable(true));
-      default:
-        this.#count('responses lost');
+      case 'lost-commit-response':
         return machines.faults.fail({ operation: 'commit', code: 'LOST' });
     }
   }
 
   async #stop(machine: number): Promise<void> {
     if (this.#machines.process(machine)?.running === undefined || this.#stopping.has(machine)) return;
-    this.#count('graceful shutdowns');
     this.#stopping.add(machine);
     const stopped = this.#machines.stop(machine).catch((error: unknown) => {
       recordViolation(this.#state, `machine ${machine} failed to stop: ${(error as Error).stack}`);
@@ -162,7 +215,9 @@ export class MachineFaults {
     this.#stopping.delete(machine);
   }
 
-  #count(fault: string): void {
+  #count(fault: string, machine?: number): void {
+    const text = machine === undefined ? fault : `machine ${machine}: ${fault}`;
+    this.#state.swarm.note(this.#machines.scheduler.clock.monotonic(), text);
     this.counts[fault] = (this.counts[fault] ?? 0) + 1;
   }
 }

@@ -1,11 +1,13 @@
 // Runs the cluster and transaction simulations on the cluster engine, with one broker per machine. The
 // workloads and checks are the same, but the faults differ.
+import { DEFAULT_CLUSTER_LOG_CONFIG } from '../../src/storage/cluster/config.ts';
 import {
   runSimulation,
   SIMULATION_CONFIG,
   type ClusterSimulationResult,
 } from '../simulation/cluster-simulation.ts';
-import type { SimulatedEngine } from '../simulation/engine.ts';
+import { chooseBrokerLimits, type SimulatedEngine } from '../simulation/engine.ts';
+import type { Swarm } from '../simulation/swarm.ts';
 import {
   runTransactions,
   TRANSACTION_CONFIG,
@@ -15,31 +17,52 @@ import { MachineFaults } from './machine-faults.ts';
 import { SimulatedMachines, type MachinesOptions } from './simulated-machines.ts';
 
 const MACHINES = 3;
+/** With these values, a short run uploads, materializes, merges, compacts and reads objects. */
+const TINY_LIMITS = {
+  inlineMaxBytes: [200, 2000],
+  materializeBytes: [500, 5000],
+  materializedObjectMinBytes: [1],
+  mergedInlineMaxBytes: [0],
+  compactMinBytes: [1],
+  tailMaxBytes: [1000],
+  reservedObjects: [2],
+  snapshotBytes: [500],
+};
 
 type DisabledSafeguard = MachinesOptions['disabledSafeguard'];
 
 /** One run of cluster-simulation.ts. */
 export function runMachinesSimulation(
-  seed: number,
+  swarm: Swarm,
   disabledSafeguard?: DisabledSafeguard,
 ): Promise<ClusterSimulationResult> {
-  return runSimulation(seed, machinesEngine(seed, SIMULATION_CONFIG, disabledSafeguard));
+  return runSimulation(swarm, machinesEngine(swarm, SIMULATION_CONFIG, disabledSafeguard));
 }
 
 /** One run of transaction-simulation.ts. */
 export function runMachinesTransactions(
-  seed: number,
+  swarm: Swarm,
   disabledSafeguard?: DisabledSafeguard,
 ): Promise<TransactionSimulationResult> {
-  return runTransactions(seed, machinesEngine(seed, TRANSACTION_CONFIG, disabledSafeguard));
+  return runTransactions(swarm, machinesEngine(swarm, TRANSACTION_CONFIG, disabledSafeguard));
 }
 
 function machinesEngine(
-  seed: number,
+  swarm: Swarm,
   config: readonly string[],
   disabledSafeguard: DisabledSafeguard,
 ): SimulatedEngine {
-  const machines = new SimulatedMachines({ seed, machines: MACHINES, config, disabledSafeguard });
+  const limits = Object.entries(TINY_LIMITS).map(([name, values]) => [
+    name,
+    swarm.limit(name, DEFAULT_CLUSTER_LOG_CONFIG[name as keyof typeof TINY_LIMITS], ...values),
+  ]);
+  const machines = new SimulatedMachines({
+    seed: swarm.seed,
+    machines: MACHINES,
+    config: [...config, ...chooseBrokerLimits(swarm)],
+    engineConfig: Object.fromEntries(limits),
+    disabledSafeguard,
+  });
   const all = [...Array(MACHINES).keys()];
   return {
     cluster: machines,

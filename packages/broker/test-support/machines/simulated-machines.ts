@@ -25,6 +25,7 @@ import { type RunningBrokers, startBrokers } from '../../src/process/start-broke
 import type { OpenStorage } from '../../src/process/storage.ts';
 import type { ReadUrl } from '../../src/security/sasl/jwt-validator.ts';
 import { ClusterLogStore } from '../../src/storage/cluster/cluster-log-store.ts';
+import type { ClusterLogConfig } from '../../src/storage/cluster/config.ts';
 import { UNGUARDED_DELETION } from '../../src/storage/cluster/maintenance/garbage-collector.ts';
 import { recordingLogger } from '../recording-logger.ts';
 import type { SimulatedBrokers } from '../simulation/run-state.ts';
@@ -50,6 +51,8 @@ export interface MachinesOptions {
   readonly machines: number;
   /** Broker configs as `key=value`. `{machine}` is replaced by the machine's host name. */
   readonly config?: readonly string[];
+  /** Overrides ENGINE_CONFIG. */
+  readonly engineConfig?: Partial<ClusterLogConfig>;
   /** Uses the real defaults instead of TEST_CONFIG, ENGINE_CONFIG and a short lease. */
   readonly defaults?: boolean;
   /** Serves the JSON Web Key Set for OAUTHBEARER. */
@@ -176,7 +179,8 @@ export class SimulatedMachines implements SimulatedBrokers {
     return async ({ random, onFatal }) => {
       const sequencer = database.wrap(this.sequencer);
       const maintenance = database.wrap(new SimulatedMaintenance(this.sequencer));
-      const config = this.#options.defaults === true ? {} : ENGINE_CONFIG;
+      const config =
+        this.#options.defaults === true ? {} : { ...ENGINE_CONFIG, ...this.#options.engineConfig };
       const logs = new ClusterLogStore(
         { objects, clock, random, onFatal, config, deletion: UNGUARDED_DELETION },
         { sequencer, maintenance },

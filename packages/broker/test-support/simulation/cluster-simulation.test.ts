@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { runClusterSimulation } from './cluster-simulation.ts';
+import { Swarm } from './swarm.ts';
 import { withoutSync } from './without-sync.ts';
 
 /** `npm run simulate` runs more seeds. */
@@ -8,7 +9,7 @@ const SEEDS = 2;
 
 for (let seed = 1; seed <= SEEDS; seed++) {
   test(`all guarantees hold under faults, seed ${seed}`, async () => {
-    const result = await runClusterSimulation(seed);
+    const result = await runClusterSimulation(new Swarm(seed));
     assert.deepEqual(result.violations, []);
     assert.ok(
       result.acknowledged > 50 && result.commits > 0,
@@ -19,13 +20,14 @@ for (let seed = 1; seed <= SEEDS; seed++) {
 
 test('the same seed gives the same run', async () => {
   // Seed 3 recompresses batches that a real process would hand to a thread.
-  assert.deepEqual(await runClusterSimulation(3), await runClusterSimulation(3));
+  assert.deepEqual(await runClusterSimulation(new Swarm(3)), await runClusterSimulation(new Swarm(3)));
 });
 
 test('detects records that are acknowledged before they are durable', async () => {
   let detected = 0;
   for (let seed = 1; seed <= 4; seed++) {
-    if ((await runClusterSimulation(seed, { wrapDisk: withoutSync })).violations.length > 0) detected += 1;
+    if ((await runClusterSimulation(new Swarm(seed), { wrapDisk: withoutSync })).violations.length > 0)
+      detected += 1;
   }
   assert.ok(detected >= 2, `detected in ${detected} of 4 runs`);
 });

@@ -29,6 +29,7 @@ import {
   type ClusterRun,
 } from './run-state.ts';
 import { CLIENT_HOST } from './simulated-cluster.ts';
+import type { Swarm } from './swarm.ts';
 
 export interface ClusterSimulationOptions {
   /** Wraps the disk, to verify that the simulation detects a broken guarantee. */
@@ -60,22 +61,21 @@ export const SIMULATION_CONFIG = ['group.min.session.timeout.ms=100', 'auto.crea
 
 /** Runs one simulation. Broker bugs are reported in `violations` and do not reject the promise. */
 export async function runClusterSimulation(
-  seed: number,
+  swarm: Swarm,
   options: ClusterSimulationOptions = {},
 ): Promise<ClusterSimulationResult> {
-  const brokers = seed % 3 === 0 ? 3 : 1;
-  return runSimulation(seed, localEngine({ seed, brokers, config: SIMULATION_CONFIG, ...options }));
+  const brokers = swarm.seed % 3 === 0 ? 3 : 1;
+  return runSimulation(swarm, localEngine(swarm, { brokers, config: SIMULATION_CONFIG, ...options }));
 }
 
 /** Like `runClusterSimulation`, for any storage engine. */
-export async function runSimulation(seed: number, engine: SimulatedEngine): Promise<ClusterSimulationResult> {
-  const simulation = new ClusterSimulation(seed, engine);
+export async function runSimulation(swarm: Swarm, engine: SimulatedEngine): Promise<ClusterSimulationResult> {
+  const simulation = new ClusterSimulation(swarm, engine);
   await simulation.run();
   return simulation.result();
 }
 
 class ClusterSimulation {
-  readonly #seed: number;
   readonly #brokers: number;
   readonly #engine: SimulatedEngine;
   readonly #cluster: SimulatedBrokers;
@@ -87,8 +87,7 @@ class ClusterSimulation {
   #injector: EngineFaults | undefined;
   #members: GroupMember[] = [];
 
-  constructor(seed: number, engine: SimulatedEngine) {
-    this.#seed = seed;
+  constructor(swarm: Swarm, engine: SimulatedEngine) {
     this.#engine = engine;
     this.#brokers = engine.brokers;
     this.#cluster = engine.cluster;
@@ -103,6 +102,7 @@ class ClusterSimulation {
     });
     this.#state = {
       cluster: this.#cluster,
+      swarm,
       partitions: new Map(partitions.map((partition) => [partition.name, partition])),
       group: new GroupHistory(),
       draining: false,
@@ -115,7 +115,7 @@ class ClusterSimulation {
   result(): ClusterSimulationResult {
     const { partitions, group, violations } = this.#state;
     return {
-      seed: this.#seed,
+      seed: this.#state.swarm.seed,
       violations,
       brokers: this.#brokers,
       acknowledged: [...partitions.values()].reduce(
@@ -157,8 +157,8 @@ class ClusterSimulation {
     const reading = Promise.all(this.#members.map((member) => member.run()));
     const writing = Promise.all([
       ...producers.map((producer) => producer.run()),
-      this.#churn.run(),
-      this.#configChurn.run(),
+      ...(this.#state.swarm.enables('topic-churn') ? [this.#churn.run()] : []),
+      ...(this.#state.swarm.enables('config-churn') ? [this.#configChurn.run()] : []),
     ]);
 
     await this.#injector.run(randomBetween(cluster.random, 500, 2500));

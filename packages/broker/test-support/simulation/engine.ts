@@ -3,6 +3,7 @@ import type { Broker } from '../../src/process/broker.ts';
 import { SimulatedCluster, type ClusterOptions } from './simulated-cluster.ts';
 import { FaultInjector, type FaultObserver } from './fault-injector.ts';
 import type { SimulatedBrokers, SimulatedRun } from './run-state.ts';
+import type { Swarm } from './swarm.ts';
 
 export interface SimulatedEngine {
   readonly cluster: SimulatedBrokers;
@@ -33,8 +34,12 @@ export interface EngineFaults {
 }
 
 /** The local engine: one process on one disk. */
-export function localEngine(options: ClusterOptions & { readonly brokers: number }): SimulatedEngine {
-  const cluster = new SimulatedCluster(options);
+export function localEngine(
+  swarm: Swarm,
+  options: ClusterOptions & { readonly brokers: number },
+): SimulatedEngine {
+  const config = [...(options.config ?? []), ...chooseBrokerLimits(swarm)];
+  const cluster = new SimulatedCluster({ ...options, seed: swarm.seed, config });
   return {
     cluster,
     brokers: options.brokers,
@@ -47,4 +52,24 @@ export function localEngine(options: ClusterOptions & { readonly brokers: number
     },
     stop: () => cluster.stop(),
   };
+}
+
+/** With these values, a short run rolls and compacts the internal topics, and bypasses the WAL. */
+const TINY_LIMITS: Readonly<Record<string, readonly number[]>> = {
+  'offsets.topic.segment.bytes': [2000, 6000],
+  'transaction.state.log.segment.bytes': [2000, 6000],
+  'share.coordinator.state.topic.segment.bytes': [2000, 6000],
+  'share.coordinator.snapshot.update.records.per.snapshot': [0, 3],
+  'log.cleaner.backoff.ms': [50, 300],
+  'log.retention.check.interval.ms': [100],
+  'moldau.log.direct.write.min.bytes': [1, 200],
+  'moldau.log.commit.linger.ms': [2],
+};
+
+/** Returns the broker configs that this seed changes, as `key=value`. */
+export function chooseBrokerLimits(swarm: Swarm): string[] {
+  return Object.entries(TINY_LIMITS).flatMap(([key, values]) => {
+    const value = swarm.limit(key, undefined, ...values);
+    return value === undefined ? [] : `${key}=${value}`;
+  });
 }

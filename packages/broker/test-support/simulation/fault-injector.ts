@@ -3,6 +3,7 @@
 import { LogError } from '../../src/storage/partition-log.ts';
 import { MetadataError } from '../../src/metadata/metadata-store.ts';
 import type { SeededRandom } from '@moldau/runtime/simulated';
+import { aimFaults } from './aimed-faults.ts';
 import { BROKER_HOST, type SimulatedCluster } from './simulated-cluster.ts';
 import { recordViolation, type SimulatedRun } from './run-state.ts';
 
@@ -17,6 +18,22 @@ const PROVOKE_PROBABILITY = 0.12;
 const MIN_PROVOKE_WINDOW_MS = 20;
 const DOUBLINGS = 5;
 const MAX_SLOWDOWN = 60;
+
+/** A fault that is repeated is more likely. */
+const FAULTS = [
+  'power-cut',
+  'power-cut',
+  'power-cut',
+  'kill',
+  'kill',
+  'shutdown',
+  'dropped-connections',
+  'network-partition',
+  'slow-network',
+  'slow-disk',
+  'disk-error',
+  'full-disk',
+] as const;
 
 /** Is notified when the broker crashes or starts. */
 export interface FaultObserver {
@@ -56,7 +73,7 @@ export class FaultInjector {
     const cluster = this.#cluster;
     while (!this.#state.finished) {
       if (cluster.fatal !== undefined && !cluster.down) {
-        this.#count('fatal disk errors');
+        this.#count('fatal-error');
         if (this.#healed)
           recordViolation(
             this.#state,
@@ -71,7 +88,9 @@ export class FaultInjector {
 
   async #start(): Promise<void> {
     const cluster = this.#cluster;
-    this.#count('started');
+    this.#count('start');
+    if (this.#active && this.#state.swarm.limit('recovery-faults', false, true) && this.#random.chance(0.5))
+      this.#aim(true);
     try {
       await cluster.start();
       this.#observer?.started();
@@ -91,8 +110,11 @@ export class FaultInjector {
     const cluster = this.#cluster;
     this.#active = true;
     const end = cluster.scheduler.clock.monotonic() + durationMs;
-    while (cluster.scheduler.clock.monotonic() < end) {
-      await cluster.sleep(10 + this.#random.integer(600));
+    const { swarm } = this.#state;
+    for (let step = 0; cluster.scheduler.clock.monotonic() < end; step++) {
+      await cluster.sleep(10 + this.#random.integer(swarm.limit('faultIntervalMs', 600, 150)));
+      if (!swarm.runs(`${step}`)) continue;
+      if (swarm.limit('aimed-faults', false, true)) this.#aim(false);
       await this.#injectFault();
     }
     this.#active = false;
@@ -110,8 +132,9 @@ export class FaultInjector {
    */
   provoke(): void {
     const cluster = this.#cluster;
-    if (!this.#active || cluster.down || !this.#random.chance(PROVOKE_PROBABILITY)) return;
-    this.#count('provoked faults');
+    if (!this.#active || cluster.down || !this.#state.swarm.enables('provoked-faults')) return;
+    if (!this.#random.chance(PROVOKE_PROBABILITY)) return;
+    this.#count('provoked-fault');
     cluster.disk.faults.slowDown(1 + this.#random.integer(MAX_SLOWDOWN));
     const kind = this.#random.integer(4);
     // The process survives a full disk, and the failed appends are rolled back.
@@ -132,6 +155,22 @@ export class FaultInjector {
     });
   }
 
+  #aim(inRecovery: boolean): void {
+    const { scheduler, disk } = this.#cluster;
+    const crash = (): void => {
+      if (this.#active) this.#crash(this.#random.chance(0.5) ? 'kill' : 'power-cut');
+    };
+    aimFaults({ swarm: this.#state.swarm, random: this.#random, scheduler, disk, crash }, inRecovery);
+  }
+
+  #crash(fault: 'kill' | 'power-cut'): void {
+    if (fault === 'kill' && this.#cluster.down) return;
+    this.#count(fault);
+    this.#observer?.beforeCrash();
+    if (fault === 'kill') this.#cluster.processCrash();
+    else this.#cluster.powerCut();
+  }
+
   #heal(): void {
     const cluster = this.#cluster;
     cluster.disk.faults.clear();
@@ -145,48 +184,34 @@ export class FaultInjector {
     const { disk, network } = cluster;
     const host = this.#hosts[this.#random.integer(this.#hosts.length)]!;
     const later = (action: () => void) => cluster.scheduler.clock.setTimer(this.#random.integer(800), action);
-    switch (this.#random.integer(12)) {
-      case 0:
-      case 1:
-      case 2:
-        this.#count('power failures');
-        this.#observer?.beforeCrash();
-        return cluster.powerCut();
-      case 3:
-      case 4:
-        if (cluster.down) return undefined;
-        this.#count('process crashes');
-        this.#observer?.beforeCrash();
-        return cluster.processCrash();
-      case 5:
+    const fault = this.#state.swarm.pick(this.#random, FAULTS);
+    if (fault === undefined) return undefined;
+    if (fault === 'power-cut' || fault === 'kill') return this.#crash(fault);
+    this.#count(fault);
+    switch (fault) {
+      case 'shutdown':
         return this.#stop();
-      case 6:
-        this.#count('connections dropped');
+      case 'dropped-connections':
         return network.resetConnections(host, BROKER_HOST);
-      case 7:
-        this.#count('partitions');
+      case 'network-partition':
         network.partition(host, BROKER_HOST);
         later(() => network.heal(host, BROKER_HOST));
         return undefined;
-      case 8:
-        this.#count('slow networks');
+      case 'slow-network':
         network.slowDown(1 + this.#random.integer(20));
         later(() => network.slowDown(1));
         return undefined;
-      case 9:
-        this.#count('slow disks');
+      case 'slow-disk':
         disk.faults.slowDown(1 + this.#random.integer(50));
         later(() => disk.faults.slowDown(1));
         return undefined;
-      case 10:
-        this.#count('disk failures');
+      case 'disk-error':
         disk.faults.fail({
           operation: (['sync', 'write', 'metadata', 'open', 'resize'] as const)[this.#random.integer(5)]!,
           after: this.#random.integer(20),
         });
         return undefined;
-      default:
-        this.#count('full disks');
+      case 'full-disk':
         disk.setCapacity(this.#random.integer(2_000_000));
         later(() => cluster.disk.setCapacity(UNLIMITED_CAPACITY));
         return undefined;
@@ -196,7 +221,6 @@ export class FaultInjector {
   async #stop(): Promise<void> {
     const cluster = this.#cluster;
     if (!cluster.alive || cluster.fatal !== undefined) return;
-    this.#count('graceful shutdowns');
     this.#stopping = true;
     const ended = cluster.stop().then(
       () => true,
@@ -208,6 +232,7 @@ export class FaultInjector {
   }
 
   #count(fault: string): void {
+    this.#state.swarm.note(this.#cluster.scheduler.clock.monotonic(), fault);
     this.counts[fault] = (this.counts[fault] ?? 0) + 1;
   }
 }

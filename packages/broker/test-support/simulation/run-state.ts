@@ -5,12 +5,15 @@ import type { SeededRandom, SimulatedScheduler } from '@moldau/runtime/simulated
 import type { SimulatedClient } from './simulated-client.ts';
 import type { GroupHistory } from './group-history.ts';
 import type { PartitionHistory } from './partition-history.ts';
+import type { Swarm } from './swarm.ts';
 
 /** The brokers of a simulation, in one process or several. */
 export interface SimulatedBrokers {
   readonly scheduler: SimulatedScheduler;
   /** The random source for the test itself. */
   readonly random: SeededRandom;
+  /** What the brokers logged at level `warn` and above, oldest first. */
+  readonly logged: readonly string[];
   /** True if at least one broker is serving. */
   readonly alive: boolean;
   /** True if brokers receive metadata changes with a delay, so a new topic may be unknown to some. */
@@ -28,6 +31,7 @@ export interface SimulatedBrokers {
 /** The state common to all simulations. */
 export interface SimulatedRun {
   readonly cluster: SimulatedBrokers;
+  readonly swarm: Swarm;
   /** Set once faults have ended. Actors then finish their work. */
   draining: boolean;
   /** Set when all actors must stop. */
@@ -69,6 +73,7 @@ export async function driveSimulation(
     // An exception or a hang, caused by a bug in the broker or in the simulation.
     recordViolation(state, `the run failed: ${(error as Error).stack ?? String(error)}`);
   }
+  state.swarm.history.push(...state.cluster.logged.slice(-10).map((line) => `broker: ${line.slice(0, 300)}`));
 }
 
 /** The errors that Kafka clients retry. */

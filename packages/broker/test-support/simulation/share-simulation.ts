@@ -9,8 +9,10 @@ import type { ShareFetchResponse } from '@moldau/protocol/messages/share-fetch';
 import { testBatch } from '../batches.ts';
 import { createTopic, produce } from '../requests/topics.ts';
 import { ShareMember } from '../requests/share.ts';
+import { chooseBrokerLimits } from './engine.ts';
 import { DisconnectedError } from './simulated-client.ts';
 import { simulate, type ClusterOptions, type SimulatedCluster } from './simulated-cluster.ts';
+import type { Swarm } from './swarm.ts';
 
 export interface ShareSimulationResult {
   readonly violations: readonly string[];
@@ -33,6 +35,7 @@ interface Holder {
 
 class ShareGroupSimulation {
   readonly #cluster: SimulatedCluster;
+  readonly #swarm: Swarm;
   readonly violations: string[] = [];
   readonly #holders = new Map<number, Holder>();
   readonly #done = new Set<number>();
@@ -41,7 +44,8 @@ class ShareGroupSimulation {
   crashes = 0;
   #isFinished = false;
 
-  constructor(cluster: SimulatedCluster) {
+  constructor(cluster: SimulatedCluster, swarm: Swarm) {
+    this.#swarm = swarm;
     this.#cluster = cluster;
   }
 
@@ -54,9 +58,9 @@ class ShareGroupSimulation {
     await (await ShareMember.create(client, 'jobs')).initializeState();
     const workers = Array.from({ length: WORKERS }, (_, at) => this.#work(at + 1));
     const endMs = cluster.now() + FAULTS_MS;
-    while (cluster.now() < endMs) {
+    for (let step = 0; cluster.now() < endMs; step++) {
       await cluster.sleep(cluster.random.integer(3_000));
-      await this.#crash();
+      if (this.#swarm.runs(`${step}`)) await this.#crash();
     }
     this.#isFinished = true;
     await Promise.all(workers);
@@ -66,11 +70,16 @@ class ShareGroupSimulation {
   async #crash(): Promise<void> {
     const cluster = this.#cluster;
     this.crashes++;
-    if (cluster.random.integer(2) === 0) cluster.powerCut();
+    const fault = this.#swarm.pick(cluster.random, ['power-cut', 'kill']) ?? 'power-cut';
+    this.#swarm.note(cluster.scheduler.clock.monotonic(), fault);
+    if (fault === 'power-cut') cluster.powerCut();
     else cluster.processCrash();
     // A crash releases all acquired records.
     this.#holders.clear();
-    await cluster.start();
+    const started = cluster.start();
+    if (!this.#swarm.limit('recovery-faults', false, true) || cluster.random.chance(0.5)) return started;
+    await Promise.race([started, cluster.sleep(cluster.random.integer(20))]);
+    return this.#crash();
   }
 
   async #work(number: number): Promise<void> {
@@ -130,7 +139,8 @@ class ShareGroupSimulation {
   async #acknowledge(member: ShareMember, offsets: readonly number[]): Promise<void> {
     const { random } = this.#cluster;
     const acks = offsets.map((offset) => {
-      const type = [ACCEPT, ACCEPT, ACCEPT, REJECT, RELEASE][random.integer(5)] ?? ACCEPT;
+      const type =
+        this.#swarm.pick(random, [ACCEPT, ACCEPT, ACCEPT, REJECT, RELEASE], (n) => `ack-${n}`) ?? ACCEPT;
       return { firstOffset: offset, lastOffset: offset, acknowledgeTypes: [type] };
     });
     if (acks.length === 0) return;
@@ -177,15 +187,19 @@ const acceptEach = (offsets: readonly number[]) =>
 
 /** @param options `wrapDisk` wraps the disk, to verify that the simulation detects a broken guarantee */
 export async function runShareSimulation(
-  seed: number,
+  swarm: Swarm,
   options: Pick<ClusterOptions, 'wrapDisk'> = {},
 ): Promise<ShareSimulationResult> {
   let result: ShareSimulationResult | undefined;
   const config = ['group.share.record.lock.duration.ms=1000', 'group.share.delivery.count.limit=10'];
   await simulate(
-    { ...options, seed, config: [...config, 'share.coordinator.state.topic.num.partitions=2'] },
+    {
+      ...options,
+      seed: swarm.seed,
+      config: [...config, ...chooseBrokerLimits(swarm), 'share.coordinator.state.topic.num.partitions=2'],
+    },
     async (cluster) => {
-      const simulation = new ShareGroupSimulation(cluster);
+      const simulation = new ShareGroupSimulation(cluster, swarm);
       await simulation.run();
       result = simulation;
     },

@@ -8,6 +8,7 @@
 // - A choice depends only on the seed and its name, so adding or removing one does not change the others.
 // - A seed below FIRST_SWARM_SEED enables everything and uses the usual limits. Unit tests rely on that.
 import { createHash } from 'node:crypto';
+import type { SeededRandom } from '@moldau/runtime/simulated';
 
 export class Swarm {
   readonly seed: number;
@@ -29,6 +30,12 @@ export class Swarm {
   /** Returns whether this run uses a fault or an operation. */
   enables(name: string, probability = 0.5): boolean {
     return this.#choose(name, this.seed < FIRST_SWARM_SEED || this.#draw(name) < probability, false);
+  }
+
+  /** Returns a random one of the items that this run enables, or undefined if it enables none. */
+  pick<T>(random: SeededRandom, items: readonly T[], nameOf: (item: T) => string = String): T | undefined {
+    const enabled = items.filter((item) => this.enables(nameOf(item)));
+    return enabled[random.integer(Math.max(1, enabled.length))];
   }
 
   /** Returns this run's value of a limit: the usual value in half of the seeds, or else one of the others. */

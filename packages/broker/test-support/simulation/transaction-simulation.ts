@@ -32,6 +32,7 @@ import {
 } from './run-state.ts';
 import type { SimulatedClient } from './simulated-client.ts';
 import { BROKER_HOST, CLIENT_HOST } from './simulated-cluster.ts';
+import type { Swarm } from './swarm.ts';
 import { consumedRecords, connectToTxnCoordinator } from '../requests/transactions.ts';
 
 export interface TransactionSimulationOptions {
@@ -76,19 +77,19 @@ const LATEST = -1;
 
 /** Runs one simulation. Broker bugs are reported in `violations` and do not reject the promise. */
 export async function runTransactionSimulation(
-  seed: number,
+  swarm: Swarm,
   options: TransactionSimulationOptions = {},
 ): Promise<TransactionSimulationResult> {
-  const brokers = seed % 2 === 0 ? 3 : 1;
-  return runTransactions(seed, localEngine({ seed, brokers, config: TRANSACTION_CONFIG, ...options }));
+  const brokers = swarm.seed % 2 === 0 ? 3 : 1;
+  return runTransactions(swarm, localEngine(swarm, { brokers, config: TRANSACTION_CONFIG, ...options }));
 }
 
 /** Like `runTransactionSimulation`, for any storage engine. */
 export async function runTransactions(
-  seed: number,
+  swarm: Swarm,
   engine: SimulatedEngine,
 ): Promise<TransactionSimulationResult> {
-  const simulation = new TransactionSimulation(seed, engine);
+  const simulation = new TransactionSimulation(swarm, engine);
   await simulation.run();
   return simulation.result();
 }
@@ -103,7 +104,6 @@ interface CopierHandle {
 }
 
 class TransactionSimulation {
-  readonly #seed: number;
   readonly #brokers: number;
   readonly #engine: SimulatedEngine;
   readonly #cluster: SimulatedBrokers;
@@ -117,8 +117,7 @@ class TransactionSimulation {
   #readers: CommittedReader[] = [];
   #copiers = 0;
 
-  constructor(seed: number, engine: SimulatedEngine) {
-    this.#seed = seed;
+  constructor(swarm: Swarm, engine: SimulatedEngine) {
     this.#engine = engine;
     this.#brokers = engine.brokers;
     this.#cluster = engine.cluster;
@@ -126,13 +125,20 @@ class TransactionSimulation {
     this.#abandoned = new Promise((resolve) => {
       abandon = resolve;
     });
-    this.#state = { cluster: this.#cluster, draining: false, finished: false, violations: [], abandon };
+    this.#state = {
+      cluster: this.#cluster,
+      swarm,
+      draining: false,
+      finished: false,
+      violations: [],
+      abandon,
+    };
   }
 
   result(): TransactionSimulationResult {
     const { committedAttempts, abortedAttempts, fencedAttempts } = this.#history;
     return {
-      seed: this.#seed,
+      seed: this.#state.swarm.seed,
       violations: this.#state.violations,
       brokers: this.#brokers,
       committed: committedAttempts,
@@ -286,7 +292,7 @@ class TransactionSimulation {
   }
 
   async #moveLeaders(): Promise<void> {
-    if (this.#brokers === 1) return;
+    if (this.#brokers === 1 || !this.#state.swarm.enables('leader-moves')) return;
     const internal = ['__consumer_offsets', '__transaction_state'].flatMap((topic) =>
       Array.from({ length: INTERNAL_PARTITIONS }, (_, partition) => ({ topic, partition })),
     );
@@ -304,7 +310,7 @@ class TransactionSimulation {
   async #jumpClocks(): Promise<void> {
     const { cluster } = this.#state;
     const random = cluster.random.fork();
-    while (!this.#state.draining) {
+    while (!this.#state.draining && this.#state.swarm.enables('clock-jumps')) {
       await cluster.sleep(randomBetween(random, 200, 2000));
       cluster.scheduler.clock.jump(randomBetween(random, -MAX_JUMP_MS, MAX_JUMP_MS));
     }

@@ -1,6 +1,8 @@
 // Storage fixtures for the tests of other packages.
 
 export { testBatch } from '../batches.ts';
+export { aimFaults } from '../simulation/aimed-faults.ts';
+export { withoutSync } from '../simulation/without-sync.ts';
 export { simulateCopies } from './cluster/copy-simulation.ts';
 export { databaseFaults, FaultyConnection } from './cluster/faulty-connection.ts';
 export { simulateReads } from './cluster/read-simulation.ts';

@@ -158,7 +158,7 @@ export class SimulatedDisk implements Disk {
 
   open(path: string, options: OpenOptions): Promise<DiskFile> {
     const machine = this.#machine;
-    return machine.perform('open', this.#boot, () => {
+    return machine.perform('open', 'open', path, this.#boot, () => {
       machine.checkFault('open', path, 'open');
       return new SimulatedFile(
         path,
@@ -263,7 +263,7 @@ export class SimulatedDisk implements Disk {
   }
 
   #metadata<T>(path: string, action: string, complete: () => T): Promise<T> {
-    return this.#machine.perform('metadata', this.#boot, () => {
+    return this.#machine.perform('metadata', action, path, this.#boot, () => {
       this.#machine.checkFault('metadata', path, action);
       return complete();
     });
@@ -388,7 +388,7 @@ class SimulatedFile implements DiskFile {
         this.#onIdle = resolve;
       });
     }
-    await this.#machine.perform('metadata', this.#boot, () => {
+    await this.#machine.perform('metadata', 'close', this.path, this.#boot, () => {
       this.#node.references -= 1;
     });
   }
@@ -469,7 +469,7 @@ class SimulatedFile implements DiskFile {
     }
     this.#inFlight += 1;
     try {
-      return await this.#machine.perform(operation, this.#boot, complete);
+      return await this.#machine.perform(operation, action, this.path, this.#boot, complete);
     } finally {
       this.#inFlight -= 1;
       if (this.#inFlight === 0) {

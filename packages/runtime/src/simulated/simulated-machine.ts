@@ -70,7 +70,13 @@ export class SimulatedMachine {
    * Starts an operation. `complete` runs after the operation's latency and produces the result. If the
    * process dies first, the promise never settles.
    */
-  perform<T>(operation: DiskOperation, boot: number, complete: () => T): Promise<T> {
+  perform<T>(
+    operation: DiskOperation,
+    action: string,
+    path: string,
+    boot: number,
+    complete: () => T,
+  ): Promise<T> {
     this.operations += 1;
     return new Promise((resolve, reject) => {
       const finish = (): void => {
@@ -89,7 +95,7 @@ export class SimulatedMachine {
       if (this.scheduler === undefined) {
         queueMicrotask(finish);
       } else {
-        this.scheduler.schedule(this.faults.latency(operation), this.random, finish);
+        this.scheduler.schedule(this.faults.start(operation, action, path), this.random, finish);
       }
     });
   }
@@ -160,7 +166,45 @@ export class SimulatedMachine {
 
 /** Disk faults. Random failures have the code `IO`. */
 export class SimulatedDiskFaults extends SimulatedFaults<DiskOperation, FaultCode> {
+  #triggers: { readonly pattern: RegExp; callsLeft: number; readonly run: (call: DiskCall) => number }[] = [];
+
   constructor() {
     super(DISK_LATENCIES, ['IO']);
   }
+
+  /**
+   * Runs `run` once, when a call starts whose description matches `pattern`. It returns a delay of that call in
+   * milliseconds.
+   * @param after the number of matching calls to let pass first
+   */
+  at(pattern: RegExp, after: number, run: (call: DiskCall) => number): void {
+    this.#triggers.push({ pattern, callsLeft: after, run });
+  }
+
+  /** Also removes the triggers that `at` has added. */
+  override clear(): void {
+    super.clear();
+    this.#triggers = [];
+  }
+
+  /** Runs the triggers that are due, and returns the latency of the call. */
+  start(operation: DiskOperation, action: string, path: string): Latency {
+    let { minMs, maxMs } = this.latency(operation);
+    for (const trigger of this.#triggers) {
+      if (trigger.callsLeft < 0) continue;
+      const description = `${operation} ${action} ${path}`;
+      if (!trigger.pattern.test(description) || trigger.callsLeft-- > 0) continue;
+      const delayMs = trigger.run({ operation, path, description });
+      minMs += delayMs;
+      maxMs += delayMs;
+    }
+    return { minMs, maxMs };
+  }
+}
+
+interface DiskCall {
+  readonly operation: DiskOperation;
+  readonly path: string;
+  /** The operation, the action and the path, such as `metadata remove /data/a`. */
+  readonly description: string;
 }

@@ -1,0 +1,1 @@
+export const isKnownGap = (name: string) => false;
