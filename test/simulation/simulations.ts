@@ -5,8 +5,12 @@ import type { Swarm } from '@moldau/broker/test-support/swarm';
 export const SIMULATIONS = {
   disk: {
     description: 'The local log store under power failures, failed calls, a full disk and bit flips',
-    weight: 6,
-    regressions: [564, 1728, 5134, 9500, 10229, 10372, 10433, 19842],
+    weight: 9,
+    regressions: [
+      564, 1728, 5134, 9500, 10_229, 10_372, 10_433, 19_842,
+      // These fail without the fixes e75b17cd and b9bf9cd3.
+      995_102_980, 1_706_614_972,
+    ],
     run: async (swarm) => {
       await (await import('./disk/disk-simulation.ts')).runDiskSimulation(swarm);
       return [];
@@ -21,7 +25,7 @@ export const SIMULATIONS = {
   transactions: {
     description: 'Transactional copiers and their zombies on the local engine',
     weight: 1,
-    regressions: [7, 8, 23, 56, 1_000_001],
+    regressions: [7, 8, 23, 56, 3_595_455_314],
     run: async (swarm) => (await (await loadBroker()).runTransactionSimulation(swarm)).violations,
   },
   shares: {

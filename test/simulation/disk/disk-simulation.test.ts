@@ -1,5 +1,5 @@
 // Tier: ci, because it is slow.
-// Verifies that the disk simulation is deterministic, and that it can detect a bug. `npm run simulate` runs it.
+// Verifies that the disk simulation is deterministic, and that it can detect a bug.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { withoutSync } from '@moldau/broker/test-support/storage';

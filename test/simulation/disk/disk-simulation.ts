@@ -42,7 +42,7 @@ export function runDiskSimulation(swarm: Swarm, wrapDisk = (disk: Disk) => disk)
 }
 
 const DIRECTORY = '/data/log';
-const MAX_ROUNDS = 8;
+const MAX_ROUNDS = 12;
 const KB = 1024;
 const PROGRESS_TIMEOUT_MS = 10_000;
 
@@ -61,7 +61,7 @@ const chooseStoreConfig = (swarm: Swarm) => ({
   commitMaxBytes: swarm.limit('commitMaxBytes', 48 * KB, 4 * KB),
   commitLingerMs: swarm.limit('commitLingerMs', 0, 0, 2),
   tailMaxBytes: swarm.limit('tailMaxBytes', 48 * KB, 4 * KB),
-  flushBytes: swarm.limit('flushBytes', 24 * KB, 1),
+  flushBytes: swarm.limit('flushBytes', 24 * KB, 1, 4 * KB),
   pressureBytes: 64 * KB,
   directMinBytes: swarm.limit('directMinBytes', 8 * KB, 2 * KB, Infinity, Infinity),
   directMaxPartitions: swarm.limit('directMaxPartitions', 2, 4),
@@ -72,12 +72,20 @@ const chooseStoreConfig = (swarm: Swarm) => ({
   closeTimeoutMs: swarm.limit('closeTimeoutMs', 4, 0, 1000),
   readCacheBytes: swarm.limit('readCacheBytes', 32 * KB, KB),
   readAheadBytes: swarm.limit('readAheadBytes', 8 * KB, 512),
-  maxOpenFiles: swarm.limit('maxOpenFiles', 1, 3, 100),
+  maxOpenFiles: swarm.limit('maxOpenFiles', 3, 1, 100),
   retentionCheckIntervalMs: swarm.limit('retentionCheckIntervalMs', 40, 5, 1000),
   diskFullProbeMs: 3,
   diskFullRetentionMs: 10,
   diskFullResumeBytes: 96 * KB,
   reserveBytes: 256 * KB,
+  // Unsynced segments are evicted repeatedly only if several limits are tiny or large at once.
+  ...(swarm.enables('evictions', 0.3) && {
+    maxOpenFiles: 1,
+    flushBytes: 1,
+    directMinBytes: Infinity,
+    walCheckpointBytes: 192 * KB,
+    walCheckpointBytesPerPartition: 192 * KB,
+  }),
 });
 
 const LOG_CONFIG: LogConfig = {
@@ -122,6 +130,7 @@ class DiskSimulation {
   #nextTopicId = 1;
   #fatal = false;
   #faulty = false;
+  #hasAimedError = false;
   #flipped = false;
   #appendedBytes = 0;
   #unverified: ModelPartition | undefined;
@@ -157,10 +166,11 @@ class DiskSimulation {
       // After a bit flip, the store may report corruption. That would hide other faults, so it comes last.
       const corruption = this.#round === rounds ? swarm.pick(random.fork(), CORRUPTIONS) : undefined;
       // What a killed process has left unsynced matters only if the power fails soon afterwards.
-      const isExposed: boolean = termination === 'kill' && random.chance(0.7);
-      termination =
-        corruption ?? (isExposed ? 'power-cut' : swarm.pick(random.fork(), TERMINATIONS)) ?? 'kill';
-      await this.#work(termination, random);
+      const isBrief: boolean = termination === 'kill' && random.chance(0.6);
+      const planned: Termination | undefined = isBrief
+        ? 'power-cut'
+        : swarm.pick(random.fork(), TERMINATIONS);
+      termination = await this.#work(corruption ?? planned ?? 'kill', isBrief, random);
       await this.#terminate(termination);
     }
     await this.#start();
@@ -170,9 +180,9 @@ class DiskSimulation {
   async #interruptRecovery(): Promise<void> {
     this.#heal();
     const crashed = Promise.withResolvers<void>();
-    this.#aim(this.#random, crashed.resolve, true);
+    this.#aim(this.#random, () => crashed.resolve(), true);
     await this.#scheduler.run(Promise.race([this.#open(), crashed.promise])).catch((error: unknown) => {
-      if (!(error instanceof LogError) || isCorruption(error)) throw error;
+      if (!this.#faulty || !(error instanceof LogError) || isCorruption(error)) throw error;
     });
     await this.#terminate(this.#chance(2) ? 'kill' : 'power-cut');
   }
@@ -329,33 +339,46 @@ class DiskSimulation {
     return undefined;
   }
 
-  /** Runs random operations. A power loss or a kill may interrupt them. */
-  async #work(termination: Termination, random: SeededRandom): Promise<void> {
-    const crashed = Promise.withResolvers<void>();
-    if (termination === 'power-cut' || termination === 'kill') {
+  /** Runs random operations, which a fault may interrupt. Returns how the process has to end. */
+  async #work(planned: Termination, isBrief: boolean, random: SeededRandom): Promise<Termination> {
+    const crashed = Promise.withResolvers<Termination>();
+    const [aim, afterMs] = [random.fork(), random.integer(40)];
+    this.#hasAimedError = false;
+    if (!isBrief && planned !== 'flip' && planned !== 'corrupt-partition') {
       this.#random = random.fork();
-      if (this.#chance(3)) this.#scheduleFault();
-      const aim = random.fork();
+      if (this.#chance(4)) this.#scheduleFault();
       if (this.#swarm.runs(`${this.#round}.aim`)) this.#aim(aim, crashed.resolve);
-      const afterMs = random.integer(40);
-      if (this.#swarm.enables('random-crash', 0.3)) this.#scheduler.clock.setTimer(afterMs, crashed.resolve);
+      if (planned !== 'close' && this.#swarm.enables('random-crash', 0.3))
+        this.#scheduler.clock.setTimer(afterMs, () => crashed.resolve(planned));
     }
-    const count = 1 + random.integer(this.#swarm.limit('operations', 20, 6, 80));
-    await this.#scheduler.run(Promise.race([this.#operations(count, random), crashed.promise]));
+    const work = async (): Promise<Termination> => {
+      await this.#operations(
+        1 + random.integer(isBrief ? 3 : this.#swarm.limit('operations', 30, 10, 80)),
+        random,
+      );
+      if (isBrief) await this.#sleep(5);
+      // A store that survives an error must not forget it. A checkpoint and a power failure would show that.
+      if (this.#hasAimedError) await this.#operations(15, random, 'x');
+      if (planned !== 'close' && !this.#hasAimedError) return planned;
+      this.#note('close');
+      await this.#store!.close().catch((error: unknown) => {
+        if (!this.#faulty) throw error;
+      });
+      return this.#hasAimedError || this.#chance(2) ? 'power-cut' : 'kill';
+    };
+    return this.#scheduler.run(Promise.race([work(), crashed.promise]));
   }
 
-  #aim(random: SeededRandom, crash: () => void, inRecovery = false): void {
-    this.#faulty = true;
-    aimFaults(
-      { swarm: this.#swarm, scheduler: this.#scheduler, disk: this.#disk, random, crash },
-      inRecovery,
-    );
+  #aim(random: SeededRandom, crash: (how: Termination) => void, inRecovery = false): void {
+    const [swarm, scheduler, disk] = [this.#swarm, this.#scheduler, this.#disk];
+    const onError = (): void => void (this.#faulty = this.#hasAimedError = true);
+    aimFaults({ swarm, scheduler, disk, random, crash, onError }, inRecovery);
   }
 
-  async #operations(count: number, random: SeededRandom): Promise<void> {
+  async #operations(count: number, random: SeededRandom, prefix = ''): Promise<void> {
     for (let i = 0; i < count && !this.#fatal; i++) {
       this.#random = random.fork();
-      if (!this.#swarm.runs(`${this.#round}.${i}`)) continue;
+      if (!this.#swarm.runs(`${this.#round}.${prefix}${i}`)) continue;
       await this.#operation(this.#models[this.#random.integer(this.#models.length)]!);
       if (this.#chance(2)) await this.#sleep(this.#random.integer(3));
     }
@@ -552,4 +575,4 @@ class DiskSimulation {
 }
 
 const isCorruption = (error: unknown): boolean =>
-  error instanceof LogError && ['CORRUPT', 'DAMAGED'].includes(error.code);
+  error instanceof LogError && ['CORRUPT', 'OFFLINE'].includes(error.code);

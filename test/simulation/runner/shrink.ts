@@ -1,4 +1,4 @@
-// Shrinks a failure: repeats its seed without some faults, limits and steps, as long as it fails the same way.
+// Shrinks a failure: repeats its seed without some faults, limits and steps, while it fails the same way.
 //
 // Removing a step changes the timing of all later ones, so the result is small but rarely minimal.
 //

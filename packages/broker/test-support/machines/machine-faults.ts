@@ -129,7 +129,7 @@ export class MachineFaults {
     });
   }
 
-  /** Fails an upcoming call to PostgreSQL or object storage. After a crash, that is often part of the failover. */
+  /** Fails an upcoming call to PostgreSQL or object storage, which after a crash is part of the failover. */
   #failCall(): void {
     const { random, faults, objects } = this.#machines;
     const { swarm } = this.#state;

@@ -4,13 +4,34 @@ import type { SeededRandom, SimulatedDisk, SimulatedScheduler } from '@moldau/ru
 import type { Swarm } from './swarm.ts';
 
 /**
- * Arranges faults at some upcoming disk calls. The swarm determines the possible calls and effects.
+ * Aims at some upcoming disk calls. Only the first crash or error happens, so that it can take effect. The
+ * swarm determines the possible calls and effects.
  * @param inRecovery also aims at any one of the first calls of a process
  */
 export function aimFaults(target: AimTarget, inRecovery = false): void {
-  for (const [name, moment] of Object.entries(MOMENTS))
-    if (target.random.chance(0.5) && target.swarm.enables(`at-${name}`)) aimAt(moment, target);
-  if (inRecovery) aimAt([/./, 80], target);
+  const { swarm, random, scheduler, disk } = target;
+  const moments = Object.entries(MOMENTS).filter(([name, [, range]]) =>
+    swarm.enables(`at-${name}`, range < 10 ? 0.7 : 0.3),
+  );
+  let hasHit = false;
+  for (const [pattern, range] of [
+    ...moments.map(([, moment]) => moment),
+    ...(inRecovery ? [ANY_CALL] : []),
+  ]) {
+    const effect = swarm.pick(random, EFFECTS, (name) => `aimed-${name}`) ?? 'kill';
+    const [delayMs, times] = [random.integer(100) / 100, 1 + random.integer(3)];
+    disk.faults.at(pattern, random.integer(range), ({ operation, path, description }) => {
+      if (hasHit) return 0;
+      swarm.note(scheduler.clock.monotonic(), `${effect} at "${description}"`);
+      if (effect === 'delay') return 30 * delayMs;
+      hasHit = true;
+      if (effect === 'error') disk.faults.fail({ operation, path });
+      else if (effect === 'no-space') disk.faults.fail({ operation: 'write', code: 'NO_SPACE', times });
+      else scheduler.clock.setTimer(times === 1 ? delayMs : 0, () => target.crash(effect));
+      if (effect === 'error' || effect === 'no-space') target.onError?.();
+      return 0;
+    });
+  }
 }
 
 interface AimTarget {
@@ -18,11 +39,15 @@ interface AimTarget {
   readonly random: SeededRandom;
   readonly scheduler: SimulatedScheduler;
   readonly disk: SimulatedDisk;
-  /** Kills the process or cuts the power. */
-  readonly crash: () => void;
+  /** Called during the disk call, or shortly after it. */
+  readonly crash: (how: 'kill' | 'power-cut') => void;
+  readonly onError?: () => void;
 }
 
-/** The fault hits one of the next calls whose description matches. Frequent calls have a longer range. */
+/**
+ * The fault hits one of the next calls whose description matches. Frequent calls have a longer range, and
+ * fewer seeds aim at them.
+ */
 type Moment = readonly [pattern: RegExp, range: number];
 
 const MOMENTS: Readonly<Record<string, Moment>> = {
@@ -31,26 +56,14 @@ const MOMENTS: Readonly<Record<string, Moment>> = {
   // A checkpoint syncs a segment, and so does the eviction of its file descriptor.
   'segment-sync': [/^sync sync .*\.log$/, 6],
   'segment-open': [/^open .*\.log$/, 30],
-  'directory-sync': [/^metadata sync/, 20],
-  rename: [/^metadata rename/, 8],
+  'directory-sync': [/^metadata sync/, 30],
+  rename: [/^metadata rename/, 12],
   removal: [/^metadata (remove|rename) .*\.log/, 3],
-  checkpoint: [/checkpoint/, 16],
+  checkpoint: [/checkpoint/, 30],
   index: [/(snapshot|index)$/, 40],
   read: [/^read/, 30],
 };
 
-const EFFECTS = ['crash', 'late-crash', 'error', 'no-space', 'delay'] as const;
+const ANY_CALL: Moment = [/./, 80];
 
-function aimAt([pattern, range]: Moment, { swarm, random, scheduler, disk, crash }: AimTarget): void {
-  const effect = swarm.pick(random, EFFECTS, (name) => `aimed-${name}`);
-  if (effect === undefined) return;
-  const [delayMs, times] = [random.integer(100) / 100, 1 + random.integer(3)];
-  disk.faults.at(pattern, random.integer(range), ({ operation, path, description }) => {
-    swarm.note(scheduler.clock.monotonic(), `${effect} at "${description}"`);
-    if (effect === 'delay') return 30 * delayMs;
-    if (effect === 'error') disk.faults.fail({ operation, path });
-    else if (effect === 'no-space') disk.faults.fail({ operation: 'write', code: 'NO_SPACE', times });
-    else scheduler.clock.setTimer(effect === 'crash' ? 0 : delayMs, crash);
-    return 0;
-  });
-}
+const EFFECTS = ['kill', 'kill', 'power-cut', 'error', 'error', 'no-space', 'delay'] as const;

@@ -157,8 +157,8 @@ export class FaultInjector {
 
   #aim(inRecovery: boolean): void {
     const { scheduler, disk } = this.#cluster;
-    const crash = (): void => {
-      if (this.#active) this.#crash(this.#random.chance(0.5) ? 'kill' : 'power-cut');
+    const crash = (how: 'kill' | 'power-cut'): void => {
+      if (this.#active) this.#crash(how);
     };
     aimFaults({ swarm: this.#state.swarm, random: this.#random, scheduler, disk, crash }, inRecovery);
   }

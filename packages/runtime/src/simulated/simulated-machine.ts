@@ -173,8 +173,8 @@ export class SimulatedDiskFaults extends SimulatedFaults<DiskOperation, FaultCod
   }
 
   /**
-   * Runs `run` once, when a call starts whose description matches `pattern`. It returns a delay of that call in
-   * milliseconds.
+   * Runs `run` once, when a call starts whose description matches `pattern`. It returns a delay of that
+   * call in milliseconds.
    * @param after the number of matching calls to let pass first
    */
   at(pattern: RegExp, after: number, run: (call: DiskCall) => number): void {
