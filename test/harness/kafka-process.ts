@@ -5,21 +5,6 @@ import { join } from 'node:path';
 import { freePort, ProgramProcess } from '@moldau/runtime/test-support';
 import { runCommand } from './run-command.ts';
 
-/**
- * Runs a Java server, and resolves when a line of its log matches `readyPattern`.
- * @param name the server's name in error messages
- */
-export async function startJavaServer(
-  name: string,
-  java: string,
-  args: readonly string[],
-  readyPattern: RegExp,
-): Promise<ProgramProcess> {
-  const server = new ProgramProcess({ name, command: [java, ...args], readyPattern });
-  await server.ready();
-  return server;
-}
-
 const CLUSTER_ID = 'adoptadoptadoptadoptag';
 const SERVER = 'kafka.server.KafkaRaftServer';
 const LOGGING = 'org.slf4j.simpleLogger';
@@ -98,6 +83,21 @@ export class KafkaProcess {
     this.#server.signal(signal);
     await this.#server.exited;
   }
+}
+
+/**
+ * Runs a Java server, and resolves when a line of its log matches `readyPattern`.
+ * @param name the server's name in error messages
+ */
+export async function startJavaServer(
+  name: string,
+  java: string,
+  args: readonly string[],
+  readyPattern: RegExp,
+): Promise<ProgramProcess> {
+  const server = new ProgramProcess({ name, command: [java, ...args], readyPattern });
+  await server.ready();
+  return server;
 }
 
 function serverProperties(bootstrap: string, controllerPort: number, logDir: string): string {
