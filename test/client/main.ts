@@ -60,10 +60,10 @@ async function runFiles(files: readonly string[], on: Target, cluster?: StartedC
         cluster,
         limit * 1000,
       );
-      totals.files += 1;
-      totals.passedTests += passed;
       const summary = `${passed} tests passed${skipped === 0 ? '' : `, ${skipped} skipped`}`;
       if (!ok) throw new Error(`${summary}; ${failureOutput}`);
+      totals.files += 1;
+      totals.passedTests += passed;
       return passed === 0 ? { skipped: summary } : summary;
     };
     await suite.test(`${on} ${file}`, run, { on, only: file, except: undefined });
@@ -86,5 +86,5 @@ await suite.run(async () => {
   if (findFiles('group/mixed-*.integration.ts').length > 0 && targets.some((on) => on !== 'isolated'))
     await installJavaMembers().catch((error: unknown) => print(`Java members: ${String(error)}`));
   for (const on of targets) await runOn(on);
-  if (totals.files > 0 && totals.passedTests === 0) throw new Error('No test has passed.');
+  if (totals.files > 0 && totals.passedTests === 0) throw new Error('Every test was skipped.');
 });

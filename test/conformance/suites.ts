@@ -5,7 +5,7 @@ import { DIFFERENCES } from './differences.ts';
 import { methodName, shortName } from './outcome.ts';
 
 export const SUITES = ['clients', 'wire'] as const;
-export type Suite = (typeof SUITES)[number];
+type Suite = (typeof SUITES)[number];
 
 /** The names in tests/LIST.txt, each `package.Class#method(invocation)`. `short` has the smoke tests. */
 export function readTests(list: Suite | 'short'): string[] {

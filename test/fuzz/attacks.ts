@@ -33,7 +33,7 @@ export interface Target {
 }
 
 /** An attack runs in a loop until the time is up, so one run should take well under a second. */
-export interface Attack {
+interface Attack {
   readonly name: string;
   run(target: Target, random: RandomBelow): Promise<void>;
 }

@@ -27,7 +27,7 @@ export interface ClientProbe {
   prepare(): Promise<PreparedProbe>;
 }
 
-export interface PreparedProbe {
+interface PreparedProbe {
   readonly supportsDelegationTokens: boolean;
   /** Writes to the topic, which must be empty, and resolves once the records have been read back. */
   roundTrip(method: AuthMethod, topic: string): Promise<void>;
