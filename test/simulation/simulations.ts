@@ -64,7 +64,7 @@ export const SIMULATIONS = {
   'database-copies': {
     description: 'A cluster whose database is copied, restored and failed over',
     weight: 0.5,
-    regressions: [128],
+    regressions: [128, 1_309_992_514],
     run: async ({ seed }) => (await (await loadStorage()).simulateCopies({ seed })).problems,
   },
   applications: {

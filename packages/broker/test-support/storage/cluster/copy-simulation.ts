@@ -298,8 +298,11 @@ class CopySimulation {
     const nowMs = scheduler.clock.monotonic();
     const isMissing = (id: string): boolean => !objects.objects.has(objectKey(id));
     const getGeneration = ({ database }: SimulatedBrokers): number => database.row.generation;
-    // A copy that has won against a stalled original is the owner before clients move to it.
-    const owner = this.#strays.find((stray) => getGeneration(stray) > getGeneration(this.#production) + 1);
+    // A copy that has won against a stalled original is the owner before clients move to it. Until it
+    // has served, one generation proves nothing, because it may have confirmed the original's token.
+    const owner = this.#strays.find(
+      (stray) => getGeneration(stray) > getGeneration(this.#production) + (stray.hasServed ? 0 : 1),
+    );
     const referenced = (owner ?? this.#production).database.referencedObjects();
     if ([...referenced].some(isMissing)) this.#problems.add('the owner references a deleted object');
     this.#backups = this.#backups.filter(({ atMs }) => nowMs - atMs < GRACE_MS);
