@@ -275,6 +275,13 @@ const SUITES: Readonly<Record<string, Suite>> = {
     short: '--short',
     runs: [['nightly', 600, '']],
   },
+  bugs: {
+    program: 'bugs/main.ts',
+    description: 'The simulations and tests find the bugs of a catalog of patches',
+    needs: `Linux, git, ${SERVICES}`,
+    short: '--only rule-03-fencing-ignored',
+    runs: [['nightly', 600, '--skip-missed']],
+  },
   fuzz: {
     program: 'fuzz/main.ts',
     description: 'Sends malformed requests to a running broker',
