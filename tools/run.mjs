@@ -23,6 +23,7 @@ import {
   renameSync,
   rmSync,
   statSync,
+  symlinkSync,
   writeFileSync,
 } from 'node:fs';
 import module from 'node:module';
@@ -86,7 +87,7 @@ function installed(needed) {
 /** True after a manual `npm ci`, and after a change of the lock file that needs no other package. */
 function hasAllPackages() {
   // npm writes this file at the end of an installation.
-  if (!existsSync(join(modules, '.package-lock.json')) || !existsSync(pinnedNode)) return false;
+  if (!existsSync(join(modules, '.package-lock.json')) || !ensurePinnedNode()) return false;
   return Object.entries(readJson(lockFile).packages).every(([path, { version, optional, link }]) => {
     const manifest = join(root, path, 'package.json');
     if (!existsSync(manifest)) return optional === true;
@@ -147,6 +148,7 @@ async function install(needed) {
   const scope = isComplete || previous.scope === 'all' ? 'all' : needed;
   // `npm ci` first deletes node_modules. `npm install` keeps what is there, and follows the lock file too.
   if (!isComplete) runNpm(previous.isCurrent ? ['install', '--no-save'] : ['ci'], scope);
+  ensurePinnedNode();
   writeStamp(scope);
   if (previous.isCurrent) return;
   const warmUp = (args) =>
@@ -168,6 +170,21 @@ function runNpm(command, scope) {
   if (status === 0) return;
   process.stderr.write(`moldau: npm ${command[0]} failed (see above); nothing was started.\n`);
   process.exit(1);
+}
+
+/**
+ * Returns true if the pinned Node.js is installed, and restores its link. npm 10 deletes the link when it
+ * skips the Node.js packages of other platforms, because their bin has the same name.
+ */
+function ensurePinnedNode() {
+  if (shell || existsSync(pinnedNode)) return existsSync(pinnedNode);
+  const binary = ['node', 'node-bin']
+    .map((prefix) => `${prefix}-${process.platform}-${process.arch}/bin/node`)
+    .find((path) => existsSync(join(modules, path)));
+  if (binary === undefined) return false;
+  mkdirSync(dirname(pinnedNode), { recursive: true });
+  symlinkSync(`../${binary}`, pinnedNode);
+  return true;
 }
 
 /**
@@ -205,7 +222,7 @@ if (process.versions.node === pinned) {
   await import('./own-imports.ts');
   await import(pathToFileURL(file).href);
 } else {
-  if (!existsSync(pinnedNode)) {
+  if (!ensurePinnedNode()) {
     process.stderr.write(
       `moldau: Node.js ${pinned} for ${process.platform}-${process.arch} is not installed. ` +
         `npm may have been run with --omit=optional. Run "npm ci --include=optional".\n`,

@@ -74,7 +74,12 @@ test(
   'the serve script installs a fresh clone, and then replaces itself with the broker',
   { skip: process.platform === 'win32' },
   (t) => {
-    const { root, env } = createProject(t, `#!/bin/sh\nln -s '${process.execPath}' node_modules/.bin/node\n`);
+    // Like npm 10, this one does not leave the link in node_modules/.bin.
+    const bin = `node_modules/node-${process.platform}-${process.arch}/bin`;
+    const { root, env } = createProject(
+      t,
+      `#!/bin/sh\nmkdir -p ${bin}\nln -s '${process.execPath}' ${bin}/node\n`,
+    );
     writeFileSync(
       join(root, CLI),
       'console.log(JSON.stringify({ pid: process.pid, args: process.argv.slice(2) }));',
