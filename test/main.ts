@@ -8,6 +8,7 @@
 // | quick   | npm test                   | Node.js                         | 3 minutes          |
 // | ci      | .ci/run, for every change  | see .ci/run                     | 15 minutes         |
 // | nightly | a scheduled workflow       | the same, and a C++ compiler    | none               |
+import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { flag, parseFlags } from './harness/flags.ts';
 import { npmArguments, selectShard, selectSteps, type Step, type Suite, TIERS } from './harness/tiers.ts';
@@ -92,7 +93,7 @@ const SUITES: Readonly<Record<string, Suite>> = {
     needs: JAVA,
     short: '--short --jobs 2',
     runs: [
-      ['ci', 65, '--short --jobs 2'],
+      ['ci', 65, `--slice ${commitNumber()} --jobs 2`],
       ['nightly', 2400, '--jobs 2'],
     ],
   },
@@ -311,6 +312,13 @@ const TIER_FLAGS = {
 };
 /** On a slow machine with empty caches, even a short step can need 15 minutes to install its tools. */
 const MIN_TIMEOUT_SECONDS = 1500;
+
+/** Returns a number that differs between commits, but not between copies of the same files. 0 without Git. */
+function commitNumber(): number {
+  const options = { cwd: import.meta.dirname, encoding: 'utf8' } as const;
+  const { status, stdout } = spawnSync('git', ['rev-parse', 'HEAD^{tree}'], options);
+  return status === 0 ? Number.parseInt(stdout.slice(0, 4), 16) : 0;
+}
 
 function listSuites(): string {
   const entries = Object.entries(SUITES).map(
