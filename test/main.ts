@@ -136,7 +136,7 @@ const SUITES: Readonly<Record<string, Suite>> = {
     short: '--regressions',
     runs: [
       ['ci', 60, '--regressions'],
-      ['nightly', 1200, '--minutes 20'],
+      ['nightly', 1200, '--minutes 20 --branches'],
     ],
   },
   cluster: {

@@ -30,10 +30,6 @@ interface Digest {
 
 const EMPTY_DIGEST: Digest = { offset: 0, sum: 0 };
 
-function digestWith(digest: Digest, baseOffset: number, lastOffset: number, crc: number): Digest {
-  return { offset: lastOffset + 1, sum: (Math.imul(digest.sum, 31) + Math.imul(crc, baseOffset + 1)) >>> 0 };
-}
-
 export class ModelPartition implements LogObserver {
   readonly id: PartitionId;
   log: PartitionLog | undefined;
@@ -230,6 +226,10 @@ export class ModelPartition implements LogObserver {
       digest = digestWith(digest, batch.baseOffset, batch.lastOffset, batchCrc(batch.bytes, 0));
     return digest;
   }
+}
+
+function digestWith(digest: Digest, baseOffset: number, lastOffset: number, crc: number): Digest {
+  return { offset: lastOffset + 1, sum: (Math.imul(digest.sum, 31) + Math.imul(crc, baseOffset + 1)) >>> 0 };
 }
 
 function splitBatches(buffers: readonly Uint8Array[]): Uint8Array[] {

@@ -33,6 +33,28 @@ interface Holder {
   readonly untilMs: number;
 }
 
+/** @param options `wrapDisk` wraps the disk, to verify that the simulation detects a broken guarantee */
+export async function runShareSimulation(
+  swarm: Swarm,
+  options: Pick<ClusterOptions, 'wrapDisk'> = {},
+): Promise<ShareSimulationResult> {
+  let result: ShareSimulationResult | undefined;
+  const config = ['group.share.record.lock.duration.ms=1000', 'group.share.delivery.count.limit=10'];
+  await simulate(
+    {
+      ...options,
+      seed: swarm.seed,
+      config: [...config, ...chooseBrokerLimits(swarm), 'share.coordinator.state.topic.num.partitions=2'],
+    },
+    async (cluster) => {
+      const simulation = new ShareGroupSimulation(cluster, swarm);
+      await simulation.run();
+      result = simulation;
+    },
+  );
+  return result as ShareSimulationResult;
+}
+
 class ShareGroupSimulation {
   readonly #cluster: SimulatedCluster;
   readonly #swarm: Swarm;
@@ -184,25 +206,3 @@ class ShareGroupSimulation {
 
 const acceptEach = (offsets: readonly number[]) =>
   offsets.map((offset) => ({ firstOffset: offset, lastOffset: offset, acknowledgeTypes: [ACCEPT] }));
-
-/** @param options `wrapDisk` wraps the disk, to verify that the simulation detects a broken guarantee */
-export async function runShareSimulation(
-  swarm: Swarm,
-  options: Pick<ClusterOptions, 'wrapDisk'> = {},
-): Promise<ShareSimulationResult> {
-  let result: ShareSimulationResult | undefined;
-  const config = ['group.share.record.lock.duration.ms=1000', 'group.share.delivery.count.limit=10'];
-  await simulate(
-    {
-      ...options,
-      seed: swarm.seed,
-      config: [...config, ...chooseBrokerLimits(swarm), 'share.coordinator.state.topic.num.partitions=2'],
-    },
-    async (cluster) => {
-      const simulation = new ShareGroupSimulation(cluster, swarm);
-      await simulation.run();
-      result = simulation;
-    },
-  );
-  return result as ShareSimulationResult;
-}
