@@ -8,8 +8,8 @@ export const SIMULATIONS = {
     weight: 9,
     regressions: [
       564, 1728, 5134, 9500, 10_229, 10_372, 10_433, 19_842,
-      // These fail without the fixes e75b17cd and b9bf9cd3.
-      995_102_980, 1_706_614_972,
+      // These fail without the fixes 21218949, 24dbc576 and e75b17cd.
+      2_713_573_181, 1_567_103_604, 995_102_980,
     ],
     run: async (swarm) => {
       await (await import('./disk/disk-simulation.ts')).runDiskSimulation(swarm);

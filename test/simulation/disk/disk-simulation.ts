@@ -117,7 +117,7 @@ type Termination = (typeof TERMINATIONS | typeof CORRUPTIONS)[number];
 class DiskSimulation {
   readonly #swarm: Swarm;
   readonly #wrapDisk: (disk: Disk) => Disk;
-  readonly #config: ReturnType<typeof chooseStoreConfig>;
+  #config: ReturnType<typeof chooseStoreConfig>;
   readonly #logConfig: LogConfig;
   readonly #scheduler: SimulatedScheduler;
   /** Each step has its own generator, so that removing a step does not change what the others do. */
@@ -402,7 +402,12 @@ class DiskSimulation {
       case 'delete-records':
       case 'delete-all':
         model.possibleStart = Math.max(model.possibleStart, offset);
-        return this.#tolerate(log.deleteBefore(offset));
+        await this.#tolerate(log.deleteBefore(offset));
+        if (operation !== 'delete-all' || !this.#swarm.enables('append-during-deletion', 0.7))
+          return undefined;
+        // The segments are deleted in the background, after a checkpoint.
+        await this.#sleep(this.#random.integer(3));
+        return this.#append(model, true);
       case 'retention':
         model.possibleStart = Math.max(model.possibleStart, log.endOffset);
         log.configure({ ...this.#logConfig, retentionBytes: 30 * KB });
@@ -526,8 +531,17 @@ class DiskSimulation {
   }
 
   async #terminate(termination: Termination): Promise<void> {
-    const corrupts = termination === 'flip' || termination === 'corrupt-partition';
-    if (termination === 'close' || (corrupts && this.#chance(3)))
+    const victim =
+      termination === 'corrupt-partition'
+        ? this.#models[this.#random.integer(this.#models.length)]
+        : undefined;
+    const corrupts = termination === 'flip' || victim !== undefined;
+    if (victim !== undefined && !this.#chance(4)) {
+      // The next recovery finds a batch of the corrupt partition in the WAL, and leaves it there.
+      await this.#scheduler.run(this.#append(victim));
+      this.#config = { ...this.#config, maxFlushedAtStartup: 0, flushBytes: 24 * KB };
+      await this.#scheduler.runFor(30);
+    } else if (termination === 'close' || (corrupts && this.#chance(3)))
       await this.#scheduler.run(this.#store!.close());
     else if (corrupts) await this.#scheduler.runFor(30);
     this.#terminations += 1;
@@ -540,8 +554,8 @@ class DiskSimulation {
     this.#disk = this.#disk.restart();
     this.#faulty = false;
     if (termination === 'flip') this.#flip(DIRECTORY);
-    if (termination !== 'corrupt-partition') return;
-    const { topic, partition } = this.#models[this.#random.integer(this.#models.length)]!.id;
+    if (victim === undefined) return;
+    const { topic, partition } = victim.id;
     const directory = `${DIRECTORY}/${topic}-${partition}`;
     if (!(await this.#scheduler.run(this.#disk.exists(directory)))) return;
     for (const { name } of await this.#scheduler.run(this.#disk.list(directory)))
