@@ -8,8 +8,8 @@ export const SIMULATIONS = {
     weight: 9,
     regressions: [
       564, 1728, 5134, 9500, 10_229, 10_372, 10_433, 19_842,
-      // These fail without the fixes 21218949, 24dbc576 and e75b17cd.
-      2_713_573_181, 1_567_103_604, 995_102_980,
+      // These fail without the fixes 21218949, 24dbc576, e75b17cd and b9bf9cd3.
+      2_713_573_181, 1_567_103_604, 995_102_980, 832_675_452,
     ],
     run: async (swarm) => {
       await (await import('./disk/disk-simulation.ts')).runDiskSimulation(swarm);
@@ -25,7 +25,7 @@ export const SIMULATIONS = {
   transactions: {
     description: 'Transactional copiers and their zombies on the local engine',
     weight: 1,
-    regressions: [7, 8, 23, 56, 3_595_455_314],
+    regressions: [7, 3_595_455_314],
     run: async (swarm) => (await (await loadBroker()).runTransactionSimulation(swarm)).violations,
   },
   shares: {
@@ -43,7 +43,7 @@ export const SIMULATIONS = {
   'machines-transactions': {
     description: 'The workload of `transactions` on three machines with the cluster engine',
     weight: 1,
-    regressions: [10, 18, 1_000_001],
+    regressions: [1_000_001],
     run: async (swarm) => (await (await loadBroker()).runMachinesTransactions(swarm)).violations,
   },
   sequencer: {
@@ -101,7 +101,7 @@ export interface Simulation {
   readonly description: string;
   /** Its portion of the time, relative to the other simulations. */
   readonly weight: number;
-  /** The seeds that once failed, and a few others, so that every simulation has some. */
+  /** The seeds that once failed, except those that a unit test runs, and a few others. */
   readonly regressions: readonly number[];
   readonly needsNewProcess?: (seed: number) => Promise<boolean>;
   /** Runs one seed. Returns the violated guarantees, or throws the first one. */

@@ -348,6 +348,12 @@ class DiskSimulation {
       this.#random = random.fork();
       if (this.#chance(4)) this.#scheduleFault();
       if (this.#swarm.runs(`${this.#round}.aim`)) this.#aim(aim, crashed.resolve);
+      // The next process inherits a WAL file whose name is not durable.
+      if (this.#swarm.enables('kill-at-wal-creation', 0.15))
+        this.#disk.faults.at(/^metadata sync .*\/wal$/, random.integer(2), () => {
+          crashed.resolve('kill');
+          return 0;
+        });
       if (planned !== 'close' && this.#swarm.enables('random-crash', 0.3))
         this.#scheduler.clock.setTimer(afterMs, () => crashed.resolve(planned));
     }
