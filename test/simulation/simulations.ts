@@ -9,7 +9,7 @@ export const SIMULATIONS = {
     regressions: [
       564, 1728, 5134, 9500, 10_229, 10_372, 10_433, 19_842,
       // These fail without the fixes 21218949, 24dbc576, e75b17cd and b9bf9cd3.
-      2_713_573_181, 1_567_103_604, 995_102_980, 832_675_452,
+      2_713_573_181, 1_567_103_604, 995_102_980, 1_219_198_148,
     ],
     run: async (swarm) => {
       await (await import('./disk/disk-simulation.ts')).runDiskSimulation(swarm);

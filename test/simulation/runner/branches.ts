@@ -31,7 +31,7 @@ export function countBranches(coverageDirectory: string, sources = SOURCES): Bra
   return [...byUrl.values()].flat();
 }
 
-export interface Branch {
+interface Branch {
   /** The file and the enclosing function, which survive most edits. */
   readonly name: string;
   readonly line: number;
