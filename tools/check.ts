@@ -56,6 +56,7 @@ const checks: readonly Check[] = [
   { name: 'layers', run: () => findLayerViolations(imports).join('\n') || undefined },
   { name: 'import cycles', run: () => findImportCycles(imports).join('\n') || undefined },
   { name: 'directory sizes', run: () => findOversizedDirectories(imports.keys()).join('\n') || undefined },
+  { name: 'headers and main exports', run: program(process.execPath, 'tools/file-layout.ts') },
   { name: 'vocabulary and line width', run: program(process.execPath, 'tools/vocabulary.ts') },
   {
     name: 'unused files, exports and dependencies',
