@@ -252,7 +252,9 @@ class WalScan {
       stopPosition = await this.#scanFile(file, following?.first!.sequence ?? Infinity);
     }
     await this.#throwIfConfirmedDurable(lastScannedFile, stopPosition);
-    return this.#failure !== undefined;
+    // A carry-over frame can outlive the unsynced frame before it. It counts as torn, so that a checkpoint
+    // makes it stale. Otherwise it would be replayed after the next frame, which closes the gap.
+    return this.#failure !== undefined || live.some(({ first }) => first!.sequence > this.expectedSequence);
   }
 
   /**
