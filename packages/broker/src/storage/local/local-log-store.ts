@@ -33,7 +33,7 @@ import { Checkpointer, type CheckpointMember } from './checkpointer.ts';
 import { DEFAULT_LOCAL_LOG_CONFIG, type LocalLogConfig } from './config.ts';
 import { DiskState } from './disk-state.ts';
 import type { LogContext } from './log-context.ts';
-import { isAccessError, isCorruption } from './partition/corruption.ts';
+import { isAccessError, isCorruption, runUnlessInaccessible } from './partition/corruption.ts';
 import { LocalPartitionLog, replayInto } from './partition/local-partition-log.ts';
 import { partitionDirectoryName, removedDirectoryName } from './partition/partition-files.ts';
 import { type RecoveredStore, recoverStore } from './recovery.ts';
@@ -330,7 +330,8 @@ export class LocalLogStore implements LogStore {
       await this.#checkpointer.finish(hasTimeLeft);
       // Indexes can safely be left unwritten when time runs out, because missing index entries are rebuilt
       // from the segment later.
-      for (const log of this.#open.values()) if (hasTimeLeft()) await log.writeAllIndexes();
+      for (const log of this.#open.values())
+        if (hasTimeLeft()) await runUnlessInaccessible(log.state, () => log.writeAllIndexes());
     }
     await this.#files.close();
     await this.#wal.close();
