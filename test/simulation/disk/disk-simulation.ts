@@ -549,7 +549,7 @@ class DiskSimulation {
       await this.#scheduler.runFor(30);
     } else if (termination === 'close' || (corrupts && this.#chance(3)))
       await this.#scheduler.run(this.#store!.close());
-    else if (corrupts) await this.#scheduler.runFor(30);
+    else if (corrupts) await this.#awaitIdleMark();
     this.#terminations += 1;
     this.#processClock!.kill();
     for (const model of this.#models) model.alive = false;
@@ -566,6 +566,18 @@ class DiskSimulation {
     if (!(await this.#scheduler.run(this.#disk.exists(directory)))) return;
     for (const { name } of await this.#scheduler.run(this.#disk.list(directory)))
       if (!this.#chance(4)) this.#flip(`${directory}/${name}`);
+  }
+
+  /** Waits until the store has marked its last commit. A commit can wait for a checkpoint first. */
+  async #awaitIdleMark(): Promise<void> {
+    await this.#scheduler.runFor(20);
+    for (let step = 0; step < 100; step++) {
+      const isBusy = this.#models.some(
+        ({ log }) => log !== undefined && log.durableEndOffset < log.endOffset,
+      );
+      await this.#scheduler.runFor(10);
+      if (!isBusy) return;
+    }
   }
 
   #flip(path: string): void {
