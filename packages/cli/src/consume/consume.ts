@@ -13,6 +13,7 @@
 // - A stall is reported once. It is reported again only after the consumer has recovered.
 
 import type { Admin, Consumer, ConsumerRecord } from '@moldau/client';
+import { partitionKey } from '@moldau/primitives';
 import { createAdmin } from '@moldau/client/admin';
 import {
   allOf,
@@ -174,8 +175,7 @@ async function consume(
   try {
     for await (const batch of consumer.batches({ signal })) {
       isInBatch = true;
-      const end =
-        options.exit !== true ? Infinity : (endOffsets.get(`${batch.topic} ${batch.partition}`) ?? 0);
+      const end = options.exit !== true ? Infinity : (endOffsets.get(partitionKey(batch)) ?? 0);
       let lastProcessed: ConsumerRecord | undefined;
       for (const record of batch.records) {
         if (record.offset >= end) break;
@@ -298,9 +298,7 @@ async function openConsumer(
     return results.orThrow().map(({ offset }) => offset);
   };
   const latest = await listOffsets('latest');
-  const endOffsets = new Map(
-    selectedPartitions.map(({ topic, partition }, at) => [`${topic} ${partition}`, latest[at]!]),
-  );
+  const endOffsets = new Map(selectedPartitions.map((each, at) => [partitionKey(each), latest[at]!]));
   const kafka = await context.kafka();
   // With --exit or --count, use a short fetch wait, so that an empty fetch does not delay the exit.
   const fetch = options.exit === true || options.count !== undefined ? { maxWait: SHORT_WAIT_MS } : {};

@@ -4,8 +4,8 @@ import type { ConsumerStatus } from '@moldau/client';
 import { EndWatch } from './end-watch.ts';
 
 const END_OFFSETS = new Map([
-  ['t 0', 5],
-  ['t 1', 7],
+  ['t:0', 5],
+  ['t:1', 7],
 ]);
 
 class FakeConsumer {

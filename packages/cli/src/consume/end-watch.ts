@@ -7,6 +7,7 @@
 // not received by then are assumed to belong to other members.
 
 import type { Consumer } from '@moldau/client';
+import { partitionKey } from '@moldau/primitives';
 
 const ASSIGNMENT_WAIT_MS = 3_000;
 
@@ -20,7 +21,7 @@ export class EndWatch {
    */
   #caughtUpAt: number | undefined;
 
-  /** @param endOffsets the end offset of each partition at startup, keyed by `topic partition` */
+  /** @param endOffsets the end offset of each partition at startup, keyed by `partitionKey` */
   constructor(
     consumer: Pick<Consumer, 'assignment' | 'status' | 'position'>,
     endOffsets: ReadonlyMap<string, number>,
@@ -47,7 +48,7 @@ export class EndWatch {
   }
 
   #isAtEnd(partition: { readonly topic: string; readonly partition: number }): boolean {
-    const end = this.#endOffsets.get(`${partition.topic} ${partition.partition}`) ?? 0;
+    const end = this.#endOffsets.get(partitionKey(partition)) ?? 0;
     return (this.#consumer.position(partition) ?? -1) >= end;
   }
 }
