@@ -160,9 +160,14 @@ function installDependencies(root: string, cli: Manifest, platform: Platform, li
 
   // npm ignores a failed download of an optional dependency, which would make the broker slower unnoticed.
   const installed = listInstalledPackages(lib);
+  const manifests = installed.map((path) => readJson(lib, path, 'package.json') as Manifest);
+  const wanted = [{ optionalDependencies }, ...manifests].flatMap((manifest) =>
+    Object.keys(manifest.optionalDependencies ?? {}),
+  );
   const missing = entries
     .filter(([, entry]) => isForPlatform(entry, os, cpu))
     .map(([path]) => path)
+    .filter((path) => wanted.some((name) => path.endsWith(`node_modules/${name}`)))
     .filter((path) => !installed.includes(path));
   if (missing.length > 0)
     throw new Error(
