@@ -76,7 +76,7 @@ test('loading retries during a storage outage and fails on a permanent error', a
   log.append([record('a')], 0, () => {});
   await fixture.runFor();
   const read = partition.read.bind(partition);
-  const failures = ['UNAVAILABLE', 'UNKNOWN'];
+  const failures = ['UNAVAILABLE', 'OUTCOME_UNKNOWN'];
   partition.read = (offset, limits) => {
     const code = failures.shift();
     if (code === undefined) return read(offset, limits);
