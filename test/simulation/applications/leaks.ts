@@ -1,12 +1,14 @@
 // Checks that timers, connections, files and the heap do not grow while the same work is repeated.
 //
 // A round sends records, breaks every connection, and lets the retention time pass. The applications and
-// brokers keep running, because a restart would hide a leak. A resource leaks if it grows in both of two
-// consecutive periods. One period is not enough, because caches fill and segments roll at different times.
+// brokers keep running, because a restart would hide a leak. A resource leaks if it grows in three
+// consecutive periods. Fewer are not enough, because caches fill, segments roll, and transaction indexes
+// appear and disappear at different times.
 import { DAY, SECOND } from '../world.ts';
 import { measureHeap } from './heap-usage.ts';
 import type { System } from './system.ts';
 
+const GROWING_PERIODS = 3;
 const ROUNDS_PER_PERIOD = 4;
 const RECORDS_PER_ROUND = 50;
 /** Longer than `file.delete.delay.ms`, for which the files of a deleted segment remain. */
@@ -25,16 +27,19 @@ type Usage = Record<keyof typeof LIMITS, number>;
 
 export async function checkLeaks(system: System): Promise<void> {
   const usages: Usage[] = [];
-  for (let period = 0; period < 3; period++) {
+  let growing = Object.keys(LIMITS) as (keyof Usage)[];
+  while (usages.length <= GROWING_PERIODS && growing.length > 0) {
     for (let round = 0; round < ROUNDS_PER_PERIOD; round++) await runRound(system);
     await system.world.sleep(DELETION_MS);
-    usages.push(await measure(system));
-    system.journal.note(`usage: ${JSON.stringify(usages.at(-1))}`);
+    const [previous, usage] = [usages.at(-1), await measure(system)];
+    usages.push(usage);
+    system.journal.note(`usage: ${JSON.stringify(usage)}`);
+    if (previous !== undefined)
+      growing = growing.filter((name) => usage[name] - previous[name] >= LIMITS[name]);
   }
-  const [first, second, third] = usages as [Usage, Usage, Usage];
-  for (const [name, limit] of Object.entries(LIMITS) as [keyof Usage, number][])
-    if (second[name] - first[name] >= limit && third[name] - second[name] >= limit)
-      throw new Error(`leak: ${name} grow from ${first[name]} to ${second[name]} to ${third[name]}`);
+  const [name] = growing;
+  if (name !== undefined)
+    throw new Error(`leak: ${name} grow from ${usages.map((usage) => usage[name]).join(' to ')}`);
 }
 
 async function runRound(system: System): Promise<void> {
