@@ -1,3 +1,4 @@
+// Tier: ci, because it is slow.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, readdirSync, rmSync } from 'node:fs';

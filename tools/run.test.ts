@@ -1,3 +1,4 @@
+// Tier: ci, because it is slow.
 // Tests run.mjs and the `serve` script in a temporary project, with a fake npm that records its calls.
 import assert from 'node:assert/strict';
 import { execFileSync, spawn, spawnSync } from 'node:child_process';

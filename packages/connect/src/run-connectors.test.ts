@@ -1,3 +1,4 @@
+// Tier: ci, because it is slow.
 // Tests the sink runtime against a real broker, with destinations that fail in various ways.
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';

@@ -1,3 +1,4 @@
+// Tier: ci, because it is slow.
 // One test for each row of the table in docs/operations/containers.md.
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';

@@ -1,3 +1,4 @@
+// Tier: ci, because it is slow.
 // Tests workers with HTTPS and with HTTP Basic authentication.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';

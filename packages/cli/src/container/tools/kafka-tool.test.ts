@@ -1,3 +1,4 @@
+// Tier: ci, because it is slow.
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
