@@ -75,7 +75,7 @@ async function serve({ access, options }: ConsoleSetup, token: Buffer): Promise<
         network: { connect: (...args: Parameters<Dialer['connect']>) => current!.dialer.connect(...args) },
       },
     },
-    login: access.login && { ...access.login, sessions },
+    login: access.login && { ...access.login, shared: { secret: access.login.secret, sessions } },
     authorize: checkHostAcls,
     version: VERSION,
     onError: (error) => send({ type: 'error', stack: (error as Error | undefined)?.stack ?? String(error) }),

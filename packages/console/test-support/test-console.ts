@@ -47,7 +47,7 @@ export async function startTestConsole(
   const errors: unknown[] = [];
   const running = createConsole({
     connection,
-    login: sasl && { mechanisms: [sasl.mechanism], secret: 'test', failureDelayMs: 0 },
+    login: sasl && { mechanisms: [sasl.mechanism], failureDelayMs: 0 },
     schemaRegistry: { url: broker.schemaRegistryUrl, isBuiltIn: true, tls: connection.tls },
     version: 'test',
     onError: (error) => errors.push(error),

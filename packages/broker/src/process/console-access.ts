@@ -37,7 +37,10 @@ export interface BrokerAccess {
 
 /** What the console checks at each request of a user. */
 export interface UserAccess {
-  /** Changes when a SCRAM credential of the user is added, replaced or deleted. All brokers agree on it. */
+  /**
+   * Changes when a SCRAM credential of the user is added, replaced or deleted, and whenever the user's
+   * password in `sasl.jaas.config` may have changed. All brokers agree on it.
+   */
   readonly credentialVersion: string;
   readonly logouts: RevocationList | undefined;
 }
@@ -47,15 +50,15 @@ const toUserName = (principal: string): string => principal.replace(/^User:/, ''
 export class ConsoleAccess {
   readonly #running: RunningBrokers;
   readonly #context: BrokerContext;
-  /** Seals sessions if the broker has no lasting secret. Those sessions end when the broker restarts. */
-  readonly #fallbackSecret: string;
+  /** Sessions that depend on it end when the process restarts. */
+  readonly #processSecret: string;
   #restricted: { readonly acls: MetadataImage['acls']; readonly users: readonly string[] } | undefined;
 
   /** `running.consoleListener` must be defined. */
   constructor(running: RunningBrokers) {
     this.#running = running;
     this.#context = running.brokers[0]!.context;
-    this.#fallbackSecret = Buffer.from(this.#context.random.bytes(32)).toString('hex');
+    this.#processSecret = Buffer.from(this.#context.random.bytes(32)).toString('hex');
   }
 
   /** @throws CertificateError if the listener's keystore or truststore cannot be read */
@@ -69,7 +72,7 @@ export class ConsoleAccess {
         return { bound, advertised: (broker && findEndpoint(broker, listener.name)) ?? bound };
       }),
       tls: tls && (await describeTls(tls)),
-      login: sasl && describeLogin(sasl, context, this.#fallbackSecret),
+      login: sasl && describeLogin(sasl, context, this.#processSecret),
       superUsers: Array.from(context.config.superUsers, toUserName),
     };
   }
@@ -77,7 +80,13 @@ export class ConsoleAccess {
   describeUser(user: string): UserAccess {
     const { image } = this.#context.metadata;
     const credentials = findCredentials(image, user).map((each) => [each.storedKey, each.createdVersion]);
-    const credentialVersion = createHash('sha256').update(JSON.stringify(credentials)).digest('base64url');
+    // A static password changes only when a broker starts, and nothing records the change. Each start in a
+    // cluster increases `runs`. A single process also starts if a full disk prevents that write.
+    const start = this.#context.clusterSecret === undefined ? this.#processSecret : image.runs;
+    const isStatic = credentials.length === 0 || this.#hasStaticPassword(user);
+    const credentialVersion = createHash('sha256')
+      .update(JSON.stringify(isStatic ? [start, credentials] : credentials))
+      .digest('base64url');
     return { credentialVersion, logouts: image.logouts.get(user) };
   }
 
@@ -107,13 +116,18 @@ export class ConsoleAccess {
     }
     return this.#restricted.users;
   }
+
+  #hasStaticPassword(user: string): boolean {
+    const { config, staticConfig } = this.#context;
+    return [...config.listeners, ...staticConfig.listeners].some(({ sasl }) => sasl?.plainUsers?.has(user));
+  }
 }
 
-function describeLogin({ mechanisms, oauth }: SaslConfig, context: BrokerContext, fallbackSecret: string) {
+function describeLogin({ mechanisms, oauth }: SaslConfig, context: BrokerContext, processSecret: string) {
   const { tokens, console } = context.staticConfig;
   const { clientId, clientSecret, parameters } = console.oidc;
   const issuer = oauth?.expectedIssuer;
-  const shared = context.clusterSecret ?? (tokens.secretKey || fallbackSecret);
+  const shared = context.clusterSecret ?? (tokens.secretKey || processSecret);
   return {
     mechanisms: mechanisms.map(({ name }): string => name),
     secret: createHmac('sha256', shared).update('console sessions').digest('base64url'),

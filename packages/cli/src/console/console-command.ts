@@ -1,7 +1,6 @@
 // `moldau console`: serves the web console for any Kafka cluster until SIGTERM or SIGINT.
 //
 // Invariant: unless users log in, the console is served only on loopback or with --allow-anonymous.
-import { randomBytes } from 'node:crypto';
 import type { ConsoleOptions } from '@moldau/console';
 import { HttpListener } from '@moldau/http';
 import type { Address } from '@moldau/runtime';
@@ -27,7 +26,6 @@ import { VERSION } from '../version.ts';
 import { connectUrlOption, httpUrlParser } from './connect-url-option.ts';
 
 const DEFAULT_ADDRESS: Address = { host: '127.0.0.1', port: 9080 };
-const MIN_SECRET_LENGTH = 32;
 
 interface Options extends CertificateFlags, CommonOptions {
   readonly http?: Address;
@@ -133,12 +131,7 @@ function toLoginOptions(
     if (mechanisms?.includes('OAUTHBEARER') !== true)
       throw usageFailure('Single sign-on needs a listener with OAUTHBEARER, and no --sasl credentials.');
   }
-  const {
-    MOLDAU_CONSOLE_SESSION_SECRET: secret = randomBytes(MIN_SECRET_LENGTH).toString('hex'),
-    MOLDAU_CONSOLE_OIDC_CLIENT_SECRET: clientSecret,
-  } = process.env;
-  if (secret.length < MIN_SECRET_LENGTH)
-    throw usageFailure(`MOLDAU_CONSOLE_SESSION_SECRET must have at least ${MIN_SECRET_LENGTH} characters.`);
+  const clientSecret = process.env.MOLDAU_CONSOLE_OIDC_CLIENT_SECRET;
   const oidc = issuer && clientId ? { issuer, clientId, clientSecret, parameters } : undefined;
-  return mechanisms && { mechanisms, secret, oidc };
+  return mechanisms && { mechanisms, oidc };
 }

@@ -41,6 +41,8 @@ export interface ScramOptions {
   readonly username: string;
   readonly password: string;
   readonly delegationToken?: boolean | undefined;
+  /** Receives the salt of the user's stored credential. Not a public API: only the console sets it. */
+  readonly onSalt?: ((salt: Buffer) => void) | undefined;
 }
 
 /**
@@ -50,11 +52,11 @@ export interface ScramOptions {
  */
 export function scram(
   hash: ScramHash,
-  { username, password, delegationToken }: ScramOptions,
+  options: ScramOptions,
   random: Random,
   passwords: SaltedPasswordCache = new SaltedPasswordCache(),
 ): SaslExchange {
-  return scramWithNonce(hash, { username, password, delegationToken }, createNonce(random), passwords);
+  return scramWithNonce(hash, options, createNonce(random), passwords);
 }
 
 /**
@@ -132,7 +134,7 @@ export class SaltedPasswordCache {
 /** Like `scram()`, but the caller supplies the client nonce. Tests use this to check the RFC test vectors. */
 export function scramWithNonce(
   hash: ScramHash,
-  { username, password, delegationToken = false }: ScramOptions,
+  { username, password, delegationToken = false, onSalt }: ScramOptions,
   nonce: string,
   passwords: SaltedPasswordCache,
 ): SaslExchange {
@@ -165,6 +167,7 @@ export function scramWithNonce(
       if (expectedSignature === undefined) {
         const message = parseServerFirst(text);
         validateServerFirst(message, nonce);
+        onSalt?.(message.salt);
         return prove(text, message);
       }
       done = true;

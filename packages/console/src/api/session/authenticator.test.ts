@@ -3,14 +3,21 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SimulatedClock } from '@moldau/runtime/simulated';
 import { waitUntil } from '@moldau/runtime/test-support';
-import { basicAuthorization, startTestConsole, type TestCaller } from '../../../test-support/test-console.ts';
+import {
+  basicAuthorization,
+  startTestConsole,
+  type TestCaller,
+  type TestConsole,
+} from '../../../test-support/test-console.ts';
 import { startTestProvider, TOKEN_LIFETIME_SECONDS } from '../../../test-support/test-provider.ts';
 import { createConsole } from '../../console.ts';
-import { SESSION_LIFETIME_MS } from './authenticator.ts';
-import { VERIFY_INTERVAL_MS } from './client-pool.ts';
+import { type LoginOptions, SESSION_LIFETIME_MS } from './authenticator.ts';
+import { IDLE_TIMEOUT_MS, MAX_UNVERIFIED_MS, VERIFY_INTERVAL_MS } from './client-pool.ts';
+import { createMemorySessionStore } from './session-store.ts';
 
 const ORIGIN = 'http://localhost';
-const LOGIN = { mechanisms: ['SCRAM-SHA-512', 'SCRAM-SHA-256', 'OAUTHBEARER'], secret: 'secret' };
+const LOGIN = { mechanisms: ['SCRAM-SHA-512', 'SCRAM-SHA-256', 'OAUTHBEARER'] };
+const ALICE = { user: 'alice', password: 'alice-password' };
 
 /** Keeps cookies and follows redirects until it reaches a page of the console. */
 class Browser {
@@ -55,30 +62,32 @@ class Browser {
   }
 }
 
-async function startWithPassword() {
+async function startWithPassword(login: Partial<LoginOptions> = {}) {
   const clock = new SimulatedClock();
-  const api = await startTestConsole({ secure: true }, { clock, login: { ...LOGIN, failureDelayMs: 0 } });
+  const api = await startTestConsole(
+    { secure: true },
+    { clock, login: { ...LOGIN, failureDelayMs: 0, ...login } },
+  );
   await api.createUser('alice');
   const browser = new Browser(api.withHeaders({}));
-  const response = await browser.send('/api/v1/login', { user: 'alice', password: 'alice-password' });
+  const response = await browser.send('/api/v1/login', ALICE);
   return { api, clock, browser, response, [Symbol.asyncDispose]: () => api[Symbol.asyncDispose]() };
 }
 
-test('a session cookie is sealed, works in another process with the same secret, and expires', async () => {
+async function openStream(api: TestConsole, browser: Browser): Promise<Response> {
+  await api.kafka.admin.topics.create({ topic: 'orders' });
+  const acl = { principal: 'User:alice', operation: 'read', permission: 'allow' } as const;
+  await api.kafka.admin.acls.create({ ...acl, resourceType: 'topic', resourceName: 'orders' });
+  const stream = await browser.send('/api/v1/topics/orders/records/follow');
+  assert.equal(stream.status, 200);
+  return stream;
+}
+
+test('a session cookie is sealed and expires', async () => {
   await using started = await startWithPassword();
   const { api, clock, browser, response } = started;
   assert.match(response.headers.get('set-cookie')!, /Max-Age=43200; Path=\/api\/; HttpOnly; SameSite=Lax$/);
   assert.equal(await browser.user(), 'alice');
-  const { sasl: _, ...connection } = api.broker.connection;
-  for (const [secret, status] of [
-    ['secret', 200],
-    ['another secret', 401],
-  ] as const) {
-    const login = { ...LOGIN, secret };
-    const other = createConsole({ connection, login, clock, version: '', onError: assert.ifError });
-    assert.equal((await other.app.request('/api/v1/topics', { headers: browser.headers })).status, status);
-    await other.close();
-  }
   const altered = browser.headers.cookie.replace(/\.(?=[^.]*\.[^.]*$)/, '.AAAA');
   assert.equal((await api.withHeaders({ cookie: altered }).request('GET', '/session')).status, 401);
   clock.advance(SESSION_LIFETIME_MS);
@@ -86,17 +95,81 @@ test('a session cookie is sealed, works in another process with the same secret,
   assert.equal(browser.cookies.size, 0);
 });
 
+for (const isShared of [false, true])
+  test(`another process ${isShared ? 'with the same store ends' : 'does not know'} a session`, async () => {
+    const shared = isShared
+      ? { secret: 'secret', sessions: createMemorySessionStore(new SimulatedClock()) }
+      : undefined;
+    await using started = await startWithPassword({ shared });
+    const { api, clock, browser } = started;
+    const { sasl: _, ...connection } = api.broker.connection;
+    const other = createConsole({
+      connection,
+      login: { ...LOGIN, shared },
+      clock,
+      version: '',
+      onError: assert.ifError,
+    });
+    await using _close = { [Symbol.asyncDispose]: () => other.close() };
+    const init = { headers: { ...browser.headers, 'content-type': 'application/json' } };
+    const statusInOther = async () => (await other.app.request('/api/v1/session', init)).status;
+    assert.equal(await statusInOther(), isShared ? 200 : 401);
+    const logout = await other.app.request('/api/v1/logout', { ...init, method: 'POST', body: '{}' });
+    assert.equal(logout.status, isShared ? 200 : 409);
+    assert.equal(await browser.user(), isShared ? 401 : 'alice');
+    await browser.send('/api/v1/logout', {});
+    assert.equal(await statusInOther(), 401);
+  });
+
+test('a SCRAM session outlasts its idle client, but not a password that is changed back unnoticed', async () => {
+  await using started = await startWithPassword();
+  const { api, clock, browser } = started;
+  clock.advance(2 * IDLE_TIMEOUT_MS);
+  assert.equal(await browser.user(), 'alice');
+  const stream = await openStream(api, browser);
+  const copy = api.withHeaders(browser.headers);
+  for (const password of ['new', 'alice-password'])
+    await api.kafka.admin.users.set({ user: 'alice', password, mechanism: 'SCRAM-SHA-256' });
+  clock.advance(VERIFY_INTERVAL_MS);
+  assert.equal(await browser.user(), 401);
+  await browser.send('/api/v1/login', ALICE);
+  assert.equal(await browser.user(), 'alice');
+  assert.equal((await copy.request('GET', '/session')).status, 401);
+  clock.advance(VERIFY_INTERVAL_MS);
+  await stream.text();
+});
+
+for (const ending of ['a password that is changed back', 'a long time without verification'])
+  test(`a PLAIN session ends after ${ending}`, async () => {
+    const clock = new SimulatedClock();
+    await using api = await startTestConsole(
+      { secure: true, config: { 'sasl.enabled.mechanisms': 'SCRAM-SHA-512,SCRAM-SHA-256,PLAIN' } },
+      { clock, login: { mechanisms: ['PLAIN'], failureDelayMs: 0 } },
+    );
+    await api.createUser('alice');
+    const browser = new Browser(api.withHeaders({}));
+    await browser.send('/api/v1/login', ALICE);
+    const copy = api.withHeaders(browser.headers);
+    clock.advance(MAX_UNVERIFIED_MS);
+    assert.equal(await browser.user(), 'alice');
+    if (ending === 'a long time without verification') clock.advance(MAX_UNVERIFIED_MS + 1);
+    else {
+      const credential = { user: 'alice', mechanism: 'SCRAM-SHA-256' } as const;
+      await api.kafka.admin.users.set({ ...credential, password: 'new' });
+      clock.advance(VERIFY_INTERVAL_MS);
+      assert.equal(await browser.user(), 401);
+      await api.kafka.admin.users.set({ ...credential, password: ALICE.password });
+    }
+    assert.equal((await copy.request('GET', '/session')).status, 401);
+  });
+
 for (const ending of ['a password change', 'the deletion of the user', 'a logout', '12 hours'])
   test(`a session, its copies and its streams end after ${ending}`, async () => {
     await using started = await startWithPassword();
     const { api, clock, browser } = started;
     const credential = { user: 'alice', mechanism: 'SCRAM-SHA-256' } as const;
     const copy = api.withHeaders(browser.headers);
-    await api.kafka.admin.topics.create({ topic: 'orders' });
-    const acl = { principal: 'User:alice', operation: 'read', permission: 'allow' } as const;
-    await api.kafka.admin.acls.create({ ...acl, resourceType: 'topic', resourceName: 'orders' });
-    const stream = await copy.fetch('/api/v1/topics/orders/records/follow');
-    assert.equal(stream.status, 200);
+    const stream = await openStream(api, browser);
     if (ending === 'a logout') await browser.send('/api/v1/logout', {});
     else if (ending === 'a password change')
       await api.kafka.admin.users.set({ ...credential, password: 'new' });

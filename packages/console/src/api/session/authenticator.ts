@@ -6,11 +6,12 @@
 //
 // Invariants:
 // - The console verifies no password or token itself. The cluster does.
-// - A session is its cookie, so every process with the same secret serves it, until the session store
-//   records a logout or another password. Returning to the earlier password does not revive it.
+// - Processes share a cookie key only together with a session store. Without one, a session is valid only in
+//   the process that started it, so no process accepts a session whose logout it could have missed.
+// - A password change ends a session. Returning to the earlier password does not revive it.
 // - Every guess passes the rate limit, even one that matches a pooled client. Otherwise an attacker who is
 //   over the limit could still tell a correct password from a wrong one.
-import { randomUUID } from 'node:crypto';
+import { randomBytes, randomUUID } from 'node:crypto';
 import type { ConnectOptions } from '@moldau/client';
 import { AuthenticationLimiter, type Credentials, HttpError, parseAuthorization } from '@moldau/http';
 import { isRevoked, type Revocable, sleep } from '@moldau/primitives';
@@ -30,21 +31,27 @@ const DEFAULT_FAILURE_DELAY_MS = 1000;
 export interface LoginOptions {
   /** The SASL mechanisms that the cluster offers. */
   readonly mechanisms: readonly string[];
-  /** Encrypts the cookies, which contain passwords and tokens. It must be long and random. */
-  readonly secret: string;
   readonly oidc?: OidcOptions | undefined;
   /** The JWT claim that holds the user name. Default: `sub`. */
   readonly userClaim?: string | undefined;
   /** How long the response to wrong credentials is delayed, in ms. Default: 1,000. */
   readonly failureDelayMs?: number;
-  /** Default: a store in the memory of this process. */
-  readonly sessions?: SessionStore;
+  /** Lets sessions outlast this process, and work in others. Default: they do not. */
+  readonly shared?:
+    | {
+        /** Encrypts the cookies, which contain passwords and tokens. It must be long and random. */
+        readonly secret: string;
+        readonly sessions: SessionStore;
+      }
+    | undefined;
 }
 
 interface SessionCookie extends Revocable {
   readonly credentials: Credentials;
   /** The version of the user's stored credentials at the login. */
   readonly credentialVersion: string;
+  /** Replaces `credentialVersion` if no shared store knows it. See `ClientLease.watchPassword`. */
+  readonly passwordId?: string | undefined;
   readonly refresh?: Tokens['refresh'];
 }
 
@@ -70,6 +77,12 @@ const hasEnded = (session: SessionCookie, { logouts, credentialVersion }: UserAc
   isRevoked(logouts, session) ||
   (session.credentials.scheme === 'basic' && session.credentialVersion !== credentialVersion);
 
+const hasOtherPassword = ({ passwordId, expiresMs }: SessionCookie, lease: ClientLease): boolean =>
+  passwordId !== undefined && passwordId !== lease.watchPassword(expiresMs);
+
+const unauthenticated = (): ApiError =>
+  new ApiError(401, 'UNAUTHENTICATED', 'Log in, or send Basic or Bearer credentials.');
+
 const storeFailure =
   (problem: string) =>
   (cause: Error): never => {
@@ -82,6 +95,7 @@ export class Authenticator {
   readonly #pool: ClientPool;
   readonly #login: LoginOptions | undefined;
   readonly #clock: Clock;
+  readonly #secret: string;
   readonly #cookie: SealedCookie<SessionCookie>;
   readonly #sessions: SessionStore;
   readonly #limiter = new AuthenticationLimiter();
@@ -91,8 +105,9 @@ export class Authenticator {
     this.#pool = new ClientPool(connection, mechanisms, clock);
     this.#login = login;
     this.#clock = clock;
+    this.#secret = login?.shared?.secret ?? randomBytes(32).toString('hex');
     this.#cookie = this.createCookie('session');
-    this.#sessions = login?.sessions ?? createMemorySessionStore(clock);
+    this.#sessions = login?.shared?.sessions ?? createMemorySessionStore(clock);
     this.oidc = login?.oidc && new OidcClient(login.oidc, clock);
     this.methods = {
       password: PASSWORD_MECHANISMS.some((name) => mechanisms.includes(name)),
@@ -101,7 +116,7 @@ export class Authenticator {
   }
 
   createCookie<Value>(purpose: string): SealedCookie<Value> {
-    return new SealedCookie(purpose, this.#login?.secret ?? '', this.#clock);
+    return new SealedCookie(purpose, this.#secret, this.#clock);
   }
 
   /** @throws ApiError 401 if the credentials are missing or wrong, or 429 after too many attempts */
@@ -127,17 +142,28 @@ export class Authenticator {
     lease.release();
     const { credentialVersion } = lease;
     const expiresMs = this.#clock.now() + SESSION_LIFETIME_MS;
+    const needsWatch = credentials.scheme === 'basic' && this.#login?.shared === undefined;
+    const passwordId = needsWatch ? lease.watchPassword(expiresMs) : undefined;
     await this.#cookie.write(
       c,
-      { id: randomUUID(), credentials, credentialVersion, refresh, expiresMs },
+      { id: randomUUID(), credentials, credentialVersion, passwordId, refresh, expiresMs },
       expiresMs,
     );
   }
 
-  /** @throws ApiError 503 if the logout cannot be stored. The browser still loses its cookie. */
+  /**
+   * @throws ApiError 409 if the session may still be valid in another process, or 503 if the logout cannot be
+   * stored. After a 503, the browser still loses its cookie.
+   */
   async logOut(c: Context): Promise<void> {
     const session = await this.#cookie.read(c);
     this.#cookie.clear(c);
+    if (session === undefined && this.#login?.shared === undefined && this.#cookie.isSentWithAnyKey(c))
+      throw new ApiError(
+        409,
+        'UNKNOWN_SESSION',
+        'Another console process started this session. It ends when you log out there, or when that process exits.',
+      );
     if (session === undefined) return;
     const { id, expiresMs, credentials } = session;
     await this.#sessions
@@ -153,9 +179,11 @@ export class Authenticator {
     const stored = await this.#cookie.read(c);
     const access = stored && (await this.#describeUser(stored.credentials));
     const session = stored && !hasEnded(stored, access!) ? await this.#refresh(c, stored) : undefined;
-    if (session === undefined)
-      throw new ApiError(401, 'UNAUTHENTICATED', 'Log in, or send Basic or Bearer credentials.');
-    return this.#watchSession(await this.#acquire(session.credentials, access!.credentialVersion), session);
+    if (session === undefined) throw unauthenticated();
+    const lease = await this.#acquire(session.credentials, access!.credentialVersion);
+    if (!hasOtherPassword(session, lease)) return this.#watchSession(lease, session);
+    lease.release();
+    throw unauthenticated();
   }
 
   /** Checks the session until the lease is released, because a stream sends no further request. */
@@ -163,7 +191,7 @@ export class Authenticator {
     const ended = new AbortController();
     const check = (): void => {
       timer = this.#clock.setTimer(VERIFY_INTERVAL_MS, check);
-      if (this.#clock.now() >= session.expiresMs) return ended.abort();
+      if (this.#clock.now() >= session.expiresMs || hasOtherPassword(session, lease)) return ended.abort();
       this.#describeUser(session.credentials).then(
         (access) => hasEnded(session, access) && ended.abort(),
         // After an outage, the next check retries.

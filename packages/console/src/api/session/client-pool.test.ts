@@ -34,6 +34,25 @@ test('closes an idle client, and a leased one only when its password has changed
   await pool.close();
 });
 
+test('keeps verifying a watched PLAIN password while its client is idle', async () => {
+  await using broker = await startBroker({
+    secure: true,
+    config: { 'sasl.enabled.mechanisms': 'SCRAM-SHA-512,SCRAM-SHA-256,PLAIN' },
+  });
+  const { sasl, ...connection } = broker.connection;
+  const clock = new SimulatedClock();
+  const pool = new ClientPool(connection, ['PLAIN'], clock);
+  const idle = await pool.acquire({ scheme: 'basic', user: sasl!.username, password: sasl!.password });
+  idle.watchPassword(clock.now() + 2 * IDLE_TIMEOUT_MS);
+  idle.release();
+  await using kafka = connect(broker.connection);
+  await kafka.admin.users.set({ user: sasl!.username, password: 'new', mechanism: sasl!.mechanism });
+  clock.advance(IDLE_TIMEOUT_MS);
+  assert.ok(!idle.closed.aborted);
+  await once(idle.closed, 'abort');
+  await pool.close();
+});
+
 const users = Array.from({ length: MAX_CLIENTS + 1 }, (_, i) => `u${i}`);
 
 function startWithUsers() {

@@ -6,9 +6,10 @@
 // - A rejected credential never takes a place in the pool.
 // - One user cannot fill the pool, although a user can have any number of tokens.
 // - A client is not closed while it is leased, unless its credential is rejected or the pool is closed.
-import { createHash } from 'node:crypto';
+import { createHash, randomUUID } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
 import { connect, type ConnectOptions, type Kafka, type KafkaError } from '@moldau/client';
+import type { ScramOptions } from '@moldau/client/internal';
 import type { Credentials } from '@moldau/http';
 import type { Clock, Timer } from '@moldau/runtime';
 import { ApiError } from '../api-error.ts';
@@ -19,6 +20,8 @@ export const MAX_CLIENTS_PER_USER = 16;
 export const MAX_REQUESTS_PER_USER = 128;
 /** A changed password or a deleted user is noticed after this time at the latest. */
 export const VERIFY_INTERVAL_MS = 5000;
+/** A PLAIN password that the cluster has not accepted for longer may have been changed and changed back. */
+export const MAX_UNVERIFIED_MS = 30_000;
 export const IDLE_TIMEOUT_MS = 600_000;
 const VERIFY_TIMEOUT_MS = 5000;
 const CLOSE_TIMEOUT_MS = 1000;
@@ -32,6 +35,14 @@ export interface ClientLease {
   readonly kafka: Kafka;
   /** Aborted when the client is closed. */
   readonly closed: AbortSignal;
+  /**
+   * Returns an id that changes when the user's password is set, even to an earlier value. For SCRAM, it is
+   * the salt of the stored credential. PLAIN reveals no salt, so the id is random, and lasts only while the
+   * cluster keeps accepting the password. The pool checks that until `untilMs`, also if the client is idle.
+   *
+   * @param untilMs in ms since the Unix epoch
+   */
+  watchPassword(untilMs: number): string;
   /** Call it exactly once. */
   release(): void;
 }
@@ -50,6 +61,9 @@ interface Entry extends Identity {
   leases: number;
   usedMs: number;
   verifiedMs: number;
+  /** It uses the wall clock, because the monotonic clock stops while the machine is suspended. */
+  password?: { readonly id: string; readonly acceptedMs: number };
+  watchedUntilMs?: number;
   timer?: Timer;
 }
 
@@ -101,6 +115,11 @@ export class ClientPool {
     return {
       kafka: entry.kafka,
       closed: entry.closed.signal,
+      watchPassword: (untilMs) => {
+        if (entry.sasl?.mechanism === 'PLAIN')
+          entry.watchedUntilMs = Math.max(entry.watchedUntilMs ?? 0, untilMs);
+        return entry.password!.id;
+      },
       release: () => {
         entry.leases -= 1;
         entry.usedMs = this.#clock.monotonic();
@@ -149,16 +168,22 @@ export class ClientPool {
   async #tryEach(identity: Identity, candidates: readonly Sasl[]): Promise<void> {
     const { key } = identity;
     for (const sasl of candidates) {
-      const error = await probe({ ...this.#connection, sasl }, VERIFY_TIMEOUT_MS);
-      if (error === undefined) {
-        (this.#entries.get(key) ?? this.#add(identity, sasl)).verifiedMs = this.#clock.monotonic();
-        return;
-      }
+      let salt: string | undefined;
+      const observer: Pick<ScramOptions, 'onSalt'> = { onSalt: (bytes) => (salt = bytes.toString('base64')) };
+      const error = await probe({ ...this.#connection, sasl: { ...sasl, ...observer } }, VERIFY_TIMEOUT_MS);
+      if (error === undefined) return this.#accept(this.#entries.get(key) ?? this.#add(identity, sasl), salt);
       if (!/^(?:SASL_AUTHENTICATION_FAILED|INVALID_ARGUMENT)$/.test(error.code)) throw error;
     }
     const entry = this.#entries.get(key);
     if (entry !== undefined) void this.#remove(entry);
     throw new ApiError(401, 'SASL_AUTHENTICATION_FAILED', 'The cluster rejected the credentials.');
+  }
+
+  #accept(entry: Entry, salt: string | undefined): void {
+    const [{ password }, acceptedMs] = [entry, this.#clock.now()];
+    const isContinuous = password !== undefined && acceptedMs - password.acceptedMs <= MAX_UNVERIFIED_MS;
+    entry.password = { id: salt ?? (isContinuous ? password.id : randomUUID()), acceptedMs };
+    entry.verifiedMs = this.#clock.monotonic();
   }
 
   #add({ key, user }: Identity, sasl: Sasl | undefined): Entry {
@@ -188,12 +213,13 @@ export class ClientPool {
     return oldest !== undefined;
   }
 
-  /** Closes an idle client. Verifies a leased one, because a stream sends no further HTTP request. */
+  /** Closes an idle client. Verifies a leased or watched one, which may get no further HTTP request. */
   #scheduleCheck(entry: Entry): void {
     entry.timer = this.#clock.setTimer(VERIFY_INTERVAL_MS, () => {
       this.#scheduleCheck(entry);
+      const isWatched = this.#clock.now() < (entry.watchedUntilMs ?? 0);
       // After an outage, the next check retries.
-      if (entry.leases > 0) this.#verify(entry, [entry.sasl!]).catch(() => {});
+      if (entry.leases > 0 || isWatched) this.#verify(entry, [entry.sasl!]).catch(() => {});
       else if (this.#clock.monotonic() - entry.usedMs >= IDLE_TIMEOUT_MS) void this.#remove(entry);
     });
   }

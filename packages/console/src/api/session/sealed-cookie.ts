@@ -20,14 +20,16 @@ export const isHttps = (c: Context): boolean =>
 
 export class SealedCookie<Value> {
   readonly #key: Uint8Array;
+  readonly #namePrefix: string;
   readonly #partNames: readonly string[];
   readonly #clock: Clock;
 
   constructor(purpose: string, secret: string, clock: Clock) {
     const derive = (use: string) => createHmac('sha256', secret).update(`console ${purpose} ${use}`).digest();
     this.#key = derive('key');
+    this.#namePrefix = `moldau-${purpose}-`;
     // Browsers share cookies between the ports of a host, so two clusters on localhost need different names.
-    const name = `moldau-${purpose}-${derive('name').toString('hex', 0, 3)}`;
+    const name = this.#namePrefix + derive('name').toString('hex', 0, 3);
     this.#partNames = Array.from({ length: MAX_PARTS }, (_, part) => `${name}-${part}`);
     this.#clock = clock;
   }
@@ -43,6 +45,11 @@ export class SealedCookie<Value> {
       ({ payload }) => payload.value,
       () => undefined,
     );
+  }
+
+  /** Returns whether the request has a cookie for this purpose, even one that another secret has sealed. */
+  isSentWithAnyKey(c: Context): boolean {
+    return Object.keys(getCookie(c)).some((name) => name.startsWith(this.#namePrefix));
   }
 
   /**

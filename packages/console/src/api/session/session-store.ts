@@ -14,7 +14,7 @@ export interface SessionStore {
   logOut(user: string, session: Revocable): Promise<void>;
 }
 
-/** Creates a store for a console that has no storage. It has one entry for each user who has logged out. */
+/** Creates a store for the sessions of one process. It has one entry for each user who has logged out. */
 export function createMemorySessionStore(clock: Clock): SessionStore {
   const logouts = new Map<string, RevocationList>();
   return {
