@@ -3,6 +3,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Kafka } from '@moldau/client';
+import type { Dialer } from '@moldau/runtime';
+import type { ApplicationProcess } from '../application-process.ts';
 import { DAY, MINUTE, SECOND, simulate } from '../world.ts';
 
 const PARTITION = { topic: 'refunds', partition: 0 } as const;
@@ -128,6 +130,68 @@ test('a renewal keeps the metadata, and never overwrites the offset of a transac
       .producer({ transactionalId: 'billing' })
       .transaction((tx) => tx.sendOffsets(consumer, [{ ...PARTITION, offset: 0 }]));
     assert.deepEqual(await committed(), [[0, '']]);
+  }));
+
+test('a member that reads without committing keeps its offset through short runs', () =>
+  simulate({}, async (world) => {
+    const kafka = world.connect();
+    await kafka.admin.topics.create({ topic: 'refunds', partitions: 1, configs: { 'retention.ms': '-1' } });
+    await kafka.producer().sendMany('refunds', [{ value: 'a' }, { value: 'b' }]);
+    await kafka.consumer({ group: 'billing', assign: [PARTITION] }).commit([{ ...PARTITION, offset: 1 }]);
+    for (let run = 0; run < 3; run++) {
+      const consumer = world.connect().consumer({ ...SUBSCRIBED, autoCommit: false, from: 'error' });
+      assert.equal((await consumer.records().next()).value?.offset, 1);
+      await consumer.close();
+      await world.skip(5 * DAY, 5 * DAY);
+    }
+  }));
+
+test("a member with `from: 'error'` fails and leaves if its offset is out of range", () =>
+  simulate({}, async (world) => {
+    const kafka = world.connect();
+    await kafka.admin.topics.create({ topic: 'refunds', partitions: 1 });
+    await kafka.consumer({ group: 'billing', assign: [PARTITION] }).commit([{ ...PARTITION, offset: 1 }]);
+    const consumer = kafka.consumer({ ...SUBSCRIBED, from: 'error' });
+    await assert.rejects(consumer.records().next(), { code: 'OFFSET_OUT_OF_RANGE' });
+    assert.ok(await world.until(MINUTE, () => consumer.assignment.length === 0));
+  }));
+
+/** Returns a network that delivers OffsetCommit requests, and whatever follows them, three seconds late. */
+function withSlowCommits(process: ApplicationProcess): Dialer {
+  const offsetCommitKey = 8;
+  return {
+    connect: (address, open) =>
+      process.runtime.network.connect(address, (connection) => {
+        const write = connection.write.bind(connection);
+        let written = Promise.resolve();
+        connection.write = (buffers, onSent) => {
+          const bytes = Buffer.concat(buffers);
+          if (bytes.readInt16BE(4) === offsetCommitKey)
+            written = written.then(() => process.sleep(3 * SECOND));
+          written = written.then(() => void write([bytes], onSent));
+          return true;
+        };
+        return open(connection);
+      }),
+  };
+}
+
+test("a slow renewal does not overwrite the offset of another client's transaction", () =>
+  simulate({}, async (world) => {
+    const process = world.spawn();
+    const kafka = process.connect();
+    await kafka.admin.topics.create({ topic: 'refunds', partitions: 1 });
+    await kafka.producer().send('refunds', { value: 'a' });
+    await kafka.consumer({ group: 'billing', assign: [PARTITION] }).commit([{ ...PARTITION, offset: 0 }]);
+    const consumer = process
+      .connect({ runtime: { ...process.runtime, network: withSlowCommits(process) } })
+      .consumer({ ...SUBSCRIBED, autoCommit: false });
+    await consumer.records().next();
+    await kafka
+      .producer({ transactionalId: 'billing' })
+      .transaction((tx) => tx.sendOffsets(consumer, [{ ...PARTITION, offset: 1 }]));
+    await world.sleep(10 * SECOND);
+    assert.partialDeepStrictEqual(await consumer.committed(), [{ offset: 1 }]);
   }));
 
 test('exactlyOnce() commits the start position of a quiet partition while another one is busy', () =>

@@ -123,6 +123,8 @@ export interface Cluster {
   readonly clientId: string;
   readonly clock: Clock;
   readonly random: Random;
+  /** The same object for all clients of a process. In a simulation, each process has its own clock. */
+  readonly processKey: object;
   /** The default for `RequestOptions.timeout`, in ms. */
   readonly requestTimeout: number;
   readonly retryBackoff: { readonly initial: number; readonly max: number };

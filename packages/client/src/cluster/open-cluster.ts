@@ -70,6 +70,7 @@ class ConnectedCluster implements OpenCluster {
   readonly clientId: string;
   readonly clock: Clock;
   readonly random: Random;
+  readonly processKey: object;
   readonly requestTimeout: number;
   readonly retryBackoff: { readonly initial: number; readonly max: number };
   readonly closeTimeout: number;
@@ -97,6 +98,7 @@ class ConnectedCluster implements OpenCluster {
     this.retryBackoff = config.retryBackoff;
     this.closeTimeout = config.closeTimeout;
     this.clock = options.runtime?.clock ?? new NodeClock({ keepAlive: true });
+    this.processKey = options.runtime?.clock ?? globalThis;
     this.random = options.runtime?.random ?? new NodeClientRandom();
     this.#network = options.runtime?.network ?? createNodeDialer(options.tls);
     this.#authenticator =

@@ -146,7 +146,7 @@ export class AssignedPartition {
    * application might commit offsets up to this one in a transaction, without the consumer's knowledge.
    */
   deliveredEnd = -1;
-  /** Set while `lastCommit` is being repeated. It is aborted when a record is delivered. */
+  /** Set while `lastCommit` is being repeated. It is aborted when a transaction could replace it. */
   renewal: AbortController | undefined;
   readonly #controller = new AbortController();
   readonly #beforeSeek: (partition: AssignedPartition) => void;

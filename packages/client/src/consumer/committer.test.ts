@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SimulatedClock } from '@moldau/runtime/simulated';
 import type { Cluster } from '../cluster/cluster.ts';
+import { announceOffsets } from '../cluster/offset-announcements.ts';
 import { clientError } from '../errors/kafka-error.ts';
 import { AssignedPartition, type AssignedPartitionOptions } from './assigned-partition.ts';
 import { Committer } from './committer.ts';
@@ -22,6 +23,7 @@ class RenewalFixture {
   /** A partition without a committed offset. */
   readonly other = new AssignedPartition({ topic: 't', partition: 1 } as AssignedPartitionOptions);
   readonly #clock = new SimulatedClock();
+  readonly #cluster = { clock: this.#clock, processKey: this } as unknown as Cluster;
   readonly #committer: Committer;
   #commits: number[] = [];
 
@@ -32,21 +34,30 @@ class RenewalFixture {
         this.duringRead();
         return { found, pending: [] };
       },
-      commit: async (offsets, signal) => {
-        signal?.throwIfAborted();
+      commit: async (offsets, _signal, _timeout, beforeSend) => {
+        beforeSend?.();
         this.#commits.push(...offsets.map(({ offset }) => offset));
       },
     };
     this.partition.lastCommit = { offset: 1, leaderEpoch: -1, at: -Infinity };
     this.partition.deliveredEnd = 5;
     this.#committer = new Committer({
-      cluster: { clock: this.#clock } as unknown as Cluster,
+      cluster: this.#cluster,
+      groupId: 'g',
       offsetStore: offsetStore as OffsetStore,
       isMember,
       interval: undefined,
       partitions: new Map([this.partition, this.other].map((each) => [each.key, each])),
       reportProgress: () => {},
     });
+    // The test calls `renew()` itself.
+    this.#committer.start();
+    this.#committer.stop();
+  }
+
+  /** Announces a transaction's offset for `partition`. */
+  announce(): void {
+    void announceOffsets(this.#cluster, 'g', [PARTITION]);
   }
 
   /** Renews once per hour, and returns the committed offsets. */
@@ -101,4 +112,18 @@ test('does not repeat its last commit after the application has skipped an undec
 
 test('a non-member does not repeat an offset that it has only read', async () => {
   assert.deepEqual(await new RenewalFixture({ isMember: false }).run(24), []);
+});
+
+test('does not repeat an offset if a transaction announces another one during the read', async () => {
+  const fixture = new RenewalFixture();
+  assert.deepEqual(await fixture.run(6), []);
+  fixture.duringRead = () => fixture.announce();
+  assert.deepEqual(await fixture.run(6), []);
+});
+
+test('a non-member repeats an offset that its transaction has committed', async () => {
+  const fixture = new RenewalFixture({ isMember: false });
+  fixture.announce();
+  fixture.stored = 5;
+  assert.deepEqual(await fixture.run(12), [5]);
 });

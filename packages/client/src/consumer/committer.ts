@@ -4,9 +4,10 @@
 // subscribes to the topic. The Committer therefore renews unchanged offsets by repeating their last commit.
 // The Java client gets the same effect from auto-committing every position, and has none without auto-commit.
 //
-// The Committer does not see the application's transactions. Without auto-commit, it therefore cannot know
-// the group's offset after a seek or once a later record has been delivered. It then reads that offset from
-// the coordinator every few hours, and repeats it if it has not changed in the meantime.
+// The transactions of this process announce their offsets, but not their outcome. Those of another thread or
+// library announce nothing. Without auto-commit, the Committer therefore cannot know the group's offset after
+// an announcement, a seek or the delivery of a later record. It then reads that offset from the coordinator
+// every few hours, and repeats it if it has not changed in the meantime.
 //
 // Invariants:
 // - Commits are serialized, so an earlier commit never overwrites a later one.
@@ -15,21 +16,24 @@
 // - If a commit of processed offsets fails, the next such commit includes those partitions again.
 // - If an auto-commit fails, the error appears in the consumer's `status`. If an explicit commit fails, its
 //   promise rejects.
-// - A renewal repeats only the group's current offset. If the offset had to be read, a transaction can change
-//   it before the commit that follows. It would have to be the partition's first in hours.
+// - A renewal repeats only the group's current offset. A transaction of this process sends its offsets only
+//   after the renewal in flight has ended, and no further renewal is sent until the offset is known again.
 
 import { Mutex, partitionKey } from '@moldau/primitives';
 import { isTopicRecreated } from '@moldau/protocol';
 import type { Timer } from '@moldau/runtime';
 
 import type { Cluster } from '../cluster/cluster.ts';
-import { clientError, type KafkaError } from '../errors/kafka-error.ts';
+import { onOffsetsAnnounced } from '../cluster/offset-announcements.ts';
+import { abortedError, clientError, type KafkaError } from '../errors/kafka-error.ts';
+import type { TopicPartition } from '../record.ts';
 import type { AssignedPartition } from './assigned-partition.ts';
 import type { OffsetToCommit } from './membership.ts';
 import type { OffsetStore } from './group/offset-store.ts';
 
 export interface CommitterOptions {
   readonly cluster: Cluster;
+  readonly groupId: string | undefined;
   readonly offsetStore: OffsetStore | undefined;
   /** Whether the consumer is a group member, so that no other consumer commits its partitions. */
   readonly isMember: boolean;
@@ -61,6 +65,11 @@ export class Committer {
   #readAt: number;
   /** The offsets that were read then. */
   readonly #readOffsets = new WeakMap<AssignedPartition, number>();
+  /** The partitions for which a transaction of this process has announced an offset. */
+  readonly #announced = new WeakSet<AssignedPartition>();
+  /** Resolves when the renewal in flight has succeeded or failed. */
+  #renewalEnded: Promise<unknown> | undefined;
+  #stopListening: (() => void) | undefined;
   /** A promise that resolves when auto-commit resumes. Undefined while auto-commit is not suspended. */
   #resumed: PromiseWithResolvers<void> | undefined;
   /** The error of the last auto-commit, or undefined if it succeeded. */
@@ -74,8 +83,14 @@ export class Committer {
 
   /** Starts periodic commits and renewals. */
   start(): void {
-    const { cluster, interval, offsetStore } = this.#options;
-    if (offsetStore === undefined) return;
+    const { cluster, groupId } = this.#options;
+    if (groupId === undefined) return;
+    this.#stopListening = onOffsetsAnnounced(cluster, groupId, (offsets) => this.#onAnnounced(offsets));
+    this.#schedule();
+  }
+
+  #schedule(): void {
+    const { cluster, interval } = this.#options;
     this.#timer = cluster.clock.setTimer(interval ?? RENEWAL_CHECK_MS, () => {
       const committed = this.autoCommitActive ? this.commitProcessed(undefined) : Promise.resolve();
       committed
@@ -83,14 +98,20 @@ export class Committer {
         .then(() => (this.lastError = undefined))
         .catch((error: unknown) => (this.lastError = error as KafkaError))
         .finally(() => {
-          if (this.#timer !== undefined) this.start();
+          if (this.#timer !== undefined) this.#schedule();
         });
     });
   }
 
+  /** Stops periodic commits and renewals. */
   stop(): void {
     this.#timer?.cancel();
     this.#timer = undefined;
+  }
+
+  /** Stops listening for transactions. Call this after the last renewal. */
+  close(): void {
+    this.#stopListening?.();
   }
 
   get autoCommitActive(): boolean {
@@ -174,16 +195,69 @@ export class Committer {
         const { offset, leaderEpoch, metadata = '' } = lastCommit!;
         return { topic, partition, offset, leaderEpoch, metadata };
       });
-      await untilDelivery(due, (signal) => this.#send(offsets, signal));
+      await this.#sendRenewal(due, (check) => this.#send(offsets, undefined, undefined, check));
       if (now - this.#readAt < OFFSET_READ_INTERVAL_MS) return;
       this.#readAt = now;
       const unknown = this.#renewable().filter((assigned) => !this.#knowsOffset(assigned));
       const unchanged = await this.#readUnchanged(unknown);
-      // A later attempt could overwrite a transaction's offset, so a timeout of 0 allows only one.
-      await untilDelivery([...unchanged.keys()], (signal) =>
-        this.#options.offsetStore!.commit([...unchanged.values()], signal, 0),
+      // An announcement may have arrived since the read.
+      for (const assigned of unchanged.keys())
+        if (!this.#readOffsets.has(assigned)) unchanged.delete(assigned);
+      // A later attempt could overwrite an unannounced offset, so a timeout of 0 allows only one.
+      await this.#sendRenewal([...unchanged.keys()], (check) =>
+        this.#options.offsetStore!.commit([...unchanged.values()], undefined, 0, check),
       );
     });
+  }
+
+  /**
+   * Renews the offsets at which partitions have just started. Without auto-commit, the first delivery makes
+   * these offsets unknown for hours, and the consumer might not run that long.
+   */
+  renewStartOffsets(): void {
+    if (this.#onlyAutoCommits || this.#timer === undefined) return;
+    const isNew = (assigned: AssignedPartition): boolean =>
+      assigned.lastCommit?.at === -Infinity && this.#knowsOffset(assigned);
+    // The periodic renewal reports an error that persists.
+    if (this.#renewable().some(isNew)) this.renew().catch(() => {});
+  }
+
+  #onAnnounced(offsets: readonly TopicPartition[]): Promise<unknown> | undefined {
+    let mustWait = false;
+    for (const offset of offsets) {
+      const assigned = this.#options.partitions.get(partitionKey(offset));
+      if (assigned === undefined) continue;
+      this.#announced.add(assigned);
+      this.#readOffsets.delete(assigned);
+      assigned.lastCommit = undefined;
+      assigned.renewal?.abort();
+      mustWait ||= assigned.renewal !== undefined;
+    }
+    return mustWait ? this.#renewalEnded : undefined;
+  }
+
+  /**
+   * Runs a renewal for these partitions, if there are any. `check` throws once a transaction could commit
+   * another offset for one of them.
+   */
+  async #sendRenewal(
+    partitions: readonly AssignedPartition[],
+    send: (check: () => void) => Promise<void>,
+  ): Promise<void> {
+    if (partitions.length === 0) return;
+    const renewal = new AbortController();
+    for (const assigned of partitions) assigned.renewal = renewal;
+    const sent = send(() => {
+      if (renewal.signal.aborted) throw abortedError(renewal.signal, 'a renewal');
+    });
+    this.#renewalEnded = sent.catch(() => {});
+    try {
+      await sent;
+    } catch (error) {
+      if (!renewal.signal.aborted && !partitions.some(({ closed }) => closed)) throw error;
+    } finally {
+      for (const assigned of partitions) assigned.renewal = undefined;
+    }
   }
 
   #renewable(): AssignedPartition[] {
@@ -191,7 +265,9 @@ export class Committer {
     return [...partitions.values()].filter((assigned) => {
       if (assigned.revoking || !this.#topicStillExists(assigned)) return false;
       // Without auto-commit, a non-member might only be reading the offsets of other consumers.
-      return isMember || interval !== undefined || (assigned.lastCommit?.at ?? -Infinity) > -Infinity;
+      const hasCommitted =
+        this.#announced.has(assigned) || (assigned.lastCommit?.at ?? -Infinity) > -Infinity;
+      return isMember || interval !== undefined || hasCommitted;
     });
   }
 
@@ -225,6 +301,7 @@ export class Committer {
     offsets: readonly OffsetToCommit[],
     signal: AbortSignal | undefined,
     timeout?: number,
+    beforeSend?: () => void,
   ): Promise<void> {
     const store = this.#options.offsetStore;
     if (store === undefined) {
@@ -238,7 +315,7 @@ export class Committer {
     );
     const topicIds = assigned.map((partition) => partition?.topicId);
     const previous = assigned.map((partition) => partition?.lastCommit);
-    await store.commit(offsets, signal, timeout);
+    await store.commit(offsets, signal, timeout, beforeSend);
     const at = cluster.clock.monotonic();
     for (const [index, partition] of assigned.entries()) {
       // Meanwhile, a transaction may have committed a later offset, or the topic may have been recreated.
@@ -257,25 +334,5 @@ export class Committer {
     if (topicId === undefined) return true;
     const known = this.#options.cluster.image.topics.get(topic);
     return known !== undefined && !isTopicRecreated(topicId, known.id);
-  }
-}
-
-/**
- * Runs a renewal for these partitions, if there are any. Aborts it when one of them delivers a record,
- * because a transaction could then commit a later offset.
- */
-async function untilDelivery(
-  partitions: readonly AssignedPartition[],
-  renew: (signal: AbortSignal) => Promise<void>,
-): Promise<void> {
-  if (partitions.length === 0) return;
-  const renewal = new AbortController();
-  for (const assigned of partitions) assigned.renewal = renewal;
-  try {
-    await renew(renewal.signal);
-  } catch (error) {
-    if (!renewal.signal.aborted && !partitions.some(({ closed }) => closed)) throw error;
-  } finally {
-    for (const assigned of partitions) assigned.renewal = undefined;
   }
 }

@@ -121,13 +121,17 @@ export class ConsumerCore {
       },
       partitions,
       {
-        onLookupFinished: () => this.#wake(),
+        onLookupFinished: () => {
+          this.committer.renewStartOffsets();
+          this.#wake();
+        },
         onReset: (partition, cause) => this.#onReset(partition, cause),
         onFatalError: (error) => this.fail(error),
       },
     );
     this.committer = new Committer({
       cluster,
+      groupId: group?.groupId,
       offsetStore,
       isMember: this.membership !== undefined,
       interval: config.commitInterval,
@@ -210,6 +214,9 @@ export class ConsumerCore {
 
   fail(error: unknown): void {
     this.source.fail(error);
+    // A fatal error has no backoff, so the fetchers would repeat the failed step without a pause.
+    this.#offsetFetcher.close();
+    void this.#fetcher.close();
     for (const watcher of this.watchers) watcher();
   }
 
@@ -266,6 +273,7 @@ export class ConsumerCore {
     if (leaving !== undefined) await waitAtMost(clock, remaining(1), leaving);
     await waitAtMost(clock, remaining(1), fetcherClosed);
     this.#stopListening();
+    this.committer.close();
     this.assignments.clear('the consumer was closed');
     // Report only retriable errors. A non-retriable error, such as fencing, usually means that the consumer
     // is no longer a group member, so it has nothing to commit and no group to leave.

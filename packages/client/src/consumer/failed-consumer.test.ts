@@ -66,4 +66,15 @@ void describe('a failed consumer', () => {
       await consumer.close();
       assert.equal(consumer.status.state, 'closed');
     });
+
+  scenario('stops looking up positions while nothing reads from it', async ({ simulation, client }) => {
+    await using consumer = createConsumer(
+      client,
+      { group: 'g', topics: ['t'], from: 'error' },
+      { createMembership: () => new SoleMembership() },
+    );
+    consumer.start();
+    await simulation.sleep(1_000);
+    assert.equal(consumer.status.state, 'failed');
+  });
 });

@@ -76,11 +76,16 @@ export interface Membership {
     signal?: AbortSignal,
   ): Promise<CommittedOffsetsResult>;
   /**
-   * Commits offsets, retrying on retriable errors.
+   * Commits offsets, retrying on retriable errors. The parameters are those of `OffsetStore.commit()`.
    *
    * @throws KafkaError if the member was fenced or no longer owns a partition
    */
-  commit(offsets: readonly OffsetToCommit[], signal?: AbortSignal, timeout?: number): Promise<void>;
+  commit(
+    offsets: readonly OffsetToCommit[],
+    signal?: AbortSignal,
+    timeout?: number,
+    beforeSend?: () => void,
+  ): Promise<void>;
   /**
    * Leaves the group and stops calling the handler. A static member stays in the group until its session
    * times out.

@@ -139,9 +139,15 @@ class GroupMembership implements Membership {
     return this.#offsets.tryFetchCommitted(partitions, signal);
   }
 
-  commit(offsets: readonly OffsetToCommit[], signal?: AbortSignal, timeout?: number): Promise<void> {
+  commit(
+    offsets: readonly OffsetToCommit[],
+    signal?: AbortSignal,
+    timeout?: number,
+    beforeSend?: () => void,
+  ): Promise<void> {
     const assignmentIds = offsets.map((offset) => this.#member?.ownership.assignmentId(offset));
     return this.#offsets.commit(offsets, signal, timeout, () => {
+      beforeSend?.();
       for (const [index, offset] of offsets.entries()) {
         const assignmentId = this.#member?.ownership.assignmentId(offset);
         const owned =

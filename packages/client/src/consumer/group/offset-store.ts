@@ -70,9 +70,16 @@ export interface OffsetStore {
   /**
    * Commits offsets, retrying retriable errors for up to `timeout` ms (default: API_TIMEOUT_MS).
    *
+   * @param beforeSend called before each attempt, and again before its request is written. It throws to stop
+   *   the commit. Unlike `signal`, it never ends the wait for a request that was written.
    * @throws KafkaError for a non-retriable error, or when that time has passed
    */
-  commit(offsets: readonly OffsetToCommit[], signal?: AbortSignal, timeout?: number): Promise<void>;
+  commit(
+    offsets: readonly OffsetToCommit[],
+    signal?: AbortSignal,
+    timeout?: number,
+    beforeSend?: () => void,
+  ): Promise<void>;
 }
 
 /**
@@ -144,17 +151,14 @@ export class GroupOffsets implements OffsetStore {
     this.#owner = owner;
   }
 
-  /**
-   * @param checkOwnership called before each attempt. It throws if the member no longer owns the partitions.
-   */
   commit(
     offsets: readonly OffsetToCommit[],
     signal?: AbortSignal,
     timeout: number = API_TIMEOUT_MS,
-    checkOwnership: () => void = () => {},
+    beforeSend: () => void = () => {},
   ): Promise<void> {
     if (offsets.length === 0) return Promise.resolve();
-    const run = (): Promise<void> => this.#commit(offsets, signal, timeout, checkOwnership);
+    const run = (): Promise<void> => this.#commit(offsets, signal, timeout, beforeSend);
     return this.#commits.run(() => {
       if (!commitChannel.hasSubscribers) return run();
       return commitChannel.tracePromise(run, {
@@ -169,7 +173,7 @@ export class GroupOffsets implements OffsetStore {
     offsets: readonly OffsetToCommit[],
     signal: AbortSignal | undefined,
     timeout: number,
-    checkOwnership: () => void,
+    beforeSend: () => void,
   ): Promise<void> {
     const deadline = this.#cluster.clock.monotonic() + timeout;
     let remaining = offsets;
@@ -178,7 +182,7 @@ export class GroupOffsets implements OffsetStore {
     );
     for (let failures = 0; ;) {
       throwIfAborted(signal, 'a commit');
-      checkOwnership();
+      beforeSend();
       const member = this.#owner.metadata;
       const outcome = await this.#attempt(async () => {
         const ids = await this.#resolveTopicIds(remaining, signal);
@@ -186,7 +190,10 @@ export class GroupOffsets implements OffsetStore {
         const { message } = await this.#cluster.request(
           { coordinator: 'group', key: this.#groupId },
           { request: offsetCommitRequest, response: offsetCommitResponse },
-          (version) => buildOffsetCommitRequest(member, remaining, ids, version),
+          (version) => {
+            beforeSend();
+            return buildOffsetCommitRequest(member, remaining, ids, version);
+          },
           {
             connectionKey: 'group',
             signal,
@@ -498,9 +505,9 @@ function parseOffsetFetchResponse(
 }
 
 function checkAllReturned(requested: readonly TopicPartition[], returned: readonly TopicPartition[]): void {
-  const returnedKeys = new Set(returned.map(({ topic, partition }) => `${partition} ${topic}`));
+  const returnedKeys = new Set(returned.map(partitionKey));
   for (const { topic, partition } of requested) {
-    if (returnedKeys.has(`${partition} ${topic}`)) continue;
+    if (returnedKeys.has(partitionKey({ topic, partition }))) continue;
     throw clientError('PROTOCOL_ERROR', "the coordinator's response omits the partition", {
       topic,
       partition,

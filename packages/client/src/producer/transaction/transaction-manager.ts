@@ -16,6 +16,7 @@ import { ErrorCode } from '@moldau/protocol';
 import type { Timer } from '@moldau/runtime';
 
 import type { Cluster } from '../../cluster/cluster.ts';
+import { announceOffsets } from '../../cluster/offset-announcements.ts';
 import type { GroupMetadata, OffsetToCommit } from '../../record.ts';
 import { brokerError, clientError, KafkaError } from '../../errors/kafka-error.ts';
 import { type ProducerStall, STALL_MS } from '../producer-api.ts';
@@ -170,6 +171,8 @@ export class TransactionManager implements ProducerIdentity {
    * @throws KafkaError if the transaction fails
    */
   async addOffsets(group: GroupMetadata, offsets: readonly OffsetToCommit[]): Promise<void> {
+    const renewals = announceOffsets(this.#cluster, group.groupId, offsets);
+    if (renewals !== undefined) await renewals;
     if (this.#state.phase !== 'open') throw this.#state.error ?? this.#notOpenError();
     const job: OffsetsJob = { group, offsets, added: false };
     this.#state.addOffsets(job);

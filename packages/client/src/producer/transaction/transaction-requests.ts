@@ -8,6 +8,7 @@
 //                                             member
 //   end             transaction coordinator   EndTxn up to v4, or v5 with V2
 
+import { partitionKey } from '@moldau/primitives';
 import { ErrorCode, isTopicRecreated, isZeroUuid, uuidEquals } from '@moldau/protocol';
 import {
   addOffsetsToTxnRequest,
@@ -228,7 +229,7 @@ async function commitOffsets(
   const isUnknownId = ({ errorCode }: { errorCode: number }) => errorCode === ErrorCode.UNKNOWN_TOPIC_ID;
   if (response.topics.some(({ partitions }) => partitions.some(isUnknownId)))
     void cluster.refreshMetadata().catch(() => {});
-  job.offsets = job.offsets.filter((entry) => !stored.has(`${entry.partition} ${entry.topic}`));
+  job.offsets = job.offsets.filter((entry) => !stored.has(partitionKey(entry)));
   // Retry the offsets that the response omitted.
   const missing = outcome.kind === 'ok' && job.offsets.length > 0;
   return {
@@ -251,7 +252,7 @@ function parseOffsetCommitResponse(
       : topics.find((sent) => uuidEquals(sent.topicId, topicId))?.name;
     if (name === undefined) continue;
     for (const { partitionIndex, errorCode } of partitions) {
-      if (errorCode === 0) stored.add(`${partitionIndex} ${name}`);
+      if (errorCode === 0) stored.add(partitionKey({ topic: name, partition: partitionIndex }));
       outcomes.push(
         classifyTransactionError('commit-offsets', errorCode, {
           transactionalId,

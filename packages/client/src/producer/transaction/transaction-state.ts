@@ -23,6 +23,7 @@
 //   abort in the meantime, or vice versa.
 
 import assert from 'node:assert/strict';
+import { partitionKey } from '@moldau/primitives';
 import type { KafkaError } from '../../errors/kafka-error.ts';
 import type { GroupMetadata, OffsetToCommit, TopicPartition } from '../../record.ts';
 import type { IdAndEpoch } from '../producer-identity.ts';
@@ -128,7 +129,7 @@ export class TransactionState {
       if (this.#started === 'no') this.#started = 'maybe';
       return true;
     }
-    const key = `${partition} ${topic}`;
+    const key = partitionKey({ topic, partition });
     if (this.#added.has(key)) return true;
     if (!this.#partitionsToAdd.has(key)) this.#partitionsToAdd.set(key, { topic, partition });
     return false;
@@ -241,8 +242,8 @@ export class TransactionState {
     this.#started = 'yes';
     if (request.kind === 'add-partitions') {
       for (const { topic, partition } of request.partitions) {
-        this.#added.add(`${partition} ${topic}`);
-        this.#partitionsToAdd.delete(`${partition} ${topic}`);
+        this.#added.add(partitionKey({ topic, partition }));
+        this.#partitionsToAdd.delete(partitionKey({ topic, partition }));
       }
     } else if (request.kind === 'add-offsets') request.job.added = true;
     else if (request.job.offsets.length === 0 && this.#jobs[0] === request.job) this.#jobs.shift();
