@@ -342,7 +342,7 @@ type SendRequest = <Request, Response>(
  */
 export async function authenticateToPeer(
   send: SendRequest,
-  { id, secret, storedSecret = secret }: MemberCredentials,
+  { id, secret, findLegacySecret }: MemberCredentials,
   random: Random,
   binding: Uint8Array,
 ): Promise<void> {
@@ -360,8 +360,9 @@ export async function authenticateToPeer(
   const nonce = newNonce(random);
   const [peerNonce = '', proof = ''] = (await exchange(`${id} ${nonce}`)).split(' ');
   const transcript = { nonces: [nonce, peerNonce] as const, binding };
-  const proven = [secret, storedSecret].find((each) => verifyPeerProof(proof, 'asked', each, transcript));
-  if (proven === undefined)
+  const isProven = (candidate: string): boolean => verifyPeerProof(proof, 'asked', candidate, transcript);
+  const proven = isProven(secret) ? secret : await findLegacySecret();
+  if (proven === undefined || !isProven(proven))
     throw new Error('peer authentication failed: the peer did not prove that it belongs to this cluster');
   await exchange(computePeerProof('asks', proven, transcript));
 }

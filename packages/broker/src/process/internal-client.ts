@@ -7,7 +7,6 @@
 // Invariant: there is no user or password with which an outside client could get this identity.
 import { type Address, type Dialer, formatAddress, type Random } from '@moldau/runtime';
 import { createMemberDialer } from '../peers/authenticated-dial.ts';
-import type { MemberCredentials } from '../peers/peer-connection.ts';
 import { findPeerAddress } from './broker-addresses.ts';
 import type { RunningBrokers } from './start-brokers.ts';
 
@@ -23,7 +22,10 @@ export interface InternalClientOptions {
 /** What a process without brokers needs to connect to a cluster. It is plain data, and contains a secret. */
 export interface MemberAccess {
   readonly address: Address;
-  readonly credentials: MemberCredentials;
+  readonly id: string;
+  readonly secret: string;
+  /** The result of `Membership.findLegacySecret`. */
+  readonly legacySecret: string | undefined;
 }
 
 const toOptions = (connect: Dialer['connect']): InternalClientOptions => ({
@@ -71,10 +73,11 @@ export function internalClientOptions(
 }
 
 /** Describes the access for the supervisor of this process. The brokers must use the cluster engine. */
-export function describeMemberAccess({ brokers, peerNetwork }: RunningBrokers): MemberAccess {
+export async function describeMemberAccess({ brokers, peerNetwork }: RunningBrokers): Promise<MemberAccess> {
   const { membership, brokerId } = brokers[0]!.context;
-  const { id, secret, storedSecret } = membership!;
-  return { address: peerNetwork.localAddresses.get(brokerId)!, credentials: { id, secret, storedSecret } };
+  const legacySecret = await membership!.findLegacySecret();
+  const { id, secret } = membership!;
+  return { address: peerNetwork.localAddresses.get(brokerId)!, id, secret, legacySecret };
 }
 
 /**
@@ -91,6 +94,7 @@ export function supervisorClientOptions(
   return toOptions(async (address, open, signal) => {
     const member = await describe();
     const target = address.host === BOOTSTRAP.host ? member.address : address;
-    return await createMemberDialer(dialer, member.credentials, random).connect(target, open, signal);
+    const credentials = { ...member, findLegacySecret: async () => member.legacySecret };
+    return await createMemberDialer(dialer, credentials, random).connect(target, open, signal);
   });
 }

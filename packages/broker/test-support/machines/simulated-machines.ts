@@ -194,6 +194,7 @@ export class SimulatedMachines implements SimulatedBrokers {
           id: machineHost(machine),
           secret: machineSecret(machineHost(machine)),
           findSecret: async (id) => machineSecret(id),
+          findLegacySecret: async () => undefined,
         },
         brokerIds: [machine],
         logDir: 's3://simulated',

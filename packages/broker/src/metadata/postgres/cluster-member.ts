@@ -90,9 +90,10 @@ export class ClusterMember implements Cluster {
       get secret() {
         return sessions.deriveSecret(current().storedSecret, key);
       },
-      get storedSecret() {
-        return current().storedSecret;
-      },
+      findLegacySecret: async () =>
+        (await sessions.hasLegacySession(options.database).catch(ignoreDatabaseError))
+          ? this.#storedSecret
+          : undefined,
       // If the lookup fails, the peer is treated as unknown and will retry.
       findSecret: (id) =>
         sessions

@@ -11,11 +11,14 @@ import { openPostgres } from '../../storage/postgres/postgres-database.ts';
 import type { MetadataImage, PartitionImage } from '../../metadata-image/image.ts';
 import { parseBrokerConfig } from '../../config/broker-config.ts';
 import { silentLogger } from '../../instrumentation/logger.ts';
+import { MIGRATIONS } from '../../storage/postgres/schema.ts';
 import { testDatabase } from '../../../test-support/test-database.ts';
 import type { MetadataStore } from '../metadata-store.ts';
 import type { Cluster, ClusterOptions } from './cluster.ts';
 import { configCipher } from './config-cipher.ts';
 import { openCluster } from './open-cluster.ts';
+import { beginSession } from './sessions.ts';
+import { authenticateToResponder } from '../../../test-support/peer-responder.ts';
 import { recordingLogger } from '../../../test-support/recording-logger.ts';
 
 const postgres = await testDatabase('cluster');
@@ -136,6 +139,23 @@ describe('cluster processes', { skip: postgres.missing }, () => {
 
     await database.query({ name: '', text: "update sessions set secret = 'of an older release'" });
     assert.equal(await b.findSecret(a.id), 'of an older release');
+  });
+
+  it('accept a proof from the database alone only while an older process has a lease', async () => {
+    const database = await openDatabase(newSchema());
+    const random = new NodeRandom();
+    const { members } = await open(database, 'kd', { cipher: configCipher(Buffer.alloc(32, 1), random) });
+    const query = (text: string) => database.query<{ secret: string }>({ name: '', text });
+    const [stored] = await query('select secret from sessions');
+    const connectToReader = () => authenticateToResponder(members, stored!.secret);
+    await assert.rejects(connectToReader(), /did not prove/);
+
+    const session = { id: 'old', folder: 'old', host: '', program: '0.1.0', brokerIds: [9], secret: 'plain' };
+    assert.ok(await beginSession(database, { ...session, schemaVersion: MIGRATIONS.length }, 3_600_000));
+    assert.equal(await connectToReader(), 'accepted');
+
+    await query("update sessions set lease_end = '2000-01-01' where id = 'old'");
+    await assert.rejects(connectToReader(), /did not prove/);
   });
 
   it('get broker ids that stay with their data directories', async () => {

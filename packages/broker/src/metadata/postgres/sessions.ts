@@ -124,6 +124,11 @@ const SECRET: Statement = {
   name: 'session_secret',
   text: 'select secret from sessions where id = $1',
 };
+/** $1 `KEYED`. */
+const LEGACY_SESSION: Statement = {
+  name: '',
+  text: 'select id from sessions where not starts_with(secret, $1) and lease_end >= clock_timestamp() limit 1',
+};
 const EXPIRED: Statement = {
   name: 'sessions_over',
   text: `select ${COLUMNS} from sessions where lease_end < clock_timestamp() order by id`,
@@ -294,6 +299,11 @@ export async function findSessionSecret(
 ): Promise<string | undefined> {
   const [session] = await queries.query<{ secret: string }>(SECRET, [id]);
   return session && deriveSecret(session.secret, key);
+}
+
+/** Returns true if a process that stores its secret without the key has a lease. */
+export async function hasLegacySession(queries: Queries): Promise<boolean> {
+  return (await queries.query(LEGACY_SESSION, [KEYED])).length > 0;
 }
 
 export function findExpiredSessions(queries: Queries): Promise<readonly SessionInfo[]> {

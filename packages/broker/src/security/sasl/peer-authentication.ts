@@ -29,10 +29,10 @@ export interface Membership {
   readonly id: string;
   readonly secret: string;
   /**
-   * The value in PostgreSQL from which `secret` is derived. A responder of Moldau 0.1.0 takes it for the
-   * secret, so an initiator accepts a proof with it. A responder of this release never does.
+   * Resolves to the value in PostgreSQL from which `secret` is derived, but only while a process of Moldau
+   * 0.1.0 runs. Such a responder takes that value for the secret. Any reader of the database can do the same.
    */
-  readonly storedSecret?: string | undefined;
+  readonly findLegacySecret: () => Promise<string | undefined>;
   /** Resolves to another process's secret, to undefined for an unknown ID, or to null if the lookup fails. */
   readonly findSecret: (id: string) => Promise<string | undefined | null>;
 }
@@ -80,7 +80,7 @@ const FIRST_MESSAGE = /^([\w-]{1,100}) ([\w-]{16,100})$/;
  * @param binding returns the TLS channel binding, which is empty without TLS
  */
 export function peerExchange(
-  membership: Membership,
+  membership: Pick<Membership, 'findSecret'>,
   random: Random,
   binding: () => Uint8Array,
 ): SaslExchange {
