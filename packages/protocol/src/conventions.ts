@@ -4,6 +4,12 @@
 /** The assignor of Connect workers. They subscribe to topics only to divide their tasks, and never commit. */
 export const CONNECT_ASSIGNOR = 'moldau-connect';
 
+/**
+ * An empty tagged field of a deletion or an upsertion in AlterUserScramCredentials. It extends the change to
+ * the user's PLAIN password in `sasl.jaas.config`. Kafka ignores it, and assigns its own tags from 0.
+ */
+export const OVERRIDE_STATIC_PASSWORD_TAG = 0x4d4c;
+
 /** How long a group must make no progress on its unread records before it counts as stalled. */
 export const GROUP_STALLED_AFTER_MS = 120_000;
 

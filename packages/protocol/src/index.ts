@@ -11,7 +11,12 @@
  */
 
 export type { Codec } from './codec.ts';
-export { CONNECT_ASSIGNOR, GROUP_STALLED_AFTER_MS, SCHEMAS_MAX_BATCH_BYTES } from './conventions.ts';
+export {
+  CONNECT_ASSIGNOR,
+  GROUP_STALLED_AFTER_MS,
+  OVERRIDE_STATIC_PASSWORD_TAG,
+  SCHEMAS_MAX_BATCH_BYTES,
+} from './conventions.ts';
 export { ApiKey, type ApiName, APIS } from './generated/apis.ts';
 export {
   ErrorCode,

@@ -180,6 +180,7 @@ function comparableMetadata(image: MetadataImage): unknown {
     delegationTokens,
     logouts: image.logouts,
     startupUsers: image.startupUsers,
+    staticOverrides: image.staticOverrides,
   };
   return { clusterId, topicSummaries, ...configs, features, clientQuotas, ...users, nextProducerId };
 }

@@ -26,6 +26,7 @@ const MECHANISMS = ['SCRAM-SHA-256', 'SCRAM-SHA-512'] as const;
 const WITHOUT_TLS = ['open connection', 'token', 'open token connection'] as const;
 const SESSION = ['console cookie', 'console stream'] as const;
 const PASSWORD = [
+  'PLAIN',
   ...MECHANISMS,
   'console login',
   'HTTP API',
@@ -57,6 +58,8 @@ interface Actions {
 interface Row {
   readonly change: string;
   readonly user?: string;
+  /** Where the old password is. Default: only in the SCRAM credentials. */
+  readonly source?: 'config' | 'both';
   apply(user: string, actions: Actions): Promise<void>;
   /** The entrances that the old credentials still pass. */
   readonly open: readonly Entrance[];
@@ -70,6 +73,7 @@ const TABLE: readonly Row[] = [
   },
   {
     change: 'a password change in the console',
+    source: 'both',
     apply: (user, actions) => actions.api('admin', 'PUT', `/users/${user}/password`, { password: NEW }),
     open: WITHOUT_TLS,
   },
@@ -79,7 +83,14 @@ const TABLE: readonly Row[] = [
     open: [],
   },
   {
+    change: 'moldau users remove, for a user that only sasl.jaas.config lists',
+    source: 'config',
+    apply: (user, actions) => actions.users('remove', user, '--yes'),
+    open: [],
+  },
+  {
     change: 'a deletion in the console, and a new user of the same name',
+    source: 'both',
     async apply(name, actions) {
       await actions.api('admin', 'DELETE', `/users/${name}`);
       await actions.api('admin', 'POST', '/users', { name, password: NEW, mechanism: 'SCRAM-SHA-512' });
@@ -88,6 +99,7 @@ const TABLE: readonly Row[] = [
   },
   {
     change: 'a logout',
+    source: 'both',
     apply: (_, actions) => actions.api('cookie', 'POST', '/logout', {}),
     open: [...PASSWORD, ...WITHOUT_TLS],
   },
@@ -103,6 +115,15 @@ const TABLE: readonly Row[] = [
     open: WITHOUT_TLS,
   },
 ];
+
+/** Returns the entrances that the row's user passes before the change. */
+function findEntrances({ source }: Row): Entrance[] {
+  const unusable: readonly Entrance[] =
+    source === undefined ? ['PLAIN'] : source === 'config' ? MECHANISMS : [];
+  return ENTRANCES.filter((entrance) => !unusable.includes(entrance));
+}
+
+const STATIC_USERS = TABLE.flatMap(({ source }, index) => (source ? `user_user-${index}="${OLD}"` : []));
 
 /** The first listener requires a password and a client certificate. The console needs the second one. */
 interface Ports {
@@ -141,7 +162,8 @@ async function startBrokers(deployment: Deployment): Promise<{ brokers: Ports[];
       'listener.name.mtls.ssl.client.auth=required',
       `ssl.keystore.location=${path('keystore.pem')}`,
       `ssl.truststore.location=${path('ca.pem')}`,
-      `sasl.enabled.mechanisms=${MECHANISMS.join()}`,
+      `sasl.enabled.mechanisms=PLAIN,${MECHANISMS.join()}`,
+      `sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required ${STATIC_USERS.join(' ')};`,
       'delegation.token.secret.key=key',
       'moldau.console.niceness=0',
     ];
@@ -180,6 +202,7 @@ const connectInternal = ({ internal }: Ports, username: string): Kafka =>
 /** What a user has, or an attacker has stolen, before the change. */
 interface Visitor {
   readonly user: string;
+  readonly isStatic: boolean;
   readonly cookie: string;
   readonly token: readonly [id: string, secret: string, extension: string];
   tls: Tls;
@@ -196,6 +219,13 @@ async function enter(ports: Ports, visitor: Visitor, cleanup: DisposableStack): 
     extension = '',
   ): Promise<WireClient | undefined> => {
     const client = cleanup.adopt(await WireClient.open(ports.internal), (opened) => opened.close());
+    if (visitor.isStatic && name === user) {
+      await requestByName(client, 'SaslHandshake', { mechanism: 'PLAIN' });
+      const authBytes = Buffer.from(`\0${name}\0${password}`);
+      return (await requestByName(client, 'SaslAuthenticate', { authBytes })).errorCode === 0
+        ? client
+        : undefined;
+    }
     return (await authenticateWithScram(client, name, password, extension)).errorCode === 0
       ? client
       : undefined;
@@ -212,7 +242,7 @@ async function enter(ports: Ports, visitor: Visitor, cleanup: DisposableStack): 
         () => false,
       );
   };
-  const overKafka = (mechanism: (typeof MECHANISMS)[number]) => async () => {
+  const overKafka = (mechanism: 'PLAIN' | (typeof MECHANISMS)[number]) => async () => {
     const sasl = { mechanism, username: user, password: OLD };
     await using kafka = connect({ brokers: [`127.0.0.1:${ports.mutualTls}`], tls: visitor.tls, sasl });
     // The client retries a failed TLS handshake until the timeout.
@@ -233,6 +263,7 @@ async function enter(ports: Ports, visitor: Visitor, cleanup: DisposableStack): 
   cleanup.defer(() => stream.destroy());
   assert.equal(stream.statusCode, 200);
   return {
+    PLAIN: overKafka('PLAIN'),
     'SCRAM-SHA-256': overKafka('SCRAM-SHA-256'),
     'SCRAM-SHA-512': overKafka('SCRAM-SHA-512'),
     'console login': overHttp(ports.http, 'POST /api/v1/login', {}, { user, password: OLD }),
@@ -254,13 +285,14 @@ async function findOpen(attempts: Attempts, entrances: readonly Entrance[]): Pro
   return entrances.filter((_, index) => passed[index]);
 }
 
-async function expectOpen(attempts: Attempts, { change, open }: Row): Promise<void> {
+async function expectOpen(attempts: Attempts, row: Row): Promise<void> {
+  const { change, open } = row;
   const waitUntilClosed = (entrances: readonly Entrance[]): Promise<void> =>
     until(
       `${change} closes ${entrances.join(', ')}`,
       async () => (await findOpen(attempts, entrances)).length === 0,
     );
-  const closed = ENTRANCES.filter((entrance) => !open.includes(entrance));
+  const closed = findEntrances(row).filter((entrance) => !open.includes(entrance));
   // The broker has then received the change.
   await waitUntilClosed(closed.slice(0, 2).filter((entrance) => !DELAYED.includes(entrance)));
   const immediate = closed.filter((entrance) => !DELAYED.includes(entrance));
@@ -278,8 +310,9 @@ async function accessTable(deployment: Deployment): Promise<void> {
   for (const [index, row] of TABLE.entries()) {
     const { user = `user-${index}` } = row;
     using cleanup = new DisposableStack();
-    if (row.user === undefined)
-      for (const mechanism of MECHANISMS) await admin.admin.users.set({ user, password: OLD, mechanism });
+    if (row.user === undefined && row.source !== 'config')
+      for (const mechanism of MECHANISMS)
+        await admin.admin.users.set({ user, password: OLD, mechanism, keepStaticPassword: true });
     let login: IncomingMessage | undefined;
     await until('the user can log in', async () => {
       login = await send(first.http, 'POST /api/v1/login', tls, { user, password: OLD });
@@ -288,9 +321,10 @@ async function accessTable(deployment: Deployment): Promise<void> {
     const cookie = login!.headers['set-cookie']![0]!.split(';')[0]!;
     const { tokenId, hmac } = await admin.admin.tokens.create({ owner: `User:${user}` });
     const token = [tokenId, Buffer.from(hmac).toString('base64'), ',tokenauth=true'] as const;
-    const visitor: Visitor = { user, cookie, token, tls };
+    const visitor: Visitor = { user, isStatic: row.source !== undefined, cookie, token, tls };
     const entered = await Promise.all(brokers.map((ports) => enter(ports, visitor, cleanup)));
-    for (const attempts of entered) assert.deepEqual(await findOpen(attempts, ENTRANCES), ENTRANCES);
+    const entrances = findEntrances(row);
+    for (const attempts of entered) assert.deepEqual(await findOpen(attempts, entrances), entrances);
     await row.apply(user, {
       newPassword: passwordFile('--password-file', NEW),
       async users(...args) {

@@ -13,7 +13,13 @@ import assert from 'node:assert/strict';
 import { type AclBinding, aclKey } from '@moldau/protocol/acls';
 import type { ConfigResource, MetadataChange } from './change.ts';
 import { quotaEntityKey } from './client-quota-entity.ts';
-import { type DelegationToken, type Logouts, type ScramCredential, scramKey } from './credentials.ts';
+import {
+  type DelegationToken,
+  type Logouts,
+  type ScramCredential,
+  scramKey,
+  type StaticOverride,
+} from './credentials.ts';
 import { DEFAULT_FEATURES } from './features.ts';
 import { forkMap } from './image-map.ts';
 import type {
@@ -70,6 +76,7 @@ export class ImageDraft {
   readonly #acls: DraftMap<string, AclBinding>;
   readonly #scramCredentials: DraftMap<string, ScramCredential>;
   #startupUsers: ReadonlySet<string>;
+  readonly #staticOverrides: DraftMap<string, StaticOverride>;
   readonly #delegationTokens: DraftMap<string, DelegationToken>;
   readonly #logouts: DraftMap<string, Logouts>;
   /** Partition lists that this draft has copied. Only these may be modified in place. */
@@ -96,6 +103,7 @@ export class ImageDraft {
     this.#acls = new DraftMap(image.acls);
     this.#scramCredentials = new DraftMap(image.scramCredentials);
     this.#startupUsers = image.startupUsers;
+    this.#staticOverrides = new DraftMap(image.staticOverrides);
     this.#delegationTokens = new DraftMap(image.delegationTokens);
     this.#logouts = new DraftMap(image.logouts);
   }
@@ -167,6 +175,8 @@ export class ImageDraft {
           this.#scramCredentials.writable().set(scramKey(credential.user, credential.mechanism), credential);
         if (change.startupUsers !== undefined)
           this.#startupUsers = this.#startupUsers.union(new Set(change.startupUsers));
+        for (const [user, override] of change.staticOverrides ?? [])
+          this.#staticOverrides.writable().set(user, override);
         break;
       case 'delegation-tokens-changed':
         for (const id of change.removed) this.#delegationTokens.writable().delete(id);
@@ -213,6 +223,7 @@ export class ImageDraft {
       acls: this.#acls.current,
       scramCredentials: this.#scramCredentials.current,
       startupUsers: this.#startupUsers,
+      staticOverrides: this.#staticOverrides.current,
       delegationTokens: this.#delegationTokens.current,
       logouts: this.#logouts.current,
       nextProducerId: this.#nextProducerId,
@@ -379,6 +390,7 @@ export function emptyImage(): MetadataImage {
     acls: new Map(),
     scramCredentials: new Map(),
     startupUsers: new Set(),
+    staticOverrides: new Map(),
     delegationTokens: new Map(),
     logouts: new Map(),
     nextProducerId: 0,

@@ -3,7 +3,7 @@
 // add a case in apply-change.ts.
 import type { AclBinding } from '@moldau/protocol/acls';
 import type { QuotaEntity } from './client-quota-entity.ts';
-import type { DelegationToken, Logouts, ScramCredential } from './credentials.ts';
+import type { DelegationToken, Logouts, ScramCredential, StaticOverride } from './credentials.ts';
 import type { BrokerImage, PartitionImage } from './image.ts';
 
 export type ConfigResource = 'topic' | 'broker' | 'group' | 'client-metrics';
@@ -60,6 +60,8 @@ export type MetadataChange =
       readonly removed: readonly string[];
       /** Names to add to the image's `startupUsers`. */
       readonly startupUsers?: readonly string[];
+      /** Entries to set in the image's `staticOverrides`. */
+      readonly staticOverrides?: readonly (readonly [user: string, override: StaticOverride])[];
     }
   /** Adds or replaces tokens, and removes those with the given ids. */
   | {

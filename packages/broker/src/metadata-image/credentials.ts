@@ -31,6 +31,12 @@ export interface ScramCredential {
 export const scramKey = (user: string, mechanism: number): string => `${mechanism} ${user}`;
 
 /**
+ * Records that the stored credentials of a user have taken the place of its password in `sasl.jaas.config`.
+ * `removed` stays if the user is created again, because it closes the connections that used that password.
+ */
+export type StaticOverride = 'changed' | 'removed';
+
+/**
  * A delegation token (KIP-48). A client that has the token's secret can authenticate as the token's owner
  * until the token expires.
  */

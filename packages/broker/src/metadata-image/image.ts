@@ -6,7 +6,7 @@
 // - `version` increases by one with each change.
 import type { AclBinding } from '@moldau/protocol/acls';
 import type { QuotaEntity } from './client-quota-entity.ts';
-import type { DelegationToken, Logouts, ScramCredential } from './credentials.ts';
+import type { DelegationToken, Logouts, ScramCredential, StaticOverride } from './credentials.ts';
 
 export interface BrokerImage {
   readonly id: number;
@@ -98,6 +98,11 @@ export interface MetadataImage {
    * that no later startup undoes the removal.
    */
   readonly startupUsers: ReadonlySet<string>;
+  /**
+   * The users whose passwords in `sasl.jaas.config` no longer count. It also has names that no config lists,
+   * because a broker does not know the configs of the others.
+   */
+  readonly staticOverrides: ReadonlyMap<string, StaticOverride>;
   /** The delegation tokens, keyed by token ID. The map can include expired tokens. */
   readonly delegationTokens: ReadonlyMap<string, DelegationToken>;
   /** The console sessions that have ended, keyed by user. The map can include expired sessions. */

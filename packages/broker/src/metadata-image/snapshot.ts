@@ -13,7 +13,13 @@ import assert from 'node:assert/strict';
 import { type AclBinding, aclKey } from '@moldau/protocol/acls';
 import { buildTopicIndexes } from './apply-change.ts';
 import { type QuotaEntity, quotaEntityKey } from './client-quota-entity.ts';
-import { type DelegationToken, type Logouts, type ScramCredential, scramKey } from './credentials.ts';
+import {
+  type DelegationToken,
+  type Logouts,
+  type ScramCredential,
+  scramKey,
+  type StaticOverride,
+} from './credentials.ts';
 import { DEFAULT_FEATURES } from './features.ts';
 import type {
   BrokerImage,
@@ -69,6 +75,7 @@ interface SnapshotDocument {
   readonly acls?: readonly AclBinding[];
   readonly scramCredentials?: readonly ScramCredential[];
   readonly startupUsers?: readonly string[];
+  readonly staticOverrides?: readonly (readonly [user: string, override: StaticOverride])[];
   readonly delegationTokens?: readonly DelegationToken[];
   readonly logouts?: readonly Logouts[];
 }
@@ -114,6 +121,7 @@ function encodeDocument(image: MetadataImage): JsonFragments {
     acls: jsonArray(image.acls.values()),
     scramCredentials: jsonArray(image.scramCredentials.values()),
     startupUsers: jsonArray(image.startupUsers.values()),
+    staticOverrides: jsonArray(image.staticOverrides.entries()),
     delegationTokens: jsonArray(image.delegationTokens.values()),
     logouts: jsonArray(image.logouts.values()),
     clientQuotas: jsonArray(
@@ -158,6 +166,7 @@ export function decodeSnapshot(payload: Uint8Array): MetadataImage {
       ]),
     ),
     startupUsers: new Set(document.startupUsers),
+    staticOverrides: new Map(document.staticOverrides),
     delegationTokens: new Map((document.delegationTokens ?? []).map((token) => [token.id, token])),
     logouts: new Map((document.logouts ?? []).map((logouts) => [logouts.user, logouts])),
     acls: new Map((document.acls ?? []).map((acl) => [aclKey(acl), acl])),

@@ -83,7 +83,8 @@ export class ConsoleAccess {
     // A static password changes only when a broker starts, and nothing records the change. Each start in a
     // cluster increases `runs`. A single process also starts if a full disk prevents that write.
     const start = this.#context.clusterSecret === undefined ? this.#processSecret : image.runs;
-    const isStatic = credentials.length === 0 || this.#hasStaticPassword(user);
+    const isStatic =
+      !image.staticOverrides.has(user) && (credentials.length === 0 || this.#hasStaticPassword(user));
     const credentialVersion = createHash('sha256')
       .update(JSON.stringify(isStatic ? [start, credentials] : credentials))
       .digest('base64url');

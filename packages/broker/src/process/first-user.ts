@@ -28,29 +28,32 @@ export type StartupUserOutcome = 'created' | 'reset' | 'exists' | 'removed';
  * Creates a user with credentials for both SCRAM mechanisms, unless the user exists or was removed after an
  * earlier call on any broker of the cluster.
  *
- * @param replace if true, a user that was removed or has another password gets this password
+ * @param replace if true, a user that was removed or has another password gets this password. With
+ *   `unless-overridden`, that excludes a user whose configured password an operator has overridden.
  */
 export async function ensureUser(
   { context: { metadata, logger } }: Broker,
   name: string,
   password: string,
-  replace = false,
+  replace: boolean | 'unless-overridden' = false,
 ): Promise<StartupUserOutcome> {
   const hash = async (mechanism: number): Promise<ScramCredential> => {
     const salting = { mechanism, iterations: ITERATIONS, salt: randomBytes(SALT_BYTES) };
     const salted = await saltedPassword(password, salting, true);
     return toScramCredential({ name, ...salting, saltedPassword: salted });
   };
+  const replaces = ({ staticOverrides }: MetadataImage): boolean =>
+    replace === 'unless-overridden' ? !staticOverrides.has(name) : replace;
   const existing = findCredentials(metadata.image, name);
   const isKnown = metadata.image.startupUsers.has(name);
-  const shouldStore = replace
+  const shouldStore = replaces(metadata.image)
     ? existing.length === 0 || !(await allHavePassword(existing, password))
     : existing.length === 0 && !isKnown;
   const hashed = shouldStore ? await Promise.all(Object.values(ScramMechanism).map(hash)) : [];
   const decide = (image: MetadataImage): { changes: MetadataChange[]; response: StartupUserOutcome } => {
     // Another process of the cluster may have created the user in the meantime.
     const [exists, wasCreated] = [findCredentials(image, name).length > 0, image.startupUsers.has(name)];
-    const stores = shouldStore && (replace || (!exists && !wasCreated));
+    const stores = shouldStore && (replaces(image) || (!exists && !wasCreated));
     const added = stores
       ? hashed.map((credential) => ({ ...credential, createdVersion: image.version }))
       : [];

@@ -11,7 +11,7 @@ import {
   createDelegationTokenRequest,
   createDelegationTokenResponse,
 } from '@moldau/protocol/messages/create-delegation-token';
-import { ErrorCode } from '@moldau/protocol';
+import { ErrorCode, OVERRIDE_STATIC_PASSWORD_TAG } from '@moldau/protocol';
 import {
   expireDelegationTokenRequest,
   expireDelegationTokenResponse,
@@ -208,10 +208,22 @@ test('a full credential pool allows password changes, and no credential can be a
   );
 });
 
-test('warns that a user of sasl.jaas.config keeps its PLAIN password', () => {
-  const jaas =
-    'sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_gone="pw";';
-  return simulate({ config: [...config, jaas] }, async (cluster) => {
+const STATIC_USERS = [
+  ...config,
+  'sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required ' +
+    'user_gone="static" user_root="static" user_app="static";',
+];
+const OVERRIDE = { unknownTaggedFields: [{ tag: OVERRIDE_STATIC_PASSWORD_TAG, bytes: Buffer.alloc(0) }] };
+
+/** Resolves to the connection, or to undefined if the broker rejects the password. */
+async function tryPlain(cluster: SimulatedCluster, user: string, password: string, broker = 0) {
+  const client = await cluster.connect(2 * broker);
+  await handshake(client, 'PLAIN');
+  return (await authenticate(client, `\0${user}\0${password}`)).errorCode === 0 ? client : undefined;
+}
+
+test("Kafka's tools leave the password in sasl.jaas.config valid, and the broker warns", () =>
+  simulate({ config: STATIC_USERS }, async (cluster) => {
     const { deleteUser } = await setUp(cluster);
     cluster.logged.length = 0;
     for (const user of ['bob', 'gone']) await deleteUser(user);
@@ -219,5 +231,38 @@ test('warns that a user of sasl.jaas.config keeps its PLAIN password', () => {
       cluster.logged.splice(0).join(),
       /^[^}]*"auth.static_password_remains","user":"gone"[^}]*}$/,
     );
-  });
-});
+    for (const user of ['gone', 'root']) assert.ok(await tryPlain(cluster, user, 'static'), user);
+  }));
+
+test('a removal ends the static password, connections and tokens of a user, with or without SCRAM', () =>
+  simulate({ config: STATIC_USERS, brokers: 2 }, async (cluster) => {
+    const { alterUsers, withToken } = await setUp(cluster);
+    cluster.logged.length = 0;
+    for (const name of ['gone', 'app']) {
+      const connection = (await tryPlain(cluster, name, 'static', 1))!;
+      const tokenConnection = await withToken(await createToken(connection), 1);
+      await alterUsers({ deletions: [{ name, mechanism: 1, ...OVERRIDE }] });
+      for (const client of [connection, tokenConnection])
+        await assert.rejects(createToken(client), DisconnectedError);
+      for (const broker of [0, 1]) assert.equal(await tryPlain(cluster, name, 'static', broker), undefined);
+    }
+    assert.ok(await tryPlain(cluster, 'root', 'static'));
+  }));
+
+test('a new password replaces the static one, keeps connections open, and adds no PLAIN user', () =>
+  simulate({ config: STATIC_USERS, brokers: 2 }, async (cluster) => {
+    const { alterUsers, deleteUser } = await setUp(cluster);
+    cluster.logged.length = 0;
+    const connection = (await tryPlain(cluster, 'app', 'static', 1))!;
+    await alterUsers({
+      upsertions: ['app', 'bob'].map((name) => ({ ...upsertion(name, 'new'), ...OVERRIDE })),
+    });
+    assert.equal(await tryPlain(cluster, 'app', 'static', 1), undefined);
+    assert.equal(await tryPlain(cluster, 'bob', 'new', 1), undefined);
+    assert.ok(await tryPlain(cluster, 'app', 'new', 1));
+    assert.equal((await createToken(connection)).errorCode, 0);
+
+    await deleteUser('app');
+    await assert.rejects(createToken(connection), DisconnectedError);
+    assert.equal(await tryPlain(cluster, 'app', 'static', 1), undefined);
+  }));

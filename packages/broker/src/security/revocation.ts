@@ -1,8 +1,8 @@
 // Decides whether the credential that a connection authenticated with has been revoked.
 //
-// Only credentials stored in the metadata can be revoked: SCRAM credentials (also when used for PLAIN) and
-// delegation tokens. Kafka checks them only during authentication. This broker keeps checking them for as
-// long as the connection is open.
+// SCRAM credentials (also when used for PLAIN), passwords in `sasl.jaas.config` and delegation tokens can be
+// revoked. Kafka checks them only during authentication. This broker keeps checking them for as long as the
+// connection is open.
 // Invariants:
 // - The result depends only on the current metadata image, so a broker that skips intermediate images still
 //   sees a revocation. Deleting and recreating a user revokes the old user's connections.
@@ -10,8 +10,13 @@
 import { type DelegationToken, type ScramCredential, scramKey } from '../metadata-image/credentials.ts';
 import type { MetadataImage } from '../metadata-image/image.ts';
 
-/** A credential as it was stored in the metadata at the time the client authenticated. */
-export type StoredCredential = ScramCredential | DelegationToken;
+/** The password of a user in `sasl.jaas.config`. */
+interface StaticPassword {
+  readonly staticUser: string;
+}
+
+/** A credential as it was stored in the metadata or the config at the time the client authenticated. */
+export type StoredCredential = ScramCredential | DelegationToken | StaticPassword;
 
 const isToken = (credential: StoredCredential): credential is DelegationToken => 'owner' in credential;
 
@@ -21,6 +26,8 @@ const isToken = (credential: StoredCredential): credential is DelegationToken =>
  */
 export function validUntilMs(image: MetadataImage, credential: StoredCredential): number {
   if (isToken(credential)) return image.delegationTokens.get(credential.id)?.expiresMs ?? -Infinity;
+  if ('staticUser' in credential)
+    return image.staticOverrides.get(credential.staticUser) === 'removed' ? -Infinity : Infinity;
   const current = image.scramCredentials.get(scramKey(credential.user, credential.mechanism));
   return current !== undefined && current.createdVersion === credential.createdVersion ? Infinity : -Infinity;
 }
@@ -32,6 +39,7 @@ export function validUntilMs(image: MetadataImage, credential: StoredCredential)
 export function canAuthenticate(image: MetadataImage, credential: StoredCredential, nowMs: number): boolean {
   if (validUntilMs(image, credential) <= nowMs) return false;
   if (isToken(credential)) return true;
+  if ('staticUser' in credential) return !image.staticOverrides.has(credential.staticUser);
   const current = image.scramCredentials.get(scramKey(credential.user, credential.mechanism));
   return current?.storedKey === credential.storedKey;
 }

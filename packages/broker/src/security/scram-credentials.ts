@@ -3,19 +3,27 @@
 //
 // Invariants:
 // - Deleting a user's last credential removes the user's delegation tokens in the same commit.
+// - Only a change that asks for it overrides a password in `sasl.jaas.config`. Kafka's tools never ask.
 // - A password can be changed even when the cluster has reached `MAX_CREDENTIALS`.
 import { createHash, createHmac, pbkdf2, pbkdf2Sync } from 'node:crypto';
 import { promisify } from 'node:util';
 import { ErrorCode } from '@moldau/protocol';
 import { errorOutcome, type Outcome, SUCCESS } from '../config/outcome.ts';
 import type { MetadataChange } from '../metadata-image/change.ts';
-import { type ScramCredential, scramKey, ScramMechanism } from '../metadata-image/credentials.ts';
+import {
+  type ScramCredential,
+  scramKey,
+  ScramMechanism,
+  type StaticOverride,
+} from '../metadata-image/credentials.ts';
 import type { MetadataImage } from '../metadata-image/image.ts';
 import { removeTokensOfUsers } from './tokens/delegation-tokens.ts';
 
 export interface CredentialDeletion {
   readonly name: string;
   readonly mechanism: number;
+  /** If true, the change also applies to the user's password in `sasl.jaas.config`, on every broker. */
+  readonly overridesStatic?: boolean;
 }
 
 export interface CredentialUpsertion extends CredentialDeletion {
@@ -60,12 +68,14 @@ export const MAX_ALTERATIONS = 10_000;
  *
  * @param deriveCredential converts an upsertion to a stored credential. For large requests, callers can pass
  *   a function that returns precomputed credentials.
+ * @param isStaticUser returns true if this broker's `sasl.jaas.config` lists the user
  */
 export function alterCredentials(
   image: MetadataImage,
   deletions: readonly CredentialDeletion[],
   upsertions: readonly CredentialUpsertion[],
   deriveCredential: (upsertion: CredentialUpsertion) => ScramCredential = toScramCredential,
+  isStaticUser: (user: string) => boolean = () => false,
 ): { readonly changes: readonly MetadataChange[]; readonly response: readonly AlteredCredential[] } {
   const seen = new Set<string>();
   const duplicates = new Set<string>();
@@ -74,6 +84,7 @@ export function alterCredentials(
   const removed: string[] = [];
   const deletedUsers = new Set<string>();
   const added: ScramCredential[] = [];
+  const staticOverrides: [string, StaticOverride][] = [];
   for (const name of duplicates)
     outcomes.set(
       name,
@@ -82,18 +93,20 @@ export function alterCredentials(
         'A user credential cannot be altered twice in the same request',
       ),
     );
-  for (const { name, mechanism } of deletions) {
+  for (const { name, mechanism, overridesStatic = false } of deletions) {
     if (duplicates.has(name)) continue;
     const key = scramKey(name, mechanism);
+    const [exists, isOverridden] = [image.scramCredentials.has(key), image.staticOverrides.has(name)];
+    const keepsCredential = findCredentials(image, name).some((other) => other.mechanism !== mechanism);
+    const removesStatic = overridesStatic && !keepsCredential && !isOverridden && isStaticUser(name);
     const error =
-      validateUser(name, mechanism) ?? (image.scramCredentials.has(key) ? undefined : CREDENTIAL_NOT_FOUND);
+      validateUser(name, mechanism) ?? (exists || removesStatic ? undefined : CREDENTIAL_NOT_FOUND);
     outcomes.set(name, error ?? SUCCESS);
     if (error !== undefined) continue;
-    removed.push(key);
-    const hasOtherCredential = Object.values(ScramMechanism).some(
-      (other) => other !== mechanism && image.scramCredentials.has(scramKey(name, other)),
-    );
-    if (!hasOtherCredential) deletedUsers.add(name);
+    if (exists) removed.push(key);
+    if (keepsCredential) continue;
+    deletedUsers.add(name);
+    if (overridesStatic || isOverridden) staticOverrides.push([name, 'removed']);
   }
   let count = image.scramCredentials.size - removed.length;
   for (const upsertion of upsertions) {
@@ -103,16 +116,22 @@ export function alterCredentials(
     outcomes.set(upsertion.name, error ?? SUCCESS);
     if (error !== undefined) continue;
     if (previous === undefined) count += 1;
+    if (upsertion.overridesStatic === true && !image.staticOverrides.has(upsertion.name))
+      staticOverrides.push([upsertion.name, 'changed']);
     const createdVersion = previous === undefined ? image.version : previous.createdVersion;
     added.push({
       ...deriveCredential(upsertion),
       ...(createdVersion === undefined ? {} : { createdVersion }),
     });
   }
-  const changed = added.length + removed.length > 0;
+  const changed = added.length + removed.length + staticOverrides.length > 0;
+  const overrides = staticOverrides.length === 0 ? {} : { staticOverrides };
   return {
     changes: changed
-      ? [{ kind: 'scram-credentials-changed', added, removed }, ...removeTokensOfUsers(image, deletedUsers)]
+      ? [
+          { kind: 'scram-credentials-changed', added, removed, ...overrides },
+          ...removeTokensOfUsers(image, deletedUsers),
+        ]
       : [],
     response: [...outcomes].map(([user, outcome]) => ({ user, ...outcome })),
   };

@@ -49,10 +49,13 @@ export function buildMessage(name: string, fields: Readonly<Record<string, unkno
   return buildStruct(root, fields);
 }
 
-function buildStruct(struct: StructSchema, fields: Readonly<Record<string, unknown>>): StructValue {
+function buildStruct(
+  struct: StructSchema,
+  { unknownTaggedFields, ...fields }: Readonly<Record<string, unknown>>,
+): StructValue {
   const unknown = Object.keys(fields).filter((key) => !struct.fields.some((field) => field.name === key));
   assert.deepEqual(unknown, [], `unknown fields in ${struct.name}`);
-  const value: StructValue = {};
+  const value = (unknownTaggedFields === undefined ? {} : { unknownTaggedFields }) as StructValue;
   for (const field of struct.fields) {
     const item = fields[field.name];
     if (item === undefined) {

@@ -47,13 +47,13 @@ test('exits with status 2 as one node of a KRaft quorum', async (t) => {
   assert.match(broker.log, /lists 3 controllers/);
 });
 
-test('reports that a listed user keeps its PLAIN password, and does not store a removed user again', async (t) => {
+test("a restart undoes neither a listed user's removal nor its password change", async (t) => {
   const data = createTempDirectory(t);
   const environment = {
     KAFKA_CFG_LISTENERS: `SASL_PLAINTEXT://127.0.0.1:${await freePort()}`,
     KAFKA_CFG_LOG_DIRS: data,
-    KAFKA_CLIENT_USERS: 'alice,bob,eve',
-    KAFKA_CLIENT_PASSWORDS: 'secret,secret,secret',
+    KAFKA_CLIENT_USERS: 'alice,bob,eve,kim',
+    KAFKA_CLIENT_PASSWORDS: 'secret,secret,secret,secret',
   };
   const first = serve(t, environment);
   const address = await first.ready();
@@ -61,20 +61,34 @@ test('reports that a listed user keeps its PLAIN password, and does not store a 
   const users = (...args: string[]) =>
     spawnSync(process.execPath, [MAIN, 'users', ...args, '-b', address, ...login], {
       encoding: 'utf8',
-      env: { ...process.env, PASSWORD: 'secret' },
+      env: { ...process.env, PASSWORD: 'secret', NEW: 'new' },
     });
-  for (const { status, stderr } of [users('set', 'bob', '--generate'), users('remove', 'eve', '--yes')]) {
-    assert.equal(status, EXIT.partial, stderr);
-    assert.match(stderr, /still works.*KAFKA_CLIENT_USERS/s);
-  }
+  for (const { status, stderr } of [
+    users('set', 'bob', '--password-env', 'NEW'),
+    users('set', 'kim', '--password-env', 'NEW', '--keep-static-password'),
+    users('remove', 'eve', '--yes'),
+  ])
+    assert.equal(status, EXIT.ok, stderr);
   await first.terminate();
 
-  const second = serve(t, environment);
+  // With ZooKeeper, the image also sets the SCRAM passwords at each start.
+  const second = serve(t, { ...environment, KAFKA_CFG_ZOOKEEPER_CONNECT: 'zookeeper:2181' });
+  const brokers = [await second.ready()];
+  const accepts = async (username: string, password: string): Promise<boolean> => {
+    await using kafka = connect({ brokers, sasl: { mechanism: 'PLAIN', username, password } });
+    return (await kafka.health()).error === undefined;
+  };
+  assert.deepEqual(await Promise.all(['alice', 'bob', 'eve', 'kim'].map((user) => accepts(user, 'secret'))), [
+    true,
+    false,
+    false,
+    true,
+  ]);
+  assert.ok(await accepts('bob', 'new'));
   await using kafka = connect({
-    brokers: [await second.ready()],
+    brokers,
     sasl: { mechanism: 'PLAIN', username: 'alice', password: 'secret' },
   });
-  assert.deepEqual((await kafka.admin.users.list()).map(({ user }) => user).sort(), ['alice', 'bob']);
+  assert.deepEqual((await kafka.admin.users.list()).map(({ user }) => user).sort(), ['alice', 'bob', 'kim']);
   assert.match(second.log, /auth\.removed_user_skipped.*eve/);
-  assert.equal(await kafka.admin.users.set({ user: 'bob', password: 'secret' }), undefined);
 });

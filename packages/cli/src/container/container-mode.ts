@@ -74,7 +74,7 @@ export function createContainerMode<Options extends ContainerOptions>(
   return {
     options: { ...options, ...addresses, set: [...toAssignments(configs), ...malformed] },
     async onStarted(running) {
-      const replace = configs.has('zookeeper.connect');
+      const replace = configs.has('zookeeper.connect') && 'unless-overridden';
       for (const [name, password] of users) await running.ensureUser(name, password, replace);
     },
   };

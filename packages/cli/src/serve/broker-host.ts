@@ -64,9 +64,14 @@ type AuditCall = {
 export interface BrokerOperations {
   /**
    * Creates a SCRAM user. Does not store the password if the user exists or was removed.
-   * @param replace if true, a user that was removed or has another password gets this password
+   * @param replace if true, a user that was removed or has another password gets this password. With
+   *   `unless-overridden`, that excludes a user whose configured password an operator has overridden.
    */
-  ensureUser(name: string, password: string, replace?: boolean): Promise<StartupUserOutcome>;
+  ensureUser(
+    name: string,
+    password: string,
+    replace?: boolean | 'unless-overridden',
+  ): Promise<StartupUserOutcome>;
   /** Makes the brokers' CA and token key the cluster's, if the cluster has none yet. */
   recordIdentity(): Promise<void>;
   /** Resolves to the user of an HTTP request, or to undefined if the credentials are wrong. */

@@ -7,13 +7,13 @@ import { readFileSync } from 'node:fs';
 import { Option, type Command } from 'commander';
 import { usageFailure } from '../command/command-failure.ts';
 import { clientCommand, commandAction, type CommandContext } from '../command/client-command.ts';
-import { EXIT } from '../command/exit-code.ts';
 import { integerInRange } from '../command/option-values.ts';
 
 interface SetOptions {
   readonly mechanism: 'SCRAM-SHA-256' | 'SCRAM-SHA-512';
   readonly iterations?: number;
   readonly generate?: boolean;
+  readonly keepStaticPassword?: boolean;
   readonly passwordEnv?: string;
   readonly passwordFile?: string;
 }
@@ -40,17 +40,24 @@ export function addUsersSet(parent: Command): void {
     .option('--generate', 'generate a random password and print it once')
     .option('--password-env <name>', 'read the password from this environment variable')
     .option('--password-file <file>', 'read the password from this file')
+    .option('--keep-static-password', "leave the user's PLAIN password in sasl.jaas.config valid")
     .action(
       commandAction<SetOptions>(async (context, options, user: string) => {
-        const { mechanism, iterations, generate } = options;
+        const { mechanism, iterations, generate, keepStaticPassword = false } = options;
         const password =
           generate === true
             ? randomBytes(GENERATED_BYTES).toString('base64url')
             : await readPassword(context, options, user);
-        const result = await (
+        await (
           await context.admin()
         ).users.set(
-          { user, password, mechanism, ...(iterations === undefined ? {} : { iterations }) },
+          {
+            user,
+            password,
+            mechanism,
+            keepStaticPassword,
+            ...(iterations === undefined ? {} : { iterations }),
+          },
           context.call,
         );
         await context.output.show({
@@ -60,9 +67,6 @@ export function addUsersSet(parent: Command): void {
             ...(generate === true ? [`Password (shown only once): ${password}`] : []),
           ],
         });
-        if (result === undefined) return EXIT.ok;
-        context.note(`user ${user}: ${result.warning}`);
-        return EXIT.partial;
       }),
     );
 }

@@ -358,7 +358,13 @@ async function setUp(open: () => Promise<MigrationEndpoint>): Promise<void> {
       },
       { kind: 'client-quotas-changed', entity: { user: 'a' }, values: { producer_byte_rate: 1e6 } },
       { kind: 'acls-changed', added: [acl], removed: [] },
-      { kind: 'scram-credentials-changed', added: [user], removed: [], startupUsers: ['removed'] },
+      {
+        kind: 'scram-credentials-changed',
+        added: [user],
+        removed: [],
+        startupUsers: ['removed'],
+        staticOverrides: [['removed', 'removed']],
+      },
     ],
     response: undefined,
   }));

@@ -301,6 +301,7 @@ function remainingMetadataChanges(source: MetadataImage, target: MetadataImage):
       added: [...source.scramCredentials.values()],
       removed: [],
       startupUsers: [...source.startupUsers],
+      staticOverrides: [...source.staticOverrides],
     },
     { kind: 'delegation-tokens-changed', added: [...source.delegationTokens.values()], removed: [] },
   ];

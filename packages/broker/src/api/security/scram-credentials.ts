@@ -5,6 +5,7 @@ import {
   alterUserScramCredentialsResponse,
   type AlterUserScramCredentialsResponse,
   type AlterUserScramCredentialsResult,
+  type ScramCredentialDeletion,
   newAlterUserScramCredentialsResponse,
   newAlterUserScramCredentialsResult,
 } from '@moldau/protocol/messages/alter-user-scram-credentials';
@@ -17,7 +18,7 @@ import {
   newDescribeUserScramCredentialsResponse,
   newDescribeUserScramCredentialsResult,
 } from '@moldau/protocol/messages/describe-user-scram-credentials';
-import { ErrorCode } from '@moldau/protocol';
+import { ErrorCode, OVERRIDE_STATIC_PASSWORD_TAG } from '@moldau/protocol';
 import { AclOperation } from '@moldau/protocol/acls';
 import type { BrokerConfig } from '../../config/broker-config.ts';
 import { errorOutcome, type Outcome } from '../../config/outcome.ts';
@@ -39,11 +40,10 @@ const TOO_MANY_ALTERATIONS = errorOutcome(
   `A request can alter at most ${MAX_ALTERATIONS} credentials.`,
 );
 
-/** The message of a successful result. Kafka's clients ignore it. Ours recognizes the prefix. */
-const STATIC_PASSWORD_WARNING =
-  "Warning: The SCRAM credentials were changed, but the user's password in the broker's config still works " +
-  'with PLAIN and over HTTP. Change or remove the user in sasl.jaas.config or KAFKA_CLIENT_USERS, and ' +
-  'restart every broker.';
+const readOverride = <Item extends ScramCredentialDeletion>(item: Item) => ({
+  ...item,
+  overridesStatic: item.unknownTaggedFields?.some(({ tag }) => tag === OVERRIDE_STATIC_PASSWORD_TAG) === true,
+});
 
 export const alterUserScramCredentials = defineApi<
   AlterUserScramCredentialsRequest,
@@ -83,35 +83,44 @@ export const alterUserScramCredentials = defineApi<
     const hashed = new Map<CredentialUpsertion, ScramCredential>();
     for (const upsertion of upsertions) {
       await scheduler.yieldIfNeeded(connection);
-      hashed.set(upsertion, toScramCredential(upsertion));
+      hashed.set(readOverride(upsertion), toScramCredential(upsertion));
     }
     const { result, failure } = await propose(broker, (image) =>
-      alterCredentials(image, deletions, upsertions, (upsertion) => hashed.get(upsertion) as ScramCredential),
+      alterCredentials(
+        image,
+        deletions.map(readOverride),
+        [...hashed.keys()],
+        (upsertion) => hashed.get(upsertion) as ScramCredential,
+        (user) => findStaticPasswords(broker.config, user).size > 0,
+      ),
     );
     if (result === undefined) return respondToAllWith(failure);
     const results = result.map((result) => newAlterUserScramCredentialsResult(result));
     const upsertionsByUser = new Map(upsertions.map((upsertion) => [upsertion.name, upsertion]));
-    for (const altered of results.filter(succeeded)) {
-      const { user } = altered;
+    for (const { user } of results.filter(succeeded)) {
       await scheduler.yieldIfNeeded(connection);
+      if (broker.metadata.image.staticOverrides.has(user)) continue;
       if (!(await hasOtherStaticPassword(broker.config, user, upsertionsByUser.get(user)))) continue;
       broker.logger.warn(
         { event: 'auth.static_password_remains', user },
         'user keeps its PLAIN password from sasl.jaas.config',
       );
-      altered.errorMessage = STATIC_PASSWORD_WARNING;
     }
     return newAlterUserScramCredentialsResponse({ results });
   },
 });
 
+function findStaticPasswords({ listeners }: BrokerConfig, user: string): ReadonlySet<string> {
+  return new Set(listeners.flatMap(({ sasl }) => sasl?.plainUsers?.get(user) ?? []));
+}
+
 /** Returns true if a listener's config gives the user a password other than that of `upsertion`. */
 async function hasOtherStaticPassword(
-  { listeners }: BrokerConfig,
+  config: BrokerConfig,
   user: string,
   upsertion: CredentialUpsertion | undefined,
 ): Promise<boolean> {
-  for (const password of new Set(listeners.flatMap(({ sasl }) => sasl?.plainUsers?.get(user) ?? [])))
+  for (const password of findStaticPasswords(config, user))
     if (
       upsertion === undefined ||
       !(await saltedPassword(password, upsertion, false)).equals(upsertion.saltedPassword)

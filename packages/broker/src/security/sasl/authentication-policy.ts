@@ -11,6 +11,7 @@ import { oauthBearerExchange } from './oauth-bearer.ts';
 import { type Membership, PEER_MECHANISM, peerExchange } from './peer-authentication.ts';
 import {
   createStaticPasswordCheck,
+  isOverridden,
   plainExchange,
   type SaltPassword,
   StoredPasswordVerifier,
@@ -64,14 +65,13 @@ function createExchangeFactory(
 ): EnabledMechanism['createExchange'] {
   const { image, random, useThreads } = deps;
   if (name === 'PLAIN') {
-    if (plainUsers !== undefined) {
-      const check = createStaticPasswordCheck(plainUsers);
-      return () => plainExchange(check);
-    }
+    const checkStatic = plainUsers && createStaticPasswordCheck(plainUsers);
     const saltPassword: SaltPassword = (password, salting) => saltedPassword(password, salting, useThreads);
     const passwords = new StoredPasswordVerifier(image, saltPassword, random);
     return ({ address }) =>
       plainExchange(async (user, password) => {
+        if (checkStatic !== undefined && !isOverridden(plainUsers, image(), user))
+          return checkStatic(user, password) && { staticUser: user };
         // Look the credential up before checking the password. If the credential changes during the check,
         // SaslAuthenticator sees that the returned credential is outdated and rejects the client.
         const credential = passwords.find(user);

@@ -13,7 +13,7 @@ export type SaslStep =
       readonly expiresAtMs?: number | undefined;
       /** True if the client used a delegation token. Such a client cannot create further tokens. */
       readonly usesDelegationToken?: boolean;
-      /** The credential that was verified, if it is stored in the metadata and can therefore be revoked. */
+      /** The credential that was verified, if the broker can revoke it. */
       readonly credential?: StoredCredential | undefined;
     }
   /** `reason` is sent to the client. Without it, the client gets a generic "invalid credentials" message. */

@@ -15,7 +15,7 @@ import { canAuthenticate } from '../revocation.ts';
 import { saltedPassword } from '../scram-credentials.ts';
 import { ANONYMOUS } from './authenticator.ts';
 import type { JwtValidator, ReadUrl } from './jwt-validator.ts';
-import { type CheckPassword, createStaticPasswordCheck, StoredPasswordVerifier } from './plain.ts';
+import { createStaticPasswordCheck, isOverridden, StoredPasswordVerifier } from './plain.ts';
 
 export type HttpCredentials =
   | { readonly scheme: 'basic'; readonly user: string; readonly password: string }
@@ -34,7 +34,9 @@ export interface HttpAuthenticatorDeps {
 export class HttpAuthenticator {
   readonly #sasl: SaslConfig;
   readonly #deps: HttpAuthenticatorDeps;
-  readonly #checkStaticPassword: CheckPassword | undefined;
+  readonly #checkStaticPassword: ReturnType<typeof createStaticPasswordCheck> | undefined;
+  /** Verifies the PLAIN users whose static password is overridden. */
+  readonly #overridingPasswords: StoredPasswordVerifier | undefined;
   readonly #storedPasswords: StoredPasswordVerifier | undefined;
   #jwtValidator: Promise<JwtValidator> | undefined;
 
@@ -42,16 +44,16 @@ export class HttpAuthenticator {
     this.#sasl = sasl;
     this.#deps = deps;
     this.#checkStaticPassword = sasl.plainUsers && createStaticPasswordCheck(sasl.plainUsers);
+    const createVerifier = (mechanisms?: readonly number[]): StoredPasswordVerifier =>
+      new StoredPasswordVerifier(
+        deps.image,
+        (password, salting) => saltedPassword(password, salting, true),
+        deps.random,
+        mechanisms,
+      );
     const mechanisms = findStoredMechanisms(sasl);
-    this.#storedPasswords =
-      mechanisms.length === 0
-        ? undefined
-        : new StoredPasswordVerifier(
-            deps.image,
-            (password, salting) => saltedPassword(password, salting, true),
-            deps.random,
-            mechanisms,
-          );
+    this.#storedPasswords = mechanisms.length === 0 ? undefined : createVerifier(mechanisms);
+    this.#overridingPasswords = sasl.plainUsers && createVerifier();
   }
 
   /** Resolves to the user name, or to undefined if the credentials are wrong. */
@@ -70,10 +72,12 @@ export class HttpAuthenticator {
   async #verifyPassword(user: string, password: string, address: string): Promise<string | undefined> {
     // The empty name is the brokers' principal, which bypasses ACLs.
     if (user === '' || password === '') return undefined;
-    if (this.#checkStaticPassword?.(user, password) === true) return user;
     const { image, clock } = this.#deps;
-    const credential = this.#storedPasswords?.find(user);
-    const matches = await this.#storedPasswords?.check(user, password, address);
+    const overridden = isOverridden(this.#sasl.plainUsers, image(), user);
+    if (!overridden && this.#checkStaticPassword?.(user, password) === true) return user;
+    const passwords = overridden ? this.#overridingPasswords : this.#storedPasswords;
+    const credential = passwords?.find(user);
+    const matches = await passwords?.check(user, password, address);
     // The credential might have been changed or deleted while the password was being hashed.
     const isCurrent = credential !== undefined && canAuthenticate(image(), credential, clock.now());
     return matches === true && isCurrent ? user : undefined;

@@ -2,8 +2,8 @@
 //
 //   [authorization ID, may be empty] NUL [user] NUL [password]
 //
-// The password is verified against the users in `sasl.jaas.config`. If that config defines no users, it is
-// verified against the stored SCRAM credentials.
+// The password is verified against the users in `sasl.jaas.config`. If that config defines no users, or if
+// an operator has overridden the password of a user that it lists, the stored SCRAM credentials are used.
 //
 // Checking a SCRAM credential is deliberately expensive. The check runs on the thread pool, which disk I/O
 // also needs, so only one password is checked at a time. Waiting checks are served round-robin by client
@@ -25,11 +25,8 @@ import type { StoredCredential } from '../revocation.ts';
 import { type Salting, toSalting, toScramCredential } from '../scram-credentials.ts';
 import { rejected, type SaslExchange } from './exchange.ts';
 
-/**
- * Returns false if the user is unknown or the password is wrong. For a correct password, returns the
- * credential stored in the metadata, or true if the user is defined in the static config.
- */
-export type CheckPassword = (user: string, password: string) => boolean | Promise<StoredCredential | false>;
+/** Resolves to the credential that has this password, or to false. */
+type CheckPassword = (user: string, password: string) => Promise<StoredCredential | false>;
 
 const EMPTY_MESSAGE = Buffer.alloc(0);
 /** One more than the number of fields in a valid message, so that extra fields are detected. */
@@ -50,12 +47,7 @@ export function plainExchange(check: CheckPassword): SaslExchange {
         return rejected(
           'Authentication failed: Client requested an authorization id that is different from username',
         );
-      return {
-        kind: 'accepted',
-        response: EMPTY_MESSAGE,
-        user,
-        credential: verified === true ? undefined : verified,
-      };
+      return { kind: 'accepted', response: EMPTY_MESSAGE, user, credential: verified };
     },
   };
 }
@@ -72,7 +64,19 @@ const UNKNOWN_USER_SALTING: Salting = {
   salt: Buffer.alloc(0),
 };
 
-export function createStaticPasswordCheck(users: ReadonlyMap<string, string>): CheckPassword {
+/** Returns true if the config lists the user, but the user's stored credentials apply instead. */
+export function isOverridden(
+  users: ReadonlyMap<string, string> | undefined,
+  image: MetadataImage,
+  user: string,
+): boolean {
+  return users?.has(user) === true && image.staticOverrides.has(user);
+}
+
+/** The check knows only the config. See `isOverridden`. */
+export function createStaticPasswordCheck(
+  users: ReadonlyMap<string, string>,
+): (user: string, password: string) => boolean {
   const digests = new Map([...users].map(([user, password]) => [user, digest(password)]));
   const unknownUserDigest = digest('');
   return (user, password) =>

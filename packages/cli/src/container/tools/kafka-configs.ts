@@ -101,7 +101,7 @@ function setPassword(user: string, [mechanism, text]: readonly [string, string])
   const [, iterations, password] = /^(?:iterations=(\d+),)?password=([^]+)$/.exec(text) ?? [];
   if (password === undefined)
     throw usageFailure(`${mechanism} must have the form [iterations=N,password=TEXT].`);
-  const options = ['--mechanism', mechanism, '--password-env', PASSWORD_VARIABLE];
+  const options = ['--mechanism', mechanism, '--keep-static-password', '--password-env', PASSWORD_VARIABLE];
   return {
     argv: [
       'users',

@@ -42,7 +42,8 @@ test('translates the health checks and init commands of compose files', () => {
       'configs set brokers x=1',
     'kafka-configs --describe --topic a --all': 'configs get topic a --all',
     'kafka-configs --alter --user a --add-config SCRAM-SHA-256=[iterations=8192,password=b,c],producer_byte_rate=1':
-      'users set a --mechanism SCRAM-SHA-256 --password-env MOLDAU_NEW_PASSWORD --iterations 8192 b,c; ' +
+      'users set a --mechanism SCRAM-SHA-256 --keep-static-password ' +
+      '--password-env MOLDAU_NEW_PASSWORD --iterations 8192 b,c; ' +
       'quotas set --user a --quota producer_byte_rate=1',
     'kafka-acls --add --allow-principal User:a --consumer --topic t --group g': `acls add --topic t ${acl} --operation read,describe; acls add --group g ${acl} --operation read`,
     'kafka-acls --add --deny-principal User:a --topic t --resource-pattern-type PREFIXED': `acls add --topic t --prefixed ${acl} --deny --operation all`,

@@ -7,7 +7,7 @@
 
 import { pbkdf2 } from 'node:crypto';
 import { promisify } from 'node:util';
-import { ErrorCode } from '@moldau/protocol';
+import { ErrorCode, OVERRIDE_STATIC_PASSWORD_TAG } from '@moldau/protocol';
 import {
   alterUserScramCredentialsRequest,
   alterUserScramCredentialsResponse,
@@ -40,8 +40,9 @@ const DIGESTS = {
 const MIN_ITERATIONS = 4_096;
 const MAX_ITERATIONS = 16_384;
 const SALT_BYTES = 20;
-/** Starts the message of a successful result that has a warning. */
-const WARNING_PREFIX = 'Warning: ';
+const OVERRIDE_STATIC_PASSWORD = {
+  unknownTaggedFields: [{ tag: OVERRIDE_STATIC_PASSWORD_TAG, bytes: new Uint8Array(0) }],
+};
 
 interface ScramUser {
   readonly user: string;
@@ -55,20 +56,20 @@ interface UserToSet {
   readonly mechanism?: ScramMechanism;
   /** The iteration count of `mechanism`, from 4,096 to 16,384. Defaults to its current count, or 4,096. */
   readonly iterations?: number;
+  /**
+   * If true, the user's PLAIN password in the broker's `sasl.jaas.config` stays valid. By default, Moldau
+   * replaces that password too. Kafka always keeps it.
+   */
+  readonly keepStaticPassword?: boolean;
 }
 
 interface UserToDelete {
   readonly user: string;
-  /** Deletes only the credential for this mechanism. Defaults to all of the user's credentials. */
+  /**
+   * Deletes only the credential for this mechanism. Defaults to all of the user's credentials. On Moldau,
+   * those include a PLAIN password in the broker's `sasl.jaas.config`.
+   */
   readonly mechanism?: ScramMechanism;
-}
-
-/**
- * A change succeeded, but the user still has other access. Moldau reports this if the broker's config gives
- * the user a PLAIN password. Kafka never reports it.
- */
-interface UserWarning {
-  readonly warning: string;
 }
 
 export interface UsersAdmin {
@@ -87,12 +88,12 @@ export interface UsersAdmin {
    *
    * Per-user errors: UNACCEPTABLE_CREDENTIAL, CLUSTER_AUTHORIZATION_FAILED.
    */
-  readonly set: OneOrMany<UserToSet, UserWarning | undefined, CallOptions, string>;
+  readonly set: OneOrMany<UserToSet, void, CallOptions, string>;
   /**
    * Deletes the credentials of users. Fails with RESOURCE_NOT_FOUND if there is no credential to delete. A
    * call must not list the same user twice.
    */
-  readonly delete: OneOrMany<UserToDelete, UserWarning | undefined, CallOptions, string>;
+  readonly delete: OneOrMany<UserToDelete, void, CallOptions, string>;
 }
 
 const describeApi = {
@@ -160,14 +161,13 @@ async function setUsers(
   context: AdminContext,
   users: readonly UserToSet[],
   options: CallOptions,
-): Promise<Results<string, UserWarning | undefined>> {
+): Promise<Results<string, void>> {
   const names = requireDistinctNames(users);
   for (const user of users) validateUserToSet(user);
   const call = withSharedDeadline(context.cluster.clock, options);
   // The changes reuse this connection, so a user who changes its own password need not authenticate again.
   const current = [...(await describeUsers(context, names, 'controller', call))];
   const errors = new Map<string, KafkaError>();
-  const warnings = new Map<string, UserWarning>();
   for (const { item, error } of current)
     if (error !== undefined && error.code !== 'RESOURCE_NOT_FOUND') errors.set(item, error);
   for (const mechanism of MECHANISMS) {
@@ -179,34 +179,37 @@ async function setUsers(
       return toUpsertion(context, input, mechanism, iterations ?? MIN_ITERATIONS);
     });
     const build = (batch: ScramCredentialUpsertion[]) => ({ upsertions: batch, deletions: [] });
-    for (const { item, value, error } of await alter(context, await Promise.all(upsertions), build, call))
+    for (const { item, error } of await alter(context, await Promise.all(upsertions), build, call))
       if (error !== undefined) errors.set(item, error);
-      else if (value !== undefined) warnings.set(item, value);
   }
-  return toResults(names, errors, warnings);
+  return toResults(names, errors);
 }
 
 async function deleteUsers(
   context: AdminContext,
   users: readonly UserToDelete[],
   options: CallOptions,
-): Promise<Results<string, UserWarning | undefined>> {
+): Promise<Results<string, void>> {
   const names = requireDistinctNames(users);
   for (const { mechanism } of users) if (mechanism !== undefined) mechanismId(mechanism);
   const call = withSharedDeadline(context.cluster.clock, options);
   const [errors, notFound] = [new Map<string, KafkaError>(), new Map<string, KafkaError>()];
-  const deleted = new Map<string, UserWarning | undefined>();
+  const deleted = new Set<string>();
   for (const mechanism of MECHANISMS) {
     const deletions = users
       .filter((input) => (input.mechanism ?? mechanism) === mechanism)
-      .map(({ user }) => ({ name: user, mechanism: mechanismId(mechanism) }));
+      .map((input) => ({
+        name: input.user,
+        mechanism: mechanismId(mechanism),
+        ...(input.mechanism === undefined && OVERRIDE_STATIC_PASSWORD),
+      }));
     const build = (batch: ScramCredentialDeletion[]) => ({ upsertions: [], deletions: batch });
-    for (const { item, value, error } of await alter(context, deletions, build, call))
-      if (error === undefined) deleted.set(item, value);
+    for (const { item, error } of await alter(context, deletions, build, call))
+      if (error === undefined) deleted.add(item);
       else (error.code === 'RESOURCE_NOT_FOUND' ? notFound : errors).set(item, error);
   }
   for (const [user, error] of notFound) if (!deleted.has(user) && !errors.has(user)) errors.set(user, error);
-  return toResults(names, errors, deleted);
+  return toResults(names, errors);
 }
 
 function requireDistinctNames(users: readonly { readonly user: string }[]): string[] {
@@ -217,15 +220,9 @@ function requireDistinctNames(users: readonly { readonly user: string }[]): stri
   return names;
 }
 
-function toResults(
-  names: readonly string[],
-  errors: ReadonlyMap<string, KafkaError>,
-  warnings: ReadonlyMap<string, UserWarning | undefined>,
-): Results<string, UserWarning | undefined> {
-  return new Results<string, UserWarning | undefined>(
-    names.map((item) =>
-      errors.has(item) ? { item, error: errors.get(item)! } : { item, value: warnings.get(item) },
-    ),
+function toResults(names: readonly string[], errors: ReadonlyMap<string, KafkaError>): Results<string, void> {
+  return new Results<string, void>(
+    names.map((item) => (errors.has(item) ? { item, error: errors.get(item)! } : { item, value: undefined })),
   );
 }
 
@@ -237,8 +234,8 @@ async function alter<Item extends { readonly name: string }>(
     deletions: ScramCredentialDeletion[];
   },
   options: CallOptions,
-): Promise<Results<string, UserWarning | undefined>> {
-  const results = await executeBatch<Item, UserWarning | undefined>(
+): Promise<Results<string, void>> {
+  const results = await executeBatch<Item, void>(
     context,
     {
       description: 'altering SCRAM credentials',
@@ -253,7 +250,7 @@ async function alter<Item extends { readonly name: string }>(
         );
         return batch.map(({ name }) => {
           const found = response.message.results.find(({ user }) => user === name);
-          if (found?.errorCode === 0) return { value: toWarning(found.errorMessage) };
+          if (found?.errorCode === 0) return { value: undefined };
           const errorCode = found?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
           return { errorCode, message: found?.errorMessage ?? null };
         });
@@ -262,10 +259,6 @@ async function alter<Item extends { readonly name: string }>(
     options,
   );
   return results.mapItems(({ name }) => name);
-}
-
-function toWarning(message: string | null): UserWarning | undefined {
-  return message?.startsWith(WARNING_PREFIX) ? { warning: message.slice(WARNING_PREFIX.length) } : undefined;
 }
 
 function validateUserToSet({
@@ -285,13 +278,20 @@ function validateUserToSet({
 
 async function toUpsertion(
   context: AdminContext,
-  { user, password }: UserToSet,
+  { user, password, keepStaticPassword = false }: UserToSet,
   mechanism: ScramMechanism,
   iterations: number,
 ): Promise<ScramCredentialUpsertion> {
   const salt = context.cluster.random.bytes(SALT_BYTES);
   const saltedPassword = await saltPassword(password, salt, iterations, mechanism);
-  return { name: user, mechanism: mechanismId(mechanism), iterations, salt, saltedPassword };
+  return {
+    name: user,
+    mechanism: mechanismId(mechanism),
+    iterations,
+    salt,
+    saltedPassword,
+    ...(!keepStaticPassword && OVERRIDE_STATIC_PASSWORD),
+  };
 }
 
 /**

@@ -121,16 +121,10 @@ test('reports that a cluster has no authorizer', async () => {
   }
 });
 
-test("fails a password change and a deletion if the user's password in the config still works", async () => {
+test('deletes a user that only the config of the broker lists', async () => {
   const jaas = 'org.apache.kafka.common.security.plain.PlainLoginModule required user_app="static";';
   const config = { 'sasl.enabled.mechanisms': 'PLAIN,SCRAM-SHA-256,SCRAM-SHA-512', 'sasl.jaas.config': jaas };
   await using api = await startTestConsole({ secure: true, config });
-  await api.createUser('app');
-  assert.equal((await api.request('PUT', '/users/app/password', { password: 'static' })).status, 200);
-  for (const { status, body } of [
-    await api.request('PUT', '/users/app/password', { password: 'new' }),
-    await api.request('DELETE', '/users/app'),
-  ])
-    assert.match(`${status} ${JSON.stringify(body)}`, /^409 .*STATIC_PASSWORD_REMAINS/);
-  await assert.rejects(api.kafka.admin.users.describe('app'), { code: 'RESOURCE_NOT_FOUND' });
+  assert.equal((await api.request('DELETE', '/users/app')).status, 200);
+  assert.equal((await api.request('DELETE', '/users/app')).status, 404);
 });

@@ -104,7 +104,7 @@ function addUserEndpoints(endpoints: Endpoints): void {
       const { users } = c.var.kafka.admin;
       const { user, credentials } = await users.describe(c.req.valid('param').name, c.var.call);
       const { password } = c.req.valid('json');
-      failIfAccessRemains(await users.set({ user, password, ...credentials[0] }, c.var.call));
+      await users.set({ user, password, ...credentials[0] }, c.var.call);
       return c.json({}, 200);
     },
   );
@@ -120,15 +120,10 @@ function addUserEndpoints(endpoints: Endpoints): void {
     }),
     async (c) => {
       const { users } = c.var.kafka.admin;
-      failIfAccessRemains(await users.delete({ user: c.req.valid('param').name }, c.var.call));
+      await users.delete({ user: c.req.valid('param').name }, c.var.call);
       return c.json({}, 200);
     },
   );
-}
-
-/** The caller wanted to end the use of a password, so a password that still works is a failure. */
-function failIfAccessRemains(result: { readonly warning: string } | undefined): void {
-  if (result !== undefined) throw new ApiError(409, 'STATIC_PASSWORD_REMAINS', result.warning);
 }
 
 function addAclEndpoints(endpoints: Endpoints): void {
