@@ -68,6 +68,33 @@ const userPassword = defineProcedure({
   },
 });
 
+const staticPassword = defineProcedure({
+  name: 'static-password',
+  modes: SECURE,
+  blocks: { rotate: `${ROTATING} users set billing`, leaked: 'security.md#revocation' },
+  async run(site, { rotate, leaked }) {
+    const { host } = site;
+    const jaas = 'org.apache.kafka.common.security.plain.PlainLoginModule required user_billing="static";';
+    await site.installUnit(host, '--config /etc/moldau/plain.properties');
+    host.write(
+      '/etc/moldau/plain.properties',
+      `sasl.enabled.mechanisms=PLAIN,${MECHANISMS.join()}\nsasl.jaas.config=${jaas}\n`,
+    );
+    await site.restartBroker();
+    const plain = (password: string): string =>
+      `${site.kcatAs('billing', password, { mechanism: 'PLAIN' })} -L`;
+    await host.sh(plain('static'));
+
+    for (const block of [rotate, leaked]) {
+      const password = generatedPassword(await host.run(block));
+      await site.restartBroker();
+      await site.assertFails(plain('static'), /SASL authentication error/);
+      await assertReplaced(site, 'billing', 'static', password);
+      await host.sh(plain(password));
+    }
+  },
+});
+
 const adminPassword = defineProcedure({
   name: 'admin-password',
   modes: SECURE,
@@ -223,6 +250,7 @@ export const CREDENTIAL_PROCEDURES: readonly Procedure[] = [
   rotateCa,
   kafkaTools,
   userPassword,
+  staticPassword,
   adminPassword,
   identity,
   postgresPassword,
