@@ -111,6 +111,8 @@ export class BrokerUnderAttack {
     const command = [
       process.execPath,
       `--max-old-space-size=${heapMb}`,
+      '--disable-warning=ExperimentalWarning',
+      `--import=${join(import.meta.dirname, 'load-type-stripper.mjs')}`,
       join(root, 'tools', 'run.mjs'),
       'packages/cli/src/main.ts serve --listen 127.0.0.1:{port} --data {data} --set group.initial.rebalance.delay.ms=0',
       `--set listeners=PLAINTEXT://127.0.0.1:{port},LOGIN://127.0.0.1:${port + SASL_PORT_OFFSET},TLS://127.0.0.1:${port + TLS_PORT_OFFSET}`,
