@@ -48,3 +48,20 @@ for (const subscription of ['orders', /^orders/]) {
       assert.deepEqual(values, ['first']);
     }));
 }
+
+test('a share group applies share.auto.offset.reset to the partitions whose offsets were not altered', () =>
+  simulate({}, async (world) => {
+    const kafka = world.connect();
+    const { topics, shareGroups } = kafka.admin;
+    await topics.create({ topic: 'orders', partitions: 2 });
+    for (const partition of [0, 1])
+      await kafka.producer().send('orders', { partition, value: `old ${partition}` });
+    (await shareGroups.alterOffsets('g', [{ topic: 'orders', partition: 0, offset: 0 }])).orThrow();
+    await topics.addPartitions({ topic: 'orders', total: 3 });
+    await world.connect().producer().send('orders', { partition: 2, value: 'added' });
+    assert.equal((await shareGroups.offsets('g')).length, 1);
+
+    const values = collect(READERS['share consumer'](world));
+    await world.sleep(12 * SECOND);
+    assert.deepEqual(values.toSorted(), ['added', 'old 0']);
+  }));

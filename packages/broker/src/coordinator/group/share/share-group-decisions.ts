@@ -212,14 +212,18 @@ export function decideDeleteStateEnd(
   return toShareDecision(context, { groupId, before, after: { ...before, deleting } }, undefined);
 }
 
-/**
- * Prepares to reset the start offsets of an empty or new group. Responds with the new state epoch or an
- * error.
- */
+export interface OffsetReset {
+  readonly stateEpoch: number;
+  /** The topics that the group has not initialized yet, with all their partitions. */
+  readonly newTopics: ShareTopics;
+}
+
+/** Prepares to reset the start offsets of an empty or new group. Responds with an OffsetReset or an error. */
 export function decideOffsetReset(
   state: GroupStateView,
   context: DecisionContext,
   groupId: string,
+  topicNames: readonly string[],
 ): GroupDecision {
   const before = state.shareGroups.get(groupId);
   const error = before === undefined ? validateMissingGroup(state, groupId, true) : undefined;
@@ -227,8 +231,18 @@ export function decideOffsetReset(
   const group = before ?? newShareGroup(groupId);
   if (group.members.size > 0)
     return respondWith(context, groupError('NON_EMPTY_GROUP', 'The group is not empty.'));
-  const after = { ...group, groupEpoch: group.groupEpoch + 1 };
-  return toShareDecision(context, { groupId, before, after }, { stateEpoch: after.groupEpoch });
+  const newTopics = new Map<string, { name: string; partitions: Set<number> }>();
+  for (const name of new Set(topicNames)) {
+    const topic = state.topics.topic(name);
+    if (topic === undefined || group.initialized.has(topic.id)) continue;
+    const partitions = new Set(Array.from({ length: topic.partitions }, (_, partition) => partition));
+    newTopics.set(topic.id, { name, partitions });
+  }
+  const initializing = withTopics(group.initializing, newTopics);
+  const after = { ...group, groupEpoch: group.groupEpoch + 1, initializing };
+  if (!state.hasMemoryFor(state.shareGroups.growthTo(after))) return respondWith(context, MEMORY_LIMIT_ERROR);
+  const reset: OffsetReset = { stateEpoch: after.groupEpoch, newTopics };
+  return toShareDecision(context, { groupId, before, after }, reset);
 }
 
 function toShareDecision(

@@ -56,6 +56,7 @@ import {
   decideShareHeartbeat,
   decideShareLeave,
   isOtherGroupType,
+  type OffsetReset,
   type ShareHeartbeatResult,
 } from './share-group-decisions.ts';
 import {
@@ -131,18 +132,18 @@ async function runHeartbeat(
 async function initializePartitions(
   persister: Persister,
   groupId: string,
-  { uninitialized, initialized: known, groupEpoch: stateEpoch }: ShareHeartbeatResult,
+  {
+    uninitialized,
+    initialized: known,
+    groupEpoch: stateEpoch,
+  }: Pick<ShareHeartbeatResult, 'uninitialized' | 'initialized' | 'groupEpoch'>,
 ): Promise<ShareTopics> {
   const initialized = new Map(uninitialized);
   const initializations = [...uninitialized].flatMap(([topicId, { partitions }]) =>
     [...partitions].map(async (partition) => {
       // A partition that was added to a known topic has only new records, which `latest` would skip
       // (KAFKA-20742). For other partitions, -1 applies share.auto.offset.reset at the first fetch.
-      const isAdded =
-        known
-          .get(topicId)
-          ?.partitions.values()
-          .every((other) => other < partition) ?? false;
+      const isAdded = known.has(topicId);
       const error = await persister.initializeState({
         groupId,
         topicId,
@@ -327,9 +328,10 @@ export async function handleAlterShareGroupOffsets(
   topics: TopicCatalog,
   { groupId, topics: requested }: AlterShareGroupOffsetsRequest,
 ): Promise<AlterShareGroupOffsetsResponse> {
+  const topicNames = requested.map(({ topicName }) => topicName);
   const reset = await catchCoordinatorError(() =>
-    shards.decide<GroupError | { readonly stateEpoch: number }>(groupId, (state, context) =>
-      decideOffsetReset(state, context, groupId),
+    shards.decide<GroupError | OffsetReset>(groupId, (state, context) =>
+      decideOffsetReset(state, context, groupId, topicNames),
     ),
   );
   if (isGroupError(reset))
@@ -337,6 +339,16 @@ export async function handleAlterShareGroupOffsets(
       errorCode: ErrorCode[reset.error],
       errorMessage: reset.message,
     });
+  const { stateEpoch, newTopics } = reset;
+  // Every partition of a new topic gets its state now. The first heartbeat would otherwise take the
+  // partitions that are not altered for added ones, and start them at offset 0.
+  const prepared = await initializePartitions(persister, groupId, {
+    uninitialized: newTopics,
+    initialized: new Map(),
+    groupEpoch: stateEpoch,
+  });
+  if (prepared.size < newTopics.size)
+    return newAlterShareGroupOffsetsResponse({ errorCode: ErrorCode.COORDINATOR_NOT_AVAILABLE });
   const initialized = new Map<string, { name: string; partitions: Set<number> }>();
   const altered = requested.map(async ({ topicName, partitions }) => {
     const topic = topics.topic(topicName);
@@ -348,7 +360,7 @@ export async function handleAlterShareGroupOffsets(
             topicId: topic.id,
             partition: partitionIndex,
             startOffset,
-            ...reset,
+            stateEpoch,
           })
         : ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
       if (topic !== undefined && errorCode === ErrorCode.NONE) {
