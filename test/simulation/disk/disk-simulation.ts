@@ -12,6 +12,7 @@
 //   less data.
 // - On a full disk, the store does not restart, cannot delete data, or does not resume by itself.
 // - An inaccessible or corrupt partition keeps the others from starting or from writing.
+// - An inaccessible partition does not come back by itself after its repair.
 //
 // In the last frame written, a bit flip is indistinguishable from a torn write. The store closes that gap by
 // writing a marker when it becomes idle, so the test flips bits only after an idle period.
@@ -267,13 +268,47 @@ class DiskSimulation {
     const path = `/${denied.id.topic}-${denied.id.partition}/`;
     for (const operation of ['open', 'metadata'] as const)
       this.#disk.faults.fail({ operation, path, code: 'DENIED', times: Infinity });
-    for (let restarts = 1 + this.#random.integer(2); restarts > 0; restarts--) {
+    const repairsOnline = this.#swarm.enables('repair-online');
+    if (repairsOnline) await this.#scheduler.run(this.#write(this.#models, 100 * KB));
+    for (let restarts = this.#random.integer(2) + (repairsOnline ? 0 : 1); restarts > 0; restarts--) {
       if (this.#chance(2)) await this.#scheduler.run(this.#write(this.#models, 100 * KB));
       await this.#restart(denied);
       await this.#checkProgress(others, this.#config.walMaxBytes + 50 * KB);
     }
+    if (repairsOnline && denied.log!.offlineError !== undefined)
+      await this.#repairOnline(denied, others, path);
     this.#disk.faults.clear();
     await this.#restart();
+  }
+
+  /** Ends the denial while the store runs, and checks that the partition comes back with all its batches. */
+  async #repairOnline(
+    denied: ModelPartition,
+    others: readonly ModelPartition[],
+    path: string,
+  ): Promise<void> {
+    const store = this.#store!;
+    const recovered = new Set<string>();
+    store.onRecovered(({ topic }) => recovered.add(topic));
+    // The first attempt fails.
+    await this.#scheduler.runFor(1100);
+    this.#note(`allow access to ${denied.id.topic}`);
+    this.#disk.faults.clear();
+    // The second attempt can fail too. Appends would fail the store if they could not open a WAL file.
+    const isIdle = this.#chance(3);
+    const after = this.#random.integer(isIdle ? 2 : 60);
+    this.#disk.faults.fail({ operation: 'open', path: isIdle ? '.wal' : path, code: 'DENIED', after });
+    const deadline = this.#scheduler.clock.monotonic() + PROGRESS_TIMEOUT_MS;
+    while (!recovered.has(denied.id.topic)) {
+      assert(this.#scheduler.clock.monotonic() < deadline, 'a repaired partition stays offline');
+      if (!isIdle) await this.#scheduler.run(this.#write(others, 1));
+      await this.#scheduler.runFor(40);
+    }
+    this.#disk.faults.clear();
+    denied.log = await this.#scheduler.run(store.open(denied.id, this.#logConfig, denied));
+    await this.#scheduler.run(this.#verify(denied));
+    this.#unverified = undefined;
+    await this.#checkProgress(this.#models, 50 * KB);
   }
 
   /** Appends `bytes` to random partitions. Stops early if the disk is full. */

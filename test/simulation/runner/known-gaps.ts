@@ -55,7 +55,7 @@ const KNOWN_GAPS: Readonly<Record<string, string>> = {
   'storage/local/compaction/swap-record.ts': 'readSwapRecord',
   'storage/local/compaction/swap.ts': 'moveFiles writeSwapRecord',
   'storage/local/disk-state.ts': '#checkSpace',
-  'storage/local/local-log-store.ts': '#checkAllFiles remove removePartitionDirectory',
+  'storage/local/local-log-store.ts': '#checkAllFiles #remove removePartitionDirectory',
   'storage/local/partition/aborted-transactions.ts': '#findInFiles #searchFiles',
   'storage/local/partition/corruption.ts': 'isAccessError runUnlessInaccessible runUnlessOffline',
   'storage/local/partition/local-partition-log.ts': 'applyRetention',

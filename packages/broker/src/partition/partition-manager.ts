@@ -3,6 +3,7 @@
 // With the local storage engine, every partition is open, regardless of which broker in this process leads
 // it. With the cluster storage engine, only partitions led by this process are open for writing. They are
 // closed and reopened for each leader epoch, because another process may have written to them in between.
+// The local engine reopens a partition only after it has recovered from inaccessible files.
 // Work is serialized per topic and always uses the latest image, so intermediate images are skipped.
 //
 // Invariants:
@@ -47,6 +48,9 @@ const IDLE_TIMEOUT_MS = 10_000;
  */
 const RETRY_MS = 500;
 
+/** Differs from every leader epoch, so that the partition is opened again. */
+const OUTDATED_EPOCH = -2;
+
 export interface PartitionManagerOptions {
   readonly metadata: MetadataStore;
   readonly logs: LogStore;
@@ -87,7 +91,10 @@ export class PartitionManager {
   readonly #followers: FollowerPartitions | undefined;
   #unsubscribe: () => void = () => {};
   #expiryTimer: Timer | undefined;
+  #closed = false;
   readonly #retryTimers = new Map<string, Timer>();
+  /** Called when a recovered partition is about to be opened again. `whenIdle` waits for the new one. */
+  onReopening: (id: PartitionId) => void = () => {};
 
   constructor(options: PartitionManagerOptions) {
     this.#options = options;
@@ -116,6 +123,7 @@ export class PartitionManager {
     this.#unsubscribe = metadata.subscribe((next, previous, topics) =>
       this.#onMetadataChange(next, previous, topics),
     );
+    logs.onRecovered?.((id) => this.#onRecovered(id));
     const reconcile = (name: string): Promise<void> =>
       this.#topicMutex
         .run(name, () => this.#reconcile(name))
@@ -181,11 +189,21 @@ export class PartitionManager {
 
   /** Closes all partitions and wakes their waiters. The log store closes the logs. */
   close(): void {
+    this.#closed = true;
     this.#unsubscribe();
     this.#expiryTimer?.cancel();
     this.#followers?.close();
     for (const timer of this.#retryTimers.values()) timer.cancel();
     for (const partition of this.all()) partition.close();
+  }
+
+  #onRecovered(id: PartitionId): void {
+    const opened = this.#byId.get(id.topicId)?.opened;
+    const entry = opened?.[id.partition];
+    if (this.#closed || opened === undefined || entry === undefined) return;
+    opened[id.partition] = { ...entry, leaderEpoch: OUTDATED_EPOCH };
+    this.#scheduleReconcile(id.topic);
+    this.onReopening(id);
   }
 
   #onMetadataChange(image: MetadataImage, previous: MetadataImage, changed: ReadonlySet<string>): void {

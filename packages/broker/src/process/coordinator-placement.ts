@@ -72,6 +72,7 @@ export class CoordinatorPlacement {
     this.#unsubscribe = metadata.subscribe((image, previous, topics) =>
       this.#onMetadataChange(image, previous, topics),
     );
+    partitions.onReopening = ({ topic, partition }) => this.#reload(topic, partition);
     for (const type of COORDINATOR_TYPES) this.#updateLeadership(type, metadata.image);
   }
 
@@ -111,6 +112,17 @@ export class CoordinatorPlacement {
       if (before !== undefined) this.#resign(type, index, before.leader);
       this.#becomeLeader(type, index, current);
     }
+  }
+
+  /** Makes the coordinator of a reopened partition load its state from the new log. */
+  #reload(topic: string, index: number): void {
+    const type = COORDINATOR_TYPES.find((each) => each.topic === topic);
+    const before = type && this.#reportedFor(type).get(index);
+    if (this.#closed || type === undefined || before === undefined) return;
+    const current = { ...before };
+    this.#reportedFor(type).set(index, current);
+    this.#resign(type, index, before.leader);
+    this.#becomeLeader(type, index, current);
   }
 
   #reportedFor(type: CoordinatorType): Map<number, Leadership> {

@@ -286,6 +286,11 @@ export interface LogStore {
   open(id: PartitionId, config: LogConfig, observer: LogObserver, leaderEpoch: number): Promise<PartitionLog>;
   /** Closes the log if it is open and frees its disk space. */
   remove(id: PartitionId): Promise<void>;
+  /**
+   * Makes the local engine retry the partitions whose files are inaccessible. It calls `listener` when it has
+   * recovered a partition and closed its offline log. The listener must open the partition again.
+   */
+  onRecovered?(listener: (id: PartitionId) => void): void;
   /** Lists the partitions that have data in the store, including those that are not open. */
   listPartitions(): Promise<readonly PartitionId[]>;
   /** Returns the free and total bytes of the underlying disk. */

@@ -167,8 +167,9 @@ function checkPartitions({ offlinePartitions }: HealthFacts): HealthProblem | un
     severity: 'critical',
     message: `Partitions are offline: ${names}${unnamed > 0 ? ` and ${unnamed} more` : ''}.`,
     action:
-      'Find the cause in the log. If files were inaccessible, fix that and restart the broker. "moldau ' +
-      'doctor" diagnoses corrupt files, and "moldau cluster status" shows stopped brokers.',
+      'Find the cause in the log. If files are inaccessible, fix that, and the partitions come back within ' +
+      'a minute. After a device error, restart the broker. "moldau doctor" diagnoses corrupt files, and ' +
+      '"moldau cluster status" shows stopped brokers.',
   };
 }
 

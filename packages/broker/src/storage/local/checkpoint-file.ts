@@ -156,3 +156,9 @@ function offsetsFile(
   );
   return Buffer.from(`0\n${lines.length}\n${lines.join('')}`);
 }
+
+/** Returns the names of the WAL files that the deferred recoveries of `partitions` need. */
+export function retainedFileNames(partitions: Iterable<PartitionCheckpoint>): ReadonlySet<string> {
+  const ranges = [...partitions].flatMap(({ deferred }) => deferred?.ranges ?? []);
+  return new Set(ranges.flatMap(({ files }) => files));
+}

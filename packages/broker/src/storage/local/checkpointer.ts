@@ -19,6 +19,7 @@ import type { Disk } from '@moldau/runtime';
 
 import type { LogError } from '../partition-log.ts';
 import {
+  retainedFileNames,
   writeCheckpoint,
   type PartitionCheckpoint,
   type RemovedPartition,
@@ -250,14 +251,16 @@ export class Checkpointer {
         this.#removed = this.#removed.filter((removed) => removed.sequence > walSequence);
         await wal.ensureDirectory();
         await wal.syncRetained();
+        const partitions = this.#deps.partitions();
         await writeCheckpoint(disk, directory, {
           walSequence,
           walEpoch: wal.epochFloor(walSequence),
-          partitions: this.#deps.partitions(),
+          partitions,
           removed: this.#removed,
         });
         for (const log of synced) log.onCheckpointed();
         wal.release(walSequence);
+        wal.retainOnly(retainedFileNames(partitions));
       }
       for (const waiters of waitersByLog.values()) for (const waiter of waiters) waiter.resolve();
     } catch (error) {

@@ -36,6 +36,7 @@ import type { LogContext } from './log-context.ts';
 import { isAccessError, isCorruption, runUnlessInaccessible } from './partition/corruption.ts';
 import { LocalPartitionLog, replayInto } from './partition/local-partition-log.ts';
 import { partitionDirectoryName, removedDirectoryName } from './partition/partition-files.ts';
+import { PartitionRecovery } from './partition-recovery.ts';
 import { type RecoveredStore, recoverStore } from './recovery.ts';
 import { FilePool } from './segment/file-pool.ts';
 import { ReadCache } from './segment/read-cache.ts';
@@ -82,9 +83,14 @@ export class LocalLogStore implements LogStore {
   /** The latest checkpoint entry of each partition that is not open. */
   readonly #stored: Map<string, PartitionCheckpoint>;
   readonly #open = new Map<string, LocalPartitionLog>();
+  readonly #removing = new WeakSet<LocalPartitionLog>();
   readonly #carried: CarriedOverBatches | undefined;
   readonly #names: TopicNameIndex;
   readonly #pressureListeners = new Set<(pressure: boolean) => void>();
+  readonly #recovery: PartitionRecovery;
+  /** Why the startup could not recover a partition that is not open yet. */
+  readonly #startupFailures: Map<string, Error>;
+  #onRecovered: ((id: PartitionId) => void) | undefined;
   #nextWalNumber = 1;
   /** Undefined while retention is running. */
   #retentionTimer: Timer | undefined;
@@ -113,6 +119,7 @@ export class LocalLogStore implements LogStore {
       nextFileNumber: recovered.nextFileNumber,
       free: recovered.files,
       sealed: recovered.sealed,
+      retained: recovered.retained,
     });
     this.#commit = new GroupCommit(
       clock,
@@ -154,9 +161,21 @@ export class LocalLogStore implements LogStore {
       appendError: (topic) => this.#appendError(topic),
       isDiskFull: () => this.isDiskFull,
       markDirty: (log) => this.#checkpointer.markDirty(log),
+      onInaccessible: () => {
+        if (this.#onRecovered !== undefined) this.#recovery.schedule();
+      },
       awaitCheckpoint: (log) => this.#checkpointer.awaitCheckpoint(log),
       writeFailed,
     };
+    this.#startupFailures = recovered.failures;
+    this.#recovery = new PartitionRecovery({
+      context: this.#context,
+      logs: () => this.#open.values().filter((log) => !this.#removing.has(log)),
+      isWritable: () => this.#diskState.writeError === undefined,
+      drain: (log, reason) => this.#drain(log, reason),
+      checkpoint: () => this.#checkpointer.awaitCheckpoint(undefined),
+      onRecovered: (log) => this.#closeRecovered(log),
+    });
     this.#connectCallbacks();
     if (this.#carried !== undefined) this.#checkpointer.markDirty(this.#carried);
     this.#scheduleRetention();
@@ -234,9 +253,12 @@ export class LocalLogStore implements LogStore {
         { event: 'storage.partition_offline', partition: log.state.directory, err: log.offlineError },
         'partition is offline',
       );
+      const failure = this.#startupFailures.get(key);
+      this.#startupFailures.delete(key);
+      if (failure !== undefined) log.state.markInaccessible(failure);
     } else {
       try {
-        // A partition stays offline until the next startup, so a single error of the device must not decide.
+        // A device error keeps the partition offline until the next startup, so a single one must not decide.
         await replayInto(log.state, observer).catch(() => replayInto(log.state, observer));
         this.#carried?.applyTo(key, log, observer);
       } catch (error) {
@@ -251,10 +273,37 @@ export class LocalLogStore implements LogStore {
     log.state.observer = observer;
     this.#stored.delete(key);
     this.#open.set(key, log);
+    if (log.isInaccessible) this.#context.onInaccessible();
     return log;
   }
 
-  async remove(id: PartitionId): Promise<void> {
+  onRecovered(listener: (id: PartitionId) => void): void {
+    this.#onRecovered = listener;
+    if (this.#open.values().some((log) => log.isInaccessible)) this.#recovery.schedule();
+  }
+
+  #closeRecovered(log: LocalPartitionLog): void {
+    const key = partitionIdKey(log.id);
+    log.release();
+    this.#open.delete(key);
+    this.#stored.set(key, log.state.checkpoint);
+    this.#onRecovered?.(log.id);
+  }
+
+  async #drain(log: LocalPartitionLog, reason: LogError): Promise<void> {
+    // An in-flight commit may reference the log's batches, so wait for it. Later commits will not include the
+    // log.
+    while (log.tail.taken > log.tail.durable && !this.#diskState.failed) await this.#commit.next();
+    // The remaining batches will never be committed, so fail their waiters now.
+    log.discard(reason);
+  }
+
+  remove(id: PartitionId): Promise<void> {
+    const isInaccessible = this.#open.get(partitionIdKey(id))?.isInaccessible === true;
+    return isInaccessible ? this.#recovery.exclude(() => this.#remove(id)) : this.#remove(id);
+  }
+
+  async #remove(id: PartitionId): Promise<void> {
     this.#throwIfClosed();
     const key = partitionIdKey(id);
     const log =
@@ -267,11 +316,8 @@ export class LocalLogStore implements LogStore {
       );
     try {
       log.close();
-      // An in-flight commit may reference the log's batches, so wait for it. Later commits will not include
-      // the log.
-      while (log.tail.taken > log.tail.durable && !this.#diskState.failed) await this.#commit.next();
-      // The remaining batches will never be committed, so fail their waiters now.
-      log.discard(new LogError('CLOSED', `The log ${log.state.directory} was removed.`));
+      this.#removing.add(log);
+      await this.#drain(log, new LogError('CLOSED', `The log ${log.state.directory} was removed.`));
       await log.detach();
       log.release();
       await removePartitionDirectory(this.#reserve.controlDisk, this.#options.directory, id);
@@ -314,6 +360,7 @@ export class LocalLogStore implements LogStore {
   async #close(): Promise<void> {
     this.#retentionTimer?.cancel();
     this.#fileCheckTimer?.cancel();
+    await this.#recovery.stop();
     await this.#diskState.close();
     while (!this.#commit.idle && !this.#diskState.failed) await this.#commit.next();
     // Record in the WAL that the last commit is durable, in case there is no time to flush that commit to

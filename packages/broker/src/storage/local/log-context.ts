@@ -40,6 +40,8 @@ export interface LogContext {
   isDiskFull(): boolean;
   /** Records that the partition has data that is not yet part of a checkpoint. */
   markDirty(log: CheckpointMember): void;
+  /** Called when a partition's files are found to be inaccessible. */
+  onInaccessible(): void;
   /** Resolves once a checkpoint that covers all current data of `log` is durable. */
   awaitCheckpoint(log: CheckpointMember): Promise<void>;
   /**

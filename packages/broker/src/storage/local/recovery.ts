@@ -3,7 +3,8 @@
 // frame. Partitions without WAL frames are not touched.
 //
 // If a partition's files cannot be read or written, its recovery is deferred. Its checkpoint entry then lists
-// the WAL files that it needs, and each startup retries. The other partitions are not affected.
+// the WAL files that it needs, and each startup retries. So does PartitionRecovery while the store runs. The
+// other partitions are not affected.
 //
 // Invariants:
 // - The WAL is unchanged until a checkpoint covers the recovered data, so recovery can be repeated after a
@@ -14,7 +15,7 @@ import { CarriedOverBatches, writeCarryOverFrame } from './carry-over.ts';
 import {
   type PartitionCheckpoint,
   readCheckpoint,
-  type WalRange,
+  retainedFileNames,
   writeCheckpoint,
 } from './checkpoint-file.ts';
 import { DEFAULT_LOCAL_LOG_CONFIG } from './config.ts';
@@ -30,6 +31,10 @@ export interface RecoveredStore {
   readonly files: WalFile[];
   /** WAL files that hold carried-over batches. */
   readonly sealed: WalFile[];
+  /** WAL files that inaccessible partitions need. */
+  readonly retained: WalFile[];
+  /** Why each deferred recovery has failed, by partition key. */
+  readonly failures: Map<string, Error>;
   readonly carried: CarriedOverBatches | undefined;
   readonly nextSequence: number;
   readonly nextEpoch: number;
@@ -64,7 +69,12 @@ export async function recoverStore(
   const live = scanned.files.filter(({ epoch }) => epoch >= from.fromEpoch);
   await recovery.deferInaccessible(from, live);
   const { partitions, frames } = recovery;
-  const recoveredDeferred = await recoverDeferred(options, partitions);
+  const deferred = partitions
+    .values()
+    .filter((entry) => entry.deferred !== undefined)
+    .toArray();
+  const failures = await recoverDeferred(options, partitions);
+  const recoveredDeferred = failures.size < deferred.length;
   const { nextSequence: walSequence, nextEpoch: walEpoch, nextFileNumber } = scanned;
   const sealed: WalFile[] = [];
   if (carried.size > 0) {
@@ -84,12 +94,9 @@ export async function recoverStore(
       if (!isAccessError(error)) throw error;
     });
   }
-  const retained = new Set(deferredRanges(partitions.values()).flatMap(({ files }) => files));
-  const free: WalFile[] = [];
-  for (const file of scanned.files) {
-    if (retained.has(walFileNameOf(file))) await file.file.close();
-    else free.push(file);
-  }
+  const needed = retainedFileNames(partitions.values());
+  const retained = scanned.files.filter((file) => needed.has(walFileNameOf(file)));
+  const free = scanned.files.filter((file) => !needed.has(walFileNameOf(file)));
   const addedFiles = sealed.length;
   return {
     ...scanned,
@@ -100,6 +107,8 @@ export async function recoverStore(
     partitions,
     frames,
     sealed,
+    retained,
+    failures,
     carried: addedFiles === 0 ? undefined : new CarriedOverBatches(walSequence, carried),
   };
 }
@@ -114,36 +123,37 @@ export async function recoverIntoSegments(
 ): Promise<Pick<RecoveredStore, 'partitions' | 'nextSequence' | 'nextEpoch'>> {
   const config = { ...DEFAULT_LOCAL_LOG_CONFIG, maxFlushedAtStartup: Infinity };
   const recovered = await recoverStore({ ...options, config });
-  for (const { file } of recovered.files) await file.close();
+  for (const { file } of [...recovered.files, ...recovered.retained]) await file.close();
   return recovered;
 }
 
-function deferredRanges(partitions: Iterable<PartitionCheckpoint>): WalRange[] {
-  return [...partitions].flatMap(({ deferred }) => deferred?.ranges ?? []);
-}
-
 /**
- * Retries the deferred recoveries, and updates the entries in `partitions`. Returns true if any partition was
- * recovered.
+ * Retries the deferred recoveries, and updates the entries in `partitions`. Returns the error of each
+ * partition that is still inaccessible, by partition key.
  */
-async function recoverDeferred(
+export async function recoverDeferred(
   options: RecoveryOptions,
   partitions: Map<string, PartitionCheckpoint>,
-): Promise<boolean> {
+): Promise<Map<string, Error>> {
   const deferred = [...partitions.values()].filter((entry) => entry.deferred !== undefined);
-  let hasRecovered = false;
+  const failures = new Map<string, Error>();
   for (const group of Map.groupBy(deferred, (entry) => JSON.stringify(entry.deferred!.ranges)).values()) {
     const entries = group.map((entry) => ({ ...entry, deferred: undefined }));
     const recovery = new WalReplay(options, entries, undefined);
-    for (const range of group[0]!.deferred!.ranges) await recovery.replayRange(range);
-    await recovery.finish(Infinity);
+    try {
+      for (const range of group[0]!.deferred!.ranges) await recovery.replayRange(range);
+      await recovery.finish(Infinity);
+    } catch (error) {
+      await recovery.abort().catch(() => {});
+      throw error;
+    }
     for (const [key, entry] of recovery.partitions) {
-      if (recovery.isInaccessible(key)) continue;
-      partitions.set(key, entry);
-      hasRecovered = true;
+      const cause = recovery.inaccessibleCause(key);
+      if (cause === undefined) partitions.set(key, entry);
+      else failures.set(key, cause);
     }
   }
-  return hasRecovered;
+  return failures;
 }
 
 /**

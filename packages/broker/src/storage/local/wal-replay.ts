@@ -1,4 +1,4 @@
-// Replays frames of the write-ahead log (WAL) into the partitions' segments, for startup recovery.
+// Replays frames of the write-ahead log (WAL) into the partitions' segments, to recover them.
 //
 // A frame holds one group commit and is divided into per-partition sections. A section contains batches, a
 // new log start offset, or the location of a direct write (batches that bypassed the WAL and went straight to
@@ -131,6 +131,7 @@ export class WalReplay {
       appendError: () => undefined,
       isDiskFull: () => false,
       markDirty: () => {},
+      onInaccessible: () => {},
       awaitCheckpoint: () => Promise.resolve(),
       writeFailed: (error) => new LogError('FAILED', String(error)),
     };
@@ -145,14 +146,13 @@ export class WalReplay {
     this.lastSequence = from.fromSequence - 1;
     return scanWal({
       ...from,
+      toSequence,
       disk,
       storeDirectory: directory,
       walDirectory: `${directory}/${WAL_DIRECTORY}`,
       checkSegment: (section, id) => this.#checkDirectWrite(section, id),
       segmentLost: (section, reason) => this.#lost.set(section, reason),
-      onFrame: async (frame) => {
-        if (frame.header.sequence <= toSequence) await this.#replayFrame(frame);
-      },
+      onFrame: (frame) => this.#replayFrame(frame),
     });
   }
 
@@ -171,8 +171,14 @@ export class WalReplay {
       this.#log(id).state.takeOffline(new LogError('CORRUPT', message));
   }
 
-  isInaccessible(key: string): boolean {
-    return this.#logs.get(key)?.isInaccessible === true;
+  /** Returns the error that has made the partition inaccessible, if there is one. */
+  inaccessibleCause(key: string): Error | undefined {
+    return this.#logs.get(key)?.state.inaccessibleCause;
+  }
+
+  /** Closes the segment files after a failure. `finish` does so itself. */
+  abort(): Promise<void> {
+    return this.#context.files.close();
   }
 
   /**

@@ -234,7 +234,99 @@ describe('a partition with inaccessible files', () => {
       await fixture.powerCut();
       assert.deepEqual(await readAll(fixture, await fixture.open()), range(0, 25));
     });
+
+    it(`comes back without a restart after it failed ${condition}`, async () => {
+      const fixture = await LocalLogFixture.start({ ...SMALL_WAL, maxFlushedAtStartup });
+      appendMany(await fixture.open(), 20);
+      await fixture.runFor(20);
+      await fixture.reopen();
+      appendMany(await fixture.open(), 5);
+      await fixture.runFor(20);
+      deny(fixture);
+      if (restarts > 0) await fixture.kill();
+      const recovered = watchRecoveries(fixture);
+      if (restarts > 0) await fixture.open();
+      await assertOthersWrite(fixture);
+      await fixture.runFor(600_000);
+      assert.deepEqual(recovered, []);
+      assert(fixture.calls.filter((call) => call.endsWith('/topic-0')).length < 100, 'it backs off');
+
+      fixture.disk.faults.clear();
+      await fixture.runFor(31_000);
+      assert.deepEqual(recovered, [0]);
+      const log = await fixture.open();
+      appendMany(log, 5);
+      await fixture.runFor(20);
+      assert.deepEqual(await readAll(fixture, log), range(0, 30));
+      await fixture.powerCut();
+      assert.deepEqual(await readAll(fixture, await fixture.open()), range(0, 30));
+    });
   }
+
+  function watchRecoveries({ store }: LocalLogFixture): number[] {
+    const recovered: number[] = [];
+    store.onRecovered(({ partition }) => recovered.push(partition));
+    return recovered;
+  }
+
+  /** Returns a running store whose partition 0 is inaccessible, and has five of its 25 records in the WAL. */
+  async function inaccessible(seed = 1): Promise<{ fixture: LocalLogFixture; recovered: number[] }> {
+    const fixture = await LocalLogFixture.start(SMALL_WAL, seed);
+    appendMany(await fixture.open(), 20);
+    await fixture.runFor(20);
+    await fixture.reopen();
+    const recovered = watchRecoveries(fixture);
+    appendMany(await fixture.open(), 5);
+    await fixture.runFor(20);
+    deny(fixture);
+    await fixture.runFor(1500);
+    fixture.disk.faults.clear();
+    return { fixture, recovered };
+  }
+
+  it('is not retried after an fsync has failed during its recovery', async () => {
+    const { fixture, recovered } = await inaccessible();
+    fixture.disk.faults.fail({ operation: 'sync', path: '/topic-0/' });
+    await fixture.runFor(600_000);
+    assert.deepEqual([recovered, fixture.warnings.length], [[], 1]);
+    await fixture.powerCut();
+    assert.deepEqual(await readAll(fixture, await fixture.open()), range(0, 25));
+  });
+
+  it('loses nothing if the power fails during its recovery, while another partition is written', async () => {
+    for (let calls = 1, isRecovered = false; !isRecovered; calls += 13) {
+      const { fixture, recovered } = await inaccessible(calls);
+      const other = await fixture.open(1);
+      fixture.calls.length = 0;
+      while (fixture.calls.length === 0) await fixture.runFor(1);
+      const end = fixture.calls.length + calls;
+      while (fixture.calls.length < end && recovered.length === 0) {
+        appendMany(other, 1);
+        await fixture.runFor(1);
+      }
+      isRecovered = recovered.length > 0;
+      const { durableEndOffset } = other;
+      await fixture.powerCut();
+      assert.deepEqual(await readAll(fixture, await fixture.open()), range(0, 25));
+      assert((await fixture.open(1)).endOffset >= durableEndOffset);
+      assert(!(await fixture.names()).includes('quarantine'));
+    }
+  });
+
+  it('frees its retained WAL files after its recovery', async () => {
+    const { fixture } = await inaccessible();
+    deny(fixture);
+    await fixture.kill();
+    const recovered = watchRecoveries(fixture);
+    await fixture.open();
+    const retained = await fixture.names('wal');
+    fixture.disk.faults.clear();
+    await fixture.runFor(2000);
+    assert.deepEqual(recovered, [0]);
+    fixture.calls.length = 0;
+    await assertOthersWrite(fixture);
+    for (const name of retained) assert(fixture.count(`writeDurably ${DIRECTORY}/wal/${name}`) > 0, name);
+  });
 
   for (const isRestarted of [true, false]) {
     const condition = isRestarted ? 'by a recovery' : 'by a checkpoint';

@@ -6,7 +6,8 @@
 // --repair` rebuilds the log from these files and the intact parts of the segments.
 //
 // A partition whose files are inaccessible, for example because of their permissions, also goes offline. The
-// engine does not touch its files again. Its batches stay in the WAL, and the next startup recovers them.
+// log does not touch its files again. Its batches stay in the WAL, from which PartitionRecovery or the next
+// startup recovers them.
 //
 // Invariants: every acknowledged batch is in a segment, in a `.kept` file or still in the WAL.
 import { DiskError, replaceFileAtomically } from '@moldau/runtime';

@@ -17,7 +17,7 @@
 // - Snapshot files are written atomically and describe only durable batches. The two newest files are kept.
 import assert from 'node:assert/strict';
 import { Mutex } from '@moldau/primitives';
-import { type Disk, readFileIfExists, replaceFileAtomically } from '@moldau/runtime';
+import { type Disk, DiskError, readFileIfExists, replaceFileAtomically } from '@moldau/runtime';
 import { LeaderEpochCache } from '../../leader-epoch-cache.ts';
 import {
   type AppendedBatch,
@@ -81,8 +81,10 @@ export class LogState {
   removed = false;
   /** The reason that the partition is offline, or undefined if it is online. */
   offlineError: LogError | undefined;
-  /** True if the partition is offline until the next startup, because its files cannot be used. */
+  /** True if the partition is offline because its files cannot be used. */
   isInaccessible = false;
+  /** The latest error that made the partition inaccessible, or the first one that is not retriable. */
+  inaccessibleCause: Error | undefined;
 
   constructor(context: LogContext, member: LogMember, checkpoint: PartitionCheckpoint, config: LogConfig) {
     this.context = context;
@@ -114,6 +116,11 @@ export class LogState {
 
   get startOffset(): number {
     return this.start.offset;
+  }
+
+  /** False once an error has occurred after which only a startup may recover the partition. */
+  get isRetriable(): boolean {
+    return this.inaccessibleCause === undefined || isRetriable(this.inaccessibleCause);
   }
 
   /** The first offset that has not been written to a segment. */
@@ -219,9 +226,11 @@ export class LogState {
     return offlineError;
   }
 
-  /** Takes the partition offline until the next startup. Returns the same error as `takeOffline`. */
+  /** Takes the partition offline until its files can be used. Returns the same error as `takeOffline`. */
   markInaccessible(cause: Error): LogError {
     this.isInaccessible = true;
+    if (this.isRetriable) this.inaccessibleCause = cause;
+    this.context.onInaccessible();
     return this.takeOffline(cause);
   }
 
@@ -234,6 +243,14 @@ export class LogState {
     );
     return this.offlineError;
   }
+}
+
+/** Returns true for an error of a file operation, unless the device or an fsync has failed. */
+function isRetriable(error: unknown): boolean {
+  if (error instanceof LogError) return isRetriable(error.cause);
+  if (!(error instanceof DiskError) || error.code === 'IO') return false;
+  const { syscall } = (error.cause ?? {}) as { readonly syscall?: string };
+  return syscall !== 'fsync' && syscall !== 'fdatasync';
 }
 
 /**

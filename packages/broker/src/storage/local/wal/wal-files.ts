@@ -13,7 +13,7 @@
 // - A reused file gets an epoch that no file has had before, so that its old frames are recognized as stale.
 // - A file's directory entry is durable before a frame is written to the file.
 // - A sealed file is unchanged until `release` declares all of its frames obsolete.
-// - A retained file is never reused or deleted.
+// - A retained file is not reused or deleted while the durable checkpoint lists it.
 // - The sealed and current files total at most `walMaxBytes`. Beyond that, commits wait for a checkpoint.
 import { type Disk, type DiskFile, makeDurableDirectory } from '@moldau/runtime';
 
@@ -38,6 +38,8 @@ export interface WalFilesState {
   readonly free: WalFile[];
   /** Full files that are needed until a checkpoint releases them. */
   readonly sealed: WalFile[];
+  /** Files that only inaccessible partitions need. */
+  readonly retained: readonly WalFile[];
 }
 
 export const WAL_DIRECTORY = 'wal';
@@ -51,8 +53,8 @@ export class WalFiles {
   #nextFileNumber: number;
   readonly #free: WalFile[];
   #sealed: WalFile[];
-  /** Files that an inaccessible partition needs at the next startup. */
-  readonly #retained = new Set<WalFile>();
+  /** Files that an inaccessible partition needs for its recovery. */
+  readonly #retained: Set<WalFile>;
   #current: WalFile | undefined;
   #next: Promise<WalFile> | undefined;
   #waiting: (() => void)[] = [];
@@ -72,6 +74,7 @@ export class WalFiles {
     this.#nextFileNumber = state.nextFileNumber;
     this.#free = state.free;
     this.#sealed = state.sealed;
+    this.#retained = new Set(state.retained);
   }
 
   /** Total size of the sealed files. */
@@ -192,6 +195,15 @@ export class WalFiles {
     for (const file of files) this.#retained.add(file);
     const fromEpoch = this.epochFloor(fromSequence);
     return { fromSequence, toSequence, fromEpoch, files: files.map(walFileNameOf) };
+  }
+
+  /** Stops retaining all files except those in `names`, which the durable checkpoint lists. */
+  retainOnly(names: ReadonlySet<string>): void {
+    for (const file of this.#retained) {
+      if (names.has(walFileNameOf(file))) continue;
+      this.#retained.delete(file);
+      if (file !== this.#current && !this.#sealed.includes(file)) this.#free.push(file);
+    }
   }
 
   /**

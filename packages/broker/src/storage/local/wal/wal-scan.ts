@@ -106,6 +106,8 @@ export interface WalScanOptions {
   readonly walDirectory: string;
   /** The sequence number of the first frame that is still needed. */
   readonly fromSequence: number;
+  /** The last frame to scan. The store can be writing the later ones. Default: the end of the WAL. */
+  readonly toSequence?: number;
   /**
    * The oldest file epoch that is still in use. A WAL file gets a new epoch each time it is reused, so files
    * with an older epoch are obsolete.
@@ -251,6 +253,7 @@ class WalScan {
       lastScannedFile = file;
       stopPosition = await this.#scanFile(file, following?.first!.sequence ?? Infinity);
     }
+    if (this.expectedSequence > (this.#options.toSequence ?? Infinity)) return false;
     await this.#throwIfConfirmedDurable(lastScannedFile, stopPosition);
     // A carry-over frame can outlive the unsynced frame before it. It counts as torn, so that a checkpoint
     // makes it stale. Otherwise it would be replayed after the next frame, which closes the gap.
@@ -270,6 +273,7 @@ class WalScan {
     let previous = 0;
     while (header !== undefined && header.epoch === file.first!.epoch && header.sequence < endSequence) {
       if (previous !== 0 && header.sequence !== previous + 1) break;
+      if (header.sequence > (this.#options.toSequence ?? Infinity)) break;
       for (const [walNumber, id] of header.definitions) partitions.set(walNumber, id);
       const location = { file: file.file, position, length: header.headerBytes + header.bodyBytes };
       if (header.sequence >= this.expectedSequence) {

@@ -1,0 +1,35 @@
+// A partition of the local engine whose files were inaccessible comes back without a restart.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { SimulatedCluster } from '@moldau/broker/test-support';
+import { MINUTE, SECOND, simulate } from '../world.ts';
+
+test('a topic and a group coordinator resume after the permissions of their files are repaired', () =>
+  simulate({}, async (world) => {
+    const { cluster } = world.brokers;
+    assert(cluster instanceof SimulatedCluster);
+    const kafka = world.connect();
+    const producer = kafka.producer();
+    await kafka.admin.topics.create({ topic: 'orders', partitions: 1 });
+    for (const value of ['consumed', 'in the WAL']) await producer.send('orders', { value });
+    (await kafka.admin.groups.alterOffsets('g', [{ topic: 'orders', partition: 0, offset: 1 }])).orThrow();
+    cluster.processCrash();
+    for (const path of ['/orders-0', '/__consumer_offsets-'])
+      for (const operation of ['open', 'metadata'] as const)
+        cluster.disk.faults.fail({ operation, path, code: 'DENIED', times: Infinity });
+    await world.brokers.start(0);
+
+    const values: string[] = [];
+    void (async () => {
+      for await (const { value } of kafka.consumer({ group: 'g', topics: ['orders'] }))
+        values.push(Buffer.from(value!).toString());
+    })();
+    const sent = producer.send('orders', { value: 'retried' });
+    await world.sleep(10 * SECOND);
+    assert.deepEqual(values, []);
+
+    cluster.disk.faults.clear();
+    await world.within(MINUTE, sent);
+    await world.until(MINUTE, () => values.length >= 2);
+    assert.deepEqual(values, ['in the WAL', 'retried']);
+  }));
