@@ -13,6 +13,7 @@ import type { StoredOffset } from '../source/source-offsets.ts';
 import { TaskScope } from '../task-scope.ts';
 import type { TopicEntry } from '../worker/compacted-topic.ts';
 import type { StoredConnector } from '../worker/config-store.ts';
+import { offsetsKey } from '../worker/status-store.ts';
 import type { ConnectWorker } from '../worker/worker.ts';
 import type { ConnectorViews } from './connector-views.ts';
 import { RestError } from './rest-error.ts';
@@ -65,6 +66,7 @@ export class ConnectorOffsets {
     } else {
       const sinkPositions = positions.map(parseSinkPosition);
       const group = this.#worker.sinkGroup(connector);
+      await this.#worker.offsetBackup.update({ connector: name, group });
       const committed = await this.#groups.committed(group);
       const previous = ({ topic, partition }: TopicPartition) =>
         committed.find((each) => each.topic === topic && each.partition === partition);
@@ -80,6 +82,7 @@ export class ConnectorOffsets {
         if (altered.length > 0) (await this.#groups.alterOffsets(group, altered)).orThrow();
         if (deleted.length > 0) (await this.#groups.deleteOffsets(group, deleted)).orThrow();
       });
+      await this.#worker.offsetBackup.update({ connector: name, group });
       await this.#resetDestinationOffsets(connector, sinkPositions);
     }
     return { message: 'The offsets for this connector have been altered successfully' };
@@ -105,6 +108,7 @@ export class ConnectorOffsets {
           if (!(error instanceof KafkaError) || error.code !== 'GROUP_ID_NOT_FOUND') throw error;
         });
       });
+      await this.#worker.writeStates([offsetsKey(name), null]);
       await this.#resetDestinationOffsets(connector);
     }
     return { message: 'The offsets for this connector have been reset successfully' };

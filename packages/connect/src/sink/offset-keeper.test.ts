@@ -2,6 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DAY, MINUTE, SECOND, SimulatedConnect } from '../../test-support/simulated-connect.ts';
 import { ConnectorFailure, defineSink, RetriableError } from '../connector.ts';
+import { ConnectorOffsets } from '../rest/connector-offsets.ts';
+import { ConnectorViews } from '../rest/connector-views.ts';
 import { runConnectors } from '../run-connectors.ts';
 import { configRecord, restartRecord, targetRecord } from '../worker/config-store.ts';
 
@@ -103,12 +105,11 @@ test('a sink logs that records were deleted while it was paused', () =>
     );
   }));
 
-test('a sink warns that it repeats records if its offsets expired while no worker ran', () =>
+test('a sink warns that it repeats records if an operator has deleted its group', () =>
   SimulatedConnect.run(async (simulation) => {
     const written: Record<string, unknown[]> = {};
     // The second partition never has an offset, because it stays empty.
-    const configs = { 'retention.ms': '-1' };
-    await simulation.kafka.admin.topics.create({ topic: 'payments', partitions: 2, configs });
+    await simulation.kafka.admin.topics.create({ topic: 'payments', partitions: 2 });
     await simulation.kafka.producer().send('payments', { partition: 0, value: '1' });
     /** Returns the number of warnings about resets so far. */
     const runWorker = async (): Promise<number> => {
@@ -119,6 +120,50 @@ test('a sink warns that it repeats records if its offsets expired while no worke
       return simulation.logged.filter(({ event }) => event === 'sink.offset_reset').length;
     };
     assert.deepEqual([await runWorker(), await runWorker(), written], [0, 0, { shop: [1] }]);
-    await simulation.skip(8 * DAY);
+    await simulation.kafka.admin.groups.delete('connect-shop');
     assert.deepEqual([await runWorker(), written], [2, { shop: [1, 1] }]);
+  }));
+
+test('a sink continues at its position if its offsets expired while no worker ran', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const written: Record<string, unknown[]> = {};
+    const plugins = [memorySink(written, new Map())];
+    for (const topic of ['payments', 'refunds']) await simulation.createTopic(topic);
+    let worker = await simulation.startWorker(plugins);
+    await worker.writeConfigs(
+      configRecord('earliest', { ...CONFIG, 'tasks.max': '2' }),
+      configRecord('latest', { ...CONFIG, 'auto.offset.reset': 'latest' }),
+      configRecord('recreated', { ...CONFIG, topics: 'refunds' }),
+      ...['paused', 'reset'].map((name) => configRecord(name, CONFIG)),
+    );
+    await simulation.sleep(10 * SECOND);
+    for (const topic of ['payments', 'refunds']) await simulation.produce(topic, 1);
+    await simulation.sleep(SECOND);
+    await worker.writeConfigs(targetRecord('paused', 'PAUSED'), targetRecord('reset', 'STOPPED'));
+    await simulation.sleep(2 * SECOND);
+    await worker.close();
+
+    await simulation.kafka.admin.topics.delete('refunds');
+    await simulation.createTopic('refunds');
+    for (const topic of ['payments', 'refunds']) await simulation.produce(topic, 2);
+    await simulation.skip(8 * DAY);
+    assert.deepEqual(await simulation.kafka.admin.groups.committed('connect-latest'), []);
+    worker = await simulation.startWorker(plugins);
+    await new ConnectorOffsets(worker, new ConnectorViews(worker)).reset('reset');
+    await simulation.sleep(MINUTE + 5 * SECOND);
+    await worker.writeConfigs(targetRecord('paused', 'STARTED'), targetRecord('reset', 'STARTED'));
+    await simulation.sleep(10 * SECOND);
+    const once = [1, 2];
+    assert.deepEqual(written, {
+      earliest: once,
+      latest: once,
+      recreated: once,
+      paused: once,
+      reset: [1, 1, 2],
+    });
+    const restored = simulation.logged.filter(({ event }) => event === 'sink.offsets_restored');
+    assert.deepEqual(
+      new Set(restored.map(({ connector }) => connector)),
+      new Set(['earliest', 'latest', 'paused']),
+    );
   }));

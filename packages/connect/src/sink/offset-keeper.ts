@@ -18,6 +18,8 @@ export interface OffsetKeeperOptions {
   readonly kafka: Kafka;
   /** Returns the consumer groups of the sinks that this process is responsible for. */
   readonly groups: () => Iterable<string>;
+  /** Called at each search for groups that are due. `signal` aborts when the keeper closes. */
+  readonly onCheck?: (signal: AbortSignal) => void;
   readonly logger: ConnectorLogger;
 }
 
@@ -58,6 +60,7 @@ export class OffsetKeeper {
     const { kafka, groups, logger } = this.#options;
     const { clock } = kafka.cluster;
     const { signal } = this.#closing;
+    this.#options.onCheck?.(signal);
     this.#renewedAt = new Map(Array.from(groups(), (group) => [group, this.#renewedAt.get(group) ?? 0]));
     for (const [group, renewedAt] of this.#renewedAt) {
       if (Math.abs(clock.now() - renewedAt) < RENEWAL_INTERVAL_MS) continue;

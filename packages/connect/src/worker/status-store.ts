@@ -3,7 +3,12 @@
 //
 //     status-connector-NAME, status-task-NAME-0    { state, trace, worker_id, generation }
 //     status-topic-TOPIC:connector-NAME            { topic: { name, connector, task, discoverTimestamp } }
+//
+// Moldau adds one key, which Kafka Connect's workers ignore:
+//
+//     status-offsets-NAME                          { group, savedAt, topicIds, offsets }
 
+import type { TopicPartition } from '@moldau/client';
 import { isObject } from '@moldau/schemas/data/json';
 import type { TopicEntry } from './compacted-topic.ts';
 
@@ -26,6 +31,16 @@ export interface StoredState {
   readonly generation: number;
 }
 
+/** A copy of a sink's committed offsets. See offset-backup.ts. */
+export interface StoredSinkOffsets {
+  readonly group: string;
+  /** When the copy was written, in ms since the epoch. */
+  readonly savedAt: number;
+  readonly topicIds: Readonly<Record<string, string | null>>;
+  readonly offsets: readonly (TopicPartition & { readonly offset: number; readonly metadata: string })[];
+}
+
+export const offsetsKey = (connector: string): string => `status-offsets-${connector}`;
 export const connectorKey = (connector: string): string => `status-connector-${connector}`;
 export const taskKey = (connector: string, task: number): string => `status-task-${connector}-${task}`;
 const TOPIC_KEY_PREFIX = 'status-topic-';
@@ -62,6 +77,12 @@ export class StoredStates {
 
   task(connector: string, task: number): StoredState | undefined {
     return this.#state(taskKey(connector, task));
+  }
+
+  sinkOffsets(connector: string): StoredSinkOffsets | undefined {
+    const value = this.#values.get(offsetsKey(connector));
+    const isValid = isObject(value) && isObject(value.topicIds) && Array.isArray(value.offsets);
+    return isValid ? (value as unknown as StoredSinkOffsets) : undefined;
   }
 
   /** Returns a map from each of a connector's active topics to the key of its record in the status topic. */

@@ -18,6 +18,7 @@ import { leaderRecord, type StoredConnector, type StoredConnectors, tasksRecord 
 import {
   connectorFromTopicKey,
   connectorKey,
+  offsetsKey,
   type State,
   type StoredState,
   type StoredStates,
@@ -138,7 +139,7 @@ export function missingStatusRecords(
       connectorKey(name),
       { state, trace, worker_id: leader.worker, generation: 0 } satisfies StoredState,
     ]);
-    expectedKeys.add(connectorKey(name));
+    expectedKeys.add(connectorKey(name)).add(offsetsKey(name));
     for (const task of slots.keys()) expectedKeys.add(taskKey(name, task));
   }
   const isCurrent = (key: string): boolean => {
