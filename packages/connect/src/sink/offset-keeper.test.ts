@@ -67,6 +67,7 @@ test('a sink delivers each record once after eight days without progress', () =>
       quiet: once,
       standalone: once,
     });
+    assert(!simulation.logged.some(({ event }) => event === 'sink.offsets_restored'));
   }));
 
 test('a sink that starts at the latest offset receives the records that arrive while it is paused', () =>
