@@ -1,0 +1,94 @@
+// Faults of the disk simulation that last for several restarts, and from which the store must recover.
+import assert from 'node:assert/strict';
+
+import type { ModelPartition } from './log-model.ts';
+import { KB } from './store-config.ts';
+import { PROGRESS_TIMEOUT_MS, type StoreRig } from './store-rig.ts';
+
+/** Fills the disk, possibly restarts, and checks that deleting data makes the store writable again. */
+export async function fillDisk(rig: StoreRig): Promise<void> {
+  rig.note('fill the disk');
+  const leaveFree = async (bytes: number) => rig.disk.setCapacity((await rig.usedBytes()) + bytes);
+  await leaveFree(700 * KB);
+  for (let fills = 1 + rig.random.integer(2); fills > 0; fills--) {
+    await rig.scheduler.run(rig.write(rig.models, 200 * KB + rig.random.integer(500 * KB)));
+    // Another program takes the rest.
+    if (!rig.store!.isDiskFull) await leaveFree(0);
+    await rig.scheduler.run(rig.write(rig.models, Infinity));
+    // The batches that were still pending fail their whole commit.
+    await rig.scheduler.runFor(50);
+    for (let restarts = rig.random.integer(3); restarts > 0; restarts--) await rig.restart();
+    for (const model of rig.models) await rig.scheduler.run(deleteData(rig, model));
+    await rig.scheduler.runFor(200);
+    for (const { log } of rig.models) assert.equal(log!.offlineError, undefined);
+    assert(!rig.store!.isDiskFull, 'appends did not resume after all data was deleted');
+    await rig.checkProgress(rig.models, 10 * KB);
+  }
+  rig.disk.setCapacity(2 ** 40);
+  await rig.scheduler.runFor(20);
+}
+
+async function deleteData(rig: StoreRig, model: ModelPartition): Promise<void> {
+  const log = model.log!;
+  model.possibleStart = log.endOffset;
+  const method = rig.random.integer(3);
+  if (method === 0) return rig.recreate(model);
+  if (method === 1) return log.deleteBefore(log.endOffset);
+  log.configure({ ...rig.logConfig, retentionBytes: 0 });
+  await log.applyRetention(rig.scheduler.clock.now());
+  log.configure(rig.logConfig);
+  return undefined;
+}
+
+/** Makes one partition's files inaccessible for a few restarts, and checks that the others keep working. */
+export async function denyAccess(rig: StoreRig): Promise<void> {
+  if (rig.models.length === 1) return;
+  await rig.scheduler.run(rig.write(rig.models, rig.random.integer(100 * KB)));
+  const denied = rig.models[rig.random.integer(rig.models.length)]!;
+  rig.note(`deny access to ${denied.id.topic}`);
+  const others = rig.models.filter((model) => model !== denied);
+  const path = `/${denied.id.topic}-${denied.id.partition}/`;
+  for (const operation of ['open', 'metadata'] as const)
+    rig.disk.faults.fail({ operation, path, code: 'DENIED', times: Infinity });
+  const repairsOnline = rig.swarm.enables('repair-online');
+  if (repairsOnline) await rig.scheduler.run(rig.write(rig.models, 100 * KB));
+  for (let restarts = rig.random.integer(2) + (repairsOnline ? 0 : 1); restarts > 0; restarts--) {
+    if (rig.chance(2)) await rig.scheduler.run(rig.write(rig.models, 100 * KB));
+    await rig.restart(denied);
+    await rig.checkProgress(others, rig.config.walMaxBytes + 50 * KB);
+  }
+  if (repairsOnline && denied.log!.offlineError !== undefined) await repairOnline(rig, denied, others, path);
+  rig.disk.faults.clear();
+  await rig.restart();
+}
+
+/** Ends the denial while the store runs, and checks that the partition comes back with all its batches. */
+async function repairOnline(
+  rig: StoreRig,
+  denied: ModelPartition,
+  others: readonly ModelPartition[],
+  path: string,
+): Promise<void> {
+  const store = rig.store!;
+  const recovered = new Set<string>();
+  store.onRecovered(({ topic }) => recovered.add(topic));
+  // The first attempt fails.
+  await rig.scheduler.runFor(1100);
+  rig.note(`allow access to ${denied.id.topic}`);
+  rig.disk.faults.clear();
+  // The second attempt can fail too. Appends would fail the store if they could not open a WAL file.
+  const isIdle = rig.chance(3);
+  const after = rig.random.integer(isIdle ? 2 : 60);
+  rig.disk.faults.fail({ operation: 'open', path: isIdle ? '.wal' : path, code: 'DENIED', after });
+  const deadline = rig.scheduler.clock.monotonic() + PROGRESS_TIMEOUT_MS;
+  while (!recovered.has(denied.id.topic)) {
+    assert(rig.scheduler.clock.monotonic() < deadline, 'a repaired partition stays offline');
+    if (!isIdle) await rig.scheduler.run(rig.write(others, 1));
+    await rig.scheduler.runFor(40);
+  }
+  rig.disk.faults.clear();
+  denied.log = await rig.scheduler.run(store.open(denied.id, rig.logConfig, denied));
+  await rig.scheduler.run(rig.verify(denied));
+  rig.unverified = undefined;
+  await rig.checkProgress(rig.models, 50 * KB);
+}
