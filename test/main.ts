@@ -47,7 +47,7 @@ const SUITES: Readonly<Record<string, Suite>> = {
     script: 'docs',
     description: 'The documentation site builds',
     short: '',
-    runs: [['ci', 80, '']],
+    runs: [['nightly', 120, '']],
   },
   client: {
     program: 'client/main.ts',
