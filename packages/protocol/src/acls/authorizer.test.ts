@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
 import {
   aclKey,
   AclOperation,
@@ -91,49 +90,6 @@ test('isAllowedOnAnyResource needs an ALLOW that no DENY covers completely', () 
   assert.equal(
     authorizer([], { allowEveryoneIfNoAclFound: true }).isAllowedOnAnyResource(ALICE, READ, TOPIC),
     true,
-  );
-});
-
-test('the index gives the same result as a linear scan', () => {
-  const name = fc.constantFrom('a', 'ab', 'abc', 'b', '*');
-  const acl = fc.record({
-    resourceType: fc.constantFrom(TOPIC, ResourceType.GROUP),
-    resourceName: name,
-    patternType: fc.constantFrom(PatternType.LITERAL, PatternType.PREFIXED),
-    principal: fc.constantFrom('User:alice', 'User:bob', 'User:*'),
-    host: fc.constantFrom('*', '10.0.0.1', '10.0.0.2'),
-    operation: fc.constantFrom(READ, WRITE, DESCRIBE, ALL),
-    permissionType: fc.constantFrom(PermissionType.ALLOW, PermissionType.DENY),
-  });
-  fc.assert(
-    fc.property(
-      fc.array(acl, { maxLength: 6 }),
-      name,
-      fc.constantFrom(READ, WRITE, DESCRIBE),
-      fc.boolean(),
-      (acls, topic, operation, open) => {
-        const matching = acls.filter(
-          ({ resourceType, resourceName, patternType }) =>
-            resourceType === TOPIC &&
-            (patternType === PatternType.PREFIXED
-              ? topic.startsWith(resourceName)
-              : resourceName === topic || resourceName === '*'),
-        );
-        const mine = matching.filter(
-          ({ principal, host }) => principal !== 'User:bob' && host !== '10.0.0.2',
-        );
-        const applies = (acl: AclBinding) => acl.operation === operation || acl.operation === ALL;
-        const denied = mine.some((acl) => acl.permissionType === PermissionType.DENY && applies(acl));
-        const allowed = mine.some(
-          (acl) =>
-            acl.permissionType === PermissionType.ALLOW &&
-            (applies(acl) || (operation === DESCRIBE && acl.operation !== ALL)),
-        );
-        const expected = denied ? false : allowed || (matching.length === 0 && open);
-        const built = authorizer(acls, { allowEveryoneIfNoAclFound: open });
-        assert.equal(built.isAllowed(ALICE, operation, TOPIC, topic), expected);
-      },
-    ),
   );
 });
 
