@@ -12,6 +12,8 @@ export class ApplicationProcess {
   readonly host: string;
   /** The value for the client's `runtime` option. */
   readonly runtime: { readonly clock: Clock; readonly random: SeededRandom; readonly network: Network };
+  /** How early a timer can fire, in ms. In Node.js, it is almost 2 ms. */
+  timerErrorMs = 0;
   readonly #brokers: Brokers;
   readonly #timers = new Set<Timer>();
   /** The callbacks that became due during a pause. Undefined while the process runs. */
@@ -88,7 +90,9 @@ export class ApplicationProcess {
     const fire = (): void => {
       if (this.#timers.delete(timer)) callback();
     };
-    const scheduled = this.#brokers.cluster.scheduler.clock.setTimer(delayMs, () => this.#run(fire));
+    const { clock, random } = this.#brokers.cluster.scheduler;
+    const isEarly = this.timerErrorMs > 0 && delayMs > this.timerErrorMs && random.chance(0.5);
+    const scheduled = clock.setTimer(delayMs - (isEarly ? this.timerErrorMs : 0), () => this.#run(fire));
     const timer = {
       cancel: () => {
         this.#timers.delete(timer);

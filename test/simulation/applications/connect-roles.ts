@@ -10,6 +10,7 @@ import { SECOND } from '../world.ts';
 import type { Application } from './deployment.ts';
 import { type RoleContext, TOPIC, toDelivery, toRecord } from './roles.ts';
 
+export const SINK_BUG = 'a bug of the sink';
 const BYTES = 'org.apache.kafka.connect.converters.ByteArrayConverter';
 
 export function sink(context: RoleContext): Promise<Application> {
@@ -19,6 +20,11 @@ export function sink(context: RoleContext): Promise<Application> {
     configDef: {},
     open: () => ({
       async write(records, { signal }) {
+        if (context.plan.hasSinkBug && context.process.runtime.random.chance(0.05)) {
+          void Promise.reject(new Error(SINK_BUG));
+          await context.process.sleep(SECOND);
+          if (!signal.aborted) throw new Error('the task runs on after an unhandled rejection');
+        }
         for (const record of records) {
           signal.throwIfAborted();
           await context.handle(toDelivery(record));

@@ -6,6 +6,7 @@ import type { Swarm } from '@moldau/broker/test-support/swarm';
 import { DAY, HOUR, MINUTE, SECOND } from '../world.ts';
 import type { Deployment } from './deployment.ts';
 import { formatDuration } from './journal.ts';
+import { partitionName } from './ledger.ts';
 import { type EventName, pick } from './plan.ts';
 import { TOPIC } from './roles.ts';
 import type { Reader, System } from './system.ts';
@@ -35,7 +36,8 @@ export async function runEvents(system: System, swarm: Swarm): Promise<void> {
     else if (kind === 1) await passTime(system, 'idle', chooseDuration(system));
     else {
       // Half of the events hit records that are in flight.
-      if (world.random.chance(0.5)) await sendSome(system);
+      if (plan.isBusy) await sendSlowBacklog(system);
+      else if (world.random.chance(0.5)) await sendSome(system);
       await EVENT_BY_NAME[pick(world.random, plan.events)](system);
     }
   }
@@ -56,6 +58,16 @@ async function sendSome(system: System): Promise<void> {
   const { world } = system;
   system.send(1 + world.random.integer(5));
   await world.sleep(world.random.integer(pick(world.random, [5, 50, SECOND])));
+}
+
+/** Sends records that keep every reader busy, but for less than the five minutes that a batch may take. */
+async function sendSlowBacklog(system: System): Promise<void> {
+  const { world, ledger, journal } = system;
+  const ms = pick(world.random, [SECOND / 4, 3 * SECOND, 7 * SECOND]);
+  journal.note(`each of the next records takes ${formatDuration(ms)}`);
+  system.slowRecords = new Map(Array.from({ length: 30 }, (_, index) => [ledger.nextId + index, ms]));
+  system.send(system.slowRecords.size);
+  await world.sleep(world.random.integer(2 * SECOND));
 }
 
 async function passTime(system: System, what: string, ms: number): Promise<void> {
@@ -185,11 +197,24 @@ const EVENT_BY_NAME: Record<EventName, (system: System) => Promise<void>> = {
     const { ledger, world, journal, operator } = system;
     const total = ledger.countPartitions(TOPIC) + 1 + world.random.integer(3);
     if (total > MAX_PARTITIONS) return;
+    const isSettled = world.random.chance(0.5);
+    if (isSettled) {
+      await system.settle();
+      // A process that has just started looks up its topics in this time.
+      await world.sleep(5 * SECOND);
+      for (let partition = ledger.countPartitions(TOPIC); partition < total; partition++)
+        for (const { inbox } of system.readers) inbox.addedPartitions.add(partitionName(TOPIC, partition));
+    }
     journal.note(`grow ${TOPIC} to ${total} partitions`);
     const grown = operator.admin.topics.addPartitions({ topic: TOPIC, total });
     ledger.setPartitions(TOPIC, total);
     await grown;
     await reassign(system);
+    if (!isSettled) return;
+    // A new writer uses the partitions before the readers know of them.
+    await system.fault(() => system.writer.roll(undefined));
+    await world.until(SECOND, () => system.writer.isReady);
+    system.send(10);
   },
 
   async 'add-topic'(system) {
@@ -219,6 +244,32 @@ const EVENT_BY_NAME: Record<EventName, (system: System) => Promise<void>> = {
     if (system.plan.security === 'none') return;
     system.journal.note('rotate the credentials');
     await system.fault(() => system.credentials.rotate(system.operator));
+    // An open connection stays authenticated, so a client may notice the change on only some connections.
+    if (system.world.random.chance(0.5)) await EVENT_BY_NAME['reset-connections'](system);
+  },
+
+  async 'reset-connections'(system) {
+    const { network, brokers, random } = system.world;
+    system.journal.note('reset some connections');
+    await system.fault(async () => {
+      for (const { process } of system.deployments.flatMap(({ instances }) => [...instances]))
+        for (const broker of brokers.hosts)
+          network.resetConnections(process.host, broker, () => random.chance(0.3));
+    });
+  },
+
+  /** Moves one partition after the other, as a tool that balances a cluster does. */
+  async 'move-leaders'(system) {
+    const { ledger, world, journal, operator } = system;
+    const { brokers } = await operator.admin.cluster.describe();
+    await system.fault(async () => {
+      for (let partition = 0; partition < ledger.countPartitions(TOPIC); partition++) {
+        const { id } = pick(world.random, brokers);
+        journal.note(`move ${partitionName(TOPIC, partition)} to broker ${id}`);
+        await operator.admin.reassignments.alter({ topic: TOPIC, partition, replicas: [id] });
+        await sendSome(system);
+      }
+    });
   },
 };
 

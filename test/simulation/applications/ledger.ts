@@ -6,6 +6,7 @@
 //
 // A reader is owed every acknowledged record, with Kafka's exceptions: retention, compaction or the deletion
 // of its topic may have removed it, or the reader starts at `latest` and had no offset for its partition.
+// The last exception does not apply to a partition that was added while the reader was running.
 import { murmur2 } from '@moldau/client';
 import type { Clock } from '@moldau/runtime';
 import { MINUTE } from '../world.ts';
@@ -193,6 +194,8 @@ export class Inbox {
   #committed = new WeakSet<Entry>();
   /** For each partition with a committed offset, the id of the first record that was sent afterwards. */
   readonly #owedFrom = new Map<string, number>();
+  /** The names of the partitions that were added while all current processes of the reader were running. */
+  readonly addedPartitions = new Set<string>();
 
   constructor(name: string, guarantees: Guarantees, ledger: Ledger, journal: Journal) {
     this.#name = name;
@@ -268,15 +271,15 @@ export class Inbox {
   /** Called when the group may have lost its offsets for a legitimate reason. */
   forgetOffsets(): void {
     this.#owedFrom.clear();
+    this.addedPartitions.clear();
     this.#committed = new WeakSet();
   }
 
   #isOwed({ id, topic, state, position }: Entry): boolean {
     if (state !== 'acknowledged' || !this.#guarantees.reads(topic)) return false;
     if (this.#guarantees.from === 'earliest') return true;
-    return (
-      position !== undefined &&
-      id >= (this.#owedFrom.get(partitionName(topic, position.partition)) ?? Infinity)
-    );
+    if (position === undefined) return false;
+    const name = partitionName(topic, position.partition);
+    return this.addedPartitions.has(name) || id >= (this.#owedFrom.get(name) ?? Infinity);
   }
 }

@@ -30,6 +30,8 @@ const EVENTS = [
   'add-topic',
   'recreate-topic',
   'rotate-credentials',
+  'reset-connections',
+  'move-leaders',
 ] as const;
 
 export type WriterName = (typeof WRITERS)[number];
@@ -58,6 +60,14 @@ export interface Plan {
   readonly checksLeaks: boolean;
   /** Whether that check includes the heap, which costs as much as twenty seeds. */
   readonly checksHeap: boolean;
+  /** Whether events hit the readers while their handlers work through a backlog. */
+  readonly isBusy: boolean;
+  /** How early the timers of the applications can fire. */
+  readonly timerErrorMs: number;
+  /** The group protocol of the pattern consumer and of exactlyOnce(). */
+  readonly protocol: 'consumer' | 'classic';
+  /** Whether the sink connector sometimes leaves a rejection unhandled, which must fail only its task. */
+  readonly hasSinkBug: boolean;
 }
 
 export function pick<T>(random: SeededRandom, items: readonly T[]): T {
@@ -100,6 +110,10 @@ export function choosePlan(seed: number): Plan {
     events: EVENTS.filter(() => random.chance(0.4)),
     checksLeaks: random.chance(0.05),
     checksHeap: random.chance(0.1),
+    isBusy: random.chance(0.3),
+    timerErrorMs: pick(random, [0, 1.9]),
+    protocol: pick(random, ['consumer', 'classic']),
+    hasSinkBug: random.chance(0.5),
   };
   return { ...plan, checksHeap: plan.checksLeaks && plan.checksHeap };
 }

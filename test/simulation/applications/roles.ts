@@ -1,5 +1,5 @@
 // The applications that are built on the client. Each is written as its guide recommends, and sets no option
-// other than its topics, its group and where it starts.
+// other than its topics, its group, its group protocol and where it starts.
 import type { Consumer, ConsumerRecord, Headers, Kafka, SaslOptions, Topic } from '@moldau/client';
 import type { ApplicationProcess } from '../application-process.ts';
 import type { Application } from './deployment.ts';
@@ -154,9 +154,10 @@ export async function assigned({
   return consuming(kafka, reader, reader.run({ handler: (record) => handle(toTypedDelivery(record)) }));
 }
 
-export function pattern({ plan: { from }, process, credentials, group, handle }: RoleContext): Application {
+export function pattern({ plan, process, credentials, group, handle }: RoleContext): Application {
+  const { from, protocol } = plan;
   const kafka = process.connect(credentials);
-  const reader = kafka.consumer({ group, topics: [new RegExp(`^${TOPIC}.*`)], from });
+  const reader = kafka.consumer({ group, topics: [new RegExp(`^${TOPIC}.*`)], from, protocol });
   return consuming(kafka, reader, reader.run({ handler: (record) => handle(toDelivery(record)) }));
 }
 
@@ -176,7 +177,7 @@ export function share({ process, credentials, group, topic, handle }: RoleContex
 
 export function exactlyOnce({ plan, process, credentials, group, topic, handle }: RoleContext): Application {
   const kafka = process.connect(credentials);
-  const reader = kafka.consumer({ group, topics: [topic(TOPIC)], from: plan.from });
+  const reader = kafka.consumer({ group, topics: [topic(TOPIC)], from: plan.from, protocol: plan.protocol });
   const transactionalId = plan.replicas === 1 ? group : process.host;
   const ended = kafka.exactlyOnce(reader, { transactionalId }, async (records, tx) => {
     for (const delivery of records.map(toTypedDelivery)) {

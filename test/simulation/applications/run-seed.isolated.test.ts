@@ -14,8 +14,12 @@ const PLANS: Record<string, (plan: Plan) => boolean> = {
     readers[0] === 'sink' && security === 'none' && engine === 'cluster',
 };
 
-const isCheap = ({ writer, readers, replicas, events, checksLeaks }: Plan): boolean =>
-  writer !== 'source' && readers.length * replicas === 1 && events.length <= 4 && !checksLeaks;
+/** It also excludes the sink's bug, because node:test fails a test on any unhandled rejection. */
+const isCheap = ({ writer, readers, replicas, events, checksLeaks, isBusy, hasSinkBug }: Plan): boolean =>
+  writer !== 'source' &&
+  readers.length * replicas === 1 &&
+  events.length <= 4 &&
+  !(checksLeaks || isBusy || hasSinkBug);
 
 for (const [name, matches] of Object.entries(PLANS)) {
   test(`a seed with ${name} replays identically`, async () => {

@@ -9,7 +9,7 @@
 // Invariant: a send or an application fails only with an error that a fault explains.
 import { type Kafka, KafkaError, string, topic } from '@moldau/client';
 import { DAY, HOUR, MINUTE, SECOND, type World } from '../world.ts';
-import { sink, source } from './connect-roles.ts';
+import { sink, SINK_BUG, source } from './connect-roles.ts';
 import { Credentials } from './credentials.ts';
 import { Deployment, type Instance } from './deployment.ts';
 import { formatError, type Journal } from './journal.ts';
@@ -49,6 +49,8 @@ const ROLES: Record<WriterName | ReaderName, Role> = {
 
 /** How long `settle` waits while no handler runs. KafkaJS finds new partitions only every five minutes. */
 const PROGRESS_BOUND_MS = 7 * MINUTE;
+/** A share consumer learns of partitions from its heartbeats, so it never waits for a metadata refresh. */
+const SHARE_PROGRESS_BOUND_MS = 3 * MINUTE;
 /** How long `settle` waits in total. It detects handlers that repeat the same records forever. */
 const SETTLE_BOUND_MS = HOUR;
 /** How long after the end of a fault it may still cause errors. */
@@ -83,6 +85,8 @@ export class System {
   readonly deployments: Deployment[] = [];
   /** The durations of the next handler calls, instead of the usual one. */
   readonly slowHandlers: number[] = [];
+  /** The durations of the handler calls for some records, by id. */
+  slowRecords = new Map<number, number>();
   readonly #registry = new SimulatedRegistry();
   /** The credentials that each process has started with. */
   readonly #startCredentials = new WeakMap<Instance, Credentials['current']>();
@@ -195,7 +199,10 @@ export class System {
       if (problem === undefined) return;
       const nowMs = world.clock.monotonic();
       const idleMs = this.isHandling ? 0 : nowMs - Math.max(startMs, this.#lastHandlerMs);
-      if (idleMs > PROGRESS_BOUND_MS || nowMs - startMs > SETTLE_BOUND_MS) {
+      const boundMs = problem.startsWith('not delivered: share')
+        ? SHARE_PROGRESS_BOUND_MS
+        : PROGRESS_BOUND_MS;
+      if (idleMs > boundMs || nowMs - startMs > SETTLE_BOUND_MS) {
         for (const deployment of this.deployments) this.journal.note(deployment.describeStatus());
         throw new Error(problem);
       }
@@ -238,6 +245,8 @@ export class System {
       lingerMs: plan.format === 'json' ? 0 : MINUTE,
       start: (instance) => {
         const { process } = instance;
+        process.timerErrorMs = plan.timerErrorMs;
+        inbox?.addedPartitions.clear();
         this.#startCredentials.set(instance, this.credentials.current);
         const value = this.#registry.createSerde(plan.format, process, starts++ % SCHEMA_VERSIONS);
         return role({
@@ -270,7 +279,7 @@ export class System {
   ): Promise<void> {
     inbox?.checkDelivery(delivery.id, delivery);
     if (countsAtStart) inbox?.receive(delivery.id);
-    const ms = this.slowHandlers.shift() ?? this.plan.handlerMs;
+    const ms = this.slowHandlers.shift() ?? this.slowRecords.get(delivery.id) ?? this.plan.handlerMs;
     instance.handlers++;
     if (ms > 0) await instance.process.sleep(ms);
     instance.handlers--;
@@ -315,6 +324,7 @@ export class System {
   #isExpected(error: string, instance: Instance): boolean {
     const { process, application } = instance;
     const isDisturbed = this.world.clock.monotonic() < this.#disturbedUntilMs + RECOVERY_MS;
+    if (error.includes(SINK_BUG)) return true;
     if (AUTHENTICATION.test(error))
       return this.#isLockedOut(instance) || (isDisturbed && application === undefined);
     // The new process of a deployment has the same transactional id.

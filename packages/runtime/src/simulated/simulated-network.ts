@@ -135,9 +135,10 @@ export class SimulatedNetwork implements Network {
     this.#setBlockedBetween(a, b, false);
   }
 
-  /** Breaks the connections between two hosts. */
-  resetConnections(a: string, b: string): void {
+  /** Breaks the connections between two hosts, or those of them that `selects` chooses. */
+  resetConnections(a: string, b: string, selects = (): boolean => true): void {
     for (const { ends } of this.#linksBetween(a, b)) {
+      if (!selects()) continue;
       for (const end of ends) {
         end.setBlocked(true);
         this.#travel(() => end.reset());
