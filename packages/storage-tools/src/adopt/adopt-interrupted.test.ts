@@ -94,7 +94,9 @@ describe('random corruption of the source', () => {
       const disk = new SimulatedDisk();
       const kafka = new KafkaLogDirBuilder(disk);
       kafka.topic('orders');
-      kafka.segment('orders-0', 0, [batchAt(0, 5), batchAt(5, 5)], 10);
+      kafka.segment('orders-0', 0, [batchAt(0, 3), batchAt(3, 2)]);
+      kafka.segment('orders-0', 5, [batchAt(5, 3), batchAt(8, 2)], 10);
+      if (round % 2 === 1) kafka.recoveryPoints.set('orders-0', random.integer(11));
       kafka.file('orders-0/00000000000000000000.txnindex', Buffer.alloc(34, round));
       kafka.file('orders-0/00000000000000000010.snapshot', Buffer.alloc(60, round));
       await kafka.write(round % 2 === 0);
@@ -108,7 +110,7 @@ describe('random corruption of the source', () => {
       else await file.write([random.bytes(1 + random.integer(4))], random.integer(size + 1));
       await file.close();
       try {
-        await runAdopt(disk);
+        await runAdopt(disk, { link: random.chance(0.5) });
         await readAdoptedBatches(disk, 'orders').catch((error: unknown) => {
           // The corruption may have changed the topic's name or ID.
           assert.match(path, /metadata/, String(error));
