@@ -75,6 +75,7 @@ export class Broker {
       }
       if (
         current.scramCredentials !== previous.scramCredentials ||
+        current.staticOverrides !== previous.staticOverrides ||
         current.delegationTokens !== previous.delegationTokens
       )
         this.#server.checkCredentials();

@@ -6,6 +6,7 @@
 // - A reset revokes the user's connections and tokens in the commit that stores the password. A client with
 //   the old password therefore cannot undo it.
 import { randomBytes } from 'node:crypto';
+import type { Logger } from '../instrumentation/logger.ts';
 import type { MetadataChange } from '../metadata-image/change.ts';
 import { type ScramCredential, ScramMechanism } from '../metadata-image/credentials.ts';
 import type { MetadataImage } from '../metadata-image/image.ts';
@@ -64,9 +65,21 @@ export async function ensureUser(
     return { changes: wasCreated ? [] : [change], response: exists ? 'exists' : 'removed' };
   };
   const outcome = isKnown && !shouldStore ? decide(metadata.image).response : await metadata.propose(decide);
+  if (outcome === 'exists' && replace === 'unless-overridden')
+    warnIfOverridden([name], metadata.image, logger);
   if (outcome === 'removed')
     logger.warn({ event: 'auth.removed_user_skipped', user: name }, 'removed user was not created again');
   if (outcome === 'reset')
     logger.warn({ event: 'auth.user_reset', user: name }, 'user was reset to its configured password');
   return outcome;
+}
+
+/** Logs which of these users have a configured password that the broker ignores, because it is overridden. */
+export function warnIfOverridden(configured: readonly string[], image: MetadataImage, logger: Logger): void {
+  const users = [...new Set(configured)].filter((user) => image.staticOverrides.has(user));
+  if (users.length === 0) return;
+  logger.warn(
+    { event: 'auth.static_password_ignored', users },
+    'configured password is ignored, because the user was changed or removed',
+  );
 }

@@ -54,6 +54,7 @@ import { CleanupStack } from './cleanup-stack.ts';
 import { chooseConsoleListener } from '../config/console-listener.ts';
 import { CoordinatorPlacement } from './coordinator-placement.ts';
 import { allocateFileDescriptors } from './file-descriptor-budget.ts';
+import { warnIfOverridden } from './first-user.ts';
 import type { openListenersTls } from './listener-tls.ts';
 import { localStorageEngine } from './local-storage.ts';
 import { collectMemoryMetrics, type MemoryUsers } from './memory-metrics.ts';
@@ -198,6 +199,10 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
       () => metadata.image,
       storage.brokerIds[0] as number,
     );
+    const plainUsers = dynamicConfig.current.listeners.flatMap(({ sasl }) => [
+      ...(sasl?.plainUsers?.keys() ?? []),
+    ]);
+    warnIfOverridden(plainUsers, metadata.image, logger);
     const tls = config.listeners.some((listener) => listener.tls !== undefined)
       ? await openTls(config, () => dynamicConfig.current, { ...options.runtime, clock, logger })
       : undefined;

@@ -29,6 +29,7 @@ import {
 } from '../../test-support/requests/sasl.ts';
 import { DisconnectedError, type SimulatedClient } from '../../test-support/simulation/simulated-client.ts';
 import { simulate, type SimulatedCluster } from '../../test-support/simulation/simulated-cluster.ts';
+import { ensureUser } from '../process/first-user.ts';
 import { validUntilMs } from './revocation.ts';
 import { alterCredentials, MAX_CREDENTIALS } from './scram-credentials.ts';
 
@@ -265,4 +266,31 @@ test('a new password replaces the static one, keeps connections open, and adds n
     await deleteUser('app');
     await assert.rejects(createToken(connection), DisconnectedError);
     assert.equal(await tryPlain(cluster, 'app', 'static', 1), undefined);
+  }));
+
+test('a removal closes the connections of a user that has only a static password and no token', () =>
+  simulate({ config: STATIC_USERS }, async (cluster) => {
+    const { alterUsers } = await setUp(cluster);
+    cluster.logged.length = 0;
+    const connection = (await tryPlain(cluster, 'app', 'static'))!;
+    await alterUsers({ deletions: [{ name: 'app', mechanism: 1, ...OVERRIDE }] });
+    await assert.rejects(createToken(connection), DisconnectedError);
+  }));
+
+test('warns at startup about each configured password that is overridden', () =>
+  simulate({ config: STATIC_USERS }, async (cluster) => {
+    const { alterUsers } = await setUp(cluster);
+    await alterUsers({ upsertions: ['app', 'bob'].map((name) => ({ ...upsertion(name), ...OVERRIDE })) });
+    await cluster.stop();
+    cluster.logged.length = 0;
+    await cluster.start();
+    const broker = cluster.running.brokers[0]!;
+    assert.equal(await ensureUser(broker, 'bob', 'configured', 'unless-overridden'), 'exists');
+    const warned = cluster.logged
+      .splice(0)
+      .map((line) => /static_password_ignored","users":(\[.*?])/.exec(line));
+    assert.deepEqual(
+      warned.map((match) => match?.[1]),
+      ['["app"]', '["bob"]'],
+    );
   }));
