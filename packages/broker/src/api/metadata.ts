@@ -213,8 +213,8 @@ function describeTopic(
  * because they share the same files.
  */
 export function offlineReplicas({ partitions }: BrokerContext, topic: TopicImage, index: number): number[] {
-  const isCorrupt = partitions.get(topic.id, index)?.log.offlineError !== undefined;
-  return isCorrupt ? [...topic.partitions[index]!.replicas] : [];
+  const isOffline = partitions.get(topic.id, index)?.log.offlineError !== undefined;
+  return isOffline ? [...topic.partitions[index]!.replicas] : [];
 }
 
 /** Returns the lowest broker ID, which is reported as the controller, or -1 if no broker is registered. */

@@ -181,7 +181,7 @@ export class DeadLetterWriter {
         (error instanceof LogError && (error.code === 'CORRUPT' || error.code === 'OFFLINE')) ||
         error instanceof RecordError ||
         error instanceof CompressionError;
-      if (!isUnreadable) throw error;
+      if (!isUnreadable || source.log.isInaccessible === true) throw error;
       return batch.addWithoutContent(range, next);
     }
   }

@@ -161,8 +161,10 @@ export interface PartitionLog {
   readonly id: PartitionId;
   /** The first offset that can be read. */
   readonly startOffset: number;
-  /** Set if the partition is offline because its files are missing or corrupt. */
+  /** Set if the partition is offline because its files are missing, corrupt or inaccessible. */
   readonly offlineError: LogError | undefined;
+  /** True if the partition is offline only until its files can be used again. Its records are not lost. */
+  readonly isInaccessible?: boolean;
   /** The offset of the next record to be appended. */
   readonly endOffset: number;
   /** All offsets below this survive a power failure. */

@@ -3,6 +3,7 @@ import test from 'node:test';
 import { uuidToString } from '@moldau/protocol';
 import { batchPositions, openBatch } from '@moldau/protocol/records';
 import { ConfigResourceType } from '../../config/config-resource.ts';
+import type { LocalPartitionLog } from '../../storage/local/partition/local-partition-log.ts';
 import { testBatch, concatRecords } from '../../../test-support/batches.ts';
 import { createTopic, fetch, findLeaderIndex, produce } from '../../../test-support/requests/topics.ts';
 import { setConfig, topicResource } from '../../../test-support/requests/configs.ts';
@@ -119,6 +120,26 @@ test('a record that is rejected on a full disk gets its dead letter later, altho
     cluster.disk.setCapacity(total);
     await cluster.sleep(15_000);
     assert.deepEqual(await readDeadLetters(client), [rejected('a', 0)]);
+  }));
+
+test('a dead letter keeps its content if the source partition is inaccessible for a while', () =>
+  simulate({}, async (cluster) => {
+    const { client, member } = await setUpJobs(cluster);
+    // The dead letter is pending, because its topic does not exist yet.
+    await member.acknowledge(parseAcks('0 3 3 1 1 1'));
+    for (const operation of ['open', 'metadata'] as const)
+      cluster.disk.faults.fail({ operation, path: '/jobs-0', code: 'DENIED', times: Infinity });
+    const { partitions } = cluster.running.brokers[0]!.context;
+    const { log } = [...partitions.all()].find(({ id }) => id.topic === 'jobs')!;
+    await (log as LocalPartitionLog).flush();
+    await createDeadLetterTopic(client);
+    await cluster.sleep(6000);
+    cluster.disk.faults.clear();
+    await cluster.sleep(10_000);
+    await member.fetchSummary();
+    await cluster.sleep(1000);
+    assert.deepEqual(await readDeadLetters(client), [rejected('a', 0)]);
+    cluster.logged.length = 0;
   }));
 
 test('pending dead letters survive a power failure, also those of expired locks', () =>
