@@ -85,38 +85,46 @@ export class PartitionRecovery {
 
   async #attempt(): Promise<void> {
     const { disk, logger } = this.#deps.context;
-    const logs: LocalPartitionLog[] = [];
+    const logs = new Set<LocalPartitionLog>();
+    const fail = (log: LocalPartitionLog, err: Error): void => {
+      const { state } = log;
+      const isRepeated = state.isRetriable && err.message === state.inaccessibleCause?.message;
+      logs.delete(log);
+      state.markInaccessible(err);
+      if (isRepeated) return;
+      logger?.warn(
+        {
+          event: 'storage.partition_recovery_failed',
+          partition: state.directory,
+          willRetry: state.isRetriable,
+          err,
+        },
+        'recovery of an inaccessible partition failed',
+      );
+    };
     for (const log of this.#retriableLogs()) {
       if (this.#stopped || !this.#deps.isWritable()) return;
-      try {
-        await checkAccess(disk, log.state.directory);
-        logs.push(log);
-      } catch (error) {
-        log.state.markInaccessible(error as Error);
-      }
+      logs.add(log);
+      await checkAccess(disk, log.state.directory).catch((error: unknown) => fail(log, error as Error));
     }
-    if (logs.length === 0) return;
-    const failures = await this.#recover(logs).catch(
-      (error: unknown) => new Map(logs.map(({ id }) => [partitionIdKey(id), error as Error])),
-    );
+    if (logs.size === 0) return;
+    try {
+      await this.#recover(logs, fail);
+    } catch (error) {
+      for (const log of logs) fail(log, error as Error);
+    }
     for (const log of logs) {
       const partition = log.state.directory;
-      const err = failures.get(partitionIdKey(log.id));
-      if (err === undefined) {
-        logger?.info?.({ event: 'storage.partition_recovered', partition }, 'partition is accessible again');
-        this.#deps.onRecovered(log);
-      } else {
-        log.state.markInaccessible(err);
-        logger?.warn(
-          { event: 'storage.partition_recovery_failed', partition, willRetry: log.state.isRetriable, err },
-          'recovery of an inaccessible partition failed',
-        );
-      }
+      logger?.info?.({ event: 'storage.partition_recovered', partition }, 'partition is accessible again');
+      this.#deps.onRecovered(log);
     }
   }
 
-  /** Returns the error of each partition that is still inaccessible, by partition key. */
-  async #recover(logs: readonly LocalPartitionLog[]): Promise<ReadonlyMap<string, Error>> {
+  /** @param fail removes a partition that is still inaccessible from `logs` */
+  async #recover(
+    logs: ReadonlySet<LocalPartitionLog>,
+    fail: (log: LocalPartitionLog, error: Error) => void,
+  ): Promise<void> {
     for (const log of logs) {
       await this.#deps.drain(log, log.offlineError!);
       // A running compaction stops at its next step, because the log is closed.
@@ -125,15 +133,17 @@ export class PartitionRecovery {
     }
     await this.#deps.checkpoint();
     // Detaching waits for file operations, which can still have failed.
-    const failures = new Map<string, Error>();
-    for (const { id, state } of logs)
-      if (!state.isRetriable) failures.set(partitionIdKey(id), state.inaccessibleCause!);
-    const retried = logs.filter(({ state }) => state.isRetriable);
-    const entries = new Map(retried.map(({ id, state }) => [partitionIdKey(id), state.checkpoint]));
-    for (const [key, error] of await recoverDeferred(this.#deps.context, entries)) failures.set(key, error);
-    for (const { id, state } of retried) state.checkpoint = entries.get(partitionIdKey(id))!;
+    for (const log of logs) if (!log.state.isRetriable) fail(log, log.state.inaccessibleCause!);
+    const entries = new Map(logs.values().map(({ id, state }) => [partitionIdKey(id), state.checkpoint]));
+    const failures = await recoverDeferred(this.#deps.context, entries);
+    // Record the failures now. The error of the next checkpoint must not hide a failed fsync.
+    for (const log of logs) {
+      const key = partitionIdKey(log.id);
+      const failure = failures.get(key);
+      if (failure === undefined) log.state.checkpoint = entries.get(key)!;
+      else fail(log, failure);
+    }
     await this.#deps.checkpoint();
-    return failures;
   }
 }
 

@@ -174,6 +174,26 @@ describe('recovery', () => {
     }
   });
 
+  it('does not replay a carry-over frame that has outlived the frame before it', async () => {
+    const config = { maxFlushedAtStartup: 0, walFileBytes: 64 * KB, directMinBytes: Infinity };
+    const fixture = await LocalLogFixture.start(config);
+    // A smaller carry-over file would be deleted at the next startup.
+    appendMany(await fixture.open(), 5, { size: 16 * KB });
+    await fixture.runFor(20);
+    const files = await fixture.names('wal');
+    // Recovery stops between its carry-over frame and its checkpoint.
+    fixture.disk.faults.fail({ operation: 'open', path: '/checkpoint' });
+    await assert.rejects(fixture.kill(), { code: 'IO' });
+    assert.equal((await fixture.names('wal')).length, files.length + 1);
+    // The power failure loses the first frame, as if it had been only in the page cache.
+    await fixture.overwrite(`wal/${files[0]}`, 0, new Uint8Array(64 * KB));
+    await fixture.powerCut();
+    appendMany(await fixture.open(), 2);
+    await fixture.runFor(20);
+    await fixture.powerCut();
+    assert.deepEqual(await readAll(fixture, await fixture.open()), range(0, 2));
+  });
+
   it('frees the WAL if a partition with carried-over batches is corrupt', async () => {
     const wal = { walFileBytes: 64 * KB, walMaxBytes: 256 * KB, walCheckpointBytes: 64 * KB };
     const fixture = await LocalLogFixture.start({ ...wal, maxFlushedAtStartup: 0, directMinBytes: Infinity });

@@ -281,6 +281,7 @@ describe('a partition with inaccessible files', () => {
     deny(fixture);
     await fixture.runFor(1500);
     fixture.disk.faults.clear();
+    fixture.warnings.length = 0;
     return { fixture, recovered };
   }
 
@@ -291,6 +292,45 @@ describe('a partition with inaccessible files', () => {
     assert.deepEqual([recovered, fixture.warnings.length], [[], 1]);
     await fixture.powerCut();
     assert.deepEqual(await readAll(fixture, await fixture.open()), range(0, 25));
+  });
+
+  it('is not retried after a failed fsync, although the next checkpoint has found the disk full', async () => {
+    const { fixture, recovered } = await inaccessible();
+    fixture.disk.faults.fail({ operation: 'sync', path: '/topic-0/' });
+    fixture.disk.faults.at(/^sync .*topic-0/, 0, () => {
+      fixture.disk.faults.fail({ operation: 'open', path: '/checkpoint', code: 'NO_SPACE', times: Infinity });
+      return 0;
+    });
+    while (!fixture.store.isDiskFull) await fixture.runFor(50);
+    await fixture.runFor(500);
+    fixture.disk.faults.clear();
+    await fixture.runFor(600_000);
+    assert.deepEqual([recovered, fixture.fatal, fixture.store.isDiskFull], [[], [], false]);
+  });
+
+  for (const code of ['DENIED', 'IO'] as const) {
+    it(`warns once if another error, ${code}, keeps it offline`, async () => {
+      const { fixture, recovered } = await inaccessible();
+      fixture.disk.faults.fail({ operation: 'open', path: '/topic-0/access-check', code, times: Infinity });
+      await fixture.runFor(600_000);
+      assert.deepEqual([recovered, fixture.warnings.length], [[], 1]);
+      assert.match(fixture.warnings[0]!, /access-check/);
+    });
+  }
+
+  it('does not fail the shutdown if only its index cannot be opened', async () => {
+    const fixture = await LocalLogFixture.start();
+    for (const partition of [0, 1]) appendMany(await fixture.open(partition), 20, { size: KB });
+    await fixture.runFor(20);
+    fixture.disk.faults.fail({
+      operation: 'open',
+      path: 'topic-0/00000000000000000000.index',
+      code: 'DENIED',
+    });
+    await fixture.reopen();
+    assert.deepEqual([fixture.errors, fixture.fatal], [['partition is offline'], []]);
+    for (const partition of [0, 1])
+      assert.deepEqual(await readAll(fixture, await fixture.open(partition)), range(0, 20));
   });
 
   it('loses nothing if the power fails during its recovery, while another partition is written', async () => {
