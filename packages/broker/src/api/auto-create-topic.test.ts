@@ -2,10 +2,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
 import { simulate } from '../../test-support/simulation/simulated-cluster.ts';
+import { parseBrokerConfig } from '../config/broker-config.ts';
 import { ensureInternalTopic } from './auto-create-topic.ts';
 
 const SEGMENT_CONFIGS = {
-  __consumer_offsets: 'offsets.topic.segment.bytes=1',
+  __consumer_offsets: 'offsets.topic.segment.bytes=14',
   __transaction_state: 'transaction.state.log.segment.bytes=1048575',
   __share_group_state: 'share.coordinator.state.topic.segment.bytes=2000',
 };
@@ -19,3 +20,8 @@ test('creates the internal topics with segments below the minimum of segment.byt
         topic,
       );
   }));
+
+test('rejects a segment size of an internal topic that no topic can have', () => {
+  for (const assignment of Object.values(SEGMENT_CONFIGS))
+    assert.match(parseBrokerConfig('', [assignment.replace(/\d+$/, '13')]).errors.join(), /14/, assignment);
+});

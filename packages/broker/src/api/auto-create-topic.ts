@@ -6,6 +6,7 @@ import { INTERNAL_TOPICS, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC } from '../
 import { validateTopicName } from '../metadata-image/topic-name.ts';
 import type { MutationQuota } from '../security/quotas/mutation-quotas.ts';
 import type { BrokerConfig } from '../config/broker-config.ts';
+import { MIN_SEGMENT_BYTES } from '../config/definitions/topic-configs.ts';
 import { propose } from './propose.ts';
 import type { BrokerContext } from './context.ts';
 
@@ -98,13 +99,11 @@ function internalTopicSpec(name: string, config: BrokerConfig, brokerCount: numb
 
 /** The configs of the internal topics allow smaller segments than `segment.bytes` does. */
 function segmentSizeConfig(bytes: number): { name: string; value: string } {
-  return bytes >= MIN_SEGMENT_BYTES
-    ? { name: 'segment.bytes', value: String(bytes) }
-    : { name: 'internal.segment.bytes', value: String(Math.max(bytes, MIN_INTERNAL_SEGMENT_BYTES)) };
+  return {
+    name: bytes >= MIN_SEGMENT_BYTES ? 'segment.bytes' : 'internal.segment.bytes',
+    value: String(bytes),
+  };
 }
-
-const MIN_SEGMENT_BYTES = 1_048_576;
-const MIN_INTERNAL_SEGMENT_BYTES = 14;
 
 async function create(
   broker: BrokerContext,

@@ -11,6 +11,7 @@ import {
   short,
   string,
 } from '../config-definition.ts';
+import { MIN_INTERNAL_SEGMENT_BYTES } from './topic-configs.ts';
 
 /** The only topology description plugin that Kafka ships (KIP-1331). */
 export const IN_MEMORY_DESCRIPTION_PLUGIN =
@@ -79,7 +80,7 @@ export const COORDINATOR_CONFIGS = {
     doc: 'The replication factor of __consumer_offsets. It is capped at the number of brokers.',
   }),
   offsetsTopicSegmentBytes: int('offsets.topic.segment.bytes', 104_857_600, {
-    valid: '[1,...]',
+    valid: `[${MIN_INTERNAL_SEGMENT_BYTES},...]`,
     doc: 'The segment size of __consumer_offsets, in bytes.',
   }),
   transactionMaxTimeoutMs: int('transaction.max.timeout.ms', 900_000, {
@@ -126,7 +127,7 @@ export const COORDINATOR_CONFIGS = {
       'capped at its replication factor.',
   }),
   transactionTopicSegmentBytes: int('transaction.state.log.segment.bytes', 104_857_600, {
-    valid: '[1,...]',
+    valid: `[${MIN_INTERNAL_SEGMENT_BYTES},...]`,
     doc: 'The segment size of __transaction_state, in bytes.',
   }),
   transactionMaxIdsPerPartition: int('moldau.transaction.max.ids.per.partition', 1_000_000, {
@@ -198,7 +199,7 @@ export const COORDINATOR_CONFIGS = {
         'capped at its replication factor.',
     }),
     topicSegmentBytes: int('share.coordinator.state.topic.segment.bytes', 104_857_600, {
-      valid: '[1,...]',
+      valid: `[${MIN_INTERNAL_SEGMENT_BYTES},...]`,
       doc: 'The segment size of __share_group_state, in bytes.',
     }),
     deadLetterPrefix: string('errors.deadletterqueue.topic.name.prefix', 'dlq.', {

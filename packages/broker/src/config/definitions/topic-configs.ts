@@ -1,6 +1,11 @@
 // The topic configs, and the broker configs that they fall back to.
 import { boolean, double, int, list, long, MAX_LONG, oneOf, string } from '../config-definition.ts';
 
+/** The minimum of `segment.bytes`. */
+export const MIN_SEGMENT_BYTES = 1_048_576;
+/** The minimum of `internal.segment.bytes`, and of the segment sizes of the internal topics. */
+export const MIN_INTERNAL_SEGMENT_BYTES = 14;
+
 const MINUTE_MS = 60_000;
 const HOUR_MS = 3_600_000;
 
@@ -14,7 +19,7 @@ const normalizeUnlimited = (limit: number): number => Math.max(-1, limit);
 export const TOPIC_CONFIGS = {
   log: {
     segmentBytes: int('segment.bytes', 1_073_741_824, {
-      valid: '[1048576,...]',
+      valid: `[${MIN_SEGMENT_BYTES},...]`,
       doc: 'The size at which the active segment is rolled, in bytes. Retention deletes only entire segments.',
       synonyms: [{ name: 'log.segment.bytes', dynamic: 'cluster-wide' }],
     }),
@@ -236,7 +241,7 @@ export const SCHEMA_VALIDATION_CONFIGS = {
 /** The topic configs that are not fields of `TopicConfig`. */
 export const OTHER_TOPIC_CONFIGS = {
   internalSegmentBytes: int('internal.segment.bytes', null, {
-    valid: '[14,...]',
+    valid: `[${MIN_INTERNAL_SEGMENT_BYTES},...]`,
     internal: true,
     doc: 'Overrides segment.bytes and allows smaller values. It is intended for tests.',
   }),
