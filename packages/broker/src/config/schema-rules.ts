@@ -51,7 +51,11 @@ export function findSchemaRulesError(lookup: ConfigLookup, target?: RulesTarget)
   if (target === undefined) return undefined;
   if (!target.registry.enabled)
     return `${name}=true requires the built-in schema registry, which moldau.schema.registry.enable=false disables.`;
-  if (target.topic === target.registry.topic || INTERNAL_TOPICS.has(target.topic))
-    return `${name} cannot be enabled for the internal topic ${target.topic}.`;
+  if (isInternalTarget(target)) return `${name} cannot be enabled for the internal topic ${target.topic}.`;
   return undefined;
+}
+
+/** Returns true for the broker's own topics. For all other topics, validation ignores the topic's name. */
+export function isInternalTarget({ topic, registry }: RulesTarget): boolean {
+  return topic === registry.topic || INTERNAL_TOPICS.has(topic);
 }

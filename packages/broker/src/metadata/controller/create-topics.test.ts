@@ -70,6 +70,19 @@ describe('CreateTopics', () => {
     );
   });
 
+  it('applies the rules of an internal topic to configs that were valid for another topic', () => {
+    const configs = [{ name: 'confluent.value.schema.validation', value: 'true' }];
+    const names = ['a', '_schemas', '__consumer_offsets', 'b'];
+    const { response } = create(
+      createCluster(1),
+      names.map((name) => topicSpec(name, { configs })),
+    );
+    assert.deepEqual(
+      response.map(({ errorCode }) => errorCode),
+      [ErrorCode.NONE, ErrorCode.INVALID_CONFIG, ErrorCode.INVALID_CONFIG, ErrorCode.NONE],
+    );
+  });
+
   it('creates a topic with the default partition count and returns its configs', () => {
     const { image, response } = create(
       createCluster(1),

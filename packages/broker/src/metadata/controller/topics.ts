@@ -16,6 +16,7 @@ import {
   schemasDeletionError,
   schemasPartitionsError,
 } from '../../config/schemas-topic.ts';
+import { isInternalTarget } from '../../config/schema-rules.ts';
 import { validateTopicConfigs } from '../../config/topic-config.ts';
 import type { MutationQuota } from '../../security/quotas/mutation-quotas.ts';
 import { newTopicId } from '../ids.ts';
@@ -125,6 +126,8 @@ class TopicCreation {
    * cost of a topic, and the topics of a large request usually have the same ones.
    */
   readonly #described = new Map<string, readonly DescribedConfig[]>();
+  /** The inputs that have passed validation, which also resolves all configs. */
+  readonly #validated = new Set<string>();
 
   constructor(image: MetadataImage, context: CreateTopicsContext, topics: readonly TopicToCreate[]) {
     this.#image = image;
@@ -228,12 +231,13 @@ class TopicCreation {
       );
     }
     const entries = configs.map(({ name, value }): [string, string] => [name, value as string]);
-    const registry = this.#context.config.schemaRegistry;
-    // Only the broker's own topics have further rules, so other topics need no second validation.
-    const isOrdinary = topic !== registry.topic && !INTERNAL_TOPICS.has(topic);
-    if (isOrdinary && this.#described.has(configsKey(entries))) return undefined;
-    const [error] = validateTopicConfigs(new Map(entries), this.#layers, { topic, registry });
-    return error === undefined ? undefined : errorOutcome(ErrorCode.INVALID_CONFIG, error);
+    const target = { topic, registry: this.#context.config.schemaRegistry };
+    const key = `${isInternalTarget(target)} ${configsKey(entries)}`;
+    if (this.#validated.has(key)) return undefined;
+    const [error] = validateTopicConfigs(new Map(entries), this.#layers, target);
+    if (error !== undefined) return errorOutcome(ErrorCode.INVALID_CONFIG, error);
+    this.#validated.add(key);
+    return undefined;
   }
 
   #partitionCount(topic: TopicToCreate): number {
