@@ -24,6 +24,7 @@ import {
   LogError,
   type LogStore,
   type PartitionId,
+  partitionIdKey,
   type PartitionLog,
   type SharedLogStore,
 } from '../storage/partition-log.ts';
@@ -384,7 +385,7 @@ export class FollowerPartitions {
    * is not open, in which case the client retries its fetch. If opening fails, the next call retries.
    */
   get({ id: topicId, name }: TopicImage, index: number, traffic?: TopicTraffic): Partition | undefined {
-    const key = `${index} ${topicId}`;
+    const key = partitionIdKey({ topicId, partition: index });
     const nowMs = this.#options.clock.monotonic();
     const existing = this.#followed.get(key);
     if (existing !== undefined) {

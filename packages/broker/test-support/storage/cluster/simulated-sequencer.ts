@@ -44,6 +44,7 @@ import type {
   Span,
   StoredRow,
 } from '../../../src/storage/cluster/sequencer/sequencer.ts';
+import { partitionIdKey } from '../../../src/storage/partition-log.ts';
 
 export interface SimulatedPartition {
   readonly logId: number;
@@ -82,7 +83,7 @@ const FENCE_INCREMENT = 1_000_000;
 
 export class SimulatedSequencer implements SequencerTables {
   readonly partitions: SimulatedPartition[] = [];
-  readonly #byName = new Map<string, SimulatedPartition>();
+  readonly #byKey = new Map<string, SimulatedPartition>();
   readonly objects = new Map<string, SimulatedObject>();
   readonly #fencingTokens = new Map<string, number>();
   entries: (JournalEntry & { readonly objects: readonly string[] })[] = [];
@@ -98,10 +99,10 @@ export class SimulatedSequencer implements SequencerTables {
   /** Returns an independent copy of all tables, like a backup or a standby. */
   copy(): SimulatedSequencer {
     const copy = new SimulatedSequencer(this.#disabledChecks, this.now);
-    for (const [name, partition] of this.#byName) {
+    for (const [key, partition] of this.#byKey) {
       const copied = { ...partition, rows: [...partition.rows], aborted: [...partition.aborted] };
       copy.partitions.push(copied);
-      copy.#byName.set(name, copied);
+      copy.#byKey.set(key, copied);
     }
     for (const [id, object] of this.objects) copy.objects.set(id, { ...object });
     for (const [writer, fencingToken] of this.#fencingTokens) copy.#fencingTokens.set(writer, fencingToken);
@@ -116,8 +117,8 @@ export class SimulatedSequencer implements SequencerTables {
 
   /** Simulates a leader change in the metadata: creates the partition or raises its epoch. */
   lead(topicId: string, partition: number, leaderEpoch: number): void {
-    const name = `${partition} ${topicId}`;
-    const existing = this.#byName.get(name);
+    const key = partitionIdKey({ topicId, partition });
+    const existing = this.#byKey.get(key);
     if (existing !== undefined) {
       assert(leaderEpoch > existing.leaderEpoch, 'the leader epoch must increase');
       existing.leaderEpoch = leaderEpoch;
@@ -139,12 +140,12 @@ export class SimulatedSequencer implements SequencerTables {
       aborted: [],
     };
     this.partitions.push(created);
-    this.#byName.set(name, created);
+    this.#byKey.set(key, created);
   }
 
   /** Simulates the deletion of the topic. */
   remove(topicId: string, partition: number): void {
-    const existing = this.#byName.get(`${partition} ${topicId}`);
+    const existing = this.#byKey.get(partitionIdKey({ topicId, partition }));
     if (existing === undefined) return;
     existing.deleted = true;
     void this.advanceFencingToken(existing.writer);
@@ -191,7 +192,7 @@ export class SimulatedSequencer implements SequencerTables {
   }
 
   #find({ topicId, partition, leaderEpoch }: PartitionToOpen): SimulatedPartition | undefined {
-    const existing = this.#byName.get(`${partition} ${topicId}`);
+    const existing = this.#byKey.get(partitionIdKey({ topicId, partition }));
     return existing?.leaderEpoch === leaderEpoch && !existing.deleted ? existing : undefined;
   }
 
@@ -199,7 +200,7 @@ export class SimulatedSequencer implements SequencerTables {
     requested: readonly PartitionToFollow[],
   ): Promise<readonly (FollowedPartition | undefined)[]> {
     return requested.map(({ topicId, partition }) => {
-      const found = this.#byName.get(`${partition} ${topicId}`);
+      const found = this.#byKey.get(partitionIdKey({ topicId, partition }));
       if (found === undefined || found.deleted) return undefined;
       const { logId, startOffset, nextOffset, bytes, snapshot } = found;
       return { logId, startOffset, nextOffset, sizeInBytes: bytes, snapshot, abortedEnd: abortedEnd(found) };

@@ -12,6 +12,7 @@
 //   failover.
 import type { AbortedTransaction } from '../../aborted-transaction.ts';
 import type { EpochEntry } from '../../leader-epoch-cache.ts';
+import { partitionIdKey } from '../../partition-log.ts';
 import type { Database, Queries, SqlValue } from '../../postgres/database.ts';
 import {
   decodeEntries,
@@ -422,9 +423,11 @@ function inRequestOrder(
   requested: readonly PartitionToFollow[],
   rows: readonly OpenedRow[],
 ): readonly (OpenedPartition | undefined)[] {
-  const found = new Map(rows.map((row) => [`${row.partition} ${row.topic_id}`, row]));
-  return requested.map(({ topicId, partition }) => {
-    const row = found.get(`${partition} ${topicId}`);
+  const found = new Map(
+    rows.map((row) => [partitionIdKey({ topicId: row.topic_id, partition: row.partition }), row]),
+  );
+  return requested.map((id) => {
+    const row = found.get(partitionIdKey(id));
     return row === undefined ? undefined : toOpenedPartition(row);
   });
 }
