@@ -66,7 +66,7 @@ export async function openCluster(options: ClusterOptions): Promise<Cluster> {
     await saveIdentity(identity.session);
     const member: ClusterMember = new ClusterMember(options, {
       metadata,
-      directory: identity.folder,
+      directory: identity.directoryId,
       host: hostname(),
       onRenewed: () => void saveIdentity(member.session),
     });
@@ -81,8 +81,8 @@ export async function openCluster(options: ClusterOptions): Promise<Cluster> {
 interface DirectoryIdentity {
   /** The cluster id, or '' before the directory has joined a cluster. */
   readonly cluster: string;
-  /** The data directory's ID (not its path). */
-  readonly folder: string;
+  /** The file calls it `folder`, which is the key that Moldau 0.1.0 reads. */
+  readonly directoryId: string;
   readonly seen: ChainPosition;
   readonly session?: KnownSession | undefined;
   /**
@@ -91,6 +91,8 @@ interface DirectoryIdentity {
    */
   readonly takeover?: number;
 }
+
+type StoredIdentity = Omit<DirectoryIdentity, 'directoryId'> & { readonly folder: string };
 
 class IdentityFile {
   readonly #disk: Disk;
@@ -112,14 +114,18 @@ class IdentityFile {
   async read(random: Random): Promise<DirectoryIdentity> {
     await makeDurableDirectory(this.#disk, this.#directory);
     const bytes = await readFileIfExists(this.#disk, this.path);
-    if (bytes !== undefined) return JSON.parse(Buffer.from(bytes).toString()) as DirectoryIdentity;
-    const identity = { cluster: '', folder: newUuid(random), seen: { version: 0, id: '' } };
+    if (bytes !== undefined) {
+      const { folder, ...rest } = JSON.parse(Buffer.from(bytes).toString()) as StoredIdentity;
+      return { ...rest, directoryId: folder };
+    }
+    const identity = { cluster: '', directoryId: newUuid(random), seen: { version: 0, id: '' } };
     await this.write(identity);
     return identity;
   }
 
-  async write(identity: DirectoryIdentity): Promise<void> {
-    await replaceFileAtomically(this.#disk, this.path, Buffer.from(`${JSON.stringify(identity)}\n`));
+  async write({ directoryId, ...rest }: DirectoryIdentity): Promise<void> {
+    const stored: StoredIdentity = { ...rest, folder: directoryId };
+    await replaceFileAtomically(this.#disk, this.path, Buffer.from(`${JSON.stringify(stored)}\n`));
     await this.#disk.syncDirectory(this.#directory);
   }
 }
