@@ -13,7 +13,7 @@ import { startChild } from '../child.ts';
 import { JavaLoad } from '../load/java.ts';
 import { checkDataDir, coresInUse, machine } from '../machine.ts';
 import { NOTE_FLAG, OUT_FLAG, readOptions } from '../options.ts';
-import { cpuSeconds } from '../process-tree.ts';
+import { cpuSeconds } from '../../test/harness/process-tree.ts';
 import { log, noiseWarning, number, readNote, today, writeReport } from '../report.ts';
 import { withDataDir, withServer } from '../scenarios/scenario.ts';
 import { findKafka, kafka } from '../systems/kafka.ts';

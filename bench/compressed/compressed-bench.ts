@@ -12,7 +12,7 @@ import { WireClient } from '../../test/harness/wire-client.ts';
 import { run } from '../child.ts';
 import { percentile } from '../measurement.ts';
 import { OUT_FLAG, readOptions } from '../options.ts';
-import { cpuSeconds, memory } from '../process-tree.ts';
+import { cpuSeconds, memory } from '../../test/harness/process-tree.ts';
 import { type Cells, log, number, page, table, today, writeReport } from '../report.ts';
 import { createTopics } from '../scale/populate.ts';
 import { LOAD_CORE, type Server, startServer } from '../systems/system.ts';

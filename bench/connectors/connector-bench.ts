@@ -15,7 +15,7 @@ import { type Child, startChild } from '../child.ts';
 import { checkDataDir, coresInUse, type Machine, machine } from '../machine.ts';
 import { median } from '../measurement.ts';
 import { OUT_FLAG, readOptions } from '../options.ts';
-import { cpuSeconds, memory, processTree } from '../process-tree.ts';
+import { cpuSeconds, memory, processTree } from '../../test/harness/process-tree.ts';
 import { log, noiseWarning, number, page, table, today, writeReport } from '../report.ts';
 import { withDataDir, withServer } from '../scenarios/scenario.ts';
 import { installedCommand, moldau } from '../systems/moldau.ts';

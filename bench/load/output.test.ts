@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { parseConsumer, parseProducer } from './java.ts';
 import { parsePerformance, parseSteadyRate } from './librdkafka.ts';
 import { parseTicks } from '../machine.ts';
-import { parseStat } from '../process-tree.ts';
+import { parseStat } from '../../test/harness/process-tree.ts';
 
 const PRODUCER = `Warmup first 500000 records. Steady state results will print after the complete test summary.
 454571 records sent, 90896.0 records/sec (88.77 MB/sec), 314.6 ms avg latency, 438.0 ms max latency.

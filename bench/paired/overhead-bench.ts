@@ -9,7 +9,7 @@ import { flag } from '../../test/harness/flags.ts';
 import { type LibrdkafkaLoad, librdkafkaLoad } from '../load/librdkafka.ts';
 import { median } from '../measurement.ts';
 import { OUT_FLAG, readOptions, rejectOptions } from '../options.ts';
-import { memory, threadSeconds } from '../process-tree.ts';
+import { memory, threadSeconds } from '../../test/harness/process-tree.ts';
 import { log, number, page, table, today, writeReport } from '../report.ts';
 import { withDataDir, withServer } from '../scenarios/scenario.ts';
 import { moldau } from '../systems/moldau.ts';

@@ -12,7 +12,7 @@ import { run } from '../child.ts';
 import { type LibrdkafkaLoad, librdkafkaLoad } from '../load/librdkafka.ts';
 import { median, type Metric, METRICS } from '../measurement.ts';
 import { OUT_FLAG, readOptions, rejectOptions } from '../options.ts';
-import { threadSeconds } from '../process-tree.ts';
+import { threadSeconds } from '../../test/harness/process-tree.ts';
 import { log, number, page, table, today, writeReport } from '../report.ts';
 import { withDataDir, withServer } from '../scenarios/scenario.ts';
 import { moldau } from '../systems/moldau.ts';

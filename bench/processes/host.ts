@@ -9,7 +9,7 @@ import { root } from '../../test/harness/install-cache.ts';
 import { serveCommand } from '../../test/harness/serve-command.ts';
 import { BUCKET, type Services } from '../../test/harness/services.ts';
 import { WireClient } from '../../test/harness/wire-client.ts';
-import { pin, processTree, threadSeconds } from '../process-tree.ts';
+import { pin, processTree, threadSeconds } from '../../test/harness/process-tree.ts';
 import { createTopics } from '../scale/populate.ts';
 
 /** The CPU time of each component, in seconds or in busy cores. */

@@ -18,7 +18,7 @@ import { flag } from '../../test/harness/flags.ts';
 import { Services } from '../../test/harness/services.ts';
 import { WireClient } from '../../test/harness/wire-client.ts';
 import { OUT_FLAG, readOptions, rejectOptions } from '../options.ts';
-import { memory } from '../process-tree.ts';
+import { memory } from '../../test/harness/process-tree.ts';
 import { type Cells, log, number, page, table, today, writeReport } from '../report.ts';
 import { Host } from './host.ts';
 

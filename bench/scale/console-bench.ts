@@ -9,7 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Page } from 'playwright-core';
 import { launchBrowser } from '../../test/console/browser.ts';
 import { WireClient } from '../../test/harness/wire-client.ts';
-import { memory } from '../process-tree.ts';
+import { memory } from '../../test/harness/process-tree.ts';
 import type { Server } from '../systems/system.ts';
 import { percentiles, produceFor, runOnOneBroker, summarize } from './one-broker.ts';
 import { createTopics, populate, produce } from './populate.ts';

@@ -16,7 +16,7 @@ import { buildBatch } from '@moldau/protocol/records';
 import { ProgramProcess, READY_LINE } from '@moldau/runtime/test-support';
 import { WireClient } from '../../test/harness/wire-client.ts';
 import { median } from '../measurement.ts';
-import { memory, threadSeconds } from '../process-tree.ts';
+import { memory, threadSeconds } from '../../test/harness/process-tree.ts';
 import { SERVER_CORE, type Server } from '../systems/system.ts';
 import { runOnOneBroker } from './one-broker.ts';
 

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { eventually } from '@moldau/runtime/test-support';
 import { WireClient } from '../../test/harness/wire-client.ts';
-import { memory, threadSeconds } from '../process-tree.ts';
+import { memory, threadSeconds } from '../../test/harness/process-tree.ts';
 import type { Server } from '../systems/system.ts';
 import { percentiles, produceFor, runOnOneBroker, summarize } from './one-broker.ts';
 import { createTopics, FULL_POPULATION, populate, totalLag } from './populate.ts';

@@ -6,7 +6,7 @@
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { memory } from '../process-tree.ts';
+import { memory } from '../../test/harness/process-tree.ts';
 import { withCpu, withDataDir, withServer, type Scenario } from './scenario.ts';
 
 const PACE = { perSecond: 2_000, recordSize: 4_096, keys: 10_000 };

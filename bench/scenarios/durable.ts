@@ -1,7 +1,7 @@
 // Durable produce at full speed: librdkafka, acks=all, 1 KB records, one partition. This load saturates the
 // server.
 import type { Measurement } from '../measurement.ts';
-import { memory } from '../process-tree.ts';
+import { memory } from '../../test/harness/process-tree.ts';
 import { throughput, withCpu, withDataDir, withServer, type Scenario } from './scenario.ts';
 
 const RECORD_BYTES = 1_024;

@@ -2,7 +2,7 @@
 // group (KIP-932) with 1,000 workers.
 import { MeasuredGroup, startPacer, startWorkers, type RebalanceResult } from '../load/groups.ts';
 import type { Measurement } from '../measurement.ts';
-import { memory } from '../process-tree.ts';
+import { memory } from '../../test/harness/process-tree.ts';
 import { withDataDir, withServer, type Scenario } from './scenario.ts';
 
 /** Members per process. */

@@ -1,6 +1,6 @@
 // Produce and consume scenarios with the Java client's load generators, which represent most real clients.
 import type { Group, Measurement } from '../measurement.ts';
-import { memory } from '../process-tree.ts';
+import { memory } from '../../test/harness/process-tree.ts';
 import type { Server, System } from '../systems/system.ts';
 import {
   type Bench,

@@ -6,7 +6,7 @@ import { mkdirSync, rmSync } from 'node:fs';
 import type { JavaLoad } from '../load/java.ts';
 import type { LibrdkafkaLoad } from '../load/librdkafka.ts';
 import type { Group, Measurement } from '../measurement.ts';
-import { cpuSeconds } from '../process-tree.ts';
+import { cpuSeconds } from '../../test/harness/process-tree.ts';
 import type { ConfigsForPort, Server, System } from '../systems/system.ts';
 
 /** The context that every scenario receives. */

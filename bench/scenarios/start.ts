@@ -5,7 +5,7 @@
 // installed command, which is bundled into a few files. From a checkout, resolving and linking 700 modules
 // takes half of the time.
 import type { Measurement } from '../measurement.ts';
-import { memory } from '../process-tree.ts';
+import { memory } from '../../test/harness/process-tree.ts';
 import { withDataDir, withServer, type Scenario } from './scenario.ts';
 import type { System } from '../systems/system.ts';
 

@@ -1,7 +1,7 @@
 // The cost of exactly-once: the Java producer without idempotence, with idempotence (its default) and with
 // transactions, and sequential small transactions with librdkafka.
 import type { Measurement } from '../measurement.ts';
-import { memory } from '../process-tree.ts';
+import { memory } from '../../test/harness/process-tree.ts';
 import type { Server } from '../systems/system.ts';
 import {
   type Bench,

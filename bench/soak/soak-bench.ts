@@ -13,7 +13,7 @@ import { openBucket } from '@moldau/runtime/node/s3';
 import { flag } from '../../test/harness/flags.ts';
 import { librdkafkaLoad, type LibrdkafkaLoad } from '../load/librdkafka.ts';
 import { OUT_FLAG, readOptions } from '../options.ts';
-import { cpuSeconds, findListenerPid, listeningPorts, memory } from '../process-tree.ts';
+import { cpuSeconds, findListenerPid, listeningPorts, memory } from '../../test/harness/process-tree.ts';
 import { log, today, writeReport } from '../report.ts';
 import { moldau, moldauCluster } from '../systems/moldau.ts';
 import type { ClusterStorage, Server } from '../systems/system.ts';

@@ -14,7 +14,7 @@ import { connect } from 'node:net';
 import type { BucketOptions } from '@moldau/runtime/node/s3';
 import { freePorts, poll } from '@moldau/runtime/test-support';
 import { type SpawnOptions, startChild } from '../child.ts';
-import { processTree } from '../process-tree.ts';
+import { processTree } from '../../test/harness/process-tree.ts';
 
 const API_VERSIONS_REQUEST = Buffer.from('0000000a0012000000000001ffff', 'hex');
 const RETRY_MS = 2;

@@ -3,7 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { connect } from '@moldau/client';
 import type { Pace } from '../load/librdkafka.ts';
 import { median, type Values } from '../measurement.ts';
-import { findListenerPid } from '../process-tree.ts';
+import { findListenerPid } from '../../test/harness/process-tree.ts';
 import { type StoreCounts, storeCounts } from '../systems/latency-proxy.ts';
 import { type ClusterStorage, isLoopback } from '../systems/system.ts';
 import { clusterLimit, getLimit, pacedInserts, putLimit, RECORD_BYTES } from './limits.ts';

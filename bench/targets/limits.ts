@@ -12,7 +12,7 @@ import type { ObjectStore } from '@moldau/runtime';
 import { NodeClock, NodeRandom } from '@moldau/runtime/node';
 import { openBucket } from '@moldau/runtime/node/s3';
 import { median, percentile, type Values } from '../measurement.ts';
-import { pin } from '../process-tree.ts';
+import { pin } from '../../test/harness/process-tree.ts';
 import { type ClusterStorage, LOAD_CORE, SERVER_CORE } from '../systems/system.ts';
 
 export const RECORD_BYTES = 1_024;

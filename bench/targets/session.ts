@@ -12,7 +12,7 @@ import type { LibrdkafkaLoad, Pace, PacedLatency } from '../load/librdkafka.ts';
 import type { LoadJvm } from '../load/load-jvm.ts';
 import { coresInUse, startCoreMeter } from '../machine.ts';
 import type { Values } from '../measurement.ts';
-import { compilerThreads, pin, pinThreads, startThreadMeter } from '../process-tree.ts';
+import { compilerThreads, pin, pinThreads, startThreadMeter } from '../../test/harness/process-tree.ts';
 import { log, number } from '../report.ts';
 import { withCpu } from '../scenarios/scenario.ts';
 import { isKafka, LOAD_CORE, SERVER_CORE, type Server, type System } from '../systems/system.ts';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { startChild } from '../child.ts';
 import { deviceBytesWritten } from '../machine.ts';
 import type { Values } from '../measurement.ts';
-import { memory } from '../process-tree.ts';
+import { memory } from '../../test/harness/process-tree.ts';
 import { withDataDir, withServer } from '../scenarios/scenario.ts';
 import { isKafka, type Server } from '../systems/system.ts';
 import { deviceLimit, pacedSyncs, RECORD_BYTES } from './limits.ts';

@@ -15,7 +15,7 @@ import { LoadJvm } from '../load/load-jvm.ts';
 import { checkDataDir, coresInUse, machine } from '../machine.ts';
 import type { Metric } from '../measurement.ts';
 import { applyDefaults, comparisonFlags, type ComparisonOptions, readOptions } from '../options.ts';
-import { pin } from '../process-tree.ts';
+import { pin } from '../../test/harness/process-tree.ts';
 import { describeValue, log, readNote, readResult, type RunResult, today, writeResult } from '../report.ts';
 import { findKafka } from '../systems/kafka.ts';
 import { moldauThroughNpm } from '../systems/moldau.ts';

@@ -1,6 +1,6 @@
 // Warms up a server and the load JVM with every kind of load that the rows use. Each row that runs at
 // full speed then continues with its own load (steady-state.ts).
-import { pin } from '../process-tree.ts';
+import { pin } from '../../test/harness/process-tree.ts';
 import { isCluster, isKafka, LOAD_CORE, SERVER_CORE } from '../systems/system.ts';
 import { RECORD_BYTES } from './limits.ts';
 import { JAVA_REQUESTS, produceWithJava, type Session } from './session.ts';

@@ -15,7 +15,7 @@ import { buildRequests, RECORD_BYTES, replay } from '../compressed/replay.ts';
 import { median } from '../measurement.ts';
 import { OUT_FLAG, readOptions, rejectOptions } from '../options.ts';
 import { type PairedRatio, pairedRatio } from '../paired/paired-ratio.ts';
-import { threadSeconds } from '../process-tree.ts';
+import { threadSeconds } from '../../test/harness/process-tree.ts';
 import { type Cells, log, number, page, table, today, writeReport } from '../report.ts';
 import { LOAD_CORE, type Server, startServer } from '../systems/system.ts';
 import { ITEMS_PER_ORDER, ORDER_SCHEMAS, orderValues } from './orders.ts';

@@ -37,7 +37,7 @@ import {
 } from '@moldau/protocol/messages/produce';
 import { encodeRequestFrame } from '@moldau/protocol/request-frame';
 import { buildBatch } from '@moldau/protocol/records';
-import { Connection } from './connection.ts';
+import { RawConnection } from '../harness/raw-connection.ts';
 import { eventLoopMs } from './process-metrics.ts';
 
 export interface LatencyReport {
@@ -70,7 +70,7 @@ let correlationId = 0;
 let offset = 0;
 
 async function send<Request, Response>(
-  connection: Connection,
+  connection: RawConnection,
   request: Codec<Request>,
   response: Codec<Response>,
   version: number,
@@ -98,7 +98,7 @@ function checkError(api: string, errorCode: number | undefined): void {
 }
 
 /** Uses only non-flexible versions, whose response header is just a correlation ID. */
-async function round(connection: Connection): Promise<void> {
+async function round(connection: RawConnection): Promise<void> {
   await send(connection, apiVersionsRequest, apiVersionsResponse, 2, newApiVersionsRequest());
   const topics = [newMetadataRequestTopic({ name: TOPIC })];
   const metadata = await send(
@@ -130,7 +130,7 @@ async function round(connection: Connection): Promise<void> {
 }
 
 async function main(): Promise<void> {
-  const connection = await Connection.open(port);
+  const connection = await RawConnection.open(port);
   const topic = newCreatableTopic({ name: TOPIC, numPartitions: 1, replicationFactor: 1 });
   const create = newCreateTopicsRequest({ topics: [topic], timeoutMs: 10_000 });
   await send(connection, createTopicsRequest, createTopicsResponse, 4, create);

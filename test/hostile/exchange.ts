@@ -4,7 +4,7 @@ import { Reader, responseHeaderVersion } from '@moldau/protocol';
 import { responseHeader } from '@moldau/protocol/messages/response-header';
 import type { ApiCodecs } from '../fuzz/random-request.ts';
 import type { AttackHarness, CaseLabel } from './harness.ts';
-import type { ReadResult, Connection } from './connection.ts';
+import type { ReadResult, RawConnection } from '../harness/raw-connection.ts';
 import { processCpuMs } from './process-metrics.ts';
 
 const UNKNOWN_SERVER_ERROR = -1;
@@ -24,7 +24,7 @@ export interface Cost {
 
 export async function exchange(
   harness: AttackHarness,
-  connection: Connection,
+  connection: RawConnection,
   api: ApiCodecs,
   label: CaseLabel & { readonly version: number },
   frame: Uint8Array,
@@ -45,7 +45,7 @@ export async function exchange(
  */
 export async function readResponse(
   { broker }: AttackHarness,
-  connection: Connection,
+  connection: RawConnection,
   timeoutMs: number,
 ): Promise<ReadResult> {
   const before = processCpuMs(broker.pid);

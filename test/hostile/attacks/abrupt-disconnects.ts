@@ -1,7 +1,7 @@
 // Resets connections during a request, immediately after it, or while responses are in flight. The broker
 // must release all their resources.
 import { poll } from '@moldau/runtime/test-support';
-import { Connection } from '../connection.ts';
+import { RawConnection } from '../../harness/raw-connection.ts';
 import type { Attack, AttackHarness } from '../harness.ts';
 import { plausibleRequest } from '../plausible-requests.ts';
 import { openFiles } from '../process-metrics.ts';
@@ -50,7 +50,7 @@ async function sendAndReset(harness: AttackHarness): Promise<void> {
   const arrays = listArrays(api.request.message, version);
   const array = arrays[random(arrays.length)];
   const frame = plausibleRequest(harness, { api, version, array, count: random(MAX_ELEMENTS) });
-  const connection = await Connection.open(harness.broker.port);
+  const connection = await RawConnection.open(harness.broker.port);
   await connection.send(random(2) === 0 ? frame : frame.subarray(0, random(frame.length)));
   if (random(2) === 0) await new Promise((resolve) => setTimeout(resolve, random(20)));
   connection.reset();

@@ -2,7 +2,7 @@
 // the cost is measurable or a limit is reached. The elements are distinct, repeated or unknown. 4n elements
 // must not cost much more than four times as much as n.
 import type { ApiCodecs } from '../../fuzz/random-request.ts';
-import { Connection } from '../connection.ts';
+import { RawConnection } from '../../harness/raw-connection.ts';
 import { type Cost, exchange } from '../exchange.ts';
 import type { Attack, AttackHarness, CaseLabel } from '../harness.ts';
 import { FILL_MODES, type FillMode, plausibleRequest, RESOURCE_TYPES } from '../plausible-requests.ts';
@@ -125,7 +125,7 @@ async function send(harness: AttackHarness, testCase: Case, count: number): Prom
   const { api, version, array, fillMode, resourceType } = testCase;
   const frame = plausibleRequest(harness, { api, version, array, count, fillMode, resourceType });
   if (frame.length > MAX_BYTES) return undefined;
-  using connection = await Connection.open(harness.broker.port);
+  using connection = await RawConnection.open(harness.broker.port);
   const cost = await exchange(harness, connection, api, toLabel(testCase), frame, TIMEOUT_MS);
   if (
     fillMode === 'repeated' &&

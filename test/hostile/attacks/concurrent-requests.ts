@@ -1,6 +1,6 @@
 // Sends very large requests on many connections concurrently. Whatever the broker retains for each (a fetch
 // session, a member, a response) adds up.
-import { Connection } from '../connection.ts';
+import { RawConnection } from '../../harness/raw-connection.ts';
 import { readResponse } from '../exchange.ts';
 import type { Attack, AttackHarness } from '../harness.ts';
 import { plausibleRequest, type RequestShape } from '../plausible-requests.ts';
@@ -45,7 +45,7 @@ async function sendConcurrently(
   const count = Math.min(maxElements, Math.floor((1000 * MAX_BYTES) / sample.length));
   const frame = plausibleRequest(harness, { ...shape, fillMode: 'unknown', count });
   const connections = await Promise.all(
-    Array.from({ length: CONNECTIONS }, () => Connection.open(harness.broker.port)),
+    Array.from({ length: CONNECTIONS }, () => RawConnection.open(harness.broker.port)),
   );
   const responses = connections.map(async (connection) => {
     await connection.send(frame);

@@ -2,7 +2,7 @@
 import { Duplex } from 'node:stream';
 import { connect } from 'node:tls';
 import { mutateFrame, randomBytes } from '../../fuzz/mutate-frame.ts';
-import { Connection } from '../connection.ts';
+import { RawConnection } from '../../harness/raw-connection.ts';
 import type { Attack, AttackHarness } from '../harness.ts';
 import { authenticateFrame, handshakeFrame } from '../sasl-frames.ts';
 
@@ -44,7 +44,7 @@ async function sendCorruptedHandshakes(harness: AttackHarness, hello: Buffer): P
   const worker = async (): Promise<void> => {
     while (remaining-- > 0) {
       const isTls = harness.random(2) === 0;
-      const connection = await Connection.open(isTls ? harness.broker.tlsPort : harness.broker.saslPort);
+      const connection = await RawConnection.open(isTls ? harness.broker.tlsPort : harness.broker.saslPort);
       for (const bytes of isTls ? corruptedHello(harness, hello) : corruptedSaslExchange(harness)) {
         await connection.send(bytes);
         if ((await connection.read(TIMEOUT_MS)).kind !== 'frame') break;

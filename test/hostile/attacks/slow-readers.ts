@@ -7,7 +7,7 @@ import {
   newFetchTopic,
 } from '@moldau/protocol/messages/fetch';
 import { encodeRequestFrame } from '@moldau/protocol/request-frame';
-import { Connection } from '../connection.ts';
+import { RawConnection } from '../../harness/raw-connection.ts';
 import { readResponse } from '../exchange.ts';
 import { fillTopic } from '../fixture.ts';
 import type { Attack, AttackHarness } from '../harness.ts';
@@ -42,7 +42,7 @@ export const slowReaders: Attack = {
 
 async function unreadFetches(harness: AttackHarness): Promise<void> {
   await fillTopic(harness.broker.port, TOPIC, PARTITIONS, MB_PER_PARTITION);
-  const slow = await Connection.open(harness.broker.port);
+  const slow = await RawConnection.open(harness.broker.port);
   slow.readSlowly(READ_INTERVAL_MS);
   await slow.send(fetchAll(0));
   const nonReaders = await Promise.all(
@@ -81,8 +81,8 @@ async function unreadPipelines(harness: AttackHarness): Promise<void> {
 async function sendWithoutReading(
   harness: AttackHarness,
   frames: readonly Uint8Array[],
-): Promise<Connection> {
-  const connection = await Connection.open(harness.broker.port);
+): Promise<RawConnection> {
+  const connection = await RawConnection.open(harness.broker.port);
   connection.stopReading();
   await connection.send(Buffer.concat(frames), WAIT_MS);
   return connection;

@@ -1,6 +1,6 @@
 // Slowloris: declares a large frame, sends part of it, and then sends one byte at a time. The partial frames
 // occupy the request memory that all clients share.
-import { Connection } from '../connection.ts';
+import { RawConnection } from '../../harness/raw-connection.ts';
 import type { Attack, AttackHarness } from '../harness.ts';
 
 /** Within socket.request.max.bytes. */
@@ -40,7 +40,7 @@ async function sendPartialFrames(
   length.writeInt32BE(DECLARED_BYTES);
   const all = await Promise.all(
     Array.from({ length: connections }, async () => {
-      const connection = await Connection.open(harness.broker.port);
+      const connection = await RawConnection.open(harness.broker.port);
       await connection.send(length);
       return connection;
     }),

@@ -1,7 +1,7 @@
 // Unauthenticated clients on the SASL listener: connections that stall at different points of the exchange,
 // and a flood of wrong passwords.
 import { AUTHENTICATION_TIMEOUT_MS } from '@moldau/broker/test-support/internals';
-import { Connection } from '../connection.ts';
+import { RawConnection } from '../../harness/raw-connection.ts';
 import type { Attack, AttackHarness } from '../harness.ts';
 import { authenticateFrame, handshakeFrame } from '../sasl-frames.ts';
 
@@ -41,7 +41,7 @@ export const unauthenticatedClients: Attack = {
 async function stallAuthentication(harness: AttackHarness): Promise<void> {
   const connections = await Promise.all(
     Array.from({ length: STALLED_CONNECTIONS }, async (_, index) => {
-      const connection = await Connection.open(harness.broker.saslPort);
+      const connection = await RawConnection.open(harness.broker.saslPort);
       for (const bytes of PARTIAL_EXCHANGES[index % PARTIAL_EXCHANGES.length]!) await connection.send(bytes);
       return connection;
     }),
@@ -60,7 +60,7 @@ async function sendWrongPasswords(harness: AttackHarness, count: number): Promis
   let withoutResponse = 0;
   const worker = async (): Promise<void> => {
     while (remaining-- > 0) {
-      const connection = await Connection.open(harness.broker.saslPort);
+      const connection = await RawConnection.open(harness.broker.saslPort);
       await connection.send(
         Buffer.concat([handshakeFrame('PLAIN'), authenticateFrame(`\0user-${remaining}\0wrong`)]),
       );

@@ -2,7 +2,7 @@
 // strings and bytes of boundary lengths. Each request must get a response, which may be an error.
 import type { FieldSchema, PrimitiveName, Value } from '@moldau/protocol/test-support';
 import type { ApiCodecs } from '../../fuzz/random-request.ts';
-import { Connection } from '../connection.ts';
+import { RawConnection } from '../../harness/raw-connection.ts';
 import { exchange } from '../exchange.ts';
 import type { Attack, AttackHarness } from '../harness.ts';
 import { plausibleRequest } from '../plausible-requests.ts';
@@ -51,7 +51,7 @@ export const values: Attack = {
 };
 
 async function attackVersion(harness: AttackHarness, api: ApiCodecs, version: number): Promise<void> {
-  let connection = await Connection.open(harness.broker.port);
+  let connection = await RawConnection.open(harness.broker.port);
   for (const { path, field } of listFields(api.request.message, version)) {
     for (const extreme of extremeValues(field, version)) {
       const frame = frameWith(harness, api, version, path, extreme);
@@ -64,7 +64,7 @@ async function attackVersion(harness: AttackHarness, api: ApiCodecs, version: nu
         `${label.api}.${path}` === NO_RESPONSE_FIELD || (result === 'timeout' && DELAYING_FIELDS.test(path));
       if (!expected) harness.findings.add({ ...label, kind: 'no response', detail: result });
       connection[Symbol.dispose]();
-      connection = await Connection.open(harness.broker.port);
+      connection = await RawConnection.open(harness.broker.port);
     }
   }
   connection[Symbol.dispose]();

@@ -9,7 +9,7 @@ export type ReadResult =
   /** No response arrived in time. */
   | { readonly kind: 'timeout' };
 
-export class Connection implements Disposable {
+export class RawConnection implements Disposable {
   readonly #socket: Socket;
   #chunks: Buffer[] = [];
   #size = 0;
@@ -33,10 +33,10 @@ export class Connection implements Disposable {
   }
 
   /** Resolves once connected. If the connection is refused, resolves to a closed connection. */
-  static open(port: number): Promise<Connection> {
+  static open(port: number): Promise<RawConnection> {
     return new Promise((resolve) => {
       const socket = connect({ port, host: '127.0.0.1', noDelay: true });
-      const connection = new Connection(socket);
+      const connection = new RawConnection(socket);
       socket.once('connect', () => resolve(connection));
       socket.once('close', () => resolve(connection));
     });
