@@ -4,7 +4,6 @@ import { test } from 'node:test';
 import { parseConsumer, parseProducer } from './java.ts';
 import { parsePerformance, parseSteadyRate } from './librdkafka.ts';
 import { parseTicks } from '../machine.ts';
-import { parseStat } from '../../test/harness/process-tree.ts';
 
 const PRODUCER = `Warmup first 500000 records. Steady state results will print after the complete test summary.
 454571 records sent, 90896.0 records/sec (88.77 MB/sec), 314.6 ms avg latency, 438.0 ms max latency.
@@ -65,11 +64,6 @@ test("a producer's steady rate excludes the time until the first delivery", () =
   assert.equal(parseSteadyRate(line(0, 500) + line(1_000, 600) + line(3_000, 800)), 10_000);
   assert.equal(parseSteadyRate(line(0, 500) + line(3_000, 600)), 7);
   assert.throws(() => parseSteadyRate(line(0, 500) + line(2_999, 600)), /not every record/);
-});
-
-test('a process name may contain spaces and parentheses', () => {
-  const stat = '42 (odd (name) x) S 7 42 42 0 -1 4194304 1 2 3 4 150 50 0 0 20 0 1 0 100 1 1';
-  assert.deepEqual(parseStat(stat), { pid: 42, name: 'odd (name) x', parent: 7, cpuSeconds: 2 });
 });
 
 test("the machine's idle time includes iowait", () => {

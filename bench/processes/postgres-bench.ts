@@ -5,16 +5,10 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { openPostgres } from '@moldau/broker/postgres';
 import { connect } from '@moldau/client';
-import { ErrorCode, errorName } from '@moldau/protocol';
-import {
-  newProduceRequest,
-  newTopicProduceData,
-  produceRequest,
-  produceResponse,
-} from '@moldau/protocol/messages/produce';
 import { buildBatch } from '@moldau/protocol/records';
 import { NodeClock, NodeRandom } from '@moldau/runtime/node';
 import { flag } from '../../test/harness/flags.ts';
+import { checkErrors, produceBatch } from '../../test/harness/requests.ts';
 import { Services } from '../../test/harness/services.ts';
 import { WireClient } from '../../test/harness/wire-client.ts';
 import { OUT_FLAG, readOptions, rejectOptions } from '../options.ts';
@@ -33,8 +27,6 @@ const CHANGES_PER_SECOND = 10;
 const WARMUP_MS = 1000;
 /** The total rate of the load with large commits. It is low enough for all of it to go through PostgreSQL. */
 const BULK_BYTES_PER_SECOND = 8e6;
-/** The last version that identifies a topic by name. */
-const PRODUCE_VERSION = 12;
 const COUNTERS = {
   name: '',
   text: `
@@ -104,16 +96,11 @@ async function pace(perSecond: number, durationMs: number, action: (i: number) =
 async function commit(leaders: Map<number, number[]>, bytes: number, durationMs: number): Promise<number> {
   const records = buildBatch({ records: [{ timestamp: Date.now(), value: new NodeRandom().bytes(bytes) }] });
   const counts = [...leaders].map(async ([port, [index]], i) => {
-    const topicData = [newTopicProduceData({ name: 't', partitionData: [{ index: index!, records }] })];
-    const request = newProduceRequest({ acks: -1, timeoutMs: 60_000, topicData });
-    const client = await WireClient.open(port);
-    // Spread the processes' commits over the interval.
+    using client = await WireClient.open(port);
     await delay((i / leaders.size) * (1000 / COMMITS_PER_SECOND));
     return await pace(COMMITS_PER_SECOND, durationMs, async () => {
-      const { responses } = await client.request(produceRequest, produceResponse, request, PRODUCE_VERSION);
-      const { errorCode } = responses[0]!.partitionResponses[0]!;
-      if (errorCode !== ErrorCode.NONE) throw new Error(`Produce failed with ${errorName(errorCode)}`);
-    }).finally(() => client.close());
+      checkErrors('Produce', await produceBatch(client, 't', [index!], records));
+    });
   });
   return (await Promise.all(counts)).reduce((sum, count) => sum + count, 0);
 }

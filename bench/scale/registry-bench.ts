@@ -5,15 +5,9 @@
 // without pipelining, and choose among all schemas.
 import { once } from 'node:events';
 import { connect as connectSocket } from 'node:net';
-import { connect } from '@moldau/client';
-import {
-  newProduceRequest,
-  newTopicProduceData,
-  produceRequest,
-  produceResponse,
-} from '@moldau/protocol/messages/produce';
 import { buildBatch } from '@moldau/protocol/records';
 import { ProgramProcess, READY_LINE } from '@moldau/runtime/test-support';
+import { checkErrors, createTopics, produceBatch } from '../../test/harness/requests.ts';
 import { WireClient } from '../../test/harness/wire-client.ts';
 import { median } from '../measurement.ts';
 import { memory, threadSeconds } from '../../test/harness/process-tree.ts';
@@ -23,7 +17,6 @@ import { runOnOneBroker } from './one-broker.ts';
 const SCHEMAS = 100_000;
 const VERSIONS_PER_SUBJECT = 10;
 const PIPELINED_REQUESTS = 1000;
-const PRODUCE_VERSION = 12;
 const CONNECTIONS = 64;
 const PHASE_MS = 2000;
 const PREFIX = '/schema-registry';
@@ -100,16 +93,10 @@ async function measure(server: Server, url: string, rounds: number): Promise<(re
 }
 
 async function populate(address: string): Promise<void> {
-  await using kafka = connect({ brokers: [address] });
-  await kafka.admin.topics.create({
-    topic: '_schemas',
-    partitions: 1,
-    configs: { 'cleanup.policy': 'compact' },
-  });
-  const client = await WireClient.open(Number(address.split(':')[1]));
+  using client = await WireClient.open(Number(address.split(':')[1]));
+  checkErrors('CreateTopics', await createTopics(client, ['_schemas'], 1, { 'cleanup.policy': 'compact' }));
   for (let first = 1; first <= SCHEMAS; first += PIPELINED_REQUESTS)
     await Promise.all(Array.from({ length: PIPELINED_REQUESTS }, (_, i) => store(client, first + i)));
-  client.close();
 }
 
 async function store(client: WireClient, id: number): Promise<void> {
@@ -117,11 +104,7 @@ async function store(client: WireClient, id: number): Promise<void> {
   const key = Buffer.from(JSON.stringify({ keytype: 'SCHEMA', subject, version, magic: 1 }));
   const value = Buffer.from(JSON.stringify({ subject, version, id, schema: schemaOf(id), deleted: false }));
   const records = buildBatch({ records: [{ timestamp: Date.now(), key, value }] });
-  const topicData = [newTopicProduceData({ name: '_schemas', partitionData: [{ index: 0, records }] })];
-  const request = newProduceRequest({ acks: -1, timeoutMs: 60_000, topicData });
-  const { responses } = await client.request(produceRequest, produceResponse, request, PRODUCE_VERSION);
-  const { errorCode } = responses[0]!.partitionResponses[0]!;
-  if (errorCode !== 0) throw new Error(`Produce failed with the error code ${errorCode}`);
+  checkErrors('Produce', await produceBatch(client, '_schemas', [0], records));
 }
 
 /** Sends requests for PHASE_MS, and returns the number of responses. Each must have the status 200. */

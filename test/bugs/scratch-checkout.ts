@@ -14,6 +14,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
+import { cpuSeconds, processTree, reapedSeconds } from '../harness/process-tree.ts';
 import { applyPatch, type Bug, ROOT } from './catalog.ts';
 
 export class ScratchCheckout {
@@ -46,7 +47,7 @@ export class ScratchCheckout {
     const paths = bug?.files.map((file) => join(this.#path, file)) ?? [];
     const originals = new Map(paths.map((path) => [path, readFileSync(path)]));
     if (bug !== undefined) applyPatch(bug, this.#path);
-    const before = readProcess('self')!.reapedSeconds;
+    const before = reapedSeconds([process.pid]);
     const child = spawn(process.execPath, ['--import=./tools/own-imports.ts', ...args], {
       cwd: this.#path,
       env: {
@@ -69,11 +70,7 @@ export class ScratchCheckout {
     const end = (status: Run['status']): Promise<unknown> => {
       if (run.status !== 'running') return closed;
       run.status = status;
-      run.seconds = Math.max(
-        run.seconds,
-        treeSeconds(child.pid!),
-        readProcess('self')!.reapedSeconds - before,
-      );
+      run.seconds = Math.max(run.seconds, treeSeconds(child.pid!), reapedSeconds([process.pid]) - before);
       signalGroup('SIGTERM');
       const timer = setTimeout(() => signalGroup('SIGKILL'), KILL_AFTER_MS);
       return closed.finally(() => clearTimeout(timer));
@@ -122,26 +119,8 @@ const MAX_OUTPUT_CHARS = 64_000;
 const MAX_IDLE_MS = 120_000;
 /** A suite needs some time to stop its services. */
 const KILL_AFTER_MS = 25_000;
-const TICKS_PER_SECOND = 100;
 
-function treeSeconds(root: number, all = listProcesses()): number {
-  const own = all.find(({ pid }) => pid === root);
-  const children = all.filter(({ parent }) => parent === root);
-  const start = own === undefined ? 0 : own.seconds + own.reapedSeconds;
-  return children.reduce((sum, { pid }) => sum + treeSeconds(pid, all), start);
-}
-
-const listProcesses = () =>
-  readdirSync('/proc').flatMap((name) => (/^\d/.test(name) && readProcess(name)) || []);
-
-/** Parses /proc/PID/stat. Returns undefined if the process has exited. See proc_pid_stat(5). */
-function readProcess(pid: string) {
-  try {
-    const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
-    const fields = stat.slice(stat.lastIndexOf(')')).split(' ').map(Number);
-    const sum = (index: number): number => (fields[index]! + fields[index + 1]!) / TICKS_PER_SECOND;
-    return { pid: Number(pid), parent: fields[2], seconds: sum(12), reapedSeconds: sum(14) };
-  } catch {
-    return undefined;
-  }
+function treeSeconds(root: number): number {
+  const pids = processTree(root);
+  return cpuSeconds(pids) + reapedSeconds(pids);
 }

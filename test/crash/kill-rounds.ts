@@ -4,37 +4,12 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import {
-  createTopicsRequest,
-  createTopicsResponse,
-  newCreatableTopic,
-  newCreateTopicsRequest,
-} from '@moldau/protocol/messages/create-topics';
 import { ErrorCode, errorName } from '@moldau/protocol';
-import {
-  fetchRequest,
-  fetchResponse,
-  newFetchPartition,
-  newFetchRequest,
-  newFetchTopic,
-} from '@moldau/protocol/messages/fetch';
-import {
-  findCoordinatorRequest,
-  findCoordinatorResponse,
-  newFindCoordinatorRequest,
-} from '@moldau/protocol/messages/find-coordinator';
 import {
   initProducerIdRequest,
   initProducerIdResponse,
   newInitProducerIdRequest,
 } from '@moldau/protocol/messages/init-producer-id';
-import {
-  newOffsetCommitRequest,
-  newOffsetCommitRequestPartition,
-  newOffsetCommitRequestTopic,
-  offsetCommitRequest,
-  offsetCommitResponse,
-} from '@moldau/protocol/messages/offset-commit';
 import {
   newOffsetFetchRequest,
   newOffsetFetchRequestGroup,
@@ -42,14 +17,7 @@ import {
   offsetFetchRequest,
   offsetFetchResponse,
 } from '@moldau/protocol/messages/offset-fetch';
-import {
-  newPartitionProduceData,
-  newProduceRequest,
-  newTopicProduceData,
-  type PartitionProduceResponse,
-  produceRequest,
-  produceResponse,
-} from '@moldau/protocol/messages/produce';
+import { type PartitionProduceResponse } from '@moldau/protocol/messages/produce';
 import {
   batchNextOffset,
   batchSizeInBytes,
@@ -59,22 +27,25 @@ import {
   readRecords,
 } from '@moldau/protocol/records';
 import { SeededRandom } from '@moldau/runtime/simulated';
+import { waitUntil } from '@moldau/runtime/test-support';
+import { DEFAULT_TIMEOUT_MS } from '../harness/wait.ts';
 import { BrokerProcess } from '../harness/broker-process.ts';
 import { WireClient } from '../harness/wire-client.ts';
+import {
+  checkErrors,
+  commitOffsets,
+  createTopics,
+  fetchPartition,
+  findCoordinator,
+  produceBatch,
+} from '../harness/requests.ts';
 
 const MAX_IN_FLIGHT = 5;
-/** The last Produce version that identifies topics by name. */
-const PRODUCE_VERSION = 12;
-const RETRY_MS = 20;
-const MAX_ATTEMPTS = 500;
 
 const GROUP = 'crash-test';
-/** The last versions that identify topics by name. */
-const OFFSET_COMMIT_VERSION = 9;
+/** The last version that identifies topics by name. */
 const OFFSET_FETCH_VERSION = 9;
 
-/** The last Fetch version that identifies topics by name. */
-const FETCH_VERSION = 12;
 const MAX_BYTES = 4 * 1024 * 1024;
 
 const PARTITIONS = 4;
@@ -83,7 +54,6 @@ const MAX_UPTIME_MS = 1200;
 const COMMIT_INTERVAL_MS = 5;
 
 export interface KillResult {
-  readonly kills: number;
   readonly acknowledged: number;
   readonly read: number;
   readonly restartMs: readonly number[];
@@ -123,11 +93,10 @@ export async function runKillRounds(
       );
       print(`round ${round}: ${countAcknowledged(run)} acknowledged${last ? '' : ', killed'}`);
     }
-    const client = await WireClient.open(broker.port);
+    using client = await WireClient.open(broker.port);
     await checkCommitted(client, run);
     const read = await readBack(client, run);
-    client.close();
-    return { kills, acknowledged: countAcknowledged(run), read, restartMs, violations: run.violations };
+    return { acknowledged: countAcknowledged(run), read, restartMs, violations: run.violations };
   } finally {
     await broker.kill();
     await rm(data, { recursive: true, force: true });
@@ -255,13 +224,7 @@ class IdempotentWriter {
   }
 
   async #send(client: WireClient, batch: Batch): Promise<PartitionProduceResponse> {
-    const data = newPartitionProduceData({ index: this.#partition, records: Uint8Array.from(batch.bytes) });
-    const topicData = [newTopicProduceData({ name: this.#run.topic, partitionData: [data] })];
-    const request = newProduceRequest({ acks: -1, timeoutMs: 30_000, topicData });
-    const response = await client.request(produceRequest, produceResponse, request, PRODUCE_VERSION);
-    const reply = response.responses[0]?.partitionResponses[0];
-    if (reply === undefined) throw new Error('the Produce response contains no partition');
-    return reply;
+    return (await produceBatch(client, this.#run.topic, [this.#partition], batch.bytes))[0]!;
   }
 
   #handleResponse(batch: Batch, response: PartitionProduceResponse): void {
@@ -278,6 +241,7 @@ class IdempotentWriter {
   }
 }
 
+/** The coordinator returns these while it loads its partition after a restart. */
 const LOADING_ERRORS: ReadonlySet<number> = new Set([
   ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
   ErrorCode.NOT_COORDINATOR,
@@ -285,26 +249,11 @@ const LOADING_ERRORS: ReadonlySet<number> = new Set([
   ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
 ]);
 
-/** Retries a request while the coordinator loads its partition after a restart. */
-async function retryWhileLoading<T>(send: () => Promise<{ error: number; response: T }>): Promise<T> {
-  for (let attempt = 1; ; attempt++) {
-    const { error, response } = await send();
-    if (!LOADING_ERRORS.has(error)) return response;
-    if (attempt === MAX_ATTEMPTS)
-      throw new Error(`the coordinator is still unavailable after ${MAX_ATTEMPTS} attempts (error ${error})`);
-    await delay(RETRY_MS);
-  }
-}
-
 /**
  * Finds the coordinator, which creates `__consumer_offsets`, and checks that no acknowledged commit was lost.
  */
 async function checkCommitted(client: WireClient, run: CrashRun): Promise<void> {
-  await client.request(
-    findCoordinatorRequest,
-    findCoordinatorResponse,
-    newFindCoordinatorRequest({ coordinatorKeys: [GROUP] }),
-  );
+  await findCoordinator(client, 'group', GROUP);
   const topics = [
     newOffsetFetchRequestTopics({
       name: run.topic,
@@ -312,13 +261,25 @@ async function checkCommitted(client: WireClient, run: CrashRun): Promise<void> 
     }),
   ];
   const request = newOffsetFetchRequest({ groups: [newOffsetFetchRequestGroup({ groupId: GROUP, topics })] });
-  const group = await retryWhileLoading(async () => {
-    const response = (
-      await client.request(offsetFetchRequest, offsetFetchResponse, request, OFFSET_FETCH_VERSION)
-    ).groups[0];
-    return { error: response?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR, response };
+  const loadGroup = async () => {
+    const { groups } = await client.request(
+      offsetFetchRequest,
+      offsetFetchResponse,
+      request,
+      OFFSET_FETCH_VERSION,
+    );
+    return !LOADING_ERRORS.has(groups[0]!.errorCode) && groups[0];
+  };
+  const group = await waitUntil(loadGroup, {
+    timeoutMs: DEFAULT_TIMEOUT_MS,
+    message: () => 'the coordinator is still unavailable',
   });
-  for (const partition of group?.topics[0]?.partitions ?? []) {
+  const partitions = group.topics[0]?.partitions ?? [];
+  if (partitions.length !== run.partitions)
+    run.violations.push(
+      `OffsetFetch returned ${partitions.length} partitions and ${errorName(group.errorCode)}`,
+    );
+  for (const partition of partitions) {
     const index = partition.partitionIndex;
     const found = Math.max(0, partition.committedOffset);
     if (found < (run.committed[index] as number)) {
@@ -337,21 +298,7 @@ async function commitOnce(client: WireClient, run: CrashRun): Promise<void> {
   const requested = run.acknowledged.map((offsets) => offsets.length);
   for (const [index, offset] of requested.entries())
     run.commitRequested[index] = Math.max(run.commitRequested[index] as number, offset);
-  const partitions = requested.map((offset, index) =>
-    newOffsetCommitRequestPartition({ partitionIndex: index, committedOffset: offset }),
-  );
-  const request = newOffsetCommitRequest({
-    groupId: GROUP,
-    generationIdOrMemberEpoch: -1,
-    topics: [newOffsetCommitRequestTopic({ name: run.topic, partitions })],
-  });
-  const response = await client.request(
-    offsetCommitRequest,
-    offsetCommitResponse,
-    request,
-    OFFSET_COMMIT_VERSION,
-  );
-  for (const partition of response.topics[0]?.partitions ?? []) {
+  for (const partition of await commitOffsets(client, GROUP, run.topic, [...requested.entries()])) {
     if (partition.errorCode === ErrorCode.NONE)
       run.committed[partition.partitionIndex] = requested[partition.partitionIndex] as number;
     else if (
@@ -383,7 +330,7 @@ async function readPartition(client: WireClient, run: CrashRun, partition: numbe
   let offset = 0;
   let expected = 0;
   for (;;) {
-    const response = await fetchFrom(client, run.topic, partition, offset);
+    const response = await fetchPartition(client, run.topic, partition, offset, MAX_BYTES);
     if (response.errorCode !== ErrorCode.NONE)
       throw new Error(`partition ${partition} cannot be read: ${errorName(response.errorCode)}`);
     const bytes = concatRecords(response.records);
@@ -434,37 +381,13 @@ function checkRecord(
   }
 }
 
-async function fetchFrom(client: WireClient, topic: string, partition: number, fetchOffset: number) {
-  const partitions = [newFetchPartition({ partition, fetchOffset, partitionMaxBytes: MAX_BYTES })];
-  const request = newFetchRequest({
-    maxWaitMs: 0,
-    minBytes: 0,
-    maxBytes: MAX_BYTES,
-    topics: [newFetchTopic({ topic, partitions })],
-  });
-  const response = (await client.request(fetchRequest, fetchResponse, request, FETCH_VERSION)).responses[0]
-    ?.partitions[0];
-  if (response === undefined) throw new Error('the Fetch response contains no partition');
-  return response;
-}
-
 function countAcknowledged(run: CrashRun): number {
   return run.acknowledged.reduce((sum, offsets) => sum + offsets.length, 0);
 }
 
 async function createTopic(port: number, run: CrashRun): Promise<void> {
-  const client = await WireClient.open(port);
-  const topics = [
-    newCreatableTopic({ name: run.topic, numPartitions: run.partitions, replicationFactor: 1 }),
-  ];
-  const response = await client.request(
-    createTopicsRequest,
-    createTopicsResponse,
-    newCreateTopicsRequest({ topics }),
-  );
-  client.close();
-  const error = response.topics[0]?.errorCode;
-  if (error !== ErrorCode.NONE) throw new Error(`failed to create the topic: ${errorName(error ?? -1)}`);
+  using client = await WireClient.open(port);
+  checkErrors('CreateTopics', await createTopics(client, [run.topic], run.partitions));
 }
 
 /**
@@ -505,13 +428,10 @@ async function withConnection(
   work: (client: WireClient) => Promise<void>,
   mustSucceed: boolean,
 ): Promise<void> {
-  let client: WireClient | undefined;
   try {
-    client = await WireClient.open(port);
+    using client = await WireClient.open(port);
     await work(client);
   } catch (error) {
     if (mustSucceed) throw error;
-  } finally {
-    client?.close();
   }
 }

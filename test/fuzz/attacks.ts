@@ -1,4 +1,5 @@
 // The fuzzer's attacks. Only those listed in `allAttacks` run.
+import { setTimeout as delay } from 'node:timers/promises';
 import { ApiKey, ErrorCode, Reader, responseHeaderVersion } from '@moldau/protocol';
 import { responseHeader } from '@moldau/protocol/messages/response-header';
 import {
@@ -11,8 +12,13 @@ import { encodeRequestFrame } from '@moldau/protocol/request-frame';
 import type { RandomBelow } from '@moldau/protocol/test-support';
 import type { Findings } from './findings.ts';
 import { mutateFrame, randomBytes } from './mutate-frame.ts';
-import type { ApiCodecs, RandomRequest, RequestGenerator } from './random-request.ts';
-import { framed, HANG_MS, RawConnection } from './raw-connection.ts';
+import {
+  type ApiCodecs,
+  hasUnknownServerError,
+  type RandomRequest,
+  type RequestGenerator,
+} from './random-request.ts';
+import { framed, RawConnection } from '../harness/raw-connection.ts';
 
 export interface Target {
   readonly host: string;
@@ -40,7 +46,8 @@ interface Attack {
 
 /** APIs whose response may wait for other members until the group's timeouts expire. */
 const BLOCKING_APIS: ReadonlySet<number> = new Set([ApiKey.JoinGroup, ApiKey.SyncGroup]);
-const UNKNOWN_SERVER_ERROR = -1;
+/** A broker that does not respond within this time is considered hung. */
+const HANG_MS = 10_000;
 
 /**
  * Sends a sequence of well-formed requests with random content. The broker must return a decodable response
@@ -49,17 +56,16 @@ const UNKNOWN_SERVER_ERROR = -1;
 const conversation: Attack = {
   name: 'conversation',
   async run(target, random) {
-    using connection = await RawConnection.open(target.host, target.port);
-    if (connection === undefined) return;
-    for (let remaining = 1 + random(20); remaining > 0 && !connection.ended; remaining--) {
+    using connection = await RawConnection.open(target.port, target.host);
+    for (let remaining = 1 + random(20); remaining > 0 && !connection.closed; remaining--) {
       const request = target.requests.next();
       await connection.send(request.frame);
       target.count('requests');
       if (BLOCKING_APIS.has(request.apiKey)) return; // disconnect without waiting for the response
       if (request.apiKey === ApiKey.Produce && request.message['acks'] === 0) continue;
-      const response = await connection.frame();
-      if (response !== undefined) checkResponse(target, request, response);
-      else if (!connection.ended) {
+      const response = await connection.read(HANG_MS);
+      if (response.kind === 'frame') checkResponse(target, request, response.bytes);
+      else if (response.kind === 'timeout') {
         target.findings.add(`no response within ${HANG_MS / 1000} s`, describe(target, request));
         return;
       } else {
@@ -84,7 +90,7 @@ function checkResponse(target: Target, request: RandomRequest, response: Buffer)
     }
     const message = api?.response.codec.decode(reader, request.apiVersion);
     reader.expectEnd();
-    if (hasError(message, UNKNOWN_SERVER_ERROR)) {
+    if (hasUnknownServerError(message)) {
       target.findings.add(`UNKNOWN_SERVER_ERROR from ${label(target, request)}`, describe(target, request));
     }
   } catch (error) {
@@ -94,15 +100,6 @@ function checkResponse(target: Target, request: RandomRequest, response: Buffer)
       describe(target, request),
     );
   }
-}
-
-/** Returns whether any `errorCode` in the message equals `code`. */
-function hasError(value: unknown, code: number): boolean {
-  if (Array.isArray(value)) return value.some((item) => hasError(item, code));
-  if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return false;
-  return Object.entries(value).some(
-    ([field, item]) => (field === 'errorCode' && item === code) || hasError(item, code),
-  );
 }
 
 function label(target: Target, request: RandomRequest): string {
@@ -124,16 +121,14 @@ const METADATA_REQUESTS = Buffer.concat(Array.from({ length: 2000 }, () => METAD
 const nonReadingClient: Attack = {
   name: 'non-reading client',
   async run(target, random) {
-    using connection = await RawConnection.open(target.host, target.port);
-    if (connection === undefined) return;
+    using connection = await RawConnection.open(target.port, target.host);
+    if (connection.closed) return;
     connection.stopReading();
     const end = performance.now() + 500 + random(500);
     // A write completes only when the kernel accepts the bytes, which never happens once the broker stops
     // reading.
-    const timeout = new Promise<'timeout'>((resolve) => setTimeout(() => resolve('timeout'), 1000));
-    while (performance.now() < end && !connection.ended) {
-      const sent = await Promise.race([connection.send(METADATA_REQUESTS), timeout]);
-      if (sent === 'timeout') break;
+    while (performance.now() < end && !connection.closed) {
+      if (!(await connection.send(METADATA_REQUESTS, 1000))) break;
       target.count('requests from non-reading clients', 2000);
     }
   },
@@ -143,20 +138,20 @@ const nonReadingClient: Attack = {
 const slowloris: Attack = {
   name: 'slowloris',
   async run(target, random) {
-    using connection = await RawConnection.open(target.host, target.port);
-    if (connection === undefined) return;
+    using connection = await RawConnection.open(target.port, target.host);
+    if (connection.closed) return;
     // ApiVersions v0, which has no body.
     const frame = Buffer.from([0, 0, 0, 14, 0, 18, 0, 0, 0, 0, 0, 7, 0, 4, 0x64, 0x72, 0x69, 0x70]);
     for (let at = 0; at < frame.length;) {
       const size = 1 + random(3);
       await connection.send(frame.subarray(at, at + size));
-      await new Promise((resolve) => setTimeout(resolve, random(15)));
+      await delay(random(15));
       at += size;
     }
     target.count('slowly sent frames');
-    const response = await connection.frame();
-    if (response === undefined) target.findings.add('a slowly sent request got no response');
-    else if (new Reader(response).int32('correlationId') !== 7)
+    const response = await connection.read(HANG_MS);
+    if (response.kind !== 'frame') target.findings.add('a slowly sent request got no response');
+    else if (new Reader(response.bytes).int32('correlationId') !== 7)
       target.findings.add('a slowly sent request got the wrong response');
   },
 };
@@ -172,8 +167,8 @@ const halfOpenConnections: RawConnection[] = [];
 const halfOpen: Attack = {
   name: 'half open',
   async run(target, random) {
-    const connection = await RawConnection.open(target.host, target.port);
-    if (connection === undefined) return;
+    const connection = await RawConnection.open(target.port, target.host);
+    if (connection.closed) return;
     // Up to the default socket.request.max.bytes (100 MB). The broker must not allocate memory before the
     // bytes arrive.
     const declaredLength = [10, 1000, 1_000_000, 104_857_600][random(4)]!;
@@ -182,7 +177,7 @@ const halfOpen: Attack = {
     if (random(3) === 0) return connection.reset();
     halfOpenConnections.push(connection);
     if (halfOpenConnections.length > MAX_HALF_OPEN) halfOpenConnections.shift()?.[Symbol.dispose]();
-    await new Promise((resolve) => setTimeout(resolve, 5));
+    await delay(5);
   },
 };
 
@@ -213,16 +208,16 @@ const saslExchanges: Attack = {
   name: 'sasl',
   async run(target, random) {
     if (target.saslPort === undefined) {
-      await new Promise((resolve) => setTimeout(resolve, 1000));
+      await delay(1000);
       return;
     }
-    using connection = await RawConnection.open(target.host, target.saslPort);
-    if (connection === undefined) return;
+    using connection = await RawConnection.open(target.saslPort, target.host);
+    if (connection.closed) return;
     const version = random(2);
     const mechanism = newSaslHandshakeRequest({ mechanism: MECHANISMS[random(MECHANISMS.length)]! });
     await connection.send(encodeRequestFrame(saslHandshakeRequest, mechanism, version, 1, 'fuzz'));
-    await connection.frame();
-    for (let messages = 0; messages < 4 && !connection.ended; messages++) {
+    await connection.read(HANG_MS);
+    for (let messages = 0; messages < 4 && !connection.closed; messages++) {
       const text = Buffer.from(MESSAGES[random(MESSAGES.length)]!, 'latin1');
       const authBytes = random(3) === 0 ? randomBytes(random, random(200)) : text;
       const frame =
@@ -238,16 +233,16 @@ const saslExchanges: Attack = {
       const sent = random(4) === 0 ? mutateFrame(Buffer.from(frame), random) : frame;
       await connection.send(sent);
       target.count('SASL messages');
-      const response = await connection.frame(1000);
+      const response = await connection.read(1000);
       if (
-        response === undefined ||
+        response.kind !== 'frame' ||
         version === 0 ||
         sent !== frame ||
-        response.readInt32BE(0) !== AUTHENTICATE_CORRELATION_ID
+        response.bytes.readInt32BE(0) !== AUTHENTICATE_CORRELATION_ID
       )
         return;
       const { errorCode, authBytes: challenge } = saslAuthenticateResponse.decode(
-        new Reader(response.subarray(LENGTH_SIZE)),
+        new Reader(response.bytes.subarray(LENGTH_SIZE)),
         1,
       );
       if (errorCode === ErrorCode.NONE && challenge.length === 0)
@@ -264,9 +259,9 @@ const manyConnections: Attack = {
   name: 'many connections',
   async run(target, random) {
     const opened = await Promise.all(
-      Array.from({ length: 50 + random(150) }, () => RawConnection.open(target.host, target.port)),
+      Array.from({ length: 50 + random(150) }, () => RawConnection.open(target.port, target.host)),
     );
-    const connections = opened.filter((connection) => connection !== undefined);
+    const connections = opened.filter((connection) => !connection.closed);
     target.count('flood connections', connections.length);
     await Promise.all(
       connections.filter(() => random(4) === 0).map((connection) => connection.send(randomBytes(random, 20))),
@@ -275,7 +270,7 @@ const manyConnections: Attack = {
       if (random(2) === 0) connection.reset();
       else connection[Symbol.dispose]();
     }
-    await new Promise((resolve) => setTimeout(resolve, 200));
+    await delay(200);
   },
 };
 
@@ -286,16 +281,15 @@ const manyConnections: Attack = {
 const mutatedRequests: Attack = {
   name: 'mutated requests',
   async run(target, random) {
-    using connection = await RawConnection.open(target.host, target.port);
-    if (connection === undefined) return;
-    for (let writes = 1 + random(6); writes > 0 && !connection.ended; writes--) {
+    using connection = await RawConnection.open(target.port, target.host);
+    for (let writes = 1 + random(6); writes > 0 && !connection.closed; writes--) {
       const frames = Array.from({ length: 1 + random(4) }, () => {
         const request = random(8) === 0 ? target.allApiRequests.next() : target.requests.next();
         return random(6) === 0 ? request.frame : mutateFrame(request.frame, random);
       });
       await connection.send(Buffer.concat(frames));
       target.count('mutated frames', frames.length);
-      await connection.frame(2);
+      await connection.read(2);
     }
     if (random(4) === 0) connection.reset();
   },
@@ -305,14 +299,13 @@ const mutatedRequests: Attack = {
 const randomBytesAttack: Attack = {
   name: 'random bytes',
   async run(target, random) {
-    using connection = await RawConnection.open(target.host, target.port);
-    if (connection === undefined) return;
-    for (let frames = 1 + random(8); frames > 0 && !connection.ended; frames--) {
+    using connection = await RawConnection.open(target.port, target.host);
+    for (let frames = 1 + random(8); frames > 0 && !connection.closed; frames--) {
       const bytes = randomBytes(random, random(300));
       await connection.send(random(2) === 0 ? bytes : framed(bytes));
       target.count('random frames');
     }
-    await connection.frame(5);
+    await connection.read(5);
   },
 };
 

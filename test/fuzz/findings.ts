@@ -10,10 +10,6 @@ export class Findings {
     else known.count += 1;
   }
 
-  get size(): number {
-    return this.#counts.size;
-  }
-
   lines(): string[] {
     return Array.from(this.#counts, ([kind, { count, detail }]) => `${kind} (${count} times): ${detail}`);
   }

@@ -2,12 +2,10 @@
 // broker's code, and a small set of names keeps the broker's memory bounded. The control client's names are
 // not included.
 
-import { isZeroUuid, Reader, Writer } from '@moldau/protocol';
+import { isZeroUuid } from '@moldau/protocol';
 import { metadataRequest, metadataResponse, newMetadataRequest } from '@moldau/protocol/messages/metadata';
-import { newRequestHeader, requestHeader } from '@moldau/protocol/messages/request-header';
-import { responseHeader } from '@moldau/protocol/messages/response-header';
 import { pollUntil } from '../harness/wait.ts';
-import { framed, RawConnection } from './raw-connection.ts';
+import { WireClient } from '../harness/wire-client.ts';
 
 export interface KnownTopic {
   readonly name: string;
@@ -22,7 +20,6 @@ export interface KnownNames {
 export const TOPIC_NAMES: readonly string[] = ['fuzz-0', 'fuzz-1', 'fuzz-2', 'fuzz-3'];
 export const GROUP_NAMES: readonly string[] = ['fuzz-group-0', 'fuzz-group-1', 'fuzz-group-2'];
 
-const METADATA_KEY = 3;
 /** A Metadata version that supports both auto-creation and topic IDs. */
 const METADATA_VERSION = 12;
 
@@ -40,27 +37,10 @@ export async function createFuzzTopics(
 }
 
 async function fetchTopics(host: string, port: number, names: readonly string[]): Promise<KnownTopic[]> {
-  using connection = await RawConnection.open(host, port);
-  if (connection === undefined) throw new Error('the connection was refused');
-  const writer = new Writer();
-  const header = newRequestHeader({
-    requestApiKey: METADATA_KEY,
-    requestApiVersion: METADATA_VERSION,
-    clientId: 'fuzz',
-  });
-  requestHeader.encode(writer, header, 2);
+  using client = await WireClient.open(port, { host });
   const topics = names.map((name) => ({ name, topicId: new Uint8Array(16) }));
-  metadataRequest.encode(
-    writer,
-    newMetadataRequest({ topics, allowAutoTopicCreation: true }),
-    METADATA_VERSION,
-  );
-  await connection.send(framed(writer.toBytes()));
-  const frame = await connection.frame();
-  if (frame === undefined) throw new Error('no Metadata response');
-  const reader = new Reader(frame);
-  responseHeader.decode(reader, 1);
-  const response = metadataResponse.decode(reader, METADATA_VERSION);
+  const request = newMetadataRequest({ topics, allowAutoTopicCreation: true });
+  const response = await client.request(metadataRequest, metadataResponse, request, METADATA_VERSION);
   return response.topics
     .filter((topic) => topic.errorCode === 0 && topic.name !== null && !isZeroUuid(topic.topicId))
     .map((topic) => ({ name: topic.name ?? '', id: Uint8Array.from(topic.topicId) }));

@@ -9,8 +9,8 @@ import { ControlClient } from './control-client.ts';
 import { Findings } from './findings.ts';
 import { createFuzzTopics, GROUP_NAMES, type KnownNames, TOPIC_NAMES } from './known-names.ts';
 import { megabytes, MemoryMonitor } from './memory-monitor.ts';
-import { apiCodecs, RequestGenerator } from './random-request.ts';
-import { probe } from './raw-connection.ts';
+import { apiCodecs, hashName, RequestGenerator } from './random-request.ts';
+import { probe } from './probe.ts';
 
 /** Maximum ApiVersions latency during the attacks. PROBE_AFTER_MS applies after them. */
 const PROBE_MS = 5000;
@@ -77,7 +77,7 @@ async function attackBroker(
   const loops = attacks.map(async (attack) => {
     // Seed each attack from its name, not its position in the list, so that `--only` replays the same
     // requests.
-    const random = randomBelow(seed + hash(attack.name));
+    const random = randomBelow(seed + hashName(attack.name));
     const target: Target = {
       host,
       port,
@@ -156,13 +156,6 @@ async function stopAndCheck(moldau: MoldauProcess, findings: Findings): Promise<
   const exit = await moldau.stop();
   if (died === undefined && exit !== CLEAN_EXIT)
     findings.add('the broker did not stop cleanly', `${exit}: ${moldau.log()}`);
-}
-
-/** FNV-1a. */
-function hash(name: string): number {
-  let value = 0x811c9dc5;
-  for (const character of name) value = Math.imul(value ^ (character.codePointAt(0) ?? 0), 0x01000193);
-  return value >>> 1;
 }
 
 await suite.run(() => suite.test(`the broker survives ${attacks.length} attacks`, run));

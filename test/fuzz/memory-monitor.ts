@@ -1,5 +1,5 @@
 // Samples the broker's resident memory from /proc and checks that it stabilizes.
-import { readFileSync } from 'node:fs';
+import { memory } from '../harness/process-tree.ts';
 
 /** Allowed growth from the second to the last quarter of the run, for uncollected garbage and caches. */
 const SLACK_FACTOR = 1.25;
@@ -14,8 +14,9 @@ export class MemoryMonitor {
   }
 
   sample(): void {
-    const bytes = residentBytes(this.#pid);
-    if (bytes !== undefined) this.#samples.push(bytes);
+    // It is 0 if /proc is unavailable, or if the process has exited, which is detected elsewhere.
+    const bytes = memory([this.#pid]).resident;
+    if (bytes > 0) this.#samples.push(bytes);
   }
 
   get peak(): number {
@@ -39,13 +40,4 @@ export class MemoryMonitor {
 
 export function megabytes(bytes: number): string {
   return `${(bytes / 1024 / 1024).toFixed(0)} MB`;
-}
-
-function residentBytes(pid: number): number | undefined {
-  try {
-    const line = /^VmRSS:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'));
-    return line?.[1] === undefined ? undefined : Number(line[1]) * 1024;
-  } catch {
-    return undefined; // /proc is unavailable, or the process has exited (which is detected elsewhere)
-  }
 }

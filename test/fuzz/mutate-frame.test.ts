@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { randomBelow } from '@moldau/protocol/test-support';
 import { mutateFrame } from './mutate-frame.ts';
-import { framed } from './raw-connection.ts';
+import { framed } from '../harness/raw-connection.ts';
 
 const frame = framed(Buffer.from(Array.from({ length: 40 }, (_, index) => index)));
 

@@ -10,7 +10,7 @@ import {
   randomMessage,
   type StructValue,
 } from '@moldau/protocol/test-support';
-import { framed } from './raw-connection.ts';
+import { framed } from '../harness/raw-connection.ts';
 import type { KnownNames } from './known-names.ts';
 
 export interface RandomRequest {
@@ -161,4 +161,19 @@ export class RequestGenerator {
 
 function isStruct(value: unknown): value is StructValue {
   return typeof value === 'object' && value !== null && !(value instanceof Uint8Array);
+}
+
+/** Returns whether any `errorCode` in the response is UNKNOWN_SERVER_ERROR. */
+export function hasUnknownServerError(value: unknown): boolean {
+  if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return false;
+  return Object.entries(value).some(
+    ([field, item]) => (field === 'errorCode' && item === -1) || hasUnknownServerError(item),
+  );
+}
+
+/** Returns the FNV-1a hash of an attack's name, which makes its seed independent of the other attacks. */
+export function hashName(name: string): number {
+  let value = 0x811c9dc5;
+  for (const character of name) value = Math.imul(value ^ (character.codePointAt(0) ?? 0), 0x01000193);
+  return value >>> 1;
 }

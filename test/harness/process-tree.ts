@@ -4,7 +4,7 @@
 // processes are not counted, so readings are taken while the server runs, and CPU time is used only as a
 // difference.
 import { spawnSync } from 'node:child_process';
-import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
+import { readdirSync, readFileSync, readlinkSync, writeFileSync } from 'node:fs';
 
 /** USER_HZ, which is 100 on every Linux that Node supports. */
 const TICKS_PER_SECOND = 100;
@@ -20,11 +20,7 @@ export interface Memory {
 
 /** Returns `root` and its descendants, filtered by name. */
 export function processTree(root: number, accept: (name: string) => boolean = () => true): number[] {
-  const stats = readdirSync('/proc')
-    .filter((entry) => /^\d+$/.test(entry))
-    .map((entry) => readProc(entry, 'stat'))
-    .filter((text) => text !== undefined)
-    .map(parseStat);
+  const stats = readStats(readdirSync('/proc').filter((entry) => /^\d+$/.test(entry)));
   const tree = new Set([root]);
   for (let grew = true; grew;) {
     grew = false;
@@ -39,12 +35,12 @@ export function processTree(root: number, accept: (name: string) => boolean = ()
 
 /** Returns the processes' total user and system CPU time, in seconds. */
 export function cpuSeconds(pids: readonly number[]): number {
-  let sum = 0;
-  for (const pid of pids) {
-    const text = readProc(pid, 'stat');
-    if (text !== undefined) sum += parseStat(text).cpuSeconds;
-  }
-  return sum;
+  return readStats(pids).reduce((sum, stat) => sum + stat.cpuSeconds, 0);
+}
+
+/** Returns the CPU time of the exited children that the processes have waited for, in seconds. */
+export function reapedSeconds(pids: readonly number[]): number {
+  return readStats(pids).reduce((sum, stat) => sum + stat.reapedSeconds, 0);
 }
 
 /**
@@ -52,24 +48,28 @@ export function cpuSeconds(pids: readonly number[]): number {
  * during which no thread exits.
  */
 export function threadSeconds(pids: readonly number[]): number {
-  const threads = pids.flatMap((pid) => readdirSync(`/proc/${pid}/task`).map((id) => `${pid}/task/${id}`));
-  return threads.reduce((sum, id) => sum + Number.parseInt(readProc(id, 'schedstat') ?? '0', 10), 0) / 1e9;
+  const threads = pids.flatMap((pid) => listProc(pid, 'task').map((id) => `${pid}/task/${id}`));
+  return threads.reduce((sum, id) => sum + singleThreadSeconds(id), 0);
+}
+
+/** Returns the CPU time of one thread, in seconds. The ID of a process selects its main thread. */
+export function singleThreadSeconds(id: number | string): number {
+  return Number.parseInt(readProc(id, 'schedstat') ?? '0', 10) / 1e9;
 }
 
 /** Returns the IDs of the JIT compiler threads of those processes that are JVMs. */
 export function compilerThreads(pids: readonly number[]): number[] {
   return pids
     .filter((pid) => readProc(pid, 'comm') === 'java\n')
-    .flatMap((pid) => readdirSync(`/proc/${pid}/task`).map(Number))
+    .flatMap((pid) => listProc(pid, 'task').map(Number))
     .filter((id) => /^C[12] Compiler/.test(readProc(id, 'comm') ?? ''));
 }
 
 /** Returns a function that reports the CPU time of the threads since this call, in seconds. */
 export function startThreadMeter(threads: readonly number[]): () => number {
-  const read = (id: number): number => Number.parseInt(readProc(id, 'schedstat') ?? '0', 10) / 1e9;
-  const start = threads.map(read);
+  const start = threads.map(singleThreadSeconds);
   // A JVM stops its extra compiler threads when they are idle. Such a thread counts as 0.
-  return () => threads.reduce((sum, id, i) => sum + Math.max(0, read(id) - start[i]!), 0);
+  return () => threads.reduce((sum, id, i) => sum + Math.max(0, singleThreadSeconds(id) - start[i]!), 0);
 }
 
 export function memory(pids: readonly number[]): Memory {
@@ -83,11 +83,25 @@ export function memory(pids: readonly number[]): Memory {
   return { resident, peak };
 }
 
+/** Resets the peak resident size of the process. */
+export function resetPeak(pid: number): void {
+  try {
+    writeFileSync(`/proc/${pid}/clear_refs`, '5');
+  } catch {
+    // The process has exited, or the kernel lacks the feature. The peak then covers the process's whole
+    // lifetime.
+  }
+}
+
+/** Returns the number of open file descriptors, or 0 if the process has exited. */
+export const openFiles = (pid: number): number => listProc(pid, 'fd').length;
+
 interface ProcessStat {
   readonly pid: number;
   readonly parent: number;
   readonly name: string;
   readonly cpuSeconds: number;
+  readonly reapedSeconds: number;
 }
 
 /** Parses /proc/PID/stat. The name is in parentheses and may itself contain spaces and parentheses. */
@@ -101,7 +115,20 @@ export function parseStat(text: string): ProcessStat {
     name: text.slice(open + 1, close),
     parent: field(1),
     cpuSeconds: (field(11) + field(12)) / TICKS_PER_SECOND,
+    reapedSeconds: (field(13) + field(14)) / TICKS_PER_SECOND,
   };
+}
+
+function readStats(pids: readonly (number | string)[]): ProcessStat[] {
+  return pids.flatMap((pid) => readProc(pid, 'stat') ?? []).map(parseStat);
+}
+
+function listProc(pid: number, directory: string): string[] {
+  try {
+    return readdirSync(`/proc/${pid}/${directory}`);
+  } catch {
+    return []; // The process has exited.
+  }
 }
 
 function readProc(pid: number | string, file: string): string | undefined {

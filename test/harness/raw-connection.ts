@@ -33,13 +33,17 @@ export class RawConnection implements Disposable {
   }
 
   /** Resolves once connected. If the connection is refused, resolves to a closed connection. */
-  static open(port: number): Promise<RawConnection> {
+  static open(port: number, host = '127.0.0.1'): Promise<RawConnection> {
     return new Promise((resolve) => {
-      const socket = connect({ port, host: '127.0.0.1', noDelay: true });
+      const socket = connect({ port, host, noDelay: true });
       const connection = new RawConnection(socket);
       socket.once('connect', () => resolve(connection));
       socket.once('close', () => resolve(connection));
     });
+  }
+
+  get closed(): boolean {
+    return this.#closed;
   }
 
   /** Resolves to true once the kernel has accepted the bytes, or to false on disconnect or timeout. */
@@ -100,12 +104,19 @@ export class RawConnection implements Disposable {
   #takeFrame(): Buffer | undefined {
     if (this.#size < 4) return undefined;
     if ((this.#chunks[0] as Buffer).length < 4) this.#chunks = [Buffer.concat(this.#chunks)];
-    const deadline = 4 + (this.#chunks[0] as Buffer).readUInt32BE(0);
-    if (this.#size < deadline) return undefined;
+    const end = 4 + (this.#chunks[0] as Buffer).readUInt32BE(0);
+    if (this.#size < end) return undefined;
     const all = this.#chunks.length === 1 ? (this.#chunks[0] as Buffer) : Buffer.concat(this.#chunks);
-    const rest = all.subarray(deadline);
+    const rest = all.subarray(end);
     this.#chunks = rest.length === 0 ? [] : [rest];
     this.#size = rest.length;
-    return all.subarray(4, deadline);
+    return all.subarray(4, end);
   }
+}
+
+/** Prefixes the body with a length. */
+export function framed(body: Uint8Array, length: number = body.length): Buffer {
+  const head = Buffer.alloc(4);
+  head.writeInt32BE(length | 0);
+  return Buffer.concat([head, body]);
 }

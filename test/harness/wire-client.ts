@@ -1,5 +1,6 @@
 // A minimal Kafka client: one connection, Moldau's codecs, and responses matched by correlation ID. Unlike a
 // client library it never retries, so the test controls every request.
+import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { Reader, responseHeaderVersion, type Codec } from '@moldau/protocol';
 import { encodeRequestFrame } from '@moldau/protocol/request-frame';
@@ -9,7 +10,7 @@ interface PendingRequest {
   readonly reject: (error: Error) => void;
 }
 
-export class WireClient {
+export class WireClient implements Disposable {
   readonly #socket: Socket;
   readonly #pending = new Map<number, PendingRequest>();
   #received: Buffer = Buffer.alloc(0);
@@ -24,20 +25,14 @@ export class WireClient {
     socket.on('close', () => this.#fail(new Error('the connection was closed')));
   }
 
-  /** @param localAddress the source address to bind */
-  static open(port: number, localAddress?: string): Promise<WireClient> {
-    return new Promise((resolve, reject) => {
-      const socket = connect({
-        port,
-        host: '127.0.0.1',
-        ...(localAddress === undefined ? {} : { localAddress }),
-      });
-      socket.once('error', reject);
-      socket.once('connect', () => {
-        socket.off('error', reject);
-        resolve(new WireClient(socket));
-      });
-    });
+  /** @param options another host than 127.0.0.1, or the source address to bind */
+  static async open(
+    port: number,
+    options: { host?: string; localAddress?: string } = {},
+  ): Promise<WireClient> {
+    const socket = connect({ port, host: '127.0.0.1', ...options });
+    await once(socket, 'connect');
+    return new WireClient(socket);
   }
 
   /** Sends a request and resolves to its response. Rejects if the connection closes first. */
@@ -63,6 +58,10 @@ export class WireClient {
     this.#socket.destroy();
   }
 
+  [Symbol.dispose](): void {
+    this.close();
+  }
+
   #onData(bytes: Buffer): void {
     this.#received = this.#received.length === 0 ? bytes : Buffer.concat([this.#received, bytes]);
     while (this.#received.length >= 4) {
@@ -70,8 +69,9 @@ export class WireClient {
       if (this.#received.length < end) return;
       const correlationId = this.#received.readInt32BE(4);
       const pending = this.#pending.get(correlationId);
+      if (pending === undefined) return this.#fail(new Error(`unexpected correlation ID ${correlationId}`));
       this.#pending.delete(correlationId);
-      pending?.resolve(new Reader(this.#received, 8, end));
+      pending.resolve(new Reader(this.#received, 8, end));
       this.#received = this.#received.subarray(end);
     }
   }

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { createCa, issueCertificate } from '@moldau/broker/certificates';
 import { maxResidentBytes } from '@moldau/broker/test-support/internals';
 import { BrokerProcess } from '../harness/broker-process.ts';
-import { processCpuMs } from './process-metrics.ts';
+import { threadSeconds } from '../harness/process-tree.ts';
 
 export interface BrokerOptions {
   /** Root directory of the checkout that provides the broker. */
@@ -70,7 +70,12 @@ export class BrokerUnderAttack {
 
   /** Total CPU time across restarts, in ms. */
   get totalCpuMs(): number {
-    return this.#previousCpuMs + processCpuMs(this.pid);
+    return this.#previousCpuMs + this.cpuMs;
+  }
+
+  /** The CPU time of the current process, or 0 if it has exited. Unlike elapsed time, it ignores other load. */
+  get cpuMs(): number {
+    return 1000 * threadSeconds([this.pid]);
   }
 
   get log(): string {

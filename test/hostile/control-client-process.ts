@@ -1,44 +1,23 @@
-// The control client's process, forked by `test/hostile/control-client.ts`. It sends small requests one at a
-// time, and reports their latency since the previous report whenever the parent asks.
+// The control client's process. It sends small requests one at a time, and reports their latency since the
+// previous report whenever the parent asks.
 //
 // Latency is measured both in wall-clock time and in CPU time of the broker's event loop. The latter does not
 // grow when the machine is busy.
-import { Reader, type Codec } from '@moldau/protocol';
 import {
   apiVersionsRequest,
   apiVersionsResponse,
   newApiVersionsRequest,
 } from '@moldau/protocol/messages/api-versions';
 import {
-  createTopicsRequest,
-  createTopicsResponse,
-  newCreatableTopic,
-  newCreateTopicsRequest,
-} from '@moldau/protocol/messages/create-topics';
-import {
-  fetchRequest,
-  fetchResponse,
-  newFetchPartition,
-  newFetchRequest,
-  newFetchTopic,
-} from '@moldau/protocol/messages/fetch';
-import {
   metadataRequest,
   metadataResponse,
   newMetadataRequest,
   newMetadataRequestTopic,
 } from '@moldau/protocol/messages/metadata';
-import {
-  newPartitionProduceData,
-  newProduceRequest,
-  newTopicProduceData,
-  produceRequest,
-  produceResponse,
-} from '@moldau/protocol/messages/produce';
-import { encodeRequestFrame } from '@moldau/protocol/request-frame';
 import { buildBatch } from '@moldau/protocol/records';
-import { RawConnection } from '../harness/raw-connection.ts';
-import { eventLoopMs } from './process-metrics.ts';
+import { singleThreadSeconds } from '../harness/process-tree.ts';
+import { createTopics, fetchPartition, produceBatch, type Sender } from '../harness/requests.ts';
+import { WireClient } from '../harness/wire-client.ts';
 
 export interface LatencyReport {
   /** Number of responses since the previous report. */
@@ -49,8 +28,7 @@ export interface LatencyReport {
   /** The most event loop CPU time during one request, in ms. `maxCpuApi` names the request. */
   readonly maxCpuMs: number;
   readonly maxCpuApi: string;
-  /** Median wall-clock latency, in ms. `medianCpuMs` is the median CPU time. */
-  readonly medianMs: number;
+  /** The median event loop CPU time during a request, in ms. */
   readonly medianCpuMs: number;
   /** The first error or disconnect since the previous report, if any. */
   readonly firstError: string | undefined;
@@ -66,77 +44,56 @@ const pid = Number(process.argv[3]);
 let samples: { ms: number; loopCpuMs: number; api: string }[] = [];
 let current: { readonly api: string; readonly at: number; readonly loopCpu: number } | undefined;
 let firstError: string | undefined;
-let correlationId = 0;
 let offset = 0;
 
-async function send<Request, Response>(
-  connection: RawConnection,
-  request: Codec<Request>,
-  response: Codec<Response>,
-  version: number,
-  message: Request,
-): Promise<Response> {
-  const frame = encodeRequestFrame(request, message, version, ++correlationId, 'bystander');
-  const api = request.name.replace(/Request$/, '');
-  current = { api, at: performance.now(), loopCpu: eventLoopMs(pid) };
-  await connection.send(frame);
-  const result = await connection.read(600_000);
-  samples.push(measure(current));
-  current = undefined;
-  if (result.kind !== 'frame') throw new Error(`${api}: the connection is ${result.kind}`);
-  const reader = new Reader(result.bytes);
-  if (reader.int32('correlationId') !== correlationId) throw new Error(`${api}: wrong correlation ID`);
-  return response.decode(reader, version);
+const eventLoopMs = (): number => 1000 * singleThreadSeconds(pid);
+
+/** Returns a client that adds a sample for each request. */
+function withSamples(client: WireClient): Sender {
+  return {
+    request(request, ...rest) {
+      const started = {
+        api: request.name.replace(/Request$/, ''),
+        at: performance.now(),
+        loopCpu: eventLoopMs(),
+      };
+      current = started;
+      return client.request(request, ...rest).finally(() => {
+        samples.push(measure(started));
+        current = undefined;
+      });
+    },
+  };
 }
 
 function measure({ api, at, loopCpu }: NonNullable<typeof current>): (typeof samples)[number] {
-  return { api, ms: performance.now() - at, loopCpuMs: eventLoopMs(pid) - loopCpu };
+  return { api, ms: performance.now() - at, loopCpuMs: eventLoopMs() - loopCpu };
 }
 
 function checkError(api: string, errorCode: number | undefined): void {
   if (errorCode !== 0) firstError ??= `${api}: error ${errorCode}`;
 }
 
-/** Uses only non-flexible versions, whose response header is just a correlation ID. */
-async function round(connection: RawConnection): Promise<void> {
-  await send(connection, apiVersionsRequest, apiVersionsResponse, 2, newApiVersionsRequest());
+async function round(client: Sender): Promise<void> {
+  await client.request(apiVersionsRequest, apiVersionsResponse, newApiVersionsRequest(), 2);
   const topics = [newMetadataRequestTopic({ name: TOPIC })];
-  const metadata = await send(
-    connection,
-    metadataRequest,
-    metadataResponse,
-    8,
-    newMetadataRequest({ topics }),
-  );
+  const metadata = await client.request(metadataRequest, metadataResponse, newMetadataRequest({ topics }), 8);
   checkError('Metadata', metadata.topics[0]?.errorCode);
   const records = buildBatch({ records: [{ timestamp: 1, value: Buffer.from('small') }] });
-  const partitionData = [newPartitionProduceData({ index: 0, records })];
-  const topicData = [newTopicProduceData({ name: TOPIC, partitionData })];
-  const produce = newProduceRequest({ acks: -1, timeoutMs: 10_000, topicData });
-  const produced = (await send(connection, produceRequest, produceResponse, 8, produce)).responses[0]
-    ?.partitionResponses[0];
+  const [produced] = await produceBatch(client, TOPIC, [0], records);
   checkError('Produce', produced?.errorCode);
-  if (produced !== undefined && produced.errorCode === 0) offset = produced.baseOffset;
-  const partitions = [newFetchPartition({ partition: 0, fetchOffset: offset, partitionMaxBytes: 10_000 })];
-  const fetch = newFetchRequest({
-    maxWaitMs: 0,
-    minBytes: 0,
-    topics: [newFetchTopic({ topic: TOPIC, partitions })],
-  });
-  const fetched = (await send(connection, fetchRequest, fetchResponse, 11, fetch)).responses[0]
-    ?.partitions[0];
-  checkError('Fetch', fetched?.errorCode);
-  if ((fetched?.records?.length ?? 0) === 0) firstError ??= 'Fetch: an acknowledged record is missing';
+  if (produced?.errorCode === 0) offset = produced.baseOffset;
+  const fetched = await fetchPartition(client, TOPIC, 0, offset, 10_000);
+  checkError('Fetch', fetched.errorCode);
+  if ((fetched.records?.length ?? 0) === 0) firstError ??= 'Fetch: an acknowledged record is missing';
 }
 
 async function main(): Promise<void> {
-  const connection = await RawConnection.open(port);
-  const topic = newCreatableTopic({ name: TOPIC, numPartitions: 1, replicationFactor: 1 });
-  const create = newCreateTopicsRequest({ topics: [topic], timeoutMs: 10_000 });
-  await send(connection, createTopicsRequest, createTopicsResponse, 4, create);
+  const client = withSamples(await WireClient.open(port));
+  await createTopics(client, [TOPIC], 1);
   process.send?.('ready');
   for (;;) {
-    await round(connection);
+    await round(client);
     await new Promise((resolve) => setTimeout(resolve, INTERVAL_MS));
   }
 }
@@ -153,7 +110,6 @@ process.on('message', () => {
     longestApi: longest.api,
     maxCpuMs: loopCpu.loopCpuMs,
     maxCpuApi: loopCpu.api,
-    medianMs: median(all.map(({ ms }) => ms)),
     medianCpuMs: median(all.map(({ loopCpuMs }) => loopCpuMs)),
     firstError,
   };

@@ -2,12 +2,10 @@
 // matches the request, can be decoded and contains no UNKNOWN_SERVER_ERROR.
 import { Reader, responseHeaderVersion } from '@moldau/protocol';
 import { responseHeader } from '@moldau/protocol/messages/response-header';
-import type { ApiCodecs } from '../fuzz/random-request.ts';
+import { type ApiCodecs, hasUnknownServerError } from '../fuzz/random-request.ts';
 import type { AttackHarness, CaseLabel } from './harness.ts';
 import type { ReadResult, RawConnection } from '../harness/raw-connection.ts';
-import { processCpuMs } from './process-metrics.ts';
 
-const UNKNOWN_SERVER_ERROR = -1;
 /** Larger responses are not decoded. For those, it is enough that the broker survives. */
 const MAX_DECODED_BYTES = 16 * 2 ** 20;
 const MAX_ELEMENTS = 20_000_000;
@@ -30,10 +28,10 @@ export async function exchange(
   frame: Uint8Array,
   timeoutMs: number,
 ): Promise<Cost> {
-  const before = processCpuMs(harness.broker.pid);
+  const before = harness.broker.cpuMs;
   await connection.send(frame);
   const result = await readResponse(harness, connection, timeoutMs);
-  const cost = processCpuMs(harness.broker.pid) - before;
+  const cost = harness.broker.cpuMs - before;
   if (result.kind === 'frame') checkResponse(harness, api, label, frame, result.bytes);
   const responseBytes = result.kind === 'frame' ? result.bytes.length : 0;
   return { result: result.kind, responseBytes, cpuMs: cost };
@@ -48,11 +46,11 @@ export async function readResponse(
   connection: RawConnection,
   timeoutMs: number,
 ): Promise<ReadResult> {
-  const before = processCpuMs(broker.pid);
+  const before = broker.cpuMs;
   const deadline = performance.now() + WALL_CLOCK_FACTOR * timeoutMs;
   for (;;) {
     const result = await connection.read(Math.min(timeoutMs, 1000));
-    const timedOut = processCpuMs(broker.pid) - before > timeoutMs || performance.now() > deadline;
+    const timedOut = broker.cpuMs - before > timeoutMs || performance.now() > deadline;
     if (result.kind !== 'timeout' || timedOut || !broker.alive) return result;
   }
 }
@@ -76,16 +74,8 @@ function checkResponse(
     if (bytes.length > MAX_DECODED_BYTES) return;
     const message = api.response.codec.decode(reader, label.version);
     reader.expectEnd();
-    if (hasError(message, UNKNOWN_SERVER_ERROR)) reportInvalid('UNKNOWN_SERVER_ERROR');
+    if (hasUnknownServerError(message)) reportInvalid('UNKNOWN_SERVER_ERROR');
   } catch (error) {
     reportInvalid(error instanceof Error ? error.message : String(error));
   }
-}
-
-function hasError(value: unknown, code: number): boolean {
-  if (Array.isArray(value)) return value.some((item) => hasError(item, code));
-  if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return false;
-  return Object.entries(value).some(
-    ([field, item]) => (field === 'errorCode' && item === code) || hasError(item, code),
-  );
 }

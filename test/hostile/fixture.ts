@@ -1,18 +1,5 @@
 // Creates the broker's fixture: topics, a group with one member, and a transactional ID. Requests that refer
 // to them get past the first validation checks.
-import { errorName } from '@moldau/protocol';
-import {
-  createTopicsRequest,
-  createTopicsResponse,
-  newCreatableTopic,
-  newCreatableTopicConfig,
-  newCreateTopicsRequest,
-} from '@moldau/protocol/messages/create-topics';
-import {
-  findCoordinatorRequest,
-  findCoordinatorResponse,
-  newFindCoordinatorRequest,
-} from '@moldau/protocol/messages/find-coordinator';
 import {
   initProducerIdRequest,
   initProducerIdResponse,
@@ -25,13 +12,6 @@ import {
   newJoinGroupRequestProtocol,
 } from '@moldau/protocol/messages/join-group';
 import {
-  newPartitionProduceData,
-  newProduceRequest,
-  newTopicProduceData,
-  produceRequest,
-  produceResponse,
-} from '@moldau/protocol/messages/produce';
-import {
   newSyncGroupRequest,
   syncGroupRequest,
   syncGroupResponse,
@@ -39,6 +19,7 @@ import {
 import { buildBatch } from '@moldau/protocol/records';
 import { pollUntil } from '../harness/wait.ts';
 import { WireClient } from '../harness/wire-client.ts';
+import { checkErrors, createTopics, produceBatch, waitForCoordinator } from '../harness/requests.ts';
 
 /** A topic with many partitions. */
 const WIDE_TOPIC = 'wide';
@@ -58,48 +39,22 @@ export interface BrokerFixture {
 }
 
 export async function createFixture(port: number): Promise<BrokerFixture> {
-  const client = await WireClient.open(port);
-  try {
-    return {
-      topics: await topics(client),
-      ...(await joinGroup(client)),
-      ...(await initTransactionalProducer(client)),
-    };
-  } finally {
-    client.close();
-  }
-}
-
-async function topics(client: WireClient): Promise<BrokerFixture['topics']> {
-  const creatable = [
-    newCreatableTopic({ name: WIDE_TOPIC, numPartitions: WIDE_PARTITIONS, replicationFactor: 1 }),
-    ...Array.from({ length: KNOWN_TOPICS }, (_, index) =>
-      newCreatableTopic({ name: `known-${index}`, numPartitions: 1, replicationFactor: 1 }),
-    ),
+  using client = await WireClient.open(port);
+  const known = Array.from({ length: KNOWN_TOPICS }, (_, index) => `known-${index}`);
+  const created = [
+    ...(await createTopics(client, [WIDE_TOPIC], WIDE_PARTITIONS)),
+    ...(await createTopics(client, known, 1)),
   ];
-  const request = newCreateTopicsRequest({ topics: creatable, timeoutMs: 30_000 });
-  const response = await client.request(createTopicsRequest, createTopicsResponse, request);
-  return response.topics.map(({ name, topicId, errorCode }) => {
-    if (errorCode !== 0) throw new Error(`failed to create ${name}: ${errorName(errorCode)}`);
-    return { name, id: Uint8Array.from(topicId) };
-  });
-}
-
-/**
- * Waits for the coordinator, which also creates the internal topic. Key type 0 is a group and 1 is a
- * transactional ID.
- */
-async function waitForCoordinator(client: WireClient, keyType: 0 | 1, key: string): Promise<void> {
-  const request = newFindCoordinatorRequest({ keyType, coordinatorKeys: [key] });
-  await pollUntil(
-    `the coordinator of ${key}`,
-    () => client.request(findCoordinatorRequest, findCoordinatorResponse, request),
-    ({ coordinators }) => coordinators[0]?.errorCode === 0,
-  );
+  checkErrors('CreateTopics', created);
+  return {
+    topics: created.map(({ name, topicId }) => ({ name, id: Uint8Array.from(topicId) })),
+    ...(await joinGroup(client)),
+    ...(await initTransactionalProducer(client)),
+  };
 }
 
 async function joinGroup(client: WireClient): Promise<{ memberId: string; generationId: number }> {
-  await waitForCoordinator(client, 0, FIXTURE_GROUP);
+  await waitForCoordinator(client, 'group', FIXTURE_GROUP);
   let memberId = '';
   const joined = await pollUntil(
     'to join a group',
@@ -134,7 +89,7 @@ async function joinGroup(client: WireClient): Promise<{ memberId: string; genera
 async function initTransactionalProducer(
   client: WireClient,
 ): Promise<{ producerId: number; producerEpoch: number }> {
-  await waitForCoordinator(client, 1, FIXTURE_TRANSACTIONAL_ID);
+  await waitForCoordinator(client, 'transaction', FIXTURE_TRANSACTIONAL_ID);
   const request = newInitProducerIdRequest({
     transactionalId: FIXTURE_TRANSACTIONAL_ID,
     transactionTimeoutMs: 900_000,
@@ -149,55 +104,18 @@ async function initTransactionalProducer(
 
 const MEGABYTE = 1_000_000;
 
-/** Creates a topic. Does nothing if the topic exists. */
-export async function createTopic(
-  client: WireClient,
-  name: string,
-  numPartitions: number,
-  configs: Readonly<Record<string, string>> = {},
-): Promise<void> {
-  const topic = newCreatableTopic({
-    name,
-    numPartitions,
-    replicationFactor: 1,
-    configs: Object.entries(configs).map(([key, value]) => newCreatableTopicConfig({ name: key, value })),
-  });
-  const request = newCreateTopicsRequest({ topics: [topic], timeoutMs: 30_000 });
-  await client.request(createTopicsRequest, createTopicsResponse, request);
-}
-
-/** @returns the error code */
-export async function produceBatch(
-  client: WireClient,
-  topic: string,
-  index: number,
-  records: Uint8Array,
-  transactionalId: string | null = null,
-): Promise<number> {
-  const topicData = [
-    newTopicProduceData({ name: topic, partitionData: [newPartitionProduceData({ index, records })] }),
-  ];
-  const request = newProduceRequest({ transactionalId, acks: -1, timeoutMs: 30_000, topicData });
-  const response = await client.request(produceRequest, produceResponse, request, 9);
-  return response.responses[0]?.partitionResponses[0]?.errorCode ?? -1;
-}
-
 export async function fillTopic(
   port: number,
   name: string,
   partitions: number,
   mbEach: number,
 ): Promise<void> {
-  const client = await WireClient.open(port);
-  try {
-    await createTopic(client, name, partitions);
-    for (let index = 0; index < partitions * mbEach; index++) {
-      const value = Buffer.alloc(MEGABYTE, index);
-      const records = buildBatch({ records: [{ timestamp: Date.now(), value }] });
-      const errorCode = await produceBatch(client, name, index % partitions, records);
-      if (errorCode !== 0) throw new Error(`failed to fill ${name}: error ${errorCode}`);
-    }
-  } finally {
-    client.close();
+  using client = await WireClient.open(port);
+  await createTopics(client, [name], partitions);
+  for (let index = 0; index < partitions * mbEach; index++) {
+    const records = buildBatch({
+      records: [{ timestamp: Date.now(), value: Buffer.alloc(MEGABYTE, index) }],
+    });
+    checkErrors('Produce', await produceBatch(client, name, [index % partitions], records));
   }
 }

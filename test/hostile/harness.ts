@@ -4,11 +4,11 @@ import { randomBelow, type RandomBelow } from '@moldau/protocol/test-support';
 import type { ApiCodecs } from '../fuzz/random-request.ts';
 import type { BrokerUnderAttack } from './broker-under-attack.ts';
 import type { LatencyReport } from './control-client-process.ts';
-import { ControlClient } from './control-client.ts';
+import { ClientProcess } from './client-process.ts';
 import type { Finding, Findings } from './findings.ts';
 import { type BrokerFixture, createFixture } from './fixture.ts';
-import { NormalLoad, type Request } from './normal-load.ts';
-import { readMemory, resetPeak } from './process-metrics.ts';
+import type { Report, Request } from './normal-load-process.ts';
+import { memory, resetPeak } from '../harness/process-tree.ts';
 
 /** Identifies an attack case in findings. */
 export interface CaseLabel {
@@ -47,7 +47,7 @@ export interface AttackHarnessOptions {
 interface BrokerClients {
   readonly fixture: BrokerFixture;
   readonly controlClient: ControlClient;
-  readonly load: NormalLoad;
+  readonly load: ClientProcess<Request, Report>;
 }
 
 export class AttackHarness {
@@ -76,7 +76,7 @@ export class AttackHarness {
   }
 
   static async open(options: AttackHarnessOptions): Promise<AttackHarness> {
-    const baselineClient = await ControlClient.start(options.idle.port, options.idle.pid);
+    const baselineClient = await startControlClient(options.idle);
     return new AttackHarness(options, baselineClient, await setUpClients(options.broker));
   }
 
@@ -154,8 +154,8 @@ export class AttackHarness {
       return;
     }
     const [latencies, baseline, loadFailed] = await Promise.all([
-      this.#clients.controlClient.latencies(),
-      this.#baselineClient.latencies(),
+      this.#clients.controlClient.query('latencies'),
+      this.#baselineClient.query('latencies'),
       this.#checkLoad(label, 'poll'),
     ]);
     this.#checkLatency(label, latencies, baseline);
@@ -166,7 +166,7 @@ export class AttackHarness {
 
   /** Excludes the preparation of an attack from the next check of the latencies. */
   async discardLatencies(): Promise<void> {
-    await this.#clients.controlClient.latencies();
+    await this.#clients.controlClient.query('latencies');
   }
 
   /** Kills and restarts the broker, then checks that every acknowledged record is still stored. */
@@ -194,7 +194,7 @@ export class AttackHarness {
   }
 
   #checkMemory(label: CaseLabel): boolean {
-    const { peak } = readMemory(this.broker.pid);
+    const { peak } = memory([this.broker.pid]);
     if (peak <= this.#memoryLimit) return false;
     const detail = `peak ${megabytes(peak)}, documented limit ${megabytes(this.#memoryLimit)}`;
     this.findings.add({ ...label, kind: 'memory', size: peak, detail });
@@ -248,10 +248,10 @@ export class AttackHarness {
 async function setUpClients(broker: BrokerUnderAttack): Promise<BrokerClients> {
   const fixture = await createFixture(broker.port);
   const [controlClient, load] = await Promise.all([
-    ControlClient.start(broker.port, broker.pid),
-    NormalLoad.start(broker.port),
+    startControlClient(broker),
+    ClientProcess.start<Request, Report>('normal-load-process.ts', broker.port),
   ]);
-  await controlClient.latencies();
+  await controlClient.query('latencies');
   resetPeak(broker.pid);
   return { fixture, controlClient, load };
 }
@@ -279,4 +279,14 @@ export interface Attack {
   /** Number of attempts in a `--short` run. Default: one per API. */
   readonly short?: number;
   run(harness: AttackHarness): Promise<string>;
+}
+
+/**
+ * Measures request latency. One runs against the attacked broker and one against an idle broker, which
+ * separates the attack's effect from machine load.
+ */
+type ControlClient = ClientProcess<'latencies', LatencyReport>;
+
+function startControlClient({ port, pid }: BrokerUnderAttack): Promise<ControlClient> {
+  return ClientProcess.start('control-client-process.ts', port, pid);
 }

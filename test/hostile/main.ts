@@ -2,8 +2,8 @@
 // use it. See README.md.
 import { resolve } from 'node:path';
 import { freePorts } from '@moldau/runtime/test-support';
-import { allApiCodecs, type ApiCodecs } from '../fuzz/random-request.ts';
-import { probe } from '../fuzz/raw-connection.ts';
+import { allApiCodecs, type ApiCodecs, hashName } from '../fuzz/random-request.ts';
+import { probe } from '../fuzz/probe.ts';
 import { root } from '../harness/install-cache.ts';
 import { flag, UsageError } from '../harness/flags.ts';
 import { print, Suite } from '../harness/suite.ts';
@@ -77,7 +77,7 @@ async function runAll(attacks: readonly Attack[], harness: AttackHarness, ms: nu
     const attackDeadline = nowMs() + ((end - nowMs()) * weight) / weights;
     const maxAttempts = short ? (attack.short ?? harness.apis.length) : Infinity;
     harness.beginAttack(
-      seed + hash(name),
+      seed + hashName(name),
       (attempts) => attempts === 0 || (attempts < maxAttempts && nowMs() < attackDeadline),
     );
     weights -= weight;
@@ -112,13 +112,6 @@ function select(
     attacks: attacks.length > 0 ? attacks : allAttacks,
     apis: apis.length > 0 ? apis : advertised,
   };
-}
-
-/** FNV-1a. */
-function hash(name: string): number {
-  let value = 0x811c9dc5;
-  for (const character of name) value = Math.imul(value ^ (character.codePointAt(0) ?? 0), 0x01000193);
-  return value >>> 1;
 }
 
 await suite.run(run);

@@ -1,8 +1,22 @@
-// The normal load's process, forked by normal-load.ts. It runs a producer and a group consumer with Moldau's
-// client, and reports errors and lost records when the parent asks.
+// A normal producer and group consumer that run during the attacks, and must not be affected. The process
+// reports errors and lost records when the parent asks.
 import { connect } from '@moldau/client';
 import { poll } from '@moldau/runtime/test-support';
-import type { Request, Report } from './normal-load.ts';
+
+/**
+ * `poll` returns the current counts. `check` also stops the producer and verifies every acknowledged record.
+ */
+export type Request = 'poll' | 'check';
+
+export interface Report {
+  readonly acknowledged: number;
+  /** Acknowledged records that the group has not read. Must be 0 after `check`. */
+  readonly unread: number;
+  /** Acknowledged records that are not stored. */
+  readonly lost: number;
+  /** The first error that the application saw since the previous report. */
+  readonly firstError: string | undefined;
+}
 
 const TOPIC = 'normal';
 const GROUP = 'normal';

@@ -1,15 +1,6 @@
 // Produces a batch whose records are compressed as two zstd frames. That is valid, but Moldau's client never
 // writes it, and the decoder of Node.js 22 stops after the first frame.
-import assert from 'node:assert/strict';
 import { zstdCompressSync } from 'node:zlib';
-import { connect } from '@moldau/client';
-import {
-  newPartitionProduceData,
-  newProduceRequest,
-  newTopicProduceData,
-  produceRequest,
-  produceResponse,
-} from '@moldau/protocol/messages/produce';
 import {
   BATCH_ATTRIBUTES_AT,
   BATCH_CRC_AT,
@@ -19,24 +10,16 @@ import {
   RECORD_BATCH_OVERHEAD,
 } from '@moldau/protocol/records';
 import { WireClient } from '../harness/wire-client.ts';
+import { checkErrors, createTopics, produceBatch } from '../harness/requests.ts';
 
 const TOPIC = 'zstd-frames';
 const ZSTD_CODEC_ID = 4;
-/** The last Produce version that identifies topics by name. */
-const PRODUCE_VERSION = 12;
 
 /** Creates the topic `zstd-frames` with the values "first" and "second". */
 export async function produceTwoZstdFrames(address: string): Promise<void> {
-  await using kafka = connect({ brokers: [address] });
-  await kafka.admin.topics.create({ topic: TOPIC, partitions: 1 });
-  const client = await WireClient.open(Number(address.split(':')[1]));
-  const partitionData = [{ ...newPartitionProduceData(), index: 0, records: buildTwoFrameBatch() }];
-  const topicData = [{ ...newTopicProduceData(), name: TOPIC, partitionData }];
-  const request = { ...newProduceRequest(), acks: -1, timeoutMs: 30_000, topicData };
-  const { responses } = await client
-    .request(produceRequest, produceResponse, request, PRODUCE_VERSION)
-    .finally(() => client.close());
-  assert.equal(responses[0]?.partitionResponses[0]?.errorCode, 0);
+  using client = await WireClient.open(Number(address.split(':')[1]));
+  checkErrors('CreateTopics', await createTopics(client, [TOPIC], 1));
+  checkErrors('Produce', await produceBatch(client, TOPIC, [0], buildTwoFrameBatch()));
 }
 
 function buildTwoFrameBatch(): Uint8Array {

@@ -4,7 +4,7 @@ import { poll } from '@moldau/runtime/test-support';
 import { RawConnection } from '../../harness/raw-connection.ts';
 import type { Attack, AttackHarness } from '../harness.ts';
 import { plausibleRequest } from '../plausible-requests.ts';
-import { openFiles } from '../process-metrics.ts';
+import { openFiles } from '../../harness/process-tree.ts';
 import { listArrays } from '../request-shape.ts';
 
 const CONCURRENCY = 20;

@@ -3,13 +3,6 @@
 import { MAX_INT32 } from '@moldau/protocol';
 import { codecId, type CodecName, compress } from '@moldau/protocol/compression';
 import {
-  fetchRequest,
-  fetchResponse,
-  newFetchPartition,
-  newFetchRequest,
-  newFetchTopic,
-} from '@moldau/protocol/messages/fetch';
-import {
   batchPositions,
   buildBatch,
   readRecords,
@@ -17,7 +10,7 @@ import {
   writeBatchHeader,
 } from '@moldau/protocol/records';
 import { WireClient } from '../../harness/wire-client.ts';
-import { createTopic, produceBatch } from '../fixture.ts';
+import { createTopics, fetchPartition, produceBatch } from '../../harness/requests.ts';
 import type { Attack, AttackHarness, CaseLabel } from '../harness.ts';
 import { shuffled } from '../request-shape.ts';
 
@@ -86,15 +79,15 @@ async function sendMalformedBatches(
 ): Promise<void> {
   const client = await WireClient.open(harness.broker.port);
   try {
-    await createTopic(client, topic, Object.keys(MALFORMED_BATCHES).length, configs);
+    await createTopics(client, [topic], Object.keys(MALFORMED_BATCHES).length, configs);
     for (const [index, [name, malformed]] of Object.entries(MALFORMED_BATCHES).entries()) {
       const good = buildBatch({ records: [{ timestamp: Date.now(), key: Buffer.from('k'), value: null }] });
       const label = { api: 'Produce', where: name, amount: `topic ${topic}` };
-      const errorCode = await produceBatch(client, topic, index, encodeBatch(malformed, codec));
-      await produceBatch(client, topic, index, good);
+      const [produced] = await produceBatch(client, topic, [index], encodeBatch(malformed, codec));
+      await produceBatch(client, topic, [index], good);
       const readError = await findReadError(client, topic, index);
       if (readError !== undefined) {
-        const detail = `Produce returned error ${errorCode}; consumers see: ${readError}`;
+        const detail = `Produce returned error ${produced?.errorCode}; consumers see: ${readError}`;
         harness.findings.add({ ...label, kind: 'stored but unreadable', detail });
       }
     }
@@ -120,8 +113,8 @@ async function sendDecompressionBomb(
     Array.from({ length: partitions }, () => WireClient.open(harness.broker.port)),
   );
   try {
-    await createTopic(clients[0] as WireClient, `${topic}-bomb`, partitions, configs);
-    await Promise.all(clients.map((client, index) => produceBatch(client, `${topic}-bomb`, index, batch)));
+    await createTopics(clients[0] as WireClient, [`${topic}-bomb`], partitions, configs);
+    await Promise.all(clients.map((client, index) => produceBatch(client, `${topic}-bomb`, [index], batch)));
   } finally {
     for (const client of clients) client.close();
   }
@@ -160,12 +153,8 @@ async function findReadError(
   topic: string,
   partition: number,
 ): Promise<string | undefined> {
-  const partitions = [newFetchPartition({ partition, fetchOffset: 0, partitionMaxBytes: 1_000_000 })];
-  const topics = [newFetchTopic({ topic, partitions })];
-  const request = newFetchRequest({ maxWaitMs: 0, minBytes: 0, sessionEpoch: -1, topics });
-  const response = await client.request(fetchRequest, fetchResponse, request, 12);
-  const found = response.responses[0]?.partitions[0];
-  if (found === undefined || found.errorCode !== 0) return `error ${found?.errorCode}`;
+  const found = await fetchPartition(client, topic, partition, 0, 1_000_000);
+  if (found.errorCode !== 0) return `error ${found.errorCode}`;
   let next = -1;
   try {
     const bytes = Buffer.concat([found.records ?? []].flat());

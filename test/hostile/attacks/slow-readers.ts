@@ -1,5 +1,6 @@
 // Clients that request a lot of data and read it slowly or not at all. Unread responses must not accumulate
 // in the broker's memory, and a slow but well-behaved client must still receive its response.
+import { setTimeout as sleep } from 'node:timers/promises';
 import {
   fetchRequest,
   newFetchPartition,
@@ -96,8 +97,4 @@ function fetchAll(first: number): Uint8Array {
   const topics = [newFetchTopic({ topic: TOPIC, partitions })];
   const request = newFetchRequest({ maxWaitMs: 0, minBytes: 1, sessionEpoch: -1, topics });
   return encodeRequestFrame(fetchRequest, request, FETCH_VERSION, first, 'hostile');
-}
-
-function sleep(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms));
 }

@@ -35,7 +35,7 @@ class Kafka implements Server {
     let client = this.#clients.get(role);
     const timeout = new AbortController();
     try {
-      client ??= await WireClient.open(port, this.hosts[role]);
+      client ??= await WireClient.open(port, { localAddress: this.hosts[role] });
       this.#clients.set(role, client);
       return await Promise.race([
         requestByName(client, api, fields, version),
