@@ -17,9 +17,7 @@ import { globSync } from 'node:fs';
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { delimiter, join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { cacheDirectory, installOnce } from '../harness/install-cache.ts';
-import { requireCommand } from '../harness/missing-tool.ts';
-import { runCommand } from '../harness/run-command.ts';
+import { installJava } from '../harness/install-cache.ts';
 import { shortName, type TestResult } from './outcome.ts';
 import { extraConfigs } from './suites.ts';
 import { TestBrokers, type Target } from './test-brokers.ts';
@@ -184,25 +182,12 @@ export class JUnitProcess {
  * @throws MissingToolError without a JDK or Maven
  */
 export async function installJars(): Promise<string> {
-  requireCommand(['java'], "run Apache's tests");
-  const javac = requireCommand(['javac'], 'compile the shim');
-  const maven = requireCommand(['mvn'], "download Apache's test jars");
-  const pom = join(import.meta.dirname, 'pom.xml');
   const shim = join(import.meta.dirname, 'shim');
   const sources = globSync(join(shim, '*.java')).sort();
-  const target = join(cacheDirectory, 'conformance');
-  const jars = join(target, '*');
-  await installOnce('conformance', target, [pom, ...sources], async () => {
-    await rm(target, { recursive: true, force: true });
-    const copy = [
-      'dependency:copy-dependencies',
-      `-DoutputDirectory=${target}`,
-      // The standalone console jar contains these in its own version.
-      '-DexcludeGroupIds=org.junit.jupiter',
-      '-DexcludeArtifactIds=junit-platform-commons,junit-platform-engine,junit-platform-launcher',
-    ];
-    await runCommand(maven, ['-q', '-B', '-f', pom, ...copy], { deadlineMs: 600_000 });
-    await runCommand(javac, ['-nowarn', '-cp', jars, '-d', target, ...sources], { deadlineMs: 300_000 });
-  });
-  return [target, shim, jars].join(delimiter);
+  const { classPath } = await installJava('conformance', join(import.meta.dirname, 'pom.xml'), sources, [
+    // The standalone console jar contains these in its own version.
+    '-DexcludeGroupIds=org.junit.jupiter',
+    '-DexcludeArtifactIds=junit-platform-commons,junit-platform-engine,junit-platform-launcher',
+  ]);
+  return [shim, classPath].join(delimiter);
 }

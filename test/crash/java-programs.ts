@@ -1,10 +1,9 @@
 // Builds and runs a suite's Java programs. Maven downloads the jars and javac compiles the sources once, into
 // the cache directory.
 import { existsSync, globSync } from 'node:fs';
-import { delimiter, join } from 'node:path';
-import { cacheDirectory, installOnce, nameForPom } from '../harness/install-cache.ts';
+import { join } from 'node:path';
+import { installJava } from '../harness/install-cache.ts';
 import type { KafkaInstallation } from '../harness/kafka-process.ts';
-import { requireCommand } from '../harness/missing-tool.ts';
 import { runCommand } from '../harness/run-command.ts';
 
 /** Sources that every suite gets: the tools that write and read topics. */
@@ -15,12 +14,11 @@ const JVM = ['-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', '-Xshare:auto', '-Df
 const LOGGING = 'org.slf4j.simpleLogger';
 
 export class JavaPrograms {
-  readonly #java: string;
-  readonly #classPath: string;
+  /** The `java` command and the class path, as KafkaProcess needs them. */
+  readonly installation: KafkaInstallation;
 
-  private constructor(java: string, classPath: string) {
-    this.#java = java;
-    this.#classPath = classPath;
+  private constructor(installation: KafkaInstallation) {
+    this.installation = installation;
   }
 
   /**
@@ -29,29 +27,12 @@ export class JavaPrograms {
    * @throws MissingToolError if a JDK or Maven is not installed
    */
   static async install(name: string, directory: string = shared): Promise<JavaPrograms> {
-    const java = requireCommand(['java'], `run ${name}`);
-    const javac = requireCommand(['javac'], `compile ${name}`);
-    const maven = requireCommand(['mvn'], `fetch the jars of ${name}`);
     const suitePom = join(directory, 'pom.xml');
     const pom = existsSync(suitePom) ? suitePom : join(shared, 'pom.xml');
-    const entry = nameForPom(name, pom);
-    const target = join(cacheDirectory, entry);
     const sources = [...new Set([shared, directory])].flatMap((from) =>
       globSync(join(from, '*.java')).sort(),
     );
-    await installOnce(entry, target, [pom, ...sources], async () => {
-      const goal = ['dependency:copy-dependencies', `-DoutputDirectory=${target}`, '-DincludeScope=runtime'];
-      await runCommand(maven, ['-q', '-B', '-f', pom, ...goal], { deadlineMs: 300_000 });
-      await runCommand(javac, ['-encoding', 'UTF-8', '-cp', join(target, '*'), '-d', target, ...sources], {
-        deadlineMs: 120_000,
-      });
-    });
-    return new JavaPrograms(java, [target, join(target, '*')].join(delimiter));
-  }
-
-  /** The `java` command and the class path, as KafkaProcess needs them. */
-  get installation(): KafkaInstallation {
-    return { java: this.#java, classPath: this.#classPath };
+    return new JavaPrograms(await installJava(name, pom, sources));
   }
 
   /**
@@ -61,7 +42,8 @@ export class JavaPrograms {
    */
   command(main: string, args: readonly string[], level = 'error', heap = '512m', jvm = JVM): string[] {
     const log = [`-D${LOGGING}.defaultLogLevel=${level}`, `-D${LOGGING}.showDateTime=true`];
-    return [this.#java, ...jvm, `-Xmx${heap}`, ...log, '-cp', this.#classPath, main, ...args];
+    const { java, classPath } = this.installation;
+    return [java, ...jvm, `-Xmx${heap}`, ...log, '-cp', classPath, main, ...args];
   }
 
   async run(main: string, args: readonly string[], input = '', deadlineMs = 120_000): Promise<string> {

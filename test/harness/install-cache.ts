@@ -2,7 +2,7 @@
 // git and safe to delete.
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { delimiter, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { waitUntil } from '@moldau/runtime/test-support';
 import { MissingToolError, requireCommand } from './missing-tool.ts';
@@ -11,13 +11,6 @@ import { runCommand } from './run-command.ts';
 export const root: string = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
 export const interopDirectory: string = join(root, 'test', 'interop');
 export const cacheDirectory: string = join(root, '.cache', 'interop');
-
-/**
- * A cache entry name that changes with the pom. Maven does not remove the jars of an earlier version from a
- * directory, and a class path with two versions of Kafka fails in obscure ways.
- */
-export const nameForPom = (name: string, pom: string): string =>
-  `${name}-${createHash('sha256').update(readFileSync(pom)).digest('hex').slice(0, 8)}`;
 
 /**
  * Runs `install` to populate `directory`, unless it has already run for the same `inputs` (a pom, a lock
@@ -111,6 +104,34 @@ export async function installNpmPackages(name: string, directory: string): Promi
     });
     if (!existsSync(modules)) throw new Error(`npm ci did not create ${modules}`);
   });
+}
+
+/**
+ * Downloads the jars of a pom and compiles the sources against them, unless that is already done.
+ * @param mavenFlags further arguments of `mvn dependency:copy-dependencies`
+ * @throws MissingToolError if a JDK or Maven is not installed
+ */
+export async function installJava(
+  name: string,
+  pom: string,
+  sources: readonly string[],
+  mavenFlags: readonly string[] = ['-DincludeScope=runtime'],
+): Promise<{ readonly java: string; readonly classPath: string }> {
+  const java = requireCommand(['java'], `run ${name}`);
+  const javac = requireCommand(['javac'], `compile ${name}`);
+  const maven = requireCommand(['mvn'], `fetch the jars of ${name}`);
+  const target = join(cacheDirectory, name);
+  const jars = join(target, '*');
+  await installOnce(name, target, [pom, ...sources], async () => {
+    // Maven keeps the jars of an earlier version, and a class path with two versions fails in obscure ways.
+    rmSync(target, { recursive: true, force: true });
+    const goal = ['dependency:copy-dependencies', `-DoutputDirectory=${target}`];
+    await runCommand(maven, ['-q', '-B', '-f', pom, ...mavenFlags, ...goal], { deadlineMs: 600_000 });
+    // Java 17 reads sources in the locale's encoding, which is ASCII on a minimal machine.
+    const compile = ['-encoding', 'UTF-8', '-cp', jars, '-d', target, ...sources];
+    if (sources.length > 0) await runCommand(javac, compile, { deadlineMs: 300_000 });
+  });
+  return { java, classPath: [target, jars].join(delimiter) };
 }
 
 /**

@@ -20,8 +20,15 @@ const suite = new Suite('interop', {
   scenario: flag.texts('runs only the scenarios whose name contains this text'),
   parallel: flag.integer('clients that run concurrently', 2),
   secured: flag.boolean('tests every SASL mechanism and TLS version instead of the scenarios'),
+  codecs: flag.boolean("only compares the codecs and file formats with Kafka's Java classes"),
+  seed: flag.seed(),
 });
 const { flags } = suite;
+if (
+  (flags.secured || flags.codecs) &&
+  (flags.on === 'cluster' || flags.bootstrap !== undefined || flags.scenario.length > 0)
+)
+  suite.rejectFlags('--secured and --codecs cannot be combined with --on, --bootstrap or --scenario');
 
 function selectClients<Client extends { readonly name: string }>(all: readonly Client[]): readonly Client[] {
   const names = all.map(({ name }) => name);
@@ -40,11 +47,16 @@ async function runClients(rows: readonly Row[]): Promise<void> {
   print(
     `${moldau === undefined ? 'broker' : `moldau (ready in ${moldau.readyMs.toFixed(0)} ms)`} at ${bootstrap}`,
   );
-  const isSelected = (name: string): boolean =>
-    flags.scenario.length === 0 || flags.scenario.some((part) => name.includes(part));
+  const unmatched = new Set(flags.scenario);
+  const isSelected = (name: string): boolean => {
+    const matches = flags.scenario.filter((part) => name.includes(part));
+    for (const part of matches) unmatched.delete(part);
+    return flags.scenario.length === 0 || matches.length > 0;
+  };
   await forEachConcurrent(clients, flags.parallel, (factory) =>
     runClient(suite, { factory, bootstrap, rows, isSelected }),
   );
+  if (unmatched.size > 0) throw new Error(`No client has run a scenario named ${[...unmatched].join(', ')}.`);
   if (moldau === undefined) return;
   await suite.test('moldau: stays up, then stops on SIGTERM', async () => {
     const earlyExit = moldau.exited();
@@ -55,16 +67,18 @@ async function runClients(rows: readonly Row[]): Promise<void> {
 
 /** Compares with Kafka's Java codecs and file formats. */
 async function compareCodecs(): Promise<void> {
-  await suite.test("Kafka's Java classes: messages", async () => {
-    const { pairs, layouts, messages, failures } = await runJavaCodec();
+  const compare = (name: string, run: Parameters<Suite['test']>[1]): Promise<boolean> =>
+    suite.test(`Kafka's Java classes: ${name}`, run, { codecs: true, on: undefined, bootstrap: undefined });
+  await compare('messages', async () => {
+    const { pairs, layouts, messages, failures } = await runJavaCodec(flags.seed);
     const summary = `${pairs} (API, version) pairs and ${layouts} layouts, ${messages} messages`;
     return { summary, violations: failures };
   });
-  await suite.test("Kafka's Java classes: record batches", async () => {
-    const { checks, failures } = await runJavaRecords();
+  await compare('record batches', async () => {
+    const { checks, failures } = await runJavaRecords(flags.seed);
     return { summary: `${checks} batches and records`, violations: failures };
   });
-  await suite.test("Kafka's Java classes: log directories, both directions", async () => {
+  await compare('log directories, both directions', async () => {
     const { lines, files, failures } = await runAdoptSuite();
     const summary = `${lines} lines from adopted directories, ${files} files read by Kafka's DumpLogSegments`;
     return { summary, violations: failures };
@@ -72,6 +86,7 @@ async function compareCodecs(): Promise<void> {
 }
 
 await suite.run(async () => {
+  if (flags.codecs) return await compareCodecs();
   await installNodeClients();
   const rows = loadRows(Date.now());
   writeRowsFile(rows);

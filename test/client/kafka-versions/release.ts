@@ -6,9 +6,7 @@
 //   from 3.3     kafka_2.13   KRaft
 
 import { join } from 'node:path';
-import { cacheDirectory, installOnce } from '../../harness/install-cache.ts';
-import { requireCommand } from '../../harness/missing-tool.ts';
-import { runCommand } from '../../harness/run-command.ts';
+import { installJava } from '../../harness/install-cache.ts';
 import type { KafkaInstallation } from '../../harness/kafka-process.ts';
 
 export interface KafkaRelease {
@@ -43,33 +41,17 @@ export function kafkaRelease(version: string): KafkaRelease {
   };
 }
 
-const TIMEOUT_MS = 300_000;
-
 /**
  * Downloads the jars of a Kafka release with Maven and caches them per version.
  *
  * @throws MissingToolError if Java or Maven is missing, or Error if the download fails
  */
-export async function installRelease({
+export function installRelease({
   version,
   artifact,
   needsNewerZookeeper,
 }: KafkaRelease): Promise<KafkaInstallation> {
-  const java = requireCommand(['java'], `run Kafka ${version}`);
-  const maven = requireCommand(['mvn'], `fetch Kafka ${version}`);
-  const pom = join(import.meta.dirname, 'pom.xml');
-  const libraries = join(cacheDirectory, `kafka-${version}`);
-  await installOnce(`kafka-${version}`, libraries, [pom], async () => {
-    const properties = [`-Dkafka.artifact=${artifact}`, `-Dkafka.version=${version}`];
-    if (needsNewerZookeeper) properties.push('-Pnewer-zookeeper');
-    const goal = ['dependency:copy-dependencies', `-DoutputDirectory=${libraries}`, '-DincludeScope=runtime'];
-    try {
-      await runCommand(maven, ['-q', '-B', '-f', pom, ...properties, ...goal], { deadlineMs: TIMEOUT_MS });
-    } catch (error) {
-      const output = (error as Error).message;
-      const reason = /Could not (?:find|transfer) artifact \S+/.exec(output)?.[0] ?? output;
-      throw new Error(`Cannot download Kafka ${version} with Maven: ${reason}`, { cause: error });
-    }
-  });
-  return { java, classPath: join(libraries, '*') };
+  const flags = [`-Dkafka.artifact=${artifact}`, `-Dkafka.version=${version}`, '-DincludeScope=runtime'];
+  if (needsNewerZookeeper) flags.push('-Pnewer-zookeeper');
+  return installJava(`kafka-${version}`, join(import.meta.dirname, 'pom.xml'), [], flags);
 }

@@ -8,8 +8,6 @@
 //
 // Moldau to Kafka: fills Moldau in the same way. Kafka's DumpLogSegments reads every shared file format in
 // that directory and in the adopted one. It must find the produced records and report no errors.
-//
-// To run it separately: node test/interop/adopt/run-adopt.ts
 import { mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
@@ -293,14 +291,4 @@ async function dumpWithKafka(tools: ToolRunner, logs: string): Promise<DumpResul
   }
   if (dumped !== files.length) errors.push(`${dumped} of ${files.length} files were read`);
   return { files: files.length, errors, records };
-}
-
-if (import.meta.main) {
-  const { lines, files, failures } = await runAdoptSuite();
-  for (const failure of failures) process.stdout.write(`FAIL ${failure}\n`);
-  process.stdout.write(
-    `${lines} lines from adopted directories, ${files} files read by Kafka's tool: ` +
-      `${failures.length} failures\n`,
-  );
-  process.exitCode = failures.length === 0 ? 0 : 1;
 }

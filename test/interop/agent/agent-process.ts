@@ -6,18 +6,13 @@ import type { AgentResponse, AgentEvent, AgentOperations } from './agent-message
 
 type Operation = keyof AgentOperations;
 
-interface PendingOperation {
-  resolve(result: unknown): void;
-  reject(error: Error): void;
-}
-
 export class AgentProcess {
   readonly received = new ReceivedRecords();
   readonly assigned = new Set<number>();
   readonly changes = new ChangeNotifier();
   version = '';
   readonly #program: ProgramProcess;
-  readonly #pending = new Map<number, PendingOperation>();
+  readonly #pending = new Map<number, PromiseWithResolvers<unknown>>();
   #nextId = 1;
   /** The lines on stdout that are not JSON, for error messages. */
   #unparsed = '';
@@ -51,25 +46,15 @@ export class AgentProcess {
   /** Runs one operation. Rejects if the agent reports an error, exits or times out. */
   call<O extends Operation>(op: O, args: Parameters<AgentOperations[O]>[0]): ReturnType<AgentOperations[O]> {
     const id = this.#nextId++;
-    const response = new Promise((resolve, reject) => {
-      const timer = setTimeout(() => {
-        this.#pending.delete(id);
-        reject(
-          new DeadlineError(
-            `${op}: no response within ${DEFAULT_TIMEOUT_MS / 1000} s. ${this.#output}`.trim(),
-          ),
-        );
-      }, DEFAULT_TIMEOUT_MS);
-      const withTimerCleared = <T>(settle: (value: T) => void) => {
-        return (value: T): void => {
-          clearTimeout(timer);
-          settle(value);
-        };
-      };
-      this.#pending.set(id, { resolve: withTimerCleared(resolve), reject: withTimerCleared(reject) });
-    });
+    const response = Promise.withResolvers<unknown>();
+    const timer = setTimeout(() => {
+      this.#pending.delete(id);
+      const message = `${op}: no response within ${DEFAULT_TIMEOUT_MS / 1000} s. ${this.#output}`;
+      response.reject(new DeadlineError(message.trim()));
+    }, DEFAULT_TIMEOUT_MS);
+    this.#pending.set(id, response);
     this.#program.writeLine(JSON.stringify({ id, op, ...args }));
-    return response as ReturnType<AgentOperations[O]>;
+    return response.promise.finally(() => clearTimeout(timer)) as ReturnType<AgentOperations[O]>;
   }
 
   /** Closes stdin and waits for the agent to exit. Kills it after five seconds. */

@@ -4,11 +4,8 @@
 //   this process                        JavaCodec.java
 //   "generate one of version 7" ------> encode          ------> decode, encode: same bytes?
 //   encode                      ------> decode, encode  ------> same bytes?
-//
-// To run it separately: node test/interop/java-codec/java-codec.ts [--seed N]
 import { spawn } from 'node:child_process';
-import { mkdirSync } from 'node:fs';
-import { delimiter, join } from 'node:path';
+import { join } from 'node:path';
 import {
   type CodecUnderTest,
   loadGeneratedCodecs,
@@ -16,9 +13,7 @@ import {
   randomMessage,
 } from '@moldau/protocol/test-support';
 import { Reader, Writer } from '@moldau/protocol';
-import { cacheDirectory, installOnce, nameForPom } from '../../harness/install-cache.ts';
-import { requireCommand } from '../../harness/missing-tool.ts';
-import { runCommand } from '../../harness/run-command.ts';
+import { installJava } from '../../harness/install-cache.ts';
 
 export interface JavaCodecResult {
   /** Number of (API, version) pairs whose request and response were checked in both directions. */
@@ -42,9 +37,7 @@ interface Probe {
   readonly seed: number;
 }
 
-export async function runJavaCodec(
-  seed: number = Math.floor(Math.random() * 2 ** 31),
-): Promise<JavaCodecResult> {
+export async function runJavaCodec(seed: number): Promise<JavaCodecResult> {
   // Java does not know Moldau's extension.
   const codecs = (await loadGeneratedCodecs()).filter(
     ({ codec }) => !codec.name.startsWith('DescribeActivity'),
@@ -130,8 +123,8 @@ function encodeProbe({ subject, version, sent, seed }: Probe): Buffer {
 }
 
 async function runInJava(frames: readonly Buffer[]): Promise<Buffer[]> {
-  const classPath = await compileJava();
-  const java = requireCommand(['java'], "run Kafka's own codecs");
+  const [pom, source] = [join(import.meta.dirname, 'pom.xml'), join(import.meta.dirname, 'JavaCodec.java')];
+  const { java, classPath } = await installJava('java-codec', pom, [source], []);
   const child = spawn(java, ['-Xmx256m', '-cp', classPath, 'JavaCodec'], {
     stdio: ['pipe', 'pipe', 'inherit'],
   });
@@ -150,42 +143,4 @@ async function runInJava(frames: readonly Buffer[]): Promise<Buffer[]> {
     responses.push(all.subarray(at + 4, at + 4 + all.readInt32BE(at)));
   }
   return responses;
-}
-
-/** Downloads the jars and compiles JavaCodec.java if necessary. Returns the class path. */
-async function compileJava(): Promise<string> {
-  const pom = join(import.meta.dirname, 'pom.xml');
-  const source = join(import.meta.dirname, 'JavaCodec.java');
-  const entry = nameForPom('java-codec', pom);
-  const directory = join(cacheDirectory, entry);
-  const classes = join(directory, 'classes');
-  const classPath = [classes, join(directory, 'jars', '*')].join(delimiter);
-  await installOnce(entry, directory, [pom, source], async () => {
-    const maven = requireCommand(['mvn'], "fetch the jars of Kafka's codecs");
-    const compiler = requireCommand(['javac'], 'compile JavaCodec.java');
-    mkdirSync(classes, { recursive: true });
-    await runCommand(maven, [
-      '-q',
-      '-B',
-      '-f',
-      pom,
-      'dependency:copy-dependencies',
-      `-DoutputDirectory=${join(directory, 'jars')}`,
-    ]);
-    // Java 17 reads sources in the locale's encoding, which is ASCII on a minimal machine.
-    await runCommand(compiler, ['-encoding', 'UTF-8', '-d', classes, '-cp', classPath, source]);
-  });
-  return classPath;
-}
-
-if (import.meta.main) {
-  const seedFlag = process.argv.indexOf('--seed');
-  const { pairs, layouts, messages, failures } = await (seedFlag > 0
-    ? runJavaCodec(Number(process.argv[seedFlag + 1]))
-    : runJavaCodec());
-  for (const failure of failures) console.log(`FAIL ${failure}`);
-  console.log(
-    `${pairs} (API, version) pairs and ${layouts} (record layout, version) pairs, ${messages} messages against Java: ${failures.length} differ`,
-  );
-  if (failures.length > 0) process.exitCode = 1;
 }

@@ -6,10 +6,8 @@
 //
 // Java to Moldau: Java's MemoryRecordsBuilder writes random batches. Moldau must read the same records as
 // Java does.
-//
-// The jars come from Maven Central (pom.xml), or from $KAFKA_DIST/lib if that variable is set.
 
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { CODEC_NAMES } from '@moldau/protocol/compression';
 import { dumpBatch, dumpRecord } from '@moldau/protocol/test-support';
@@ -23,8 +21,7 @@ import {
   type NewRecord,
 } from '@moldau/protocol/records';
 import fc from 'fast-check';
-import { cacheDirectory, installOnce } from '../../harness/install-cache.ts';
-import { requireCommand } from '../../harness/missing-tool.ts';
+import { cacheDirectory, installJava } from '../../harness/install-cache.ts';
 import { runCommand } from '../../harness/run-command.ts';
 
 const BATCHES = 200;
@@ -37,10 +34,9 @@ export interface JavaRecordsResult {
   readonly failures: string[];
 }
 
-/** @throws MissingToolError if Java is not installed, or if Maven is not installed and KAFKA_DIST is unset */
-export async function runJavaRecords(seed: number = Date.now() % 2 ** 31): Promise<JavaRecordsResult> {
-  const java = requireCommand(['java'], 'compare record batches with those of Kafka');
-  const classPath = await kafkaClassPath();
+/** @throws MissingToolError if a JDK or Maven is not installed */
+export async function runJavaRecords(seed: number): Promise<JavaRecordsResult> {
+  const { java, classPath } = await installJava('java-records', join(directory, 'pom.xml'), [], []);
   const tool = ['-Dfile.encoding=UTF-8', '-cp', classPath, join(directory, 'RecordsTool.java')];
   const failures: string[] = [];
   let checks = 0;
@@ -76,18 +72,6 @@ export async function runJavaRecords(seed: number = Date.now() % 2 ** 31): Promi
       );
   }
   return { checks, failures };
-}
-
-async function kafkaClassPath(): Promise<string> {
-  const dist = process.env['KAFKA_DIST'];
-  if (dist !== undefined && dist !== '') return join(dist, 'lib', '*');
-  const maven = requireCommand(['mvn'], 'fetch the jars of Kafka');
-  const pom = join(directory, 'pom.xml');
-  const target = join(cacheDirectory, 'java-records-classpath.txt');
-  await installOnce('java-records', target, [pom], () =>
-    runCommand(maven, ['-q', '-B', '-f', pom, 'dependency:build-classpath', `-Dmdep.outputFile=${target}`]),
-  );
-  return readFileSync(target, 'utf8').trim();
 }
 
 function dumpCommand(segment: string): string[] {

@@ -1,11 +1,9 @@
 // Kafka's command-line tools, downloaded by Maven into the cache directory.
-import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
-import { delimiter, join } from 'node:path';
-import { createInterface } from 'node:readline';
-import { cacheDirectory, installOnce, interopDirectory } from '../../harness/install-cache.ts';
-import { requireCommand } from '../../harness/missing-tool.ts';
-import { runCommand } from '../../harness/run-command.ts';
+import { join } from 'node:path';
+import { ProgramProcess } from '@moldau/runtime/test-support';
+import { installJava } from '../../harness/install-cache.ts';
 import { DeadlineError, DEFAULT_TIMEOUT_MS } from '../../harness/wait.ts';
+import type { KafkaInstallation } from '../../harness/kafka-process.ts';
 
 /** The Kafka version that the suites compare with. */
 const KAFKA_VERSION = '4.4.0';
@@ -38,11 +36,7 @@ export class JavaTools {
   readonly #bootstrap: string;
   readonly #runner: ToolRunner;
 
-  private constructor(
-    { java, classPath }: { java: string; classPath: string },
-    version: string,
-    bootstrap: string,
-  ) {
+  private constructor({ java, classPath }: KafkaInstallation, version: string, bootstrap: string) {
     this.version = version;
     this.#classPath = classPath;
     this.java = java;
@@ -99,52 +93,35 @@ interface ToolResult {
 
 /** A JVM that runs Kafka's tools sequentially. See ToolRunner.java. */
 export class ToolRunner {
-  readonly #child: ChildProcessWithoutNullStreams;
+  readonly #program: ProgramProcess;
   /** Pending runs, in request order. */
-  readonly #pending: { resolve(result: ToolResult): void; reject(error: Error): void }[] = [];
-  readonly #exited: Promise<void>;
-  #stderr = '';
+  readonly #pending: PromiseWithResolvers<ToolResult>[] = [];
 
   constructor(java: string, args: readonly string[]) {
-    const child = spawn(java, [...args, 'ToolRunner'], { stdio: 'pipe' });
-    this.#child = child;
-    createInterface({ input: child.stdout }).on('line', (line) => {
-      this.#pending.shift()?.resolve(JSON.parse(line) as ToolResult);
+    this.#program = new ProgramProcess({
+      name: "the tools' JVM",
+      command: [java, ...args, 'ToolRunner'],
+      onLine: (line) => this.#pending.shift()?.resolve(JSON.parse(line) as ToolResult),
     });
-    child.stderr.on('data', (bytes: Buffer) => {
-      this.#stderr = (this.#stderr + bytes.toString()).slice(-2000);
-    });
-    child.stdin.on('error', () => {}); // the 'close' event reports the exit
-    this.#exited = new Promise((resolve) => {
-      const onExit = (exit: string): void => {
-        for (const pending of this.#pending.splice(0))
-          pending.reject(new Error(`the tools' JVM ${exit}: ${this.#stderr}`));
-        resolve();
-      };
-      child.on('error', (error) => onExit(`failed to start (${error.message})`));
-      child.on('close', (code, signal) => onExit(`ended with ${signal ?? `status ${code}`}`));
+    void this.#program.exited.then((exit) => {
+      const error = new Error(`the tools' JVM ${exit}: ${this.#program.log.slice(-2000)}`);
+      for (const pending of this.#pending.splice(0)) pending.reject(error);
     });
   }
 
   /** Runs the tool with this class name and returns its output. Rejects if the tool fails or times out. */
   async run(tool: string, args: readonly string[], input: string): Promise<string> {
-    const { status, output } = await new Promise<ToolResult>((resolve, reject) => {
-      const timer = setTimeout(() => {
-        // A late response would be matched to the next request, so the JVM cannot be reused.
-        this.#child.kill('SIGKILL');
-        reject(
-          new DeadlineError(`${tool} ${args.join(' ')}: timed out after ${DEFAULT_TIMEOUT_MS / 1000} s`),
-        );
-      }, DEFAULT_TIMEOUT_MS);
-      const withTimerCleared = <T>(settle: (value: T) => void) => {
-        return (value: T): void => {
-          clearTimeout(timer);
-          settle(value);
-        };
-      };
-      this.#pending.push({ resolve: withTimerCleared(resolve), reject: withTimerCleared(reject) });
-      this.#child.stdin.write(`${JSON.stringify({ tool, args, input })}\n`);
-    });
+    const result = Promise.withResolvers<ToolResult>();
+    const timer = setTimeout(() => {
+      // A late response would be matched to the next request, so the JVM cannot be reused.
+      this.#program.signal('SIGKILL');
+      result.reject(
+        new DeadlineError(`${tool} ${args.join(' ')}: timed out after ${DEFAULT_TIMEOUT_MS / 1000} s`),
+      );
+    }, DEFAULT_TIMEOUT_MS);
+    this.#pending.push(result);
+    this.#program.writeLine(JSON.stringify({ tool, args, input }));
+    const { status, output } = await result.promise.finally(() => clearTimeout(timer));
     if (status !== 0) {
       throw new Error(`${tool} ${args.join(' ')} ended with status ${status}: ${output.trim().slice(-2000)}`);
     }
@@ -152,10 +129,7 @@ export class ToolRunner {
   }
 
   async close(): Promise<void> {
-    this.#child.stdin.end();
-    const timer = setTimeout(() => this.#child.kill('SIGKILL'), 5000);
-    await this.#exited;
-    clearTimeout(timer);
+    await this.#program.stop(5000);
   }
 }
 
@@ -163,24 +137,14 @@ export class ToolRunner {
  * Installs Kafka's broker and tools if necessary.
  * @throws MissingToolError if a JDK or Maven is not installed
  */
-export async function installKafka(
-  version = KAFKA_VERSION,
-): Promise<{ readonly java: string; readonly classPath: string }> {
-  const java = requireCommand(['java'], "run Kafka's command-line tools");
-  const javac = requireCommand(['javac'], 'compile ToolRunner.java');
-  const pom = join(interopDirectory, 'java', 'pom.xml');
-  const source = join(interopDirectory, 'java', 'ToolRunner.java');
-  const maven = requireCommand(['mvn'], "fetch Kafka's command-line tools");
-  const libraries = join(cacheDirectory, `java-${version}`);
-  await installOnce(`java-${version}`, libraries, [pom, source], async () => {
-    const goal = ['dependency:copy-dependencies', `-DoutputDirectory=${libraries}`, '-DincludeScope=runtime'];
-    await runCommand(maven, ['-q', '-B', '-f', pom, `-Dkafka.version=${version}`, ...goal], {
-      deadlineMs: 300_000,
-    });
-    const compile = ['-encoding', 'UTF-8', '-cp', join(libraries, '*'), '-d', libraries, source];
-    await runCommand(javac, compile, { deadlineMs: 300_000 });
-  });
-  return { java, classPath: [join(libraries, '*'), libraries].join(delimiter) };
+export function installKafka(version = KAFKA_VERSION): Promise<KafkaInstallation> {
+  const [pom, source] = [join(import.meta.dirname, 'pom.xml'), join(import.meta.dirname, 'ToolRunner.java')];
+  return installJava(
+    `java-${version}`,
+    pom,
+    [source],
+    [`-Dkafka.version=${version}`, '-DincludeScope=runtime'],
+  );
 }
 
 /**
