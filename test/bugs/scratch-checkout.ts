@@ -14,6 +14,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
+import { signalGroup } from '@moldau/runtime/test-support';
 import { cpuSeconds, processTree, reapedSeconds } from '../harness/process-tree.ts';
 import { applyPatch, type Bug, ROOT } from './catalog.ts';
 
@@ -60,19 +61,12 @@ export class ScratchCheckout {
     });
     const closed = once(child, 'close');
     const run: Run = { status: 'running', seconds: 0, output: '' };
-    const signalGroup = (signal: string): void => {
-      try {
-        process.kill(-child.pid!, signal);
-      } catch {
-        // All processes of the group have exited.
-      }
-    };
     const end = (status: Run['status']): Promise<unknown> => {
       if (run.status !== 'running') return closed;
       run.status = status;
       run.seconds = Math.max(run.seconds, treeSeconds(child.pid!), reapedSeconds([process.pid]) - before);
-      signalGroup('SIGTERM');
-      const timer = setTimeout(() => signalGroup('SIGKILL'), KILL_AFTER_MS);
+      signalGroup(child.pid!, 'SIGTERM');
+      const timer = setTimeout(() => signalGroup(child.pid!, 'SIGKILL'), KILL_AFTER_MS);
       return closed.finally(() => clearTimeout(timer));
     };
     this.#stop = () => end('unfinished');

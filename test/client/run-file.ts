@@ -1,6 +1,6 @@
 // Runs one test file in its own process, with a timeout, and captures its output.
-import { spawn } from 'node:child_process';
 import { join } from 'node:path';
+import { CLEAN_EXIT, ProgramProcess } from '@moldau/runtime/test-support';
 import { root } from '../harness/install-cache.ts';
 import type { StartedCluster } from './clusters.ts';
 
@@ -19,7 +19,7 @@ export interface FileResult {
  * @param file the path relative to the repository root
  * @param cluster undefined if the file starts its own brokers
  */
-export function runFile(
+export async function runFile(
   file: string,
   cluster: StartedCluster | undefined,
   limitMs: number,
@@ -27,55 +27,36 @@ export function runFile(
   const clusterEnv =
     cluster === undefined ? {} : { MOLDAU_TEST_BROKERS: cluster.bootstrap, MOLDAU_TEST_KIND: cluster.kind };
   const options = ['--import=./tools/own-imports.ts', '--expose-gc', '--test', '--test-reporter=spec'];
-  const child = spawn(process.execPath, [...options, file], {
+  let output = '';
+  const program = new ProgramProcess({
+    name: file,
+    command: [process.execPath, ...options, file],
     cwd: root,
     env: {
       ...process.env,
       NODE_COMPILE_CACHE: join(root, 'node_modules', '.cache', 'moldau-compile'),
       ...clusterEnv,
     },
-    stdio: ['ignore', 'pipe', 'pipe'],
     // Use a separate process group, so that we can also kill the child processes of the test.
-    detached: true,
+    group: true,
+    signalAtExit: 'SIGKILL',
+    onOutput: (text) => (output += text),
   });
-  let output = '';
-  const capture = (bytes: Buffer): void => {
-    output += bytes.toString();
+  const startMs = performance.now();
+  const exit = await program.stop(limitMs);
+  // End the processes that the test has left running.
+  program.signal('SIGKILL');
+  const timedOut = performance.now() - startMs >= limitMs;
+  const passed = summaryCount(output, 'pass');
+  const skipped = summaryCount(output, 'skipped');
+  const ok = exit === CLEAN_EXIT && !timedOut && passed + skipped > 0;
+  const reason = timedOut ? `timed out after ${limitMs / 1000} s` : exit;
+  return {
+    ok,
+    passed,
+    skipped,
+    failureOutput: ok ? '' : `${reason}\n${output.trim().slice(-MAX_OUTPUT_CHARS)}`,
   };
-  child.stdout.on('data', capture);
-  child.stderr.on('data', capture);
-  let timedOut = false;
-  const killGroup = (): void => {
-    try {
-      process.kill(-(child.pid ?? 0), 'SIGKILL');
-    } catch {
-      // The process group has already exited.
-    }
-  };
-  const timer = setTimeout(() => {
-    timedOut = true;
-    killGroup();
-  }, limitMs);
-  process.once('exit', killGroup);
-  return new Promise((resolve, reject) => {
-    child.on('error', reject);
-    child.on('close', (code, signal) => {
-      clearTimeout(timer);
-      process.off('exit', killGroup);
-      const passed = summaryCount(output, 'pass');
-      const skipped = summaryCount(output, 'skipped');
-      const ok = code === 0 && !timedOut && passed + skipped > 0;
-      const exitReason = timedOut
-        ? `timed out after ${limitMs / 1000} s`
-        : `exited with ${signal ?? `status ${code}`}`;
-      resolve({
-        ok,
-        passed,
-        skipped,
-        failureOutput: ok ? '' : `${exitReason}\n${output.trim().slice(-MAX_OUTPUT_CHARS)}`,
-      });
-    });
-  });
 }
 
 /** Reads a count from the node:test summary, for example `ℹ pass 3`. */

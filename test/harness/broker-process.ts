@@ -4,11 +4,7 @@ import { ProgramProcess, READY_LINE } from '@moldau/runtime/test-support';
 import { root } from './install-cache.ts';
 import { serveCommand } from './serve-command.ts';
 
-/** The running brokers. They are killed when this process exits, unless it is itself killed with SIGKILL. */
-const running = new Set<ProgramProcess>();
-process.once('exit', () => {
-  for (const broker of running) broker.signal('SIGKILL');
-});
+// Without a listener, a signal would end this process and leave its brokers running.
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(1));
 
 export interface BrokerProcessOptions {
@@ -27,6 +23,7 @@ export class BrokerProcess {
   #port: number;
   #bootstrap = '';
   #program: ProgramProcess | undefined;
+  #isStopped = false;
   #log = '';
 
   /** @param port 0 selects a free port, which is then reused on restart */
@@ -53,8 +50,7 @@ export class BrokerProcess {
 
   /** False if the process was not started, was stopped, or has exited. */
   get running(): boolean {
-    const program = this.#program;
-    return program !== undefined && running.has(program) && program.exit === undefined;
+    return this.#program !== undefined && !this.#isStopped && this.exit === undefined;
   }
 
   /** A description of the most recent process's exit, or undefined if it has not exited. */
@@ -79,25 +75,30 @@ export class BrokerProcess {
         : { command: ['sh', '-c', `exec ${script}`], group: true }),
       env: { ...process.env, ...env },
       logFile,
+      signalAtExit: 'SIGKILL',
       readyPattern: READY_LINE,
       onOutput: (text, stream) => {
         if (stream === 'stderr') this.#log = (this.#log + text).slice(-8000);
       },
     });
-    running.add(this.#program);
+    this.#isStopped = false;
     this.#bootstrap = await this.#program.ready();
     this.#port = Number(/:(\d+)/.exec(this.#bootstrap)?.[1]);
   }
 
   /** Sends SIGKILL and waits for the process to exit. */
   async kill(): Promise<void> {
-    if (this.#program !== undefined && running.delete(this.#program)) await this.#program.kill();
+    if (this.#isStopped) return;
+    this.#isStopped = true;
+    await this.#program?.kill();
   }
 
   /** Sends SIGTERM, and SIGKILL after `timeoutMs` if given. Resolves to a description of the exit. */
   async stop(timeoutMs?: number): Promise<string> {
     if (this.#program === undefined) return 'did not run';
-    return await (running.delete(this.#program) ? this.#program.terminate(timeoutMs) : this.#program.exited);
+    if (this.#isStopped) return await this.#program.exited;
+    this.#isStopped = true;
+    return await this.#program.terminate(timeoutMs);
   }
 
   /** Sends SIGSTOP. The process's connections stay open. */

@@ -23,7 +23,7 @@ const CONFIGS = [
 
 export interface BrokerUnderTestOptions {
   /** `cluster` starts three processes on PostgreSQL and an S3 store. */
-  readonly on?: string | undefined;
+  readonly on?: Engine | undefined;
   /** Address of an already running broker. */
   readonly bootstrap?: string | undefined;
   /** A command that starts another broker, with `{port}` and `{data}` placeholders. */
@@ -99,15 +99,14 @@ async function startOnTempDirectory(
   command?: string,
 ): Promise<{ broker: BrokerProcess; removeData: () => void }> {
   const data = await mkdtemp(join(tmpdir(), 'moldau-test-'));
-  const removeData = (): void => rmSync(data, { recursive: true, force: true });
+  const removeData = (): void => {
+    process.off('exit', removeData);
+    rmSync(data, { recursive: true, force: true, maxRetries: 3 });
+  };
+  process.once('exit', removeData);
   const count = flags.includes('--brokers') ? Number(flags[flags.indexOf('--brokers') + 1]) : 1;
   const broker = new BrokerProcess(data, await freePorts(count), flags, { command });
-  try {
-    await broker.start();
-  } catch (error) {
-    removeData();
-    throw error;
-  }
+  await broker.start();
   return { broker, removeData };
 }
 

@@ -95,7 +95,12 @@ export async function startJavaServer(
   args: readonly string[],
   readyPattern: RegExp,
 ): Promise<ProgramProcess> {
-  const server = new ProgramProcess({ name, command: [java, ...args], readyPattern });
+  const server = new ProgramProcess({
+    name,
+    command: [java, ...args],
+    readyPattern,
+    signalAtExit: 'SIGKILL',
+  });
   await server.ready();
   return server;
 }

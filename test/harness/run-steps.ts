@@ -12,6 +12,7 @@ import { once } from 'node:events';
 import { closeSync, existsSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { forEachConcurrent } from '@moldau/primitives';
+import { signalGroup } from '@moldau/runtime/test-support';
 import type { Step } from './tiers.ts';
 
 /** Most steps spend much of their time waiting. More would need more ports and memory. */
@@ -82,20 +83,13 @@ async function runStep(step: Step, path: string, options: RunStepsOptions): Prom
     env: { ...process.env, MOLDAU_SUITE_REPORT: reportFile },
   });
   closeSync(output);
-  const kill = (signal: NodeJS.Signals): void => {
-    try {
-      process.kill(-child.pid!, signal);
-    } catch {
-      // The process group has already ended.
-    }
-  };
-  const stop = (): void => kill('SIGTERM');
+  const stop = (): void => signalGroup(child.pid!, 'SIGTERM');
   process.once('exit', stop);
   let failure: string | undefined;
   const timer = setTimeout(() => {
     failure = `timed out after ${options.timeoutMs(step) / 1000} s`;
     stop();
-    setTimeout(() => kill('SIGKILL'), KILL_AFTER_MS).unref();
+    setTimeout(() => signalGroup(child.pid!, 'SIGKILL'), KILL_AFTER_MS).unref();
   }, options.timeoutMs(step));
   const [status, signal] = (await once(child, 'exit')) as [number | null, string | null];
   clearTimeout(timer);

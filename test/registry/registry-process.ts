@@ -29,6 +29,7 @@ export class RegistryProcess implements AsyncDisposable {
       command,
       env: this.#env,
       readyPattern: READY_LINE,
+      signalAtExit: 'SIGKILL',
     });
     this.url = await this.#program.ready();
     return this;

@@ -18,6 +18,12 @@ export const READY_LINE = /^READY (\S+)/;
 /** Includes recovery. It is generous because a busy machine starves the process of CPU. */
 const START_TIMEOUT_MS = 120_000;
 
+/** The running programs that have the option `signalAtExit`. */
+const signalsAtExit = new Map<ProgramProcess, NodeJS.Signals>();
+process.once('exit', () => {
+  for (const [program, signal] of signalsAtExit) program.signal(signal);
+});
+
 export interface ProgramOptions {
   /** The program's name in error messages. */
   readonly name: string;
@@ -27,6 +33,8 @@ export interface ProgramOptions {
   readonly env?: NodeJS.ProcessEnv | undefined;
   /** Starts a new process group, so that signals also reach the program's descendants. */
   readonly group?: boolean;
+  /** Sent to the program when this process exits, unless this process is killed by a signal. */
+  readonly signalAtExit?: NodeJS.Signals;
   /** Matches the line on stdout or stderr that `ready` waits for. */
   readonly readyPattern?: RegExp;
   /** Receives each line of stdout. */
@@ -60,6 +68,7 @@ export class ProgramProcess {
     this.name = name;
     this.child = child;
     this.#isGroup = group;
+    if (options.signalAtExit !== undefined) signalsAtExit.set(this, options.signalAtExit);
     for (const stream of ['stdout', 'stderr'] as const) {
       child[stream].setEncoding('utf8').on('data', (text: string) => {
         if (stream === 'stderr') this.#log = (this.#log + text).slice(-8000);
@@ -85,6 +94,7 @@ export class ProgramProcess {
       const end = (exit: string): void => {
         if (this.#exit !== undefined) return;
         this.#exit = exit;
+        signalsAtExit.delete(this);
         this.#ready.resolve(undefined);
         resolve(exit);
         if (!this.#stopRequested)
@@ -130,13 +140,8 @@ export class ProgramProcess {
   }
 
   signal(signal: NodeJS.Signals): void {
-    if (!this.#isGroup || this.child.pid === undefined) return void this.child.kill(signal);
-    try {
-      process.kill(-this.child.pid, signal);
-    } catch (error) {
-      // ESRCH means that the whole group has already exited.
-      if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
-    }
+    if (this.#isGroup && this.child.pid !== undefined) signalGroup(this.child.pid, signal);
+    else this.child.kill(signal);
   }
 
   /** Sends SIGSTOP, and SIGCONT after `ms`. */
@@ -170,5 +175,14 @@ export class ProgramProcess {
     const exit = await this.exited;
     clearTimeout(timer);
     return exit;
+  }
+}
+
+/** Sends a signal to the process group that `pid` leads, if any of its processes remains. */
+export function signalGroup(pid: number, signal: NodeJS.Signals): void {
+  try {
+    process.kill(-pid, signal);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
   }
 }
