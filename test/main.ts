@@ -8,10 +8,17 @@
 // | quick   | npm test                   | Node.js                         | 3 minutes          |
 // | ci      | .ci/run, for every change  | see .ci/run                     | 15 minutes         |
 // | nightly | a scheduled workflow       | the same, and a C++ compiler    | none               |
-import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { flag, parseFlags } from './harness/flags.ts';
-import { npmArguments, selectShard, selectSteps, type Step, type Suite, TIERS } from './harness/tiers.ts';
+import { print } from './harness/suite.ts';
+import {
+  npmArguments,
+  selectShard,
+  selectSteps,
+  type Step,
+  type SuiteEntry,
+  TIERS,
+} from './harness/tiers.ts';
 
 const JAVA = 'Java 17, Maven';
 const SERVICES = 'PostgreSQL, S3';
@@ -22,7 +29,7 @@ const CLIENT_ON_OLDEST_KAFKA =
   '--only connection/requests --only producer/producer --only consumer/group-consumer ' +
   '--only transactions/transactions --only admin/topics';
 
-const SUITES: Readonly<Record<string, Suite>> = {
+const SUITES: Readonly<Record<string, SuiteEntry>> = {
   unit: {
     program: '../tools/test.ts',
     script: 'test',
@@ -66,7 +73,7 @@ const SUITES: Readonly<Record<string, Suite>> = {
     program: 'client/faults/main.ts',
     description: 'The client while connections break and brokers restart',
     short: '--seconds 30',
-    runs: [['nightly', 200, '']],
+    runs: [['nightly', 630, '']],
   },
   'client-long-run': {
     program: 'client/long-run/main.ts',
@@ -93,7 +100,7 @@ const SUITES: Readonly<Record<string, Suite>> = {
     needs: JAVA,
     short: '--short --jobs 2',
     runs: [
-      ['ci', 65, `--slice ${commitNumber()} --jobs 2`],
+      ['ci', 65, '--slice commit --jobs 2'],
       ['nightly', 2400, '--jobs 2'],
     ],
   },
@@ -313,13 +320,6 @@ const TIER_FLAGS = {
 /** On a slow machine with empty caches, even a short step can need 15 minutes to install its tools. */
 const MIN_TIMEOUT_SECONDS = 1500;
 
-/** Returns a number that differs between commits, but not between copies of the same files. 0 without Git. */
-function commitNumber(): number {
-  const options = { cwd: import.meta.dirname, encoding: 'utf8' } as const;
-  const { status, stdout } = spawnSync('git', ['rev-parse', 'HEAD^{tree}'], options);
-  return status === 0 ? Number.parseInt(stdout.slice(0, 4), 16) : 0;
-}
-
 function listSuites(): string {
   const entries = Object.entries(SUITES).map(
     ([name, suite]) =>
@@ -350,7 +350,6 @@ async function runTier(): Promise<number> {
     process.stderr.write(`${(error as Error).message}\n${USAGE}`);
     return 2;
   }
-  const print = (text: string): void => void process.stdout.write(`${text}\n`);
   if (selected.list) {
     for (const { seconds, args } of selected.steps)
       print(`${String(seconds).padStart(5)} s  npm ${args.join(' ')}`);

@@ -34,6 +34,7 @@ const faults = FAULTS.filter(
     (only.length > 0 ? only.includes(fault.name) : !short || fault.short === true) &&
     (on === 'cluster' || fault.embedded),
 );
+if (faults.length < new Set(only).size) suite.rejectFlags('--only names a fault that needs --on cluster');
 const flags = configFlags(['group.initial.rebalance.delay.ms=0', ...set]);
 const options = { ...suite.flags, command, count, flags };
 

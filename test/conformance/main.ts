@@ -10,7 +10,7 @@ import { print, Suite } from '../harness/suite.ts';
 import { DIFFERENCES } from './differences.ts';
 import { installJars, JUnitProcess, PORTS_PER_JVM, type JUnitOptions } from './junit-process.ts';
 import { classify, methodName, shortName, type Outcome } from './outcome.ts';
-import { readTests, selectSlice, SLICES, SUITES } from './suites.ts';
+import { parseSlice, readTests, selectSlice, SLICES, SUITES } from './suites.ts';
 import type { Target } from './test-brokers.ts';
 
 const MAX_FAILURE_CHARS = 300;
@@ -24,7 +24,11 @@ const PROBLEMS: Partial<Record<Outcome, string>> = {
 const suite = new Suite('conformance', {
   suite: flag.choices('the test lists', SUITES),
   short: flag.boolean('runs only the smoke tests'),
-  slice: flag.integer(`runs the smoke tests, and slice N modulo ${SLICES} of the others`, undefined, 0),
+  slice: flag.custom(
+    `runs the smoke tests, and slice N modulo ${SLICES} of the others`,
+    'N|commit',
+    parseSlice,
+  ),
   only: flag.custom('runs only the tests whose names match', 'REGEX', (text) => new RegExp(text)),
   on: flag.choice('the brokers', ['local', 'cluster', 'kafka']),
   jobs: flag.integer('JVMs that run in parallel', 3),
@@ -33,6 +37,7 @@ const suite = new Suite('conformance', {
 const { on, jobs, retries, short, slice, only = /./ } = suite.flags;
 
 const subset = slice === undefined ? (short ? readTests('short') : undefined) : selectSlice(slice);
+if (slice !== undefined) print(`slice ${slice % SLICES}`);
 const lists = suite.flags.suite.map((name) => ({
   name,
   tests: readTests(name).filter((test) => only.test(test) && (subset?.includes(test) ?? true)),

@@ -1,4 +1,5 @@
 // The tests to run: those of Apache's test jars that pass against an external Kafka 4.3.1.
+import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DIFFERENCES } from './differences.ts';
@@ -41,6 +42,15 @@ export function selectSlice(number: number): string[] {
     DIFFERENCES.some((difference) => difference.test === shortName(test));
   const eligible = methods.filter((tests) => !tests.some(isExcluded));
   return [...smoke, ...eligible.filter((_, index) => index % SLICES === number % SLICES).flat()];
+}
+
+/** `commit` gives a number that differs between commits, but not between copies of the files. 0 without Git. */
+export function parseSlice(text: string): number {
+  if (/^\d{1,9}$/.test(text)) return Number(text);
+  if (text !== 'commit') throw new Error(`${text}: expected a number or "commit"`);
+  const options = { cwd: import.meta.dirname, encoding: 'utf8' } as const;
+  const { status, stdout } = spawnSync('git', ['rev-parse', 'HEAD^{tree}'], options);
+  return status === 0 ? Number.parseInt(stdout.slice(0, 4), 16) : 0;
 }
 
 /**

@@ -19,12 +19,17 @@ const suite = new Suite('crash', {
   records: flag.integer('the number of records to copy or read', 100_000),
   copiers: flag.text('the clients of the copiers (default: java,librdkafka)', 'NAMES'),
   brokers: flag.integer('the number of brokers', 3),
-  on: flag.text('"cluster" runs three processes on PostgreSQL and S3, and kills them in rotation'),
+  on: flag.choice('cluster runs three processes on PostgreSQL and S3, and kills them in rotation', [
+    'embedded',
+    'cluster',
+  ]),
   broker: flag.text('starts a broker other than Moldau; may contain {port} and {data}', 'COMMAND'),
   bootstrap: flag.text('uses a running broker, and kills nothing', 'HOST:PORT'),
 });
 const { only, seed, kills, records, copiers = 'java,librdkafka', on, bootstrap, brokers } = suite.flags;
 const broker = { on, bootstrap, brokers, command: suite.flags.broker };
+if (only.includes('kill') && (on === 'cluster' || (bootstrap ?? broker.command) !== undefined))
+  suite.rejectFlags('The case kill runs only on a local Moldau. Add --only exactly-once or --only readers.');
 const options = { records, kills: suite.flags['copy-kills'], seed, broker, print };
 
 async function runKills() {

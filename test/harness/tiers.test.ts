@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { selectShard, selectSteps, type Suite, type Tier } from './tiers.ts';
+import { selectShard, selectSteps, type SuiteEntry, type Tier } from './tiers.ts';
 
-const suite = (runs: Suite['runs']): Suite => ({ program: '', description: '', short: '', runs });
+const suite = (runs: SuiteEntry['runs']): SuiteEntry => ({ program: '', description: '', short: '', runs });
 const SUITES = {
   unit: { ...suite([['quick', 30, '']]), script: 'test' },
   crash: suite([

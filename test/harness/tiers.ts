@@ -9,7 +9,8 @@
 export const TIERS = ['quick', 'ci', 'nightly'] as const;
 export type Tier = (typeof TIERS)[number];
 
-export interface Suite {
+/** A row of the table in test/main.ts. */
+export interface SuiteEntry {
   /** Path of the suite's program, relative to test/. */
   readonly program: string;
   /** The npm script that runs the program, if it has its own. */
@@ -35,7 +36,7 @@ export interface Step {
 }
 
 /** Returns the steps of a tier, longest first, so that the last steps of a run are short. */
-export function selectSteps(suites: Readonly<Record<string, Suite>>, tier: Tier): Step[] {
+export function selectSteps(suites: Readonly<Record<string, SuiteEntry>>, tier: Tier): Step[] {
   return Object.entries(suites)
     .flatMap(([name, suite]) =>
       suite.runs
@@ -65,7 +66,7 @@ export function selectShard(steps: readonly Step[], shard: number, count: number
 }
 
 /** Returns the arguments with which npm runs a suite. */
-export function npmArguments(name: string, { script }: Suite, flags: string): string[] {
+export function npmArguments(name: string, { script }: SuiteEntry, flags: string): string[] {
   const words = flags.split(' ').filter((word) => word !== '');
   if (script === undefined) return ['run', 'suite', '--', name, ...words];
   return [...(script === 'test' ? [] : ['run']), script, ...(words.length > 0 ? ['--', ...words] : [])];

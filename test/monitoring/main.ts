@@ -15,7 +15,7 @@ import { installPrometheus, Prometheus, promtool, RULES_FILE, type Sample } from
 import { Workload } from './workload.ts';
 
 const suite = new Suite('monitoring', {
-  short: flag.boolean('runs the form that CI runs'),
+  short: flag.boolean('runs each important fault on one engine'),
   speedup: flag.integer("divides the rules' durations (default: 10, or 20 with --short)", undefined),
   only: flag.choices(
     'runs only these faults, and no other check',
@@ -30,6 +30,9 @@ const ONLY_FAULTS = options.only.length > 0;
 const DEPLOYMENTS = (['cluster', 'local', 'small-disk', 'low-limits'] as const).filter(
   (name) => selectFaults(name).length > 0,
 );
+const selected = DEPLOYMENTS.flatMap(selectFaults).map(({ name }) => name);
+if (!options.only.every((name) => selected.includes(name)))
+  suite.rejectFlags('--only names a fault that --short omits');
 const SPEEDUP = options.speedup ?? (options.short ? 20 : 10);
 const RECORDS = options.short ? 10_000 : 200_000;
 /** Converts minutes of the rules' time to real milliseconds. */

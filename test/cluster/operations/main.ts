@@ -36,7 +36,7 @@ const CASES: readonly OperationsCase[] = [
 ];
 
 const suite = new Suite('operations', {
-  short: flag.boolean('runs the cases that CI runs'),
+  short: flag.boolean('runs the most important cases'),
   only: flag.choices(
     'runs only these cases',
     CASES.map(({ name }) => name),
