@@ -75,6 +75,12 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     short: '--seconds 30',
     runs: [['nightly', 630, '']],
   },
+  'client-soak': {
+    program: 'client/faults/soak.ts',
+    description: "The client's heap does not grow over ten million records",
+    short: '',
+    runs: [['nightly', 60, '']],
+  },
   'client-long-run': {
     program: 'client/long-run/main.ts',
     description: 'Each kind of consumer for 30 minutes with default configs, on Moldau and Apache Kafka',

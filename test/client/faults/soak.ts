@@ -1,15 +1,15 @@
 // Produces and consumes many records in one process and checks that the heap does not grow.
-//
-//   node tools/run.mjs test/client/faults/soak.ts [--records 10000000] [--bootstrap host:port]
-import { parseArgs } from 'node:util';
-import { connect } from '@moldau/client';
+import { connect, type Kafka } from '@moldau/client';
+import { flag } from '../../harness/flags.ts';
+import { Suite } from '../../harness/suite.ts';
 import { runningKafka, startMoldau } from '../clusters.ts';
 import { memoryInUse, memoryTrend, mib, type Sample } from './memory-trend.ts';
 
-const { values } = parseArgs({
-  options: { records: { type: 'string', default: '10000000' }, bootstrap: { type: 'string' } },
+const suite = new Suite('client-soak', {
+  records: flag.integer('the number of records', 10_000_000),
+  bootstrap: flag.text('uses a running broker', 'HOST:PORT'),
 });
-const total = Number(values.records);
+const { records: total, bootstrap } = suite.flags;
 /** The number of records between two memory samples. */
 const SAMPLE_INTERVAL = Math.max(1, Math.floor(total / 40));
 const VALUE = Buffer.alloc(100, 'x');
@@ -18,31 +18,19 @@ const VALUE = Buffer.alloc(100, 'x');
  * disk.
  */
 const MAX_AHEAD = 200_000;
-const print = (line: string): void => void process.stdout.write(`${line}\n`);
-
-const cluster = values.bootstrap === undefined ? await startMoldau() : runningKafka(values.bootstrap);
-const kafka = connect({ brokers: cluster.bootstrap.split(','), clientId: 'soak' });
-const topic = `soak-${Date.now().toString(36)}`;
-await kafka.admin.topics.create({ topic, partitions: 6, configs: { 'retention.bytes': 64 * 1024 * 1024 } });
 
 const samples: Sample[] = [];
-const begin = performance.now();
 let read = 0;
 let resume: (() => void) | undefined;
 
-function* records() {
-  for (let i = 0; i < total; i++) yield { value: VALUE };
-}
-
 async function* throttledRecords() {
-  let sent = 0;
-  for (const record of records()) {
-    if (sent++ - read > MAX_AHEAD) await new Promise<void>((resolve) => (resume = resolve));
-    yield record;
+  for (let sent = 0; sent < total; sent++) {
+    if (sent - read > MAX_AHEAD) await new Promise<void>((resolve) => (resume = resolve));
+    yield { value: VALUE };
   }
 }
 
-async function consume(): Promise<void> {
+async function consume(kafka: Kafka, topic: string): Promise<void> {
   const consumer = kafka.consumer({ topics: [topic], group: topic, from: 'earliest' });
   let next = SAMPLE_INTERVAL;
   for await (const { records: batch } of consumer.batches()) {
@@ -50,25 +38,26 @@ async function consume(): Promise<void> {
     resume?.();
     if (read >= next) {
       next += SAMPLE_INTERVAL;
-      samples.push({ atMs: performance.now() - begin, bytes: memoryInUse() });
+      samples.push({ atMs: performance.now(), bytes: memoryInUse() });
     }
     if (read >= total) break;
   }
   await consumer.close();
 }
 
-const producer = kafka.producer();
-const consumed = consume();
-await producer.sendMany(topic, throttledRecords());
-await consumed;
-const elapsedSeconds = (performance.now() - begin) / 1000;
-const trend = memoryTrend(samples);
-print(
-  `soak: ${total} records in ${elapsedSeconds.toFixed(0)} s; memory ${samples.map(({ bytes }) => mib(bytes).replace(' MiB', '')).join(' ')} MiB; ` +
-    `resident ${mib(process.memoryUsage.rss())}`,
-);
-await kafka.close();
-await cluster.stop();
-if (trend?.flat !== true)
-  print(`VIOLATION memory has grown from ${mib(trend?.earlyBytes ?? 0)} to ${mib(trend?.lateBytes ?? 0)}`);
-process.exit(trend?.flat === true ? 0 : 1);
+async function run() {
+  const cluster = bootstrap === undefined ? await startMoldau() : runningKafka(bootstrap);
+  suite.cleanup.defer(() => cluster.stop());
+  await using kafka = connect({ brokers: cluster.bootstrap.split(','), clientId: 'soak' });
+  const topic = `soak-${Date.now().toString(36)}`;
+  await kafka.admin.topics.create({ topic, partitions: 6, configs: { 'retention.bytes': 64 * 1024 * 1024 } });
+  await Promise.all([consume(kafka, topic), kafka.producer().sendMany(topic, throttledRecords())]);
+  const trend = memoryTrend(samples);
+  const growth = `memory has grown from ${mib(trend?.earlyBytes ?? 0)} to ${mib(trend?.lateBytes ?? 0)}`;
+  return {
+    summary: `${samples.map(({ bytes }) => mib(bytes)).join(', ')}; resident ${mib(process.memoryUsage.rss())}`,
+    violations: trend?.flat === true ? [] : [trend === undefined ? 'too few samples' : growth],
+  };
+}
+
+await suite.run(() => suite.test(`the heap does not grow over ${total} records`, run));
