@@ -1,9 +1,8 @@
 // The shared fixture of the admin tests: a cluster, a connection to it, and an admin client.
-import { after, before } from 'node:test';
 import { createAdmin } from '@moldau/client/admin';
 import type { Admin } from '@moldau/client';
 import { openCluster, type OpenCluster } from '@moldau/client/cluster';
-import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
+import { clusterForFile, type ClusterUnderTest } from '../cluster-under-test.ts';
 
 export interface AdminUnderTest {
   readonly testCluster: ClusterUnderTest;
@@ -11,17 +10,9 @@ export interface AdminUnderTest {
   readonly admin: Admin;
 }
 
-/** Call this once at the top of a file. The returned object is populated in a `before` hook. */
-export function adminUnderTest(): AdminUnderTest {
-  const fixture: { -readonly [Name in keyof AdminUnderTest]?: AdminUnderTest[Name] } = {};
-  before(async () => {
-    fixture.testCluster = await clusterUnderTest();
-    fixture.cluster = openCluster({ brokers: fixture.testCluster.brokers, clientId: 'admin-test' });
-    fixture.admin = createAdmin(fixture.cluster);
-  });
-  after(async () => {
-    await fixture.cluster?.close();
-    await fixture.testCluster?.close();
-  });
-  return fixture as AdminUnderTest;
+/** Call this once at the top of a file. */
+export async function adminUnderTest(): Promise<AdminUnderTest> {
+  const testCluster = await clusterForFile();
+  const cluster = testCluster.use(openCluster({ brokers: testCluster.brokers, clientId: 'admin-test' }));
+  return { testCluster, cluster, admin: createAdmin(cluster) };
 }

@@ -7,7 +7,7 @@ import { eventually } from '@moldau/runtime/test-support';
 import { skipUnlessSupported } from '../skip-unless-supported.ts';
 import { adminUnderTest } from './admin-under-test.ts';
 
-const fixture = adminUnderTest();
+const fixture = await adminUnderTest();
 const withOperations = { authorizedOperations: true };
 
 test('topic, group and cluster descriptions include authorized operations (KIP-430)', async (t) => {

@@ -11,7 +11,7 @@ import { eventually, waitUntil } from '@moldau/runtime/test-support';
 import { adminUnderTest } from './admin-under-test.ts';
 import { skipUnlessSupported } from '../skip-unless-supported.ts';
 
-const fixture = adminUnderTest();
+const fixture = await adminUnderTest();
 
 test('describes the cluster', async () => {
   const described = await fixture.admin.cluster.describe();

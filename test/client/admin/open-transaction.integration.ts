@@ -24,7 +24,7 @@ import { eventually } from '@moldau/runtime/test-support';
 import { adminUnderTest } from './admin-under-test.ts';
 import { skipUnlessSupported } from '../skip-unless-supported.ts';
 
-const fixture = adminUnderTest();
+const fixture = await adminUnderTest();
 
 test('read_committed lag stops at the start of an open transaction', async () => {
   const topic = fixture.testCluster.uniqueName('admin-open-tx');

@@ -8,7 +8,7 @@ import { eventually } from '@moldau/runtime/test-support';
 import { adminUnderTest } from './admin-under-test.ts';
 import { skipUnlessSupported } from '../skip-unless-supported.ts';
 
-const fixture = adminUnderTest();
+const fixture = await adminUnderTest();
 
 test('SCRAM users are set, described and deleted', async (t) => {
   if (await skipUnlessSupported(t, fixture.testCluster.brokers, { AlterUserScramCredentials: 0 })) return;

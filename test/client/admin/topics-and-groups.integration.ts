@@ -11,7 +11,7 @@ import { eventually } from '@moldau/runtime/test-support';
 import { adminUnderTest } from './admin-under-test.ts';
 import { highestVersions, skipUnlessSupported } from '../skip-unless-supported.ts';
 
-const fixture = adminUnderTest();
+const fixture = await adminUnderTest();
 /** The first DescribeConfigs version that returns config types. */
 const WITH_CONFIG_TYPES = 3;
 

@@ -1,20 +1,15 @@
 // Tests `moldau doctor`, `trace`, `bench` and `completion` against a healthy cluster.
 
 import assert from 'node:assert/strict';
-import { after, before, describe, it } from 'node:test';
+import { describe, it } from 'node:test';
 import { eventually } from '@moldau/runtime/test-support';
-import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
+import { clusterForFile } from '../cluster-under-test.ts';
 import { createCli } from './run-cli.ts';
 
-describe('moldau diagnostic commands', () => {
-  let cluster: ClusterUnderTest;
-  let moldau: ReturnType<typeof createCli>;
-  before(async () => {
-    cluster = await clusterUnderTest();
-    moldau = createCli(cluster.brokers);
-  });
-  after(() => cluster.close());
+const cluster = await clusterForFile();
+const moldau = createCli(cluster.brokers);
 
+describe('moldau diagnostic commands', () => {
   it('doctor checks every broker and diagnoses an unreachable address', async () => {
     const healthy = await moldau(['doctor', '-o', 'json']);
     const findings = JSON.parse(healthy.out) as { check: string; verdict: string }[];

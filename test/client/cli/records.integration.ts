@@ -2,20 +2,15 @@
 
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
-import { after, before, describe, it } from 'node:test';
+import { describe, it } from 'node:test';
 import { connect } from '@moldau/client';
-import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
+import { clusterForFile } from '../cluster-under-test.ts';
 import { createCli } from './run-cli.ts';
 
-describe('moldau produce and consume', () => {
-  let cluster: ClusterUnderTest;
-  let moldau: ReturnType<typeof createCli>;
-  before(async () => {
-    cluster = await clusterUnderTest();
-    moldau = createCli(cluster.brokers);
-  });
-  after(() => cluster.close());
+const cluster = await clusterForFile();
+const moldau = createCli(cluster.brokers);
 
+describe('moldau produce and consume', () => {
   async function createTopic(partitions: number): Promise<string> {
     const topic = cluster.uniqueName('cli-records');
     const created = await moldau(['topics', 'create', topic, '-n', String(partitions)]);

@@ -4,21 +4,16 @@ import assert from 'node:assert/strict';
 import { writeFileSync, mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, before, describe, it, type TestContext } from 'node:test';
+import { describe, it, type TestContext } from 'node:test';
 import { eventually } from '@moldau/runtime/test-support';
-import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
+import { clusterForFile } from '../cluster-under-test.ts';
 import { skipUnlessSupported } from '../skip-unless-supported.ts';
 import { createCli } from './run-cli.ts';
 
-describe('moldau security commands', () => {
-  let cluster: ClusterUnderTest;
-  let moldau: ReturnType<typeof createCli>;
-  before(async () => {
-    cluster = await clusterUnderTest();
-    moldau = createCli(cluster.brokers);
-  });
-  after(() => cluster.close());
+const cluster = await clusterForFile();
+const moldau = createCli(cluster.brokers);
 
+describe('moldau security commands', () => {
   it('users are set with a password from a file, listed and removed', async (t) => {
     if (await skipUnlessSupported(t, cluster.brokers, { AlterUserScramCredentials: 0 })) return;
     const user = cluster.uniqueName('cli-user');

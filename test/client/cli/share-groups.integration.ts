@@ -1,21 +1,16 @@
 // Tests `moldau groups` with share groups.
 
 import assert from 'node:assert/strict';
-import { after, before, describe, it } from 'node:test';
+import { describe, it } from 'node:test';
 import { connect } from '@moldau/client';
-import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
+import { clusterForFile } from '../cluster-under-test.ts';
 import { skipUnlessSupported } from '../skip-unless-supported.ts';
 import { createCli } from './run-cli.ts';
 
-describe('moldau groups with share groups', () => {
-  let cluster: ClusterUnderTest;
-  let moldau: ReturnType<typeof createCli>;
-  before(async () => {
-    cluster = await clusterUnderTest();
-    moldau = createCli(cluster.brokers);
-  });
-  after(() => cluster.close());
+const cluster = await clusterForFile();
+const moldau = createCli(cluster.brokers);
 
+describe('moldau groups with share groups', () => {
   it('shows members and lag, and resets and deletes the group once it is empty', async (t) => {
     if (await skipUnlessSupported(t, cluster.brokers, { ShareGroupDescribe: 1, AlterShareGroupOffsets: 0 }))
       return;

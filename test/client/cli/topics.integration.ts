@@ -4,20 +4,15 @@ import assert from 'node:assert/strict';
 import { writeFileSync, mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, before, describe, it } from 'node:test';
+import { describe, it } from 'node:test';
 import { eventually } from '@moldau/runtime/test-support';
-import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
+import { clusterForFile } from '../cluster-under-test.ts';
 import { createCli } from './run-cli.ts';
 
-describe('moldau topics', () => {
-  let cluster: ClusterUnderTest;
-  let moldau: ReturnType<typeof createCli>;
-  before(async () => {
-    cluster = await clusterUnderTest();
-    moldau = createCli(cluster.brokers);
-  });
-  after(() => cluster.close());
+const cluster = await clusterForFile();
+const moldau = createCli(cluster.brokers);
 
+describe('moldau topics', () => {
   it('creates, lists, describes, changes and deletes', async () => {
     const topic = cluster.uniqueName('cli-topic');
     const created = await moldau(['topics', 'create', topic, '-n', '3', '-c', 'retention.ms=3600000']);

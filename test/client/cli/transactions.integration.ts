@@ -1,21 +1,16 @@
 // Tests aborting an open transaction with `moldau transactions`.
 
 import assert from 'node:assert/strict';
-import { after, before, describe, it } from 'node:test';
+import { describe, it } from 'node:test';
 import { connect } from '@moldau/client';
-import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
+import { clusterForFile } from '../cluster-under-test.ts';
 import { skipUnlessSupported } from '../skip-unless-supported.ts';
 import { createCli } from './run-cli.ts';
 
-describe('moldau transactions', () => {
-  let cluster: ClusterUnderTest;
-  let moldau: ReturnType<typeof createCli>;
-  before(async () => {
-    cluster = await clusterUnderTest();
-    moldau = createCli(cluster.brokers);
-  });
-  after(() => cluster.close());
+const cluster = await clusterForFile();
+const moldau = createCli(cluster.brokers);
 
+describe('moldau transactions', () => {
   it('aborts an open transaction by ID but not per partition, and fences its producer', async (t) => {
     if (await skipUnlessSupported(t, cluster.brokers, { DescribeProducers: 0, ListTransactions: 0 })) return;
     const [topic, id] = [cluster.uniqueName('cli-open'), cluster.uniqueName('cli-payments')];

@@ -1,6 +1,6 @@
 // Tests request routing to every kind of target on a real cluster, including after disconnects.
 import assert from 'node:assert/strict';
-import { after, before, describe, it } from 'node:test';
+import { describe, it } from 'node:test';
 import { openCluster, type OpenCluster } from '@moldau/client/cluster';
 import { requestChannel, type RequestContext } from '@moldau/client/diagnostics';
 import { KafkaError } from '@moldau/client';
@@ -22,7 +22,7 @@ import {
 } from '@moldau/protocol/messages/list-groups';
 import type { Connection, Dialer } from '@moldau/runtime';
 import { NodeNetwork } from '@moldau/runtime/node';
-import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
+import { clusterForFile } from '../cluster-under-test.ts';
 import { highestVersions } from '../skip-unless-supported.ts';
 
 const LIST = { request: listGroupsRequest, response: listGroupsResponse };
@@ -31,11 +31,7 @@ const DESCRIBE = { request: describeGroupsRequest, response: describeGroupsRespo
 const WITH_TOPIC_IDS = 10;
 const CREATE = { request: createTopicsRequest, response: createTopicsResponse };
 
-let testCluster: ClusterUnderTest;
-before(async () => {
-  testCluster = await clusterUnderTest();
-});
-after(() => testCluster.close());
+const testCluster = await clusterForFile();
 
 async function create(cluster: OpenCluster, name: string, numPartitions: number): Promise<void> {
   const topics = [newCreatableTopic({ name, numPartitions, replicationFactor: 1 })];

@@ -1,6 +1,6 @@
 // Starts a Kafka with every kind of listener: plaintext, TLS, mutual TLS, and SASL with and without TLS.
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdtempDisposable } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { OauthToken } from '@moldau/client';
@@ -43,15 +43,34 @@ export interface SecuredKafka {
 /** @throws MissingToolError if Java, Maven or openssl is missing */
 export async function startSecuredKafka(): Promise<SecuredKafka> {
   const installation = await installKafka();
-  const directory = await mkdtemp(join(tmpdir(), 'moldau-secured-kafka-'));
-  const remove = (): Promise<void> => rm(directory, { recursive: true, force: true });
+  const server = await startSecuredServer(async (directory, _ports, configs) => {
+    const kafka = await KafkaProcess.start(installation, join(directory, 'kafka'), configs);
+    return (signal) => kafka.stop(signal);
+  });
+  return { ...server, alertsOnUntrustedCertificate: true, token: unsecuredToken };
+}
+
+/**
+ * Creates the certificates and the listeners' configs, and starts a broker with them.
+ * @param start resolves to the function that stops the broker
+ */
+export async function startSecuredServer(
+  start: (
+    directory: string,
+    ports: readonly number[],
+    configs: readonly string[],
+  ) => Promise<(signal: 'SIGTERM' | 'SIGKILL') => Promise<unknown>>,
+): Promise<Omit<SecuredKafka, 'alertsOnUntrustedCertificate' | 'token'>> {
+  const directory = await mkdtempDisposable(join(tmpdir(), 'moldau-secured-'));
   try {
-    const certificates = await createCertificates(join(directory, 'certificates'));
-    const start = (listenerPorts: readonly number[]): Promise<KafkaProcess> =>
-      KafkaProcess.start(installation, join(directory, 'kafka'), securedConfigs(listenerPorts, certificates));
-    const ports = await allocateListenerPorts();
-    let kafka = await start(ports);
-    const [plain, tls, mutualTls, sasl, saslTls, expiredTls] = ports;
+    const certificates = await createCertificates(join(directory.path, 'certificates'));
+    const startOnNewPorts = async () => {
+      const first = await freePorts(7);
+      const ports = Array.from({ length: 7 }, (_, index) => first + index);
+      return { ports, stop: await start(directory.path, ports, securedConfigs(ports, certificates)) };
+    };
+    let running = await startOnNewPorts();
+    const [plain, tls, mutualTls, sasl, saslTls, expiredTls] = running.ports;
     return {
       plain: `127.0.0.1:${plain}`,
       tls: `localhost:${tls}`,
@@ -60,31 +79,23 @@ export async function startSecuredKafka(): Promise<SecuredKafka> {
       saslTls: `localhost:${saslTls}`,
       expiredTls: `localhost:${expiredTls}`,
       certificates,
-      alertsOnUntrustedCertificate: true,
-      token: unsecuredToken,
       restartOnNewPorts: async () => {
-        await kafka.stop('SIGTERM');
-        const newPorts = await allocateListenerPorts();
-        kafka = await start(newPorts);
-        return { plain: `127.0.0.1:${newPorts[0]}` };
+        await running.stop('SIGTERM');
+        running = await startOnNewPorts();
+        return { plain: `127.0.0.1:${running.ports[0]}` };
       },
       close: async () => {
-        await kafka.stop('SIGKILL');
-        await remove();
+        await running.stop('SIGKILL');
+        await directory.remove();
       },
     };
   } catch (error) {
-    await remove();
+    await directory.remove();
     throw error;
   }
 }
 
-export async function allocateListenerPorts(): Promise<number[]> {
-  const first = await freePorts(7);
-  return Array.from({ length: 7 }, (_, index) => first + index);
-}
-
-export function securedConfigs(
+function securedConfigs(
   ports: readonly number[],
   { keyStore, expiredKeyStore, trustStore }: Certificates,
 ): string[] {
@@ -128,61 +139,21 @@ export function securedConfigs(
  *
  * @throws MissingToolError if openssl is missing
  */
-export async function createCertificates(directory: string): Promise<Certificates> {
+async function createCertificates(directory: string): Promise<Certificates> {
   const openssl = requireCommand(['openssl'], 'create certificates');
   mkdirSync(directory, { recursive: true });
   const pathTo = (name: string): string => join(directory, name);
   const text = (name: string): string => readFileSync(pathTo(name), 'utf8');
-  const run = async (...args: string[]): Promise<void> => {
-    await runCommand(openssl, args);
-  };
-  const createCa = (name: string): Promise<void> =>
-    run(
-      'req',
-      '-x509',
-      '-newkey',
-      'rsa:2048',
-      '-nodes',
-      '-days',
-      '2',
-      '-subj',
-      `/CN=${name}`,
-      '-keyout',
-      pathTo(`${name}.key`),
-      '-out',
-      pathTo(`${name}.pem`),
-    );
+  const run = (line: string): Promise<string> => runCommand(openssl, line.split(' '), { cwd: directory });
+  const requestFor = (name: string): string =>
+    `req -newkey rsa:2048 -nodes -subj /CN=${name} -keyout ${name}.key`;
+  const createCa = (name: string): Promise<string> =>
+    run(`${requestFor(name)} -x509 -days 2 -out ${name}.pem`);
+  writeFileSync(pathTo('extensions'), 'subjectAltName=DNS:localhost\n');
   const sign = async (name: string, issuer: string, days = 2): Promise<void> => {
-    writeFileSync(pathTo(`${name}.ext`), 'subjectAltName=DNS:localhost\n');
-    await run(
-      'req',
-      '-newkey',
-      'rsa:2048',
-      '-nodes',
-      '-subj',
-      `/CN=${name}`,
-      '-keyout',
-      pathTo(`${name}.key`),
-      '-out',
-      pathTo(`${name}.csr`),
-    );
-    await run(
-      'x509',
-      '-req',
-      '-days',
-      String(days),
-      '-in',
-      pathTo(`${name}.csr`),
-      '-CA',
-      pathTo(`${issuer}.pem`),
-      '-CAkey',
-      pathTo(`${issuer}.key`),
-      '-CAcreateserial',
-      '-extfile',
-      pathTo(`${name}.ext`),
-      '-out',
-      pathTo(`${name}.pem`),
-    );
+    await run(`${requestFor(name)} -out ${name}.csr`);
+    const signer = `-CA ${issuer}.pem -CAkey ${issuer}.key -CAcreateserial`;
+    await run(`x509 -req -days ${days} -in ${name}.csr ${signer} -extfile extensions -out ${name}.pem`);
   };
   await Promise.all([createCa('ca'), createCa('other')]);
   await sign('broker', 'ca');

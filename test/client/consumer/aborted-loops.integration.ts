@@ -1,31 +1,15 @@
 // Tests that an aborted loop stops before the next buffered record, and that the next loop resumes there.
 
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
 
-import { connect, type Kafka } from '@moldau/client';
+import { connect } from '@moldau/client';
 
-import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
+import { clusterForFile, createFilledTopic, numberedValues } from '../cluster-under-test.ts';
 
-let testCluster: ClusterUnderTest;
-let kafka: Kafka;
-let topic: string;
-
-before(async () => {
-  testCluster = await clusterUnderTest();
-  kafka = connect({ brokers: testCluster.brokers, clientId: 'aborted-loops-test' });
-  topic = testCluster.uniqueName('aborted-loops');
-  await kafka.admin.topics.create({ topic, partitions: 1 });
-  await kafka.producer().sendMany(
-    topic,
-    Array.from({ length: 1_000 }, (_, i) => ({ value: String(i) })),
-  );
-});
-
-after(async () => {
-  await kafka.close();
-  await testCluster.close();
-});
+const testCluster = await clusterForFile();
+const kafka = testCluster.use(connect({ brokers: testCluster.brokers, clientId: 'aborted-loops-test' }));
+const topic = await createFilledTopic(testCluster, numberedValues(1_000));
 
 test('aborting records() stops before the next record', async () => {
   await using consumer = kafka.consumer({ assign: [{ topic, partition: 0, offset: 0 }] });

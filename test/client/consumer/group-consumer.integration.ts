@@ -1,26 +1,16 @@
 // Tests that group members share partitions, rebalance without losing or repeating records, and discover new
 // topics.
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
 
 import { createConsumer } from '@moldau/client/test-support/internals';
 import { waitUntil } from '@moldau/runtime/test-support';
 
-import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
+import { clusterForFile } from '../cluster-under-test.ts';
 import { RawProducer } from './raw-producer.ts';
 
-let testCluster: ClusterUnderTest;
-let raw: RawProducer;
-
-before(async () => {
-  testCluster = await clusterUnderTest();
-  raw = new RawProducer(testCluster.brokers);
-});
-
-after(async () => {
-  await raw[Symbol.asyncDispose]();
-  await testCluster.close();
-});
+const testCluster = await clusterForFile();
+const raw = testCluster.use(new RawProducer(testCluster.brokers));
 
 const OPTIONS = {
   from: 'earliest',

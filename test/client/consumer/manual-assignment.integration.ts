@@ -1,29 +1,19 @@
 // Tests a consumer with manually assigned partitions: codecs, seeking, pausing, out-of-range offsets and
 // commits.
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
 
 import { createConsumer } from '@moldau/client/test-support/internals';
 import { type Consumer, type ConsumerRecord, type KafkaError, string, topic } from '@moldau/client';
 import type { CommonConsumerOptions } from '@moldau/client/internal';
 
-import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
+import { clusterForFile } from '../cluster-under-test.ts';
 import { RawProducer } from './raw-producer.ts';
 
 type Raw = ConsumerRecord<string, Uint8Array | null, Uint8Array | null>;
 
-let testCluster: ClusterUnderTest;
-let raw: RawProducer;
-
-before(async () => {
-  testCluster = await clusterUnderTest();
-  raw = new RawProducer(testCluster.brokers);
-});
-
-after(async () => {
-  await raw[Symbol.asyncDispose]();
-  await testCluster.close();
-});
+const testCluster = await clusterForFile();
+const raw = testCluster.use(new RawProducer(testCluster.brokers));
 
 const createMembership = (): never => assert.fail('a manually assigned consumer must not join a group');
 

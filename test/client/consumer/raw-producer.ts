@@ -1,13 +1,8 @@
 // Sends handcrafted batches without the producer, so that a test controls codecs, transactions and sizes.
 import assert from 'node:assert/strict';
 
+import { createAdmin } from '@moldau/client/admin';
 import { openCluster, type OpenCluster } from '@moldau/client/cluster';
-import {
-  createTopicsRequest,
-  createTopicsResponse,
-  newCreatableTopic,
-  newCreateTopicsRequest,
-} from '@moldau/protocol/messages/create-topics';
 import {
   newPartitionProduceData,
   newProduceRequest,
@@ -34,16 +29,8 @@ export class RawProducer implements AsyncDisposable {
     this.cluster = openCluster({ brokers });
   }
 
-  async createTopic(name: string, partitions: number, replicas = 1): Promise<void> {
-    const { message } = await this.cluster.request(
-      'controller',
-      { request: createTopicsRequest, response: createTopicsResponse },
-      newCreateTopicsRequest({
-        timeoutMs: 10_000,
-        topics: [newCreatableTopic({ name, numPartitions: partitions, replicationFactor: replicas })],
-      }),
-    );
-    assert.equal(message.topics[0]?.errorCode, 0, message.topics[0]?.errorMessage ?? '');
+  async createTopic(topic: string, partitions: number): Promise<void> {
+    await createAdmin(this.cluster).topics.create({ topic, partitions, replicationFactor: 1 });
   }
 
   /** Sends one batch and returns its base offset. Retries, because a new topic may have no leader yet. */

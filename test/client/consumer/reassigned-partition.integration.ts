@@ -1,25 +1,17 @@
 // Tests that a reassigned partition is read from its new position, regardless of in-flight fetches.
 
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 
-import { connect, type Kafka } from '@moldau/client';
+import { connect } from '@moldau/client';
 
-import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
+import { clusterForFile } from '../cluster-under-test.ts';
 
-let testCluster: ClusterUnderTest;
-let kafka: Kafka;
-
-before(async () => {
-  testCluster = await clusterUnderTest();
-  kafka = connect({ brokers: testCluster.brokers, clientId: 'partition-comes-back-test' });
-});
-
-after(async () => {
-  await kafka.close();
-  await testCluster.close();
-});
+const testCluster = await clusterForFile();
+const kafka = testCluster.use(
+  connect({ brokers: testCluster.brokers, clientId: 'partition-comes-back-test' }),
+);
 
 test('ignores the response to a fetch sent before the partition was unassigned', async () => {
   const topic = testCluster.uniqueName('comes-back');

@@ -1,27 +1,17 @@
 // Tests that a group treats a deleted and recreated topic as a new topic and reads it from the start.
 
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 
-import { connect, type Kafka } from '@moldau/client';
+import { connect } from '@moldau/client';
 import { eventually, poll } from '@moldau/runtime/test-support';
 
 import { skipUnlessSupported } from '../skip-unless-supported.ts';
-import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
+import { clusterForFile } from '../cluster-under-test.ts';
 
-let testCluster: ClusterUnderTest;
-let kafka: Kafka;
-
-before(async () => {
-  testCluster = await clusterUnderTest();
-  kafka = connect({ brokers: testCluster.brokers, clientId: 'recreated-topic-test' });
-});
-
-after(async () => {
-  await kafka.close();
-  await testCluster.close();
-});
+const testCluster = await clusterForFile();
+const kafka = testCluster.use(connect({ brokers: testCluster.brokers, clientId: 'recreated-topic-test' }));
 
 test('reads all records of a recreated topic, even below the old position', async (t) => {
   // Without topic IDs, a recreated topic looks like a truncated one, so its first records may be skipped.

@@ -2,25 +2,15 @@
 // position, so its lag is 0.
 
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
 
-import { connect, type Consumer, type Kafka } from '@moldau/client';
+import { connect, type Consumer } from '@moldau/client';
 import { waitUntil } from '@moldau/runtime/test-support';
 
-import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
+import { clusterForFile } from '../cluster-under-test.ts';
 
-let testCluster: ClusterUnderTest;
-let kafka: Kafka;
-
-before(async () => {
-  testCluster = await clusterUnderTest();
-  kafka = connect({ brokers: testCluster.brokers, clientId: 'behind-markers-test' });
-});
-
-after(async () => {
-  await kafka.close();
-  await testCluster.close();
-});
+const testCluster = await clusterForFile();
+const kafka = testCluster.use(connect({ brokers: testCluster.brokers, clientId: 'behind-markers-test' }));
 
 const readers: Readonly<
   Record<string, (consumer: Consumer, seen: (count: number) => void) => Promise<void>>

@@ -1,12 +1,12 @@
 // Tests one or two members against a real cluster: group protocols, static membership and commits.
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
-import { openCluster, type OpenCluster } from '@moldau/client/cluster';
+import { test } from 'node:test';
+import { openCluster } from '@moldau/client/cluster';
 import { createMembership, type Membership } from '@moldau/client/internal';
 import { createOffsetStore, type GroupOptions } from '@moldau/client/test-support/internals';
 import { KafkaError } from '@moldau/client';
 import { waitUntil } from '@moldau/runtime/test-support';
-import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
+import { clusterForFile } from '../cluster-under-test.ts';
 import { skipUnlessSupported } from '../skip-unless-supported.ts';
 import { createTopic } from './create-topic.ts';
 import { GroupLedger } from './group-ledger.ts';
@@ -15,18 +15,8 @@ const TIMEOUT_MS = 20_000;
 /** Static membership (KIP-345) requires JoinGroup v5. */
 const STATIC_MEMBERS = { JoinGroup: 5 };
 
-let testCluster: ClusterUnderTest;
-let cluster: OpenCluster;
-
-before(async () => {
-  testCluster = await clusterUnderTest();
-  cluster = openCluster({ brokers: testCluster.brokers });
-});
-
-after(async () => {
-  await cluster.close();
-  await testCluster.close();
-});
+const testCluster = await clusterForFile();
+const cluster = testCluster.use(openCluster({ brokers: testCluster.brokers }));
 
 const options = (groupId: string, more: Partial<GroupOptions> = {}): GroupOptions => ({
   groupId,

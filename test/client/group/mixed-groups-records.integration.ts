@@ -5,12 +5,12 @@
 // The `default` case uses the default assignors of each library: range and cooperative-sticky (Java), range
 // and roundrobin (librdkafka), and cooperative-sticky and range (ours).
 import assert from 'node:assert/strict';
-import { after, before, describe, test } from 'node:test';
+import { describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect, type ConsumerOptions, type Kafka } from '@moldau/client';
 import { poll } from '@moldau/runtime/test-support';
 import { isSkippable } from '../../harness/missing-tool.ts';
-import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
+import { clusterForFile } from '../cluster-under-test.ts';
 import {
   javaMember,
   librdkafkaMember,
@@ -32,13 +32,7 @@ const CATCH_UP_TIMEOUT_MS = 25_000;
 /** The time allowed for three concurrent JVMs to start and join. */
 const JOIN_TIMEOUT_MS = 60_000;
 
-let testCluster: ClusterUnderTest;
-
-before(async () => {
-  testCluster = await clusterUnderTest();
-});
-
-after(() => testCluster.close());
+const testCluster = await clusterForFile();
 
 class RecordGroup {
   readonly topic: string;

@@ -1,12 +1,12 @@
 // Tests groups that mix our members with Java and librdkafka members, with either side as group leader. After
 // every join or leave, each partition must have one owner and the assignment must be balanced.
 import assert from 'node:assert/strict';
-import { after, before, describe, test } from 'node:test';
-import { openCluster, type OpenCluster } from '@moldau/client/cluster';
+import { describe, test } from 'node:test';
+import { openCluster } from '@moldau/client/cluster';
 import { createMembership, type Membership } from '@moldau/client/internal';
 import { waitUntil } from '@moldau/runtime/test-support';
 import { isSkippable } from '../../harness/missing-tool.ts';
-import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
+import { clusterForFile } from '../cluster-under-test.ts';
 import { createTopic } from './create-topic.ts';
 import {
   javaMember,
@@ -20,18 +20,8 @@ const PARTITIONS = 7;
 /** The time allowed for a group to stabilize. It covers a JVM startup and a session timeout. */
 const TIMEOUT_MS = 60_000;
 
-let testCluster: ClusterUnderTest;
-let cluster: OpenCluster;
-
-before(async () => {
-  testCluster = await clusterUnderTest();
-  cluster = openCluster({ brokers: testCluster.brokers });
-});
-
-after(async () => {
-  await cluster.close();
-  await testCluster.close();
-});
+const testCluster = await clusterForFile();
+const cluster = testCluster.use(openCluster({ brokers: testCluster.brokers }));
 
 class MixedGroup {
   readonly ledger = new GroupLedger();

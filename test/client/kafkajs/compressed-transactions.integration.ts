@@ -2,31 +2,21 @@
 // producer.
 
 import assert from 'node:assert/strict';
-import { after, before, describe, it } from 'node:test';
+import { describe, it } from 'node:test';
 
-import { connect, type Kafka } from '@moldau/client';
+import { connect } from '@moldau/client';
 import * as facade from '@moldau/kafkajs';
 
-import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
-import { readAll, createExampleFixture, type ExampleFixture } from './example-fixture.ts';
+import { clusterForFile } from '../cluster-under-test.ts';
+import { readAll, createExampleFixture } from './example-fixture.ts';
 
 const { CompressionTypes } = facade;
 
-describe('compression within transactions', { timeout: 120_000 }, () => {
-  let cluster: ClusterUnderTest;
-  let fixture: ExampleFixture;
-  let client: Kafka;
-  before(async () => {
-    cluster = await clusterUnderTest();
-    fixture = createExampleFixture(facade, cluster);
-    client = connect({ brokers: cluster.brokers });
-  });
-  after(async () => {
-    await client.close();
-    await fixture.close();
-    await cluster.close();
-  });
+const cluster = await clusterForFile();
+const fixture = cluster.use(createExampleFixture(facade, cluster));
+const client = cluster.use(connect({ brokers: cluster.brokers }));
 
+describe('compression within transactions', { timeout: 120_000 }, () => {
   /** Returns the size of the only partition of the topic, in bytes. */
   async function partitionSize(topic: string): Promise<number> {
     const described = await client.admin.logDirs.describe('all', { partitions: [{ topic, partition: 0 }] });

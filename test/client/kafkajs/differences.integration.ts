@@ -1,29 +1,21 @@
 // Verifies each documented difference from KafkaJS in docs/guides/client/migrating-from-kafkajs.md.
 
 import assert from 'node:assert/strict';
-import { after, before, describe, it } from 'node:test';
+import { describe, it } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import { processChannel, type ProcessContext } from '@moldau/client/diagnostics';
 import * as ours from '@moldau/kafkajs';
 
-import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
-import { readAll, createExampleFixture, type ExampleFixture } from './example-fixture.ts';
+import { clusterForFile } from '../cluster-under-test.ts';
+import { readAll, createExampleFixture } from './example-fixture.ts';
 
 const { CompressionTypes, KafkaJSProtocolError } = ours;
 
-describe('differences from KafkaJS', { timeout: 120_000 }, () => {
-  let cluster: ClusterUnderTest;
-  let fixture: ExampleFixture;
-  before(async () => {
-    cluster = await clusterUnderTest();
-    fixture = createExampleFixture(ours, cluster);
-  });
-  after(async () => {
-    await fixture.close();
-    await cluster.close();
-  });
+const cluster = await clusterForFile();
+const fixture = cluster.use(createExampleFixture(ours, cluster));
 
+describe('differences from KafkaJS', { timeout: 120_000 }, () => {
   async function send(topic: string, values: readonly string[], partition = 0): Promise<void> {
     const producer = fixture.kafka.producer();
     await producer.connect();

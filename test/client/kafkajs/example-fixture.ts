@@ -20,7 +20,7 @@ export interface ExampleFixture {
   /** Creates a uniquely named topic. */
   readonly topic: (partitions?: number) => Promise<string>;
   /** Disconnects all clients that the example created. */
-  close(): Promise<void>;
+  [Symbol.asyncDispose](): Promise<void>;
 }
 
 export type Example = (fixture: ExampleFixture) => Promise<unknown>;
@@ -54,7 +54,8 @@ export function createExampleFixture(
       await admin.disconnect();
       return topic;
     },
-    close: async () => void (await Promise.allSettled(clients.map((client) => client.disconnect()))),
+    [Symbol.asyncDispose]: async () =>
+      void (await Promise.allSettled(clients.map((client) => client.disconnect()))),
   };
 }
 

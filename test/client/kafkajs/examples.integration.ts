@@ -2,11 +2,11 @@
 // If KafkaJS is not installed (`npm ci` in bench/clients), only the assertions in the examples apply.
 
 import assert from 'node:assert/strict';
-import { after, before, describe, it } from 'node:test';
+import { describe, it } from 'node:test';
 
 import * as ours from '@moldau/kafkajs';
 
-import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
+import { clusterForFile } from '../cluster-under-test.ts';
 import { skipUnlessSupported, type RequiredApis } from '../skip-unless-supported.ts';
 import * as administration from './examples/administration.ts';
 import * as assigning from './examples/assigning.ts';
@@ -35,13 +35,10 @@ const REQUIRED_APIS: Readonly<Record<string, RequiredApis>> = {
 /** Removes undefined values, in which the two libraries may differ. */
 const plain = (value: unknown): unknown => JSON.parse(JSON.stringify(value ?? null));
 
+const cluster = await clusterForFile();
+
 describe('KafkaJS examples with only the import changed', () => {
   const real = realKafkajs();
-  let cluster: ClusterUnderTest;
-  before(async () => {
-    cluster = await clusterUnderTest();
-  });
-  after(() => cluster.close());
 
   async function runExample(example: Example, lib: Library): Promise<unknown> {
     const fixture = createExampleFixture(lib, cluster);
@@ -49,7 +46,7 @@ describe('KafkaJS examples with only the import changed', () => {
     try {
       return plain(await example(fixture));
     } finally {
-      await fixture.close();
+      await fixture[Symbol.asyncDispose]();
       if (process.env['KAFKAJS_EXAMPLE_TIMES'] !== undefined)
         console.log(lib === ours ? 'ours' : 'kafkajs', Math.round(performance.now() - began), 'ms');
     }

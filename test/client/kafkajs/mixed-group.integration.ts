@@ -5,12 +5,12 @@
 // fetched records of a revoked partition.
 
 import assert from 'node:assert/strict';
-import { after, before, describe, it } from 'node:test';
+import { describe, it } from 'node:test';
 
 import * as ours from '@moldau/kafkajs';
 import { waitUntil } from '@moldau/runtime/test-support';
 
-import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
+import { clusterForFile } from '../cluster-under-test.ts';
 import { realKafkajs, createExampleFixture, type Library, type ExampleFixture } from './example-fixture.ts';
 
 const PARTITIONS = 6;
@@ -22,13 +22,10 @@ interface Member {
   assigned: number[];
 }
 
+const cluster = await clusterForFile();
+
 describe('a group with both KafkaJS members and ours', () => {
   const real = realKafkajs();
-  let cluster: ClusterUnderTest;
-  before(async () => {
-    cluster = await clusterUnderTest();
-  });
-  after(() => cluster.close());
 
   for (const [first, second] of [
     ['kafkajs', 'ours'],
@@ -103,7 +100,7 @@ describe('a group with both KafkaJS members and ours', () => {
       await send();
       await members[0]!.consumer.disconnect();
       await producer.disconnect();
-      await fixture.close();
+      await fixture[Symbol.asyncDispose]();
       assert.deepEqual(
         [...read.keys()].toSorted(),
         Array.from({ length: sent }, (_, index) => `m${index}`).toSorted(),

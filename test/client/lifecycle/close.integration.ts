@@ -1,31 +1,14 @@
 // Tests that `kafka.close()` during processing loses and skips no records, and stops delivering new ones.
 
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 
-import { connect, type Kafka } from '@moldau/client';
+import { connect } from '@moldau/client';
 
-import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
+import { clusterForFile, createFilledTopic, numberedValues } from '../cluster-under-test.ts';
 
-let testCluster: ClusterUnderTest;
-
-before(async () => {
-  testCluster = await clusterUnderTest();
-});
-
-after(() => testCluster.close());
-
-async function createFilledTopic(kafka: Kafka): Promise<string> {
-  const topic = testCluster.uniqueName('close');
-  await kafka.admin.topics.create({ topic, partitions: 1 });
-  await using producer = kafka.producer();
-  await producer.sendMany(
-    topic,
-    Array.from({ length: 1_000 }, (_, i) => ({ value: String(i) })),
-  );
-  return topic;
-}
+const testCluster = await clusterForFile();
 
 async function committed(topic: string, group: string): Promise<number | undefined> {
   await using kafka = connect({ brokers: testCluster.brokers });
@@ -35,8 +18,11 @@ async function committed(topic: string, group: string): Promise<number | undefin
 
 test('running handlers can still send while the client closes', async () => {
   const kafka = connect({ brokers: testCluster.brokers });
-  const [topic, group] = [await createFilledTopic(kafka), testCluster.uniqueName('close-group')];
-  const output = await createFilledTopic(kafka);
+  const [topic, group] = [
+    await createFilledTopic(testCluster, numberedValues(1_000)),
+    testCluster.uniqueName('close-group'),
+  ];
+  const output = await createFilledTopic(testCluster, numberedValues(1_000));
   const producer = kafka.producer();
   const consumer = kafka.consumer({ topics: [topic], group, from: 'earliest' });
   const copied = new Set<number>();
@@ -63,7 +49,10 @@ test('running handlers can still send while the client closes', async () => {
 
 test('a loop receives no more records once its consumer is closing', async () => {
   await using kafka = connect({ brokers: testCluster.brokers });
-  const [topic, group] = [await createFilledTopic(kafka), testCluster.uniqueName('close-group')];
+  const [topic, group] = [
+    await createFilledTopic(testCluster, numberedValues(1_000)),
+    testCluster.uniqueName('close-group'),
+  ];
   const consumer = kafka.consumer({ topics: [topic], group, from: 'earliest' });
   const seen: number[] = [];
   let closing: Promise<void> | undefined;

@@ -1,23 +1,20 @@
 // Disconnects the producer repeatedly while it sends. Each record must be stored once and in order, and all
 // buffer memory must be released.
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
+import { createAdmin } from '@moldau/client/admin';
 import { openCluster } from '@moldau/client/cluster';
 import { createProducer } from '@moldau/client/test-support/internals';
-import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
+import { clusterForFile } from '../cluster-under-test.ts';
 import { DisconnectingNetwork } from '../transactions/disconnecting-network.ts';
-import { createTopic, storedRecords } from './stored-records.ts';
+import { storedRecords } from './stored-records.ts';
 
 const RECORDS = 20_000;
 const PARTITIONS = 3;
 /** The number of records between two disconnects. */
 const DISCONNECT_EVERY = 1500;
 
-let testCluster: ClusterUnderTest;
-before(async () => {
-  testCluster = await clusterUnderTest();
-});
-after(() => testCluster.close());
+const testCluster = await clusterForFile();
 
 for (const compression of ['none', 'lz4'] as const) {
   test(`stores each record once despite disconnects, with compression ${compression}`, async () => {
@@ -31,7 +28,7 @@ for (const compression of ['none', 'lz4'] as const) {
     });
     try {
       const name = testCluster.uniqueName('cut');
-      await createTopic(cluster, name, PARTITIONS);
+      await createAdmin(cluster).topics.create({ topic: name, partitions: PARTITIONS, replicationFactor: 1 });
       function* records(): Generator<{ value: string; partition: number }> {
         for (let index = 0; index < RECORDS; index++) {
           if (index % DISCONNECT_EVERY === DISCONNECT_EVERY - 1) network.disconnectAll();

@@ -1,14 +1,14 @@
 // Tests that an idle producer continues its sequence numbers, which brokers retain for days.
 
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import { connect } from '@moldau/client';
 import { NodeClock } from '@moldau/runtime/node';
 import type { Timer } from '@moldau/runtime';
 
-import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
+import { clusterForFile } from '../cluster-under-test.ts';
 
 /** Fires timers of a minute or more after 50 ms. */
 class ShortenedTimerClock extends NodeClock {
@@ -17,13 +17,7 @@ class ShortenedTimerClock extends NodeClock {
   }
 }
 
-let testCluster: ClusterUnderTest;
-
-before(async () => {
-  testCluster = await clusterUnderTest();
-});
-
-after(() => testCluster.close());
+const testCluster = await clusterForFile();
 
 test('records sent after a long idle period are not mistaken for duplicates', async () => {
   const clock = new ShortenedTimerClock({ keepAlive: true });

@@ -2,28 +2,18 @@
 // accept later ones, and a broker treats the first batch that it stores as the start of the sequence.
 
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
 
-import { connect, type Kafka } from '@moldau/client';
+import { connect } from '@moldau/client';
 
-import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
+import { clusterForFile } from '../cluster-under-test.ts';
 
 const TOPICS = 5;
 const PARTITIONS = 40;
 const RECORDS = 4_000;
 
-let testCluster: ClusterUnderTest;
-let kafka: Kafka;
-
-before(async () => {
-  testCluster = await clusterUnderTest();
-  kafka = connect({ brokers: testCluster.brokers, clientId: 'new-topic-test' });
-});
-
-after(async () => {
-  await kafka.close();
-  await testCluster.close();
-});
+const testCluster = await clusterForFile();
+const kafka = testCluster.use(connect({ brokers: testCluster.brokers, clientId: 'new-topic-test' }));
 
 test('stores a burst to a newly created topic once and in order', async () => {
   for (let round = 0; round < TOPICS; round++) {

@@ -2,29 +2,22 @@
 import assert from 'node:assert/strict';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import { after, before, describe, it } from 'node:test';
+import { describe, it } from 'node:test';
 import { type KafkaError, string, topic } from '@moldau/client';
-import { openCluster, type OpenCluster } from '@moldau/client/cluster';
+import { createAdmin } from '@moldau/client/admin';
+import { openCluster } from '@moldau/client/cluster';
 import { sendChannel } from '@moldau/client/diagnostics';
 import { createProducer, partitionForKey } from '@moldau/client/test-support/internals';
 import { eventually } from '@moldau/runtime/test-support';
-import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
-import { createTopic, storedRecords } from './stored-records.ts';
+import { clusterForFile } from '../cluster-under-test.ts';
+import { storedRecords } from './stored-records.ts';
 
-let testCluster: ClusterUnderTest;
-let cluster: OpenCluster;
-before(async () => {
-  testCluster = await clusterUnderTest();
-  cluster = openCluster({ brokers: testCluster.brokers });
-});
-after(async () => {
-  await cluster.close();
-  await testCluster.close();
-});
+const testCluster = await clusterForFile();
+const cluster = testCluster.use(openCluster({ brokers: testCluster.brokers }));
 
 async function newTopic(partitions = 1, configs: Record<string, string> = {}): Promise<string> {
   const name = testCluster.uniqueName('producer');
-  await createTopic(cluster, name, partitions, configs);
+  await createAdmin(cluster).topics.create({ topic: name, partitions, replicationFactor: 1, configs });
   return name;
 }
 

@@ -2,13 +2,6 @@
 import assert from 'node:assert/strict';
 import type { OpenCluster } from '@moldau/client/cluster';
 import {
-  createTopicsRequest,
-  createTopicsResponse,
-  newCreatableTopic,
-  newCreatableTopicConfig,
-  newCreateTopicsRequest,
-} from '@moldau/protocol/messages/create-topics';
-import {
   fetchRequest,
   fetchResponse,
   newFetchPartition,
@@ -84,23 +77,6 @@ export async function storedRecords(
     }
     if (offset >= data.highWatermark) return found;
   }
-}
-
-export async function createTopic(
-  cluster: OpenCluster,
-  name: string,
-  partitions: number,
-  configs: Readonly<Record<string, string>> = {},
-): Promise<void> {
-  const topic = newCreatableTopic({
-    name,
-    numPartitions: partitions,
-    replicationFactor: 1,
-    configs: Object.entries(configs).map(([key, value]) => newCreatableTopicConfig({ name: key, value })),
-  });
-  const api = { request: createTopicsRequest, response: createTopicsResponse };
-  const { message } = await cluster.request('controller', api, newCreateTopicsRequest({ topics: [topic] }));
-  assert.equal(message.topics[0]?.errorCode, 0, message.topics[0]?.errorMessage ?? '');
 }
 
 function text(bytes: Uint8Array | null): string | null {

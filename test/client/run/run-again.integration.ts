@@ -1,40 +1,19 @@
 // Tests that after `run` ends, the next run or loop resumes at the first unprocessed record.
 
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
 
-import { connect, type Kafka } from '@moldau/client';
+import { connect } from '@moldau/client';
 
-import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
+import { clusterForFile, createFilledTopic, numberedValues } from '../cluster-under-test.ts';
 
 const RECORDS = 1_000;
 
-let testCluster: ClusterUnderTest;
-let kafka: Kafka;
-
-before(async () => {
-  testCluster = await clusterUnderTest();
-  kafka = connect({ brokers: testCluster.brokers, clientId: 'run-again-test' });
-});
-
-after(async () => {
-  await kafka.close();
-  await testCluster.close();
-});
-
-async function createFilledTopic(): Promise<string> {
-  const topic = testCluster.uniqueName('run-again');
-  await kafka.admin.topics.create({ topic, partitions: 1 });
-  await using producer = kafka.producer();
-  await producer.sendMany(
-    topic,
-    Array.from({ length: RECORDS }, (_, i) => ({ value: String(i) })),
-  );
-  return topic;
-}
+const testCluster = await clusterForFile();
+const kafka = testCluster.use(connect({ brokers: testCluster.brokers, clientId: 'run-again-test' }));
 
 test('the next run receives records that were prefetched but not processed', async () => {
-  const topic = await createFilledTopic();
+  const topic = await createFilledTopic(testCluster, numberedValues(RECORDS));
   await using consumer = kafka.consumer({
     topics: [topic],
     group: testCluster.uniqueName('run-again-group'),
@@ -59,7 +38,7 @@ test('the next run receives records that were prefetched but not processed', asy
 });
 
 test('after a handler error, the next run or loop starts with the failed record', async () => {
-  const topic = await createFilledTopic();
+  const topic = await createFilledTopic(testCluster, numberedValues(RECORDS));
   await using consumer = kafka.consumer({
     topics: [topic],
     group: testCluster.uniqueName('run-again-group'),

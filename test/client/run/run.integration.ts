@@ -1,38 +1,19 @@
 // Tests `run` on a real cluster: retries, dead letters and the commit on stop.
 
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import {
-  type ConsumerRecord,
-  deadLetter,
-  json,
-  type Producer,
-  string,
-  topic as topicOf,
-} from '@moldau/client';
+import { type ConsumerRecord, deadLetter, json, string, topic as topicOf } from '@moldau/client';
 import { createAdmin } from '@moldau/client/admin';
-import { openCluster, type OpenCluster } from '@moldau/client/cluster';
+import { openCluster } from '@moldau/client/cluster';
 import { createConsumer, createProducer } from '@moldau/client/test-support/internals';
 import { createMembership } from '@moldau/client/internal';
 import { waitUntil } from '@moldau/runtime/test-support';
-import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
+import { clusterForFile } from '../cluster-under-test.ts';
 
-let testCluster: ClusterUnderTest;
-let cluster: OpenCluster;
-let producer: Producer;
-
-before(async () => {
-  testCluster = await clusterUnderTest();
-  cluster = openCluster({ brokers: testCluster.brokers, clientId: 'run-test' });
-  producer = createProducer(cluster);
-});
-
-after(async () => {
-  await producer.close();
-  await cluster.close();
-  await testCluster.close();
-});
+const testCluster = await clusterForFile();
+const cluster = testCluster.use(openCluster({ brokers: testCluster.brokers, clientId: 'run-test' }));
+const producer = testCluster.use(createProducer(cluster));
 
 async function newTopic(partitions: number): Promise<string> {
   const name = testCluster.uniqueName('run-topic');

@@ -1,40 +1,26 @@
 // Tests what `run` commits after a seek while handlers are running, and when a handler closes the consumer.
 
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 
-import { connect, KafkaError, type Kafka } from '@moldau/client';
+import { connect, KafkaError } from '@moldau/client';
 import { waitUntil } from '@moldau/runtime/test-support';
 
-import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
+import { clusterForFile, createFilledTopic } from '../cluster-under-test.ts';
 import { skipUnlessSupported } from '../skip-unless-supported.ts';
 
-let testCluster: ClusterUnderTest;
-let kafka: Kafka;
-
-before(async () => {
-  testCluster = await clusterUnderTest();
-  kafka = connect({ brokers: testCluster.brokers, clientId: 'moved-and-closed-test' });
-});
-
-after(async () => {
-  await kafka.close();
-  await testCluster.close();
-});
+const testCluster = await clusterForFile();
+const kafka = testCluster.use(connect({ brokers: testCluster.brokers, clientId: 'moved-and-closed-test' }));
 
 /** Creates a single-partition topic with these values, and a new group name. */
 async function createTopicWith(
   values: readonly string[],
 ): Promise<{ readonly topic: string; readonly group: string }> {
-  const topic = testCluster.uniqueName('moved-topic');
-  await kafka.admin.topics.create({ topic, partitions: 1 });
-  await using producer = kafka.producer();
-  await producer.sendMany(
-    topic,
-    values.map((value) => ({ value })),
-  );
-  return { topic, group: testCluster.uniqueName('moved-group') };
+  return {
+    topic: await createFilledTopic(testCluster, values),
+    group: testCluster.uniqueName('moved-group'),
+  };
 }
 
 function text(value: Uint8Array | null): string {

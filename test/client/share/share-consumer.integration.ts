@@ -1,38 +1,24 @@
 // Tests share groups on Kafka 4.2 or later, and the error on brokers without them.
 
 import assert from 'node:assert/strict';
-import { after, before, describe, test } from 'node:test';
-import { type Admin, bytes, nullable, type Producer, string, topic, type Topic } from '@moldau/client';
+import { describe, test } from 'node:test';
+import { bytes, nullable, string, topic, type Topic } from '@moldau/client';
 import { createAdmin } from '@moldau/client/admin';
-import { openCluster, type OpenCluster } from '@moldau/client/cluster';
+import { openCluster } from '@moldau/client/cluster';
 import {
   type AcknowledgeResult,
   createProducer,
   createShareConsumer,
 } from '@moldau/client/test-support/internals';
 import { eventually } from '@moldau/runtime/test-support';
-import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
+import { clusterForFile } from '../cluster-under-test.ts';
 
-let testCluster: ClusterUnderTest;
-let cluster: OpenCluster;
-let admin: Admin;
-let producer: Producer;
-let supportsShareGroups = false;
-
-before(async () => {
-  testCluster = await clusterUnderTest();
-  cluster = openCluster({ brokers: testCluster.brokers, clientId: 'share-test' });
-  admin = createAdmin(cluster);
-  producer = createProducer(cluster);
-  const features = await admin.cluster.features();
-  supportsShareGroups = features.some(({ name, level }) => name === 'share.version' && level >= 1);
-});
-
-after(async () => {
-  await producer.close();
-  await cluster.close();
-  await testCluster.close();
-});
+const testCluster = await clusterForFile();
+const cluster = testCluster.use(openCluster({ brokers: testCluster.brokers, clientId: 'share-test' }));
+const admin = createAdmin(cluster);
+const producer = testCluster.use(createProducer(cluster));
+const features = await admin.cluster.features();
+const supportsShareGroups = features.some(({ name, level }) => name === 'share.version' && level >= 1);
 
 type Texts = Topic<string, Uint8Array | null, string>;
 

@@ -2,25 +2,17 @@
 // output or the dead letters.
 
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
 
-import { connect, deadLetter, json, string, topic as topicOf, type Kafka } from '@moldau/client';
+import { connect, deadLetter, json, string, topic as topicOf } from '@moldau/client';
 
-import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
+import { clusterForFile } from '../cluster-under-test.ts';
 import { skipUnlessSupported } from '../skip-unless-supported.ts';
 
-let testCluster: ClusterUnderTest;
-let kafka: Kafka;
-
-before(async () => {
-  testCluster = await clusterUnderTest();
-  kafka = connect({ brokers: testCluster.brokers, clientId: 'exactly-once-dead-letters-test' });
-});
-
-after(async () => {
-  await kafka.close();
-  await testCluster.close();
-});
+const testCluster = await clusterForFile();
+const kafka = testCluster.use(
+  connect({ brokers: testCluster.brokers, clientId: 'exactly-once-dead-letters-test' }),
+);
 
 async function newTopic(partitions: number): Promise<string> {
   const topic = testCluster.uniqueName('eo-letters');

@@ -1,44 +1,31 @@
 // Tests that with exactlyOnce, only transactions commit the consumer offsets.
 
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
 
-import { connect, type Kafka } from '@moldau/client';
+import { connect } from '@moldau/client';
 import { waitUntil } from '@moldau/runtime/test-support';
 
-import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
+import { clusterForFile, createFilledTopic } from '../cluster-under-test.ts';
 import { skipUnlessSupported } from '../skip-unless-supported.ts';
 
 /** TxnOffsetCommit v3 identifies the member, so that the coordinator can fence former members (KIP-447). */
 const MEMBER_FENCING = { TxnOffsetCommit: 3 };
 
-let testCluster: ClusterUnderTest;
-let kafka: Kafka;
+const testCluster = await clusterForFile();
+const kafka = testCluster.use(
+  connect({ brokers: testCluster.brokers, clientId: 'exactly-once-positions-test' }),
+);
 
-before(async () => {
-  testCluster = await clusterUnderTest();
-  kafka = connect({ brokers: testCluster.brokers, clientId: 'exactly-once-positions-test' });
-});
-
-after(async () => {
-  await kafka.close();
-  await testCluster.close();
-});
-
-async function createFilledTopic(count: number, bytes: number): Promise<string> {
-  const topic = testCluster.uniqueName('eo-positions');
-  await kafka.admin.topics.create({ topic, partitions: 1 });
-  await using producer = kafka.producer();
-  await producer.sendMany(
-    topic,
-    Array.from({ length: count }, () => ({ value: 'x'.repeat(bytes) })),
+const createInput = (count: number, bytes: number): Promise<string> =>
+  createFilledTopic(
+    testCluster,
+    Array.from({ length: count }, () => 'x'.repeat(bytes)),
   );
-  return topic;
-}
 
 test('auto-commit does not overwrite offsets that transactions committed', async (t) => {
   if (await skipUnlessSupported(t, testCluster.brokers, MEMBER_FENCING)) return;
-  const topic = await createFilledTopic(100, 10);
+  const topic = await createInput(100, 10);
   await using consumer = kafka.consumer({
     topics: [topic],
     group: testCluster.uniqueName('eo-positions-group'),
@@ -64,7 +51,7 @@ test('auto-commit does not overwrite offsets that transactions committed', async
 test('processes more data than the consumer buffer holds', async (t) => {
   if (await skipUnlessSupported(t, testCluster.brokers, MEMBER_FENCING)) return;
   const count = 12_000;
-  const topic = await createFilledTopic(count, 1_000);
+  const topic = await createInput(count, 1_000);
   await using consumer = kafka.consumer({
     topics: [topic],
     group: testCluster.uniqueName('eo-positions-group'),
@@ -89,7 +76,7 @@ test('processes more data than the consumer buffer holds', async (t) => {
 
 test('commits past the markers of trailing aborted transactions', async (t) => {
   if (await skipUnlessSupported(t, testCluster.brokers, MEMBER_FENCING)) return;
-  const topic = await createFilledTopic(3, 10);
+  const topic = await createInput(3, 10);
   const aborts = kafka.producer({ transactionalId: testCluster.uniqueName('eo-aborts') });
   const abort = async (): Promise<void> =>
     assert.rejects(

@@ -2,9 +2,9 @@
 // read_committed consumer must see each input record exactly once in the output.
 
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
 import { createAdmin } from '@moldau/client/admin';
-import { openCluster, type OpenCluster } from '@moldau/client/cluster';
+import { openCluster } from '@moldau/client/cluster';
 import {
   createConsumer,
   createProducer,
@@ -15,7 +15,7 @@ import { createMembership } from '@moldau/client/internal';
 import { NodeClock, NodeRandom } from '@moldau/runtime/node';
 import { SeededRandom } from '@moldau/runtime/simulated';
 import { waitUntil } from '@moldau/runtime/test-support';
-import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
+import { clusterForFile } from '../cluster-under-test.ts';
 import { skipUnlessSupported } from '../skip-unless-supported.ts';
 import { DisconnectingNetwork } from './disconnecting-network.ts';
 import { readCommitted } from './read-committed.ts';
@@ -23,18 +23,8 @@ import { readCommitted } from './read-committed.ts';
 const RECORDS = 2_000;
 const PARTITIONS = 3;
 
-let testCluster: ClusterUnderTest;
-let cluster: OpenCluster;
-
-before(async () => {
-  testCluster = await clusterUnderTest();
-  cluster = openCluster({ brokers: testCluster.brokers, clientId: 'exactly-once-test' });
-});
-
-after(async () => {
-  await cluster.close();
-  await testCluster.close();
-});
+const testCluster = await clusterForFile();
+const cluster = testCluster.use(openCluster({ brokers: testCluster.brokers, clientId: 'exactly-once-test' }));
 
 interface Names {
   readonly input: string;

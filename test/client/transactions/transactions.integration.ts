@@ -1,28 +1,18 @@
 // Tests commit, abort and fencing of transactions on a real cluster.
 
 import assert from 'node:assert/strict';
-import { after, before, describe, test } from 'node:test';
+import { describe, test } from 'node:test';
 import { KafkaError, type Transaction, type TransactionalProducer } from '@moldau/client';
 import { createAdmin } from '@moldau/client/admin';
 import { openCluster, type OpenCluster } from '@moldau/client/cluster';
 import { createTransactionalProducer } from '@moldau/client/test-support/internals';
 import { eventually } from '@moldau/runtime/test-support';
-import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
+import { clusterForFile } from '../cluster-under-test.ts';
 import { highestVersions, skipUnlessSupported } from '../skip-unless-supported.ts';
 import { readCommitted } from './read-committed.ts';
 
-let testCluster: ClusterUnderTest;
-let cluster: OpenCluster;
-
-before(async () => {
-  testCluster = await clusterUnderTest();
-  cluster = openCluster({ brokers: testCluster.brokers, clientId: 'transaction-test' });
-});
-
-after(async () => {
-  await cluster.close();
-  await testCluster.close();
-});
+const testCluster = await clusterForFile();
+const cluster = testCluster.use(openCluster({ brokers: testCluster.brokers, clientId: 'transaction-test' }));
 
 async function newTopic(partitions: number): Promise<string> {
   const name = testCluster.uniqueName('tx-topic');
