@@ -1,20 +1,9 @@
 // Driver for @confluentinc/kafka-javascript 1.10, which wraps librdkafka in a KafkaJS-like API. It must run
 // on the Node.js version that it was built for.
-import { consumeBatches, sendingLoads, type BatchConsumer, type Driver } from './driver.ts';
+import { consumeBatches, sendingLoads, type Driver, type KafkaClass } from './driver.ts';
 
 interface Api {
-  readonly Kafka: new (config: object) => {
-    producer(config: object): {
-      connect(): Promise<void>;
-      disconnect(): Promise<void>;
-      send(record: object): Promise<unknown>;
-    };
-    consumer(config: object): BatchConsumer & {
-      connect(): Promise<void>;
-      disconnect(): Promise<void>;
-      subscribe(options: object): Promise<void>;
-    };
-  };
+  readonly Kafka: KafkaClass;
 }
 
 /** The package contains native code, so it is installed separately. BENCH_CONFLUENT gives its location. */

@@ -1,20 +1,9 @@
 // Driver for KafkaJS 2.2.4. It has no linger. The consumer uses eachBatch and automatic commits.
-import { consumeBatches, sendingLoads, type BatchConsumer, type Driver, type Load } from './driver.ts';
+import { consumeBatches, sendingLoads, type Driver, type KafkaClass, type Load } from './driver.ts';
 
-/** The subset of KafkaJS that the driver uses. The package is not installed during type checking. */
+/** The subset of KafkaJS that the driver uses. */
 interface KafkaJs {
-  readonly Kafka: new (config: object) => {
-    producer(config: object): {
-      connect(): Promise<void>;
-      disconnect(): Promise<void>;
-      send(record: object): Promise<unknown>;
-    };
-    consumer(config: object): BatchConsumer & {
-      connect(): Promise<void>;
-      disconnect(): Promise<void>;
-      subscribe(options: object): Promise<void>;
-    };
-  };
+  readonly Kafka: KafkaClass;
   readonly logLevel: { readonly ERROR: number };
 }
 

@@ -105,7 +105,7 @@ function pipeline(records: number, send: () => Promise<unknown>): Promise<void> 
 }
 
 /** A consumer with KafkaJS's eachBatch API. */
-export interface BatchConsumer {
+interface BatchConsumer {
   run(config: {
     partitionsConsumedConcurrently: number;
     eachBatch(payload: { batch: { messages: { value: Buffer | null }[] } }): Promise<void>;
@@ -133,3 +133,17 @@ export async function consumeBatches(consumer: BatchConsumer, load: Load, start:
   });
   if (bytes === 0) throw new Error('no bytes were read');
 }
+
+/** The `Kafka` class of KafkaJS and of the libraries that imitate it. None is installed during type checking. */
+export type KafkaClass = new (config: object) => {
+  producer(config: object): {
+    connect(): Promise<void>;
+    disconnect(): Promise<void>;
+    send(record: object): Promise<unknown>;
+  };
+  consumer(config: object): BatchConsumer & {
+    connect(): Promise<void>;
+    disconnect(): Promise<void>;
+    subscribe(options: object): Promise<void>;
+  };
+};

@@ -7,7 +7,6 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { CODEC_NAMES, type CodecName } from '@moldau/protocol/compression';
 import { flag, type FlagValues } from '../../test/harness/flags.ts';
-import { serveCommand } from '../../test/harness/serve-command.ts';
 import { WireClient } from '../../test/harness/wire-client.ts';
 import { run } from '../child.ts';
 import { percentile } from '../measurement.ts';
@@ -15,7 +14,8 @@ import { OUT_FLAG, readOptions } from '../options.ts';
 import { cpuSeconds, memory } from '../../test/harness/process-tree.ts';
 import { type Cells, log, number, page, table, today, writeReport } from '../report.ts';
 import { createTopics } from '../scale/populate.ts';
-import { LOAD_CORE, type Server, startServer } from '../systems/system.ts';
+import { startMoldauServer } from '../systems/moldau.ts';
+import { LOAD_CORE, type Server } from '../systems/system.ts';
 import { buildRequests, RECORD_BYTES, replay } from './replay.ts';
 
 const FLAGS = {
@@ -112,20 +112,7 @@ async function measureOn(
   options: Options,
 ) {
   const flags = ['--data', dataDir, '--set', `compression.type=${options.recompress}`];
-  const server = await startServer('Moldau', {
-    // The inner taskset replaces the single core that `startServer` selects.
-    command: (port) => [
-      'taskset',
-      '-c',
-      cores,
-      ...serveCommand(checkout),
-      '--listen',
-      `127.0.0.1:${port}`,
-      ...flags,
-    ],
-    cwd: checkout,
-    timeoutMs: 30_000,
-  });
+  const server = await startMoldauServer(checkout, flags, { cores });
   try {
     return await measure(server, codec, options);
   } finally {

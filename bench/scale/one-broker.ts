@@ -3,13 +3,13 @@ import { resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { freePort } from '@moldau/runtime/test-support';
 import { flag } from '../../test/harness/flags.ts';
-import { serveCommand } from '../../test/harness/serve-command.ts';
 import type { WireClient } from '../../test/harness/wire-client.ts';
 import { run } from '../child.ts';
 import { median, percentile } from '../measurement.ts';
 import { OUT_FLAG, readOptions } from '../options.ts';
 import { page, table, today, writeReport } from '../report.ts';
-import { LOAD_CORE, type Server, startServer } from '../systems/system.ts';
+import { startMoldauServer } from '../systems/moldau.ts';
+import { LOAD_CORE, type Server } from '../systems/system.ts';
 import { produce } from './populate.ts';
 
 const root = resolve(import.meta.dirname, '..', '..');
@@ -40,16 +40,7 @@ export async function runOnOneBroker(
   await run(['taskset', '-acp', LOAD_CORE, String(process.pid)], { timeoutMs: 10_000 });
   const http = `127.0.0.1:${await freePort()}`;
   const flags = ['--http', http, '--data', dataDir];
-  const server = await startServer('Moldau', {
-    command: (port) => [
-      ...serveCommand(root, benchmark.nodeFlags),
-      '--listen',
-      `127.0.0.1:${port}`,
-      ...flags,
-    ],
-    cwd: root,
-    timeoutMs: 30_000,
-  });
+  const server = await startMoldauServer(root, flags, { nodeFlags: benchmark.nodeFlags });
   try {
     const rows = await benchmark.measure(server, `http://${http}`, rounds);
     const md = page(`# ${benchmark.title} (${today()})`, table(['Measurement', 'Result'], rows));

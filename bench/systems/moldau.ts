@@ -6,7 +6,7 @@ import { NodeClock } from '@moldau/runtime/node';
 import { poll } from '@moldau/runtime/test-support';
 import { buildPackages } from '../../tools/build-packages.ts';
 import { requestCost, storeCounts } from './latency-proxy.ts';
-import { type ClusterStorage, startServer, type StorageUsage, type System } from './system.ts';
+import { type ClusterStorage, type Server, startServer, type StorageUsage, type System } from './system.ts';
 import { configFlags, serveCommand } from '../../test/harness/serve-command.ts';
 
 /** A file in a cluster's data directory that contains its ClusterStorage as JSON. */
@@ -163,6 +163,26 @@ async function queryDirectly<Row extends object>(
   } finally {
     await database.close();
   }
+}
+
+/**
+ * Starts the broker of a checkout for a benchmark that measures only Moldau.
+ * @param options.cores replaces the single core that `startServer` selects
+ */
+export function startMoldauServer(
+  checkout: string,
+  serveFlags: readonly string[],
+  { cores, nodeFlags }: { readonly cores?: string; readonly nodeFlags?: readonly string[] | undefined } = {},
+): Promise<Server> {
+  const serve = [
+    ...(cores === undefined ? [] : ['taskset', '-c', cores]),
+    ...serveCommand(checkout, nodeFlags),
+  ];
+  return startServer('Moldau', {
+    command: (port) => [...serve, '--listen', `127.0.0.1:${port}`, ...serveFlags],
+    cwd: checkout,
+    timeoutMs: 30_000,
+  });
 }
 
 function flags(port: number, dir: string): string[] {

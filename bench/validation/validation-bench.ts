@@ -9,7 +9,7 @@ import { connect } from '@moldau/client';
 import type { CodecName } from '@moldau/protocol/compression';
 import type { SchemaType } from '@moldau/schemas/language';
 import { flag } from '../../test/harness/flags.ts';
-import { serveCommand } from '../../test/harness/serve-command.ts';
+import { configFlags } from '../../test/harness/serve-command.ts';
 import { run } from '../child.ts';
 import { buildRequests, RECORD_BYTES, replay } from '../compressed/replay.ts';
 import { median } from '../measurement.ts';
@@ -17,7 +17,8 @@ import { OUT_FLAG, readOptions, rejectOptions } from '../options.ts';
 import { type PairedRatio, pairedRatio } from '../paired/paired-ratio.ts';
 import { threadSeconds } from '../../test/harness/process-tree.ts';
 import { type Cells, log, number, page, table, today, writeReport } from '../report.ts';
-import { LOAD_CORE, type Server, startServer } from '../systems/system.ts';
+import { startMoldauServer } from '../systems/moldau.ts';
+import { LOAD_CORE, type Server } from '../systems/system.ts';
 import { ITEMS_PER_ORDER, ORDER_SCHEMAS, orderValues } from './orders.ts';
 
 const FLAGS = {
@@ -84,18 +85,8 @@ export async function validationBench(args: readonly string[]): Promise<string> 
   process.on('exit', () => rmSync(dataDir, { recursive: true, force: true }));
   await run(['taskset', '-acp', LOAD_CORE, String(process.pid)], { timeoutMs: 10_000 });
   const results: Cells[] = [];
-  const flags = [
-    '--data',
-    dataDir,
-    '--http',
-    '127.0.0.1:0',
-    ...BROKER_CONFIGS.flatMap((config) => ['--set', config]),
-  ];
-  const server = await startServer('Moldau', {
-    command: (port) => [...serveCommand(root), '--listen', `127.0.0.1:${port}`, ...flags],
-    cwd: root,
-    timeoutMs: 30_000,
-  });
+  const flags = ['--data', dataDir, '--http', '127.0.0.1:0', ...configFlags(BROKER_CONFIGS)];
+  const server = await startMoldauServer(root, flags);
   try {
     const ids: number[] = [];
     for (const [index, { type }] of rows.entries())
