@@ -63,11 +63,12 @@ export async function produceBatch(
   name: string,
   partitions: readonly number[],
   records: Uint8Array,
+  transactionalId: string | null = null,
 ) {
   const topicData = [
     newTopicProduceData({ name, partitionData: partitions.map((index) => ({ index, records })) }),
   ];
-  const request = newProduceRequest({ acks: -1, timeoutMs: TIMEOUT_MS, topicData });
+  const request = newProduceRequest({ transactionalId, acks: -1, timeoutMs: TIMEOUT_MS, topicData });
   const { responses } = await client.request(produceRequest, produceResponse, request, PRODUCE_VERSION);
   return responses[0]!.partitionResponses;
 }

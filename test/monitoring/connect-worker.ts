@@ -18,12 +18,12 @@ export async function startConnectWorker(
   writeFileSync(file, '{"path":"/"}\n');
   const main = join(root, 'packages', 'cli', 'src', 'main.ts');
   const flags = ['--brokers', bootstrap, '--listen', address, '--allow-path', home];
-  const worker = new ProgramProcess({
+  void new ProgramProcess({
     name: 'the Connect worker',
     command: [process.execPath, main, 'connect', 'serve', ...flags],
     logFile: `${home}.log`,
+    signalAtExit: 'SIGKILL',
   });
-  process.once('exit', () => worker.signal('SIGKILL'));
   const connectors = {
     access: { 'connector.class': 'tail', topic: 'requests', file, format: 'json' },
     archive: {

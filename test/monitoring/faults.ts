@@ -8,7 +8,7 @@ import { debianCommand } from '../harness/missing-tool.ts';
 import { runCommand } from '../harness/run-command.ts';
 import { DEFAULT_TIMEOUT_MS } from '../harness/wait.ts';
 import { WireClient } from '../harness/wire-client.ts';
-import { produceBatch } from '../hostile/fixture.ts';
+import { produceBatch } from '../harness/requests.ts';
 import { CONNECT_FAULTS } from './connect-faults.ts';
 import type { Deployment } from './deployment.ts';
 import { BLOCKED_WRITES, DELAYED_CONSUMERS, type Fault, type InjectedFault, RESTART } from './fault.ts';
@@ -212,8 +212,8 @@ export const FAULTS: readonly Fault[] = [
       });
       const errors = await Promise.all(
         deployment.brokers.map(async ({ process }) => {
-          const client = await WireClient.open(process.port);
-          return await produceBatch(client, 'payments', 1, batch, 'lost').finally(() => client.close());
+          using client = await WireClient.open(process.port);
+          return (await produceBatch(client, 'payments', [1], batch, 'lost'))[0]!.errorCode;
         }),
       );
       assert.ok(errors.includes(0), `no broker accepted the batch: errors ${errors.join(', ')}`);
