@@ -124,6 +124,13 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     short: '',
     runs: [['nightly', 120, '']],
   },
+  'group-tools': {
+    program: 'oracle/group-tools.ts',
+    description: "Compares the output of Kafka's group tools on Moldau and Apache Kafka",
+    needs: JAVA,
+    short: '',
+    runs: [['nightly', 90, '']],
+  },
   'java-api': {
     program: 'oracle/java-api/main.ts',
     description: "Compares every method of Java's Admin and consumers on Moldau and Apache Kafka",

@@ -1,30 +1,23 @@
-// `node tools/run.mjs test/oracle/group-tools.ts --moldau HOST:PORT --kafka HOST:PORT`
-//
-// Runs kafka-consumer-groups, kafka-share-groups and kafka-streams-groups with all their options against both
-// brokers, and compares the output. Both brokers must be empty.
+// Runs kafka-consumer-groups, kafka-share-groups and kafka-streams-groups with all their options against a
+// new Apache Kafka and a new Moldau, and compares the output.
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { parseArgs } from 'node:util';
 import { connect } from '@moldau/client';
 import { WireClient } from '../harness/wire-client.ts';
-import { cacheDirectory } from '../harness/install-cache.ts';
+import { Suite } from '../harness/suite.ts';
 import { pollUntil } from '../harness/wait.ts';
 import { JavaTools } from '../interop/java/tools.ts';
 import { requestByName } from './request-by-name.ts';
+import { startKafkaServer, startMoldauServer } from './servers.ts';
 
-const { values } = parseArgs({ options: { moldau: { type: 'string' }, kafka: { type: 'string' } } });
-const { moldau, kafka } = values;
-if (moldau === undefined || kafka === undefined)
-  throw new Error(
-    'usage: node tools/run.mjs test/oracle/group-tools.ts --moldau HOST:PORT --kafka HOST:PORT',
-  );
+const suite = new Suite('group-tools', {});
 
 /** Time for a broker to finish the work that continues after a response. */
 const PROPAGATION_MS = 1500;
 const TOPIC = 'orders';
-const OFFSETS_FILE = join(cacheDirectory, 'group-tools.csv');
+const OFFSETS_FILE = join(suite.scratchDirectory(), 'offsets.csv');
 
 type Tool = 'groups' | 'shares' | 'streams';
 
@@ -119,11 +112,8 @@ function createCommands(tool: Tool): string[][] {
   ];
 }
 
-/**
- * For each group type, creates one group with a member and one whose member has left. Returns a function that
- * stops the remaining members.
- */
-async function createGroups(address: string): Promise<() => void> {
+/** For each group type, creates one group with a member and one whose member has left. */
+async function createGroups(address: string): Promise<void> {
   await using client = connect({ brokers: [address] });
   await client.admin.topics.create({ topic: TOPIC, partitions: 3 });
   const records = Array.from({ length: 9 }, (_, at) => ({ partition: at % 3, value: 'x' }));
@@ -135,8 +125,7 @@ async function createGroups(address: string): Promise<() => void> {
     () => client.admin.groups.describe(['any']),
     ([response]) => response?.error?.code === 'GROUP_ID_NOT_FOUND' || response?.error === undefined,
   );
-  const connection = await WireClient.open(Number(address.split(':')[1]));
-  const heartbeatTimers: NodeJS.Timeout[] = [];
+  const connection = suite.cleanup.use(await WireClient.open(Number(address.split(':')[1])));
   for (const tool of ['groups', 'shares', 'streams'] as const)
     for (const state of ['live', 'left']) {
       const { api, joinFields } = KINDS[tool];
@@ -151,12 +140,8 @@ async function createGroups(address: string): Promise<() => void> {
       await pause(PROPAGATION_MS);
       await heartbeat();
       if (state === 'left') await heartbeat(-1);
-      else heartbeatTimers.push(setInterval(() => void heartbeat(), PROPAGATION_MS));
+      else suite.cleanup.use(setInterval(() => void heartbeat(), PROPAGATION_MS));
     }
-  return () => {
-    for (const timer of heartbeatTimers) clearInterval(timer);
-    connection.close();
-  };
 }
 
 /** Normalizes broker addresses, column widths and line order. */
@@ -177,22 +162,19 @@ async function runTool(tools: JavaTools, tool: Tool, args: readonly string[]): P
   }
 }
 
-writeFileSync(OFFSETS_FILE, `${TOPIC},0,1\n${TOPIC},1,2\n`);
-const cleanups = await Promise.all([createGroups(kafka), createGroups(moldau)]);
-const [theirs, ours] = [await JavaTools.install(kafka), await JavaTools.install(moldau)];
-let compared = 0;
-let differing = 0;
-for (const tool of ['groups', 'shares', 'streams'] as const)
-  for (const args of createCommands(tool)) {
-    const [expected, actual] = await Promise.all([runTool(theirs, tool, args), runTool(ours, tool, args)]);
-    compared += 1;
-    if (expected === actual) continue;
-    differing += 1;
-    process.stdout.write(
-      `DIFFERS ${tool} ${args.join(' ')}\n--- Kafka\n${expected}\n--- Moldau\n${actual}\n\n`,
-    );
-  }
-for (const cleanup of cleanups) cleanup();
-await Promise.all([theirs.close(), ours.close()]);
-process.stdout.write(`${compared} commands compared, ${differing} differ\n`);
-process.exitCode = differing === 0 ? 0 : 1;
+async function prepare(address: string): Promise<JavaTools> {
+  await createGroups(address);
+  return suite.cleanup.adopt(await JavaTools.install(address), (tools) => tools.close());
+}
+
+await suite.run(async () => {
+  writeFileSync(OFFSETS_FILE, `${TOPIC},0,1\n${TOPIC},1,2\n`);
+  const theirs = await prepare(await startKafkaServer(suite));
+  const ours = await prepare(await startMoldauServer(suite));
+  for (const tool of ['groups', 'shares', 'streams'] as const)
+    for (const args of createCommands(tool)) {
+      const [expected, actual] = await Promise.all([runTool(theirs, tool, args), runTool(ours, tool, args)]);
+      const violations = expected === actual ? [] : [`Kafka:\n${expected}`, `Moldau:\n${actual}`];
+      suite.check(`${tool} ${args.join(' ')}`, { violations }, { quiet: true });
+    }
+});

@@ -1,9 +1,6 @@
 // `npm run suite -- oracle`: sends the same requests to a new Apache Kafka and a new Moldau, and compares the
 // responses field by field. Kafka's behavior is authoritative where its documentation is silent.
 import type { StructValue } from '@moldau/protocol/test-support';
-import { startMoldau } from '../harness/broker-under-test.ts';
-import { KafkaProcess, SHARE_GROUP_CONFIGS } from '../harness/kafka-process.ts';
-import { installKafka } from '../interop/java/tools.ts';
 import { pollUntil } from '../harness/wait.ts';
 import { WireClient } from '../harness/wire-client.ts';
 import { flag } from '../harness/flags.ts';
@@ -13,9 +10,7 @@ import { differences, type Difference } from './compare.ts';
 import { INTENDED, type IntendedDifference } from './intended-differences.ts';
 import { newRunState, type RunState, type Step } from './step.ts';
 import { STEPS } from './steps.ts';
-
-/** Lets the steps wait for an acquisition lock to expire. */
-const SHORT_LOCKS = 'group.share.min.record.lock.duration.ms=1000';
+import { SHORT_LOCKS, startKafkaServer, startMoldauServer } from './servers.ts';
 
 const suite = new Suite('oracle', {
   moldau: flag.text(`uses a running Moldau, which needs ${SHORT_LOCKS}`, 'HOST:PORT'),
@@ -93,22 +88,9 @@ function covers(path: string, { path: field, where }: Difference): boolean {
   return field.startsWith(path) || isConfig;
 }
 
-async function startKafkaServer(): Promise<string> {
-  const configs = [SHORT_LOCKS, ...SHARE_GROUP_CONFIGS];
-  const kafka = await KafkaProcess.start(await installKafka(), suite.scratchDirectory(), configs);
-  suite.cleanup.defer(() => kafka.stop('SIGKILL'));
-  return kafka.bootstrap;
-}
-
-async function startMoldauServer(): Promise<string> {
-  const moldau = await startMoldau(['--set', SHORT_LOCKS]);
-  suite.cleanup.defer(async () => void (await moldau.stop()));
-  return moldau.bootstrap;
-}
-
 await suite.run(async () => {
-  const kafka = new Server(suite.flags.kafka ?? (await startKafkaServer()));
-  const moldau = new Server(suite.flags.moldau ?? (await startMoldauServer()));
+  const kafka = new Server(suite.flags.kafka ?? (await startKafkaServer(suite)));
+  const moldau = new Server(suite.flags.moldau ?? (await startMoldauServer(suite)));
   await Promise.all([kafka.warmUp(), moldau.warmUp()]);
   const used = new Set<IntendedDifference>();
   for (const step of STEPS) {
