@@ -134,7 +134,7 @@ export async function consumeBatches(consumer: BatchConsumer, load: Load, start:
   if (bytes === 0) throw new Error('no bytes were read');
 }
 
-/** The `Kafka` class of KafkaJS and of the libraries that imitate it. None is installed during type checking. */
+/** The `Kafka` class of KafkaJS and of the libraries that imitate it. Type checking has none of them. */
 export type KafkaClass = new (config: object) => {
   producer(config: object): {
     connect(): Promise<void>;

@@ -44,7 +44,7 @@ export function selectSlice(number: number): string[] {
   return [...smoke, ...eligible.filter((_, index) => index % SLICES === number % SLICES).flat()];
 }
 
-/** `commit` gives a number that differs between commits, but not between copies of the files. 0 without Git. */
+/** `commit` gives a number that differs between commits, but not between checkouts. It is 0 without Git. */
 export function parseSlice(text: string): number {
   if (/^\d{1,9}$/.test(text)) return Number(text);
   if (text !== 'commit') throw new Error(`${text}: expected a number or "commit"`);

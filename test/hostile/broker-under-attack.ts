@@ -73,7 +73,7 @@ export class BrokerUnderAttack {
     return this.#previousCpuMs + this.cpuMs;
   }
 
-  /** The CPU time of the current process, or 0 if it has exited. Unlike elapsed time, it ignores other load. */
+  /** The CPU time of the current process, or 0 if it has exited. Other load does not affect it. */
   get cpuMs(): number {
     return 1000 * threadSeconds([this.pid]);
   }
