@@ -10,7 +10,7 @@ import { runCommand } from '../../harness/run-command.ts';
 import { KafkaProcess } from '../../harness/kafka-process.ts';
 import { installKafka } from '../../interop/java/tools.ts';
 
-export interface Certificates {
+interface Certificates {
   /** All certificates and keys are in PEM format. */
   readonly ca: string;
   readonly client: { readonly cert: string; readonly key: string };
