@@ -194,6 +194,30 @@ test("a slow renewal does not overwrite the offset of another client's transacti
     assert.partialDeepStrictEqual(await consumer.committed(), [{ offset: 1 }]);
   }));
 
+test('offsets that wait for a renewal do not join the next transaction if theirs is aborted', () =>
+  simulate({}, async (world) => {
+    const process = world.spawn();
+    const kafka = process.connect();
+    await kafka.admin.topics.create({ topic: 'refunds', partitions: 1 });
+    await kafka.producer().send('refunds', { value: 'a' });
+    await kafka.consumer({ group: 'billing', assign: [PARTITION] }).commit([{ ...PARTITION, offset: 0 }]);
+    const producer = kafka.producer({ transactionalId: 'billing' });
+    await producer.transaction(() => {});
+    const consumer = process
+      .connect({ runtime: { ...process.runtime, network: withSlowCommits(process) } })
+      .consumer({ ...SUBSCRIBED, autoCommit: false });
+    await consumer.records().next();
+    const failing = producer.transaction((tx) =>
+      Promise.all([
+        tx.sendOffsets(consumer, [{ ...PARTITION, offset: 1 }]),
+        Promise.reject(new Error('the refund failed')),
+      ]),
+    );
+    await assert.rejects(failing, /the refund failed/);
+    await producer.transaction(() => process.sleep(10 * SECOND));
+    assert.partialDeepStrictEqual(await consumer.committed(), [{ offset: 0 }]);
+  }));
+
 test('exactlyOnce() commits the start position of a quiet partition while another one is busy', () =>
   simulate({}, async (world) => {
     const kafka = world.connect();

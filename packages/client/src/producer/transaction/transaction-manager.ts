@@ -172,7 +172,15 @@ export class TransactionManager implements ProducerIdentity {
    */
   async addOffsets(group: GroupMetadata, offsets: readonly OffsetToCommit[]): Promise<void> {
     const renewals = announceOffsets(this.#cluster, group.groupId, offsets);
-    if (renewals !== undefined) await renewals;
+    if (renewals !== undefined) {
+      let isRenewing = true;
+      void renewals.then(() => {
+        isRenewing = false;
+        this.#settleWaiters();
+      });
+      // An abort ends the wait. The offsets could otherwise become part of the next transaction.
+      await this.#waitUntil(() => !isRenewing || this.#state.phase !== 'open');
+    }
     if (this.#state.phase !== 'open') throw this.#state.error ?? this.#notOpenError();
     const job: OffsetsJob = { group, offsets, added: false };
     this.#state.addOffsets(job);
