@@ -24,8 +24,8 @@ export interface Clock {
   /** Monotonic time in milliseconds from an arbitrary origin. Use it for timeouts and durations. */
   monotonic(): number;
   /**
-   * Runs `callback` once after `delayMs` milliseconds. A delay of 0 runs it after the current task. By
-   * default, a timer does not keep the process alive.
+   * Runs `callback` once after `delayMs` milliseconds. A delay of 0 or less runs it after the current task.
+   * By default, a timer does not keep the process alive.
    */
   setTimer(delayMs: number, callback: () => void): Timer;
   /**

@@ -37,6 +37,12 @@ describe('NodeClock', () => {
     assert.deepEqual(firedAt, [10.5]);
   });
 
+  it('passes no negative delay to setTimeout', (t) => {
+    const setTimeout = t.mock.method(globalThis, 'setTimeout');
+    clock.setTimer(-3, () => {}).cancel();
+    assert.equal(setTimeout.mock.calls[0]!.arguments[1], 0);
+  });
+
   it('supports delays above the setTimeout limit', (t) => {
     t.mock.timers.enable({ apis: ['setTimeout'] });
     let fired = false;

@@ -59,7 +59,8 @@ class NodeTimer implements Timer {
     this.#callback = callback;
     this.#keepAlive = keepAlive;
     this.#dueMs = performance.now() + delayMs;
-    this.#arm(Number.isNaN(delayMs) ? 0 : delayMs);
+    // A deadline that has passed gives a negative delay, for which Node.js would print a warning.
+    this.#arm(delayMs > 0 ? delayMs : 0);
   }
 
   #arm(delayMs: number): void {
