@@ -40,7 +40,12 @@ export async function runTestFiles(run: TestRun): Promise<void> {
 
 /** Runs files from the queue in one process, until the queue is empty or the process exits. */
 async function runQueue(queue: string[], { timeoutMs, graceMs, onReport }: TestRun): Promise<void> {
-  const options = ['--import=./tools/own-imports.ts', '--test-reporter=./tools/test-reporter.ts'];
+  const options = [
+    '--import=./tools/own-imports.ts',
+    '--test-reporter=./tools/test-reporter.ts',
+    // Many tests truncate or recreate a topic under a consumer on purpose.
+    '--disable-warning=MOLDAU_OFFSET_RESET',
+  ];
   const program = [join('tools', 'test-process.ts'), String(timeoutMs)];
   const child = spawn(process.execPath, [...options, '--test-reporter-destination=stdout', ...program], {
     cwd: root,
