@@ -2,37 +2,11 @@
 // with the seed.
 
 import assert from 'node:assert/strict';
-import { describe, it } from 'node:test';
-
-import { ErrorCode, ZERO_UUID } from '@moldau/protocol';
-import {
-  findCoordinatorRequest,
-  findCoordinatorResponse,
-  newCoordinator,
-  newFindCoordinatorResponse,
-} from '@moldau/protocol/messages/find-coordinator';
-import {
-  heartbeatRequest,
-  heartbeatResponse,
-  newHeartbeatRequest,
-  newHeartbeatResponse,
-} from '@moldau/protocol/messages/heartbeat';
-import {
-  metadataRequest,
-  metadataResponse,
-  newMetadataResponse,
-  newMetadataResponseBroker,
-  newMetadataResponsePartition,
-  newMetadataResponseTopic,
-  type MetadataRequest,
-  type MetadataResponse,
-} from '@moldau/protocol/messages/metadata';
-import {
-  apiVersionsRequest,
-  apiVersionsResponse,
-  newApiVersionsResponse,
-} from '@moldau/protocol/messages/api-versions';
-
+import { describe } from 'node:test';
+import { ErrorCode } from '@moldau/protocol';
+import { newHeartbeatRequest, newHeartbeatResponse } from '@moldau/protocol/messages/heartbeat';
+import { newMetadataResponse, newMetadataResponseBroker } from '@moldau/protocol/messages/metadata';
+import { newApiVersionsResponse } from '@moldau/protocol/messages/api-versions';
 import {
   newSaslAuthenticateResponse,
   saslAuthenticateRequest,
@@ -45,144 +19,18 @@ import {
 } from '@moldau/protocol/messages/sasl-handshake';
 import type { OauthToken } from '../connection/sasl/sasl-options.ts';
 import { KafkaError } from '../errors/kafka-error.ts';
-import { forEachSeed, ScriptedBroker, type Simulation } from '../../test-support/scripted/scripted-broker.ts';
-import type { ClusterOptions } from './cluster-options.ts';
-import type { Target } from './cluster.ts';
-import { openCluster, type OpenCluster } from './open-cluster.ts';
+import { ScriptedBroker } from '../../test-support/scripted/scripted-broker.ts';
+import {
+  METADATA,
+  HEARTBEAT,
+  VERSIONS,
+  scenario,
+  sendHeartbeat,
+  group,
+} from '../../test-support/scripted/cluster-fixture.ts';
 
-const METADATA = { request: metadataRequest, response: metadataResponse };
-const HEARTBEAT = { request: heartbeatRequest, response: heartbeatResponse };
-const FIND = { request: findCoordinatorRequest, response: findCoordinatorResponse };
 const HANDSHAKE = { request: saslHandshakeRequest, response: saslHandshakeResponse };
 const AUTHENTICATE = { request: saslAuthenticateRequest, response: saslAuthenticateResponse };
-const VERSIONS = { request: apiVersionsRequest, response: apiVersionsResponse };
-
-/** Brokers 1, 2 and 3 on hosts `b1`, `b2` and `b3`. Each returns its id as the Heartbeat error code. */
-class ClusterFixture {
-  readonly simulation: Simulation;
-  readonly brokers: ScriptedBroker[];
-  /** The broker list in Metadata responses. */
-  advertised = [1, 2, 3].map((nodeId) =>
-    newMetadataResponseBroker({ nodeId, host: `b${nodeId}`, port: 9092 }),
-  );
-  topics: MetadataResponse['topics'] = [];
-  controller = 1;
-  coordinator = 2;
-  errorCode = 0;
-
-  constructor(simulation: Simulation) {
-    this.simulation = simulation;
-    this.brokers = [1, 2, 3].map((id) => {
-      const broker = new ScriptedBroker(simulation, { host: `b${id}`, port: 9092 });
-      return broker
-        .on(METADATA, (request, version) => this.#metadata(request, version))
-        .on(HEARTBEAT, () => newHeartbeatResponse({ errorCode: id }))
-        .on(FIND, ({ key, coordinatorKeys }, version) => {
-          const { host, port } = this.advertised.find(({ nodeId }) => nodeId === this.coordinator)!;
-          const found = { nodeId: this.coordinator, host, port };
-          return version < 4
-            ? newFindCoordinatorResponse(key === '' ? { errorCode: 1 } : found)
-            : newFindCoordinatorResponse({
-                coordinators: coordinatorKeys.map((entry) => newCoordinator({ key: entry, ...found })),
-              });
-        });
-    });
-  }
-
-  broker(id: number): ScriptedBroker {
-    return this.brokers[id - 1]!;
-  }
-
-  open(options: Partial<ClusterOptions> = {}): OpenCluster {
-    const { scheduler, network } = this.simulation;
-    const runtime = {
-      clock: scheduler.clock,
-      random: scheduler.random.fork(),
-      network: network.host('client'),
-    };
-    return openCluster({
-      brokers: ['b1:9092'],
-      requestTimeout: 5_000,
-      connectTimeout: 1_000,
-      ...options,
-      runtime,
-    });
-  }
-
-  topic(name: string, leaders: readonly [leader: number, epoch: number][], id = 1): void {
-    this.topics = this.topics.filter((entry) => entry.name !== name);
-    this.topics.push(
-      newMetadataResponseTopic({
-        name,
-        topicId: new Uint8Array(16).fill(id),
-        partitions: leaders.map(([leaderId, leaderEpoch], partitionIndex) =>
-          newMetadataResponsePartition({ partitionIndex, leaderId, leaderEpoch }),
-        ),
-      }),
-    );
-  }
-
-  requestCount(api: string): number {
-    return this.brokers.reduce(
-      (sum, { requestedApis: requestCount }) => sum + requestCount.filter((entry) => entry === api).length,
-      0,
-    );
-  }
-
-  #metadata({ topics }: MetadataRequest, version: number): MetadataResponse {
-    const names = topics?.map(({ name }) => name ?? '');
-    return newMetadataResponse({
-      ...(version >= 13 ? { errorCode: this.errorCode } : {}),
-      brokers: this.advertised,
-      clusterId: 'c',
-      controllerId: this.controller,
-      topics:
-        names === undefined
-          ? this.topics
-          : names.map(
-              (name) =>
-                this.topics.find((entry) => entry.name === name) ??
-                newMetadataResponseTopic({
-                  name,
-                  topicId: ZERO_UUID,
-                  errorCode: ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
-                }),
-            ),
-    });
-  }
-}
-
-function scenario(
-  name: string,
-  body: (scenario: ClusterFixture) => Promise<void>,
-  listening: readonly number[] = [1, 2, 3],
-): void {
-  void it(name, () =>
-    forEachSeed(async (simulation) => {
-      const context = new ClusterFixture(simulation);
-      for (const id of listening) await context.broker(id).listen();
-      await body(context);
-    }),
-  );
-}
-
-/** Sends a heartbeat. Returns the id of the broker that responded, or the error code. */
-async function sendHeartbeat(
-  cluster: OpenCluster,
-  target: Target,
-  timeout = 5_000,
-): Promise<number | string> {
-  try {
-    const { message, broker } = await cluster.request(target, HEARTBEAT, newHeartbeatRequest(), { timeout });
-    if (typeof target === 'number') assert.equal(broker, target);
-    return message.errorCode;
-  } catch (error) {
-    assert.ok(error instanceof KafkaError, String(error));
-    return error.code;
-  }
-}
-
-const group = (key: string): Target => ({ coordinator: 'group', key });
 
 describe('a cluster', () => {
   scenario('routes each request to its target', async (context) => {
@@ -488,146 +336,4 @@ describe('a cluster', () => {
     signal.abort();
     assert.equal(await sendHeartbeat(cluster, 1), 'CLOSED');
   });
-});
-
-describe('coordinators', () => {
-  scenario('are looked up in one batch per tick, and again after invalidation', async (context) => {
-    const cluster = context.open();
-    await cluster.refreshMetadata();
-    assert.deepEqual(
-      await Promise.all(['a', 'b', 'a'].map((key) => sendHeartbeat(cluster, group(key)))),
-      [2, 2, 2],
-    );
-    assert.equal(context.requestCount('FindCoordinator'), 1);
-    context.coordinator = 3;
-    assert.equal(await sendHeartbeat(cluster, group('a')), 2);
-    cluster.invalidateCoordinator('group', 'a');
-    assert.equal(await sendHeartbeat(cluster, group('a')), 3);
-    assert.equal(await sendHeartbeat(cluster, group('b')), 2);
-    await cluster.close();
-  });
-
-  scenario('are looked up again for the same request when their broker stops', async (context) => {
-    const cluster = context.open();
-    assert.equal(await sendHeartbeat(cluster, group('a')), 2);
-    await context.broker(2).stop();
-    await context.simulation.sleep(50);
-    context.coordinator = 3;
-    assert.equal(await sendHeartbeat(cluster, group('a')), 3);
-    await cluster.close();
-  });
-
-  scenario('are looked up one request per key on an old broker', async (context) => {
-    for (const broker of context.brokers) broker.on(VERSIONS, () => broker.apiVersions({ 10: 2 }));
-    const cluster = context.open();
-    assert.deepEqual(await Promise.all(['a', 'b'].map((key) => sendHeartbeat(cluster, group(key)))), [2, 2]);
-    assert.equal(context.requestCount('FindCoordinator'), 2);
-    await cluster.close();
-  });
-
-  scenario('are retried while unavailable, but not after an authorization error', async (context) => {
-    const responses = [
-      ErrorCode.COORDINATOR_NOT_AVAILABLE,
-      ErrorCode.COORDINATOR_NOT_AVAILABLE,
-      ErrorCode.GROUP_AUTHORIZATION_FAILED,
-    ];
-    for (const broker of context.brokers) {
-      broker.on(FIND, ({ coordinatorKeys }) =>
-        newFindCoordinatorResponse({
-          coordinators: coordinatorKeys.map((key) =>
-            newCoordinator({ key, errorCode: responses.shift() ?? 0 }),
-          ),
-        }),
-      );
-    }
-    const cluster = context.open();
-    assert.equal(await sendHeartbeat(cluster, group('a')), 'GROUP_AUTHORIZATION_FAILED');
-    assert.equal(context.requestCount('FindCoordinator'), 3);
-    await cluster.close();
-  });
-});
-
-describe('topics', () => {
-  scenario('are fetched once and cached', async (context) => {
-    context.topic('t', [
-      [1, 0],
-      [2, 0],
-    ]);
-    context.topic('u', [[3, 0]]);
-    const cluster = context.open();
-    await Promise.all([cluster.topics(['t']), cluster.topics(['t', 'u'])]);
-    assert.equal(context.requestCount('Metadata'), 1);
-    assert.deepEqual([...(await cluster.topics(['u', 't'])).keys()], ['u', 't']);
-    assert.equal(context.requestCount('Metadata'), 1);
-    assert.equal(cluster.topicName(new Uint8Array(16).fill(1)), 'u');
-    await cluster.close();
-  });
-
-  scenario(
-    'that are missing are omitted with allowMissing, and otherwise retried until the timeout',
-    async (context) => {
-      const cluster = context.open();
-      assert.equal((await cluster.topics(['t'], { allowMissing: true })).size, 0);
-      const waiting = cluster.topics(['t']);
-      await context.simulation.sleep(1_000);
-      context.topic('t', [[1, 0]]);
-      assert.equal((await waiting).size, 1);
-      await assert.rejects(cluster.topics(['v'], { timeout: 700 }), {
-        code: 'UNKNOWN_TOPIC_OR_PARTITION',
-        topic: 'v',
-      });
-      context.topics.push(
-        newMetadataResponseTopic({ name: 'secret', errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED }),
-      );
-      await assert.rejects(cluster.topics(['secret']), {
-        code: 'TOPIC_AUTHORIZATION_FAILED',
-        topic: 'secret',
-      });
-      await cluster.close();
-    },
-  );
-
-  scenario('are refreshed after metadataMaxAge and evicted after metadataIdle', async (context) => {
-    context.topic('t', [[1, 0]]);
-    const cluster = context.open({ metadataMaxAge: 1_000, metadataIdle: 2_500 });
-    await cluster.topics(['t']);
-    context.topic('t', [[2, 1]]);
-    await context.simulation.sleep(1_100);
-    assert.equal(cluster.image.topics.get('t')?.partitions[0]?.leader, 2);
-    await context.simulation.sleep(3_000);
-    assert.equal(cluster.image.topics.size, 0);
-    await cluster.close();
-  });
-
-  scenario('accept leader hints from Produce and Fetch responses (KIP-951)', async (context) => {
-    context.topic('t', [[1, 3]]);
-    const cluster = context.open();
-    await cluster.topics(['t']);
-    const images: number[] = [];
-    const stop = cluster.onImage(({ topics }) => images.push(topics.get('t')!.partitions[0]!.leader));
-    cluster.updateLeader('t', 0, 2, 3);
-    cluster.updateLeader('t', 0, 2, 4);
-    await context.simulation.sleep(1);
-    cluster.updateLeader('t', 0, 4, 5, { id: 4, host: 'b3', port: 9092, rack: null });
-    await context.simulation.sleep(1);
-    stop();
-    cluster.updateLeader('t', 0, 1, 6);
-    await context.simulation.sleep(1);
-    assert.deepEqual(images, [2, 4]);
-    await cluster.close();
-  });
-
-  scenario(
-    'time out with the connection error while no broker responds',
-    async (context) => {
-      const cluster = context.open();
-      await assert.rejects(cluster.topics(['t'], { timeout: 3_000 }), {
-        code: 'TIMED_OUT',
-        retriable: true,
-        message: /connection refused \(ECONNREFUSED\)/,
-      });
-      await cluster.close();
-    },
-    [],
-  );
 });
