@@ -4,48 +4,23 @@
 // - Every query returns data in the monitoring suite. No query hides a missing metric with `or vector(0)`.
 // - A panel with a series per topic, group or API shows only the largest ones.
 
-export interface Panel {
-  readonly title: string;
-  readonly description: string;
-  /** A Grafana unit id. */
-  readonly unit: string;
-  /** PromQL queries, keyed by legend format. */
-  readonly queries: Readonly<Record<string, string>>;
-  /**
-   * Shows the current value instead of a graph. With `warning` or `critical`, any value above 0 is colored.
-   */
-  readonly stat?: 'neutral' | 'warning' | 'critical';
-  /** The text for a panel without data, if that is the normal state. */
-  readonly noValue?: string;
-}
-
-export interface Row {
-  readonly title: string;
-  readonly collapsed: boolean;
-  readonly panels: readonly Panel[];
-}
-
-// Label matchers. Any process may report a cluster-wide value or a group, so those ignore `$instance`.
-export const CLUSTER = 'namespace=~"$namespace", job="$job"';
-const PROCESSES = `${CLUSTER}, instance=~"$instance"`;
-const TOPICS = `${PROCESSES}, topic=~"$topic"`;
-const GROUPS = `${CLUSTER}, consumergroup=~"$group"`;
-const GROUP_TOPICS = `${GROUPS}, topic=~"$topic"`;
-const PRODUCE = `${PROCESSES}, api="Produce"`;
-const NON_WAITING = `${PROCESSES}, api!~"Fetch|ShareFetch|JoinGroup|SyncGroup"`;
-const WORKERS = 'namespace=~"$namespace", job=~"$connect"';
-
-const MAX_SERIES = 10;
-
-const sumBy = (labels: string, query: string): string =>
-  labels === '' ? `sum(${query})` : `sum by (${labels}) (${query})`;
-const sum = (metric: string, by = '', matchers = PROCESSES): string => sumBy(by, `${metric}{${matchers}}`);
-const rate = (metric: string, by = '', matchers = PROCESSES): string =>
-  sumBy(by, `rate(${metric}{${matchers}}[$__rate_interval])`);
-const quantile = (q: number, histogram: string, by = '', matchers = PROCESSES): string =>
-  `histogram_quantile(${q}, ${rate(`${histogram}_bucket`, by === '' ? 'le' : `le, ${by}`, matchers)})`;
-const ratio = (dividend: string, divisor: string): string => `${dividend} / ${divisor}`;
-const top = (query: string): string => `topk(${MAX_SERIES}, ${query})`;
+import {
+  CLUSTER,
+  GROUP_TOPICS,
+  GROUPS,
+  NON_WAITING,
+  PROCESSES,
+  PRODUCE,
+  quantile,
+  rate,
+  ratio,
+  sum,
+  top,
+  TOPICS,
+  WORKERS,
+  type Row,
+} from './panel.ts';
+import { STORAGE_ROWS } from './storage-panels.ts';
 
 export const ROWS: readonly Row[] = [
   {
@@ -380,151 +355,7 @@ export const ROWS: readonly Row[] = [
       },
     ],
   },
-  {
-    title: 'Storage',
-    collapsed: true,
-    panels: [
-      {
-        title: 'Group commit latency',
-        description: 'Time taken to make one group of writes durable. Every produce request waits for it.',
-        unit: 's',
-        queries: {
-          p99: quantile(0.99, 'moldau_storage_group_commit_duration_seconds'),
-          p50: quantile(0.5, 'moldau_storage_group_commit_duration_seconds'),
-        },
-      },
-      {
-        title: 'Group commits',
-        description: 'Durable writes. Under load, each one gets larger instead of the rate rising.',
-        unit: 'ops',
-        queries: {
-          all: rate('moldau_storage_group_commit_duration_seconds_count'),
-          failed: rate('moldau_storage_group_commit_failures_total'),
-        },
-      },
-      {
-        title: 'Group commit size',
-        description: 'Average size of a group commit.',
-        unit: 'decbytes',
-        queries: {
-          '{{instance}}': ratio(
-            rate('moldau_storage_group_commit_bytes_sum', 'instance'),
-            rate('moldau_storage_group_commit_bytes_count', 'instance'),
-          ),
-        },
-      },
-      {
-        title: 'Maintenance failures',
-        description: 'Failures of background tasks, such as retention and compaction.',
-        unit: 'ops',
-        queries: { '{{task}}': rate('moldau_storage_maintenance_failures_total', 'task') },
-      },
-    ],
-  },
-  {
-    title: 'Disk (local engine only)',
-    collapsed: true,
-    panels: [
-      {
-        title: 'Disk space',
-        description: 'The file system of the data directory. When it is full, the broker rejects writes.',
-        unit: 'decbytes',
-        queries: { free: sum('moldau_storage_disk_free_bytes'), size: sum('moldau_storage_disk_size_bytes') },
-      },
-      {
-        title: 'fsync latency',
-        description: 'Time taken by a durable write. It sets the minimum produce latency.',
-        unit: 's',
-        queries: {
-          p99: quantile(0.99, 'moldau_storage_fsync_duration_seconds'),
-          p50: quantile(0.5, 'moldau_storage_fsync_duration_seconds'),
-        },
-      },
-    ],
-  },
-  {
-    title: 'PostgreSQL and object storage (cluster engine only)',
-    collapsed: true,
-    panels: [
-      {
-        title: 'PostgreSQL latency',
-        description: 'Duration of queries, as the brokers see it.',
-        unit: 's',
-        queries: {
-          p99: quantile(0.99, 'moldau_postgres_query_duration_seconds'),
-          p50: quantile(0.5, 'moldau_postgres_query_duration_seconds'),
-        },
-      },
-      {
-        title: 'PostgreSQL queries',
-        description: 'Queries, and failed queries by cause.',
-        unit: 'ops',
-        queries: {
-          all: rate('moldau_postgres_query_duration_seconds_count'),
-          'failed: {{code}}': rate('moldau_postgres_errors_total', 'code'),
-        },
-      },
-      {
-        title: 'PostgreSQL connections',
-        description: 'Pooled connections, and queries that wait for one.',
-        unit: 'none',
-        queries: {
-          '{{state}}': sum('moldau_postgres_pool_connections', 'state'),
-          'waiting queries': sum('moldau_postgres_pool_waiting'),
-        },
-      },
-      {
-        title: 'Object storage latency (p99)',
-        description: 'Duration of requests, as the brokers see it.',
-        unit: 's',
-        queries: {
-          '{{operation}}': quantile(0.99, 'moldau_objectstore_request_duration_seconds', 'operation'),
-        },
-      },
-      {
-        title: 'Object storage requests',
-        description: 'Requests by operation, and failed requests by cause.',
-        unit: 'reqps',
-        queries: {
-          '{{operation}}': rate('moldau_objectstore_requests_total', 'operation'),
-          'failed: {{code}}': rate('moldau_objectstore_errors_total', 'code'),
-        },
-      },
-      {
-        title: 'Object storage traffic',
-        description: 'Bytes uploaded and downloaded.',
-        unit: 'Bps',
-        queries: { '{{operation}}': rate('moldau_objectstore_bytes_total', 'operation') },
-      },
-      {
-        title: 'Request cost per month',
-        description:
-          'The current request rate for 30 days, at the prices in moldau.cluster.price.*. Storage is excluded.',
-        unit: 'currencyUSD',
-        queries: {
-          '{{operation}}': `${rate('moldau_objectstore_estimated_cost_dollars_total', 'operation')} * 30 * 86400`,
-        },
-      },
-      {
-        title: 'Leases',
-        description: '1 while the process holds its lease. Without one, it serves no partitions.',
-        unit: 'none',
-        queries: { '{{instance}} {{process}}': sum('moldau_cluster_lease_held', 'instance, process') },
-      },
-      {
-        title: 'Failovers',
-        description: 'Processes that were evicted, because they disconnected or their lease expired.',
-        unit: 'ops',
-        queries: { '{{reason}}': rate('moldau_cluster_failovers_total', 'reason') },
-      },
-      {
-        title: 'Leader changes',
-        description: 'Partitions for which the process became the leader.',
-        unit: 'ops',
-        queries: { '{{instance}}': rate('moldau_leader_changes_total', 'instance') },
-      },
-    ],
-  },
+  ...STORAGE_ROWS,
   {
     title: 'Connections, quotas and security',
     collapsed: true,
