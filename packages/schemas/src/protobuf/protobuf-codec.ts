@@ -38,7 +38,7 @@ import {
   toMessageIndexes,
 } from './message-indexes.ts';
 import type { KnownType } from './protobuf-known-types.ts';
-import { loadMessages } from './protobuf-messages.ts';
+import { findEnumNumber, loadMessages } from './protobuf-messages.ts';
 import { protoFor } from './protobuf-schema.ts';
 import {
   getLayout,
@@ -286,6 +286,8 @@ class Decoder {
    */
   #scan(fields: ReadonlyMap<number, WireField>, parts: readonly Uint8Array[]): Map<number, unknown[]> {
     const found = new Map<number, unknown[]>();
+    // The budget does not cover a pass over all fields of a oneof for each occurrence.
+    let lastOfOneof: Map<DescOneof, number> | undefined;
     for (const part of parts)
       for (const reader = protobuf.Reader.create(part); reader.pos < reader.len;) {
         const tag = reader.tag();
@@ -295,8 +297,11 @@ class Decoder {
           reader.skipType(wireType, 0, number);
           continue;
         }
-        for (const other of field.oneof?.fields ?? [])
-          if (other.number !== number) found.delete(other.number);
+        if (field.oneof !== undefined) {
+          const previous = (lastOfOneof ??= new Map<DescOneof, number>()).get(field.oneof) ?? number;
+          if (previous !== number) found.delete(previous);
+          lastOfOneof.set(field.oneof, number);
+        }
         const occurrences = found.get(number) ?? [];
         found.set(number, occurrences);
         this.#readField(reader, field, tag, occurrences);
@@ -569,9 +574,9 @@ function isZero(value: WireScalar): boolean {
 }
 
 /** @throws DataError if the enum has no such value */
-export function enumNumber({ values, name }: DescEnum, symbol: string): number {
-  const number = values.find((value) => value.name === symbol)?.number;
+export function enumNumber(type: DescEnum, symbol: string): number {
+  const number = findEnumNumber(type, symbol);
   if (number !== undefined) return number;
   if (/^-?\d{1,9}$/.test(symbol)) return Number(symbol);
-  throw mismatch(`a value of the enum ${name}`, symbol);
+  throw mismatch(`a value of the enum ${type.name}`, symbol);
 }

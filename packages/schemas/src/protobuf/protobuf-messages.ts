@@ -3,7 +3,13 @@
 // Invariant: `confluent.field_meta` has the same effect in every file, whether or not the file imports its
 // definition, and even if the field has other options that cannot be resolved.
 
-import { type DescExtension, type DescField, type DescMessage, getExtension } from '@bufbuild/protobuf';
+import {
+  type DescEnum,
+  type DescExtension,
+  type DescField,
+  type DescMessage,
+  getExtension,
+} from '@bufbuild/protobuf';
 import type { SchemaSource } from '../language.ts';
 import { type CompiledProto, compileProto, META_FILE } from './protobuf-compiler.ts';
 import { setOptions } from './protobuf-options.ts';
@@ -41,6 +47,16 @@ export function loadMessages(source: SchemaSource): readonly DescMessage[] {
 /** Returns the fields of a message in declaration order, followed by its extensions. */
 export function fieldsOf(message: DescMessage): readonly (DescField | DescExtension)[] {
   return [...message.fields, ...(extensionsByMessage.get(message) ?? [])];
+}
+
+const numbersByEnum = new WeakMap<DescEnum, ReadonlyMap<string, number>>();
+
+/** Returns the number of the enum's value with this name, if it has one. */
+export function findEnumNumber(type: DescEnum, symbol: string): number | undefined {
+  // An unvalidated schema can repeat a name. The first value wins.
+  if (!numbersByEnum.has(type))
+    numbersByEnum.set(type, new Map(type.values.toReversed().map(({ name, number }) => [name, number])));
+  return numbersByEnum.get(type)!.get(symbol);
 }
 
 /** Returns the comment that documents a message, an enum or a field. */

@@ -19,7 +19,7 @@ import { FeatureSet_FieldPresence as Presence } from '@bufbuild/protobuf/wkt';
 import { DataError } from '../data/data-error.ts';
 import { checkDepth } from '../data/limits.ts';
 import { type DataSchema, decimalSchema, type FieldSchema } from '../data/schema.ts';
-import { fieldsOf, metaParameters } from './protobuf-messages.ts';
+import { fieldsOf, findEnumNumber, metaParameters } from './protobuf-messages.ts';
 import type { RecordNesting } from '../codec/record-nesting.ts';
 import { findKnownType, type KnownType } from './protobuf-known-types.ts';
 
@@ -134,9 +134,7 @@ function toProtoField(descriptor: DescField | DescExtension, union: string | und
 function declaredDefault(field: DescField | DescExtension): unknown {
   if (field.fieldKind === 'scalar') return field.getDefaultValue();
   // An unvalidated schema can name a value that the enum lacks.
-  return field.fieldKind === 'enum'
-    ? field.enum.values.find(({ name }) => name === field.proto.defaultValue)?.number
-    : undefined;
+  return field.fieldKind === 'enum' ? findEnumNumber(field.enum, field.proto.defaultValue) : undefined;
 }
 
 function scalarName(type: ScalarType): string {
@@ -148,15 +146,20 @@ export function toProtoMessage(
   parameters: ReadonlyMap<string, string> = new Map(),
 ): ProtoMessage {
   if (!/^(?:google|confluent)\./.test(type.typeName)) return { kind: 'message', type, known: undefined };
-  const fieldTypes = fieldsOf(type)
-    .toSorted((a, b) => a.number - b.number)
-    .map((field) => (field.message ?? field.enum)?.name ?? scalarName(field.scalar!));
-  const known = findKnownType(
-    [type.typeName, ...fieldTypes].join(' '),
-    parameters,
-    (name) => toProtoScalar(name, new Map()).schema,
-  );
+  const known = findKnownType(signatureOf(type), parameters, (name) => toProtoScalar(name, new Map()).schema);
   return { kind: 'message', type, known };
+}
+
+const signatures = new WeakMap<DescMessage, string>();
+
+function signatureOf(type: DescMessage): string {
+  if (!signatures.has(type)) {
+    const fieldTypes = fieldsOf(type)
+      .toSorted((a, b) => a.number - b.number)
+      .map((field) => (field.message ?? field.enum)?.name ?? scalarName(field.scalar!));
+    signatures.set(type, [type.typeName, ...fieldTypes].join(' '));
+  }
+  return signatures.get(type)!;
 }
 
 function toProtoValue(field: DescField | DescExtension): ProtoValue {
