@@ -231,8 +231,10 @@ export class AbortedTransactions {
       const exists = await segment.txnIndexExists();
       const expected = this.#expected?.segment === segment.baseOffset ? this.#expected.entries : 0;
       if (exists && next <= from) lastSynced = segment;
-      if (expected > 0 || (exists && next > from))
-        newest = { segment: segment.baseOffset, entries: await this.#reconcileSegment(segment, expected) };
+      if (expected === 0 && !(exists && next > from)) continue;
+      const entries = await this.#reconcileSegment(segment, expected);
+      // An emptied index is not the newest. `#extend` would otherwise overwrite the entries of an earlier one.
+      if (entries > 0) newest = { segment: segment.baseOffset, entries };
     }
     if (newest === undefined && lastSynced !== undefined)
       newest = { segment: lastSynced.baseOffset, entries: await countAborted(lastSynced) };
