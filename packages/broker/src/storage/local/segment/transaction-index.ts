@@ -117,7 +117,7 @@ async function findStartBlock(segment: Segment, fromOffset: number, total: numbe
   return low * BLOCK_ENTRIES;
 }
 
-/** Truncates the file to `count` entries, appends `entries` and fsyncs. Creates the file if necessary. */
+/** Replaces all but the first `count` entries with `entries`, and fsyncs. Creates the file if necessary. */
 export async function writeAborted(
   segment: Segment,
   count: number,
@@ -125,8 +125,9 @@ export async function writeAborted(
 ): Promise<void> {
   const file = segment.txnIndex;
   if (segment.hasTxnIndex !== true) await file.create();
-  await file.truncate(count * ABORTED_ENTRY_BYTES);
+  // Truncate last. An empty file is valid, so a rebuild that failed in between would lose the entries.
   if (entries.length > 0) await file.write([encodeAborted(entries)], count * ABORTED_ENTRY_BYTES);
+  await file.truncate((count + entries.length) * ABORTED_ENTRY_BYTES);
   await file.sync();
   segment.hasTxnIndex = true;
 }
