@@ -109,6 +109,26 @@ test('deletes an index together with its segment', async () => {
   );
 });
 
+test('keeps the entries of an earlier index when a crash has emptied a later one', async () => {
+  const fixture = await LocalLogFixture.start();
+  const config = { ...TEST_CONFIG, segmentBytes: 20 * KB };
+  const log = await fixture.open(0, config);
+  const all = [abort(log)];
+  await fixture.runFor();
+  await checkpoint(fixture, log);
+  for (let i = 0; i < 200; i++) all.push(abort(log, i));
+  await fixture.runFor();
+  // The indexes of several segments become durable, but no checkpoint covers them.
+  fixture.disk.faults.fail({ operation: 'open', path: `${DIRECTORY}/checkpoint`, code: 'IO' });
+  await assert.rejects(checkpoint(fixture, log));
+  await fixture.kill();
+  const replayed = await fixture.open(0, config);
+  // The fixture's observer does not replay abort markers.
+  for (const aborted of all.slice(1)) replayed.recordAborted(aborted);
+  await checkpoint(fixture, replayed);
+  assert.deepEqual(await find(fixture, replayed, 0, replayed.endOffset), all);
+});
+
 test('drops the entries of a failed commit', async () => {
   const fixture = await LocalLogFixture.start({
     diskFullProbeMs: 50,
