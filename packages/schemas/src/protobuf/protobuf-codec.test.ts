@@ -200,3 +200,12 @@ void test('throws only DataError for arbitrary bytes', () => {
     { numRuns: 2000 },
   );
 });
+
+test('rejects a small record that repeats a long default many times', () => {
+  const record = Uint8Array.from([0, ...Array.from({ length: 2000 }, () => nested(1)).flat()]);
+  for (const type of ['string', 'bytes']) {
+    const item = `message Item { optional ${type} v = 1 [default = "${'x'.repeat(50_000)}"]; }`;
+    const codec = createCodec(`message M { repeated Item items = 1; } ${item}`, {}, 'proto2');
+    assert.throws(() => codec.read(record), DataError);
+  }
+});

@@ -347,7 +347,12 @@ class Decoder {
     if (field.repeated) return mapItems(occurrences ?? [], (item) => this.#value(value, [item], depth + 1));
     if (occurrences !== undefined) return this.#value(value, occurrences, depth);
     if (field.required) throw new DataError('Invalid Protobuf data: the required field is missing.');
-    if (field.default !== undefined) return this.#value(value, [field.default], depth);
+    if (field.default !== undefined) {
+      // The record pays no bytes for a default, which can be long.
+      if (typeof field.default === 'string' || field.default instanceof Uint8Array)
+        this.#budget.reserveText(field.default.length);
+      return this.#value(value, [field.default], depth);
+    }
     return field.nullable ? null : this.#value(value, undefined, depth);
   }
 
