@@ -154,9 +154,12 @@ interface ScannedFile extends WalFile {
 }
 
 export async function scanWal(options: WalScanOptions): Promise<WalScanResult> {
-  const { files, nextFileNumber } = await openFiles(options);
+  // A failed scan can be retried while the store runs, so it must not leave files open.
+  await using opened = new AsyncDisposableStack();
+  const { files, nextFileNumber } = await openFiles(options, opened);
   const scan = new WalScan(options, files);
   const torn = await scan.run();
+  opened.move();
   let nextEpoch = options.fromEpoch;
   for (const file of files) {
     nextEpoch = Math.max(nextEpoch, (file.first?.epoch ?? 0) + 1);
@@ -171,7 +174,10 @@ export async function scanWal(options: WalScanOptions): Promise<WalScanResult> {
   };
 }
 
-async function openFiles(options: WalScanOptions): Promise<{ files: ScannedFile[]; nextFileNumber: number }> {
+async function openFiles(
+  options: WalScanOptions,
+  opened: AsyncDisposableStack,
+): Promise<{ files: ScannedFile[]; nextFileNumber: number }> {
   const { disk, walDirectory } = options;
   const files: ScannedFile[] = [];
   let nextFileNumber = 1;
@@ -191,6 +197,7 @@ async function openFiles(options: WalScanOptions): Promise<{ files: ScannedFile[
       await disk.remove(path);
       continue;
     }
+    opened.defer(() => file.close().catch(() => {}));
     const first = await readHeader(file, 0, capacity);
     const page = new Uint8Array(WAL_ALIGNMENT);
     await file.read(page, 0);
