@@ -102,6 +102,9 @@ export class ConnectorOffsets {
       );
     } else {
       this.#requireRewindable(connector);
+      // The leader would restore an old copy as soon as the group is gone. It can also write a new one until
+      // then, so the copy is deleted twice.
+      await this.#worker.writeStates([offsetsKey(name), null]);
       await this.#changeGroupOffsets(name, 'reset', async () => {
         await this.#groups.delete(this.#worker.sinkGroup(connector)).catch((error: unknown) => {
           // The group does not exist if the sink has not consumed anything yet.

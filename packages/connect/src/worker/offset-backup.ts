@@ -85,7 +85,8 @@ export class OffsetBackup {
     const offsets = copy.offsets.filter(
       ({ topic }) => ids.has(topic) && ids.get(topic) === copy.topicIds[topic],
     );
-    if (offsets.length === 0) return;
+    // Altering or resetting the offsets replaces the copy first.
+    if (offsets.length === 0 || this.#copy(sink) !== copy) return;
     try {
       (await groups.alterOffsets(group, offsets, options)).orThrow();
     } catch (error) {
