@@ -24,9 +24,11 @@ async function newTopic(partitions: number): Promise<string> {
  * Asserts the committed offsets of the group, by partition. Brokers before Kafka 2.5 cannot return stable
  * offsets (KIP-447) and apply transactional offsets slightly late, so poll on those.
  */
-async function assertOffsets(group: string, expected: readonly number[]): Promise<void> {
+async function assertOffsets(group: string, topic: string, expected: readonly number[]): Promise<void> {
   const check = async (): Promise<void> => {
-    const { offsets } = await createAdmin(cluster).groups.export(group, { requireStable: true });
+    // A request for all offsets omits a partition whose first offset is still pending.
+    const partitions = [{ topic, partition: 0 }];
+    const offsets = await createAdmin(cluster).groups.committed(group, { partitions, requireStable: true });
     assert.deepEqual(
       offsets.map(({ offset }) => offset),
       expected,
@@ -153,14 +155,14 @@ describe('transactions', () => {
       await tx.send(topic, { value: 'x' });
       await tx.sendOffsets(metadata, [{ topic, partition: 0, offset: 5 }]);
     });
-    await assertOffsets(group, [5]);
+    await assertOffsets(group, topic, [5]);
     await p
       .transaction(async (tx) => {
         await tx.sendOffsets(metadata, [{ topic, partition: 0, offset: 9 }]);
         throw new Error('no');
       })
       .catch(() => {});
-    await assertOffsets(group, [5]);
+    await assertOffsets(group, topic, [5]);
   });
 
   test('rejects offsets from a non-member', async (t) => {
@@ -193,12 +195,12 @@ describe('transactions', () => {
       if (round % 3 !== 0) await assert.rejects(outcome);
       else {
         await outcome;
-        await assertOffsets(group, [round]);
+        await assertOffsets(group, topic, [round]);
         for (let i = 0; i < 5; i++) kept.push(`r${round} ${i}`);
       }
     }
     assert.deepEqual(await readCommitted(cluster, topic, 3), kept);
-    await assertOffsets(group, [3]);
+    await assertOffsets(group, topic, [3]);
   });
 });
 

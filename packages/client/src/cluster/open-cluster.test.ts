@@ -18,7 +18,7 @@ import {
   saslHandshakeResponse,
 } from '@moldau/protocol/messages/sasl-handshake';
 import type { OauthToken } from '../connection/sasl/sasl-options.ts';
-import { KafkaError } from '../errors/kafka-error.ts';
+import type { KafkaError } from '../errors/kafka-error.ts';
 import { ScriptedBroker } from '../../test-support/scripted/scripted-broker.ts';
 import {
   METADATA,
