@@ -34,6 +34,7 @@ test('does not visit all fields of a oneof for each occurrence of one', () => {
   const bytes = Buffer.alloc(4 * SIZE, Uint8Array.of(8, 1, 16, 2));
   const mapping: ProtoMapping = {
     known: () => undefined,
+    parseKey: () => undefined,
     decodeScalar: (_, raw) => raw,
     encodeScalar: () => assert.fail(),
   };

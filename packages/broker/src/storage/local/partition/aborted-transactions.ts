@@ -233,7 +233,7 @@ export class AbortedTransactions {
       if (exists && next <= from) lastSynced = segment;
       if (expected === 0 && !(exists && next > from)) continue;
       const entries = await this.#reconcileSegment(segment, expected);
-      // An emptied index is not the newest. `#extend` would otherwise overwrite the entries of an earlier one.
+      // An emptied index is not the newest. `#extend` would otherwise overwrite an earlier index.
       if (entries > 0) newest = { segment: segment.baseOffset, entries };
     }
     if (newest === undefined && lastSynced !== undefined)
