@@ -188,11 +188,18 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
   }
 
   findByTimestamp(timestamp: number, fromOffset = 0): Promise<FoundBatch | undefined> {
-    return findByTimestamp(this.state, timestamp, fromOffset);
+    return this.#reading(findByTimestamp(this.state, timestamp, fromOffset));
   }
 
   findMaxTimestamp(fromOffset = 0): Promise<FoundBatch | undefined> {
-    return findMaxTimestamp(this.state, fromOffset);
+    return this.#reading(findMaxTimestamp(this.state, fromOffset));
+  }
+
+  /** Converts the error of a read to a LogError. */
+  #reading<T>(read: Promise<T>): Promise<T> {
+    return read.catch((error: unknown) => {
+      throw readError(this.state, error);
+    });
   }
 
   endOffsetForEpoch(epoch: number): { readonly epoch: number; readonly endOffset: number } | undefined {
@@ -225,9 +232,7 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
 
   async applyRetention(nowMs: number): Promise<number> {
     if (this.state.closed) return 0;
-    const start = await findRetentionStart(this.state, nowMs).catch((error: unknown) => {
-      throw readError(this.state, error);
-    });
+    const start = await this.#reading(findRetentionStart(this.state, nowMs));
     if (start > this.startOffset) await this.#moveStart(start);
     return this.#dropBelowStart();
   }

@@ -153,7 +153,7 @@ export async function findByTimestamp(
     } catch (error) {
       // Compaction replaced the segment, so start over.
       if (segment.replaced) return findByTimestamp(log, timestamp, fromOffset);
-      throw error;
+      if (!segment.deleted) throw error;
     }
   }
   const batch = tail.find((batch) => batch.maxTimestamp >= timestamp && batch.lastOffset >= start());
@@ -188,8 +188,8 @@ export async function findMaxTimestamp(log: LogState, fromOffset: number): Promi
 }
 
 /**
- * Returns the segment's largest timestamp at or after `startOffset`, or undefined if compaction has replaced
- * the segment.
+ * Returns the segment's largest timestamp at or after `startOffset`, or undefined if the segment is no longer
+ * part of the log.
  */
 async function findLargestTimestamp(
   segment: Segment,
@@ -210,7 +210,7 @@ async function findLargestTimestamp(
     });
     return largest;
   } catch (error) {
-    if (segment.replaced) return undefined;
+    if (segment.deleted || segment.replaced) return undefined;
     throw error;
   }
 }

@@ -101,6 +101,11 @@ export class OffsetIndex {
 export const TIME_INDEX_ENTRY_BYTES = 12;
 const INITIAL_TIME_CAPACITY = 16;
 
+export interface TimeEntry {
+  readonly timestamp: number;
+  readonly relativeOffset: number;
+}
+
 export class TimeIndex {
   #timestamps = new Float64Array(0);
   #offsets = new Uint32Array(0);
@@ -110,9 +115,13 @@ export class TimeIndex {
     return this.#count;
   }
 
-  get last(): { readonly timestamp: number; readonly relativeOffset: number } | undefined {
-    if (this.#count === 0) return undefined;
-    return { timestamp: this.#timestamps[this.#count - 1]!, relativeOffset: this.#offsets[this.#count - 1]! };
+  get last(): TimeEntry | undefined {
+    return this.#entry(this.#count - 1);
+  }
+
+  #entry(index: number): TimeEntry | undefined {
+    if (index < 0) return undefined;
+    return { timestamp: this.#timestamps[index]!, relativeOffset: this.#offsets[index]! };
   }
 
   /** Adds an entry, unless its timestamp or offset does not increase. */
@@ -139,10 +148,10 @@ export class TimeIndex {
   }
 
   /**
-   * Returns the relative offset at which to start a search for `timestamp`, or 0 to start at the beginning of
-   * the segment. All batches before that offset are older than `timestamp`.
+   * Returns the entry at which to start a search for `timestamp`, or undefined to start at the beginning of
+   * the segment. All batches before that entry are older than `timestamp`.
    */
-  lookup(timestamp: number): number {
+  lookup(timestamp: number): TimeEntry | undefined {
     let low = 0;
     let high = this.#count;
     while (low < high) {
@@ -150,7 +159,7 @@ export class TimeIndex {
       if (this.#timestamps[middle]! < timestamp) low = middle + 1;
       else high = middle;
     }
-    return low === 0 ? 0 : this.#offsets[low - 1]!;
+    return this.#entry(low - 1);
   }
 
   /** Encodes the entries from index `from` on. */

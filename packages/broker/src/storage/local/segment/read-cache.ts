@@ -88,7 +88,7 @@ export class ReadCache {
   }
 
   async #search(segment: Segment, offset: number): Promise<SegmentChunk | undefined> {
-    const position = await segment.indexes.locate(offset);
+    const position = await segment.indexes.locateUnverified(offset);
     this.#touchIndexes(segment);
     try {
       return await this.#read(segment, position, offset);
@@ -101,7 +101,7 @@ export class ReadCache {
       } catch {
         throw error;
       }
-      return this.#read(segment, await segment.indexes.locate(offset), offset);
+      return this.#read(segment, await segment.indexes.locateUnverified(offset), offset);
     }
   }
 

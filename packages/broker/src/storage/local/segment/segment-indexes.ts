@@ -10,9 +10,9 @@
 // Invariants:
 // - Missing or invalid entries are rebuilt from the `.log` file.
 // - An entry is trusted only if the batch that it points to matches.
-import assert from 'node:assert/strict';
+// - A load or a rebuild takes effect only once it is complete. One that fails changes nothing.
 import { batchLastOffset } from '@moldau/protocol/records';
-import { type Disk, readFileIfExists } from '@moldau/runtime';
+import { type Disk, DiskError, readFileIfExists } from '@moldau/runtime';
 import { recordsMaxTimestamp } from '../../batches.ts';
 import { LogError } from '../../partition-log.ts';
 import {
@@ -20,6 +20,7 @@ import {
   OFFSET_INDEX_ENTRY_BYTES,
   OffsetIndex,
   TIME_INDEX_ENTRY_BYTES,
+  type TimeEntry,
   TimeIndex,
 } from './index-files.ts';
 import { SegmentProgress } from './segment-progress.ts';
@@ -70,6 +71,14 @@ export class SegmentIndexes {
 
   /** Returns where to start scanning for the batch that contains `offset`. */
   async locate(offset: number): Promise<ScanPosition> {
+    const from = await this.locateUnverified(offset);
+    if (await this.#matches(from, undefined)) return from;
+    await this.rebuild();
+    return this.locateUnverified(offset);
+  }
+
+  /** Like `locate`, but saves a read. If the scan fails, the caller must call `rebuild` and try again. */
+  async locateUnverified(offset: number): Promise<ScanPosition> {
     // Reading from the start of the file needs no index. A sequential read of small segments therefore opens
     // no index files.
     if (offset <= this.#segment.baseOffset) return this.#toScanPosition(undefined);
@@ -80,7 +89,11 @@ export class SegmentIndexes {
   /** Returns where to start scanning for the first batch whose max timestamp is at least `timestamp`. */
   async locateTime(timestamp: number): Promise<ScanPosition> {
     await this.load();
-    return this.#toScanPosition(this.#offsets?.lookup(this.#times?.lookup(timestamp) ?? 0));
+    const entry = this.#times?.lookup(timestamp);
+    const from = this.#locateEntry(this.#offsets, entry);
+    if (await this.#matches(from, entry)) return from;
+    await this.rebuild();
+    return this.#locateEntry(this.#offsets, this.#times?.lookup(timestamp));
   }
 
   /** Indexes the batch at `position`. The segment's `written` state must already include that batch. */
@@ -143,12 +156,34 @@ export class SegmentIndexes {
   }
 
   /** Rebuilds both indexes from the `.log` file. */
-  async rebuild(): Promise<void> {
-    this.#offsets = new OffsetIndex();
-    this.#times = new TimeIndex();
-    this.#storedOffsets = 0;
-    this.#storedTimes = 0;
-    await this.#indexFrom(this.#toScanPosition(undefined));
+  rebuild(): Promise<void> {
+    return this.#complete(new OffsetIndex(), new TimeIndex());
+  }
+
+  #locateEntry(offsets: OffsetIndex | undefined, entry: TimeEntry | undefined): ScanPosition {
+    return this.#toScanPosition(entry && offsets?.lookup(entry.relativeOffset));
+  }
+
+  /** Returns true if the expected batch is at `from`, and if the batch that `entry` points to matches it. */
+  async #matches(from: ScanPosition, entry: TimeEntry | undefined): Promise<boolean> {
+    if (from.position === 0 && entry === undefined) return true;
+    let matches = entry === undefined;
+    try {
+      await scanSegment(this.#segment, {
+        from,
+        verify: false,
+        onBatch: (bytes, at) => {
+          if (entry === undefined) return false;
+          const offset = batchLastOffset(bytes, at) - this.#segment.baseOffset;
+          matches = offset === entry.relativeOffset && recordsMaxTimestamp(bytes, at) === entry.timestamp;
+          return offset < entry.relativeOffset;
+        },
+      });
+    } catch (error) {
+      if (!(error instanceof LogError)) throw error;
+      return false;
+    }
+    return matches;
   }
 
   #toScanPosition(entry: IndexEntry | undefined): ScanPosition {
@@ -162,83 +197,87 @@ export class SegmentIndexes {
   }
 
   async #load(): Promise<void> {
-    const size = this.#segment.written.size;
-    const storedOffsets =
-      (await readFileIfExists(this.#disk, this.#segment.path('.index'))) ?? new Uint8Array(0);
-    const storedTimes =
-      (await readFileIfExists(this.#disk, this.#segment.path('.timeindex'))) ?? new Uint8Array(0);
-    const offsetIndex = OffsetIndex.decode(storedOffsets, size);
-    const timeIndex = TimeIndex.decode(storedTimes);
+    const { written } = this.#segment;
+    const storedOffsets = await this.#readFile('.index');
+    const offsets = OffsetIndex.decode(storedOffsets, written.size);
+    const times = TimeIndex.decode(await this.#readFile('.timeindex'));
     const valid =
-      timeIndex !== undefined &&
-      offsetIndex.count * OFFSET_INDEX_ENTRY_BYTES === storedOffsets.length &&
-      (offsetIndex.count === 0 || timeIndex.count > 0 || this.#segment.written.maxTimestamp < 0);
-    if (!valid) {
-      await this.rebuild();
-      return;
-    }
-    const maxTimestampUnknown = this.#segment.written.maxTimestamp < 0;
+      times !== undefined &&
+      offsets.count * OFFSET_INDEX_ENTRY_BYTES === storedOffsets.length &&
+      (offsets.count === 0 || times.count > 0 || written.maxTimestamp < 0) &&
+      (await this.#matches(this.#locateEntry(offsets, times.last), times.last));
+    if (!valid) return this.rebuild();
     try {
-      this.#offsets = offsetIndex;
-      this.#times = timeIndex;
-      this.#storedOffsets = offsetIndex.count;
-      this.#storedTimes = timeIndex.count;
-      await this.#indexFrom(this.#toScanPosition(offsetIndex.last));
-      // The index files are not synced, so after a power failure the time index may be shorter than the
-      // offset index.
-      if (maxTimestampUnknown) await this.#findLargestFrom(timeIndex.last?.relativeOffset ?? 0);
+      return await this.#complete(offsets, times);
     } catch (error) {
-      if (!(error instanceof LogError) || offsetIndex.count === 0) throw error;
-      await this.rebuild();
+      if (!(error instanceof LogError) || offsets.count === 0) throw error;
+      return this.rebuild();
     }
   }
 
-  /**
-   * Scans from `from`, which is an indexed batch or the start of the file, to the end of the segment. Adds
-   * the missing index entries.
-   */
-  async #indexFrom(from: ScanPosition): Promise<void> {
-    const timeIndex = this.#times!;
+  /** Returns no bytes if the file is missing. Retention or compaction can rename it at any time. */
+  async #readFile(kind: '.index' | '.timeindex'): Promise<Uint8Array> {
+    try {
+      return (await readFileIfExists(this.#disk, this.#segment.path(kind))) ?? new Uint8Array(0);
+    } catch (error) {
+      if (!(error instanceof DiskError) || error.code !== 'NOT_FOUND') throw error;
+      return new Uint8Array(0);
+    }
+  }
+
+  /** Adds the entries that the stored indexes lack, and then starts to use these indexes. */
+  async #complete(offsets: OffsetIndex, times: TimeIndex): Promise<void> {
+    const { baseOffset, written } = this.#segment;
+    const stored = [offsets.count, times.count] as const;
+    let from = this.#toScanPosition(offsets.last);
     const progress = new SegmentProgress();
     progress.size = from.position;
     if (from.position > 0) {
-      progress.maxTimestamp = timeIndex.last?.timestamp ?? -1;
-      progress.maxTimestampOffset = (timeIndex.last?.relativeOffset ?? -1) + this.#segment.baseOffset;
+      progress.maxTimestamp = times.last?.timestamp ?? -1;
+      progress.maxTimestampOffset = (times.last?.relativeOffset ?? -1) + baseOffset;
+      // The index files are not synced, so after a power failure the time index may be shorter than the
+      // offset index.
+      if (written.maxTimestamp < 0) await this.#findLargest(this.#locateEntry(offsets, times.last), progress);
     }
+    // The active segment can grow during a scan.
+    while (progress.size < written.size) {
+      await scanSegment(this.#segment, {
+        from,
+        verify: false,
+        onBatch: (bytes, at, position, size) => {
+          const last = batchLastOffset(bytes, at);
+          const batch = { baseOffset: last, lastOffset: last, maxTimestamp: recordsMaxTimestamp(bytes, at) };
+          if (progress.advance(batch, size, DEFAULT_INDEX_INTERVAL_BYTES)) {
+            offsets.append(last - baseOffset, position);
+            times.append(progress.maxTimestamp, progress.maxTimestampOffset - baseOffset);
+          }
+        },
+      });
+      from = { position: progress.size, lastOffset: undefined, baseOffset: undefined };
+    }
+    if (progress.maxTimestamp > written.maxTimestamp) {
+      written.maxTimestamp = progress.maxTimestamp;
+      written.maxTimestampOffset = progress.maxTimestampOffset;
+    }
+    written.bytesSinceIndex = progress.bytesSinceIndex;
+    this.#offsets = offsets;
+    this.#times = times;
+    [this.#storedOffsets, this.#storedTimes] = stored;
+  }
+
+  /** Raises the largest timestamp of `progress` to that of the batches between `from` and `progress.size`. */
+  async #findLargest(from: ScanPosition, progress: SegmentProgress): Promise<void> {
     await scanSegment(this.#segment, {
       from,
       verify: false,
-      onBatch: (bytes, at, batchPosition, size) => {
-        const last = batchLastOffset(bytes, at);
-        const batch = { baseOffset: last, lastOffset: last, maxTimestamp: recordsMaxTimestamp(bytes, at) };
-        if (progress.advance(batch, size, DEFAULT_INDEX_INTERVAL_BYTES)) {
-          this.#offsets!.append(last - this.#segment.baseOffset, batchPosition);
-          timeIndex.append(progress.maxTimestamp, progress.maxTimestampOffset - this.#segment.baseOffset);
-        }
-      },
-    });
-    assert.equal(progress.size, this.#segment.written.size);
-    if (progress.maxTimestamp > this.#segment.written.maxTimestamp) {
-      this.#segment.written.maxTimestamp = progress.maxTimestamp;
-      this.#segment.written.maxTimestampOffset = progress.maxTimestampOffset;
-    }
-    this.#segment.written.bytesSinceIndex = progress.bytesSinceIndex;
-  }
-
-  /**
-   * Scans the batches after the last time index entry, and raises the segment's `written.maxTimestamp` if one
-   * of them has a larger timestamp.
-   */
-  async #findLargestFrom(relativeOffset: number): Promise<void> {
-    const { written } = this.#segment;
-    await scanSegment(this.#segment, {
-      from: this.#toScanPosition(this.#offsets!.lookup(relativeOffset)),
-      verify: false,
-      onBatch: (bytes, at) => {
+      onBatch: (bytes, at, position) => {
+        if (position >= progress.size) return false;
         const timestamp = recordsMaxTimestamp(bytes, at);
-        if (timestamp <= written.maxTimestamp) return;
-        written.maxTimestamp = timestamp;
-        written.maxTimestampOffset = batchLastOffset(bytes, at);
+        if (timestamp > progress.maxTimestamp) {
+          progress.maxTimestamp = timestamp;
+          progress.maxTimestampOffset = batchLastOffset(bytes, at);
+        }
+        return true;
       },
     });
   }
