@@ -132,6 +132,8 @@ export class SegmentIndexes {
       timeIndex.encode(this.#storedTimes),
       this.#storedTimes * TIME_INDEX_ENTRY_BYTES,
     );
+    // A rebuild has replaced the indexes during the write, so the next write replaces the files.
+    if (this.#offsets !== offsetIndex) return;
     this.#storedOffsets = entries;
     this.#storedTimes = times;
   }
@@ -237,7 +239,8 @@ export class SegmentIndexes {
       progress.maxTimestampOffset = (times.last?.relativeOffset ?? -1) + baseOffset;
       // The index files are not synced, so after a power failure the time index may be shorter than the
       // offset index.
-      if (written.maxTimestamp < 0) await this.#findLargest(this.#locateEntry(offsets, times.last), progress);
+      if (written.maxTimestamp < 0 || written.maxTimestamp > progress.maxTimestamp)
+        await this.#findLargest(this.#locateEntry(offsets, times.last), progress);
     }
     // The active segment can grow during a scan.
     while (progress.size < written.size) {
