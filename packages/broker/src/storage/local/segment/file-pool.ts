@@ -5,6 +5,7 @@
 // - At most `max` files are open. A waiter gets a slot as soon as any file is idle.
 // - A dirty file is synced before it is evicted, because the OS reports write-back errors only to open
 //   descriptors. If that sync fails, the file stays dirty and the next `sync` throws the error.
+// - After a failed sync, every read and sync of the file throws that error.
 import type { Disk, DiskFile } from '@moldau/runtime';
 
 /**
@@ -112,7 +113,7 @@ export class PooledFile {
   #writes = 0;
   /** The eviction in progress, if any. */
   #evicting: Promise<void> | undefined;
-  /** The error of a failed sync during eviction. Written data may be lost. */
+  /** The error of a failed sync. Written data may be lost. */
   #syncError: unknown;
   /** The rename in progress, if any. Opening waits for it. */
   #moving: Promise<void> | undefined;
@@ -122,8 +123,11 @@ export class PooledFile {
     this.path = path;
   }
 
-  read(target: Uint8Array, position: number): Promise<number> {
-    return this.#use((file) => file.read(target, position));
+  async read(target: Uint8Array, position: number): Promise<number> {
+    const bytesRead = await this.#use((file) => file.read(target, position));
+    // The OS may have dropped the unsynced bytes. They would look corrupt, although recovery restores them.
+    if (this.#syncError !== undefined) throw this.#syncError;
+    return bytesRead;
   }
 
   write(buffers: readonly Uint8Array[], position: number): Promise<void> {
@@ -140,7 +144,12 @@ export class PooledFile {
     if (this.#syncError !== undefined) throw this.#syncError;
     this.dirty = false;
     try {
-      await this.#use((file) => file.sync());
+      await this.#use((file) =>
+        file.sync().catch((error: unknown) => {
+          this.#syncError = error;
+          throw error;
+        }),
+      );
     } catch (error) {
       this.dirty = true;
       throw error;
