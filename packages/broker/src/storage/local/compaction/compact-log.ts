@@ -93,7 +93,25 @@ export async function findCleanableRange(log: LogState, nowMs: number): Promise<
       ratio: 0,
       isDue: false,
     };
-  await log.segments.load();
+  return retryAfterDeletion(log, () => measureSegments(log, firstDirty, nowMs));
+}
+
+/**
+ * Runs `work` again if a disk call fails after retention has deleted segments. Their files are removed after
+ * `file.delete.delay.ms`, and a compaction can take longer.
+ */
+async function retryAfterDeletion<T>(log: LogState, work: () => Promise<T>): Promise<T> {
+  for (;;) {
+    const [oldest] = await log.segments.load();
+    try {
+      return await work();
+    } catch (error) {
+      if (error instanceof LogError || log.segments.known[0]?.baseOffset === oldest?.baseOffset) throw error;
+    }
+  }
+}
+
+async function measureSegments(log: LogState, firstDirty: number, nowMs: number): Promise<CleanableRange> {
   const sealed = sealedSegments(log);
   let cleanBytes = 0;
   let cleanableBytes = 0;
@@ -276,9 +294,10 @@ async function compactNow(log: LogState, nowMs: number): Promise<CompactionResul
     passes: 0,
   };
   if (cleanable.cleanableBytes === 0) return notCompacted;
-  const compaction = new LogCompaction(log, nowMs);
   try {
-    return (await compaction.run(cleanable)) ?? notCompacted;
+    return (
+      (await retryAfterDeletion(log, () => new LogCompaction(log, nowMs).run(cleanable))) ?? notCompacted
+    );
   } catch (error) {
     if (error instanceof CompactionAbortedError || log.closed) return notCompacted;
     if (error instanceof LogError) throw error;
@@ -331,7 +350,8 @@ class LogCompaction {
     const log = this.#log;
     const endOffset = Math.min(wantedEnd, await this.#checkpointSealedSegments(wantedEnd));
     let passes = 0;
-    let cleanedTo = firstDirty;
+    // An earlier attempt can have completed some passes.
+    let cleanedTo = Math.max(firstDirty, log.compaction.cleanedTo);
     while (cleanedTo < endOffset) {
       const keys = this.#newKeyMap(endOffset - cleanedTo);
       const mappedTo = await this.#fillKeyMap(keys, cleanedTo, endOffset);

@@ -127,11 +127,7 @@ export class AbortedTransactions {
     const recent = new AbortedTransactionSearch(fromOffset, upToOffset);
     recent.visitAll(this.#recent);
     if (fromOffset >= this.#recentFrom) return recent.found;
-    return this.#findInFiles(
-      new AbortedTransactionSearch(fromOffset, upToOffset),
-      this.#recentFrom,
-      recent.found,
-    );
+    return this.#findInFiles(fromOffset, upToOffset, recent.found);
   }
 
   /**
@@ -173,23 +169,28 @@ export class AbortedTransactions {
   }
 
   async #findInFiles(
-    search: AbortedTransactionSearch,
-    endOffset: number,
+    fromOffset: number,
+    upToOffset: number,
     recent: readonly AbortedTransaction[],
   ): Promise<readonly AbortedTransaction[]> {
+    const endOffset = this.#recentFrom;
     try {
-      await this.#searchFiles(search, endOffset);
+      for (;;) {
+        const search = new AbortedTransactionSearch(fromOffset, upToOffset);
+        if (await this.#searchFiles(search, endOffset))
+          return search.complete ? search.found : [...search.found, ...recent];
+      }
     } catch (error) {
       if (error instanceof LogError) throw error;
       const message = `Cannot read the aborted transactions of ${this.#segments.directory}: ${(error as Error).message}`;
       throw new LogError('IO', message, { cause: error });
     }
-    return search.complete ? search.found : [...search.found, ...recent];
   }
 
-  async #searchFiles(search: AbortedTransactionSearch, endOffset: number): Promise<void> {
+  /** Returns false if the search must start over, because compaction has replaced a segment. */
+  async #searchFiles(search: AbortedTransactionSearch, endOffset: number): Promise<boolean> {
     await this.#segments.load();
-    if (!this.#reconciled) await this.#io.run(() => this.#reconcile());
+    await this.ensureReconciled();
     const segments = this.#segments.known;
     for (const [i, segment] of segments.entries()) {
       if (search.complete || segment.baseOffset >= endOffset) break;
@@ -199,10 +200,12 @@ export class AbortedTransactions {
         if (await segment.txnIndexExists())
           await this.#searchSegment(search, segment, Math.min(next, endOffset));
       } catch (error) {
+        if (segment.replaced) return false;
         // Ignore the error if retention deleted the segment, and with it the records, during the read.
         if (!segment.deleted) throw error;
       }
     }
+    return true;
   }
 
   async #searchSegment(search: AbortedTransactionSearch, segment: Segment, endOffset: number): Promise<void> {
@@ -271,7 +274,7 @@ export class AbortedTransactions {
 
   /** Rebuilds a segment's index from the log and returns its entry count. */
   async #rebuild(segment: Segment, endOffset: number): Promise<number> {
-    if (segment.deleted) return 0;
+    if (segment.deleted || segment.replaced) return 0;
     const firstUnstoredOffset = this.#recent[this.#stored]?.lastOffset ?? Infinity;
     const entries = await scanAborted(this.#segments, segment, Math.min(endOffset, firstUnstoredOffset));
     this.#logger?.warn(

@@ -50,7 +50,8 @@ async function startOffsetByTime(log: LogState, nowMs: number): Promise<number> 
 
 /**
  * Returns the end offset of the consecutive deletable segments at the start of the log, or 0 if there are
- * none. Rolls the active segment if it is deletable too.
+ * none. Rolls the active segment if it is deletable too. Stops at a segment that has left the log in the
+ * meantime. The next retention check continues there.
  */
 async function endOfDeletableSegments(
   log: LogState,
@@ -58,10 +59,17 @@ async function endOfDeletableSegments(
 ): Promise<number> {
   let start = 0;
   for (const segment of log.segments.known) {
+    // The replacement can include later segments, so this segment's end offset is no longer known.
+    if (segment.replaced) break;
     const size = segment.planned.size;
     const next = log.segments.after(segment);
-    // A segment that compaction has emptied is always deletable. An empty active segment is not.
-    if (size === 0 ? next === undefined : !(await isDeletable(segment))) break;
+    try {
+      // A segment that compaction has emptied is always deletable. An empty active segment is not.
+      if (size === 0 ? next === undefined : !(await isDeletable(segment))) break;
+    } catch (error) {
+      if (segment.replaced || segment.deleted) break;
+      throw error;
+    }
     const end = next?.baseOffset ?? log.endOffset;
     // Delete only data that is durable and that `isDeletable` has seen. The active segment may have grown
     // during the await.

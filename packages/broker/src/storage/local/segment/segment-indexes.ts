@@ -77,7 +77,7 @@ export class SegmentIndexes {
     return this.locateUnverified(offset);
   }
 
-  /** Like `locate`, but saves a read. If the scan fails, the caller must call `rebuild` and try again. */
+  /** Like `locate`, but saves a read. If the scan fails, the caller must call `rebuild` and retry. */
   async locateUnverified(offset: number): Promise<ScanPosition> {
     // Reading from the start of the file needs no index. A sequential read of small segments therefore opens
     // no index files.
