@@ -1,5 +1,5 @@
 // A well-behaved client in a forked process, so that the attacker's work does not delay it. The process sends
-// a message when it is ready, and then answers each request with a report.
+// a message when it is ready, and then responds to each request with a report.
 import { fork, type ChildProcess } from 'node:child_process';
 import { join } from 'node:path';
 
