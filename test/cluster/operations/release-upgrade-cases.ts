@@ -5,6 +5,8 @@
 // - Each acknowledged record is stored once and in order, and no aborted record is visible.
 // - A transaction that is open during the whole upgrade can commit afterwards.
 // - Configs, SCRAM users, quotas and committed offsets are unchanged.
+// - The previous release never runs after a change of a user, because it would accept the user's password in
+//   `sasl.jaas.config` again.
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -233,6 +235,11 @@ async function upgradeUnderLoad(
     assert.deepEqual(await readTopic(deployment, addresses[0]!, name), partitions, name);
 }
 
+async function removeUser({ address }: UpgradableBroker): Promise<void> {
+  await using kafka = connect({ brokers: [address] });
+  await kafka.admin.users.delete({ user: 'alice' });
+}
+
 async function upgradeCluster(deployment: Deployment): Promise<void> {
   await using a = await UpgradableBroker.start(deployment, 'a', deployment.clusterFlags());
   await using b = await UpgradableBroker.start(deployment, 'b', deployment.clusterFlags());
@@ -250,9 +257,13 @@ async function upgradeCluster(deployment: Deployment): Promise<void> {
       // A rollback. The old version must start on the migrated schema, and read what the new one wrote.
       restart(a, 'previous'),
       restart(a, 'current'),
+      // The controller handles the request. That is `a`, because it has the lowest id.
+      () => assert.rejects(removeUser(a), /Complete the upgrade first/),
       restart(b, 'current'),
     ],
   );
+  await removeUser(a);
+  await assert.rejects(b.restartAs('previous'), /supports only 10/);
 }
 
 async function upgradeSingleProcess(deployment: Deployment): Promise<void> {
@@ -260,6 +271,8 @@ async function upgradeSingleProcess(deployment: Deployment): Promise<void> {
   // The second restart reads what the new version has written to the old directory.
   const restart = (): Promise<void> => broker.restartAs('current');
   await upgradeUnderLoad(deployment, [broker], [restart, restart]);
+  await removeUser(broker);
+  await assert.rejects(broker.restartAs('previous'), /static-passwords-overridden/);
 }
 
 export const RELEASE_UPGRADE_CASES: readonly OperationsCase[] = [

@@ -10,7 +10,7 @@ export type ProposalResult<Result> =
   | { readonly result: Result; readonly failure: undefined }
   /**
    * The change could not be stored, so the metadata is unchanged. The error is retriable unless the metadata
-   * store has reached its size limit.
+   * store has reached its size limit, or an upgrade is incomplete.
    */
   | { readonly result: undefined; readonly failure: Outcome };
 
@@ -34,7 +34,7 @@ export async function propose<Result>(
     return { result: response, failure: undefined };
   } catch (error) {
     if (!(error instanceof MetadataError)) throw error;
-    if (error.code === 'FULL')
+    if (error.code === 'FULL' || error.code === 'UPGRADE_INCOMPLETE')
       return { result: undefined, failure: errorOutcome(ErrorCode.POLICY_VIOLATION, error.message) };
     broker.logger.error({ event: 'metadata.write_failed', err: error }, 'failed to store a metadata change');
     return { result: undefined, failure: errorOutcome(ErrorCode.KAFKA_STORAGE_ERROR, error.message) };

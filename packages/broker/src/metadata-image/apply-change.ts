@@ -175,8 +175,9 @@ export class ImageDraft {
           this.#scramCredentials.writable().set(scramKey(credential.user, credential.mechanism), credential);
         if (change.startupUsers !== undefined)
           this.#startupUsers = this.#startupUsers.union(new Set(change.startupUsers));
-        for (const [user, override] of change.staticOverrides ?? [])
-          this.#staticOverrides.writable().set(user, override);
+        break;
+      case 'static-passwords-overridden':
+        for (const [user, override] of change.overrides) this.#staticOverrides.writable().set(user, override);
         break;
       case 'delegation-tokens-changed':
         for (const id of change.removed) this.#delegationTokens.writable().delete(id);

@@ -60,8 +60,14 @@ export type MetadataChange =
       readonly removed: readonly string[];
       /** Names to add to the image's `startupUsers`. */
       readonly startupUsers?: readonly string[];
-      /** Entries to set in the image's `staticOverrides`. */
-      readonly staticOverrides?: readonly (readonly [user: string, override: StaticOverride])[];
+    }
+  /**
+   * Sets entries of the image's `staticOverrides`. It is a kind of its own, because Moldau 0.1.0 would ignore
+   * a new field and accept the overridden passwords.
+   */
+  | {
+      readonly kind: 'static-passwords-overridden';
+      readonly overrides: readonly (readonly [user: string, override: StaticOverride])[];
     }
   /** Adds or replaces tokens, and removes those with the given ids. */
   | {

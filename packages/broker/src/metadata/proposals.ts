@@ -43,7 +43,10 @@ export const DEFAULT_MAX_BYTES = 64 << 20;
 export const SECURITY_RESERVE_BYTES = 1 << 20;
 
 const isSecurityChange = ({ kind }: MetadataChange): boolean =>
-  kind === 'acls-changed' || kind === 'scram-credentials-changed' || kind === 'client-quotas-changed';
+  kind === 'acls-changed' ||
+  kind === 'scram-credentials-changed' ||
+  kind === 'static-passwords-overridden' ||
+  kind === 'client-quotas-changed';
 
 /** Creates the error for a proposal that exceeds the size limit. */
 export function metadataFullError(): MetadataError {

@@ -31,7 +31,7 @@ import { DisconnectedError, type SimulatedClient } from '../../test-support/simu
 import { simulate, type SimulatedCluster } from '../../test-support/simulation/simulated-cluster.ts';
 import { ensureUser } from '../process/first-user.ts';
 import { validUntilMs } from './revocation.ts';
-import { alterCredentials, MAX_CREDENTIALS } from './scram-credentials.ts';
+import { alterCredentials, MAX_CREDENTIALS, MAX_STATIC_OVERRIDES } from './scram-credentials.ts';
 
 const config = [
   'listeners=SASL_PLAINTEXT://broker:9092,PLAINTEXT://broker:9093',
@@ -207,6 +207,30 @@ test('a full credential pool allows password changes, and no credential can be a
     ),
     [ErrorCode.NONE, ErrorCode.POLICY_VIOLATION, ErrorCode.UNACCEPTABLE_CREDENTIAL],
   );
+});
+
+test('at the limit of overrides, only a name that is known or configured can be overridden', () => {
+  const override = (name: string) => ({ ...upsertion(name), overridesStatic: true });
+  const image = altered(emptyImage(), [], [override('known'), override('known2'), upsertion('scram')]);
+  const withCount = (value: number) => ({
+    ...image,
+    staticOverrides: Object.defineProperty(new Map(image.staticOverrides), 'size', { value }),
+  });
+  const findRejected = ({ response }: ReturnType<typeof alterCredentials>) =>
+    response.filter(({ errorCode }) => errorCode !== ErrorCode.NONE).map(({ user }) => user);
+  const deletions = ['known', 'scram', 'static'].map(override);
+  const upsertions = [...['known2', 'new', 'static2'].map(override), upsertion('kept')];
+  const isStatic = (user: string): boolean => user.startsWith('static');
+  const atLimit = alterCredentials(
+    withCount(MAX_STATIC_OVERRIDES),
+    deletions,
+    upsertions,
+    undefined,
+    isStatic,
+  );
+  assert.deepEqual(findRejected(atLimit), ['scram', 'new']);
+  const crossing = alterCredentials(withCount(MAX_STATIC_OVERRIDES - 1), [], ['a', 'b'].map(override));
+  assert.deepEqual(findRejected(crossing), ['b']);
 });
 
 const STATIC_USERS = [

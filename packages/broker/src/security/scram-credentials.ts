@@ -47,6 +47,8 @@ const MAX_ITERATIONS = 16_384;
  * snapshots.
  */
 export const MAX_CREDENTIALS = 100_000;
+/** The maximum number of overridden names per cluster. A name stays after its user is removed. */
+export const MAX_STATIC_OVERRIDES = 100_000;
 /**
  * Limits on the length of a user name and of a salt. Without them, a single credential could make the
  * metadata very large. For comparison, Kafka's clients send a 26-byte salt.
@@ -85,6 +87,13 @@ export function alterCredentials(
   const deletedUsers = new Set<string>();
   const added: ScramCredential[] = [];
   const staticOverrides: [string, StaticOverride][] = [];
+  // The config bounds the number of its own users, so they can always be overridden.
+  const checkOverride = (name: string): Outcome | undefined =>
+    image.staticOverrides.size + staticOverrides.length < MAX_STATIC_OVERRIDES ||
+    image.staticOverrides.has(name) ||
+    isStaticUser(name)
+      ? undefined
+      : TOO_MANY_OVERRIDES;
   for (const name of duplicates)
     outcomes.set(
       name,
@@ -100,7 +109,9 @@ export function alterCredentials(
     const keepsCredential = findCredentials(image, name).some((other) => other.mechanism !== mechanism);
     const removesStatic = overridesStatic && !keepsCredential && !isOverridden && isStaticUser(name);
     const error =
-      validateUser(name, mechanism) ?? (exists || removesStatic ? undefined : CREDENTIAL_NOT_FOUND);
+      validateUser(name, mechanism) ??
+      (exists || removesStatic ? undefined : CREDENTIAL_NOT_FOUND) ??
+      (overridesStatic ? checkOverride(name) : undefined);
     outcomes.set(name, error ?? SUCCESS);
     if (error !== undefined) continue;
     if (exists) removed.push(key);
@@ -112,7 +123,10 @@ export function alterCredentials(
   for (const upsertion of upsertions) {
     if (duplicates.has(upsertion.name)) continue;
     const previous = image.scramCredentials.get(scramKey(upsertion.name, upsertion.mechanism));
-    const error = validateUpsertion(upsertion) ?? (previous === undefined ? checkCapacity(count) : undefined);
+    const error =
+      validateUpsertion(upsertion) ??
+      (previous === undefined ? checkCapacity(count) : undefined) ??
+      (upsertion.overridesStatic === true ? checkOverride(upsertion.name) : undefined);
     outcomes.set(upsertion.name, error ?? SUCCESS);
     if (error !== undefined) continue;
     if (previous === undefined) count += 1;
@@ -124,15 +138,12 @@ export function alterCredentials(
       ...(createdVersion === undefined ? {} : { createdVersion }),
     });
   }
-  const changed = added.length + removed.length + staticOverrides.length > 0;
-  const overrides = staticOverrides.length === 0 ? {} : { staticOverrides };
+  const changes: MetadataChange[] = [];
+  if (added.length + removed.length > 0) changes.push({ kind: 'scram-credentials-changed', added, removed });
+  if (staticOverrides.length > 0)
+    changes.push({ kind: 'static-passwords-overridden', overrides: staticOverrides });
   return {
-    changes: changed
-      ? [
-          { kind: 'scram-credentials-changed', added, removed, ...overrides },
-          ...removeTokensOfUsers(image, deletedUsers),
-        ]
-      : [],
+    changes: [...changes, ...removeTokensOfUsers(image, deletedUsers)],
     response: [...outcomes].map(([user, outcome]) => ({ user, ...outcome })),
   };
 }
@@ -140,6 +151,12 @@ export function alterCredentials(
 const CREDENTIAL_NOT_FOUND = errorOutcome(
   ErrorCode.RESOURCE_NOT_FOUND,
   'Attempt to delete a user credential that does not exist',
+);
+
+const TOO_MANY_OVERRIDES = errorOutcome(
+  ErrorCode.POLICY_VIOLATION,
+  `The cluster has reached its limit of ${MAX_STATIC_OVERRIDES} names whose password in sasl.jaas.config is ` +
+    'overridden. If no broker has such a password for this user, pass --keep-static-password.',
 );
 
 function validateUser(user: string, mechanism: number): Outcome | undefined {

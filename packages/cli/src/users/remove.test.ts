@@ -29,3 +29,33 @@ test('deletes both mechanisms, and lists only the users that it removed', async 
   assert.match(stderr, /user b/);
   assert.deepEqual(await users.list(), []);
 });
+
+test('leaves the password in sasl.jaas.config valid with --keep-static-password', async () => {
+  await using broker = await startBroker({
+    config: {
+      listeners: 'SASL_PLAINTEXT://127.0.0.1:0',
+      'sasl.enabled.mechanisms': 'PLAIN',
+      'sasl.jaas.config': 'org.apache.kafka.common.security.plain.PlainLoginModule required user_a="static";',
+    },
+  });
+  const sasl = { mechanism: 'PLAIN', username: 'a', password: 'static' } as const;
+  await using kafka = connect({ ...broker.connection, sasl });
+  await kafka.admin.users.set({ user: 'a', password: 'secret', keepStaticPassword: true });
+  const args = [
+    'users',
+    'remove',
+    'a',
+    '--yes',
+    '--keep-static-password',
+    '-b',
+    broker.connection.brokers.join(),
+  ];
+  const login = ['--sasl', 'PLAIN', '--sasl-user', 'a'];
+  const env = { ...process.env, MOLDAU_SASL_PASSWORD: 'static' };
+  assert.deepEqual(await once(spawn(process.execPath, [MAIN, ...args, ...login], { env }), 'close'), [
+    0,
+    null,
+  ]);
+  await using later = connect({ ...broker.connection, sasl });
+  assert.deepEqual(await later.admin.users.list(), []);
+});

@@ -6,14 +6,22 @@ import { clientCommand, addYesOption, commandAction } from '../command/client-co
 import { collectResults } from '../command/batch-results.ts';
 import { formatNames } from '../output/format.ts';
 
+interface RemoveOptions {
+  readonly keepStaticPassword?: boolean;
+}
+
 export function addUsersRemove(parent: Command): void {
   addYesOption(clientCommand(parent, 'remove <users...>'))
     .description('Delete users. Their passwords in sasl.jaas.config stop working too.')
+    .option('--keep-static-password', "leave the users' PLAIN passwords in sasl.jaas.config valid")
     .action(
-      commandAction(async (context, _options, names: string[]) => {
+      commandAction<RemoveOptions>(async (context, { keepStaticPassword = false }, names: string[]) => {
         const admin = await context.admin();
-        await context.confirm(`${formatNames('user', names)} will no longer be able to authenticate.`);
-        const users = Array.from(new Set(names), (user) => ({ user }));
+        const scope = keepStaticPassword ? ' with SCRAM' : '';
+        await context.confirm(
+          `${formatNames('user', names)} will no longer be able to authenticate${scope}.`,
+        );
+        const users = Array.from(new Set(names), (user) => ({ user, keepStaticPassword }));
         // A user of sasl.jaas.config is not listed, so only the deletion shows whether a user exists.
         const results = await admin.users.delete(users, context.call);
         if ([...results].every(({ error }) => error?.code === 'RESOURCE_NOT_FOUND'))

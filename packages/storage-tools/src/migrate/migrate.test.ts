@@ -363,8 +363,8 @@ async function setUp(open: () => Promise<MigrationEndpoint>): Promise<void> {
         added: [user],
         removed: [],
         startupUsers: ['removed'],
-        staticOverrides: [['removed', 'removed']],
       },
+      { kind: 'static-passwords-overridden', overrides: [['removed', 'removed']] },
     ],
     response: undefined,
   }));

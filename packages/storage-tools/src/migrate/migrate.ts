@@ -301,10 +301,11 @@ function remainingMetadataChanges(source: MetadataImage, target: MetadataImage):
       added: [...source.scramCredentials.values()],
       removed: [],
       startupUsers: [...source.startupUsers],
-      staticOverrides: [...source.staticOverrides],
     },
     { kind: 'delegation-tokens-changed', added: [...source.delegationTokens.values()], removed: [] },
   ];
+  if (source.staticOverrides.size > 0)
+    changes.push({ kind: 'static-passwords-overridden', overrides: [...source.staticOverrides] });
   if (source.logouts.size > 0)
     changes.push({ kind: 'logouts-changed', added: [...source.logouts.values()], removed: [] });
   if (source.nextProducerId > target.nextProducerId)

@@ -11,13 +11,12 @@ import { openPostgres } from '../../storage/postgres/postgres-database.ts';
 import type { MetadataImage, PartitionImage } from '../../metadata-image/image.ts';
 import { parseBrokerConfig } from '../../config/broker-config.ts';
 import { silentLogger } from '../../instrumentation/logger.ts';
-import { MIGRATIONS } from '../../storage/postgres/schema.ts';
 import { testDatabase } from '../../../test-support/test-database.ts';
 import type { MetadataStore } from '../metadata-store.ts';
 import type { Cluster, ClusterOptions } from './cluster.ts';
 import { configCipher } from './config-cipher.ts';
 import { openCluster } from './open-cluster.ts';
-import { beginSession } from './sessions.ts';
+import { beginSession, deleteSessions } from './sessions.ts';
 import { authenticateToResponder } from '../../../test-support/peer-responder.ts';
 import { recordingLogger } from '../../../test-support/recording-logger.ts';
 
@@ -32,6 +31,15 @@ const LONG_LEASE_MS = 60_000;
  * it.
  */
 const SHORT_LEASE_MS = 2_000;
+const OLD_SESSION = {
+  id: 'old',
+  folder: 'old',
+  host: '',
+  program: '0.1.0',
+  schemaVersion: 10,
+  brokerIds: [9],
+  secret: 'plain',
+};
 
 const opened: { close(): Promise<void> }[] = [];
 after(async () => {
@@ -150,13 +158,31 @@ describe('cluster processes', { skip: postgres.missing }, () => {
     const connectToReader = () => authenticateToResponder(members, stored!.secret);
     await assert.rejects(connectToReader(), /did not prove/);
 
-    const session = { id: 'old', folder: 'old', host: '', program: '0.1.0', brokerIds: [9], secret: 'plain' };
-    assert.ok(await beginSession(database, { ...session, schemaVersion: MIGRATIONS.length }, 3_600_000));
+    assert.ok(await beginSession(database, OLD_SESSION, LONG_LEASE_MS));
     assert.equal(await connectToReader(), 'accepted');
 
     await query("update sessions set lease_end = '2000-01-01' where id = 'old'");
     await assert.rejects(connectToReader(), /did not prove/);
   });
+
+  for (const change of [
+    { kind: 'static-passwords-overridden', overrides: [['app', 'removed']] },
+    { kind: 'logouts-changed', added: [{ user: 'app', revoked: [], revokedThroughMs: 1 }], removed: [] },
+  ] as const)
+    it(`store the change ${change.kind} only after an upgrade, and then prevent a downgrade`, async () => {
+      const database = await openDatabase(newSchema());
+      const { metadata } = await open(database, change.kind);
+      const store = () => metadata.propose(() => ({ changes: [change], response: undefined }));
+      const count = () => metadata.image.staticOverrides.size + metadata.image.logouts.size;
+      assert.ok(await beginSession(database, OLD_SESSION, LONG_LEASE_MS));
+      await Promise.all([assert.rejects(store(), { code: 'UPGRADE_INCOMPLETE' }), createTopic(metadata, 0)]);
+      assert.equal(count(), 0);
+
+      await deleteSessions(database, [{ ...OLD_SESSION, renewals: 0 }], 'stopped');
+      await store();
+      assert.equal(count(), 1);
+      assert.equal(await beginSession(database, OLD_SESSION, LONG_LEASE_MS), false);
+    });
 
   it('get broker ids that stay with their data directories', async () => {
     const database = await openDatabase(newSchema());

@@ -128,6 +128,12 @@ export interface Migration {
  */
 export const HEALTH_VERSION = 9;
 
+/**
+ * The schema version of the first release that knows console logouts and overrides of static passwords. Older
+ * processes stop when they read such a change, and omit its effect from their snapshots.
+ */
+export const REVOCATION_VERSION = 13;
+
 export const MIGRATIONS: readonly Migration[] = [
   {
     version: 1,
@@ -357,7 +363,7 @@ export const MIGRATIONS: readonly Migration[] = [
     `,
   },
   {
-    version: 13,
+    version: REVOCATION_VERSION,
     name: "the cluster's CA and keys",
     // Older processes do not check their CA and keys. A CA rotation waits until they have been upgraded.
     needs: 6,

@@ -70,6 +70,8 @@ interface UserToDelete {
    * those include a PLAIN password in the broker's `sasl.jaas.config`.
    */
   readonly mechanism?: ScramMechanism;
+  /** If true, the user's PLAIN password in the broker's `sasl.jaas.config` stays valid, as with Kafka. */
+  readonly keepStaticPassword?: boolean;
 }
 
 export interface UsersAdmin {
@@ -201,7 +203,7 @@ async function deleteUsers(
       .map((input) => ({
         name: input.user,
         mechanism: mechanismId(mechanism),
-        ...(input.mechanism === undefined && OVERRIDE_STATIC_PASSWORD),
+        ...(input.mechanism === undefined && input.keepStaticPassword !== true && OVERRIDE_STATIC_PASSWORD),
       }));
     const build = (batch: ScramCredentialDeletion[]) => ({ upsertions: [], deletions: batch });
     for (const { item, error } of await alter(context, deletions, build, call))
