@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Kafka } from '@moldau/client';
+import type { Consumer, Kafka } from '@moldau/client';
 import type { Dialer } from '@moldau/runtime';
 import type { ApplicationProcess } from '../application-process.ts';
 import { DAY, MINUTE, SECOND, simulate } from '../world.ts';
@@ -176,37 +176,42 @@ function withSlowCommits(process: ApplicationProcess): Dialer {
   };
 }
 
-test("a slow renewal does not overwrite the offset of another client's transaction", () =>
-  simulate({}, async (world) => {
-    const process = world.spawn();
-    const kafka = process.connect();
-    await kafka.admin.topics.create({ topic: 'refunds', partitions: 1 });
-    await kafka.producer().send('refunds', { value: 'a' });
-    await kafka.consumer({ group: 'billing', assign: [PARTITION] }).commit([{ ...PARTITION, offset: 0 }]);
-    const consumer = process
-      .connect({ runtime: { ...process.runtime, network: withSlowCommits(process) } })
-      .consumer({ ...SUBSCRIBED, autoCommit: false });
-    await consumer.records().next();
-    await kafka
-      .producer({ transactionalId: 'billing' })
-      .transaction((tx) => tx.sendOffsets(consumer, [{ ...PARTITION, offset: 1 }]));
-    await world.sleep(10 * SECOND);
-    assert.partialDeepStrictEqual(await consumer.committed(), [{ offset: 1 }]);
-  }));
+/** Creates a consumer whose group has committed offset 0 of one record, and whose commits are slow. */
+async function startWithSlowCommits(process: ApplicationProcess): Promise<Consumer> {
+  const kafka = process.connect();
+  await kafka.admin.topics.create({ topic: 'refunds', partitions: 1 });
+  await kafka.producer().send('refunds', { value: 'a' });
+  await kafka.consumer({ group: 'billing', assign: [PARTITION] }).commit([{ ...PARTITION, offset: 0 }]);
+  const consumer = process
+    .connect({ runtime: { ...process.runtime, network: withSlowCommits(process) } })
+    .consumer({ ...SUBSCRIBED, autoCommit: false });
+  consumer.start();
+  while (!consumer.lag.length) await process.sleep(10);
+  return consumer;
+}
+
+for (const owner of ['another client', 'another process']) {
+  test(`a slow renewal does not overwrite the offset of a transaction of ${owner}`, () =>
+    simulate({}, async (world) => {
+      const process = world.spawn();
+      const consumer = await startWithSlowCommits(process);
+      // A producer of the same process may even commit an offset that was not delivered.
+      if (owner === 'another process') await consumer.records().next();
+      await (owner === 'another process' ? world : process)
+        .connect()
+        .producer({ transactionalId: 'billing' })
+        .transaction((tx) => tx.sendOffsets(consumer, [{ ...PARTITION, offset: 1 }]));
+      await world.sleep(10 * SECOND);
+      assert.partialDeepStrictEqual(await consumer.committed(), [{ offset: 1 }]);
+    }));
+}
 
 test('offsets that wait for a renewal do not join the next transaction if theirs is aborted', () =>
   simulate({}, async (world) => {
     const process = world.spawn();
-    const kafka = process.connect();
-    await kafka.admin.topics.create({ topic: 'refunds', partitions: 1 });
-    await kafka.producer().send('refunds', { value: 'a' });
-    await kafka.consumer({ group: 'billing', assign: [PARTITION] }).commit([{ ...PARTITION, offset: 0 }]);
-    const producer = kafka.producer({ transactionalId: 'billing' });
+    const producer = process.connect().producer({ transactionalId: 'billing' });
     await producer.transaction(() => {});
-    const consumer = process
-      .connect({ runtime: { ...process.runtime, network: withSlowCommits(process) } })
-      .consumer({ ...SUBSCRIBED, autoCommit: false });
-    await consumer.records().next();
+    const consumer = await startWithSlowCommits(process);
     const failing = producer.transaction((tx) =>
       Promise.all([
         tx.sendOffsets(consumer, [{ ...PARTITION, offset: 1 }]),

@@ -1,11 +1,11 @@
-// Tells the consumers of this process which offsets a transaction is about to commit.
+// Notifies the consumers of this process of the offsets that a transaction is about to commit.
 //
 // A consumer repeats unchanged offsets so that they do not expire. Kafka has no conditional commit, so a
 // repeated commit that arrives after a transaction's would undo it. The producer may belong to another client
 // than the consumer, and may know only the group's id, so the two meet here.
 //
 //   producer ──announceOffsets──> listeners of the group ──> stop renewing these partitions
-//            <──── resolves when their renewals in flight have ended ────┘
+//            <──── resolves when none of their renewals is in flight ────┘
 //            ──TxnOffsetCommit──>
 //
 // Invariant: nothing is stored for a group that has no listener.

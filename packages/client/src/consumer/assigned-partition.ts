@@ -32,6 +32,7 @@ import { clientError, KafkaError } from '../errors/kafka-error.ts';
 import type { ByteBudget } from './fetch/byte-budget.ts';
 import { PartitionBuffer, type ReadRecords, type RecordSerdes } from './fetch/partition-buffer.ts';
 import type { OwnedPartition } from './record-source.ts';
+import type { Renewal } from './renewal.ts';
 
 /** The target of an offset reset or seek. */
 export type StartPoint = 'earliest' | 'latest' | { readonly time: number };
@@ -146,8 +147,8 @@ export class AssignedPartition {
    * application might commit offsets up to this one in a transaction, without the consumer's knowledge.
    */
   deliveredEnd = -1;
-  /** Set while `lastCommit` is being repeated. It is aborted when a transaction could replace it. */
-  renewal: AbortController | undefined;
+  /** Set while `lastCommit` is being repeated. */
+  renewal: Renewal | undefined;
   readonly #controller = new AbortController();
   readonly #beforeSeek: (partition: AssignedPartition) => void;
   #owned: OwnedPosition;
@@ -220,7 +221,8 @@ export class AssignedPartition {
 
   /** Whether `poll()` can return records now. */
   get pollable(): boolean {
-    return !this.paused && !this.backpressured && !this.revoking && !this.closed && this.buffer.readable;
+    if (this.paused || this.backpressured || this.revoking || this.closed) return false;
+    return this.renewal?.holdsDelivery !== true && this.buffer.readable;
   }
 
   /**
@@ -384,7 +386,7 @@ export class AssignedPartition {
   forgetCommit(): void {
     this.#committed = -1;
     this.lastCommit = undefined;
-    this.renewal?.abort();
+    this.renewal?.cancel();
   }
 
   markCommitted(offset: number): void {
@@ -432,7 +434,7 @@ export class AssignedPartition {
 
   #onDelivered(end: number): void {
     this.deliveredEnd = end;
-    this.renewal?.abort();
+    this.renewal?.cancel();
     this.#owned.hasDelivered = true;
   }
 

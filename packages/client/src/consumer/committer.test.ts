@@ -34,8 +34,8 @@ class RenewalFixture {
         this.duringRead();
         return { found, pending: [] };
       },
-      commit: async (offsets, _signal, _timeout, beforeSend) => {
-        beforeSend?.();
+      commit: async (offsets, _signal, _timeout, guard) => {
+        guard?.check();
         this.#commits.push(...offsets.map(({ offset }) => offset));
       },
     };
@@ -43,12 +43,12 @@ class RenewalFixture {
     this.partition.deliveredEnd = 5;
     this.#committer = new Committer({
       cluster: this.#cluster,
-      groupId: 'g',
-      offsetStore: offsetStore as OffsetStore,
+      group: { id: 'g', offsets: offsetStore as OffsetStore },
       isMember,
       interval: undefined,
       partitions: new Map([this.partition, this.other].map((each) => [each.key, each])),
       reportProgress: () => {},
+      onReleased: () => {},
     });
     // The test calls `renew()` itself.
     this.#committer.start();
@@ -126,4 +126,23 @@ test('a non-member repeats an offset that its transaction has committed', async 
   fixture.announce();
   fixture.stored = 5;
   assert.deepEqual(await fixture.run(12), [5]);
+});
+
+test('does not repeat the result of a lookup that a transaction has overtaken', async () => {
+  const fixture = new RenewalFixture();
+  const found = fixture.partition.lastCommit;
+  fixture.announce();
+  Object.assign(fixture.partition, { lastCommit: found, deliveredEnd: -1 });
+  assert.deepEqual(await fixture.run(1), []);
+});
+
+test('leaves a transaction six hours after the delivery of the first uncommitted record', async () => {
+  const fixture = new RenewalFixture();
+  fixture.stored = 5;
+  assert.deepEqual(await fixture.run(11), []);
+  fixture.partition.deliveredEnd = 6;
+  assert.deepEqual(await fixture.run(6), []);
+  // An application that keeps reading without committing must still keep its offset.
+  fixture.partition.deliveredEnd = 7;
+  assert.deepEqual(await fixture.run(1), [5]);
 });

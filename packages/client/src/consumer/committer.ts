@@ -16,8 +16,11 @@
 // - If a commit of processed offsets fails, the next such commit includes those partitions again.
 // - If an auto-commit fails, the error appears in the consumer's `status`. If an explicit commit fails, its
 //   promise rejects.
-// - A renewal repeats only the group's current offset. A transaction of this process sends its offsets only
-//   after the renewal in flight has ended, and no further renewal is sent until the offset is known again.
+// - A transaction of this process sends its offsets only when no renewal is in flight. No further renewal is
+//   sent until the offset is known again.
+// - Without auto-commit, a partition delivers no record while its renewal is in flight. No renewal
+//   starts within OFFSET_READ_INTERVAL_MS after the delivery of the first uncommitted record. Any producer
+//   has that long to send the offset.
 
 import { Mutex, partitionKey } from '@moldau/primitives';
 import { isTopicRecreated } from '@moldau/protocol';
@@ -25,16 +28,17 @@ import type { Timer } from '@moldau/runtime';
 
 import type { Cluster } from '../cluster/cluster.ts';
 import { onOffsetsAnnounced } from '../cluster/offset-announcements.ts';
-import { abortedError, clientError, type KafkaError } from '../errors/kafka-error.ts';
+import { clientError, type KafkaError } from '../errors/kafka-error.ts';
 import type { TopicPartition } from '../record.ts';
 import type { AssignedPartition } from './assigned-partition.ts';
 import type { OffsetToCommit } from './membership.ts';
 import type { OffsetStore } from './group/offset-store.ts';
+import { Renewal } from './renewal.ts';
 
 export interface CommitterOptions {
   readonly cluster: Cluster;
-  readonly groupId: string | undefined;
-  readonly offsetStore: OffsetStore | undefined;
+  /** Undefined if the consumer has no group. */
+  readonly group: { readonly id: string; readonly offsets: OffsetStore } | undefined;
   /** Whether the consumer is a group member, so that no other consumer commits its partitions. */
   readonly isMember: boolean;
   /** Auto-commit interval in ms, or undefined if it is disabled. */
@@ -44,13 +48,15 @@ export interface CommitterOptions {
    * Called before a commit, so that the application's `for await` loops report how far they have processed.
    */
   readonly reportProgress: () => void;
+  /** Called when a renewal no longer holds back the partition's records. */
+  readonly onReleased: (partition: AssignedPartition) => void;
 }
 
 /** The age at which a commit is repeated. It is the lowest value of `offsets.retention.minutes`, halved. */
 const RENEWAL_AGE_MS = 30_000;
 /** How often to look for offsets to renew if auto-commit is disabled. */
 const RENEWAL_CHECK_MS = 5_000;
-/** How often to read the offsets that a transaction may have changed. They are at most twice as old. */
+/** How often to read the offsets that a transaction may have changed. They get at most three times as old. */
 const OFFSET_READ_INTERVAL_MS = 6 * 3_600_000;
 
 export class Committer {
@@ -63,12 +69,10 @@ export class Committer {
   #onlyAutoCommits: boolean;
   /** Monotonic time at which the offsets that a transaction may have changed were last read, in ms. */
   #readAt: number;
-  /** The offsets that were read then. */
-  readonly #readOffsets = new WeakMap<AssignedPartition, number>();
+  /** The offsets that were read then, and how far each partition had been delivered. */
+  readonly #readOffsets = new WeakMap<AssignedPartition, { offset: number; deliveredEnd: number }>();
   /** The partitions for which a transaction of this process has announced an offset. */
   readonly #announced = new WeakSet<AssignedPartition>();
-  /** Resolves when the renewal in flight has succeeded or failed. */
-  #renewalEnded: Promise<unknown> | undefined;
   #stopListening: (() => void) | undefined;
   /** A promise that resolves when auto-commit resumes. Undefined while auto-commit is not suspended. */
   #resumed: PromiseWithResolvers<void> | undefined;
@@ -83,9 +87,9 @@ export class Committer {
 
   /** Starts periodic commits and renewals. */
   start(): void {
-    const { cluster, groupId } = this.#options;
-    if (groupId === undefined) return;
-    this.#stopListening = onOffsetsAnnounced(cluster, groupId, (offsets) => this.#onAnnounced(offsets));
+    const { cluster, group } = this.#options;
+    if (group === undefined) return;
+    this.#stopListening = onOffsetsAnnounced(cluster, group.id, (offsets) => this.#onAnnounced(offsets));
     this.#schedule();
   }
 
@@ -115,8 +119,8 @@ export class Committer {
   }
 
   get autoCommitActive(): boolean {
-    const { interval, offsetStore } = this.#options;
-    return interval !== undefined && offsetStore !== undefined && this.#suspendCount === 0;
+    const { interval, group } = this.#options;
+    return interval !== undefined && group !== undefined && this.#suspendCount === 0;
   }
 
   /** Suspends auto-commit until the returned function is called. Waits for any in-flight commit. */
@@ -195,68 +199,59 @@ export class Committer {
         const { offset, leaderEpoch, metadata = '' } = lastCommit!;
         return { topic, partition, offset, leaderEpoch, metadata };
       });
-      await this.#sendRenewal(due, (check) => this.#send(offsets, undefined, undefined, check));
+      await this.#sendRenewal(due, (renewal) => this.#send(offsets, undefined, undefined, renewal));
       if (now - this.#readAt < OFFSET_READ_INTERVAL_MS) return;
       this.#readAt = now;
-      const unknown = this.#renewable().filter((assigned) => !this.#knowsOffset(assigned));
-      const unchanged = await this.#readUnchanged(unknown);
-      // An announcement may have arrived since the read.
-      for (const assigned of unchanged.keys())
-        if (!this.#readOffsets.has(assigned)) unchanged.delete(assigned);
-      // A later attempt could overwrite an unannounced offset, so a timeout of 0 allows only one.
-      await this.#sendRenewal([...unchanged.keys()], (check) =>
-        this.#options.offsetStore!.commit([...unchanged.values()], undefined, 0, check),
-      );
+      await this.#renewUnknown();
     });
   }
 
   /**
-   * Renews the offsets at which partitions have just started. Without auto-commit, the first delivery makes
-   * these offsets unknown for hours, and the consumer might not run that long.
+   * Renews the offsets at which these partitions have just started. Without auto-commit, the first delivery
+   * makes these offsets unknown for hours, and the consumer might not run that long.
    */
-  renewStartOffsets(): void {
+  renewStartOffsets(partitions: readonly AssignedPartition[]): void {
     if (this.#onlyAutoCommits || this.#timer === undefined) return;
     const isNew = (assigned: AssignedPartition): boolean =>
       assigned.lastCommit?.at === -Infinity && this.#knowsOffset(assigned);
     // The periodic renewal reports an error that persists.
-    if (this.#renewable().some(isNew)) this.renew().catch(() => {});
+    if (partitions.some(isNew)) this.renew().catch(() => {});
   }
 
   #onAnnounced(offsets: readonly TopicPartition[]): Promise<unknown> | undefined {
-    let mustWait = false;
+    let inFlight: Promise<void> | undefined;
     for (const offset of offsets) {
       const assigned = this.#options.partitions.get(partitionKey(offset));
       if (assigned === undefined) continue;
       this.#announced.add(assigned);
       this.#readOffsets.delete(assigned);
       assigned.lastCommit = undefined;
-      assigned.renewal?.abort();
-      mustWait ||= assigned.renewal !== undefined;
+      assigned.renewal?.cancel();
+      // Renewals are serialized, so at most one is in flight.
+      inFlight ??= assigned.renewal?.inFlight;
     }
-    return mustWait ? this.#renewalEnded : undefined;
+    return inFlight;
   }
 
-  /**
-   * Runs a renewal for these partitions, if there are any. `check` throws once a transaction could commit
-   * another offset for one of them.
-   */
+  /** Runs a renewal for these partitions, if there are any. */
   async #sendRenewal(
     partitions: readonly AssignedPartition[],
-    send: (check: () => void) => Promise<void>,
+    send: (renewal: Renewal) => Promise<void>,
   ): Promise<void> {
     if (partitions.length === 0) return;
-    const renewal = new AbortController();
-    for (const assigned of partitions) assigned.renewal = renewal;
-    const sent = send(() => {
-      if (renewal.signal.aborted) throw abortedError(renewal.signal, 'a renewal');
+    const renewal = new Renewal({
+      holdsDelivery: !this.#onlyAutoCommits,
+      isOwned: () => !partitions.some(({ closed }) => closed),
+      onReleased: () => partitions.forEach(this.#options.onReleased),
     });
-    this.#renewalEnded = sent.catch(() => {});
+    for (const assigned of partitions) assigned.renewal = renewal;
     try {
-      await sent;
+      await send(renewal);
     } catch (error) {
-      if (!renewal.signal.aborted && !partitions.some(({ closed }) => closed)) throw error;
+      if (!renewal.isObsolete) throw error;
     } finally {
       for (const assigned of partitions) assigned.renewal = undefined;
+      renewal.release();
     }
   }
 
@@ -272,38 +267,50 @@ export class Committer {
   }
 
   /** Whether the partition has a `lastCommit` that no transaction of the application can have replaced. */
-  #knowsOffset({ lastCommit, deliveredEnd }: AssignedPartition): boolean {
-    return lastCommit !== undefined && (this.#onlyAutoCommits || deliveredEnd <= lastCommit.offset);
+  #knowsOffset(assigned: AssignedPartition): boolean {
+    const { lastCommit, deliveredEnd } = assigned;
+    if (lastCommit === undefined) return false;
+    // The coordinator may have responded to the lookup before it received the announced offset.
+    if (lastCommit.at === -Infinity && this.#announced.has(assigned)) return false;
+    return this.#onlyAutoCommits || deliveredEnd <= lastCommit.offset;
   }
 
-  /** Reads the group's offsets, and returns those that have not changed since the previous call. */
-  async #readUnchanged(
-    partitions: readonly AssignedPartition[],
-  ): Promise<Map<AssignedPartition, OffsetToCommit>> {
-    const unchanged = new Map<AssignedPartition, OffsetToCommit>();
-    if (partitions.length === 0) return unchanged;
-    const progress = (assigned: AssignedPartition): string =>
-      `${assigned.positionVersion} ${assigned.deliveredEnd}`;
-    const before = new Map(partitions.map((assigned) => [assigned, progress(assigned)]));
+  /**
+   * Reads the offsets that a transaction may have changed. Repeats those that have not changed since the
+   * previous call, unless the first uncommitted record has been delivered in the meantime.
+   */
+  async #renewUnknown(): Promise<void> {
+    const { group, partitions } = this.#options;
+    const unknown = this.#renewable().filter((assigned) => !this.#knowsOffset(assigned));
+    if (group === undefined || unknown.length === 0) return;
+    const versions = new Map(unknown.map((assigned) => [assigned, assigned.positionVersion]));
     // The result omits a partition for which an open transaction has an offset.
-    const { found } = await this.#options.offsetStore!.tryFetchCommitted(partitions);
+    const { found } = await group.offsets.tryFetchCommitted(unknown);
+    const unchanged = new Map<AssignedPartition, OffsetToCommit>();
     for (const committed of found) {
-      const assigned = this.#options.partitions.get(partitionKey(committed));
+      const assigned = partitions.get(partitionKey(committed));
       if (assigned === undefined || !this.#topicStillExists(assigned)) continue;
-      const isQuiet = before.get(assigned) === progress(assigned);
-      if (isQuiet && this.#readOffsets.get(assigned) === committed.offset) unchanged.set(assigned, committed);
-      this.#readOffsets.set(assigned, committed.offset);
+      const { offset } = committed;
+      const { deliveredEnd, positionVersion } = assigned;
+      const previous = this.#readOffsets.get(assigned);
+      this.#readOffsets.set(assigned, { offset, deliveredEnd });
+      if (previous?.offset !== offset || versions.get(assigned) !== positionVersion) continue;
+      if (previous.deliveredEnd === deliveredEnd || previous.deliveredEnd > offset)
+        unchanged.set(assigned, committed);
     }
-    return unchanged;
+    // A later attempt could overwrite an unannounced offset, so a timeout of 0 allows only one.
+    await this.#sendRenewal([...unchanged.keys()], (renewal) =>
+      group.offsets.commit([...unchanged.values()], undefined, 0, renewal),
+    );
   }
 
   async #send(
     offsets: readonly OffsetToCommit[],
     signal: AbortSignal | undefined,
     timeout?: number,
-    beforeSend?: () => void,
+    renewal?: Renewal,
   ): Promise<void> {
-    const store = this.#options.offsetStore;
+    const store = this.#options.group?.offsets;
     if (store === undefined) {
       throw clientError('INVALID_STATE', 'a consumer without a group cannot commit offsets', {
         hint: 'Set the `group` option.',
@@ -315,7 +322,7 @@ export class Committer {
     );
     const topicIds = assigned.map((partition) => partition?.topicId);
     const previous = assigned.map((partition) => partition?.lastCommit);
-    await store.commit(offsets, signal, timeout, beforeSend);
+    await store.commit(offsets, signal, timeout, renewal);
     const at = cluster.clock.monotonic();
     for (const [index, partition] of assigned.entries()) {
       // Meanwhile, a transaction may have committed a later offset, or the topic may have been recreated.

@@ -121,8 +121,8 @@ export class ConsumerCore {
       },
       partitions,
       {
-        onLookupFinished: () => {
-          this.committer.renewStartOffsets();
+        onLookupFinished: (lookedUp) => {
+          this.committer.renewStartOffsets(lookedUp);
           this.#wake();
         },
         onReset: (partition, cause) => this.#onReset(partition, cause),
@@ -131,12 +131,12 @@ export class ConsumerCore {
     );
     this.committer = new Committer({
       cluster,
-      groupId: group?.groupId,
-      offsetStore,
+      group: group && offsetStore && { id: group.groupId, offsets: offsetStore },
       isMember: this.membership !== undefined,
       interval: config.commitInterval,
       partitions,
       reportProgress: () => this.deliveries.forEach((delivery) => delivery.reportProgress()),
+      onReleased: (partition) => this.source.offer(partition),
     });
     this.topicWatcher = new TopicWatcher({
       cluster,

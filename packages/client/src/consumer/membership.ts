@@ -84,7 +84,7 @@ export interface Membership {
     offsets: readonly OffsetToCommit[],
     signal?: AbortSignal,
     timeout?: number,
-    beforeSend?: () => void,
+    guard?: CommitGuard,
   ): Promise<void>;
   /**
    * Leaves the group and stops calling the handler. A static member stays in the group until its session
@@ -121,4 +121,14 @@ export interface GroupOptions {
   readonly heartbeatInterval: number;
   readonly rebalanceTimeout: number;
   readonly rack?: string | undefined;
+}
+
+/** Observes a commit's requests, and can stop it. Unlike a signal, it never ends the wait for a response. */
+export interface CommitGuard {
+  /** Called before each attempt, and again before its request is written. It throws to stop the commit. */
+  check(): void;
+  /** Called when a request is written. */
+  onWrite(): void;
+  /** Called when a response arrives. */
+  release(): void;
 }

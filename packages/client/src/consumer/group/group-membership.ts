@@ -28,6 +28,7 @@ import { rebalanceChannel } from '../../diagnostics/channels.ts';
 import { clientError, type KafkaError } from '../../errors/kafka-error.ts';
 import type { TopicPartition } from '../../record.ts';
 import type {
+  CommitGuard,
   CommittedOffsetsResult,
   GroupMetadata,
   GroupOptions,
@@ -143,17 +144,22 @@ class GroupMembership implements Membership {
     offsets: readonly OffsetToCommit[],
     signal?: AbortSignal,
     timeout?: number,
-    beforeSend?: () => void,
+    guard?: CommitGuard,
   ): Promise<void> {
     const assignmentIds = offsets.map((offset) => this.#member?.ownership.assignmentId(offset));
-    return this.#offsets.commit(offsets, signal, timeout, () => {
-      beforeSend?.();
+    const check = (): void => {
+      guard?.check();
       for (const [index, offset] of offsets.entries()) {
         const assignmentId = this.#member?.ownership.assignmentId(offset);
         const owned =
           this.#leaving === undefined && assignmentId !== undefined && assignmentId === assignmentIds[index];
         if (!owned) throw this.#notOwnedError(offset);
       }
+    };
+    return this.#offsets.commit(offsets, signal, timeout, {
+      check,
+      onWrite: () => guard?.onWrite(),
+      release: () => guard?.release(),
     });
   }
 

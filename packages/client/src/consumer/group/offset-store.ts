@@ -34,7 +34,7 @@ import type { Cluster } from '../../cluster/cluster.ts';
 import { commitChannel } from '../../diagnostics/channels.ts';
 import { abortedError, brokerError, clientError, KafkaError } from '../../errors/kafka-error.ts';
 import type { TopicPartition } from '../../record.ts';
-import type { CommittedOffsetsResult, GroupMetadata, OffsetToCommit } from '../membership.ts';
+import type { CommitGuard, CommittedOffsetsResult, GroupMetadata, OffsetToCommit } from '../membership.ts';
 import { groupError, isCoordinatorMoved, isRetriableGroupError } from './group-requests.ts';
 import { byTopicAndPartition, partitionsByTopic } from './partition-set.ts';
 
@@ -70,15 +70,13 @@ export interface OffsetStore {
   /**
    * Commits offsets, retrying retriable errors for up to `timeout` ms (default: API_TIMEOUT_MS).
    *
-   * @param beforeSend called before each attempt, and again before its request is written. It throws to stop
-   *   the commit. Unlike `signal`, it never ends the wait for a request that was written.
    * @throws KafkaError for a non-retriable error, or when that time has passed
    */
   commit(
     offsets: readonly OffsetToCommit[],
     signal?: AbortSignal,
     timeout?: number,
-    beforeSend?: () => void,
+    guard?: CommitGuard,
   ): Promise<void>;
 }
 
@@ -155,10 +153,10 @@ export class GroupOffsets implements OffsetStore {
     offsets: readonly OffsetToCommit[],
     signal?: AbortSignal,
     timeout: number = API_TIMEOUT_MS,
-    beforeSend: () => void = () => {},
+    guard?: CommitGuard,
   ): Promise<void> {
     if (offsets.length === 0) return Promise.resolve();
-    const run = (): Promise<void> => this.#commit(offsets, signal, timeout, beforeSend);
+    const run = (): Promise<void> => this.#commit(offsets, signal, timeout, guard);
     return this.#commits.run(() => {
       if (!commitChannel.hasSubscribers) return run();
       return commitChannel.tracePromise(run, {
@@ -173,7 +171,7 @@ export class GroupOffsets implements OffsetStore {
     offsets: readonly OffsetToCommit[],
     signal: AbortSignal | undefined,
     timeout: number,
-    beforeSend: () => void,
+    guard: CommitGuard | undefined,
   ): Promise<void> {
     const deadline = this.#cluster.clock.monotonic() + timeout;
     let remaining = offsets;
@@ -182,7 +180,7 @@ export class GroupOffsets implements OffsetStore {
     );
     for (let failures = 0; ;) {
       throwIfAborted(signal, 'a commit');
-      beforeSend();
+      guard?.check();
       const member = this.#owner.metadata;
       const outcome = await this.#attempt(async () => {
         const ids = await this.#resolveTopicIds(remaining, signal);
@@ -191,7 +189,8 @@ export class GroupOffsets implements OffsetStore {
           { coordinator: 'group', key: this.#groupId },
           { request: offsetCommitRequest, response: offsetCommitResponse },
           (version) => {
-            beforeSend();
+            guard?.check();
+            guard?.onWrite();
             return buildOffsetCommitRequest(member, remaining, ids, version);
           },
           {
@@ -200,6 +199,7 @@ export class GroupOffsets implements OffsetStore {
             ...(hasAllTopicIds(topicNames(remaining), ids) ? {} : { maxVersion: TOPIC_IDS_VERSION - 1 }),
           },
         );
+        guard?.release();
         return parseOffsetCommitResponse(message, ids, remaining);
       });
       if (Array.isArray(outcome)) {

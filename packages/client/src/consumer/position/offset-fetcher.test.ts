@@ -233,7 +233,7 @@ void describe('positions', () => {
             committed: () => Promise.resolve({ found: committed, pending: [] }),
           },
           partitions,
-          { onLookupFinished: resolve, onReset: () => {}, onFatalError: assert.ifError },
+          { onLookupFinished: () => resolve(), onReset: () => {}, onFatalError: assert.ifError },
         );
         finder.wake();
       }).then(() => {

@@ -45,8 +45,8 @@ export interface OffsetFetcherOptions {
 }
 
 export interface PositionEvents {
-  /** Called after each lookup, even a failed one. Some partitions might now have a position. */
-  onLookupFinished(): void;
+  /** Called after each lookup, even a failed one. These partitions might now have a position. */
+  onLookupFinished(partitions: readonly AssignedPartition[]): void;
   /** Called when a partition has its new position after a reset that the application did not ask for. */
   onReset(partition: AssignedPartition, cause: ResetCause): void;
   /** Called on a fatal error. */
@@ -137,7 +137,7 @@ export class OffsetFetcher {
       if (!this.#closing.signal.aborted) this.#handleFailure(partitions, error);
     } finally {
       for (const partition of partitions) this.#inFlight.delete(partition);
-      this.#events.onLookupFinished();
+      this.#events.onLookupFinished(partitions);
       this.wake();
     }
   }
@@ -224,7 +224,7 @@ export class OffsetFetcher {
         this.#applyReset(query, response);
         this.#inFlight.delete(query.assigned);
       }
-      this.#events.onLookupFinished();
+      this.#events.onLookupFinished(partitions);
       this.wake();
     });
     for (const { assigned: partition, positionVersion } of queries) {

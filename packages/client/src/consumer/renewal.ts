@@ -1,0 +1,70 @@
+// One repeated commit of unchanged offsets. Kafka has no conditional commit, so a renewal that reaches the
+// coordinator after a transaction's offset would undo that offset.
+//
+//   unsent ──request written──> in flight ──response──> unsent (retry) or ended
+//      │                            └──no response──> in flight (retry) or ended
+//      └──canceled──> ended
+//
+// A request without a response can still be applied. The renewal then stays in flight while it is retried.
+//
+// Invariants:
+// - A canceled renewal writes a request only if it is already in flight.
+// - No request is written for a partition that the consumer no longer owns.
+
+import { clientError } from '../errors/kafka-error.ts';
+import type { CommitGuard } from './membership.ts';
+
+export interface RenewalOptions {
+  /** Whether the partitions deliver no records while the renewal is in flight. */
+  readonly holdsDelivery: boolean;
+  /** Returns whether the consumer still owns all partitions of the renewal. */
+  readonly isOwned: () => boolean;
+  /** Called when the renewal is no longer in flight. */
+  readonly onReleased: () => void;
+}
+
+export class Renewal implements CommitGuard {
+  readonly #options: RenewalOptions;
+  #isCanceled = false;
+  #inFlight: PromiseWithResolvers<void> | undefined;
+
+  constructor(options: RenewalOptions) {
+    this.#options = options;
+  }
+
+  /** A promise that resolves when the renewal is no longer in flight. Undefined if it is not in flight. */
+  get inFlight(): Promise<void> | undefined {
+    return this.#inFlight?.promise;
+  }
+
+  /** Whether the partitions must not deliver records now. */
+  get holdsDelivery(): boolean {
+    return this.#inFlight !== undefined && this.#options.holdsDelivery;
+  }
+
+  /** Whether no further request may be written. */
+  get isObsolete(): boolean {
+    return (this.#isCanceled && this.#inFlight === undefined) || !this.#options.isOwned();
+  }
+
+  /** Call this when a transaction could commit another offset for one of the partitions. */
+  cancel(): void {
+    this.#isCanceled = true;
+  }
+
+  check(): void {
+    if (this.isObsolete) throw clientError('ABORTED', 'the offsets no longer need a renewal');
+  }
+
+  onWrite(): void {
+    this.#inFlight ??= Promise.withResolvers<void>();
+  }
+
+  release(): void {
+    const inFlight = this.#inFlight;
+    if (inFlight === undefined) return;
+    this.#inFlight = undefined;
+    inFlight.resolve();
+    this.#options.onReleased();
+  }
+}
