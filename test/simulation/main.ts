@@ -22,6 +22,9 @@ const suite = new Suite('simulate', {
 const { minutes, only: kinds, seed, regressions, jobs } = suite.flags;
 const without = suite.flags.without?.split(',') ?? [];
 const isFresh = !regressions && seed === undefined;
+if (seed === undefined && without.length > 0) suite.rejectFlags('--without needs --seed.');
+if (regressions && (minutes !== undefined || seed !== undefined))
+  suite.rejectFlags('--regressions runs the whole list. Remove --minutes and --seed.');
 const seedsOf = (kind: Kind) => (seed === undefined ? SIMULATIONS[kind].regressions : [seed]);
 
 await suite.run(async () => {
