@@ -269,7 +269,11 @@ async function checkCommitted(client: WireClient, run: CrashRun): Promise<void> 
     );
     return groups[0]!;
   };
-  const group = await pollUntil('the coordinator', loadGroup, ({ errorCode }) => !LOADING_ERRORS.has(errorCode));
+  const group = await pollUntil(
+    'the coordinator',
+    loadGroup,
+    ({ errorCode }) => !LOADING_ERRORS.has(errorCode),
+  );
   const partitions = group.topics[0]?.partitions ?? [];
   if (partitions.length !== run.partitions)
     run.violations.push(

@@ -170,6 +170,18 @@ export const kafka44: Step[] = [
   ...bothVersions('wrong member epoch', { memberId: 'a', generationIdOrMemberEpoch: 99 }),
   ...bothVersions('unknown member', { memberId: 'b', generationIdOrMemberEpoch: 1 }),
   ...bothVersions('no member', {}),
+  ...['all partitions', 'one partition'].map((scope) =>
+    step(
+      `stable offsets of ${scope}, while the first commit is pending`,
+      'OffsetFetch',
+      (state) => ({
+        groupId: name(state),
+        requireStable: true,
+        topics: scope === 'all partitions' ? null : [{ name: name(state), partitionIndexes: [0] }],
+      }),
+      { version: 7 },
+    ),
+  ),
   step('delete groups', 'DeleteGroups', (state) => ({ groupsNames: [name(state), 'oracle-none'] })),
   step('abort', 'EndTxn', (state) => ({
     transactionalId: name(state),
