@@ -17,12 +17,15 @@ import {
   type RunningConnector,
 } from './running-connector.ts';
 import type { RawConfig } from './config/parse-config.ts';
-import { OffsetKeeper } from './sink/offset-keeper.ts';
 import { sinkGroupId } from './sink/sink-config.ts';
-import { SourceOffsetStore } from './source/source-offsets.ts';
+import { type SourceOffsets, SourceOffsetStore } from './source/source-offsets.ts';
 import { TaskScope } from './task-scope.ts';
 import { CompactedTopic, OFFSETS_TOPIC } from './worker/compacted-topic.ts';
+import { OffsetBackup, type SinkGroup } from './worker/offset-backup.ts';
 import { type ConnectorLogEvent, createConnectorLogger } from './connector-log.ts';
+
+/** The connector name under which the offsets topic has the copies of the sinks' offsets. */
+const OFFSET_BACKUP_NAME = 'moldau.sink-offsets';
 
 export interface RunOptions {
   /** The config of each connector, by connector name. The keys are those of Kafka Connect. */
@@ -66,18 +69,31 @@ export class RunningConnectors {
   readonly #ownsClient: boolean;
   readonly #log: (event: ConnectorLogEvent) => void;
   readonly #running: RunningConnector[] = [];
-  readonly #sinkGroups: string[] = [];
-  readonly #offsetKeeper: OffsetKeeper;
+  readonly #sinks: SinkGroup[] = [];
+  readonly #offsetBackup: OffsetBackup;
   #producer: Producer | undefined;
-  #offsets: Promise<[SourceOffsetStore, CompactedTopic]> | undefined;
+  #closed: Promise<void> | undefined;
+  readonly #offsets = new SourceOffsetStore();
+  #offsetsTopic: Promise<CompactedTopic> | undefined;
 
   /** Use `runConnectors` instead of calling this directly. */
   constructor(kafka: Kafka, ownsClient: boolean, log: (event: ConnectorLogEvent) => void) {
     this.#kafka = kafka;
     this.#ownsClient = ownsClient;
     this.#log = log;
-    const logger = createConnectorLogger('', log);
-    this.#offsetKeeper = new OffsetKeeper({ kafka, groups: () => this.#sinkGroups, logger });
+    this.#offsetBackup = new OffsetBackup({
+      kafka,
+      sinks: () => this.#sinks,
+      isResponsible: () => true,
+      openStore: async () => {
+        const stored = await this.#openOffsets(OFFSET_BACKUP_NAME);
+        return {
+          get: ({ group }) => stored.get({ group }),
+          set: ({ group }, copy) => stored.set({ group }, copy),
+        };
+      },
+      log,
+    });
   }
 
   get status(): readonly ConnectorStatus[] {
@@ -90,10 +106,15 @@ export class RunningConnectors {
   }
 
   /** Flushes buffered records, within a time limit, then commits offsets and stops the connectors. */
-  async close(): Promise<void> {
-    await Promise.all([...this.#running, this.#offsetKeeper].map((item) => item.close()));
-    const [, offsetsTopic] = (await this.#offsets?.catch(() => undefined)) ?? [];
-    await offsetsTopic?.close();
+  close(): Promise<void> {
+    return (this.#closed ??= this.#close());
+  }
+
+  async #close(): Promise<void> {
+    await Promise.all(this.#running.map((item) => item.close()));
+    await this.#offsetBackup.close();
+    // The topic is still being opened if Kafka is unavailable, which must not delay the shutdown.
+    this.#offsetsTopic?.then((topic) => topic.close()).catch(() => {});
     if (this.#ownsClient) await this.#kafka.close();
     else await this.#producer?.close();
   }
@@ -105,15 +126,14 @@ export class RunningConnectors {
   /** @internal */
   async open(planned: PlannedSink | PlannedSource): Promise<void> {
     const connector = planned.name;
-    if (planned.kind === 'sink') this.#sinkGroups.push(sinkGroupId(connector, planned.common['group.id']));
+    if (planned.kind === 'sink')
+      this.#sinks.push({ connector, group: sinkGroupId(connector, planned.common['group.id']) });
     this.#running.push(
       await openConnector(planned, {
         kafka: this.#kafka,
         producer: () => this.#sharedProducer,
-        offsets: async () => {
-          const [offsetStore, topic] = await (this.#offsets ??= this.#openOffsets());
-          return offsetStore.forConnector(connector, (record) => topic.write(record));
-        },
+        offsets: () => this.#openOffsets(connector),
+        offsetBackup: this.#offsetBackup,
         scope: new TaskScope(this.#kafka.cluster.clock, createConnectorLogger(connector, this.#log)),
       }),
     );
@@ -123,12 +143,18 @@ export class RunningConnectors {
     return (this.#producer ??= this.#kafka.producer());
   }
 
-  async #openOffsets(): Promise<[SourceOffsetStore, CompactedTopic]> {
-    const offsetStore = new SourceOffsetStore();
-    const topic = await CompactedTopic.open(this.#kafka, this.#sharedProducer, OFFSETS_TOPIC, (key, value) =>
-      offsetStore.apply(key, value),
-    );
-    return [offsetStore, topic];
+  async #openOffsets(connector: string): Promise<SourceOffsets> {
+    this.#offsetsTopic ??= CompactedTopic.open(
+      this.#kafka,
+      this.#sharedProducer,
+      OFFSETS_TOPIC,
+      (key, value) => this.#offsets.apply(key, value),
+    ).catch((error: unknown) => {
+      this.#offsetsTopic = undefined;
+      throw error;
+    });
+    const topic = await this.#offsetsTopic;
+    return this.#offsets.forConnector(connector, (record) => topic.write(record));
   }
 }
 

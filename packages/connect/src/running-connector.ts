@@ -15,12 +15,14 @@ import type { PlannedSink, PlannedSource } from './connector-plan.ts';
 import { whenAborted } from './sink/partition-pipeline.ts';
 import { toBufferingWriter } from './sink/direct-writer.ts';
 import { isRetriableKafkaError, errorMessage, asSentence } from './sink/retry.ts';
+import { sinkGroupId } from './sink/sink-config.ts';
 import { SinkTask } from './sink/sink-task.ts';
 import { serializeRecord } from './source/source-record.ts';
 import type { SourceOffsets } from './source/source-offsets.ts';
 import { SourceWrites } from './source/source-writes.ts';
 import type { ConnectorLogger } from './connector-log.ts';
 import type { TaskScope } from './task-scope.ts';
+import type { OffsetBackup } from './worker/offset-backup.ts';
 
 export interface ConnectorStatus {
   readonly name: string;
@@ -59,13 +61,14 @@ export interface ConnectorDeps {
   readonly producer: () => Producer;
   /** Returns the store for a source connector's offsets. */
   readonly offsets: () => Promise<SourceOffsets>;
+  readonly offsetBackup: OffsetBackup;
   readonly scope: TaskScope;
   /** The id of the connector's first task. Default: 0. */
   readonly firstTask?: number;
   /** The session timeout of a sink's consumers. See SinkTaskOptions. */
   readonly sessionTimeout?: number;
-  /** See SinkTaskOptions. Only a worker knows which topics a sink has consumed before. */
-  readonly topicsWithLostOffsets?: ReadonlySet<string> | undefined;
+  /** Returns SinkTaskOptions.topicsWithLostOffsets. Only a worker knows which topics a sink has consumed. */
+  readonly findLostOffsets?: (sink: PlannedSink) => Promise<ReadonlySet<string> | undefined>;
 }
 
 /**
@@ -115,9 +118,10 @@ function describeState(
 }
 
 async function openSink(
-  { name, definition, common, config, conversion, allowedPaths, maskValues }: PlannedSink,
-  { kafka, producer, scope, firstTask = 0, sessionTimeout, topicsWithLostOffsets }: ConnectorDeps,
+  planned: PlannedSink,
+  { kafka, producer, offsetBackup, scope, firstTask = 0, sessionTimeout, findLostOffsets }: ConnectorDeps,
 ): Promise<RunningConnector> {
+  const { name, definition, common, config, conversion, allowedPaths, maskValues } = planned;
   const { clock, random } = kafka.cluster;
   const { logger } = scope;
   const pipeline = conversion(clock);
@@ -142,28 +146,46 @@ async function openSink(
     }),
   );
   const writer = confineWriter(toBufferingWriter(opened), scope);
-  const tasks = Array.from(
-    { length: common['tasks.max'] },
-    (_, index) =>
-      new SinkTask({
-        name,
-        task: firstTask + index,
-        kafka,
-        config: common,
-        conversion: pipeline,
-        batchSize,
-        retryPolicy,
-        writer,
-        storesOffsets: definition.storesOffsets,
-        sessionTimeout,
-        topicsWithLostOffsets,
-        maskValues,
-        logger,
-      }),
-  );
-  const runs = tasks.map((task) => task.run().catch((error: unknown) => scope.fail(describeFailure(error))));
-  void whenAborted(scope.signal).then(() => tasks.forEach((task) => task.close()));
-  const ended = Promise.all(runs).then(async () => {
+  const sink = { connector: name, group: sinkGroupId(name, common['group.id']) };
+  let tasks: readonly SinkTask[] = [];
+  let restoreError: string | undefined;
+  const fail = (error: unknown): void => scope.fail(describeFailure(error));
+  const stopped = whenAborted(scope.signal).then(() => {
+    for (const task of tasks) task.close();
+    return undefined;
+  });
+  const run = async (): Promise<void> => {
+    const restored = offsetBackup.restore(sink, scope.signal, (reason) => (restoreError = reason));
+    const topicsWithLostOffsets = await Promise.race([
+      restored.then(() => findLostOffsets?.(planned)),
+      stopped,
+    ]);
+    restoreError = undefined;
+    if (scope.signal.aborted) return;
+    tasks = Array.from(
+      { length: common['tasks.max'] },
+      (_, index) =>
+        new SinkTask({
+          name,
+          task: firstTask + index,
+          kafka,
+          config: common,
+          conversion: pipeline,
+          batchSize,
+          retryPolicy,
+          writer,
+          storesOffsets: definition.storesOffsets,
+          sessionTimeout,
+          topicsWithLostOffsets,
+          onCommit: () => offsetBackup.onCommit(sink),
+          maskValues,
+          logger,
+        }),
+    );
+    await Promise.all(tasks.map((task) => task.run().catch(fail)));
+  };
+  const finished = run().catch((error: unknown) => (scope.signal.aborted ? undefined : fail(error)));
+  const ended = finished.then(async () => {
     scope.stop();
     await scope.close(() => opened.close?.());
     scope.end();
@@ -179,7 +201,7 @@ async function openSink(
       kind: 'sink',
       ...describeState(scope, maskValues, {
         retrying: tasks.find((task) => task.lastError !== undefined)?.lastError,
-        stalled: tasks.find((task) => task.stallReason !== undefined)?.stallReason,
+        stalled: restoreError ?? tasks.find((task) => task.stallReason !== undefined)?.stallReason,
       }),
       records: sum((task) => task.counts.records),
       skipped: sum((task) => task.counts.skipped),

@@ -13,7 +13,6 @@ import type { StoredOffset } from '../source/source-offsets.ts';
 import { TaskScope } from '../task-scope.ts';
 import type { TopicEntry } from '../worker/compacted-topic.ts';
 import type { StoredConnector } from '../worker/config-store.ts';
-import { offsetsKey } from '../worker/status-store.ts';
 import type { ConnectWorker } from '../worker/worker.ts';
 import type { ConnectorViews } from './connector-views.ts';
 import { RestError } from './rest-error.ts';
@@ -65,24 +64,21 @@ export class ConnectorOffsets {
       await this.#worker.writeOffsets(...positions.map((position) => this.#sourceEntry(name, position)));
     } else {
       const sinkPositions = positions.map(parseSinkPosition);
-      const group = this.#worker.sinkGroup(connector);
-      await this.#worker.offsetBackup.update({ connector: name, group });
-      const committed = await this.#groups.committed(group);
-      const previous = ({ topic, partition }: TopicPartition) =>
-        committed.find((each) => each.topic === topic && each.partition === partition);
-      if (sinkPositions.some((position) => (position.offset ?? -1) < (previous(position)?.offset ?? 0)))
-        this.#requireRewindable(connector);
-      const altered = sinkPositions.flatMap(({ offset, ...topicPartition }) =>
-        offset === null
-          ? []
-          : [{ ...topicPartition, offset, metadata: previous(topicPartition)?.metadata ?? '' }],
-      );
-      const deleted = sinkPositions.filter(({ offset }) => offset === null);
-      await this.#changeGroupOffsets(name, 'alter', async () => {
+      await this.#changeGroupOffsets(connector, 'alter', async (group) => {
+        const committed = await this.#groups.committed(group);
+        const previous = ({ topic, partition }: TopicPartition) =>
+          committed.find((each) => each.topic === topic && each.partition === partition);
+        if (sinkPositions.some((position) => (position.offset ?? -1) < (previous(position)?.offset ?? 0)))
+          this.#requireRewindable(connector);
+        const altered = sinkPositions.flatMap(({ offset, ...topicPartition }) =>
+          offset === null
+            ? []
+            : [{ ...topicPartition, offset, metadata: previous(topicPartition)?.metadata ?? '' }],
+        );
+        const deleted = sinkPositions.filter(({ offset }) => offset === null);
         if (altered.length > 0) (await this.#groups.alterOffsets(group, altered)).orThrow();
         if (deleted.length > 0) (await this.#groups.deleteOffsets(group, deleted)).orThrow();
       });
-      await this.#worker.offsetBackup.update({ connector: name, group });
       await this.#resetDestinationOffsets(connector, sinkPositions);
     }
     return { message: 'The offsets for this connector have been altered successfully' };
@@ -102,16 +98,12 @@ export class ConnectorOffsets {
       );
     } else {
       this.#requireRewindable(connector);
-      // The leader would restore an old copy as soon as the group is gone. It can also write a new one until
-      // then, so the copy is deleted twice.
-      await this.#worker.writeStates([offsetsKey(name), null]);
-      await this.#changeGroupOffsets(name, 'reset', async () => {
-        await this.#groups.delete(this.#worker.sinkGroup(connector)).catch((error: unknown) => {
+      await this.#changeGroupOffsets(connector, 'reset', async (group) => {
+        await this.#groups.delete(group).catch((error: unknown) => {
           // The group does not exist if the sink has not consumed anything yet.
           if (!(error instanceof KafkaError) || error.code !== 'GROUP_ID_NOT_FOUND') throw error;
         });
       });
-      await this.#worker.writeStates([offsetsKey(name), null]);
       await this.#resetDestinationOffsets(connector);
     }
     return { message: 'The offsets for this connector have been reset successfully' };
@@ -169,12 +161,14 @@ export class ConnectorOffsets {
   }
 
   async #changeGroupOffsets(
-    name: string,
+    connector: StoredConnector,
     operation: 'alter' | 'reset',
-    change: () => Promise<void>,
+    change: (group: string) => Promise<void>,
   ): Promise<void> {
+    const { name } = connector;
+    const group = this.#worker.sinkGroup(connector);
     try {
-      await change();
+      await this.#worker.offsetBackup.change({ connector: name, group }, () => change(group));
     } catch (error) {
       if (!(error instanceof KafkaError) || !GROUP_NOT_EMPTY_CODES.has(error.code)) throw error;
       throw new RestError(

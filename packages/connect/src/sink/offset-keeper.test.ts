@@ -1,26 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { memorySink } from '../../test-support/memory-sink.ts';
 import { DAY, MINUTE, SECOND, SimulatedConnect } from '../../test-support/simulated-connect.ts';
-import { ConnectorFailure, defineSink, RetriableError } from '../connector.ts';
+import { ConnectorFailure, RetriableError } from '../connector.ts';
 import { ConnectorOffsets } from '../rest/connector-offsets.ts';
 import { ConnectorViews } from '../rest/connector-views.ts';
 import { runConnectors } from '../run-connectors.ts';
 import { configRecord, restartRecord, targetRecord } from '../worker/config-store.ts';
-
-/** A sink that stores the values by connector name, and throws the error that `errors` has for that name. */
-function memorySink(written: Record<string, unknown[]>, errors: ReadonlyMap<string, Error>) {
-  return defineSink({
-    name: 'memory',
-    doc: 'for the test',
-    configDef: {},
-    open: ({ name }) => ({
-      async write(records) {
-        if (errors.has(name)) throw errors.get(name)!;
-        (written[name] ??= []).push(...records.map(({ value }) => value));
-      },
-    }),
-  });
-}
 
 const CONFIG = { 'connector.class': 'memory', topics: 'payments' };
 
@@ -75,7 +61,7 @@ test('a sink that starts at the latest offset receives the records that arrive w
     const written: Record<string, unknown[]> = {};
     await simulation.createTopic('payments');
     await simulation.produce('payments', 1);
-    const worker = await simulation.startWorker([memorySink(written, new Map())]);
+    const worker = await simulation.startWorker([memorySink(written)]);
     await worker.writeConfigs(configRecord('late', { ...CONFIG, 'auto.offset.reset': 'latest' }));
     await simulation.sleep(10 * SECOND);
     await worker.writeConfigs(targetRecord('late', 'PAUSED'));
@@ -90,7 +76,7 @@ test('a sink logs that records were deleted while it was paused', () =>
   SimulatedConnect.run(async (simulation) => {
     await simulation.createTopic('payments');
     await simulation.produce('payments', 1);
-    const worker = await simulation.startWorker([memorySink({}, new Map())]);
+    const worker = await simulation.startWorker([memorySink({})]);
     await worker.writeConfigs(configRecord('late', CONFIG));
     await simulation.sleep(2 * SECOND);
     await worker.writeConfigs(targetRecord('late', 'PAUSED'));
@@ -114,7 +100,7 @@ test('a sink warns that it repeats records if an operator has deleted its group'
     await simulation.kafka.producer().send('payments', { partition: 0, value: '1' });
     /** Returns the number of warnings about resets so far. */
     const runWorker = async (): Promise<number> => {
-      const worker = await simulation.startWorker([memorySink(written, new Map())]);
+      const worker = await simulation.startWorker([memorySink(written)]);
       await worker.writeConfigs(configRecord('shop', CONFIG));
       await simulation.sleep(15 * SECOND);
       await worker.close();
@@ -128,7 +114,7 @@ test('a sink warns that it repeats records if an operator has deleted its group'
 test('a sink continues at its position if its offsets expired while no worker ran', () =>
   SimulatedConnect.run(async (simulation) => {
     const written: Record<string, unknown[]> = {};
-    const plugins = [memorySink(written, new Map())];
+    const plugins = [memorySink(written)];
     for (const topic of ['payments', 'refunds']) await simulation.createTopic(topic);
     let worker = await simulation.startWorker(plugins);
     await worker.writeConfigs(
@@ -165,6 +151,6 @@ test('a sink continues at its position if its offsets expired while no worker ra
     const restored = simulation.logged.filter(({ event }) => event === 'sink.offsets_restored');
     assert.deepEqual(
       new Set(restored.map(({ connector }) => connector)),
-      new Set(['earliest', 'latest', 'paused']),
+      new Set(['earliest', 'latest', 'paused', 'reset']),
     );
   }));

@@ -12,19 +12,22 @@ import { type Kafka, KafkaError } from '@moldau/client';
 import { createMembership } from '@moldau/client/internal';
 import type { Timer } from '@moldau/runtime';
 import type { ConnectorLogger } from '../connector-log.ts';
-import { errorMessage } from './retry.ts';
+import { errorMessage, isRejection } from './retry.ts';
 
 export interface OffsetKeeperOptions {
   readonly kafka: Kafka;
   /** Returns the consumer groups of the sinks that this process is responsible for. */
   readonly groups: () => Iterable<string>;
+  /** Returns true if offsets that expire would be restored. */
+  readonly hasBackup: () => boolean;
   /** Called at each search for groups that are due. `signal` aborts when the keeper closes. */
-  readonly onCheck?: (signal: AbortSignal) => void;
+  readonly onCheck: (signal: AbortSignal) => void;
   readonly logger: ConnectorLogger;
 }
 
-/** Half of the shortest common offsets.retention.minutes, which was Kafka's default before 2.0. */
-const RENEWAL_INTERVAL_MS = 12 * 3_600_000;
+/** The interval is a quarter of offsets.retention.minutes, if that is shorter. */
+const MAX_RENEWAL_INTERVAL_MS = 12 * 3_600_000;
+const RETENTION_CACHE_MS = 3_600_000;
 /** How often the keeper looks for groups that are due. A failed renewal is retried at this interval. */
 const CHECK_INTERVAL_MS = 60_000;
 const JOIN_TIMEOUT_MS = 30_000;
@@ -35,12 +38,38 @@ export class OffsetKeeper {
   readonly #closing = new AbortController();
   /** When each group was last renewed or had members. It is wall-clock time, which the broker also uses. */
   #renewedAt = new Map<string, number>();
+  #retention: { readonly ms: number; readonly readAt: number } | undefined;
   #timer: Timer | undefined;
   #check: Promise<void> | undefined;
 
   constructor(options: OffsetKeeperOptions) {
     this.#options = options;
     this.#scheduleCheck();
+  }
+
+  /** Returns the last time at which the group is known to have had a member, or 0. */
+  renewedAt(group: string): number {
+    return this.#renewedAt.get(group) ?? 0;
+  }
+
+  /** Records that the group has a member now. */
+  markRenewed(group: string): void {
+    this.#renewedAt.set(group, this.#options.kafka.cluster.clock.now());
+  }
+
+  /**
+   * Returns the broker's offsets.retention.minutes in ms, or 0 if the broker does not disclose it.
+   *
+   * @throws KafkaError if Kafka is unavailable
+   */
+  async retentionMs(options: { signal: AbortSignal | undefined; fresh?: boolean }): Promise<number> {
+    const { kafka } = this.#options;
+    const readAt = kafka.cluster.clock.now();
+    const cached = options.fresh === true ? undefined : this.#retention;
+    if (cached !== undefined && Math.abs(readAt - cached.readAt) < RETENTION_CACHE_MS) return cached.ms;
+    const ms = await readRetentionMs(kafka, options.signal);
+    this.#retention = { ms, readAt };
+    return ms;
   }
 
   async close(): Promise<void> {
@@ -60,11 +89,13 @@ export class OffsetKeeper {
     const { kafka, groups, logger } = this.#options;
     const { clock } = kafka.cluster;
     const { signal } = this.#closing;
-    this.#options.onCheck?.(signal);
-    this.#renewedAt = new Map(Array.from(groups(), (group) => [group, this.#renewedAt.get(group) ?? 0]));
-    for (const [group, renewedAt] of this.#renewedAt) {
-      if (Math.abs(clock.now() - renewedAt) < RENEWAL_INTERVAL_MS) continue;
+    this.#options.onCheck(signal);
+    const current = [...groups()];
+    this.#renewedAt = new Map(current.map((group) => [group, this.renewedAt(group)]));
+    for (const group of current) {
       try {
+        const intervalMs = await this.#renewalIntervalMs(signal);
+        if (Math.abs(clock.now() - this.renewedAt(group)) < intervalMs) continue;
         const startedAt = clock.now();
         await renewIfEmpty(kafka, group, signal);
         this.#renewedAt.set(group, startedAt);
@@ -76,6 +107,27 @@ export class OffsetKeeper {
         );
       }
     }
+  }
+
+  /** If the retention is unknown and there is no backup, only a renewal at every check is safe. */
+  async #renewalIntervalMs(signal: AbortSignal): Promise<number> {
+    const retentionMs = await this.retentionMs({ signal });
+    if (retentionMs === 0 && this.#options.hasBackup()) return MAX_RENEWAL_INTERVAL_MS;
+    return Math.min(retentionMs / 4, MAX_RENEWAL_INTERVAL_MS);
+  }
+}
+
+async function readRetentionMs({ admin }: Kafka, signal: AbortSignal | undefined): Promise<number> {
+  const name = 'offsets.retention.minutes';
+  const options = signal && { signal };
+  try {
+    const [broker] = (await admin.cluster.describe(options)).brokers;
+    const resource = { type: 'broker', name: String(broker!.id) } as const;
+    const configs = await admin.configs.describe(resource, { ...options, names: [name] });
+    return Number(configs.get(name)?.value) * 60_000 || 0;
+  } catch (error) {
+    if (isRejection(error)) return 0;
+    throw error;
   }
 }
 

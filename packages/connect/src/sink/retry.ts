@@ -93,6 +93,15 @@ export function isRetriableKafkaError(error: unknown): boolean {
 }
 
 /**
+ * True if repeating a call of the Kafka client would fail again, for example because an ACL denies it. Failed
+ * authentication does not count, because it ends when a password has been rotated everywhere.
+ */
+export function isRejection(error: unknown): boolean {
+  if (!(error instanceof KafkaError)) return error instanceof ConnectorFailure;
+  return !isRetriableKafkaError(error) && !['SASL_AUTHENTICATION_FAILED', 'ABORTED'].includes(error.code);
+}
+
+/**
  * Returns the error's message. The message of the root cause is appended, unless the error's message already
  * contains it.
  */

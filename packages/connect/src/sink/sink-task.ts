@@ -64,6 +64,7 @@ export interface SinkTaskOptions {
   readonly sessionTimeout?: number | undefined;
   /** The topics that the sink has consumed before, but in which its group has no offset. */
   readonly topicsWithLostOffsets?: ReadonlySet<string> | undefined;
+  readonly onCommit: () => void;
   readonly maskValues: DeadLettersOptions['maskValues'];
   readonly logger: ConnectorLogger;
 }
@@ -496,6 +497,7 @@ export class SinkTask {
     const metadata = this.#options.storesOffsets === true ? EXTERNAL_OFFSETS_METADATA : '';
     const offsets = [...durable, ...starts].map((offset) => ({ ...offset, metadata }));
     await this.#consumer.commit(offsets, signal === undefined ? {} : { signal });
+    this.#options.onCommit();
     advanced.forEach((pipeline, index) => (pipeline.committed = durable[index]!.offset));
     for (const start of starts) this.#started.add(partitionKey(start));
   }

@@ -9,6 +9,7 @@
 
 import { type Consumer, type Kafka, KafkaError, type Producer } from '@moldau/client';
 import type { Clock } from '@moldau/runtime';
+import { ConnectorFailure } from '../connector.ts';
 
 export interface CompactedTopicSpec {
   readonly topic: string;
@@ -52,7 +53,8 @@ export class CompactedTopic {
   readonly #positions = new Map<number, number>();
   #waiters: readonly Waiter[] = [];
   #isReplay = true;
-  #stopped = false;
+  /** Why the read loop has stopped. */
+  #stopError: Error | undefined;
 
   private constructor(
     topic: string,
@@ -78,7 +80,7 @@ export class CompactedTopic {
   /**
    * Creates the topic if it is missing, and reads it to the end.
    *
-   * @throws KafkaError, or an Error if the topic is not compacted
+   * @throws KafkaError, or ConnectorFailure if the topic is not compacted
    */
   static async open(
     kafka: Kafka,
@@ -88,7 +90,10 @@ export class CompactedTopic {
   ): Promise<CompactedTopic> {
     const partitions = await ensureTopic(kafka, spec);
     const topic = new CompactedTopic(spec.topic, partitions, kafka, producer, onRecord);
-    await topic.readToEnd();
+    await topic.readToEnd().catch((error: unknown) => {
+      topic.close().catch(() => {});
+      throw error;
+    });
     topic.#isReplay = false;
     return topic;
   }
@@ -149,23 +154,22 @@ export class CompactedTopic {
 
   #waitForOffset(partition: number, next: number): Promise<void> {
     if ((this.#positions.get(partition) ?? 0) >= next) return Promise.resolve();
-    if (this.#stopped) return Promise.reject(this.#stoppedError());
+    if (this.#stopError !== undefined) return Promise.reject(this.#stopError);
     return new Promise((resolve, reject) => {
       const complete = (error?: Error): void => (error === undefined ? resolve() : reject(error));
       this.#waiters = [...this.#waiters, { partition, next, complete }];
     });
   }
 
-  #stoppedError(): Error {
-    return new Error(`The worker has stopped reading ${this.topic}.`);
-  }
-
   async #read(): Promise<void> {
     try {
       await this.#readAll();
+    } catch (error) {
+      if (error instanceof KafkaError) this.#stopError = error;
+      throw error;
     } finally {
-      this.#stopped = true;
-      for (const { complete } of this.#waiters) complete(this.#stoppedError());
+      this.#stopError ??= new Error(`The worker has stopped reading ${this.topic}.`);
+      for (const { complete } of this.#waiters) complete(this.#stopError);
     }
   }
 
@@ -217,7 +221,7 @@ async function ensureTopic(
   const configs = await admin.configs.describe({ type: 'topic', name: topic }, { names: ['cleanup.policy'] });
   const policy = configs.get('cleanup.policy')?.value;
   if (policy !== 'compact')
-    throw new Error(
+    throw new ConnectorFailure(
       `The topic ${topic} has cleanup.policy=${policy}, so retention would delete connectors, ` +
         'offsets and statuses. Set it to compact, or configure another topic.',
     );

@@ -1,27 +1,31 @@
-// Keeps a copy of each sink's committed offsets in the status topic, and restores it if they have expired.
+// Keeps a copy of each sink's committed offsets in a compacted topic, and restores it if they have expired.
 //
-// Workers renew the offsets (see offset-keeper.ts), so they expire only if no worker runs for
-// offsets.retention.minutes. The age of the copy therefore tells why a group has no offsets:
+// Offsets cannot expire earlier than offsets.retention.minutes after their group last had a member. The copy
+// records that time, so a group without offsets has two explanations:
 //
-//     younger than MIN_EXPIRY_MS    an operator deleted them    the copy is deleted too
-//     older                         they have expired           the copy is restored
+//     too early for an expiry               an operator deleted them    the copy is deleted too
+//     later, or the retention is unknown    they can have expired       the copy is restored
 //
 // Invariants:
 // - The copy never overwrites a committed offset.
-// - The copy has only offsets that were committed. It can be a minute old if the last worker crashed.
+// - The copy has only offsets that were committed. It can be a minute old if the last process crashed.
 // - An offset is never restored to another topic of the same name.
 
-import { type Kafka, KafkaError } from '@moldau/client';
-import type { ConnectorLogger } from '../connector-log.ts';
-import type { TopicEntry } from './compacted-topic.ts';
-import { offsetsKey, type StoredSinkOffsets, type StoredStates } from './status-store.ts';
+import { type Kafka, KafkaError, type TopicPartition } from '@moldau/client';
+import { Mutex, sleep } from '@moldau/primitives';
+import { isObject } from '@moldau/schemas/data/json';
+import { type ConnectorLogEvent, type ConnectorLogger, createConnectorLogger } from '../connector-log.ts';
+import { OffsetKeeper } from '../sink/offset-keeper.ts';
+import { errorMessage, isRejection } from '../sink/retry.ts';
 
 export interface OffsetBackupOptions {
   readonly kafka: Kafka;
-  readonly states: StoredStates;
-  /** Writes a record to the status topic, and resolves when `states` has it. */
-  readonly write: (record: TopicEntry) => Promise<void>;
-  readonly logger: (connector: string) => ConnectorLogger;
+  readonly sinks: () => readonly SinkGroup[];
+  /** Returns true if this process does the periodic work: it renews the offsets and updates the copies. */
+  readonly isResponsible: () => boolean;
+  /** Called at the first use, and again after a failure that is not a rejection. */
+  readonly openStore: () => Promise<CopyStore>;
+  readonly log: (event: ConnectorLogEvent) => void;
 }
 
 export interface SinkGroup {
@@ -29,86 +33,195 @@ export interface SinkGroup {
   readonly group: string;
 }
 
-/** A copy whose offsets have not changed is written again after this time. */
-const REFRESH_INTERVAL_MS = 3_600_000;
-/** Half of the shortest common offsets.retention.minutes, as in offset-keeper.ts. */
-const MIN_EXPIRY_MS = 12 * 3_600_000;
+interface CopyStore {
+  get(sink: SinkGroup): unknown;
+  /** Resolves when `get` returns the change. Null deletes the copy. */
+  set(sink: SinkGroup, copy: Copy | null): Promise<void>;
+}
+
+type Copy = {
+  readonly group: string;
+  /** A time, in ms since the epoch, that is not after the start of the offsets' retention period. */
+  readonly renewedAt: number;
+  /** The broker's retention when the copy was written, or 0 if it was unknown. */
+  readonly retentionMs: number;
+  readonly topicIds: Readonly<Record<string, string | null>>;
+  readonly offsets: readonly (TopicPartition & { readonly offset: number; readonly metadata: string })[];
+};
+
+const RESTORE_RETRY_MS = 5000;
 
 export class OffsetBackup {
   readonly #options: OffsetBackupOptions;
+  readonly #keeper: OffsetKeeper;
+  /** Keeps an update from copying the offsets that a concurrent change deletes. */
+  readonly #mutex = new Mutex();
+  #store: Promise<CopyStore | undefined> | undefined;
+  #hasStore = false;
+  #isUpdating = false;
 
   constructor(options: OffsetBackupOptions) {
+    const { kafka, sinks, isResponsible } = options;
     this.#options = options;
+    this.#keeper = new OffsetKeeper({
+      kafka,
+      groups: () => (isResponsible() ? sinks().map(({ group }) => group) : []),
+      hasBackup: () => this.#hasStore,
+      onCheck: (signal) => {
+        if (!isResponsible() || this.#isUpdating) return;
+        this.#isUpdating = true;
+        void this.#updateAll(signal).finally(() => (this.#isUpdating = false));
+      },
+      logger: this.#logger(''),
+    });
   }
 
   /**
-   * Restores the sink's offsets if they have expired, and then updates the copy.
+   * Resolves when the sink can start without expired offsets. Retries while Kafka is unavailable.
    *
-   * @throws KafkaError
+   * @throws KafkaError if the broker rejects a request, or any error after `signal` has aborted
    */
-  async update(sink: SinkGroup, signal?: AbortSignal): Promise<void> {
-    const { kafka, write } = this.#options;
-    await this.restoreIfExpired(sink, signal);
-    const committed = await kafka.admin.groups.committed(sink.group, signal && { signal });
-    const offsets = committed.map(({ topic, partition, offset, metadata }) => ({
+  async restore(sink: SinkGroup, signal: AbortSignal, onRetry: (reason: string) => void): Promise<void> {
+    for (;;) {
+      try {
+        if ((await this.#committed(sink, signal)).length === 0) await this.#restoreIfExpired(sink, signal);
+        return;
+      } catch (error) {
+        if (signal.aborted || isRejection(error)) throw error;
+        this.#logFailure(sink, error);
+        onRetry(errorMessage(error));
+      }
+      await sleep(this.#options.kafka.cluster.clock, RESTORE_RETRY_MS, signal);
+    }
+  }
+
+  /** Records that a member of the sink's group has committed. */
+  onCommit({ group }: SinkGroup): void {
+    this.#keeper.markRenewed(group);
+  }
+
+  /**
+   * Runs `change`, which alters or deletes the offsets of a stopped sink, and makes the copy follow.
+   *
+   * @throws KafkaError, or the error of `change`
+   */
+  change(sink: SinkGroup, change: () => Promise<void>): Promise<void> {
+    return this.#mutex.run(async () => {
+      await this.#update(sink);
+      // Another worker could restore the copy as soon as the offsets are gone.
+      await (await this.#openStore())?.set(sink, null);
+      try {
+        await change();
+      } finally {
+        await this.#update(sink);
+      }
+    });
+  }
+
+  /** Updates every copy, within the client's close timeout. Call it after the sinks have stopped. */
+  async close(): Promise<void> {
+    const { clock, closeTimeout } = this.#options.kafka.cluster;
+    const deadline = new AbortController();
+    const updated = Promise.race([
+      this.#updateAll(deadline.signal),
+      sleep(clock, closeTimeout, deadline.signal),
+    ]);
+    await Promise.all([this.#keeper.close(), updated.finally(() => deadline.abort())]);
+  }
+
+  /** Never rejects. */
+  async #updateAll(signal: AbortSignal): Promise<void> {
+    for (const sink of this.#options.sinks()) {
+      try {
+        await this.#mutex.run(() => this.#update(sink, signal));
+      } catch (error) {
+        if (signal.aborted) return;
+        this.#logFailure(sink, error);
+      }
+    }
+  }
+
+  /** Restores the sink's offsets if they have expired, and otherwise makes the copy equal to them. */
+  async #update(sink: SinkGroup, signal?: AbortSignal): Promise<void> {
+    signal?.throwIfAborted();
+    const store = await this.#openStore();
+    if (store === undefined) return;
+    const copy = getCopy(store, sink);
+    const renewedAt = Math.max(copy?.renewedAt ?? 0, this.#keeper.renewedAt(sink.group));
+    const offsets = await this.#committed(sink, signal);
+    if (offsets.length === 0) {
+      if (copy !== undefined && !(await this.#restoreIfExpired(sink, signal))) await store.set(sink, null);
+      return;
+    }
+    if (copy?.renewedAt === renewedAt && JSON.stringify(copy.offsets) === JSON.stringify(offsets)) return;
+    const retentionMs = await this.#keeper.retentionMs({ signal });
+    const topicIds = Object.fromEntries(await this.#topicIds(offsets, signal));
+    signal?.throwIfAborted();
+    await store.set(sink, { group: sink.group, renewedAt, retentionMs, topicIds, offsets });
+  }
+
+  /** For a group without offsets. Returns false if there is no copy, or if it is obsolete. */
+  async #restoreIfExpired(sink: SinkGroup, signal: AbortSignal | undefined): Promise<boolean> {
+    const { admin, cluster } = this.#options.kafka;
+    const { connector, group } = sink;
+    const store = await this.#openStore();
+    const copy = store && getCopy(store, sink);
+    if (store === undefined || copy === undefined) return false;
+    // The retention can have changed in either direction. Half of it is a margin for clocks that differ.
+    const retentionMs = Math.min(copy.retentionMs, await this.#keeper.retentionMs({ signal, fresh: true }));
+    if (Math.abs(cluster.clock.now() - copy.renewedAt) < retentionMs / 2) return false;
+    const ids = await this.#topicIds(copy.offsets, signal);
+    const offsets = copy.offsets.filter(
+      ({ topic }) => ids.has(topic) && ids.get(topic) === copy.topicIds[topic],
+    );
+    if (offsets.length === 0) return false;
+    const hasOffsets = async (): Promise<boolean> => (await this.#committed(sink, signal)).length > 0;
+    // Another task can have restored the offsets, or another worker can have changed them.
+    if ((await hasOffsets()) || getCopy(store, sink) !== copy) return true;
+    try {
+      (await admin.groups.alterOffsets(group, offsets, signal && { signal })).orThrow();
+    } catch (error) {
+      if (error instanceof KafkaError && !error.retriable && (await hasOffsets())) return true;
+      throw error;
+    }
+    this.#logger(connector).warn(
+      { event: 'sink.offsets_restored', group },
+      'offsets were missing, and were restored from their copy',
+    );
+    return true;
+  }
+
+  /** Resolves to undefined if this process may not use the store. */
+  #openStore(): Promise<CopyStore | undefined> {
+    return (this.#store ??= this.#options.openStore().then(
+      (store) => ((this.#hasStore = true), store),
+      (error: unknown) => {
+        if (!isRejection(error)) {
+          this.#store = undefined;
+          throw error;
+        }
+        this.#logger('').warn(
+          { event: 'sink.offset_backup_disabled', reason: errorMessage(error) },
+          'offsets cannot be copied, so a sink that is stopped until they expire repeats or skips records',
+        );
+        return undefined;
+      },
+    ));
+  }
+
+  async #committed({ group }: SinkGroup, signal: AbortSignal | undefined): Promise<Copy['offsets']> {
+    const committed = await this.#options.kafka.admin.groups.committed(group, signal && { signal });
+    return committed.map(({ topic, partition, offset, metadata }) => ({
       topic,
       partition,
       offset,
       metadata,
     }));
-    const copy = this.#copy(sink);
-    if (copy === undefined && offsets.length === 0) return;
-    const savedAt = kafka.cluster.clock.now();
-    const isRecent = copy !== undefined && Math.abs(savedAt - copy.savedAt) < REFRESH_INTERVAL_MS;
-    if (isRecent && JSON.stringify(copy.offsets) === JSON.stringify(offsets)) return;
-    const topicIds = Object.fromEntries(await this.#topicIds(offsets, signal));
-    const value: StoredSinkOffsets = { group: sink.group, savedAt, topicIds, offsets };
-    signal?.throwIfAborted();
-    await write([offsetsKey(sink.connector), offsets.length === 0 ? null : value]);
-  }
-
-  /**
-   * Commits the copy if the sink's offsets have expired. Sends no request while the copy is recent.
-   *
-   * @throws KafkaError
-   */
-  async restoreIfExpired(sink: SinkGroup, signal?: AbortSignal): Promise<void> {
-    const { kafka } = this.#options;
-    const { groups } = kafka.admin;
-    const { connector, group } = sink;
-    const copy = this.#copy(sink);
-    if (copy === undefined || kafka.cluster.clock.now() - copy.savedAt < MIN_EXPIRY_MS) return;
-    const options = signal && { signal };
-    const hasOffsets = async (): Promise<boolean> => (await groups.committed(group, options)).length > 0;
-    if (await hasOffsets()) return;
-    const ids = await this.#topicIds(copy.offsets, signal);
-    const offsets = copy.offsets.filter(
-      ({ topic }) => ids.has(topic) && ids.get(topic) === copy.topicIds[topic],
-    );
-    // Altering or resetting the offsets replaces the copy first.
-    if (offsets.length === 0 || this.#copy(sink) !== copy) return;
-    try {
-      (await groups.alterOffsets(group, offsets, options)).orThrow();
-    } catch (error) {
-      // Another task of the sink can have restored the offsets and joined the group.
-      if (error instanceof KafkaError && !error.retriable && (await hasOffsets())) return;
-      throw error;
-    }
-    const logger = this.#options.logger(connector);
-    logger.warn(
-      { event: 'sink.offsets_restored', group, savedAt: new Date(copy.savedAt).toISOString() },
-      'offsets had expired, and were restored from the status topic',
-    );
-  }
-
-  #copy({ connector, group }: SinkGroup): StoredSinkOffsets | undefined {
-    const copy = this.#options.states.sinkOffsets(connector);
-    return copy?.group === group ? copy : undefined;
   }
 
   /** Returns the ID of each topic that exists. It is null if the broker has no topic IDs. */
   async #topicIds(
-    offsets: StoredSinkOffsets['offsets'],
+    offsets: Copy['offsets'],
     signal: AbortSignal | undefined,
   ): Promise<ReadonlyMap<string, string | null>> {
     const names = [...new Set(offsets.map(({ topic }) => topic))];
@@ -120,4 +233,21 @@ export class OffsetBackup {
     }
     return ids;
   }
+
+  #logFailure({ connector, group }: SinkGroup, error: unknown): void {
+    this.#logger(connector).warn(
+      { event: 'sink.offset_backup_failed', group, reason: errorMessage(error) },
+      'offsets of a sink could not be copied or restored',
+    );
+  }
+
+  #logger(connector: string): ConnectorLogger {
+    return createConnectorLogger(connector, this.#options.log);
+  }
+}
+
+function getCopy(store: CopyStore, sink: SinkGroup): Copy | undefined {
+  const value = store.get(sink);
+  if (!isObject(value) || value.group !== sink.group || !isObject(value.topicIds)) return undefined;
+  return Array.isArray(value.offsets) && value.offsets.every(isObject) ? (value as Copy) : undefined;
 }

@@ -6,9 +6,8 @@
 //
 // Moldau adds one key, which Kafka Connect's workers ignore:
 //
-//     status-offsets-NAME                          { group, savedAt, topicIds, offsets }
+//     status-offsets-NAME                          a copy of a sink's offsets, see offset-backup.ts
 
-import type { TopicPartition } from '@moldau/client';
 import { isObject } from '@moldau/schemas/data/json';
 import type { TopicEntry } from './compacted-topic.ts';
 
@@ -29,15 +28,6 @@ export interface StoredState {
   readonly worker_id: string;
   /** The group generation. Moldau does not use it, but Kafka Connect's workers require a number. */
   readonly generation: number;
-}
-
-/** A copy of a sink's committed offsets. See offset-backup.ts. */
-export interface StoredSinkOffsets {
-  readonly group: string;
-  /** When the copy was written, in ms since the epoch. */
-  readonly savedAt: number;
-  readonly topicIds: Readonly<Record<string, string | null>>;
-  readonly offsets: readonly (TopicPartition & { readonly offset: number; readonly metadata: string })[];
 }
 
 export const offsetsKey = (connector: string): string => `status-offsets-${connector}`;
@@ -79,10 +69,8 @@ export class StoredStates {
     return this.#state(taskKey(connector, task));
   }
 
-  sinkOffsets(connector: string): StoredSinkOffsets | undefined {
-    const value = this.#values.get(offsetsKey(connector));
-    const isValid = isObject(value) && isObject(value.topicIds) && Array.isArray(value.offsets);
-    return isValid ? (value as unknown as StoredSinkOffsets) : undefined;
+  sinkOffsets(connector: string): unknown {
+    return this.#values.get(offsetsKey(connector));
   }
 
   /** Returns a map from each of a connector's active topics to the key of its record in the status topic. */

@@ -22,8 +22,7 @@ import { findRegisteredConnector } from '../connector-registry.ts';
 import type { ConnectorDefinition } from '../connector.ts';
 import { type ConnectorStatus, openConnector, type RunningConnector } from '../running-connector.ts';
 import { changedDestination, maskConnectorConfig } from '../secrets.ts';
-import { OffsetKeeper } from '../sink/offset-keeper.ts';
-import { errorMessage, isRetriableKafkaError } from '../sink/retry.ts';
+import { errorMessage } from '../sink/retry.ts';
 import { resolveConfigAliases, sinkGroupId } from '../sink/sink-config.ts';
 import { SourceOffsetStore } from '../source/source-offsets.ts';
 import { TaskScope } from '../task-scope.ts';
@@ -31,6 +30,7 @@ import { CompactedTopic, OFFSETS_TOPIC, type RecordHandler, type TopicEntry } fr
 import { type StoredConnector, StoredConnectors } from './config-store.ts';
 import { OffsetBackup, type SinkGroup } from './offset-backup.ts';
 import {
+  offsetsKey,
   type State,
   type StoredState,
   StoredStates,
@@ -79,8 +79,6 @@ const STATE_PARTITIONS = 5;
 const RECONCILE_INTERVAL_MS = 1000;
 /** How long a REST request waits for a rebalance to complete. */
 const REBALANCE_WAIT_MS = 30_000;
-/** The delay before a task retries the restoration of its sink's offsets. */
-const RESTORE_RETRY_MS = 5000;
 /** The upper limit of `tasks.max`. */
 const MAX_TASKS = 100;
 
@@ -90,7 +88,6 @@ export class ConnectWorker {
   readonly states = new StoredStates();
   /** The offsets of source connectors. */
   readonly offsets = new SourceOffsetStore();
-  readonly offsetBackup: OffsetBackup;
   /** Rejects when the worker fails permanently. */
   readonly ended: Promise<never>;
   readonly #logger = createConnectorLogger('', (event) => this.options.log(event));
@@ -104,9 +101,7 @@ export class ConnectWorker {
     readonly states: CompactedTopic;
   };
   #group!: WorkerGroup;
-  #offsetKeeper!: OffsetKeeper;
-  /** True during the leader's periodic update of the offset backup. */
-  #isBackingUp = false;
+  #offsetBackup!: OffsetBackup;
   #timer: Timer | undefined;
   #closing = false;
   /** True if a call of `#reconcile` is scheduled. */
@@ -119,12 +114,6 @@ export class ConnectWorker {
     promise.catch(() => {});
     this.ended = promise;
     this.#fail = reject;
-    this.offsetBackup = new OffsetBackup({
-      kafka: options.kafka,
-      states: this.states,
-      write: (record) => this.writeStates(record),
-      logger: (connector) => createConnectorLogger(connector, options.log),
-    });
     this.#tasks = new WorkerTasks({
       createScope: ({ connector }) =>
         new TaskScope(this.clock, createConnectorLogger(connector, options.log)),
@@ -152,6 +141,10 @@ export class ConnectWorker {
 
   get clock(): Kafka['cluster']['clock'] {
     return this.options.kafka.cluster.clock;
+  }
+
+  get offsetBackup(): OffsetBackup {
+    return this.#offsetBackup;
   }
 
   /** The tasks of this worker, including paused ones. */
@@ -241,16 +234,12 @@ export class ConnectWorker {
     this.#closing = true;
     this.#timer?.cancel();
     const unassignedRecords = this.#tasks.all.map(({ spec }) => this.#stateRecord(spec, 'UNASSIGNED'));
-    await Promise.all([this.#tasks.close(), this.#offsetKeeper.close()]);
-    const deadline = new AbortController();
-    await this.#waitAtMost(
-      this.options.kafka.cluster.closeTimeout,
-      Promise.all([
-        this.writeStates(...unassignedRecords).catch(() => {}),
-        this.#backUpOffsets(deadline.signal),
-      ]),
-    );
-    deadline.abort();
+    await this.#tasks.close();
+    const reported = this.writeStates(...unassignedRecords).catch(() => {});
+    await Promise.all([
+      this.#waitAtMost(this.options.kafka.cluster.closeTimeout, reported),
+      this.#offsetBackup.close(),
+    ]);
     await this.#group.leave();
     const { configs, offsets, states } = this.#topics;
     await Promise.all([configs, offsets, states].map((topic) => topic.close()));
@@ -311,15 +300,15 @@ export class ConnectWorker {
       onFailure: this.#fail,
     });
     this.#group.join();
-    this.#offsetKeeper = new OffsetKeeper({
+    this.#offsetBackup = new OffsetBackup({
       kafka,
-      groups: () => (this.#group.isLeader ? this.#sinkGroups().map(({ group: id }) => id) : []),
-      onCheck: (signal) => {
-        if (!this.#group.isLeader || this.#isBackingUp) return;
-        this.#isBackingUp = true;
-        void this.#backUpOffsets(signal).finally(() => (this.#isBackingUp = false));
-      },
-      logger: this.#logger,
+      sinks: () => this.#sinkGroups(),
+      isResponsible: () => this.#group.isLeader,
+      openStore: async () => ({
+        get: ({ connector }) => this.states.sinkOffsets(connector),
+        set: ({ connector }, copy) => this.writeStates([offsetsKey(connector), copy]),
+      }),
+      log: this.options.log,
     });
     this.#schedulePeriodicReconcile();
   }
@@ -332,37 +321,6 @@ export class ConnectWorker {
         ? []
         : { connector: connector.name, group: this.sinkGroup(connector) };
     });
-  }
-
-  /** Updates the copy of every sink's offsets. Never rejects. */
-  async #backUpOffsets(signal: AbortSignal): Promise<void> {
-    for (const sink of this.#sinkGroups()) {
-      if (signal.aborted) return;
-      await this.offsetBackup.update(sink, signal).catch((error: unknown) => {
-        if (signal.aborted) return;
-        this.#logger.warn(
-          { event: 'sink.offset_backup_failed', group: sink.group, reason: errorMessage(error) },
-          'offsets of a sink could not be copied or restored',
-        );
-      });
-    }
-  }
-
-  /** Waits until a sink can start without expired offsets. Retries while Kafka is unavailable. */
-  async #restoreOffsets({ name, common }: PlannedSink, { signal, logger }: TaskScope): Promise<void> {
-    const group = sinkGroupId(name, common['group.id']);
-    for (;;) {
-      try {
-        return await this.offsetBackup.restoreIfExpired({ connector: name, group }, signal);
-      } catch (error) {
-        if (signal.aborted || !isRetriableKafkaError(error)) throw error;
-        logger.warn(
-          { event: 'sink.offset_backup_failed', group, reason: errorMessage(error) },
-          'offsets of a sink could not be copied or restored',
-        );
-      }
-      await sleep(this.clock, RESTORE_RETRY_MS, signal);
-    }
   }
 
   #schedulePeriodicReconcile(): void {
@@ -469,7 +427,6 @@ export class ConnectWorker {
   async #open({ connector, task, config }: TaskSpec, scope: TaskScope): Promise<RunningConnector> {
     const { kafka, sessionTimeout } = this.options;
     const planned = await this.plan(connector, { ...config, 'tasks.max': '1' });
-    if (planned.kind === 'sink') await this.#restoreOffsets(planned, scope);
     return openConnector(planned, {
       kafka,
       producer: () => this.#producer,
@@ -481,8 +438,8 @@ export class ConnectWorker {
       scope,
       firstTask: task,
       sessionTimeout,
-      topicsWithLostOffsets:
-        planned.kind === 'sink' ? await this.#findLostOffsets(planned, scope.signal) : undefined,
+      offsetBackup: this.#offsetBackup,
+      findLostOffsets: (sink) => this.#findLostOffsets(sink, scope.signal),
     }).catch((error: unknown) => {
       throw new Error(planned.maskValues(scope.failure ?? errorMessage(error)));
     });

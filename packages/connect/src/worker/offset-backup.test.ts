@@ -1,0 +1,187 @@
+// Tier: ci, because it is slow.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { memorySink } from '../../test-support/memory-sink.ts';
+import { DAY, MINUTE, SECOND, SimulatedConnect } from '../../test-support/simulated-connect.ts';
+import { ConnectorFailure } from '../connector.ts';
+import { ConnectorOffsets } from '../rest/connector-offsets.ts';
+import { ConnectorViews } from '../rest/connector-views.ts';
+import { runConnectors } from '../run-connectors.ts';
+import { configRecord, targetRecord } from './config-store.ts';
+
+const HOUR = 60 * MINUTE;
+const CONFIG = { 'connector.class': 'memory', topics: 'payments' };
+const ONE_HOUR_RETENTION = 'offsets.retention.minutes=60';
+const AUTHORIZER = [
+  'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+  'allow.everyone.if.no.acl.found=true',
+];
+
+/** The sink `shop`, whose topic has the record 1. */
+async function createShop(simulation: SimulatedConnect, config = {}) {
+  const written: Record<string, unknown[]> = {};
+  const errors = new Map<string, Error>();
+  const plugins = [memorySink(written, errors)];
+  await simulation.createTopic('payments');
+  await simulation.produce('payments', 1);
+  const start = {
+    'connect run': () =>
+      runConnectors({
+        kafka: simulation.connect('standalone'),
+        plugins,
+        connectors: { shop: { ...CONFIG, ...config } },
+        log: (event) => simulation.logged.push(event),
+      }),
+    async 'a worker'(name = 'worker') {
+      const worker = await simulation.startWorker(plugins, { worker: name });
+      if (worker.connectors.get('shop') === undefined)
+        await worker.writeConfigs(configRecord('shop', { ...CONFIG, ...config }));
+      return worker;
+    },
+  };
+  const run = async (host: keyof typeof start): Promise<void> => {
+    const running = await start[host]();
+    await simulation.sleep(10 * SECOND);
+    await running.close();
+  };
+  return { written, errors, start, run };
+}
+
+async function deny({ kafka }: SimulatedConnect, resourceType: 'topic' | 'cluster', resourceName: string) {
+  const acl = { principal: 'User:*', host: '*', operation: 'all', permission: 'deny' } as const;
+  await kafka.admin.acls.create({ ...acl, resourceType, resourceName });
+}
+
+const committed = ({ kafka }: SimulatedConnect) => kafka.admin.groups.committed('connect-shop');
+const warnings = ({ logged }: SimulatedConnect): string[] =>
+  logged.filter(({ level }) => level !== 'info').map(({ event }) => event);
+
+for (const [from, expected] of [
+  ['earliest', [1, 2]],
+  ['latest', [2]],
+] as const)
+  test(`connect run restores expired offsets with auto.offset.reset=${from}`, () =>
+    SimulatedConnect.run(async (simulation) => {
+      const { written, run } = await createShop(simulation, { 'auto.offset.reset': from });
+      await run('connect run');
+      await simulation.produce('payments', 2);
+      await simulation.skip(8 * DAY);
+      assert.deepEqual(await committed(simulation), []);
+      await run('connect run');
+      assert.deepEqual([written.shop, warnings(simulation)], [expected, ['sink.offsets_restored']]);
+    }));
+
+for (const host of ['connect run', 'a worker'] as const)
+  test(`${host} distinguishes an expiry from a deletion if the retention is one hour`, () =>
+    SimulatedConnect.run(
+      async (simulation) => {
+        const { written, run } = await createShop(simulation);
+        await run(host);
+        await simulation.skip(2 * HOUR);
+        await simulation.produce('payments', 2);
+        await run(host);
+        assert.deepEqual(written.shop, [1, 2]);
+        await simulation.kafka.admin.groups.delete('connect-shop');
+        await run(host);
+        assert.deepEqual(written.shop, [1, 2, 1, 2]);
+      },
+      [ONE_HOUR_RETENTION],
+    ));
+
+test('restores offsets that expire soon after a worker has run without renewing them', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const { written, start, run } = await createShop(simulation);
+    const worker = await start['a worker']();
+    await simulation.sleep(10 * SECOND);
+    await worker.writeConfigs(targetRecord('shop', 'PAUSED'));
+    await worker.close();
+    await simulation.skip(7 * DAY - HOUR);
+    await run('a worker');
+    await simulation.skip(2 * HOUR);
+    await (await start['a worker']()).writeConfigs(targetRecord('shop', 'STARTED'));
+    await simulation.sleep(10 * SECOND);
+    assert.deepEqual([written.shop, warnings(simulation)], [[1], ['sink.offsets_restored']]);
+  }));
+
+test('renews the offsets of a paused sink within a retention of one hour', () =>
+  SimulatedConnect.run(
+    async (simulation) => {
+      const worker = await (await createShop(simulation)).start['a worker']();
+      await simulation.sleep(10 * SECOND);
+      await worker.writeConfigs(targetRecord('shop', 'PAUSED'));
+      for (let step = 0; step < 3; step++) await simulation.skip(40 * MINUTE);
+      assert.deepEqual([(await committed(simulation)).length, warnings(simulation)], [1, []]);
+    },
+    [ONE_HOUR_RETENTION],
+  ));
+
+test('restores missing offsets if the principal may not read the retention', () =>
+  SimulatedConnect.run(
+    async (simulation) => {
+      const { written, run } = await createShop(simulation);
+      await deny(simulation, 'cluster', 'kafka-cluster');
+      await run('a worker');
+      await simulation.skip(2 * HOUR);
+      await run('a worker');
+      assert.deepEqual([written.shop, warnings(simulation)], [[1], ['sink.offsets_restored']]);
+    },
+    [...AUTHORIZER, ONE_HOUR_RETENTION],
+  ));
+
+test('connect run warns once, delivers and renews the offsets if it may not keep a copy', () =>
+  SimulatedConnect.run(
+    async (simulation) => {
+      const { written, errors, start } = await createShop(simulation);
+      await deny(simulation, 'topic', 'connect-offsets');
+      await deny(simulation, 'cluster', 'kafka-cluster');
+      const running = await start['connect run']();
+      await simulation.sleep(10 * SECOND);
+      errors.set('shop', new ConnectorFailure('wrong password'));
+      await simulation.produce('payments', 2);
+      for (let step = 0; step < 3; step++) await simulation.skip(40 * MINUTE);
+      await running.close();
+      assert.deepEqual([written.shop, (await committed(simulation)).length], [[1], 1]);
+      assert.deepEqual(warnings(simulation), ['sink.offset_backup_disabled', 'connector.failed']);
+      assert.match(simulation.logged[0]!.fields.reason!.toString(), /TOPIC_AUTHORIZATION_FAILED/);
+    },
+    [...AUTHORIZER, ONE_HOUR_RETENTION],
+  ));
+
+test('a sink is stalled until its offsets can be restored, and can be closed meanwhile', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const { written, start, run } = await createShop(simulation);
+    await run('connect run');
+    await simulation.skip(8 * DAY);
+    await simulation.produce('payments', 2);
+    await simulation.cluster.stop();
+    const [closed, running] = [await start['connect run'](), await start['connect run']()];
+    await simulation.sleep(MINUTE + 10 * SECOND);
+    assert.equal(running.status[0]!.state, 'stalled');
+    await closed.close();
+    await simulation.cluster.start();
+    await simulation.sleep(30 * SECOND);
+    assert.deepEqual([written.shop, running.status[0]!.state], [[1, 2], 'running']);
+  }));
+
+test('a restore that another worker has begun does not undo a reset', (t) =>
+  SimulatedConnect.run(async (simulation) => {
+    const { start } = await createShop(simulation);
+    const first = await start['a worker']();
+    await simulation.sleep(10 * SECOND);
+    await first.writeConfigs(targetRecord('shop', 'STOPPED'));
+    await simulation.sleep(2 * SECOND);
+    await first.close();
+    await simulation.skip(8 * DAY);
+    const leader = await start['a worker']('leader');
+    const closing = await start['a worker']('closing');
+    // Looking up the topic IDs is the last step before the commit.
+    const { topics } = closing.options.kafka.admin;
+    const described = await topics.describe(['payments']);
+    const describe = t.mock.method(topics, 'describe', async () => {
+      await new ConnectorOffsets(leader, new ConnectorViews(leader)).reset('shop');
+      await simulation.sleep(SECOND);
+      return described;
+    });
+    await closing.close();
+    assert.deepEqual([describe.mock.callCount(), await committed(simulation)], [1, []]);
+  }));
