@@ -16,12 +16,14 @@ import { errorMessage, isRejection } from './retry.ts';
 
 export interface OffsetKeeperOptions {
   readonly kafka: Kafka;
-  /** Returns the consumer groups of the sinks that this process is responsible for. */
-  readonly groups: () => Iterable<string>;
+  /** Returns the consumer groups of the sinks. */
+  readonly groups: () => readonly string[];
+  /** Returns true if this process renews their offsets. */
+  readonly isResponsible: () => boolean;
   /** Returns true if offsets that expire would be restored. */
   readonly hasBackup: () => boolean;
-  /** Called at each search for groups that are due. `signal` aborts when the keeper closes. */
-  readonly onCheck: (signal: AbortSignal) => void;
+  /** Called at each search for groups that are due. */
+  readonly onCheck: () => void;
   readonly logger: ConnectorLogger;
 }
 
@@ -89,9 +91,10 @@ export class OffsetKeeper {
     const { kafka, groups, logger } = this.#options;
     const { clock } = kafka.cluster;
     const { signal } = this.#closing;
-    this.#options.onCheck(signal);
-    const current = [...groups()];
+    const current = groups();
     this.#renewedAt = new Map(current.map((group) => [group, this.renewedAt(group)]));
+    if (!this.#options.isResponsible()) return;
+    this.#options.onCheck();
     for (const group of current) {
       try {
         const intervalMs = await this.#renewalIntervalMs(signal);

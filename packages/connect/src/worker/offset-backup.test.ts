@@ -25,9 +25,9 @@ async function createShop(simulation: SimulatedConnect, config = {}) {
   await simulation.createTopic('payments');
   await simulation.produce('payments', 1);
   const start = {
-    'connect run': () =>
+    'connect run': (name = 'standalone') =>
       runConnectors({
-        kafka: simulation.connect('standalone'),
+        kafka: simulation.connect(name),
         plugins,
         connectors: { shop: { ...CONFIG, ...config } },
         log: (event) => simulation.logged.push(event),
@@ -184,4 +184,17 @@ test('a restore that another worker has begun does not undo a reset', (t) =>
     });
     await closing.close();
     assert.deepEqual([describe.mock.callCount(), await committed(simulation)], [1, []]);
+  }));
+
+test('connect run copies the start position at once, so a crash in its first minute skips nothing', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const { written, start, run } = await createShop(simulation, { 'auto.offset.reset': 'latest' });
+    await start['connect run']('crashed');
+    await simulation.sleep(15 * SECOND);
+    simulation.cluster.network.partition('crashed', simulation.cluster.address().host);
+    await simulation.sleep(MINUTE);
+    await simulation.produce('payments', 2);
+    await simulation.skip(8 * DAY);
+    await run('connect run');
+    assert.deepEqual(written.shop, [2]);
   }));

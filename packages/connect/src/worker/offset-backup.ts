@@ -56,6 +56,7 @@ export class OffsetBackup {
   readonly #keeper: OffsetKeeper;
   /** Keeps an update from copying the offsets that a concurrent change deletes. */
   readonly #mutex = new Mutex();
+  readonly #closing = new AbortController();
   #store: Promise<CopyStore | undefined> | undefined;
   #hasStore = false;
   #isUpdating = false;
@@ -65,12 +66,13 @@ export class OffsetBackup {
     this.#options = options;
     this.#keeper = new OffsetKeeper({
       kafka,
-      groups: () => (isResponsible() ? sinks().map(({ group }) => group) : []),
+      groups: () => sinks().map(({ group }) => group),
+      isResponsible,
       hasBackup: () => this.#hasStore,
-      onCheck: (signal) => {
-        if (!isResponsible() || this.#isUpdating) return;
+      onCheck: () => {
+        if (this.#isUpdating) return;
         this.#isUpdating = true;
-        void this.#updateAll(signal).finally(() => (this.#isUpdating = false));
+        void this.#updateAll(sinks(), this.#closing.signal).finally(() => (this.#isUpdating = false));
       },
       logger: this.#logger(''),
     });
@@ -96,8 +98,10 @@ export class OffsetBackup {
   }
 
   /** Records that a member of the sink's group has committed. */
-  onCommit({ group }: SinkGroup): void {
-    this.#keeper.markRenewed(group);
+  onCommit(sink: SinkGroup): void {
+    // The process can crash before its first periodic update.
+    if (this.#keeper.renewedAt(sink.group) === 0) void this.#updateAll([sink], this.#closing.signal);
+    this.#keeper.markRenewed(sink.group);
   }
 
   /**
@@ -121,17 +125,18 @@ export class OffsetBackup {
   /** Updates every copy, within the client's close timeout. Call it after the sinks have stopped. */
   async close(): Promise<void> {
     const { clock, closeTimeout } = this.#options.kafka.cluster;
+    this.#closing.abort();
     const deadline = new AbortController();
     const updated = Promise.race([
-      this.#updateAll(deadline.signal),
+      this.#updateAll(this.#options.sinks(), deadline.signal),
       sleep(clock, closeTimeout, deadline.signal),
     ]);
     await Promise.all([this.#keeper.close(), updated.finally(() => deadline.abort())]);
   }
 
   /** Never rejects. */
-  async #updateAll(signal: AbortSignal): Promise<void> {
-    for (const sink of this.#options.sinks()) {
+  async #updateAll(sinks: readonly SinkGroup[], signal: AbortSignal): Promise<void> {
+    for (const sink of sinks) {
       try {
         await this.#mutex.run(() => this.#update(sink, signal));
       } catch (error) {
@@ -156,6 +161,8 @@ export class OffsetBackup {
     if (copy?.renewedAt === renewedAt && JSON.stringify(copy.offsets) === JSON.stringify(offsets)) return;
     const retentionMs = await this.#keeper.retentionMs({ signal });
     const topicIds = Object.fromEntries(await this.#topicIds(offsets, signal));
+    // Another process has written the copy, and can have read later offsets.
+    if (getCopy(store, sink) !== copy) return this.#update(sink, signal);
     signal?.throwIfAborted();
     await store.set(sink, { group: sink.group, renewedAt, retentionMs, topicIds, offsets });
   }
