@@ -1,6 +1,8 @@
 // Tier: ci, because it is slow.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { startBroker } from '@moldau/testing';
+import { Hono } from 'hono';
 import { SimulatedClock } from '@moldau/runtime/simulated';
 import { waitUntil } from '@moldau/runtime/test-support';
 import {
@@ -11,7 +13,7 @@ import {
 } from '../../../test-support/test-console.ts';
 import { startTestProvider, TOKEN_LIFETIME_SECONDS } from '../../../test-support/test-provider.ts';
 import { createConsole } from '../../console.ts';
-import { type LoginOptions, SESSION_LIFETIME_MS } from './authenticator.ts';
+import { Authenticator, type LoginOptions, SESSION_LIFETIME_MS, type UserLease } from './authenticator.ts';
 import { IDLE_TIMEOUT_MS, MAX_UNVERIFIED_MS, VERIFY_INTERVAL_MS } from './client-pool.ts';
 import { createMemorySessionStore } from './session-store.ts';
 
@@ -161,6 +163,41 @@ for (const ending of ['a password that is changed back', 'a long time without ve
       await api.kafka.admin.users.set({ ...credential, password: ALICE.password });
     }
     assert.equal((await copy.request('GET', '/session')).status, 401);
+  });
+
+for (const isStreaming of [false, true])
+  test(`forgets a PLAIN password after the last logout${isStreaming ? ' and the last request' : ''}`, async () => {
+    await using broker = await startBroker({
+      secure: true,
+      config: { 'sasl.enabled.mechanisms': 'SCRAM-SHA-512,SCRAM-SHA-256,PLAIN' },
+    });
+    const { sasl, ...connection } = broker.connection;
+    const clock = new SimulatedClock();
+    const authenticator = new Authenticator(connection, { mechanisms: ['PLAIN'] }, clock);
+    await using _close = { [Symbol.asyncDispose]: () => authenticator.close() };
+    const credentials = { scheme: 'basic', user: sasl!.username, password: sasl!.password } as const;
+    let lease: UserLease | undefined;
+    const app = new Hono().get('/:action', async (c) => {
+      const { action } = c.req.param();
+      if (action === 'login') await authenticator.logIn(c, credentials);
+      else if (action === 'logout') await authenticator.logOut(c);
+      else lease = await authenticator.authenticate(c);
+      return c.body(null);
+    });
+    const openBrowser = () => new Browser({ fetch: async (url, init) => app.request(url, init) });
+    const [first, second] = [openBrowser(), openBrowser()];
+    for (const browser of [first, second]) await browser.send('/login');
+    await first.send('/use');
+    if (!isStreaming) lease!.release();
+    await first.send('/logout');
+    assert.equal(lease!.closed.aborted, false);
+    await second.send('/logout');
+    if (isStreaming) {
+      assert.equal(lease!.closed.aborted, false);
+      lease!.release();
+      clock.advance(VERIFY_INTERVAL_MS);
+    }
+    assert.equal(lease!.closed.aborted, true);
   });
 
 for (const ending of ['a password change', 'the deletion of the user', 'a logout', '12 hours'])

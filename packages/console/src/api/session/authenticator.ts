@@ -50,7 +50,7 @@ interface SessionCookie extends Revocable {
   readonly credentials: Credentials;
   /** The version of the user's stored credentials at the login. */
   readonly credentialVersion: string;
-  /** Replaces `credentialVersion` if no shared store knows it. See `ClientLease.watchPassword`. */
+  /** Replaces `credentialVersion` if no shared store knows it. See `ClientLease.passwordId`. */
   readonly passwordId?: string | undefined;
   readonly refresh?: Tokens['refresh'];
 }
@@ -77,8 +77,8 @@ const hasEnded = (session: SessionCookie, { logouts, credentialVersion }: UserAc
   isRevoked(logouts, session) ||
   (session.credentials.scheme === 'basic' && session.credentialVersion !== credentialVersion);
 
-const hasOtherPassword = ({ passwordId, expiresMs }: SessionCookie, lease: ClientLease): boolean =>
-  passwordId !== undefined && passwordId !== lease.watchPassword(expiresMs);
+const hasOtherPassword = ({ passwordId }: SessionCookie, lease: ClientLease): boolean =>
+  passwordId !== undefined && passwordId !== lease.passwordId();
 
 const unauthenticated = (): ApiError =>
   new ApiError(401, 'UNAUTHENTICATED', 'Log in, or send Basic or Bearer credentials.');
@@ -141,12 +141,13 @@ export class Authenticator {
     const lease = await this.#attempt(c, credentials, 0);
     lease.release();
     const { credentialVersion } = lease;
-    const expiresMs = this.#clock.now() + SESSION_LIFETIME_MS;
+    const [id, expiresMs] = [randomUUID(), this.#clock.now() + SESSION_LIFETIME_MS];
     const needsWatch = credentials.scheme === 'basic' && this.#login?.shared === undefined;
-    const passwordId = needsWatch ? lease.watchPassword(expiresMs) : undefined;
+    const passwordId = needsWatch ? lease.passwordId() : undefined;
+    if (needsWatch) lease.addSession({ id, expiresMs });
     await this.#cookie.write(
       c,
-      { id: randomUUID(), credentials, credentialVersion, passwordId, refresh, expiresMs },
+      { id, credentials, credentialVersion, passwordId, refresh, expiresMs },
       expiresMs,
     );
   }
@@ -166,9 +167,12 @@ export class Authenticator {
       );
     if (session === undefined) return;
     const { id, expiresMs, credentials } = session;
+    const user = this.#userName(credentials);
     await this.#sessions
-      .logOut(this.#userName(credentials), { id, expiresMs })
+      .logOut(user, { id, expiresMs })
       .catch(storeFailure('This browser is logged out, but a copy of its cookie would still work'));
+    if (session.passwordId !== undefined)
+      this.#pool.endSessions(user, (await this.#describeUser(credentials)).logouts);
   }
 
   close(): Promise<void> {

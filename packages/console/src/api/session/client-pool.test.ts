@@ -43,7 +43,7 @@ test('keeps verifying a watched PLAIN password while its client is idle', async 
   const clock = new SimulatedClock();
   const pool = new ClientPool(connection, ['PLAIN'], clock);
   const idle = await pool.acquire({ scheme: 'basic', user: sasl!.username, password: sasl!.password });
-  idle.watchPassword(clock.now() + 2 * IDLE_TIMEOUT_MS);
+  idle.addSession({ id: 'a', expiresMs: clock.now() + 2 * IDLE_TIMEOUT_MS });
   idle.release();
   await using kafka = connect(broker.connection);
   await kafka.admin.users.set({ user: sasl!.username, password: 'new', mechanism: sasl!.mechanism });

@@ -6,11 +6,13 @@
 // - A rejected credential never takes a place in the pool.
 // - One user cannot fill the pool, although a user can have any number of tokens.
 // - A client is not closed while it is leased, unless its credential is rejected or the pool is closed.
+// - The pool forgets a password when its last session has logged out and no request uses it.
 import { createHash, randomUUID } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
 import { connect, type ConnectOptions, type Kafka, type KafkaError } from '@moldau/client';
 import type { ScramOptions } from '@moldau/client/internal';
 import type { Credentials } from '@moldau/http';
+import { isRevoked, type Revocable, type RevocationList } from '@moldau/primitives';
 import type { Clock, Timer } from '@moldau/runtime';
 import { ApiError } from '../api-error.ts';
 
@@ -23,6 +25,8 @@ export const VERIFY_INTERVAL_MS = 5000;
 /** A PLAIN password that the cluster has not accepted for longer may have been changed and changed back. */
 export const MAX_UNVERIFIED_MS = 30_000;
 export const IDLE_TIMEOUT_MS = 600_000;
+/** Beyond it, the pool forgets the oldest session, which then ends at the latest with the newer ones. */
+const MAX_SESSIONS_PER_CLIENT = 64;
 const VERIFY_TIMEOUT_MS = 5000;
 const CLOSE_TIMEOUT_MS = 1000;
 
@@ -38,11 +42,11 @@ export interface ClientLease {
   /**
    * Returns an id that changes when the user's password is set, even to an earlier value. For SCRAM, it is
    * the salt of the stored credential. PLAIN reveals no salt, so the id is random, and lasts only while the
-   * cluster keeps accepting the password. The pool checks that until `untilMs`, also if the client is idle.
-   *
-   * @param untilMs in ms since the Unix epoch
+   * cluster keeps accepting the password.
    */
-  watchPassword(untilMs: number): string;
+  passwordId(): string;
+  /** Keeps verifying a PLAIN password until the session expires or logs out, also if the client is idle. */
+  addSession(session: Revocable): void;
   /** Call it exactly once. */
   release(): void;
 }
@@ -63,7 +67,10 @@ interface Entry extends Identity {
   verifiedMs: number;
   /** It uses the wall clock, because the monotonic clock stops while the machine is suspended. */
   password?: { readonly id: string; readonly acceptedMs: number };
-  watchedUntilMs?: number;
+  /** The sessions that logged in with the credential and have not logged out, oldest first. */
+  sessions?: readonly Revocable[];
+  /** True if the last session has logged out, and no request has come since. */
+  isLoggedOut?: boolean;
   timer?: Timer;
 }
 
@@ -112,13 +119,13 @@ export class ClientPool {
     if (entry === undefined) throw unavailable();
     if (user !== '') this.#checkRequestCount(user);
     entry.leases += 1;
+    entry.isLoggedOut = false;
     return {
       kafka: entry.kafka,
       closed: entry.closed.signal,
-      watchPassword: (untilMs) => {
-        if (entry.sasl?.mechanism === 'PLAIN')
-          entry.watchedUntilMs = Math.max(entry.watchedUntilMs ?? 0, untilMs);
-        return entry.password!.id;
+      passwordId: () => entry.password!.id,
+      addSession: (session) => {
+        entry.sessions = [...this.#liveSessions(entry), session].slice(-MAX_SESSIONS_PER_CLIENT);
       },
       release: () => {
         entry.leases -= 1;
@@ -127,9 +134,28 @@ export class ClientPool {
     };
   }
 
+  /** Closes the user's clients whose last session has logged out, each as soon as it is unused. */
+  endSessions(user: string, logouts: RevocationList | undefined): void {
+    for (const entry of this.#entries.values()) {
+      if (entry.user !== user || entry.sessions === undefined) continue;
+      entry.sessions = this.#liveSessions(entry).filter((session) => !isRevoked(logouts, session));
+      entry.isLoggedOut = entry.sessions.length === 0;
+      if (this.#isUnwanted(entry)) void this.#remove(entry);
+    }
+  }
+
   async close(): Promise<void> {
     this.#isClosed = true;
     await Promise.all(Array.from(this.#entries.values(), (entry) => this.#remove(entry)));
+  }
+
+  #liveSessions({ sessions = [] }: Entry): Revocable[] {
+    return sessions.filter(({ expiresMs }) => this.#clock.now() < expiresMs);
+  }
+
+  /** A verification in progress counts as a use, because it would add the entry again. */
+  #isUnwanted({ key, leases, isLoggedOut }: Entry): boolean {
+    return isLoggedOut === true && leases === 0 && !this.#verifying.has(key);
   }
 
   #checkRequestCount(user: string): void {
@@ -183,6 +209,8 @@ export class ClientPool {
     const [{ password }, acceptedMs] = [entry, this.#clock.now()];
     const isContinuous = password !== undefined && acceptedMs - password.acceptedMs <= MAX_UNVERIFIED_MS;
     entry.password = { id: salt ?? (isContinuous ? password.id : randomUUID()), acceptedMs };
+    // The sessions with the previous id have ended.
+    if (entry.password.id !== password?.id) delete entry.sessions;
     entry.verifiedMs = this.#clock.monotonic();
   }
 
@@ -217,10 +245,11 @@ export class ClientPool {
   #scheduleCheck(entry: Entry): void {
     entry.timer = this.#clock.setTimer(VERIFY_INTERVAL_MS, () => {
       this.#scheduleCheck(entry);
-      const isWatched = this.#clock.now() < (entry.watchedUntilMs ?? 0);
+      const isWatched = entry.sasl!.mechanism === 'PLAIN' && this.#liveSessions(entry).length > 0;
       // After an outage, the next check retries.
       if (entry.leases > 0 || isWatched) this.#verify(entry, [entry.sasl!]).catch(() => {});
-      else if (this.#clock.monotonic() - entry.usedMs >= IDLE_TIMEOUT_MS) void this.#remove(entry);
+      else if (this.#isUnwanted(entry) || this.#clock.monotonic() - entry.usedMs >= IDLE_TIMEOUT_MS)
+        void this.#remove(entry);
     });
   }
 
