@@ -74,6 +74,7 @@ export class Broker {
         this.monitoringPeers.onBrokersChanged();
       }
       if (
+        current.runs !== previous.runs ||
         current.scramCredentials !== previous.scramCredentials ||
         current.staticOverrides !== previous.staticOverrides ||
         current.delegationTokens !== previous.delegationTokens

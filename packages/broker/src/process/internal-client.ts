@@ -5,7 +5,7 @@
 //   broker in another process   mutual authentication with the secret of a cluster member
 //
 // Invariant: there is no user or password with which an outside client could get this identity.
-import { type Address, type Dialer, formatAddress, type Random } from '@moldau/runtime';
+import { type Address, type Clock, type Dialer, formatAddress, type Random } from '@moldau/runtime';
 import { createMemberDialer } from '../peers/authenticated-dial.ts';
 import { findPeerAddress } from './broker-addresses.ts';
 import type { RunningBrokers } from './start-brokers.ts';
@@ -40,7 +40,7 @@ export function internalClientOptions(
   return toOptions(async (address, open, signal) => {
     const { brokers, peerNetwork } = typeof source === 'function' ? source() : source;
     const { peerDialer, inProcessConnections, localAddresses } = peerNetwork;
-    const { metadata, staticConfig, membership, random } = brokers[0]!.context;
+    const { metadata, staticConfig, membership, random, clock } = brokers[0]!.context;
     const own = brokers.find(({ id }) => {
       const advertised = findPeerAddress(metadata.image, id, staticConfig);
       return (
@@ -51,7 +51,7 @@ export function internalClientOptions(
     if (own === undefined) {
       if (membership === undefined)
         throw new Error(`${formatAddress(address)} is not a broker of this process`);
-      return await createMemberDialer(peerDialer, membership, random).connect(address, open, signal);
+      return await createMemberDialer(peerDialer, membership, random, clock).connect(address, open, signal);
     }
     return await peerDialer.connect(
       localAddresses.get(own.id)!,
@@ -90,11 +90,12 @@ export function supervisorClientOptions(
   describe: () => Promise<MemberAccess>,
   dialer: Dialer,
   random: Random,
+  clock: Clock,
 ): InternalClientOptions {
   return toOptions(async (address, open, signal) => {
     const member = await describe();
     const target = address.host === BOOTSTRAP.host ? member.address : address;
-    const credentials = { ...member, findLegacySecret: async () => member.legacySecret };
-    return await createMemberDialer(dialer, credentials, random).connect(target, open, signal);
+    const credentials = { ...member, findLegacySecret: async () => (await describe()).legacySecret };
+    return await createMemberDialer(dialer, credentials, random, clock).connect(target, open, signal);
   });
 }

@@ -39,6 +39,8 @@ import {
 } from '../storage/cluster/simulated-sequencer.ts';
 import { LEASE_MS, type MetadataMember, SimulatedMetadata } from './simulated-metadata.ts';
 
+/** The machines take this member for a process of Moldau 0.1.0. */
+export const LEGACY_MEMBER_ID = 'legacy';
 const PORT = 9092;
 const CHECKS_PER_LEASE = 10;
 /** The default of `moldau serve --lease`. */
@@ -193,7 +195,7 @@ export class SimulatedMachines implements SimulatedBrokers {
         membership: {
           id: machineHost(machine),
           secret: machineSecret(machineHost(machine)),
-          findSecret: async (id) => machineSecret(id),
+          findSecret: async (id) => ({ secret: machineSecret(id), isLegacy: id === LEGACY_MEMBER_ID }),
           findLegacySecret: async () => undefined,
         },
         brokerIds: [machine],
@@ -262,6 +264,6 @@ export class SimulatedMachines implements SimulatedBrokers {
   }
 }
 
-const machineSecret = (host: string): string => `secret of ${host}`;
+export const machineSecret = (host: string): string => `secret of ${host}`;
 
 export const machineHost = (machine: number): string => `machine-${machine}`;

@@ -140,13 +140,13 @@ describe('cluster processes', { skip: postgres.missing }, () => {
       await openWithKey('kb', 1),
       await openWithKey('kc', 2),
     ];
-    assert.equal(await b.findSecret(a.id), a.secret);
-    assert.notEqual(await stranger.findSecret(a.id), a.secret);
+    assert.deepEqual(await b.findSecret(a.id), { secret: a.secret, isLegacy: false });
+    assert.notEqual((await stranger.findSecret(a.id))!.secret, a.secret);
     const rows = await database.query({ name: '', text: 'select * from sessions' });
     assert.ok(!JSON.stringify(rows).includes(a.secret));
 
     await database.query({ name: '', text: "update sessions set secret = 'of an older release'" });
-    assert.equal(await b.findSecret(a.id), 'of an older release');
+    assert.deepEqual(await b.findSecret(a.id), { secret: 'of an older release', isLegacy: true });
   });
 
   it('accept a proof from the database alone only while an older process has a lease', async () => {
@@ -162,6 +162,7 @@ describe('cluster processes', { skip: postgres.missing }, () => {
     assert.equal(await connectToReader(), 'accepted');
 
     await query("update sessions set lease_end = '2000-01-01' where id = 'old'");
+    assert.equal(await members.findSecret('old'), undefined);
     await assert.rejects(connectToReader(), /did not prove/);
   });
 
@@ -289,7 +290,7 @@ describe('cluster processes', { skip: postgres.missing }, () => {
       message: /a data directory that is not a copy/,
     });
     const { id, secret, findSecret } = original.members;
-    assert.equal(await findSecret(id), secret);
+    assert.equal((await findSecret(id))?.secret, secret);
   });
 
   it('detect that they were evicted and rejoin', async () => {
@@ -414,7 +415,7 @@ describe('a process cannot join', { skip: postgres.missing }, () => {
     const database = await openDatabase(newSchema());
     const cluster = await open(database, 'v');
     const { id, secret, findSecret } = cluster.members;
-    assert.deepEqual([await findSecret(id), await findSecret('')], [secret, undefined]);
+    assert.deepEqual([(await findSecret(id))?.secret, await findSecret('')], [secret, undefined]);
     await cluster.leave();
     assert.equal(await findSecret(id), undefined);
     await database.query({ name: '', text: 'update migrations set needs = 1000 where version = 1' });

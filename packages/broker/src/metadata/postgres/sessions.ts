@@ -13,6 +13,7 @@
 //   and `renewals` is unchanged, the lock has therefore been free ever since.
 import { createHmac } from 'node:crypto';
 import type { Random } from '@moldau/runtime';
+import type { PeerSecret } from '../../security/sasl/peer-authentication.ts';
 import type { Database, Queries, Statement } from '../../storage/postgres/database.ts';
 import { newUuid } from '../ids.ts';
 import type { ChainPosition } from './metadata-tables.ts';
@@ -120,9 +121,10 @@ const PROBE: Statement = {
         filter (where id <> $1 and pg_try_advisory_xact_lock_shared(lock_key)), '[]') as disconnected
     from sessions`,
 };
+/** $1 session ID, $2 `KEYED`. */
 const SECRET: Statement = {
   name: 'session_secret',
-  text: 'select secret from sessions where id = $1',
+  text: 'select secret from sessions where id = $1 and (starts_with(secret, $2) or lease_end >= clock_timestamp())',
 };
 /** $1 `KEYED`. */
 const LEGACY_SESSION: Statement = {
@@ -291,14 +293,19 @@ export function deriveSecret(stored: string, key = ''): string {
   return stored.startsWith(KEYED) ? createHmac('sha256', key).update(stored).digest('base64url') : stored;
 }
 
-/** Returns the result of `deriveSecret` for a session, or undefined if the session does not exist. */
+/**
+ * Returns the result of `deriveSecret` for a session. Returns undefined if the session does not exist, or if
+ * it stores its secret without the key and its lease has expired.
+ */
 export async function findSessionSecret(
   queries: Queries,
   id: string,
   key: string | undefined,
-): Promise<string | undefined> {
-  const [session] = await queries.query<{ secret: string }>(SECRET, [id]);
-  return session && deriveSecret(session.secret, key);
+): Promise<PeerSecret | undefined> {
+  const [session] = await queries.query<{ secret: string }>(SECRET, [id, KEYED]);
+  return (
+    session && { secret: deriveSecret(session.secret, key), isLegacy: !session.secret.startsWith(KEYED) }
+  );
 }
 
 /** Returns true if a process that stores its secret without the key has a lease. */

@@ -14,14 +14,23 @@
 // - The secret is never sent, and both sides prove that they know it.
 // - Over TLS, a proof is valid only on its own connection, so brokers need not verify each other's
 //   certificates.
+// - A connection that was authenticated with a value from the database alone does not outlast the upgrade.
 import { createHmac, timingSafeEqual } from 'node:crypto';
 import type { Random } from '@moldau/runtime';
+import type { MetadataImage } from '../../metadata-image/image.ts';
 import { BROKER_PRINCIPAL } from '../acls/access-control.ts';
+import type { StoredCredential } from '../revocation.ts';
 import { rejected, type SaslExchange, type SaslStep } from './exchange.ts';
 
 /** The SASL mechanism name. It is not advertised to clients. */
 export const PEER_MECHANISM = 'MOLDAU-PEER';
 const NONCE_BYTES = 24;
+
+export interface PeerSecret {
+  readonly secret: string;
+  /** True for a process of Moldau 0.1.0, whose secret is the value in PostgreSQL. */
+  readonly isLegacy: boolean;
+}
 
 /** This process's identity in the cluster. */
 export interface Membership {
@@ -34,7 +43,7 @@ export interface Membership {
    */
   readonly findLegacySecret: () => Promise<string | undefined>;
   /** Resolves to another process's secret, to undefined for an unknown ID, or to null if the lookup fails. */
-  readonly findSecret: (id: string) => Promise<string | undefined | null>;
+  readonly findSecret: (id: string) => Promise<PeerSecret | undefined | null>;
 }
 
 export const newNonce = (random: Random): string =>
@@ -81,22 +90,28 @@ const FIRST_MESSAGE = /^([\w-]{1,100}) ([\w-]{16,100})$/;
  */
 export function peerExchange(
   membership: Pick<Membership, 'findSecret'>,
+  image: () => Pick<MetadataImage, 'runs'>,
   random: Random,
   binding: () => Uint8Array,
 ): SaslExchange {
   let pendingChallenge: { readonly secret: string; readonly handshake: PeerHandshake } | undefined;
+  let credential: StoredCredential | undefined;
   return {
     async next(message): Promise<SaslStep> {
       const text = Buffer.from(message).toString('latin1');
       if (pendingChallenge !== undefined)
         return verifyPeerProof(text, 'asks', pendingChallenge.secret, pendingChallenge.handshake)
-          ? { kind: 'accepted', response: Buffer.alloc(0), user: BROKER_PRINCIPAL }
+          ? { kind: 'accepted', response: Buffer.alloc(0), user: BROKER_PRINCIPAL, credential }
           : rejected();
       const [, id, nonce] = FIRST_MESSAGE.exec(text) ?? [];
-      const secret = id === undefined ? undefined : await membership.findSecret(id);
-      if (secret === null)
+      // Read before the lookup, so that it differs from the image once the session has ended.
+      const { runs } = image();
+      const found = id === undefined ? undefined : await membership.findSecret(id);
+      if (found === null)
         return { kind: 'rejected', reason: 'The broker cannot reach PostgreSQL.', isUnverified: true };
-      if (secret === undefined || nonce === undefined) return rejected();
+      if (found === undefined || nonce === undefined) return rejected();
+      const { secret, isLegacy } = found;
+      if (isLegacy) credential = { runs };
       const handshake: PeerHandshake = { nonces: [nonce, newNonce(random)], binding: binding() };
       pendingChallenge = { secret, handshake };
       return {
