@@ -235,6 +235,12 @@ export interface PartitionLog {
     upToOffset: number,
   ): readonly AbortedTransaction[] | Promise<readonly AbortedTransaction[]>;
   /**
+   * The number of compaction passes that have started since the log was opened. A pass drops the aborted
+   * transactions whose records an earlier pass has removed. If this number changes between the start of
+   * `read` and the end of `abortedTransactions`, the list may therefore be incomplete for the batches read.
+   */
+  readonly compactionPasses: number;
+  /**
    * Advances the log start offset (DeleteRecords) and resolves once the change is durable. Segments entirely
    * below `offset` are deleted.
    */

@@ -1,4 +1,4 @@
-// Tests fetches of partitions whose batches must be loaded from the storage of a cluster.
+// Tests fetches of partitions whose batches must be loaded from storage.
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { sleep } from '@moldau/primitives';
@@ -6,6 +6,13 @@ import { concatRecords, recordsIn, testBatch } from '../../../test-support/batch
 import { SimulatedMachines } from '../../../test-support/machines/simulated-machines.ts';
 import { buildFetchRequest, createTopic, produce, sendFetch } from '../../../test-support/requests/topics.ts';
 import type { SimulatedClient } from '../../../test-support/simulation/simulated-client.ts';
+import { ClusterFixture } from '../../../test-support/storage/cluster/cluster-fixture.ts';
+import { COMPACTED, KeyedWriter } from '../../../test-support/storage/compaction-fixture.ts';
+import { createCompactedLog } from '../../../test-support/storage/local-log-fixture.ts';
+import type { Partition } from '../../partition/partition.ts';
+import type { ReadLimits } from '../../storage/partition-log.ts';
+import type { BrokerContext } from '../context.ts';
+import { readSlice } from './read-targets.ts';
 
 const TOPIC = 'clicks';
 
@@ -52,3 +59,48 @@ test('a fetch returns records from memory without waiting for a partition that i
   await scheduler.runFor(100);
   assert.deepEqual(await scheduler.run(fetchCounts(client, [0, 1])), [1, 1]);
 });
+
+async function createClusterLog() {
+  const fixture = new ClusterFixture();
+  fixture.cleaner = { backoffMs: 1e12 };
+  const process = fixture.start();
+  const log = await process.lead(0, 0, COMPACTED);
+  return { fixture, log, writer: new KeyedWriter(log, process.observers[0]!) };
+}
+
+for (const [engine, createLog] of [
+  ['local', createCompactedLog],
+  ['cluster', createClusterLog],
+] as const) {
+  test(`a fetch that outlasts two compactions returns no aborted record (${engine} engine)`, async () => {
+    const { fixture, log, writer } = await createLog();
+    const fill = async (): Promise<void> => {
+      for (let i = 0; i < 20; i++) writer.write({ records: [['key', 'committed']] });
+      await fixture.runFor(12_000);
+    };
+    writer.write({ records: [['key', 'aborted']], producerId: 9, transactional: true });
+    writer.end(9, 'abort');
+    // Compaction keeps the producer's last batch, which must not be the aborted one.
+    writer.write({ records: [['key', 'committed']], producerId: 9, transactional: true });
+    writer.end(9, 'commit');
+    await fill();
+    const resumed = Promise.withResolvers<void>();
+    const read = async (offset: number, limits: ReadLimits) => {
+      const slice = await log.read(offset, limits);
+      await resumed.promise;
+      return slice;
+    };
+    const partition = { log, read, logStartOffset: 0 } as unknown as Partition;
+    const limits = { maxBytes: 10_000, atLeastOneBatch: true, upToOffset: Infinity };
+    const fetched = readSlice({} as BrokerContext, partition, 0, limits, true);
+    for (let i = 0; i < 2; i++) {
+      await fill();
+      await fixture.run(log.compact(fixture.scheduler.clock.now()));
+    }
+    resumed.resolve();
+    const { slice, aborted } = await fixture.run(fetched);
+    assert.deepEqual(aborted, []);
+    assert(slice.byteLength > 0);
+    assert(!Buffer.concat(slice.buffers).includes('aborted'), 'the fetch returned an aborted record');
+  });
+}

@@ -164,16 +164,20 @@ export async function readSlice(
 ): Promise<Pick<TargetRead, 'error' | 'slice' | 'aborted'>> {
   let slice = EMPTY_SLICE;
   try {
+    const { compactionPasses } = partition.log;
     const pending = partition.read(offset, limits);
     slice = pending instanceof Promise ? await pending : pending;
     if (!readCommitted || slice.byteLength === 0)
       return { error: ErrorCode.NONE, slice, aborted: NONE_ABORTED };
     const found = partition.log.abortedTransactions(offset, sliceEndOffset(slice));
     const aborted = found instanceof Promise ? await found : found;
-    if (offset >= partition.logStartOffset) return { error: ErrorCode.NONE, slice, aborted };
-    // The records were deleted during the read, so the list of aborted transactions may be incomplete.
+    const isDeleted = offset < partition.logStartOffset;
+    if (!isDeleted && partition.log.compactionPasses === compactionPasses)
+      return { error: ErrorCode.NONE, slice, aborted };
+    // The log was truncated or compacted during the read, so the list of aborted transactions may be
+    // incomplete.
     for (const memory of slice.memory ?? []) memory.release();
-    return { error: ErrorCode.NONE, slice: EMPTY_SLICE, aborted: NONE_ABORTED };
+    if (isDeleted) return { error: ErrorCode.NONE, slice: EMPTY_SLICE, aborted: NONE_ABORTED };
   } catch (error) {
     for (const memory of slice.memory ?? []) memory.release();
     if (!(error instanceof LogError)) throw error;
@@ -193,6 +197,7 @@ export async function readSlice(
       aborted: NONE_ABORTED,
     };
   }
+  return readSlice(broker, partition, offset, limits, readCommitted);
 }
 
 /** Returns the offset after the last batch of the slice. */

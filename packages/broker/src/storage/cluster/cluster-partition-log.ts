@@ -74,6 +74,7 @@ export class ClusterPartitionLog
   readonly leaderEpoch: number;
   readonly epochs: LeaderEpochCache;
   readonly aborted: AbortedTransactions;
+  compactionPasses = 0;
   readonly tail = new Tail();
   readonly openedMs: number;
   readonly offlineError = undefined;

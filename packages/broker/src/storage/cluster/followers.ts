@@ -81,6 +81,7 @@ export class FollowedPartitionLog implements PartitionLog, StoredLog {
   readonly id: PartitionId;
   readonly logId: number;
   readonly offlineError = undefined;
+  readonly compactionPasses = 0;
   readonly epochs: LeaderEpochCache;
   readonly aborted: AbortedTransactions;
   readonly sizeInBytes: number;

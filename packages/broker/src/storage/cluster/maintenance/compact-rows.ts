@@ -69,6 +69,8 @@ export interface CompactableRows extends OwnedPartition {
    */
   readonly compactableEnd: number;
   readonly aborted: AbortedTransactions;
+  /** See `PartitionLog.compactionPasses`. */
+  compactionPasses: number;
   lastOfProducer(producerId: number): ProducerLastRecord | undefined;
   /**
    * Called after the rows in [from, to) were replaced. `markers` lists the offsets of the surviving abort
@@ -332,6 +334,7 @@ class RowCompaction {
     const { mergedMaxBytes } = this.#deps.config;
     const [first] = spans;
     assert(first !== undefined, 'expected at least one row to compact');
+    this.#log.compactionPasses += 1;
     const outcomes = new TransactionOutcomes(await this.#log.aborted.find(first.baseOffset, upTo));
     let row = new CompactedRow(first.baseOffset);
     for (const span of spans) {

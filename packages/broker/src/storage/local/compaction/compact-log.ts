@@ -437,6 +437,7 @@ class LogCompaction {
    */
   async #rewrite(rules: FilterRules): Promise<boolean> {
     const log = this.#log;
+    log.compaction.passes += 1;
     const segments = this.#segmentsFrom(0, rules.mappedTo);
     const first = segments[0]?.segment.baseOffset ?? 0;
     const outcomes = new TransactionOutcomes(await log.aborted.find(first, segments.at(-1)?.end ?? first));

@@ -92,6 +92,10 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
     return this.state.epochs.latest;
   }
 
+  get compactionPasses(): number {
+    return this.state.compaction.passes;
+  }
+
   get offlineError(): LogError | undefined {
     return this.state.offlineError;
   }

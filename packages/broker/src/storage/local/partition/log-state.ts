@@ -258,6 +258,8 @@ function isRetriable(error: unknown): boolean {
  * at a time.
  */
 export class CompactionProgress {
+  /** See `PartitionLog.compactionPasses`. */
+  passes = 0;
   #cleanedTo: number;
   #gapsBelow: number;
   readonly #running = new Mutex();
