@@ -47,6 +47,7 @@ export {
   ABORTED_ENTRY_BYTES,
   decodeAborted,
   encodeAborted,
+  encodeAbortedChecksums,
 } from '../storage/local/segment/transaction-index.ts';
 export {
   alignUp,

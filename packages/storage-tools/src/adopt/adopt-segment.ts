@@ -9,6 +9,7 @@ import {
   type AbortedTransaction,
   decodeAborted,
   encodeAborted,
+  encodeAbortedChecksums,
   type LeaderEpochCache,
   OffsetIndex,
   offsetName,
@@ -111,8 +112,11 @@ export async function adoptSegment(
         decodeTransactionIndex(stored ?? new Uint8Array(0), baseOffset),
         scan.nextOffset,
       );
-      if (aborted.length > 0)
-        await writeSynced(disk, `${targetDirectory}/${name}.txnindex`, encodeAborted(aborted));
+      if (aborted.length > 0) {
+        const entries = encodeAborted(aborted);
+        await writeSynced(disk, `${targetDirectory}/${name}.txnindex`, entries);
+        await writeSynced(disk, `${targetDirectory}/${name}.txncrc`, encodeAbortedChecksums(entries));
+      }
     }
     return { size, fileSize, problem };
   } finally {

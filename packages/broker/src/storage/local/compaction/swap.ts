@@ -77,7 +77,8 @@ async function writeSwapRecord(
   const { disk } = log.context;
   const { baseOffset: base } = cleaned;
   const path = swapRecordPath(log.directory, base);
-  const files = cleaned.hasTxnIndex === true ? (['.log', '.txnindex'] as const) : (['.log'] as const);
+  const files =
+    cleaned.hasTxnIndex === true ? (['.log', '.txnindex', '.txncrc'] as const) : (['.log'] as const);
   try {
     await disk.syncDirectory(log.directory);
     await replaceFileAtomically(

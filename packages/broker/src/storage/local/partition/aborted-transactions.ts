@@ -210,13 +210,19 @@ export class AbortedTransactions {
 
   async #searchSegment(search: AbortedTransactionSearch, segment: Segment, endOffset: number): Promise<void> {
     const before = search.found.length;
-    const walk = () =>
-      walkAborted(segment, search.fromOffset, (entry) => entry.lastOffset < endOffset && search.visit(entry));
-    if ((await walk()).valid) return;
-    await this.#io.run(() => this.#rebuild(segment, Infinity));
-    search.found.length = before;
-    if (segment.deleted || (await walk()).valid) return;
-    throw new LogError('CORRUPT', `${segment.txnIndex.path} is still corrupt after being rebuilt.`);
+    const walk = async (): Promise<boolean> => {
+      search.found.length = before;
+      const visit = (entry: AbortedTransaction) => entry.lastOffset < endOffset && search.visit(entry);
+      return (await walkAborted(segment, search.fromOffset, visit)).valid;
+    };
+    if (await walk()) return;
+    // Check again under the mutex, because an index also looks invalid while it is being written.
+    await this.#io.run(async () => {
+      if (await walk()) return;
+      await this.#rebuild(segment, Infinity);
+      if (await walk()) return;
+      throw new LogError('CORRUPT', `${segment.txnIndex.path} is still corrupt after being rebuilt.`);
+    });
   }
 
   /**

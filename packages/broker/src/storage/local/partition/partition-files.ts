@@ -3,6 +3,7 @@
 //   <topic>-<partition>/
 //     00000000000000000000.log .index .timeindex     a segment, named after its base offset
 //     00000000000000000000.txnindex                  aborted transactions with markers in the segment, if any
+//     00000000000000000000.txncrc                    the checksums of those transactions
 //     00000000000000000000.log.cleaned ...           compaction output, installed through a .swap file
 //     00000000000000001234.snapshot                  producer state before that offset
 //     00000000000000001234.kept                      unflushed batches of an offline partition
@@ -14,7 +15,7 @@ import type { PartitionId } from '../../partition-log.ts';
 export const METADATA_FILE = 'partition.metadata';
 export const EPOCHS_FILE = 'leader-epoch-checkpoint';
 /** The extensions of a segment's files. */
-export const SEGMENT_FILES = ['.log', '.index', '.timeindex', '.txnindex'] as const;
+export const SEGMENT_FILES = ['.log', '.index', '.timeindex', '.txnindex', '.txncrc'] as const;
 export const DELETED_SUFFIX = '.deleted';
 /** Marks the output files of compaction. */
 export const CLEANED_SUFFIX = '.cleaned';
@@ -54,7 +55,7 @@ export function offsetName(offset: number): string {
 
 /** Parses the name of a segment or snapshot file. Returns undefined for other names. */
 export function parseOffsetName(name: string): { offset: number; suffix: string } | undefined {
-  const match = /^(\d{20})\.(log|index|timeindex|txnindex|snapshot)((?:\.\d+)?\.deleted)?$/.exec(name);
+  const match = /^(\d{20})\.(log|index|timeindex|txnindex|txncrc|snapshot)((?:\.\d+)?\.deleted)?$/.exec(name);
   return match === null
     ? undefined
     : { offset: Number(match[1]), suffix: match[2]! + (match[3] === undefined ? '' : DELETED_SUFFIX) };

@@ -6,7 +6,7 @@ import { forEachConcurrent } from '@moldau/primitives';
 import type { PartitionCheckpoint } from '../checkpoint-file.ts';
 import { finishSwaps } from '../compaction/swap-record.ts';
 import type { FilePool } from '../segment/file-pool.ts';
-import { parseOffsetName } from './partition-files.ts';
+import { offsetName, parseOffsetName } from './partition-files.ts';
 import { Segment } from '../segment/segment.ts';
 import { SegmentProgress } from '../segment/segment-progress.ts';
 import type { Tail } from '../../tail.ts';
@@ -141,6 +141,7 @@ export class SegmentList {
     const firstKnown = Math.min(this.#segments[0]?.baseOffset ?? Infinity, this.#checkpointEnd);
     const olderSegments: Segment[] = [];
     const withTransactionIndex = new Set<number>();
+    const withChecksums = new Set<number>();
     if (!(await disk.exists(this.directory))) {
       this.#mayHaveOlderSegments = false;
       return;
@@ -156,6 +157,8 @@ export class SegmentList {
         await disk.remove(`${this.directory}/${entry.name}`);
       } else if (parsed.suffix === 'txnindex' && (known || parsed.offset < firstKnown)) {
         withTransactionIndex.add(parsed.offset);
+      } else if (parsed.suffix === 'txncrc' && (known || parsed.offset < firstKnown)) {
+        withChecksums.add(parsed.offset);
       } else if (parsed.suffix === 'log' && parsed.offset < firstKnown) {
         const segment = await Segment.sealed(this.#files, this.directory, parsed.offset);
         segment.compacted = parsed.offset < this.#gapsBelow;
@@ -164,10 +167,17 @@ export class SegmentList {
         await disk.remove(`${this.directory}/${entry.name}`);
       }
     });
+    // Version 0.1.0 deletes an index without its checksums.
+    for (const offset of withChecksums.difference(withTransactionIndex)) {
+      await disk.remove(`${this.directory}/${offsetName(offset)}.txncrc`);
+      withChecksums.delete(offset);
+    }
     olderSegments.sort((a, b) => a.baseOffset - b.baseOffset);
     this.#segments = [...olderSegments, ...this.#segments];
-    for (const segment of this.#segments)
+    for (const segment of this.#segments) {
       segment.hasTxnIndex ??= withTransactionIndex.has(segment.baseOffset);
+      segment.hasTxnChecksums = withChecksums.has(segment.baseOffset);
+    }
     this.#mayHaveOlderSegments = false;
     this.onLoaded();
   }

@@ -1,4 +1,4 @@
-// One segment of a partition: its `.log` file, its offset and time indexes, and its transaction index file.
+// One segment of a partition: its `.log` file, its offset and time indexes, and its transaction index.
 //
 // A segment keeps two sets of running totals:
 // - `planned` covers all appended batches. It determines when the segment rolls, and is reset if a commit
@@ -34,6 +34,10 @@ export class Segment {
   readonly txnIndex: PooledFile;
   /** Whether the `.txnindex` file exists. Undefined until checked. */
   hasTxnIndex: boolean | undefined;
+  /** The `.txncrc` file, with the checksums of the transaction index. */
+  readonly txnChecksums: PooledFile;
+  /** True if the `.txncrc` file exists. Valid once the partition's segments are loaded. */
+  hasTxnChecksums = false;
   readonly indexes: SegmentIndexes;
   readonly written: SegmentProgress;
   planned: SegmentProgress;
@@ -76,6 +80,7 @@ export class Segment {
     this.#suffix = suffix;
     this.log = new PooledFile(files, this.path('.log'));
     this.txnIndex = new PooledFile(files, this.path('.txnindex'));
+    this.txnChecksums = new PooledFile(files, this.path('.txncrc'));
     this.hasTxnIndex = existing === undefined ? false : undefined;
     this.written = new SegmentProgress(existing);
     this.planned = new SegmentProgress(existing);
@@ -260,6 +265,8 @@ export class Segment {
     if (this.hasTxnIndex !== false && (await this.#disk.exists(this.txnIndex.path)))
       await this.txnIndex.moveTo(`${this.#pathStem}.txnindex${suffix}`);
     else this.txnIndex.path = `${this.#pathStem}.txnindex${suffix}`;
+    if (this.hasTxnChecksums) await this.txnChecksums.moveTo(`${this.#pathStem}.txncrc${suffix}`);
+    else this.txnChecksums.path = `${this.#pathStem}.txncrc${suffix}`;
     if (this.created) await this.log.moveTo(`${this.#pathStem}.log${suffix}`);
     this.#suffix = suffix;
   }
@@ -267,6 +274,7 @@ export class Segment {
   async close(): Promise<void> {
     await this.log.close();
     await this.txnIndex.close();
+    await this.txnChecksums.close();
   }
 
   /** Deletes the files of a segment that is not in the log. */

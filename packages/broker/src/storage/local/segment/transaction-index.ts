@@ -7,15 +7,21 @@
 //   int64  last offset (the marker)
 //   int64  last stable offset immediately after the marker
 //
-// The file's size is unbounded, so it is read and written in blocks, and never cached.
+// Kafka's format has no checksum, so the `.txncrc` file holds a uint32 CRC-32C for each entry. Version 0.1.0
+// does not write this file. An entry whose checksum is missing or 0 is only checked for plausibility.
+//
+// The files' size is unbounded, so they are read and written in blocks, and never cached.
 //
 // Invariants:
 // - Last offsets increase.
 // - An invalid entry is reported, never skipped. Skipping it would make aborted records appear committed.
+// - A checksum without an entry makes the index invalid.
+import { crc32c } from '@moldau/protocol/records';
 import type { AbortedTransaction } from '../../aborted-transaction.ts';
 import type { Segment } from './segment.ts';
 
 export const ABORTED_ENTRY_BYTES = 34;
+const CHECKSUM_BYTES = 4;
 const VERSION = 0;
 
 export function encodeAborted(entries: readonly AbortedTransaction[]): Uint8Array {
@@ -29,6 +35,18 @@ export function encodeAborted(entries: readonly AbortedTransaction[]): Uint8Arra
     at = bytes.writeBigInt64BE(BigInt(entry.lastStableOffset), at);
   }
   return bytes;
+}
+
+/** Returns the content of the `.txncrc` file for encoded entries. */
+export function encodeAbortedChecksums(entries: Uint8Array): Uint8Array {
+  const count = entries.length / ABORTED_ENTRY_BYTES;
+  const bytes = Buffer.alloc(count * CHECKSUM_BYTES);
+  for (let i = 0; i < count; i++) bytes.writeUInt32BE(checksumAt(entries, i), i * CHECKSUM_BYTES);
+  return bytes;
+}
+
+function checksumAt(entries: Uint8Array, index: number): number {
+  return crc32c(entries, index * ABORTED_ENTRY_BYTES, (index + 1) * ABORTED_ENTRY_BYTES);
 }
 
 /** Decodes the entry at `at`. Returns undefined if it is invalid or its marker is before `fromOffset`. */
@@ -81,17 +99,23 @@ export async function walkAborted(
   let previous = segment.baseOffset - 1;
   const block = new Uint8Array(Math.min(BLOCK_ENTRIES, total) * ABORTED_ENTRY_BYTES);
   while (index < total) {
-    const bytes = block.subarray(0, Math.min(BLOCK_ENTRIES, total - index) * ABORTED_ENTRY_BYTES);
+    const count = Math.min(BLOCK_ENTRIES, total - index);
+    const bytes = block.subarray(0, count * ABORTED_ENTRY_BYTES);
     if ((await file.read(bytes, index * ABORTED_ENTRY_BYTES)) < bytes.length)
       return { count: index, valid: false };
-    for (let at = 0; at < bytes.length; at += ABORTED_ENTRY_BYTES, index += 1) {
-      const entry = decodeAborted(bytes, at, previous + 1);
-      if (entry === undefined) return { count: index, valid: false };
+    const checksums = Buffer.alloc(count * CHECKSUM_BYTES);
+    if (segment.hasTxnChecksums) await segment.txnChecksums.read(checksums, index * CHECKSUM_BYTES);
+    for (let i = 0; i < count; i += 1, index += 1) {
+      const entry = decodeAborted(bytes, i * ABORTED_ENTRY_BYTES, previous + 1);
+      const checksum = checksums.readUInt32BE(i * CHECKSUM_BYTES);
+      if (entry === undefined || (checksum !== 0 && checksum !== checksumAt(bytes, i)))
+        return { count: index, valid: false };
       previous = entry.lastOffset;
       if (entry.lastOffset >= fromOffset && visit(entry) === false) return { count: index, valid: true };
     }
   }
-  return { count: total, valid: size === total * ABORTED_ENTRY_BYTES };
+  const isTruncated = segment.hasTxnChecksums && (await segment.txnChecksums.size()) > total * CHECKSUM_BYTES;
+  return { count: total, valid: size === total * ABORTED_ENTRY_BYTES && !isTruncated };
 }
 
 /** Returns the number of complete entries in the file. */
@@ -117,17 +141,24 @@ async function findStartBlock(segment: Segment, fromOffset: number, total: numbe
   return low * BLOCK_ENTRIES;
 }
 
-/** Replaces all but the first `count` entries with `entries`, and fsyncs. Creates the file if necessary. */
+/** Replaces all but the first `count` entries with `entries`, and fsyncs. Creates missing files. */
 export async function writeAborted(
   segment: Segment,
   count: number,
   entries: readonly AbortedTransaction[],
 ): Promise<void> {
-  const file = segment.txnIndex;
-  if (segment.hasTxnIndex !== true) await file.create();
+  const { txnIndex, txnChecksums } = segment;
+  const bytes = encodeAborted(entries);
+  // The checksums are written first and truncated last, so that they expose an incomplete index.
+  if (!segment.hasTxnChecksums) await txnChecksums.create();
+  segment.hasTxnChecksums = true;
+  if (entries.length > 0) await txnChecksums.write([encodeAbortedChecksums(bytes)], count * CHECKSUM_BYTES);
+  if (segment.hasTxnIndex !== true) await txnIndex.create();
   // Truncate last. An empty file is valid, so a rebuild that failed in between would lose the entries.
-  if (entries.length > 0) await file.write([encodeAborted(entries)], count * ABORTED_ENTRY_BYTES);
-  await file.truncate((count + entries.length) * ABORTED_ENTRY_BYTES);
-  await file.sync();
+  if (entries.length > 0) await txnIndex.write([bytes], count * ABORTED_ENTRY_BYTES);
+  await txnIndex.truncate((count + entries.length) * ABORTED_ENTRY_BYTES);
+  await txnIndex.sync();
+  await txnChecksums.truncate((count + entries.length) * CHECKSUM_BYTES);
+  await txnChecksums.sync();
   segment.hasTxnIndex = true;
 }
