@@ -177,6 +177,7 @@ async function openSink(
           storesOffsets: definition.storesOffsets,
           sessionTimeout,
           topicsWithLostOffsets,
+          expiredOffset: (partition) => offsetBackup.expiredOffset(sink, partition),
           onCommit: () => offsetBackup.onCommit(sink),
           maskValues,
           logger,

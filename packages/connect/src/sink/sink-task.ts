@@ -64,6 +64,8 @@ export interface SinkTaskOptions {
   readonly sessionTimeout?: number | undefined;
   /** The topics that the sink has consumed before, but in which its group has no offset. */
   readonly topicsWithLostOffsets?: ReadonlySet<string> | undefined;
+  /** Returns the offset that a partition had, if it can have expired while the task was disconnected. */
+  readonly expiredOffset: (partition: TopicPartition) => number | undefined;
   readonly onCommit: () => void;
   readonly maskValues: DeadLettersOptions['maskValues'];
   readonly logger: ConnectorLogger;
@@ -77,6 +79,8 @@ interface Rewind {
 }
 
 const TICK_MS = 1000;
+/** The lowest value of offsets.retention.minutes. */
+const MIN_RETENTION_MS = 60_000;
 /** Interval at which a persistent error is logged again. */
 const LOG_INTERVAL_MS = 60_000;
 /**
@@ -117,11 +121,14 @@ export class SinkTask {
    * position of any other partition is not ahead of the destination.
    */
   readonly #started = new Set<string>();
+  readonly #createdAt: number;
+  #hasRestored = false;
   #timer: Timer | undefined;
 
   constructor(options: SinkTaskOptions) {
     const { kafka, config, name, task, logger, sessionTimeout = 10_000 } = options;
     this.#options = options;
+    this.#createdAt = kafka.cluster.clock.now();
     const pattern = config['topics.regex'];
     const topics: readonly (string | RegExp)[] =
       pattern === undefined ? config.topics! : [new RegExp(`^(?:${pattern})$`, 'u')];
@@ -136,6 +143,7 @@ export class SinkTask {
       // Use the classic protocol, because with KIP-848 only the broker can set the session timeout.
       protocol: 'classic',
       onOffsetReset: ({ topic, partition, offset, reason, message }) => {
+        if (reason === 'no-committed-offset' && this.#restore({ topic, partition })) return;
         const fields = { topic, partition, offset, reason: message };
         if (reason === 'no-committed-offset' && options.topicsWithLostOffsets?.has(topic) !== true)
           logger.info(
@@ -335,7 +343,7 @@ export class SinkTask {
       retryOptions: this.#retryOptions(name),
       deadLetters: this.#deadLetters,
     });
-    if (!this.#startsAtLatest) pipeline.committed = startOffset;
+    if (!this.#commitsStarts) pipeline.committed = startOffset;
     this.#pipelines.set(name, pipeline);
     return pipeline;
   }
@@ -502,16 +510,28 @@ export class SinkTask {
     for (const start of starts) this.#started.add(partitionKey(start));
   }
 
+  /** Moves a partition that has no committed offset to its expired one. Returns false if there is none. */
+  #restore(partition: TopicPartition): boolean {
+    this.#started.delete(partitionKey(partition));
+    // Expired offsets were restored before the task started, so an operator has deleted this one.
+    if (this.#options.kafka.cluster.clock.now() - this.#createdAt < MIN_RETENTION_MS) return false;
+    const offset = this.#options.expiredOffset(partition);
+    if (offset === undefined) return false;
+    this.#hasRestored = true;
+    this.#consumer.seek(partition, offset);
+    return true;
+  }
+
   /**
-   * Such a sink commits its start position even before it has delivered a record. Otherwise it would start at
-   * the end again after a restart, and skip the records in between.
+   * Such a task commits its start position even before it has delivered a record. Otherwise it would start
+   * elsewhere after a restart, and skip or repeat the records in between.
    */
-  get #startsAtLatest(): boolean {
-    return this.#options.config['auto.offset.reset'] === 'latest';
+  get #commitsStarts(): boolean {
+    return this.#hasRestored || this.#options.config['auto.offset.reset'] === 'latest';
   }
 
   #uncommittedStarts(): readonly (TopicPartition & { readonly offset: number })[] {
-    if (!this.#startsAtLatest) return [];
+    if (!this.#commitsStarts) return [];
     return this.#consumer.assignment.flatMap((partition) => {
       const offset = this.#started.has(partitionKey(partition))
         ? undefined

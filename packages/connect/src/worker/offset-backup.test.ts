@@ -198,3 +198,24 @@ test('connect run copies the start position at once, so a crash in its first min
     await run('connect run');
     assert.deepEqual(written.shop, [2]);
   }));
+
+for (const [host, from, produced, expected] of [
+  ['connect run', 'earliest', [], [1]],
+  ['a worker', 'latest', [2], [2]],
+] as const)
+  test(`${host} restores offsets that expired while it was disconnected`, () =>
+    SimulatedConnect.run(async (simulation) => {
+      const { written, start } = await createShop(simulation, { 'auto.offset.reset': from });
+      const { cluster } = simulation;
+      await start[host]('away');
+      await simulation.sleep(15 * SECOND);
+      cluster.network.partition('away', cluster.address().host);
+      await simulation.sleep(MINUTE);
+      await simulation.produce('payments', ...produced);
+      await simulation.skip(8 * DAY);
+      assert.deepEqual(await committed(simulation), []);
+      cluster.network.heal('away', cluster.address().host);
+      await simulation.sleep(MINUTE);
+      const offsets = (await committed(simulation)).map(({ offset }) => offset);
+      assert.deepEqual([written.shop, offsets], [expected, [1 + produced.length]]);
+    }));

@@ -58,7 +58,7 @@ export class OffsetBackup {
   readonly #mutex = new Mutex();
   readonly #closing = new AbortController();
   #store: Promise<CopyStore | undefined> | undefined;
-  #hasStore = false;
+  #openedStore: CopyStore | undefined;
   #isUpdating = false;
 
   constructor(options: OffsetBackupOptions) {
@@ -68,7 +68,7 @@ export class OffsetBackup {
       kafka,
       groups: () => sinks().map(({ group }) => group),
       isResponsible,
-      hasBackup: () => this.#hasStore,
+      hasBackup: () => this.#openedStore !== undefined,
       onCheck: () => {
         if (this.#isUpdating) return;
         this.#isUpdating = true;
@@ -84,6 +84,8 @@ export class OffsetBackup {
    * @throws KafkaError if the broker rejects a request, or any error after `signal` has aborted
    */
   async restore(sink: SinkGroup, signal: AbortSignal, onRetry: (reason: string) => void): Promise<void> {
+    // expiredOffset() needs the store even if the group has offsets now. The next use retries a failure.
+    this.#openStore().catch(() => {});
     for (;;) {
       try {
         if ((await this.#committed(sink, signal)).length === 0) await this.#restoreIfExpired(sink, signal);
@@ -95,6 +97,22 @@ export class OffsetBackup {
       }
       await sleep(this.#options.kafka.cluster.clock, RESTORE_RETRY_MS, signal);
     }
+  }
+
+  /**
+   * Returns where a running task continues if it finds no committed offset, for example after a long
+   * disconnection. Only a member can commit to its group, so the task restores the offset itself.
+   */
+  expiredOffset(sink: SinkGroup, { topic, partition }: TopicPartition): number | undefined {
+    const copy = this.#openedStore && getCopy(this.#openedStore, sink);
+    const id = this.#options.kafka.cluster.image.topics.get(topic)?.id;
+    if (copy === undefined || id === undefined || !this.#canHaveExpired(copy, copy.retentionMs))
+      return undefined;
+    const copiedId = copy.topicIds[topic];
+    if (copiedId !== null && copiedId !== Buffer.from(id).toString('base64url')) return undefined;
+    const found = copy.offsets.find((each) => each.topic === topic && each.partition === partition);
+    if (found !== undefined) this.#logRestored(sink);
+    return found?.offset;
   }
 
   /** Records that a member of the sink's group has committed. */
@@ -169,14 +187,13 @@ export class OffsetBackup {
 
   /** For a group without offsets. Returns false if there is no copy, or if it is obsolete. */
   async #restoreIfExpired(sink: SinkGroup, signal: AbortSignal | undefined): Promise<boolean> {
-    const { admin, cluster } = this.#options.kafka;
-    const { connector, group } = sink;
+    const { groups } = this.#options.kafka.admin;
     const store = await this.#openStore();
     const copy = store && getCopy(store, sink);
     if (store === undefined || copy === undefined) return false;
-    // The retention can have changed in either direction. Half of it is a margin for clocks that differ.
+    // The retention can have changed in either direction.
     const retentionMs = Math.min(copy.retentionMs, await this.#keeper.retentionMs({ signal, fresh: true }));
-    if (Math.abs(cluster.clock.now() - copy.renewedAt) < retentionMs / 2) return false;
+    if (!this.#canHaveExpired(copy, retentionMs)) return false;
     const ids = await this.#topicIds(copy.offsets, signal);
     const offsets = copy.offsets.filter(
       ({ topic }) => ids.has(topic) && ids.get(topic) === copy.topicIds[topic],
@@ -186,24 +203,27 @@ export class OffsetBackup {
     // Another task can have restored the offsets, or another worker can have changed them.
     if ((await hasOffsets()) || getCopy(store, sink) !== copy) return true;
     try {
-      (await admin.groups.alterOffsets(group, offsets, signal && { signal })).orThrow();
+      (await groups.alterOffsets(sink.group, offsets, signal && { signal })).orThrow();
     } catch (error) {
       if (error instanceof KafkaError && !error.retriable && (await hasOffsets())) return true;
       throw error;
     }
-    this.#logger(connector).warn(
-      { event: 'sink.offsets_restored', group },
-      'offsets were missing, and were restored from their copy',
-    );
+    this.#logRestored(sink);
     return true;
+  }
+
+  /** Half of the retention is a margin for clocks that differ. */
+  #canHaveExpired({ renewedAt }: Copy, retentionMs: number): boolean {
+    const isRecent = Math.abs(this.#options.kafka.cluster.clock.now() - renewedAt) < retentionMs / 2;
+    return !isRecent;
   }
 
   /** Resolves to undefined if this process may not use the store. */
   #openStore(): Promise<CopyStore | undefined> {
     return (this.#store ??= this.#options.openStore().then(
-      (store) => ((this.#hasStore = true), store),
+      (store) => (this.#openedStore = store),
       (error: unknown) => {
-        if (!isRejection(error)) {
+        if (!isRejection(error) || this.#options.kafka.cluster.closed.aborted) {
           this.#store = undefined;
           throw error;
         }
@@ -239,6 +259,13 @@ export class OffsetBackup {
       else if (result.error.code !== 'UNKNOWN_TOPIC_OR_PARTITION') throw result.error;
     }
     return ids;
+  }
+
+  #logRestored({ connector, group }: SinkGroup): void {
+    this.#logger(connector).warn(
+      { event: 'sink.offsets_restored', group },
+      'offsets were missing, and were restored from their copy',
+    );
   }
 
   #logFailure({ connector, group }: SinkGroup, error: unknown): void {
