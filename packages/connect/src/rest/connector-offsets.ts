@@ -168,7 +168,7 @@ export class ConnectorOffsets {
     const { name } = connector;
     const group = this.#worker.sinkGroup(connector);
     try {
-      await this.#worker.offsetBackup.change({ connector: name, group }, () => change(group));
+      await this.#worker.offsetBackup.change({ connector: name, group }, operation, () => change(group));
     } catch (error) {
       if (!(error instanceof KafkaError) || !GROUP_NOT_EMPTY_CODES.has(error.code)) throw error;
       throw new RestError(

@@ -151,6 +151,6 @@ test('a sink continues at its position if its offsets expired while no worker ra
     const restored = simulation.logged.filter(({ event }) => event === 'sink.offsets_restored');
     assert.deepEqual(
       new Set(restored.map(({ connector }) => connector)),
-      new Set(['earliest', 'latest', 'paused', 'reset']),
+      new Set(['earliest', 'latest', 'paused']),
     );
   }));

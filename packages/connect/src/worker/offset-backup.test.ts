@@ -219,3 +219,37 @@ for (const [host, from, produced, expected] of [
       const offsets = (await committed(simulation)).map(({ offset }) => offset);
       assert.deepEqual([written.shop, offsets], [expected, [1 + produced.length]]);
     }));
+
+test('a reset works although the copy has a topic that the worker may no longer read', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const { start, run } = await createShop(simulation);
+    await run('a worker');
+    await simulation.skip(8 * DAY);
+    await deny(simulation, 'topic', 'payments');
+    const worker = await start['a worker']();
+    await worker.writeConfigs(targetRecord('shop', 'STOPPED'));
+    await simulation.sleep(2 * SECOND);
+    await new ConnectorOffsets(worker, new ConnectorViews(worker)).reset('shop');
+    assert.equal(worker.states.sinkOffsets('shop'), undefined);
+  }, AUTHORIZER));
+
+test('a sink waits instead of failing while a member of its group prevents the restore', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const { written, start, run } = await createShop(simulation);
+    await run('connect run');
+    await simulation.skip(8 * DAY);
+    await simulation.produce('payments', 2);
+    const member = simulation.kafka.consumer({
+      group: 'connect-shop',
+      topics: ['payments'],
+      autoCommit: false,
+      from: 'earliest',
+    });
+    await member.source.poll(1);
+    const running = await start['connect run']();
+    await simulation.sleep(SECOND);
+    assert.equal(running.status[0]!.state, 'stalled');
+    await member.close();
+    await simulation.sleep(15 * SECOND);
+    assert.deepEqual(written.shop, [1, 2]);
+  }));

@@ -91,7 +91,9 @@ export class OffsetBackup {
         if ((await this.#committed(sink, signal)).length === 0) await this.#restoreIfExpired(sink, signal);
         return;
       } catch (error) {
-        if (signal.aborted || isRejection(error)) throw error;
+        // A member of the group either restores the offsets itself or leaves.
+        const hasMember = error instanceof KafkaError && error.code === 'UNKNOWN_MEMBER_ID';
+        if (signal.aborted || (isRejection(error) && !hasMember)) throw error;
         this.#logFailure(sink, error);
         onRetry(errorMessage(error));
       }
@@ -127,9 +129,9 @@ export class OffsetBackup {
    *
    * @throws KafkaError, or the error of `change`
    */
-  change(sink: SinkGroup, change: () => Promise<void>): Promise<void> {
+  change(sink: SinkGroup, operation: 'alter' | 'reset', change: () => Promise<void>): Promise<void> {
     return this.#mutex.run(async () => {
-      await this.#update(sink);
+      if (operation === 'alter') await this.#update(sink);
       // Another worker could restore the copy as soon as the offsets are gone.
       await (await this.#openStore())?.set(sink, null);
       try {
