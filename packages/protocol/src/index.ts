@@ -14,7 +14,8 @@ export type { Codec } from './codec.ts';
 export {
   CONNECT_ASSIGNOR,
   GROUP_STALLED_AFTER_MS,
-  OVERRIDE_STATIC_PASSWORD_TAG,
+  OVERRIDE_STATIC_PASSWORD,
+  overridesStaticPassword,
   SCHEMAS_MAX_BATCH_BYTES,
 } from './conventions.ts';
 export { ApiKey, type ApiName, APIS } from './generated/apis.ts';

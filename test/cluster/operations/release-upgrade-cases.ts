@@ -249,6 +249,8 @@ async function upgradeCluster(deployment: Deployment): Promise<void> {
       return (await deployment.cli('cluster', 'status', '--cluster', deployment.url)).status === 0;
     });
   };
+  const { stderr } = await deployment.cli('users', 'set', 'bob', '--generate', '-b', a.address);
+  assert.match(stderr, /that password stays valid/);
   await upgradeUnderLoad(
     deployment,
     [a, b],

@@ -11,7 +11,7 @@ import {
   createDelegationTokenRequest,
   createDelegationTokenResponse,
 } from '@moldau/protocol/messages/create-delegation-token';
-import { ErrorCode, OVERRIDE_STATIC_PASSWORD_TAG } from '@moldau/protocol';
+import { ErrorCode, OVERRIDE_STATIC_PASSWORD as OVERRIDE } from '@moldau/protocol';
 import {
   expireDelegationTokenRequest,
   expireDelegationTokenResponse,
@@ -238,7 +238,6 @@ const STATIC_USERS = [
   'sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required ' +
     'user_gone="static" user_root="static" user_app="static";',
 ];
-const OVERRIDE = { unknownTaggedFields: [{ tag: OVERRIDE_STATIC_PASSWORD_TAG, bytes: Buffer.alloc(0) }] };
 
 /** Resolves to the connection, or to undefined if the broker rejects the password. */
 async function tryPlain(cluster: SimulatedCluster, user: string, password: string, broker = 0) {

@@ -27,6 +27,7 @@ test('deletes both mechanisms, and lists only the users that it removed', async 
   assert.equal(status, EXIT.partial, stderr);
   assert.deepEqual(JSON.parse(stdout), { removed: ['a'] });
   assert.match(stderr, /user b/);
+  assert.doesNotMatch(stderr, /stays valid/);
   assert.deepEqual(await users.list(), []);
 });
 

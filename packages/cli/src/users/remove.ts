@@ -5,6 +5,7 @@ import { notFound } from '../command/command-failure.ts';
 import { clientCommand, addYesOption, commandAction } from '../command/client-command.ts';
 import { collectResults } from '../command/batch-results.ts';
 import { formatNames } from '../output/format.ts';
+import { staticPasswordWarning } from './static-password.ts';
 
 interface RemoveOptions {
   readonly keepStaticPassword?: boolean;
@@ -30,6 +31,9 @@ export function addUsersRemove(parent: Command): void {
             '"moldau users list" lists the SCRAM users.',
           );
         const { done, exitCode } = collectResults(context, results, (user) => `user ${user}`);
+        for (const { item, value } of done)
+          if (!keepStaticPassword && !value.overridesStaticPassword)
+            context.note(staticPasswordWarning(item));
         const removed = done.map(({ item }) => item);
         if (removed.length > 0)
           await context.output.show({

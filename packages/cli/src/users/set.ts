@@ -8,6 +8,7 @@ import { Option, type Command } from 'commander';
 import { usageFailure } from '../command/command-failure.ts';
 import { clientCommand, commandAction, type CommandContext } from '../command/client-command.ts';
 import { integerInRange } from '../command/option-values.ts';
+import { staticPasswordWarning } from './static-password.ts';
 
 interface SetOptions {
   readonly mechanism: 'SCRAM-SHA-256' | 'SCRAM-SHA-512';
@@ -48,9 +49,8 @@ export function addUsersSet(parent: Command): void {
           generate === true
             ? randomBytes(GENERATED_BYTES).toString('base64url')
             : await readPassword(context, options, user);
-        await (
-          await context.admin()
-        ).users.set(
+        const admin = await context.admin();
+        const { overridesStaticPassword } = await admin.users.set(
           {
             user,
             password,
@@ -60,6 +60,7 @@ export function addUsersSet(parent: Command): void {
           },
           context.call,
         );
+        if (!keepStaticPassword && !overridesStaticPassword) context.note(staticPasswordWarning(user));
         await context.output.show({
           data: { user, mechanism, ...(generate === true ? { password } : {}) },
           tables: [

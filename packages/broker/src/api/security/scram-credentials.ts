@@ -18,7 +18,7 @@ import {
   newDescribeUserScramCredentialsResponse,
   newDescribeUserScramCredentialsResult,
 } from '@moldau/protocol/messages/describe-user-scram-credentials';
-import { ErrorCode, OVERRIDE_STATIC_PASSWORD_TAG } from '@moldau/protocol';
+import { ErrorCode, OVERRIDE_STATIC_PASSWORD, overridesStaticPassword } from '@moldau/protocol';
 import { AclOperation } from '@moldau/protocol/acls';
 import type { BrokerConfig } from '../../config/broker-config.ts';
 import { errorOutcome, type Outcome } from '../../config/outcome.ts';
@@ -42,7 +42,7 @@ const TOO_MANY_ALTERATIONS = errorOutcome(
 
 const readOverride = <Item extends ScramCredentialDeletion>(item: Item) => ({
   ...item,
-  overridesStatic: item.unknownTaggedFields?.some(({ tag }) => tag === OVERRIDE_STATIC_PASSWORD_TAG) === true,
+  overridesStatic: overridesStaticPassword(item),
 });
 
 export const alterUserScramCredentials = defineApi<
@@ -95,11 +95,15 @@ export const alterUserScramCredentials = defineApi<
       ),
     );
     if (result === undefined) return respondToAllWith(failure);
-    const results = result.map((result) => newAlterUserScramCredentialsResult(result));
+    const { staticOverrides } = broker.metadata.image;
+    const results = result.map((each) => ({
+      ...newAlterUserScramCredentialsResult(each),
+      ...(staticOverrides.has(each.user) && OVERRIDE_STATIC_PASSWORD),
+    }));
     const upsertionsByUser = new Map(upsertions.map((upsertion) => [upsertion.name, upsertion]));
     for (const { user } of results.filter(succeeded)) {
       await scheduler.yieldIfNeeded(connection);
-      if (broker.metadata.image.staticOverrides.has(user)) continue;
+      if (staticOverrides.has(user)) continue;
       if (!(await hasOtherStaticPassword(broker.config, user, upsertionsByUser.get(user)))) continue;
       broker.logger.warn(
         { event: 'auth.static_password_remains', user },

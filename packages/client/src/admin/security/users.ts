@@ -7,7 +7,7 @@
 
 import { pbkdf2 } from 'node:crypto';
 import { promisify } from 'node:util';
-import { ErrorCode, OVERRIDE_STATIC_PASSWORD_TAG } from '@moldau/protocol';
+import { ErrorCode, OVERRIDE_STATIC_PASSWORD, overridesStaticPassword } from '@moldau/protocol';
 import {
   alterUserScramCredentialsRequest,
   alterUserScramCredentialsResponse,
@@ -40,9 +40,6 @@ const DIGESTS = {
 const MIN_ITERATIONS = 4_096;
 const MAX_ITERATIONS = 16_384;
 const SALT_BYTES = 20;
-const OVERRIDE_STATIC_PASSWORD = {
-  unknownTaggedFields: [{ tag: OVERRIDE_STATIC_PASSWORD_TAG, bytes: new Uint8Array(0) }],
-};
 
 interface ScramUser {
   readonly user: string;
@@ -74,6 +71,14 @@ interface UserToDelete {
   readonly keepStaticPassword?: boolean;
 }
 
+interface UserChange {
+  /**
+   * Whether the brokers ignore a PLAIN password that their `sasl.jaas.config` may have for the user. Kafka
+   * and Moldau 0.1.0 never do.
+   */
+  readonly overridesStaticPassword: boolean;
+}
+
 export interface UsersAdmin {
   /** Lists all users with SCRAM credentials. */
   list(options?: CallOptions): Promise<readonly ScramUser[]>;
@@ -90,12 +95,12 @@ export interface UsersAdmin {
    *
    * Per-user errors: UNACCEPTABLE_CREDENTIAL, CLUSTER_AUTHORIZATION_FAILED.
    */
-  readonly set: OneOrMany<UserToSet, void, CallOptions, string>;
+  readonly set: OneOrMany<UserToSet, UserChange, CallOptions, string>;
   /**
    * Deletes the credentials of users. Fails with RESOURCE_NOT_FOUND if there is no credential to delete. A
    * call must not list the same user twice.
    */
-  readonly delete: OneOrMany<UserToDelete, void, CallOptions, string>;
+  readonly delete: OneOrMany<UserToDelete, UserChange, CallOptions, string>;
 }
 
 const describeApi = {
@@ -163,13 +168,13 @@ async function setUsers(
   context: AdminContext,
   users: readonly UserToSet[],
   options: CallOptions,
-): Promise<Results<string, void>> {
+): Promise<Results<string, UserChange>> {
   const names = requireDistinctNames(users);
   for (const user of users) validateUserToSet(user);
   const call = withSharedDeadline(context.cluster.clock, options);
   // The changes reuse this connection, so a user who changes its own password need not authenticate again.
   const current = [...(await describeUsers(context, names, 'controller', call))];
-  const errors = new Map<string, KafkaError>();
+  const [errors, changes] = [new Map<string, KafkaError>(), new Map<string, UserChange>()];
   for (const { item, error } of current)
     if (error !== undefined && error.code !== 'RESOURCE_NOT_FOUND') errors.set(item, error);
   for (const mechanism of MECHANISMS) {
@@ -181,22 +186,23 @@ async function setUsers(
       return toUpsertion(context, input, mechanism, iterations ?? MIN_ITERATIONS);
     });
     const build = (batch: ScramCredentialUpsertion[]) => ({ upsertions: batch, deletions: [] });
-    for (const { item, error } of await alter(context, await Promise.all(upsertions), build, call))
-      if (error !== undefined) errors.set(item, error);
+    for (const { item, value, error } of await alter(context, await Promise.all(upsertions), build, call))
+      if (error === undefined) changes.set(item, value);
+      else errors.set(item, error);
   }
-  return toResults(names, errors);
+  return toResults(names, errors, changes);
 }
 
 async function deleteUsers(
   context: AdminContext,
   users: readonly UserToDelete[],
   options: CallOptions,
-): Promise<Results<string, void>> {
+): Promise<Results<string, UserChange>> {
   const names = requireDistinctNames(users);
   for (const { mechanism } of users) if (mechanism !== undefined) mechanismId(mechanism);
   const call = withSharedDeadline(context.cluster.clock, options);
   const [errors, notFound] = [new Map<string, KafkaError>(), new Map<string, KafkaError>()];
-  const deleted = new Set<string>();
+  const changes = new Map<string, UserChange>();
   for (const mechanism of MECHANISMS) {
     const deletions = users
       .filter((input) => (input.mechanism ?? mechanism) === mechanism)
@@ -206,12 +212,12 @@ async function deleteUsers(
         ...(input.mechanism === undefined && input.keepStaticPassword !== true && OVERRIDE_STATIC_PASSWORD),
       }));
     const build = (batch: ScramCredentialDeletion[]) => ({ upsertions: [], deletions: batch });
-    for (const { item, error } of await alter(context, deletions, build, call))
-      if (error === undefined) deleted.add(item);
+    for (const { item, value, error } of await alter(context, deletions, build, call))
+      if (error === undefined) changes.set(item, value);
       else (error.code === 'RESOURCE_NOT_FOUND' ? notFound : errors).set(item, error);
   }
-  for (const [user, error] of notFound) if (!deleted.has(user) && !errors.has(user)) errors.set(user, error);
-  return toResults(names, errors);
+  for (const [user, error] of notFound) if (!changes.has(user) && !errors.has(user)) errors.set(user, error);
+  return toResults(names, errors, changes);
 }
 
 function requireDistinctNames(users: readonly { readonly user: string }[]): string[] {
@@ -222,9 +228,15 @@ function requireDistinctNames(users: readonly { readonly user: string }[]): stri
   return names;
 }
 
-function toResults(names: readonly string[], errors: ReadonlyMap<string, KafkaError>): Results<string, void> {
-  return new Results<string, void>(
-    names.map((item) => (errors.has(item) ? { item, error: errors.get(item)! } : { item, value: undefined })),
+function toResults(
+  names: readonly string[],
+  errors: ReadonlyMap<string, KafkaError>,
+  changes: ReadonlyMap<string, UserChange>,
+): Results<string, UserChange> {
+  return new Results<string, UserChange>(
+    names.map((item) =>
+      errors.has(item) ? { item, error: errors.get(item)! } : { item, value: changes.get(item)! },
+    ),
   );
 }
 
@@ -236,8 +248,8 @@ async function alter<Item extends { readonly name: string }>(
     deletions: ScramCredentialDeletion[];
   },
   options: CallOptions,
-): Promise<Results<string, void>> {
-  const results = await executeBatch<Item, void>(
+): Promise<Results<string, UserChange>> {
+  const results = await executeBatch<Item, UserChange>(
     context,
     {
       description: 'altering SCRAM credentials',
@@ -252,7 +264,8 @@ async function alter<Item extends { readonly name: string }>(
         );
         return batch.map(({ name }) => {
           const found = response.message.results.find(({ user }) => user === name);
-          if (found?.errorCode === 0) return { value: undefined };
+          if (found?.errorCode === 0)
+            return { value: { overridesStaticPassword: overridesStaticPassword(found) } };
           const errorCode = found?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
           return { errorCode, message: found?.errorMessage ?? null };
         });
