@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { COMPACTED } from '../../../../test-support/storage/compaction-fixture.ts';
-import { createCompactedLog } from '../../../../test-support/storage/local-log-fixture.ts';
+import { createCompactedLog, sliceBaseOffsets } from '../../../../test-support/storage/local-log-fixture.ts';
 import type { LogConfig } from '../../partition-log.ts';
 import type { LocalPartitionLog } from '../partition/local-partition-log.ts';
 
@@ -74,4 +74,24 @@ test('the check for cleanable segments does not fail if retention deletes them',
   const finish = await stall(/^read .*0\.log$/, () => log.dirtiness(0));
   await fixture.run(log.deleteBefore(bases[3]!));
   assert.equal((await finish()).isDue, true);
+});
+
+test('a read in the gap at the end of a segment finds the next one, although the two are merged', async () => {
+  const config = { ...CONFIG, fileDeleteDelayMs: 60_000 };
+  const { fixture, log, writer } = await createCompactedLog(config);
+  const writeAndCompact = async (): Promise<void> => {
+    for (let i = 0; i < 3; i++) {
+      // Two batches fill a segment, and only the first one survives.
+      writer.write({ records: [[`unique-${log.endOffset}`, '.'.repeat(400)]] });
+      writer.write({ records: [['key', '.'.repeat(400)]] });
+    }
+    await fixture.runFor(50);
+    await fixture.run(log.compact(fixture.scheduler.clock.now()));
+  };
+  await writeAndCompact();
+  log.configure({ ...config, segmentBytes: 2000 });
+  fixture.disk.faults.at(/^open .*0\.index$/, 0, () => 500);
+  const read = log.read(1, { maxBytes: 1, atLeastOneBatch: true, upToOffset: Infinity });
+  await writeAndCompact();
+  assert.deepEqual(sliceBaseOffsets(await fixture.run(Promise.resolve(read))), [2]);
 });

@@ -103,6 +103,8 @@ async function readKnownSegments(
         if (cached === undefined) chunk.memory?.release();
         return slice;
       }
+      // The replacement can include the next segment, which `after` would then skip.
+      if (segment.replaced) return undefined;
       const next = log.segments.after(segment);
       if (next !== undefined && next.written.size > 0 && !segment.compacted && !segment.deleted)
         throwOnGap(log, offset, next);
