@@ -8,6 +8,7 @@ import { assessTakeover, claimBucket } from './claim-bucket.ts';
 import { Generations } from './generations.ts';
 import type { LogEnd } from './ownership-tables.ts';
 import { SimulatedDatabase } from '../../../../test-support/storage/cluster/simulated-brokers.ts';
+import { SimulatedSequencer } from '../../../../test-support/storage/cluster/simulated-sequencer.ts';
 
 const INTERVAL_MS = 6000;
 
@@ -15,7 +16,7 @@ class Fixture {
   readonly scheduler = SimulatedScheduler.fromSeed(1);
   readonly objects = new SimulatedObjectStore({ scheduler: this.scheduler });
   readonly generations = new Generations(this.objects, 'store');
-  readonly database = new SimulatedDatabase();
+  readonly database = new SimulatedDatabase(new SimulatedSequencer({}, () => this.scheduler.clock.now()));
   readonly fatal: string[] = [];
   readonly errors: string[] = [];
 
@@ -83,6 +84,22 @@ describe('bucket ownership', () => {
     const copy = fixture.database.copy('snapshot');
     await assert.rejects(fixture.run(fixture.ownership(copy).admit()), { code: 'behind' });
     assert.deepEqual(fixture.fatal, []);
+  });
+
+  it('restarts the grace period of the objects that a copy marked before it won the bucket', async () => {
+    const fixture = new Fixture();
+    const startedAtMs = fixture.scheduler.clock.now();
+    await fixture.startAndKill();
+    const copy = fixture.database.copy('snapshot');
+    const { objects } = copy.sequencer;
+    const copiedAtMs = fixture.scheduler.clock.now();
+    objects.set('by the original', { state: 'doomed', sinceMs: startedAtMs - 1 });
+    objects.set('by the copy', { state: 'doomed', sinceMs: copiedAtMs });
+    const ownership = fixture.ownership(copy);
+    await fixture.run(ownership.admit());
+    await fixture.start(ownership);
+    assert.equal(objects.get('by the original')!.sinceMs, startedAtMs - 1);
+    assert(objects.get('by the copy')!.sinceMs >= copiedAtMs + 3 * INTERVAL_MS);
   });
 
   it('waits for the probation after a restart of PostgreSQL, unless the cluster was shut down', async () => {

@@ -17,14 +17,4 @@ describe('a simulated cluster whose database is copied, restored and failed over
     }
     t.diagnostic(JSON.stringify(Object.fromEntries(totals)));
   });
-
-  it('keeps the backups of a stalled original complete after a copy wins the bucket', async () => {
-    // Any change to the log store changes what a seed does, so search for one in which the copy wins.
-    for (let seed = 9; seed <= 100; seed++) {
-      const { problems, counts } = await simulateCopies({ seed, events: ['copy'] });
-      assert.deepEqual(problems, [], `seed ${seed}`);
-      if (counts['copy won against a stalled original'] === 1) return;
-    }
-    assert.fail('no copy won the bucket');
-  });
 });
