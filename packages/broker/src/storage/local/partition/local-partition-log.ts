@@ -269,10 +269,12 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
         await this.#writer.flush();
         // If the log had no record above `start`, the checkpoint still refers to its last segment. An append
         // can have rolled that segment since. It is then kept until the next retention check.
-        const referenced = [this.#checkpointed, state.checkpoint].map(
-          ({ active }) => active?.baseOffset ?? start,
-        );
-        return dropSegments(state, Math.min(start, ...referenced));
+        const checkpoints = [this.#checkpointed, state.checkpoint];
+        const referenced = checkpoints.map(({ active }) => active?.baseOffset ?? start);
+        // Recovery replays the batches after the producer snapshot, which is old if a crash has lost that of
+        // a roll. If a transaction marker among them were deleted, its transaction would stay open.
+        const replayed = checkpoints.map(({ snapshot }) => snapshot?.offset ?? start);
+        return dropSegments(state, Math.min(start, ...referenced, ...replayed));
       });
       return dropped ?? 0;
     } catch (error) {

@@ -277,6 +277,28 @@ describe('retention', () => {
       assert.deepEqual(await readAll(fixture, again), [20], `with a delay of ${delayMs} ms`);
     }
   });
+
+  it('keeps the segments after the newest producer snapshot, if a crash has lost that of a roll', async () => {
+    const config = { ...TEST_CONFIG, segmentBytes: 1000 };
+    const fixture = await LocalLogFixture.start();
+    appendMany(await fixture.open(0, config), 3);
+    await fixture.runFor(20);
+    await fixture.reopen();
+    appendMany(await fixture.open(0, config), 9);
+    await fixture.runFor(20);
+    await fixture.kill();
+    const log = await fixture.open();
+    void log.deleteBefore(10);
+    // The checkpoint of a busy log cannot store its own snapshot, which is ahead of the segments.
+    for (let i = 0; i < 200; i++) {
+      appendMany(log, 1);
+      await fixture.runFor(0.2);
+    }
+    await fixture.kill();
+    const again = await fixture.open();
+    assert.deepEqual(fixture.observers[0]!.events.slice(0, 2), ['restore nothing at 3', 'replay 3']);
+    assert.equal(await fixture.run(again.applyRetention(0)), 2);
+  });
 });
 
 describe('large commits', () => {
