@@ -6,7 +6,7 @@
 // Invariant: no record is read until every config is valid.
 
 import { connect, type ConnectOptions, type Kafka, type Producer } from '@moldau/client';
-import type { ConnectorDefinition } from './connector.ts';
+import { type ConnectorDefinition, ConnectorFailure } from './connector.ts';
 import { trustedAccess } from './connector-access.ts';
 import { pluginPath } from './connector-registry.ts';
 import { planConnectors, type PlannedSink, type PlannedSource } from './connector-plan.ts';
@@ -17,7 +17,7 @@ import {
   type RunningConnector,
 } from './running-connector.ts';
 import type { RawConfig } from './config/parse-config.ts';
-import { sinkGroupId } from './sink/sink-config.ts';
+import { consumesTopic, sinkGroupId } from './sink/sink-config.ts';
 import { type SourceOffsets, SourceOffsetStore } from './source/source-offsets.ts';
 import { TaskScope } from './task-scope.ts';
 import { CompactedTopic, OFFSETS_TOPIC } from './worker/compacted-topic.ts';
@@ -54,7 +54,10 @@ export async function runConnectors(options: RunOptions): Promise<RunningConnect
   const planned = await validateAndPlan(options);
   const ownsClient = !('cluster' in options.kafka);
   const kafka = 'cluster' in options.kafka ? options.kafka : connect(options.kafka);
-  const running = new RunningConnectors(kafka, ownsClient, options.log ?? (() => {}));
+  const offsetsReader = planned.find(
+    (item) => item.kind === 'sink' && consumesTopic(item.common, OFFSETS_TOPIC.topic),
+  );
+  const running = new RunningConnectors(kafka, ownsClient, options.log ?? (() => {}), offsetsReader?.name);
   try {
     for (const item of planned) await running.open(item);
   } catch (error) {
@@ -72,12 +75,22 @@ export class RunningConnectors {
   readonly #sinks: SinkGroup[] = [];
   readonly #offsetBackup: OffsetBackup;
   #producer: Producer | undefined;
+  #offsetsProducer: Producer | undefined;
   #closed: Promise<void> | undefined;
   readonly #offsets = new SourceOffsetStore();
   #offsetsTopic: Promise<CompactedTopic> | undefined;
 
-  /** Use `runConnectors` instead of calling this directly. */
-  constructor(kafka: Kafka, ownsClient: boolean, log: (event: ConnectorLogEvent) => void) {
+  /**
+   * Use `runConnectors` instead of calling this directly.
+   *
+   * @param offsetsReader the name of a sink that consumes the offsets topic, if there is one
+   */
+  constructor(
+    kafka: Kafka,
+    ownsClient: boolean,
+    log: (event: ConnectorLogEvent) => void,
+    offsetsReader?: string,
+  ) {
     this.#kafka = kafka;
     this.#ownsClient = ownsClient;
     this.#log = log;
@@ -86,6 +99,11 @@ export class RunningConnectors {
       sinks: () => this.#sinks,
       isResponsible: () => true,
       openStore: async () => {
+        if (offsetsReader !== undefined)
+          throw new ConnectorFailure(
+            `The sink ${offsetsReader} would deliver the copies, because it consumes the topic ` +
+              `${OFFSETS_TOPIC.topic}. Exclude that topic from "topics" or "topics.regex".`,
+          );
         const stored = await this.#openOffsets(OFFSET_BACKUP_NAME);
         return {
           get: ({ group }) => stored.get({ group }),
@@ -115,6 +133,8 @@ export class RunningConnectors {
     await this.#offsetBackup.close();
     // The topic is still being opened if Kafka is unavailable, which must not delay the shutdown.
     this.#offsetsTopic?.then((topic) => topic.close()).catch(() => {});
+    // The sources and the backup have already waited for their writes.
+    await this.#offsetsProducer?.close({ timeout: 0 }).catch(() => {});
     if (this.#ownsClient) await this.#kafka.close();
     else await this.#producer?.close();
   }
@@ -146,7 +166,8 @@ export class RunningConnectors {
   async #openOffsets(connector: string): Promise<SourceOffsets> {
     this.#offsetsTopic ??= CompactedTopic.open(
       this.#kafka,
-      this.#sharedProducer,
+      // A broker would recreate a deleted topic without compaction, and no worker could start with it.
+      (this.#offsetsProducer ??= this.#kafka.producer({ autoCreateTopics: false })),
       OFFSETS_TOPIC,
       (key, value) => this.#offsets.apply(key, value),
     ).catch((error: unknown) => {

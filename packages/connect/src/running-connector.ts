@@ -146,7 +146,7 @@ async function openSink(
     }),
   );
   const writer = confineWriter(toBufferingWriter(opened), scope);
-  const sink = { connector: name, group: sinkGroupId(name, common['group.id']) };
+  const sink = { connector: name, group: sinkGroupId(name, common['group.id']), topics: common.topics ?? [] };
   let tasks: readonly SinkTask[] = [];
   let restoreError: string | undefined;
   const fail = (error: unknown): void => scope.fail(describeFailure(error));
@@ -178,6 +178,7 @@ async function openSink(
           sessionTimeout,
           topicsWithLostOffsets,
           expiredOffset: (partition) => offsetBackup.expiredOffset(sink, partition),
+          onAssigned: () => offsetBackup.onAssigned(sink),
           onCommit: () => offsetBackup.onCommit(sink),
           maskValues,
           logger,

@@ -94,17 +94,18 @@ export function validateSinkConfig(config: SinkConfig): readonly string[] {
       '"errors.deadletterqueue.topic.name" requires errors.tolerance=all. Otherwise the first ' +
         'rejected record fails the connector.',
     );
-  const matches = (name: string): boolean =>
-    pattern !== undefined && isValidRegex(pattern) && new RegExp(`^(?:${pattern})$`, 'u').test(name);
-  if (
-    deadLetterTopic !== undefined &&
-    (topics?.includes(deadLetterTopic) === true || matches(deadLetterTopic))
-  )
+  if (deadLetterTopic !== undefined && consumesTopic(config, deadLetterTopic))
     errors.push(
       '"errors.deadletterqueue.topic.name" is one of "topics" or matches "topics.regex", so the ' +
         'connector would consume its own dead letters.',
     );
   return errors;
+}
+
+/** Returns true if the topic is one of `topics` or matches `topics.regex`. */
+export function consumesTopic({ topics, 'topics.regex': pattern }: SinkConfig, topic: string): boolean {
+  if (topics?.includes(topic) === true) return true;
+  return pattern !== undefined && isValidRegex(pattern) && new RegExp(`^(?:${pattern})$`, 'u').test(topic);
 }
 
 function isValidRegex(pattern: string): boolean {

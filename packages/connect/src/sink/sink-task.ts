@@ -66,6 +66,7 @@ export interface SinkTaskOptions {
   readonly topicsWithLostOffsets?: ReadonlySet<string> | undefined;
   /** Returns the offset that a partition had, if it can have expired while the task was disconnected. */
   readonly expiredOffset: (partition: TopicPartition) => number | undefined;
+  readonly onAssigned: () => void;
   readonly onCommit: () => void;
   readonly maskValues: DeadLettersOptions['maskValues'];
   readonly logger: ConnectorLogger;
@@ -142,6 +143,7 @@ export class SinkTask {
       heartbeatInterval: sessionTimeout / 4,
       // Use the classic protocol, because with KIP-848 only the broker can set the session timeout.
       protocol: 'classic',
+      onRebalance: { assigned: options.onAssigned },
       onOffsetReset: ({ topic, partition, offset, reason, message }) => {
         if (reason === 'no-committed-offset' && this.#restore({ topic, partition })) return;
         const fields = { topic, partition, offset, reason: message };

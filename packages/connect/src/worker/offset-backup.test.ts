@@ -8,6 +8,7 @@ import { ConnectorOffsets } from '../rest/connector-offsets.ts';
 import { ConnectorViews } from '../rest/connector-views.ts';
 import { runConnectors } from '../run-connectors.ts';
 import { configRecord, targetRecord } from './config-store.ts';
+import { offsetsKey } from './status-store.ts';
 
 const HOUR = 60 * MINUTE;
 const CONFIG = { 'connector.class': 'memory', topics: 'payments' };
@@ -252,4 +253,68 @@ test('a sink waits instead of failing while a member of its group prevents the r
     await member.close();
     await simulation.sleep(15 * SECOND);
     assert.deepEqual(written.shop, [1, 2]);
+  }));
+
+test('connect run keeps no copy if a sink would deliver it', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const { written, run } = await createShop(simulation, { topics: undefined, 'topics.regex': '.*' });
+    await run('connect run');
+    await run('connect run');
+    assert.deepEqual([written.shop, warnings(simulation)[0]], [[1], 'sink.offset_backup_disabled']);
+  }));
+
+test('deleting the group resets a sink whose last run was short and committed nothing', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const { written, run } = await createShop(simulation);
+    await run('connect run');
+    simulation.cluster.scheduler.clock.jump(4 * DAY);
+    await run('connect run');
+    await simulation.kafka.admin.groups.delete('connect-shop');
+    await run('connect run');
+    assert.deepEqual(written.shop, [1, 1]);
+  }));
+
+test('a copy that another worker writes during a reset does not undo it', (t) =>
+  SimulatedConnect.run(async (simulation) => {
+    const { start } = await createShop(simulation);
+    await deny(simulation, 'cluster', 'kafka-cluster');
+    const worker = await start['a worker']();
+    await simulation.sleep(10 * SECOND);
+    await worker.writeConfigs(targetRecord('shop', 'STOPPED'));
+    await simulation.sleep(2 * SECOND);
+    const copy = worker.states.sinkOffsets('shop');
+    t.mock.method(worker.options.kafka.admin.groups, 'delete', async (group: string) => {
+      await worker.writeStates([offsetsKey('shop'), copy]);
+      await simulation.kafka.admin.groups.delete(group);
+    });
+    await new ConnectorOffsets(worker, new ConnectorViews(worker)).reset('shop');
+    assert.deepEqual([await committed(simulation), worker.states.sinkOffsets('shop')], [[], undefined]);
+  }, AUTHORIZER));
+
+test('a sink starts although its copy has a former topic that it may no longer read', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const config = { topics: 'payments' };
+    const { written, run } = await createShop(simulation, config);
+    await run('connect run');
+    await deny(simulation, 'topic', 'payments');
+    await deny(simulation, 'cluster', 'kafka-cluster');
+    config.topics = 'orders';
+    await simulation.createTopic('orders');
+    await simulation.produce('orders', 2);
+    await run('connect run');
+    assert.deepEqual(written.shop, [1, 2]);
+  }, AUTHORIZER));
+
+test('connect run closes cleanly after its offsets topic was deleted, and does not auto-create it', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const running = await (await createShop(simulation)).start['connect run']();
+    await simulation.sleep(SECOND);
+    await simulation.kafka.admin.topics.delete('connect-offsets');
+    await simulation.sleep(10 * SECOND);
+    await running.close();
+    const topics = await simulation.kafka.admin.topics.list();
+    assert.deepEqual(
+      topics.map(({ name }) => name),
+      ['payments'],
+    );
   }));

@@ -31,6 +31,8 @@ export interface OffsetBackupOptions {
 export interface SinkGroup {
   readonly connector: string;
   readonly group: string;
+  /** The topics that the sink's config lists, if it has been validated. */
+  readonly topics?: readonly string[];
 }
 
 interface CopyStore {
@@ -57,6 +59,7 @@ export class OffsetBackup {
   /** Keeps an update from copying the offsets that a concurrent change deletes. */
   readonly #mutex = new Mutex();
   readonly #closing = new AbortController();
+  readonly #hasCommitted = new WeakSet<SinkGroup>();
   #store: Promise<CopyStore | undefined> | undefined;
   #openedStore: CopyStore | undefined;
   #isUpdating = false;
@@ -117,10 +120,16 @@ export class OffsetBackup {
     return found?.offset;
   }
 
+  /** Records that the sink's group has a member. */
+  onAssigned(sink: SinkGroup): void {
+    this.#keeper.markRenewed(sink.group);
+  }
+
   /** Records that a member of the sink's group has committed. */
   onCommit(sink: SinkGroup): void {
     // The process can crash before its first periodic update.
-    if (this.#keeper.renewedAt(sink.group) === 0) void this.#updateAll([sink], this.#closing.signal);
+    if (!this.#hasCommitted.has(sink)) void this.#updateAll([sink], this.#closing.signal);
+    this.#hasCommitted.add(sink);
     this.#keeper.markRenewed(sink.group);
   }
 
@@ -132,10 +141,13 @@ export class OffsetBackup {
   change(sink: SinkGroup, operation: 'alter' | 'reset', change: () => Promise<void>): Promise<void> {
     return this.#mutex.run(async () => {
       if (operation === 'alter') await this.#update(sink);
+      const store = await this.#openStore();
       // Another worker could restore the copy as soon as the offsets are gone.
-      await (await this.#openStore())?.set(sink, null);
+      await store?.set(sink, null);
       try {
         await change();
+        // The leader can have copied the old offsets in the meantime.
+        await store?.set(sink, null);
       } finally {
         await this.#update(sink);
       }
@@ -180,7 +192,7 @@ export class OffsetBackup {
     }
     if (copy?.renewedAt === renewedAt && JSON.stringify(copy.offsets) === JSON.stringify(offsets)) return;
     const retentionMs = await this.#keeper.retentionMs({ signal });
-    const topicIds = Object.fromEntries(await this.#topicIds(offsets, signal));
+    const topicIds = Object.fromEntries(await this.#topicIds(sink, offsets, signal));
     // Another process has written the copy, and can have read later offsets.
     if (getCopy(store, sink) !== copy) return this.#update(sink, signal);
     signal?.throwIfAborted();
@@ -196,7 +208,7 @@ export class OffsetBackup {
     // The retention can have changed in either direction.
     const retentionMs = Math.min(copy.retentionMs, await this.#keeper.retentionMs({ signal, fresh: true }));
     if (!this.#canHaveExpired(copy, retentionMs)) return false;
-    const ids = await this.#topicIds(copy.offsets, signal);
+    const ids = await this.#topicIds(sink, copy.offsets, signal);
     const offsets = copy.offsets.filter(
       ({ topic }) => ids.has(topic) && ids.get(topic) === copy.topicIds[topic],
     );
@@ -248,8 +260,12 @@ export class OffsetBackup {
     }));
   }
 
-  /** Returns the ID of each topic that exists. It is null if the broker has no topic IDs. */
+  /**
+   * Returns the ID of each topic that exists. It is null if the broker has no topic IDs. Omits a topic that
+   * the sink may not access, unless its config lists that topic.
+   */
   async #topicIds(
+    sink: SinkGroup,
     offsets: Copy['offsets'],
     signal: AbortSignal | undefined,
   ): Promise<ReadonlyMap<string, string | null>> {
@@ -257,6 +273,8 @@ export class OffsetBackup {
     const ids = new Map<string, string | null>();
     if (names.length === 0) return ids;
     for (const result of await this.#options.kafka.admin.topics.describe(names, signal && { signal })) {
+      if (result.error?.code === 'TOPIC_AUTHORIZATION_FAILED' && sink.topics?.includes(result.item) === false)
+        continue;
       if (result.error === undefined) ids.set(result.value.name, result.value.id ?? null);
       else if (result.error.code !== 'UNKNOWN_TOPIC_OR_PARTITION') throw result.error;
     }
