@@ -16,6 +16,15 @@ export const SIMULATIONS = {
       return [];
     },
   },
+  compaction: {
+    description: 'Reads of a local log during compaction and retention, with failed calls and crashes',
+    weight: 2,
+    regressions: [1_000_008, 1_000_056, 1_000_066, 1_000_170, 1_000_452, 1_000_489, 2_857_782_128],
+    run: async (swarm) => {
+      await (await loadStorage()).runCompactionSimulation(swarm);
+      return [];
+    },
+  },
   cluster: {
     description: 'Idempotent producers and a consumer group on the local engine',
     weight: 1,

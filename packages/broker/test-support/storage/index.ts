@@ -8,5 +8,6 @@ export { databaseFaults, FaultyConnection } from './cluster/faulty-connection.ts
 export { simulateReads } from './cluster/read-simulation.ts';
 export { SimulatedMaintenance, SimulatedSequencer } from './cluster/simulated-sequencer.ts';
 export { batchWithId, simulate as simulateLeaderChanges } from './cluster/simulation.ts';
+export { runCompactionSimulation } from './compaction-simulation.ts';
 export { appendMany, DIRECTORY, LocalLogFixture, range, readAll, TEST_CONFIG } from './local-log-fixture.ts';
 export { batchAt, RecordingObserver, TOPIC_ID } from './log-fixture.ts';

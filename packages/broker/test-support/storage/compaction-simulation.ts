@@ -1,0 +1,233 @@
+// Compacts, truncates and removes a transactional log of the local engine while it is being read. Disk calls
+// fail, the process crashes, and index files are damaged.
+//
+//   round:  write -> maintenance and reads under faults -> crash or shutdown -> (damage) -> start -> (verify)
+//
+// A run fails if:
+// - A read skips the latest record of a key, or returns a record that was never written.
+// - A fetch does not report an aborted transaction, or reports a committed one as aborted.
+// - A lookup by timestamp skips a record.
+// - A call fails without a fault, reports corruption, or throws anything but a LogError.
+import assert from 'node:assert/strict';
+import {
+  batchBaseOffset,
+  batchIsControl,
+  batchLastOffset,
+  batchPositions,
+  readRecords,
+} from '@moldau/protocol/records';
+import type { SeededRandom } from '@moldau/runtime/simulated';
+import type { LocalPartitionLog } from '../../src/storage/local/partition/local-partition-log.ts';
+import { LogError, type PartitionLog } from '../../src/storage/partition-log.ts';
+import { aimFaults } from '../simulation/aimed-faults.ts';
+import type { Swarm } from '../simulation/swarm.ts';
+import { COMPACTED, type KeyedWriter, readContent, toTable, writeRandomly } from './compaction-fixture.ts';
+import { createCompactedLog, DIRECTORY, type LocalLogFixture } from './local-log-fixture.ts';
+
+const OPERATIONS = ['fetch', 'fetch', 'find-timestamp', 'find-max', 'delete-records', 'retention'] as const;
+const CALLS = ['read', 'read', 'open', 'write', 'sync', 'metadata'] as const;
+const INDEXES = ['.index', '.timeindex', '.txnindex', '.txncrc'];
+
+interface Run {
+  readonly swarm: Swarm;
+  readonly fixture: LocalLogFixture;
+  readonly writer: KeyedWriter;
+  /** The highest start offset that the log may have moved to. */
+  possibleStart: number;
+  mayBeRemoved: boolean;
+}
+
+/** @throws if a guarantee was violated */
+export async function runCompactionSimulation(swarm: Swarm): Promise<void> {
+  const config = {
+    ...COMPACTED,
+    segmentBytes: swarm.limit('segmentBytes', 1000, 400, 4000),
+    deleteRetentionMs: swarm.limit('deleteRetentionMs', 1e6, 0, 40),
+    fileDeleteDelayMs: swarm.limit('fileDeleteDelayMs', 1000, 0, 10),
+    minCleanableDirtyRatio: 0,
+    // Only the operation `retention` applies this, because a run ends before the first periodic check.
+    deletes: true,
+    retentionMs: 0,
+  };
+  const { fixture, writer } = await createCompactedLog(config, swarm.seed, {
+    walFileBytes: 32 * 1024,
+    reserveBytes: 64 * 1024,
+    flushBytes: swarm.limit('flushBytes', 0, 4000),
+    tailMaxBytes: swarm.limit('tailMaxBytes', 0, 4000),
+    directMinBytes: swarm.limit('directMinBytes', Infinity, 1),
+    maxOpenFiles: swarm.limit('maxOpenFiles', 100, 1, 3),
+    readCacheBytes: swarm.limit('readCacheBytes', 1000, 100_000),
+    readAheadBytes: 512,
+  });
+  const dedupeBufferBytes = swarm.limit('dedupeBufferBytes', 10_000, 24 * 8);
+  const cleaner = { backoffMs: 10, enabled: false, dedupeBufferBytes };
+  fixture.cleaner = cleaner;
+  const run: Run = { swarm, fixture, writer, possibleStart: 0, mayBeRemoved: false };
+  const root = fixture.scheduler.random.fork();
+  for (let round = 1; round <= 6; round++) {
+    const random = root.fork();
+    if (!swarm.runs(`${round}`)) continue;
+    writeRandomly(writer, random, random.integer(3) * 15);
+    while (writer.log.durableEndOffset < writer.log.endOffset) await fixture.runFor(5);
+    fixture.cleaner = { ...cleaner, enabled: true };
+    const ending = await fixture.run(work(run, random.fork(), round));
+    fixture.cleaner = cleaner;
+    note(run, ending);
+    if (ending === 'kill') fixture.disk.processCrash();
+    else fixture.disk.powerCut();
+    fixture.disk = fixture.disk.restart();
+    fixture.disk.faults.clear();
+    if (swarm.enables('damaged-indexes') && random.chance(0.5)) await damageIndex(run, random);
+    await fixture.openStore();
+    const log = await fixture.open(0, config);
+    if (run.mayBeRemoved && log.endOffset === 0) return;
+    assert.equal(log.endOffset, writer.log.endOffset);
+    assert(log.startOffset >= writer.log.startOffset && log.startOffset <= run.possibleStart);
+    writer.reopened(log, fixture.observers[0]!);
+    // The first read finishes an interrupted compaction. Without this check, the next faults can hit that.
+    if (random.chance(0.5)) await verify(run);
+  }
+  fixture.cleaner = { ...cleaner, enabled: true };
+  await fixture.run(writer.log.compact(fixture.scheduler.clock.now()));
+  fixture.cleaner = cleaner;
+  await verify(run);
+}
+
+/** Runs concurrent operations under faults. Returns how the process has to end. */
+async function work(run: Run, random: SeededRandom, round: number): Promise<'kill' | 'power-cut'> {
+  const { swarm, fixture } = run;
+  const { scheduler, disk, store } = fixture;
+  const { log } = run.writer;
+  const crashed = Promise.withResolvers<'kill' | 'power-cut'>();
+  let isFaulty = false;
+  const onError = (): void => void (isFaulty = true);
+  if (swarm.runs(`${round}.aim`) && random.chance(0.5))
+    aimFaults({ swarm, scheduler, disk, random: random.fork(), crash: crashed.resolve, onError }, true);
+  const operation = swarm.pick(random, CALLS, (name) => `failed-${name}`);
+  if (operation !== undefined && random.chance(0.5)) {
+    const code = swarm.pick(random, ['IO', 'DENIED', 'NO_SPACE'] as const) ?? 'IO';
+    const fault = { operation, code, after: random.integer(60), times: 1 + random.integer(3) };
+    note(run, `schedule ${JSON.stringify(fault)}`);
+    disk.faults.fail(fault);
+    onError();
+  }
+  // A slow read outlasts the replacement of its segment.
+  if (swarm.enables('slow-reads'))
+    for (let i = 0; i < 5; i++) disk.faults.at(/^(read|open)/, random.integer(100), () => 100);
+  const tolerate = (error: unknown): void => {
+    if (!(error instanceof LogError) || error.code === 'CORRUPT' || !(isFaulty || isClosed(log))) throw error;
+  };
+  const client = async (name: string, own: SeededRandom): Promise<void> => {
+    for (let i = 0; i < 12 && swarm.runs(`${name}.${i}`); i++) {
+      await new Promise<void>((resolve) => void scheduler.clock.setTimer(own.integer(20), resolve));
+      if (fixture.disk !== disk || isClosed(log)) return;
+      await operate(run, own).catch(tolerate);
+    }
+  };
+  const finish = async (): Promise<'power-cut'> => {
+    const clients = Promise.all(['a', 'b', 'c'].map((name) => client(`${round}.${name}`, random.fork())));
+    if (round === 6 && swarm.enables('remove', 0.3)) {
+      await Promise.race([clients, client('remove', random.fork())]);
+      note(run, 'remove');
+      run.mayBeRemoved = true;
+      await store.remove(log.id).catch(tolerate);
+    }
+    await clients;
+    if (random.chance(0.3)) await store.close().catch((error: unknown) => assert(isFaulty, error as Error));
+    return 'power-cut';
+  };
+  return Promise.race([finish(), crashed.promise]);
+}
+
+async function operate(run: Run, random: SeededRandom): Promise<void> {
+  const { log } = run.writer;
+  const operation = run.swarm.pick(random, OPERATIONS) ?? 'fetch';
+  if (log.startOffset === log.endOffset) return;
+  const offset = log.startOffset + random.integer(log.endOffset - log.startOffset);
+  if (['delete-records', 'retention'].includes(operation) && !random.chance(0.1)) return;
+  note(run, `${operation} at ${offset}`);
+  const latest = latestOffsets(run.writer).filter((other) => other >= offset);
+  const isOwed = (other: number): boolean => other >= log.startOffset && !isClosed(log);
+  switch (operation) {
+    case 'fetch':
+      return fetch(run.writer, offset, latest);
+    case 'find-timestamp': {
+      const found = (await log.findByTimestamp(1000 + offset))?.baseOffset ?? Infinity;
+      return assert(found <= (latest.find(isOwed) ?? Infinity), `the lookup of ${offset} found ${found}`);
+    }
+    case 'find-max': {
+      const found = await log.findMaxTimestamp();
+      const last = found === undefined ? -1 : batchLastOffset(found.bytes, 0);
+      return assert(last >= (latest.findLast(isOwed) ?? -1), `the largest timestamp is at ${last}`);
+    }
+    case 'delete-records':
+      run.possibleStart = Math.max(run.possibleStart, offset);
+      return log.deleteBefore(offset);
+    case 'retention':
+      run.possibleStart = log.endOffset;
+      await log.applyRetention(1000 + offset);
+  }
+}
+
+/** Reads as a `read_committed` fetch does. */
+async function fetch({ log, batches }: KeyedWriter, offset: number, latest: number[]): Promise<void> {
+  const { compactionPasses } = log;
+  const slice = await log.read(offset, { maxBytes: 600, atLeastOneBatch: true, upToOffset: Infinity });
+  const bytes = Buffer.concat(slice.buffers);
+  const positions = [...batchPositions(bytes)];
+  const end = positions.length === 0 ? Infinity : batchLastOffset(bytes, positions.at(-1)!) + 1;
+  const aborted = await log.abortedTransactions(offset, end);
+  if (offset < log.startOffset || isClosed(log)) return;
+  // A fetch would read again. The batches must be right even so.
+  const isListComplete = log.compactionPasses === compactionPasses;
+  const missing = new Set(latest.filter((other) => other < end));
+  for (const at of positions.filter((position) => !batchIsControl(bytes, position)))
+    for (const record of readRecords(bytes, at)) {
+      const batch = batches.find(({ baseOffset }) => baseOffset === batchBaseOffset(bytes, at))!;
+      const isListed = aborted.some(
+        ({ producerId, firstOffset, lastOffset }) =>
+          producerId === batch.producerId && firstOffset <= record.offset && record.offset < lastOffset,
+      );
+      assert(
+        isListed === batch.aborted || (batch.aborted && !isListComplete),
+        `a fetch at ${offset} has the wrong outcome for ${record.offset}`,
+      );
+      missing.delete(record.offset);
+    }
+  assert.deepEqual([...missing], [], `a fetch at ${offset} skipped records`);
+}
+
+/** Returns the offsets of the records that compaction must keep, in ascending order. */
+function latestOffsets({ batches }: KeyedWriter): number[] {
+  const records = batches.flatMap((batch) => (batch.aborted ? [] : batch.records));
+  const latest = new Map(records.map((record) => [record.key, record]));
+  return records.filter((each) => each.value !== null && latest.get(each.key) === each).map((r) => r.offset);
+}
+
+async function verify({ fixture, writer }: Run): Promise<void> {
+  const { log, batches } = writer;
+  const isKept = ({ offset }: { offset: number }): boolean => offset >= log.startOffset;
+  const written = batches.flatMap((batch) => (batch.aborted ? [] : batch.records.filter(isKept)));
+  const committed = (await readContent(fixture, log)).committed.filter(isKept);
+  const byOffset = new Map(written.map((record) => [record.offset, record]));
+  for (const record of committed) assert.deepEqual(record, byOffset.get(record.offset));
+  assert.deepEqual(toTable(committed), toTable(written));
+}
+
+async function damageIndex(run: Run, random: SeededRandom): Promise<void> {
+  const { fixture } = run;
+  const suffix = run.swarm.pick(random, INDEXES) ?? '.index';
+  const names = (await fixture.names('topic-0')).filter((name) => name.endsWith(suffix));
+  if (names.length === 0) return;
+  const path = `${DIRECTORY}/topic-0/${names[random.integer(names.length)]}`;
+  const flipped = fixture.disk.flipBit({ path });
+  note(run, `flip a bit of byte ${flipped?.position} in ${path}`);
+}
+
+function isClosed(log: PartitionLog): boolean {
+  return (log as LocalPartitionLog).closed;
+}
+
+function note({ swarm, fixture }: Run, text: string): void {
+  swarm.note(fixture.scheduler.clock.monotonic(), text);
+}
