@@ -1,8 +1,8 @@
 // A deterministic simulation of the whole broker under faults.
 //
 // The workload consists of idempotent producers, a consumer group whose members come and go, topic creation
-// and deletion, and config changes. The network drops and delays connections. The disk loses power, fails and
-// fills up.
+// and deletion, config changes, and short-lived groups of every protocol. The network drops and delays
+// connections. The disk loses power, fails and fills up.
 //
 //   start -> workload with faults -> faults stop -> system converges -> final power failure -> read back
 //
@@ -20,6 +20,7 @@ import { GroupMember } from './group-member.ts';
 import { IdempotentProducer } from './idempotent-producer.ts';
 import { PartitionHistory } from './partition-history.ts';
 import { ConfigChurn } from './config-churn.ts';
+import { CoordinatorChurn } from './coordinator-churn.ts';
 import { TopicChurn } from './topic-churn.ts';
 import {
   randomBetween,
@@ -159,6 +160,7 @@ class ClusterSimulation {
       ...producers.map((producer) => producer.run()),
       ...(this.#state.swarm.enables('topic-churn') ? [this.#churn.run()] : []),
       ...(this.#state.swarm.enables('config-churn') ? [this.#configChurn.run()] : []),
+      ...(this.#state.swarm.limit('coordinator-churn', false, true) ? [this.#churnCoordinators()] : []),
     ]);
 
     await this.#injector.run(randomBetween(cluster.random, 500, 2500));
@@ -168,6 +170,11 @@ class ClusterSimulation {
     this.#state.finished = true;
     await Promise.all([supervision, reading]);
     await this.#readBack();
+  }
+
+  async #churnCoordinators(): Promise<void> {
+    const churns = [0, 1, 2].map(() => new CoordinatorChurn(this.#state, this.#connections(), 'one'));
+    await Promise.all(churns.map((churn, i) => churn.run(`c${i}`, () => this.#injector!.provoke())));
   }
 
   /** Each actor has its own host, so that it can be partitioned separately. */

@@ -1,0 +1,144 @@
+// A simulated client that takes groups of each protocol and transactional IDs through their whole life, so
+// that faults hit every kind of coordinator request. Some requests go to the wrong broker.
+//
+// It checks that each request fails only with a retriable error and succeeds in the end, that a committed
+// offset is kept, and that a deleted offset or group does not come back.
+import { ErrorCode } from '@moldau/protocol';
+import { loadGeneratedCodecs, type StructValue } from '@moldau/protocol/test-support';
+import type { SeededRandom } from '@moldau/runtime/simulated';
+import { commitOffset, committedOffset } from '../requests/groups.ts';
+import { buildMessage, errorCodesIn } from '../requests/send-request.ts';
+import { type BrokerConnections, retryUntilResponse } from './broker-connections.ts';
+import { checkRetriable, recordViolation, type SimulatedRun } from './run-state.ts';
+import type { SimulatedClient } from './simulated-client.ts';
+
+const CODECS = new Map((await loadGeneratedCodecs()).map(({ message, codec }) => [message.name, codec]));
+
+/** An API, the request's fields, and the errors with which a repeated request may end. */
+type Step = readonly [api: string, fields: Record<string, unknown>, ...expected: ErrorCode[]];
+
+const { GROUP_ID_NOT_FOUND, UNKNOWN_MEMBER_ID } = ErrorCode;
+
+const LIVES: Readonly<Record<string, (id: string, topic: string) => Step[]>> = {
+  consumer: (groupId, topic) => [
+    [
+      'ConsumerGroupHeartbeat',
+      {
+        groupId,
+        memberId: 'a',
+        rebalanceTimeoutMs: 1000,
+        subscribedTopicNames: [topic],
+        topicPartitions: [],
+      },
+    ],
+    ['ConsumerGroupDescribe', { groupIds: [groupId] }],
+    ['ConsumerGroupHeartbeat', { groupId, memberId: 'a', memberEpoch: -1 }, UNKNOWN_MEMBER_ID],
+  ],
+  share: (groupId, topicName) => [
+    ['ShareGroupHeartbeat', { groupId, memberId: 'a', subscribedTopicNames: [topicName] }],
+    ['DescribeShareGroupOffsets', { groups: [{ groupId, topics: null }] }],
+    ['ShareGroupHeartbeat', { groupId, memberId: 'a', memberEpoch: -1 }, UNKNOWN_MEMBER_ID],
+    ['AlterShareGroupOffsets', { groupId, topics: [{ topicName, partitions: [{ partitionIndex: 0 }] }] }],
+  ],
+  streams: (groupId, topic) => [
+    [
+      'StreamsGroupHeartbeat',
+      {
+        groupId,
+        memberId: 'a',
+        rebalanceTimeoutMs: 1000,
+        topology: { subtopologies: [{ subtopologyId: '0', sourceTopics: [topic] }] },
+        activeTasks: [],
+        standbyTasks: [],
+        warmupTasks: [],
+      },
+    ],
+    ['StreamsGroupHeartbeat', { groupId, memberId: 'a', memberEpoch: -1 }, UNKNOWN_MEMBER_ID],
+  ],
+  transaction: (transactionalId) => [
+    ['InitProducerId', { transactionalId, transactionTimeoutMs: 1000 }],
+    ['DescribeTransactions', { transactionalIds: [transactionalId] }],
+    ['ListTransactions', {}],
+  ],
+};
+
+export class CoordinatorChurn {
+  readonly #state: SimulatedRun;
+  readonly #connections: BrokerConnections;
+  readonly #topic: string;
+  readonly #random: SeededRandom;
+
+  constructor(state: SimulatedRun, connections: BrokerConnections, topic: string) {
+    this.#state = state;
+    this.#connections = connections;
+    this.#topic = topic;
+    this.#random = state.cluster.random.fork();
+  }
+
+  /** @param provoke called before each group or transactional ID */
+  async run(name: string, provoke: () => void): Promise<void> {
+    const kinds = [...Object.keys(LIVES), 'offsets'];
+    for (let round = 0; !this.#state.draining; round++) {
+      const kind = kinds[this.#random.integer(kinds.length)]!;
+      const id = `${kind}-${name}-${round}`;
+      provoke();
+      if (kind === 'offsets') await this.#commitAndDeleteOffset(id);
+      else for (const step of LIVES[kind]!(id, this.#topic)) await this.#send(id, step);
+      if (kind === 'transaction') continue;
+      await this.#send(id, ['DeleteGroups', { groupsNames: [id] }, GROUP_ID_NOT_FOUND]);
+      const codes = await this.#send(id, ['DeleteGroups', { groupsNames: [id] }, GROUP_ID_NOT_FOUND]);
+      if (codes?.length === 0) recordViolation(this.#state, `the deleted group ${id} came back`);
+    }
+  }
+
+  async #commitAndDeleteOffset(groupId: string): Promise<void> {
+    const topic = this.#topic;
+    const expectOffset = (expected: number) =>
+      this.#retry(groupId, 'OffsetFetch', [], async (client) => {
+        const { offset, error } = await committedOffset(client, groupId, topic, 0);
+        if (error === ErrorCode.NONE && offset !== expected)
+          recordViolation(this.#state, `${groupId} has the offset ${offset} instead of ${expected}`);
+        return [error];
+      });
+    await this.#retry(groupId, 'OffsetCommit', [], async (client) => [
+      await commitOffset(client, { groupId, memberId: '', generationId: -1 }, topic, 0, 7),
+    ]);
+    await this.#send(groupId, ['LeaveGroup', { groupId, members: [{ memberId: 'a' }] }, UNKNOWN_MEMBER_ID]);
+    await expectOffset(7);
+    const topics = [{ name: topic, partitions: [{ partitionIndex: 0 }] }];
+    await this.#send(groupId, ['OffsetDelete', { groupId, topics }, GROUP_ID_NOT_FOUND]);
+    await expectOffset(-1);
+  }
+
+  #send(id: string, [api, fields, ...expected]: Step): Promise<number[] | undefined> {
+    const [request, response] = [CODECS.get(`${api}Request`)!, CODECS.get(`${api}Response`)!];
+    const message: StructValue = buildMessage(request.name, fields);
+    return this.#retry(id, api, expected, async (client) =>
+      errorCodesIn(await client.request(request, response, message)),
+    );
+  }
+
+  /** Repeats `attempt` while it returns a retriable error. Returns the errors of the last attempt. */
+  #retry(
+    id: string,
+    api: string,
+    expected: readonly ErrorCode[],
+    attempt: (client: SimulatedClient) => Promise<number[]>,
+  ): Promise<number[] | undefined> {
+    const [state, connections] = [this.#state, this.#connections];
+    return retryUntilResponse(
+      state.cluster,
+      () => state.finished,
+      async () => {
+        const coordinator = await (id.startsWith('transaction')
+          ? connections.transactionCoordinator(id)
+          : connections.coordinator(id));
+        const codes = await connections.use(this.#random.chance(0.2) ? 0 : coordinator, attempt);
+        const errors = codes.filter((code) => code !== ErrorCode.NONE);
+        return errors.some((code) => checkRetriable(state, `${api} of ${id}`, code, expected))
+          ? undefined
+          : errors;
+      },
+    );
+  }
+}
