@@ -211,7 +211,8 @@ export class MachineFaults {
       recordViolation(this.#state, `machine ${machine} failed to stop: ${(error as Error).stack}`);
     });
     await Promise.race([stopped, this.#machines.sleep(5000)]);
-    this.#machines.crash(machine);
+    // The final check restarts every machine, and nothing would start this one again.
+    if (!this.#state.finished) this.#machines.crash(machine);
     this.#stopping.delete(machine);
   }
 
