@@ -23,21 +23,13 @@ const KNOWN_GAPS: Readonly<Record<string, string>> = {
   'storage/postgres/postgres-metrics.ts': '#time measure',
   // No workload sends this request, or this invalid input, while its coordinator fails.
   'coordinator/group/classic/classic-group.ts': 'parseSubscribedTopics',
-  'coordinator/group/classic/classic-requests.ts': 'handleLeaveGroup',
-  'coordinator/group/consumer/consumer-requests.ts': 'handleConsumerGroupHeartbeat',
   'coordinator/group/consumer/online-migration.ts': 'decodeEmbedded',
-  'coordinator/group/group-admin-requests.ts': 'handleDeleteGroups',
-  'coordinator/group/group-shards.ts': 'describeGroupsByShard',
-  'coordinator/group/offsets/offset-requests.ts': 'fetchGroup handleOffsetDelete',
   'coordinator/group/offsets/txn-offset-requests.ts': 'commit completeTransaction',
-  'coordinator/group/share/share-group-requests.ts':
-    'catchCoordinatorError describeGroupOffsets handleShareGroupHeartbeat',
-  'coordinator/group/streams/streams-requests.ts':
-    'handleStreamsGroupHeartbeat handleTopologyDescriptionUpdate',
-  'coordinator/runtime/coordinator-runtime.ts': '#append #executeParts #runInternalDecision request',
+  'coordinator/group/streams/streams-requests.ts': 'handleTopologyDescriptionUpdate',
+  'coordinator/runtime/coordinator-runtime.ts': '#executeParts #runInternalDecision',
   'coordinator/share/share-coordinator.ts': '#decide',
   'coordinator/transaction/transaction-requests.ts':
-    'decideWithProducerId describe handleListTransactions initIdempotentProducer verify',
+    'decideWithProducerId handleListTransactions initIdempotentProducer verify',
   'coordinator/transaction/transaction-shards.ts': '#complete #evict',
   // No simulation fails this call of the cluster engine often enough.
   'storage/cluster/cluster-log-store.ts': '#applyRetention #run',
@@ -49,17 +41,12 @@ const KNOWN_GAPS: Readonly<Record<string, string>> = {
   // These need a particular corruption, or a fault at a call that no simulation aims at yet.
   'storage/batches.ts': 'readMarker',
   'storage/compaction/batch-cleaner.ts': '#unlessUnreadable',
-  'storage/compaction/compactor.ts': '#dirtiest',
   'storage/local/carry-over.ts': 'applyTo',
-  'storage/local/compaction/compact-log.ts': '#rewrite #runWrite compactNow',
   'storage/local/compaction/swap-record.ts': 'readSwapRecord',
-  'storage/local/compaction/swap.ts': 'moveFiles writeSwapRecord',
+  'storage/local/compaction/swap.ts': 'writeSwapRecord',
   'storage/local/disk-state.ts': '#checkSpace',
   'storage/local/local-log-store.ts': '#checkAllFiles #remove removePartitionDirectory',
-  'storage/local/partition/aborted-transactions.ts': '#findInFiles #searchFiles',
   'storage/local/partition/corruption.ts': 'isAccessError runUnlessInaccessible runUnlessOffline',
-  'storage/local/partition/local-partition-log.ts': 'applyRetention',
-  'storage/local/partition/partition-reader.ts': 'findByTimestamp findLargestTimestamp',
   'storage/local/partition/partition-writer.ts': 'writeDirect',
   'storage/local/recovery.ts': 'recoverStore removedPartitions',
   'storage/local/segment/file-pool.ts': '#takeHandle',
