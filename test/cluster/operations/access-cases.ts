@@ -52,6 +52,8 @@ interface Actions {
   /** Sends a request to the first broker's HTTP API, as the administrator or with the user's cookie. */
   api(as: 'admin' | 'cookie', method: string, path: string, body?: object): Promise<void>;
   dropCertificate(): void;
+  /** Starts another broker with these flags. */
+  serve(...flags: string[]): Promise<void>;
   readonly newPassword: readonly string[];
 }
 
@@ -114,6 +116,12 @@ const TABLE: readonly Row[] = [
     apply: (user, actions) => actions.users('set', user, ...actions.newPassword),
     open: WITHOUT_TLS,
   },
+  {
+    change: 'a start with --reset-admin',
+    user: 'admin',
+    apply: (_, actions) => actions.serve('--reset-admin', '--admin-password-file', actions.newPassword[1]!),
+    open: [],
+  },
 ];
 
 /** Returns the entrances that the row's user passes before the change. */
@@ -139,7 +147,9 @@ interface Tls {
   readonly key?: string;
 }
 
-async function startBrokers(deployment: Deployment): Promise<{ brokers: Ports[]; tls: Tls }> {
+async function startBrokers(
+  deployment: Deployment,
+): Promise<{ brokers: Ports[]; tls: Tls; start: (id: number, ...extra: string[]) => Promise<Ports> }> {
   const validity = { nowMs: Date.now(), days: 1 };
   const ca = createCa({ name: 'ca', ...validity });
   const own = issueCertificate(ca, { name: 'broker', hosts: ['127.0.0.1'], ...validity });
@@ -151,7 +161,7 @@ async function startBrokers(deployment: Deployment): Promise<{ brokers: Ports[];
   };
   const path = (name: string): string => join(deployment.directory, name);
   for (const [name, text] of Object.entries(files)) await writeFile(path(name), text);
-  const start = async (id: number): Promise<Ports> => {
+  const start = async (id: number, ...extra: string[]): Promise<Ports> => {
     const port = await freePorts(4);
     const ports = { mutualTls: port, internal: port + 1, http: port + 2, registry: port + 3 };
     const configs = [
@@ -170,11 +180,13 @@ async function startBrokers(deployment: Deployment): Promise<{ brokers: Ports[];
     // A long lease keeps a loaded machine from closing connections for another reason.
     const flags = ['--listen', `127.0.0.1:${port}`, '--lease', '60s', '--admin-password-file', path(OLD)];
     const http = ['--http', `127.0.0.1:${ports.http}`, '--schema-registry', `127.0.0.1:${ports.registry}`];
-    await deployment.startBroker(`broker-${id}`, { flags: [...flags, ...http, ...configFlags(configs)] });
+    await deployment.startBroker(`broker-${id}`, {
+      flags: [...flags, ...http, ...configFlags(configs), ...extra],
+    });
     return ports;
   };
   const { certificate: cert, key } = issueCertificate(ca, { name: 'client', ...validity });
-  return { brokers: await Promise.all([start(1), start(2)]), tls: { ca: ca.certificate, cert, key } };
+  return { brokers: await Promise.all([start(1), start(2)]), tls: { ca: ca.certificate, cert, key }, start };
 }
 
 /**
@@ -302,7 +314,7 @@ async function expectOpen(attempts: Attempts, row: Row): Promise<void> {
 }
 
 async function accessTable(deployment: Deployment): Promise<void> {
-  const { brokers, tls } = await startBrokers(deployment);
+  const { brokers, tls, start } = await startBrokers(deployment);
   const first = brokers[0]!;
   await using admin = connectInternal(first, 'admin');
   await admin.admin.topics.create({ topic: 'orders', partitions: 1 });
@@ -310,7 +322,8 @@ async function accessTable(deployment: Deployment): Promise<void> {
   for (const [index, row] of TABLE.entries()) {
     const { user = `user-${index}` } = row;
     using cleanup = new DisposableStack();
-    if (row.user === undefined && row.source !== 'config')
+    // The administrator has its first password until the first of its rows.
+    if (row.source !== 'config' && (row.user === undefined || TABLE[index - 1]!.user === user))
       for (const mechanism of MECHANISMS)
         await admin.admin.users.set({ user, password: OLD, mechanism, keepStaticPassword: true });
     let login: IncomingMessage | undefined;
@@ -349,6 +362,7 @@ async function accessTable(deployment: Deployment): Promise<void> {
         const response = await send(first.http, `${method} /api/v1${path}`, { ...tls, ...credentials }, body);
         assert.equal(response.statusCode, 200);
       },
+      serve: async (...flags) => void (await start(3, ...flags)),
       dropCertificate: () => void (visitor.tls = { ca: tls.ca }),
     });
     await Promise.all(entered.map((attempts) => expectOpen(attempts, row)));
