@@ -178,6 +178,7 @@ async function openSink(
           sessionTimeout,
           topicsWithLostOffsets,
           expiredOffset: (partition) => offsetBackup.expiredOffset(sink, partition),
+          wasReset: () => offsetBackup.wasReset(sink),
           onAssigned: () => offsetBackup.onAssigned(sink),
           onCommit: () => offsetBackup.onCommit(sink),
           maskValues,

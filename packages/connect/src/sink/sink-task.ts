@@ -66,6 +66,8 @@ export interface SinkTaskOptions {
   readonly topicsWithLostOffsets?: ReadonlySet<string> | undefined;
   /** Returns the offset that a partition had, if it can have expired while the task was disconnected. */
   readonly expiredOffset: (partition: TopicPartition) => number | undefined;
+  /** Returns true if the sink has been reset, so that an expired offset must not be committed. */
+  readonly wasReset: () => Promise<boolean>;
   readonly onAssigned: () => void;
   readonly onCommit: () => void;
   readonly maskValues: DeadLettersOptions['maskValues'];
@@ -124,6 +126,8 @@ export class SinkTask {
   readonly #started = new Set<string>();
   readonly #createdAt: number;
   #hasRestored = false;
+  /** Whether the task has restored an offset, and has not yet ruled out a reset. */
+  #mayUndoReset = false;
   #timer: Timer | undefined;
 
   constructor(options: SinkTaskOptions) {
@@ -493,6 +497,13 @@ export class SinkTask {
   }
 
   async #commit(pipelines: readonly PartitionPipeline[], signal?: AbortSignal): Promise<void> {
+    if (this.#mayUndoReset && (await this.#options.wasReset()))
+      return this.#fail(
+        new ConnectorFailure(
+          "The sink's offsets were reset while this task was disconnected. Restart the task.",
+        ),
+      );
+    this.#mayUndoReset = false;
     // Exclude revoked partitions, because a single revoked partition would fail the entire commit.
     const advanced = pipelines.filter(
       ({ partition, durable, committed }) => !partition.signal.aborted && durable > committed,
@@ -520,6 +531,7 @@ export class SinkTask {
     const offset = this.#options.expiredOffset(partition);
     if (offset === undefined) return false;
     this.#hasRestored = true;
+    this.#mayUndoReset = true;
     this.#consumer.seek(partition, offset);
     return true;
   }

@@ -318,3 +318,39 @@ test('connect run closes cleanly after its offsets topic was deleted, and does n
       ['payments'],
     );
   }));
+
+test('the task of a disconnected worker does not undo a reset when it reconnects', (t) =>
+  SimulatedConnect.run(async (simulation) => {
+    const { start } = await createShop(simulation);
+    const { network } = simulation.cluster;
+    const away = await start['a worker']('away');
+    await simulation.sleep(15 * SECOND);
+    network.partition('away', simulation.cluster.address().host);
+    const leader = await start['a worker']('leader');
+    await leader.writeConfigs(targetRecord('shop', 'STOPPED'));
+    await simulation.sleep(MINUTE);
+    await new ConnectorOffsets(leader, new ConnectorViews(leader)).reset('shop');
+    await simulation.skip(4 * DAY);
+    // The task reaches its group before the worker has read its topics.
+    t.mock.method(away.connectors, 'apply', () => {});
+    const copy = away.states.sinkOffsets('shop');
+    const stale = t.mock.method(away.states, 'sinkOffsets', () => copy);
+    network.heal('away', simulation.cluster.address().host);
+    while (!warnings(simulation).includes('sink.offsets_restored')) await simulation.sleep(1);
+    stale.mock.restore();
+    await simulation.sleep(MINUTE);
+    assert.deepEqual(await committed(simulation), []);
+  }));
+
+test('a follower that closes leaves the copy of a stopped sink to the leader', (t) =>
+  SimulatedConnect.run(async (simulation) => {
+    const { start } = await createShop(simulation);
+    const leader = await start['a worker']('leader');
+    const follower = await start['a worker']('follower');
+    await simulation.sleep(15 * SECOND);
+    await leader.writeConfigs(targetRecord('shop', 'STOPPED'));
+    await simulation.sleep(2 * SECOND);
+    const read = t.mock.method(follower.options.kafka.admin.groups, 'committed');
+    await follower.close();
+    assert.equal(read.mock.callCount(), 0);
+  }));

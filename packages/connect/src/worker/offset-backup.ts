@@ -33,12 +33,16 @@ export interface SinkGroup {
   readonly group: string;
   /** The topics that the sink's config lists, if it has been validated. */
   readonly topics?: readonly string[];
+  /** True if an operator may reset the sink's offsets now. Only the responsible process may then copy them. */
+  readonly isStopped?: boolean;
 }
 
 interface CopyStore {
   get(sink: SinkGroup): unknown;
   /** Resolves when `get` returns the change. Null deletes the copy. */
   set(sink: SinkGroup, copy: Copy | null): Promise<void>;
+  /** Resolves when `get` returns every earlier change. It is absent if no other process deletes copies. */
+  refresh?(): Promise<void>;
 }
 
 type Copy = {
@@ -120,6 +124,16 @@ export class OffsetBackup {
     return found?.offset;
   }
 
+  /**
+   * Call this before committing a result of `expiredOffset()`, which a disconnected process can have taken
+   * from an outdated copy. Returns true if the offsets have been reset in the meantime.
+   */
+  async wasReset(sink: SinkGroup): Promise<boolean> {
+    const store = this.#openedStore!;
+    await store.refresh?.();
+    return getCopy(store, sink) === undefined;
+  }
+
   /** Records that the sink's group has a member. */
   onAssigned(sink: SinkGroup): void {
     this.#keeper.markRenewed(sink.group);
@@ -159,8 +173,11 @@ export class OffsetBackup {
     const { clock, closeTimeout } = this.#options.kafka.cluster;
     this.#closing.abort();
     const deadline = new AbortController();
+    const sinks = this.#options
+      .sinks()
+      .filter(({ isStopped }) => !isStopped || this.#options.isResponsible());
     const updated = Promise.race([
-      this.#updateAll(this.#options.sinks(), deadline.signal),
+      this.#updateAll(sinks, deadline.signal),
       sleep(clock, closeTimeout, deadline.signal),
     ]);
     await Promise.all([this.#keeper.close(), updated.finally(() => deadline.abort())]);
@@ -214,6 +231,7 @@ export class OffsetBackup {
     );
     if (offsets.length === 0) return false;
     const hasOffsets = async (): Promise<boolean> => (await this.#committed(sink, signal)).length > 0;
+    await store.refresh?.();
     // Another task can have restored the offsets, or another worker can have changed them.
     if ((await hasOffsets()) || getCopy(store, sink) !== copy) return true;
     try {

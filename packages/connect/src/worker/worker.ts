@@ -307,6 +307,7 @@ export class ConnectWorker {
       openStore: async () => ({
         get: ({ connector }) => this.states.sinkOffsets(connector),
         set: ({ connector }, copy) => this.writeStates([offsetsKey(connector), copy]),
+        refresh: () => this.#topics.states.readToEnd(),
       }),
       log: this.options.log,
     });
@@ -319,7 +320,11 @@ export class ConnectWorker {
       // A connector whose plugin is missing can be a sink.
       return typeof found !== 'string' && found.kind === 'source'
         ? []
-        : { connector: connector.name, group: this.sinkGroup(connector) };
+        : {
+            connector: connector.name,
+            group: this.sinkGroup(connector),
+            isStopped: connector.targetState === 'STOPPED',
+          };
     });
   }
 
