@@ -206,6 +206,15 @@ for (const owner of ['another client', 'another process']) {
     }));
 }
 
+test('a consumer is stalled while a slow renewal holds back its records', () =>
+  simulate({}, async (world) => {
+    const consumer = await startWithSlowCommits(world.spawn());
+    const next = consumer.records().next();
+    assert.ok(await world.until(3 * SECOND, () => consumer.status.state === 'stalled'));
+    await next;
+    assert.equal(consumer.status.state, 'running');
+  }));
+
 test('offsets that wait for a renewal do not join the next transaction if theirs is aborted', () =>
   simulate({}, async (world) => {
     const process = world.spawn();

@@ -222,7 +222,7 @@ export class AssignedPartition {
   /** Whether `poll()` can return records now. */
   get pollable(): boolean {
     if (this.paused || this.backpressured || this.revoking || this.closed) return false;
-    return this.renewal?.holdsDelivery !== true && this.buffer.readable;
+    return this.renewal?.heldSince === undefined && this.buffer.readable;
   }
 
   /**

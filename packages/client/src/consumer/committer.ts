@@ -240,6 +240,7 @@ export class Committer {
   ): Promise<void> {
     if (partitions.length === 0) return;
     const renewal = new Renewal({
+      clock: this.#options.cluster.clock,
       holdsDelivery: !this.#onlyAutoCommits,
       isOwned: () => !partitions.some(({ closed }) => closed),
       onReleased: () => partitions.forEach(this.#options.onReleased),

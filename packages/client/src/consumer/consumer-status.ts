@@ -4,7 +4,7 @@
 // - the group is stalled, joining or rebalancing;
 // - a handler or rebalance listener is stuck;
 // - commits or topic lookups fail;
-// - a partition cannot be fetched, or is blocked by a failing serde load or a long transaction;
+// - a partition cannot be fetched, or is blocked by a failing serde load, a long transaction or a renewal;
 // - otherwise, running.
 
 import type { KafkaError } from '../errors/kafka-error.ts';
@@ -55,6 +55,8 @@ const STALL_THRESHOLD = 3;
  * Java producer's default transaction timeout.
  */
 const LONG_TRANSACTION_MS = 60_000;
+/** How long a renewal must hold back records before the status becomes `stalled`, in ms. */
+const SLOW_RENEWAL_MS = 2_000;
 
 export function consumerStatus(inputs: StatusInputs): ConsumerStatus {
   if (inputs.closed) return { state: 'closed' };
@@ -94,6 +96,13 @@ export function consumerStatus(inputs: StatusInputs): ConsumerStatus {
       return { state: 'stalled', reason: `${topic}-${number}: ${lastError.message}`, error: lastError };
     const { serdeError } = partition.buffer;
     if (serdeError !== undefined) return { state: 'stalled', reason: serdeError.message, error: serdeError };
+    if (
+      partition.buffer.readable &&
+      inputs.now - (partition.renewal?.heldSince ?? Infinity) > SLOW_RENEWAL_MS
+    ) {
+      const reason = `${topic}-${number}: records wait until the coordinator responds to an offset commit`;
+      return { state: 'stalled', reason };
+    }
     if (isBlockedByTransaction(partition, inputs.now)) {
       const reason =
         `${topic}-${number}: a transaction has been open for more than ${LONG_TRANSACTION_MS / 1000} s ` +

@@ -4,17 +4,22 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Renewal } from './renewal.ts';
 
-const OPTIONS = { holdsDelivery: true, isOwned: () => true, onReleased: () => {} };
+const OPTIONS = {
+  clock: { monotonic: () => 7 },
+  holdsDelivery: true,
+  isOwned: () => true,
+  onReleased: () => {},
+};
 
 test('a canceled renewal is retried until a request gets a response', () => {
   const renewal = new Renewal(OPTIONS);
-  assert.equal(renewal.holdsDelivery, false);
+  assert.equal(renewal.heldSince, undefined);
   renewal.onWrite();
   renewal.cancel();
   renewal.check();
-  assert.equal(renewal.holdsDelivery, true);
+  assert.equal(renewal.heldSince, 7);
   renewal.release();
-  assert.equal(renewal.holdsDelivery, false);
+  assert.equal(renewal.heldSince, undefined);
   assert.throws(() => renewal.check(), { code: 'ABORTED' });
 });
 

@@ -11,10 +11,12 @@
 // - A canceled renewal writes a request only if it is already in flight.
 // - No request is written for a partition that the consumer no longer owns.
 
+import type { Clock } from '@moldau/runtime';
 import { clientError } from '../errors/kafka-error.ts';
 import type { CommitGuard } from './membership.ts';
 
 export interface RenewalOptions {
+  readonly clock: Pick<Clock, 'monotonic'>;
   /** Whether the partitions deliver no records while the renewal is in flight. */
   readonly holdsDelivery: boolean;
   /** Returns whether the consumer still owns all partitions of the renewal. */
@@ -26,7 +28,7 @@ export interface RenewalOptions {
 export class Renewal implements CommitGuard {
   readonly #options: RenewalOptions;
   #isCanceled = false;
-  #inFlight: PromiseWithResolvers<void> | undefined;
+  #inFlight: (PromiseWithResolvers<void> & { readonly since: number }) | undefined;
 
   constructor(options: RenewalOptions) {
     this.#options = options;
@@ -37,9 +39,9 @@ export class Renewal implements CommitGuard {
     return this.#inFlight?.promise;
   }
 
-  /** Whether the partitions must not deliver records now. */
-  get holdsDelivery(): boolean {
-    return this.#inFlight !== undefined && this.#options.holdsDelivery;
+  /** The monotonic time, in ms, since which the partitions must not deliver. Undefined if they may. */
+  get heldSince(): number | undefined {
+    return this.#options.holdsDelivery ? this.#inFlight?.since : undefined;
   }
 
   /** Whether no further request may be written. */
@@ -57,7 +59,7 @@ export class Renewal implements CommitGuard {
   }
 
   onWrite(): void {
-    this.#inFlight ??= Promise.withResolvers<void>();
+    this.#inFlight ??= { ...Promise.withResolvers<void>(), since: this.#options.clock.monotonic() };
   }
 
   release(): void {
