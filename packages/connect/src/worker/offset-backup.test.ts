@@ -169,7 +169,7 @@ test('a restore that another worker has begun does not undo a reset', (t) =>
     const { start } = await createShop(simulation);
     const first = await start['a worker']();
     await simulation.sleep(10 * SECOND);
-    await first.writeConfigs(targetRecord('shop', 'STOPPED'));
+    await first.writeConfigs(targetRecord('shop', 'PAUSED'));
     await simulation.sleep(2 * SECOND);
     await first.close();
     await simulation.skip(8 * DAY);
@@ -179,6 +179,8 @@ test('a restore that another worker has begun does not undo a reset', (t) =>
     const { topics } = closing.options.kafka.admin;
     const described = await topics.describe(['payments']);
     const describe = t.mock.method(topics, 'describe', async () => {
+      await leader.writeConfigs(targetRecord('shop', 'STOPPED'));
+      await simulation.sleep(SECOND);
       await new ConnectorOffsets(leader, new ConnectorViews(leader)).reset('shop');
       await simulation.sleep(SECOND);
       return described;
