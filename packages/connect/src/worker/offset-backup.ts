@@ -33,7 +33,7 @@ export interface SinkGroup {
   readonly group: string;
   /** The topics that the sink's config lists, if it has been validated. */
   readonly topics?: readonly string[];
-  /** True if an operator may reset the sink's offsets now. Only the responsible process may then copy them. */
+  /** True if an operator may reset the offsets now. Only the responsible process may then copy them. */
   readonly isStopped?: boolean;
 }
 
