@@ -261,10 +261,8 @@ async function syncFiles(log: LogState): Promise<void> {
   // Store aborted transactions before the snapshot, because replay rebuilds only the entries after the
   // snapshot.
   if (await log.aborted.store(log.writtenEndOffset)) await disk.syncDirectory(log.directory);
-  if (await log.snapshots.store(log.writtenEndOffset)) {
-    await log.snapshots.prune(log.writtenEndOffset);
-    log.directoryChanged = true;
-  }
+  const hasNewSnapshot = await log.snapshots.store(log.writtenEndOffset);
+  if (hasNewSnapshot) log.directoryChanged = true;
   const dirty = log.segments.known.filter((segment) => segment.dirty);
   await forEachConcurrent(dirty, SYNC_CONCURRENCY, (segment) => segment.sync());
   if (log.directoryChanged) {
@@ -272,4 +270,6 @@ async function syncFiles(log: LogState): Promise<void> {
     await disk.syncDirectory(log.directory);
     for (const segment of log.segments.known) if (segment.created) segment.entryDurable = true;
   }
+  // Prune last. A power failure could otherwise keep the removals and lose the new snapshots.
+  if (hasNewSnapshot) await log.snapshots.prune(log.writtenEndOffset);
 }

@@ -1,0 +1,29 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import {
+  appendMany,
+  LocalLogFixture,
+  TEST_CONFIG,
+} from '../../../../test-support/storage/local-log-fixture.ts';
+import type { LocalPartitionLog } from './local-partition-log.ts';
+
+test('keeps the snapshot of the last checkpoint until a newer one is durable', async () => {
+  for (let seed = 1; seed <= 6; seed++) {
+    const config = { ...TEST_CONFIG, segmentBytes: 1000 };
+    const fixture = await LocalLogFixture.start({}, seed);
+    const log = (await fixture.open(0, config)) as LocalPartitionLog;
+    fixture.observers[0]!.snapshot = Buffer.from('state');
+    const appendAndCheckpoint = async (): Promise<void> => {
+      appendMany(log, 7);
+      await fixture.runFor(20);
+      await fixture.run(log.state.context.awaitCheckpoint(log));
+    };
+    await appendAndCheckpoint();
+    // The next checkpoint writes two snapshots, and fails before it syncs the directory.
+    fixture.disk.faults.fail({ operation: 'sync', path: '.log' });
+    await assert.rejects(appendAndCheckpoint(), { code: 'FAILED' });
+    await fixture.powerCut();
+    await fixture.open(0, config);
+    assert.match(fixture.observers[0]!.events[0]!, /^restore state at (7|10|14)$/, `seed ${seed}`);
+  }
+});
