@@ -102,6 +102,10 @@ export class MachineFaults {
     this.#active = true;
     const end = scheduler.clock.monotonic() + durationMs;
     const { swarm } = this.#state;
+    if (swarm.limit('failed-reads', false, false, true)) {
+      this.#machines.faults.setRates({ rowsOfMany: 0.3, readJournalBytes: 0.3 });
+      this.#machines.objects.faults.setRates({ get: 0.3 });
+    }
     for (let step = 0; scheduler.clock.monotonic() < end; step++) {
       await this.#machines.sleep(10 + random.integer(swarm.limit('faultIntervalMs', 600, 150)));
       if (!swarm.runs(`${step}`)) continue;
@@ -129,7 +133,7 @@ export class MachineFaults {
     });
   }
 
-  /** Fails an upcoming call to PostgreSQL or object storage, which after a crash is part of the failover. */
+  /** Fails upcoming calls to PostgreSQL or object storage, which after a crash are part of the failover. */
   #failCall(): void {
     const { random, faults, objects } = this.#machines;
     const { swarm } = this.#state;
@@ -137,8 +141,10 @@ export class MachineFaults {
     const code = swarm.pick(random, DATABASE_ERRORS);
     if (operation === undefined || code === undefined) return;
     this.#count(`${code} at ${operation}`);
-    if (operation !== 'put' && operation !== 'get') faults.fail({ operation, code });
-    else objects.faults.fail({ operation, code: code === 'LOST' || code === 'LATE' ? code : 'FAILED' });
+    const times = swarm.limit('failuresPerCall', 1, 5, 20);
+    if (operation !== 'put' && operation !== 'get') faults.fail({ operation, code, times });
+    else
+      objects.faults.fail({ operation, code: code === 'LOST' || code === 'LATE' ? code : 'FAILED', times });
   }
 
   /** May crash a machine while partitions fail over: right away, or once the lease has expired. */

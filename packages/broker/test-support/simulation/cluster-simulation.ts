@@ -11,9 +11,10 @@
 // - no record that was read disappears, and committed offsets never go backwards;
 // - created topics exist and deleted topics do not;
 // - after the faults, all producers succeed and the group stabilizes and consumes everything.
+import { ErrorCode } from '@moldau/protocol';
 import type { Disk } from '@moldau/runtime';
-import { createTopic, findLeaderIndex, readAll } from '../requests/topics.ts';
-import { BrokerConnections } from './broker-connections.ts';
+import { createTopic, fetch, findLeaderIndex, readAll } from '../requests/topics.ts';
+import { BrokerConnections, NoResponseError } from './broker-connections.ts';
 import { localEngine, type EngineFaults, type SimulatedEngine } from './engine.ts';
 import { GroupHistory } from './group-history.ts';
 import { GroupMember } from './group-member.ts';
@@ -23,6 +24,7 @@ import { ConfigChurn } from './config-churn.ts';
 import { CoordinatorChurn } from './coordinator-churn.ts';
 import { TopicChurn } from './topic-churn.ts';
 import {
+  checkRetriable,
   randomBetween,
   driveSimulation,
   recordViolation,
@@ -161,6 +163,7 @@ class ClusterSimulation {
       ...(this.#state.swarm.enables('topic-churn') ? [this.#churn.run()] : []),
       ...(this.#state.swarm.enables('config-churn') ? [this.#configChurn.run()] : []),
       ...(this.#state.swarm.limit('coordinator-churn', false, true) ? [this.#churnCoordinators()] : []),
+      ...(this.#state.swarm.limit('stale-metadata', false, true) ? [this.#fetchFromAnyBroker()] : []),
     ]);
 
     await this.#injector.run(randomBetween(cluster.random, 500, 2500));
@@ -175,6 +178,25 @@ class ClusterSimulation {
   async #churnCoordinators(): Promise<void> {
     const churns = [0, 1, 2].map(() => new CoordinatorChurn(this.#state, this.#connections(), 'one'));
     await Promise.all(churns.map((churn, i) => churn.run(`c${i}`, () => this.#injector!.provoke())));
+  }
+
+  /** Fetches like a consumer whose metadata is outdated. No broker may make it reset its position. */
+  async #fetchFromAnyBroker(): Promise<void> {
+    const [connections, random] = [this.#connections(), this.#cluster.random.fork()];
+    while (!this.#state.draining) {
+      for (const { name, topic, index: partition, end } of this.#state.partitions.values()) {
+        try {
+          const { errorCode } = await connections.use(random.integer(this.#brokers), (client) =>
+            fetch(client, topic, end, { partition }),
+          );
+          if (errorCode !== ErrorCode.NONE)
+            checkRetriable(this.#state, `Fetch of ${name} at ${end}`, errorCode);
+        } catch (error) {
+          if (!(error instanceof NoResponseError)) throw error;
+        }
+      }
+      await this.#cluster.sleep(random.integer(100));
+    }
   }
 
   /** Each actor has its own host, so that it can be partitioned separately. */

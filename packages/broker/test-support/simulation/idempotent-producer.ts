@@ -136,6 +136,8 @@ export class IdempotentProducer {
         produceResponse,
         message,
         PRODUCE_BY_NAME,
+        // With a short timeout, the producer finds a new leader while the former one still serves.
+        this.#state.draining ? undefined : this.#state.swarm.limit('produceTimeoutMs', undefined, 100),
       );
       const { errorCode, baseOffset } = response.responses[0]!.partitionResponses[0]!;
       return errorCode === ErrorCode.NONE ? { baseOffset } : { error: errorCode };

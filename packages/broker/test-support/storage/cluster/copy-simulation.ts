@@ -1,9 +1,9 @@
-// A cluster simulation in which the database is copied, restored and failed over while requests fail and
-// brokers crash. All random choices derive from the seed.
+// A cluster simulation in which the database is copied, restored and failed over while requests fail, brokers
+// crash and PostgreSQL's clock jumps. All random choices derive from the seed.
 //
 // The checker verifies that:
 // - the database that owns the bucket references only objects that exist;
-// - the same holds for every backup that is younger than the grace period;
+// - the same holds for every backup of an owner that is younger than the grace period;
 // - a copy never serves while the original is healthy, and a logical copy never serves at all;
 // - an acknowledged batch is in the final log, unless a loss was reported and the operator accepted it;
 // - a cluster that has lost nothing is never blocked.
@@ -13,6 +13,7 @@ import { objectKey } from '../../../src/storage/cluster/object-ids.ts';
 import { assessTakeover, claimBucket } from '../../../src/storage/cluster/ownership/claim-bucket.ts';
 import { Generations } from '../../../src/storage/cluster/ownership/generations.ts';
 import type { LogEnd } from '../../../src/storage/cluster/ownership/ownership-tables.ts';
+import { Swarm } from '../../simulation/swarm.ts';
 import { TOPIC_ID } from '../log-fixture.ts';
 import { databaseFaults } from './faulty-connection.ts';
 import {
@@ -35,6 +36,7 @@ const EVENT_KINDS = ['copy', 'failover', 'restore', 'restart'] as const;
 export type EventKind = (typeof EVENT_KINDS)[number];
 /** Long enough for a probation, and for a copy to delete objects if nothing stops it. */
 const EVENT_MS = 25_000;
+const CLOCK_JUMP_MS = 86_400_000;
 const RECOVERY_LIMIT_MS = 120_000;
 const COPY_KINDS: readonly CopyKind[] = ['dump', 'snapshot', 'promotion'];
 
@@ -82,6 +84,9 @@ class CopySimulation {
   /** Brokers that clients still write to, although what they acknowledge is not protected. */
   #strays: SimulatedBrokers[] = [];
   #backups: { readonly atMs: number; readonly objects: ReadonlySet<string> }[] = [];
+  /** A primary that has lost its brokers. It owns the bucket until its standby wins a generation. */
+  #formerPrimary: SimulatedDatabase | undefined;
+  #postgresSkewMs = 0;
   readonly #problems = new Set<string>();
   readonly #counts: Record<string, number> = {};
   #isProducing = true;
@@ -99,7 +104,10 @@ class CopySimulation {
       disabled,
     };
     this.#graceMs = disabled.grace ? 0 : GRACE_MS;
-    const database = new SimulatedDatabase(new SimulatedSequencer({}, () => scheduler.clock.monotonic()));
+    const postgresNow = (): number => scheduler.clock.now() + this.#postgresSkewMs;
+    if (new Swarm(seed).limit('clock-jumps', false, true))
+      this.#every(20_000 + random.integer(100_000), () => (this.#postgresSkewMs += CLOCK_JUMP_MS));
+    const database = new SimulatedDatabase(new SimulatedSequencer({}, postgresNow));
     database.server = { ...database.server, synchronous: random.chance(0.3) };
     for (let partition = 0; partition < BROKERS; partition++) database.sequencer.lead(TOPIC_ID, partition, 0);
     this.#production = new SimulatedBrokers(this.#environment, database, this.#graceMs);
@@ -171,6 +179,7 @@ class CopySimulation {
     const standby = synchronous ? brokers.database : brokers.database.copy('promotion');
     await this.#wait(random.integer(random.chance(0.7) ? INTERVAL_MS / 4 : 3 * INTERVAL_MS));
     brokers.isDatabaseUp = false;
+    this.#formerPrimary = brokers.database.copy('snapshot');
     for (let index = 0; index < BROKERS; index++) if (random.chance(0.4)) brokers.crash(index);
     await this.#wait(100 + random.integer(INTERVAL_MS));
     if (synchronous) standby.restart('promotion');
@@ -309,6 +318,9 @@ class CopySimulation {
     if (this.#backups.some((backup) => [...backup.objects].some(isMissing)))
       this.#problems.add('a backup within the grace period references a deleted object');
     this.#backups.push({ atMs: nowMs, objects: referenced });
+    if (this.#formerPrimary === undefined) return;
+    if (getGeneration(this.#production) > this.#formerPrimary.row.generation) this.#formerPrimary = undefined;
+    else this.#backups.push({ atMs: nowMs, objects: this.#formerPrimary.referencedObjects() });
   }
 
   async #checkLog({ partition, log }: Leadership): Promise<void> {

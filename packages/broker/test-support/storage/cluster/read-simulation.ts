@@ -14,6 +14,7 @@ import type { SeededRandom } from '@moldau/runtime/simulated';
 import { hasValidCrc } from '../../../src/storage/batches.ts';
 import type { ClusterLogConfig } from '../../../src/storage/cluster/config.ts';
 import { LogError, type PartitionLog } from '../../../src/storage/partition-log.ts';
+import { Swarm } from '../../simulation/swarm.ts';
 import { COMPACTED } from '../compaction-fixture.ts';
 import { KB, range, RecordingObserver, TEST_CONFIG, TOPIC_ID } from '../log-fixture.ts';
 import { ClusterFixture, type ClusterProcess, partitionId } from './cluster-fixture.ts';
@@ -66,9 +67,12 @@ class ReadSimulation {
   readonly #epochs = range(0, PARTITIONS).map(() => -1);
   readonly #ends = range(0, PARTITIONS).map(() => 0);
   readonly #counts = { records: 0, compactedRecords: 0, deletedRecords: 0 };
+  /** If false, consumers only poll, as they do while another of their partitions always has records. */
+  readonly #waits: boolean;
   #isEnding = false;
 
   constructor(seed: number) {
+    this.#waits = new Swarm(seed).limit('waits', true, false);
     this.#fixture = new ClusterFixture(CONFIG, seed);
     this.#fixture.cleaner = { backoffMs: 2000, dedupeBufferBytes: 64 * KB };
     this.#random = this.#fixture.scheduler.random.fork();
@@ -139,11 +143,12 @@ class ReadSimulation {
       const end = leader?.log.durableEndOffset ?? 0;
       if (random.chance(0.7)) positions.set(partition, { offset: random.integer(1 + (end >> 1)), end });
     }
-    while (positions.size > 0 && !random.chance(0.01)) {
+    const waits = (): boolean => this.#waits && !random.chance(0.8);
+    while (positions.size > 0 && (this.#isEnding || !random.chance(0.01))) {
       for (const [partition, position] of positions) {
         const log = this.#leaders[partition]?.log;
         if (position.offset >= position.end) positions.delete(partition);
-        else if (log !== undefined && !(log.prefetch!(position.offset, positions) && random.chance(0.8)))
+        else if (log !== undefined && (!log.prefetch!(position.offset, positions) || waits()))
           position.offset = await this.#read(log, position.offset);
       }
       // The cache shrinks in the next turn of the event loop. Until then, tiny chunks can inflate its size.

@@ -29,6 +29,7 @@ import {
 } from '../../../src/storage/partition-log.ts';
 import { ClusterClock } from '../../../src/storage/time/cluster-clock.ts';
 import { JumpGuard } from '../../../src/storage/time/jump-guard.ts';
+import { Swarm } from '../../simulation/swarm.ts';
 import { TEST_CONFIG, TOPIC_ID } from '../log-fixture.ts';
 import { ClusterFixture, type ClusterProcess, partitionId } from './cluster-fixture.ts';
 import type { DisabledChecks } from './simulated-sequencer.ts';
@@ -53,6 +54,9 @@ interface RemovedClockAndReadGuards {
   /** A read that fails verification is not repeated. */
   readonly readRetries?: boolean;
 }
+
+/** A seed can make some of these calls slow, so that other events happen while they are in flight. */
+const SLOW_CALLS = ['open', 'claim', 'commit', 'reserve', 'materialize', 'replace'] as const;
 
 const PROCESSES = 3;
 const PARTITIONS = 3;
@@ -247,6 +251,7 @@ export class Leadership implements LogObserver {
 }
 
 class Simulation {
+  readonly #swarm: Swarm;
   readonly #fixture: ClusterFixture;
   readonly #random: SeededRandom;
   readonly #ms: number;
@@ -294,6 +299,7 @@ class Simulation {
       retentionCheckIntervalMs: 3000,
       ...(disabledChecks?.readRetries === true ? { readAttempts: 1 } : {}),
     };
+    this.#swarm = new Swarm(seed);
     this.#ms = ms;
     this.#fixture = new ClusterFixture(config, seed, disabledChecks);
     this.#random = this.#fixture.scheduler.random.fork();
@@ -333,6 +339,8 @@ class Simulation {
       listDeletable: 0.05,
       markRemoved: 0.1,
     });
+    const slowCalls = SLOW_CALLS.filter((call) => this.#swarm.limit(`slow-${call}`, false, false, true));
+    faults.setLatencies(Object.fromEntries(slowCalls.map((call) => [call, { minMs: 1, maxMs: 3000 }])));
     objects.faults.setRates({ put: 0.05, get: 0.02, remove: 0.1 });
     objects.tail = { probability: 0.05, ms: 500 };
     this.#clocksAndReads.startBadReads(objects);
@@ -367,9 +375,7 @@ class Simulation {
     };
   }
 
-  /**
-   * Elects a new leader, which opens the partition after a random delay. The previous leader is not notified.
-   */
+  /** Elects a new leader, which opens the partition after a random delay. */
   #leadership(partition: number, process: number): void {
     const epoch = (this.#epochs[partition] ?? -1) + 1;
     this.#epochs[partition] = epoch;
@@ -388,7 +394,12 @@ class Simulation {
     this.#repeat(3000, () => {
       this.#changes += 1;
       const partition = this.#random.integer(PARTITIONS);
-      this.#leadership(partition, this.#random.integer(PROCESSES));
+      const leader = this.#random.integer(PROCESSES);
+      this.#leadership(partition, leader);
+      // In the other seeds, a former leader is never notified.
+      if (!this.#swarm.limit('releases', false, true)) return;
+      for (const { store } of this.#processes.toSpliced(leader, 1))
+        this.#later(1000, () => void store.release(partitionId(partition)));
     });
   }
 
