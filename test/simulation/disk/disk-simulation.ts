@@ -13,6 +13,7 @@
 // - On a full disk, the store does not restart, cannot delete data, or does not resume by itself.
 // - An inaccessible or corrupt partition keeps the others from starting or from writing.
 // - An inaccessible partition does not come back by itself after its repair.
+// - One flipped bit destroys more than one batch, or the write buffer exceeds its limit.
 //
 // In the last frame written, a bit flip is indistinguishable from a torn write. The store closes that gap by
 // writing a marker when it becomes idle, so the test flips bits only after an idle period.
@@ -23,7 +24,7 @@ import type { Disk } from '@moldau/runtime';
 import type { SeededRandom } from '@moldau/runtime/simulated';
 
 import type { ModelPartition } from './log-model.ts';
-import { denyAccess, fillDisk } from './outages.ts';
+import { corruptWhileRunning, denyAccess, fillDisk, runOfflineTool } from './outages.ts';
 import { KB } from './store-config.ts';
 import { isCorruption, StoreRig, type Termination } from './store-rig.ts';
 
@@ -55,6 +56,11 @@ export async function runDiskSimulation(swarm: Swarm, wrapDisk = (disk: Disk) =>
     rig.random = random.fork();
     if (swarm.enables('fill-disk', 0.06) && rig.chance(3)) await fillDisk(rig);
     if (swarm.enables('deny-access', 0.06) && rig.chance(3)) await denyAccess(rig);
+    if (swarm.enables('ignore-pressure', 0.05) && rig.chance(3)) await ignorePressure(rig);
+    if (rig.round === rounds && rig.chance(2)) {
+      if (swarm.enables('corrupt-while-running', 0.4) && rig.chance(2)) return corruptWhileRunning(rig);
+      if (swarm.enables('offline-tool', 0.1)) return runOfflineTool(rig);
+    }
     // After a bit flip, the store may report corruption. That would hide other faults, so it comes last.
     const corruption = rig.round === rounds ? swarm.pick(random.fork(), CORRUPTIONS) : undefined;
     // What a killed process has left unsynced matters only if the power fails soon afterwards.
@@ -66,11 +72,20 @@ export async function runDiskSimulation(swarm: Swarm, wrapDisk = (disk: Disk) =>
   await rig.start();
 }
 
+/** Appends faster than the disk writes, without regard to backpressure. */
+async function ignorePressure(rig: StoreRig): Promise<void> {
+  rig.ignoresPressure = true;
+  await rig.scheduler.run(rig.write(rig.models, 300 * KB));
+  rig.ignoresPressure = false;
+}
+
 /** Starts a process that crashes, or fails, during its recovery or right after it. */
 async function interruptRecovery(rig: StoreRig): Promise<void> {
   rig.heal();
   const crashed = Promise.withResolvers<void>();
-  aim(rig, rig.random, () => crashed.resolve(), true);
+  if (rig.swarm.enables('denied-recovery') && rig.chance(2))
+    rig.deny(rig.models[rig.random.integer(rig.models.length)]!);
+  else aim(rig, rig.random, () => crashed.resolve(), true);
   await rig.scheduler.run(Promise.race([rig.open(), crashed.promise])).catch((error: unknown) => {
     if (!rig.faulty || !(error instanceof LogError) || isCorruption(error)) throw error;
   });
@@ -190,7 +205,7 @@ function scheduleFault(rig: StoreRig): void {
       path: '.wal',
       code: 'NO_SPACE',
       after: after % 10,
-      times: 1 + after ** 2,
+      times: rig.config.reserveBytes === 0 ? 1 : 1 + after ** 2,
     });
   else scheduleDiskFull(rig, after % 10, rig.random.integer(400 * KB), 10 + rig.random.integer(20));
 }

@@ -70,6 +70,11 @@ export class ModelPartition implements LogObserver {
     }
   }
 
+  /** The acknowledged batches that no deletion may have removed. */
+  get retainedBatches(): AppendedBatch[] {
+    return this.#acknowledgedBatches.filter(({ baseOffset }) => baseOffset >= this.possibleStart);
+  }
+
   stableEndOffset(): number {
     return Infinity;
   }

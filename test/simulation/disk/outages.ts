@@ -1,12 +1,18 @@
-// Faults of the disk simulation that last for several restarts, and from which the store must recover.
+// Faults of the disk simulation that consist of several steps, each with its own checks.
 import assert from 'node:assert/strict';
+
+import { recoverIntoSegments } from '@moldau/broker/local-storage';
+import { writeCheckpoint } from '@moldau/broker/storage';
+import { readFileIfExists } from '@moldau/runtime';
 
 import type { ModelPartition } from './log-model.ts';
 import { KB } from './store-config.ts';
-import { PROGRESS_TIMEOUT_MS, type StoreRig } from './store-rig.ts';
+import { DIRECTORY, isCorruption, PROGRESS_TIMEOUT_MS, type StoreRig } from './store-rig.ts';
 
 /** Fills the disk, possibly restarts, and checks that deleting data makes the store writable again. */
 export async function fillDisk(rig: StoreRig): Promise<void> {
+  // Only a store with a reserve promises to recover from a full disk.
+  if (rig.config.reserveBytes === 0) return;
   rig.note('fill the disk');
   const leaveFree = async (bytes: number) => rig.disk.setCapacity((await rig.usedBytes()) + bytes);
   await leaveFree(700 * KB);
@@ -14,11 +20,23 @@ export async function fillDisk(rig: StoreRig): Promise<void> {
     await rig.scheduler.run(rig.write(rig.models, 200 * KB + rig.random.integer(500 * KB)));
     // Another program takes the rest.
     if (!rig.store!.isDiskFull) await leaveFree(0);
+    if (rig.chance(3)) {
+      await rig.restart();
+      const { free } = await rig.scheduler.run(rig.store!.space());
+      assert(free > 8 * KB || rig.store!.isDiskFull, 'the startup did not notice the full disk');
+    }
     await rig.scheduler.run(rig.write(rig.models, Infinity));
     // The batches that were still pending fail their whole commit.
     await rig.scheduler.runFor(50);
     for (let restarts = rig.random.integer(3); restarts > 0; restarts--) await rig.restart();
-    for (const model of rig.models) await rig.scheduler.run(deleteData(rig, model));
+    const { total } = await rig.scheduler.run(rig.store!.space());
+    const isContested = rig.chance(2);
+    for (const model of rig.models) {
+      // The other program also takes the space that the store has freed so far.
+      if (isContested) await leaveFree(0);
+      await rig.scheduler.run(deleteData(rig, model));
+    }
+    rig.disk.setCapacity(total);
     await rig.scheduler.runFor(200);
     for (const { log } of rig.models) assert.equal(log!.offlineError, undefined);
     assert(!rig.store!.isDiskFull, 'appends did not resume after all data was deleted');
@@ -45,11 +63,8 @@ export async function denyAccess(rig: StoreRig): Promise<void> {
   if (rig.models.length === 1) return;
   await rig.scheduler.run(rig.write(rig.models, rig.random.integer(100 * KB)));
   const denied = rig.models[rig.random.integer(rig.models.length)]!;
-  rig.note(`deny access to ${denied.id.topic}`);
   const others = rig.models.filter((model) => model !== denied);
-  const path = `/${denied.id.topic}-${denied.id.partition}/`;
-  for (const operation of ['open', 'metadata'] as const)
-    rig.disk.faults.fail({ operation, path, code: 'DENIED', times: Infinity });
+  const path = rig.deny(denied);
   const repairsOnline = rig.swarm.enables('repair-online');
   if (repairsOnline) await rig.scheduler.run(rig.write(rig.models, 100 * KB));
   for (let restarts = rig.random.integer(2) + (repairsOnline ? 0 : 1); restarts > 0; restarts--) {
@@ -91,4 +106,54 @@ async function repairOnline(
   await rig.scheduler.run(rig.verify(denied));
   rig.unverified = undefined;
   await rig.checkProgress(rig.models, 50 * KB);
+}
+
+/**
+ * Flips a bit of a partition while the store runs, and reads it. The partition may go offline, but its other
+ * batches must stay on the disk for `moldau doctor --repair`.
+ */
+export async function corruptWhileRunning(rig: StoreRig): Promise<void> {
+  const { scheduler, models } = rig;
+  const [victim, ...others] = models as [ModelPartition, ...ModelPartition[]];
+  const directory = `${DIRECTORY}/${victim.id.topic}-${victim.id.partition}`;
+  await scheduler.run(rig.write(models, 100 * KB + rig.random.integer(200 * KB)));
+  rig.note(`flip a bit: ${JSON.stringify(rig.disk.flipBit({ path: `${directory}/` }))}`);
+  for (const { baseOffset } of victim.retainedBatches)
+    await scheduler.run(victim.spotCheck(baseOffset)).catch((error: unknown) => {
+      if (!isCorruption(error)) throw error;
+    });
+  if (others.length > 0) await rig.checkProgress(others, rig.config.walMaxBytes + 50 * KB);
+  await rig.terminate('power-cut');
+  const files: Buffer[] = [];
+  for (const path of [directory, `${DIRECTORY}/wal`]) {
+    if (!(await scheduler.run(rig.disk.exists(path)))) continue;
+    for (const { name } of await scheduler.run(rig.disk.list(path)))
+      files.push(Buffer.from((await scheduler.run(readFileIfExists(rig.disk, `${path}/${name}`)))!));
+  }
+  const lost = victim.retainedBatches.filter(({ bytes }) => !files.some((file) => file.includes(bytes)));
+  assert(lost.length <= 1, `one flipped bit has destroyed ${lost.length} acknowledged batches`);
+}
+
+/** Adds partitions and crashes. An offline tool then replaces the checkpoint, as `moldau adopt` does. */
+export async function runOfflineTool(rig: StoreRig): Promise<void> {
+  const { scheduler } = rig;
+  // The tool uses the default limits, and some of them depend on the number of partitions.
+  for (let added = rig.chance(4) ? 0 : 120; added > 0; added--) {
+    const model = rig.newPartition(rig.models.length);
+    model.log = await scheduler.run(rig.store!.open(model.id, rig.logConfig, model));
+    rig.models.push(model);
+  }
+  await scheduler.run(Promise.all(rig.models.map((model) => rig.append(model, false, 10))));
+  await scheduler.runFor(rig.random.integer(10));
+  await rig.terminate(rig.chance(2) ? 'kill' : 'power-cut');
+  rig.note('run an offline tool');
+  const { disk } = rig;
+  const store = await scheduler.run(
+    recoverIntoSegments({ disk, clock: scheduler.clock, directory: DIRECTORY }),
+  );
+  const checkpoint = { walSequence: store.nextSequence, walEpoch: store.nextEpoch, removed: [] };
+  await scheduler.run(
+    writeCheckpoint(disk, DIRECTORY, { ...checkpoint, partitions: [...store.partitions.values()] }),
+  );
+  await rig.start();
 }

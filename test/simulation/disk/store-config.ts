@@ -18,6 +18,7 @@ export const chooseStoreConfig = (swarm: Swarm) => ({
   tailMaxBytes: swarm.limit('tailMaxBytes', 48 * KB, 4 * KB),
   flushBytes: swarm.limit('flushBytes', 24 * KB, 1, 4 * KB),
   pressureBytes: 64 * KB,
+  unwrittenMaxBytes: 160 * KB,
   directMinBytes: swarm.limit('directMinBytes', 8 * KB, 2 * KB, Infinity, Infinity),
   directMaxPartitions: swarm.limit('directMaxPartitions', 2, 4),
   directCheckpointBytes: swarm.limit('directCheckpointBytes', 1024 * KB, 32 * KB),
@@ -32,7 +33,8 @@ export const chooseStoreConfig = (swarm: Swarm) => ({
   diskFullProbeMs: 3,
   diskFullRetentionMs: 10,
   diskFullResumeBytes: 96 * KB,
-  reserveBytes: 256 * KB,
+  // Without a reserve, every write that runs out of space fails its commit.
+  reserveBytes: swarm.limit('reserveBytes', 256 * KB, 256 * KB, 0),
   // Unsynced segments are evicted repeatedly only if several limits are tiny or large at once.
   ...(swarm.enables('evictions', 0.3) && {
     maxOpenFiles: 1,

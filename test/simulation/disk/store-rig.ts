@@ -17,7 +17,7 @@ import {
 import { ModelPartition } from './log-model.ts';
 import { chooseStoreConfig, KB, LOG_CONFIG } from './store-config.ts';
 
-const DIRECTORY = '/data/log';
+export const DIRECTORY = '/data/log';
 export const PROGRESS_TIMEOUT_MS = 10_000;
 
 /** Batches are slices of these bytes, because generating each would take a tenth of the time. */
@@ -39,6 +39,7 @@ export class StoreRig {
   #processClock: SimulatedProcessClock | undefined;
   models: ModelPartition[] = [];
   #nextTopicId = 1;
+  ignoresPressure = false;
   fatal = false;
   faulty = false;
   hasAimedError = false;
@@ -57,12 +58,15 @@ export class StoreRig {
     this.random = this.scheduler.random.fork();
     this.disk = new SimulatedDisk({ scheduler: this.scheduler });
     for (let i = swarm.limit('partitions', 2, 1, 4); i > 0; i--)
-      this.models.unshift(this.#newPartition(i - 1));
+      this.models.unshift(this.newPartition(i - 1));
   }
 
   /** Starts the store and verifies it. After a bit flip, it may report corruption instead. */
   async start(): Promise<void> {
     this.heal();
+    // A single error of the device must not take a partition offline.
+    if (this.swarm.enables('failed-read-at-startup', 0.2) && !this.#flipped)
+      this.disk.faults.fail({ operation: 'read', path: '/topic', after: this.random.integer(6) });
     const corrupt = new Set<ModelPartition>();
     try {
       await this.scheduler.run(this.open());
@@ -70,6 +74,7 @@ export class StoreRig {
       if (this.#flipped && isCorruption(error)) return;
       throw error;
     }
+    this.disk.faults.clear();
     for (const model of this.models) {
       await this.scheduler.run(this.verify(model)).catch((error: unknown) => {
         if (!this.#flipped || !isCorruption(error)) throw error;
@@ -88,6 +93,15 @@ export class StoreRig {
     this.disk.setCapacity(2 ** 40);
   }
 
+  /** Denies access to the files of a partition until the faults are cleared. Returns a part of their path. */
+  deny({ id }: ModelPartition): string {
+    this.note(`deny access to ${id.topic}`);
+    const path = `/${id.topic}-${id.partition}/`;
+    for (const operation of ['open', 'metadata'] as const)
+      this.disk.faults.fail({ operation, path, code: 'DENIED', times: Infinity });
+    return path;
+  }
+
   /** Returns the space in use. The caller must set the capacity again. */
   async usedBytes(): Promise<number> {
     this.disk.setCapacity(2 ** 40);
@@ -102,8 +116,9 @@ export class StoreRig {
     while (this.#appendedBytes < end && !this.store!.isDiskFull) {
       assert(!this.fatal, 'the store has failed');
       assert(this.scheduler.clock.monotonic() < deadline, 'appends make no progress');
-      if (!this.store!.pressure) await this.append(models[this.random.integer(models.length)]!, true);
-      if (this.store!.pressure || this.chance(2)) await this.sleep(1);
+      if (this.ignoresPressure || !this.store!.pressure)
+        await this.append(models[this.random.integer(models.length)]!, true);
+      if (!this.ignoresPressure && (this.store!.pressure || this.chance(2))) await this.sleep(1);
     }
   }
 
@@ -151,28 +166,33 @@ export class StoreRig {
   async verify(model: ModelPartition): Promise<void> {
     if (!model.mayBeRemoved || model.log!.endOffset > 0) return model.verify();
     // The deletion was not acknowledged, but it was durable.
-    const next = this.#newPartition(model.id.partition);
+    const next = this.newPartition(model.id.partition);
     this.models = this.models.map((other) => (other === model ? next : other));
     next.log = await this.store!.open(next.id, this.logConfig, next);
     return undefined;
   }
 
-  async append(model: ModelPartition, isBulk = false): Promise<void> {
+  async append(model: ModelPartition, isBulk = false, maxPadding = 3000): Promise<void> {
     if (model === this.unverified) return;
     const log = model.log!;
-    while (this.store!.pressure && !this.fatal) await this.sleep(1);
+    while (!this.ignoresPressure && this.store!.pressure && !this.fatal) await this.sleep(1);
     const batches = [];
     let offset = log.endOffset;
     for (let i = 1 + this.random.integer(3); i > 0; i--) {
       const records = 1 + this.random.integer(5);
       const size = (isBulk ? this.chance(2) : this.swarm.enables('large-batches') && this.chance(8))
         ? 8 * KB + this.random.integer(20 * KB)
-        : 100 + this.random.integer(3000);
+        : 100 + this.random.integer(maxPadding);
       batches.push(this.#batch(offset, records, size));
       offset += records;
     }
     try {
+      const { unwritten } = this.store!.memoryUse;
       model.append(batches);
+      assert(
+        unwritten <= this.config.unwrittenMaxBytes,
+        `an append was added to ${unwritten} unwritten bytes`,
+      );
       for (const { bytes } of batches) this.#appendedBytes += bytes.length;
     } catch (error) {
       if (!(error instanceof LogError)) throw error;
@@ -203,7 +223,7 @@ export class StoreRig {
 
   async recreate(model: ModelPartition): Promise<void> {
     const store = this.store!;
-    const next = this.#newPartition(model.id.partition);
+    const next = this.newPartition(model.id.partition);
     try {
       model.mayBeRemoved = true;
       await store.remove(model.id);
@@ -221,7 +241,7 @@ export class StoreRig {
     }
   }
 
-  #newPartition(partition: number): ModelPartition {
+  newPartition(partition: number): ModelPartition {
     const id = Buffer.alloc(16);
     id.writeUInt32BE(this.#nextTopicId++, 12);
     // Each partition has a separate topic, so that it can be recreated with a new topic ID independently.
