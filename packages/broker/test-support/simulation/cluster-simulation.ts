@@ -9,6 +9,7 @@
 // The run checks that:
 // - every acknowledged record is stored once, in order, at its offset;
 // - no record that was read disappears, and committed offsets never go backwards;
+// - no broker makes a consumer reset its position, and requests leak no memory;
 // - created topics exist and deleted topics do not;
 // - after the faults, all producers succeed and the group stabilizes and consumes everything.
 import { ErrorCode } from '@moldau/protocol';

@@ -3,12 +3,16 @@
 import { LogError } from '../../src/storage/partition-log.ts';
 import { MetadataError } from '../../src/metadata/metadata-store.ts';
 import type { SeededRandom } from '@moldau/runtime/simulated';
+import { apiVersionsRequest, newApiVersionsRequest } from '@moldau/protocol/messages/api-versions';
+import type { NetworkContext } from '../../src/network/client-session.ts';
 import { aimFaults } from './aimed-faults.ts';
+import { encodeRequest } from './simulated-client.ts';
 import { BROKER_HOST, type SimulatedCluster } from './simulated-cluster.ts';
 import { recordViolation, type SimulatedRun } from './run-state.ts';
 
 const SUPERVISION_MS = 5;
 const SHUTDOWN_TIMEOUT_MS = 5000;
+const IDLE_TIMEOUT_MS = 60_000;
 const UNLIMITED_CAPACITY = 2 ** 40;
 /**
  * The probability that an in-flight operation triggers a fault, the range of its delay, and the maximum disk
@@ -68,7 +72,7 @@ export class FaultInjector {
     this.#random = cluster.random.fork();
   }
 
-  /** Restarts the broker whenever it is down, until the run ends. */
+  /** Restarts the broker whenever it is down, until the run ends. Then checks for leaked memory. */
   async supervise(): Promise<void> {
     const cluster = this.#cluster;
     while (!this.#state.finished) {
@@ -82,7 +86,19 @@ export class FaultInjector {
         cluster.processCrash();
       }
       if (cluster.down && !this.#stopping) void this.#start();
+      if (this.#state.swarm.limit('corrupt-requests', false, true) && this.#random.chance(0.05))
+        this.#sendCorruptRequests();
       await cluster.sleep(SUPERVISION_MS);
+    }
+    if (cluster.alive) await this.#checkMemory();
+  }
+
+  /** Once the clients have stopped, every request must end and free its memory. */
+  async #checkMemory(): Promise<void> {
+    const { requestPools, responses } = (this.#cluster.running.peerNetwork as NetworkContext).memoryPools;
+    for (const [name, pool] of Object.entries({ ...requestPools, responses })) {
+      for (let ms = 0; pool.used > 0 && ms < IDLE_TIMEOUT_MS; ms += 100) await this.#cluster.sleep(100);
+      if (pool.used > 0) recordViolation(this.#state, `the pool "${name}" has leaked ${pool.used} bytes`);
     }
   }
 
@@ -153,6 +169,22 @@ export class FaultInjector {
       if (kind === 1 && !cluster.down) cluster.processCrash();
       else if (kind > 1) cluster.powerCut();
     });
+  }
+
+  /** Pipelines some requests, of which one has a wrong byte. */
+  #sendCorruptRequests(): void {
+    const request = encodeRequest(apiVersionsRequest, newApiVersionsRequest({}), 3, 1);
+    const bytes = Buffer.concat([request, request, request]);
+    bytes[this.#random.integer(bytes.length)] = this.#random.integer(256);
+    this.#cluster.connect().then(
+      async (client) => {
+        client.pause();
+        client.sendBytes(bytes);
+        await this.#cluster.sleep(20);
+        client.disconnect();
+      },
+      () => {},
+    );
   }
 
   #aim(inRecovery: boolean): void {
