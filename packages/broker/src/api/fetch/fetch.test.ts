@@ -159,6 +159,36 @@ test('waits for minBytes and completes on the append that reaches it', () =>
     assert.equal(delayedFetchCount(cluster), 0);
   }));
 
+test('completes once it has minBytes, for any timing of appends and of slow reads', (t) =>
+  withTopic(async ({ cluster, consumer, producer }) => {
+    const { random } = cluster;
+    t.mock.method(
+      Partition.prototype,
+      'read',
+      async function (this: Partition, ...args: Parameters<Partition['read']>) {
+        await cluster.sleep(random.integer(10));
+        return this.log.read(...args);
+      },
+    );
+    const ends = [0, 0, 0];
+    for (let round = 0; round < 20; round++) {
+      const partitions = ends.map((fetchOffset, partition) =>
+        newFetchPartition({ partition, fetchOffset, partitionMaxBytes: 10_000 }),
+      );
+      const [appends, started] = [1 + random.integer(4), cluster.now()];
+      const limits = { maxWaitMs: 30_000, minBytes: appends * testBatch(['a']).length };
+      const topics = [newFetchTopic({ topic: 'topic', partitions })];
+      const response = sendFetch(consumer, newFetchRequest({ ...limits, topics }));
+      for (let i = 0; i < appends; i++) {
+        const partition = random.integer(ends.length);
+        await cluster.sleep(random.integer(5));
+        ends[partition] = (await produce(producer, 'topic', testBatch(['a']), { partition })).baseOffset + 1;
+      }
+      assert.equal(Object.values(values(await response)).flat().length, appends);
+      assert.ok(cluster.now() - started < 1000, `round ${round}`);
+    }
+  }));
+
 test('returns the available records when maxWaitMs expires', () =>
   withTopic(async ({ cluster, consumer, producer }) => {
     await produce(producer, 'topic', testBatch(['a']));
