@@ -20,6 +20,7 @@ import {
 } from './checkpoint-file.ts';
 import { DEFAULT_LOCAL_LOG_CONFIG } from './config.ts';
 import { isAccessError } from './partition/corruption.ts';
+import { isRetriable } from './partition/log-state.ts';
 import { parseRemovedDirectoryName } from './partition/partition-files.ts';
 import { type RecoveryOptions, WalReplay } from './wal-replay.ts';
 import { type WalFile, walFileNameOf } from './wal/wal-files.ts';
@@ -73,7 +74,9 @@ export async function recoverStore(
     .values()
     .filter((entry) => entry.deferred !== undefined)
     .toArray();
-  const failures = await recoverDeferred(options, partitions);
+  let failures = await recoverDeferred(options, partitions);
+  // A device error keeps a partition offline until the next startup, so a single one must not decide.
+  if (!failures.values().every(isRetriable)) failures = await recoverDeferred(options, partitions);
   const recoveredDeferred = failures.size < deferred.length;
   const { nextSequence: walSequence, nextEpoch: walEpoch, nextFileNumber } = scanned;
   const sealed: WalFile[] = [];

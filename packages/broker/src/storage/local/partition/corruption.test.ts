@@ -400,6 +400,16 @@ describe('a partition with inaccessible files', () => {
     });
   }
 
+  it('comes back at the startup after its repair, even if one operation fails', async () => {
+    const fixture = await killed();
+    deny(fixture);
+    await fixture.openStore();
+    fixture.disk.faults.clear();
+    fixture.disk.faults.fail({ operation: 'open', path: '/topic-0/' });
+    await fixture.kill();
+    assert.equal((await fixture.open()).offlineError, undefined);
+  });
+
   it('stays offline if its retained WAL files were deleted', async () => {
     const fixture = await killed();
     deny(fixture);

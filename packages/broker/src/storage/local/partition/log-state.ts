@@ -246,7 +246,7 @@ export class LogState {
 }
 
 /** Returns true for an error of a file operation, unless the device or an fsync has failed. */
-function isRetriable(error: unknown): boolean {
+export function isRetriable(error: unknown): boolean {
   if (error instanceof LogError) return isRetriable(error.cause);
   if (!(error instanceof DiskError) || error.code === 'IO') return false;
   const { syscall } = (error.cause ?? {}) as { readonly syscall?: string };
