@@ -102,7 +102,13 @@ async function work(
   const crashed = Promise.withResolvers<Termination>();
   const [aimRandom, afterMs] = [random.fork(), random.integer(40)];
   rig.hasAimedError = false;
-  if (!isBrief && planned !== 'flip' && planned !== 'corrupt-partition') {
+  const hasFaults = !isBrief && planned !== 'flip' && planned !== 'corrupt-partition';
+  if (hasFaults && rig.swarm.enables('lone-failed-sync', 0.2) && rig.chance(2)) {
+    // A crash would keep the store from forgetting the error, so this round has no other fault.
+    rig.note('schedule a failed sync of a segment');
+    rig.disk.faults.fail({ operation: 'sync', path: '.log', after: aimRandom.integer(6) });
+    rig.faulty = rig.hasAimedError = true;
+  } else if (hasFaults) {
     rig.random = random.fork();
     if (rig.chance(4)) scheduleFault(rig);
     if (rig.swarm.runs(`${rig.round}.aim`)) aim(rig, aimRandom, crashed.resolve);
