@@ -173,3 +173,17 @@ it('stops the engine if the reserve fails to grow in the background', async () =
   await fixture.runFor(20);
   assert.equal(fixture.fatal.length, 1);
 });
+
+it('closes once space is freed, if a commit is waiting for a checkpoint on a full disk', async () => {
+  const limits = { walFileBytes: 64 * KB, walMaxBytes: 128 * KB, commitMaxBytes: KB, reserveBytes: 0 };
+  const fixture = await LocalLogFixture.start({ ...limits, diskFullProbeMs: 10 });
+  const logs = [];
+  for (const partition of range(0, 4)) logs.push(await fixture.open(partition));
+  fixture.disk.faults.fail({ operation: 'write', path: '/checkpoint', code: 'NO_SPACE', times: Infinity });
+  for (const log of logs) appendMany(log, 1, { size: 40 * KB });
+  await fixture.runFor(100);
+  const closing = fixture.store.close();
+  await fixture.runFor(100);
+  fixture.disk.faults.clear();
+  await fixture.run(closing);
+});

@@ -361,13 +361,14 @@ export class LocalLogStore implements LogStore {
     this.#retentionTimer?.cancel();
     this.#fileCheckTimer?.cancel();
     await this.#recovery.stop();
-    await this.#diskState.close();
     while (!this.#commit.idle && !this.#diskState.failed) await this.#commit.next();
     // Record in the WAL that the last commit is durable, in case there is no time to flush that commit to
     // segments.
     await this.#commit.writeIdleMark();
     this.#commit.stop();
     for (const log of this.#open.values()) log.close();
+    // A commit can wait for a checkpoint, which on a full disk only the probe restarts.
+    await this.#diskState.close();
     await this.#compactor.stop();
     if (this.#diskState.failed || (this.#commit.untouched && !this.#checkpointer.changed)) {
       await this.#checkpointer.stop();
