@@ -10,7 +10,7 @@ export const SIMULATIONS = {
       564, 1728, 5134, 9500, 10_229, 10_372, 10_433, 19_842, 1_853_284_334, 3_330_637_509, 3_334_135_869,
       3_746_351_268, 4_142_892_877,
       // These fail without the fixes 21218949, 24dbc576, e75b17cd and b9bf9cd3.
-      2_713_573_181, 1_567_103_604, 1_874_831_773, 2_825_879_650,
+      1_868_832_095, 1_567_103_604, 1_874_831_773, 2_825_879_650,
     ],
     run: async (swarm) => {
       await (await import('./disk/disk-simulation.ts')).runDiskSimulation(swarm);
