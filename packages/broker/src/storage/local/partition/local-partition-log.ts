@@ -395,6 +395,10 @@ async function restore(log: LogState, observer: LogObserver): Promise<number> {
   if (log.endOffset > 0) {
     for (const offset of await log.snapshots.list()) {
       if (offset > log.endOffset) continue;
+      // The newest snapshot is unusable, and the batches after this one may have been deleted. A transaction
+      // whose marker was among them would stay open.
+      if (offset < log.startOffset && offset < ((await log.segments.load())[0]?.baseOffset ?? Infinity))
+        break;
       const content = await log.snapshots.read(offset);
       if (content !== undefined && observer.restore(content, offset)) return offset;
     }

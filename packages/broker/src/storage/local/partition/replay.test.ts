@@ -60,3 +60,20 @@ describe('opening a log with many small segments', () => {
     assert(concurrency >= 8 && concurrency <= 32, `concurrency was ${concurrency}`);
   });
 });
+
+describe('opening a log whose newest snapshot is lost', () => {
+  it('does not restore an older snapshot if the batches after it were deleted', async () => {
+    const fixture = await LocalLogFixture.start();
+    const config = { ...TEST_CONFIG, segmentBytes: 1, retentionMs: 1 };
+    const log = await fixture.open(0, config);
+    fixture.observers[0]!.snapshot = Buffer.from('producers');
+    appendMany(log, 3);
+    await fixture.runFor(20);
+    await fixture.run(log.applyRetention(Number.MAX_SAFE_INTEGER));
+    await fixture.reopen();
+    assert((await fixture.names('topic-0')).includes('00000000000000000002.snapshot'));
+    await fixture.run(fixture.disk.remove('/data/log/topic-0/00000000000000000003.snapshot'));
+    await fixture.open(0, config);
+    assert.deepEqual(fixture.observers[0]!.events, ['restore nothing at 3']);
+  });
+});
