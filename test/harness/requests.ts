@@ -63,13 +63,13 @@ export async function produceBatch(
   name: string,
   partitions: readonly number[],
   records: Uint8Array,
-  transactionalId: string | null = null,
+  { transactionalId = null as string | null, version = PRODUCE_VERSION } = {},
 ) {
   const topicData = [
     newTopicProduceData({ name, partitionData: partitions.map((index) => ({ index, records })) }),
   ];
   const request = newProduceRequest({ transactionalId, acks: -1, timeoutMs: TIMEOUT_MS, topicData });
-  const { responses } = await client.request(produceRequest, produceResponse, request, PRODUCE_VERSION);
+  const { responses } = await client.request(produceRequest, produceResponse, request, version);
   return responses[0]!.partitionResponses;
 }
 

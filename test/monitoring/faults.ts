@@ -210,10 +210,12 @@ export const FAULTS: readonly Fault[] = [
         transactional: true,
         records: [{ timestamp: Date.now() }],
       });
+      // From version 12, the broker would add the partition to the transaction, and reject the batch.
+      const options = { transactionalId: 'lost', version: 11 };
       const errors = await Promise.all(
         deployment.brokers.map(async ({ process }) => {
           using client = await WireClient.open(process.port);
-          return (await produceBatch(client, 'payments', [1], batch, 'lost'))[0]!.errorCode;
+          return (await produceBatch(client, 'payments', [1], batch, options))[0]!.errorCode;
         }),
       );
       assert.ok(errors.includes(0), `no broker accepted the batch: errors ${errors.join(', ')}`);
