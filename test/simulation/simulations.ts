@@ -47,7 +47,7 @@ export const SIMULATIONS = {
   machines: {
     description: 'The workload of `cluster` on three machines with the cluster engine',
     weight: 1,
-    regressions: [900_019, 1_000_001, 3_980_722_546],
+    regressions: [900_019, 1_000_001, 600_957_412, 3_980_722_546],
     run: async (swarm) => (await (await loadBroker()).runMachinesSimulation(swarm)).violations,
   },
   'machines-transactions': {

@@ -18,6 +18,7 @@ const CODECS = new Map((await loadGeneratedCodecs()).map(({ message, codec }) =>
 type Step = readonly [api: string, fields: Record<string, unknown>, ...expected: ErrorCode[]];
 
 const { GROUP_ID_NOT_FOUND, UNKNOWN_MEMBER_ID } = ErrorCode;
+const NOT_FOUND_ERRORS = new Set<number>([GROUP_ID_NOT_FOUND, ErrorCode.TRANSACTIONAL_ID_NOT_FOUND]);
 
 const LIVES: Readonly<Record<string, (id: string, topic: string) => Step[]>> = {
   consumer: (groupId, topic) => [
@@ -135,6 +136,9 @@ export class CoordinatorChurn {
           : connections.coordinator(id));
         const codes = await connections.use(this.#random.chance(0.2) ? 0 : coordinator, attempt);
         const errors = codes.filter((code) => code !== ErrorCode.NONE);
+        // A former coordinator may not know the ID. If the current one has lost it, the retries never end.
+        const mayBeStale = state.cluster.hasMetadataLag && /Heartbeat|Describe/.test(api);
+        if (mayBeStale && errors.some((code) => NOT_FOUND_ERRORS.has(code))) return undefined;
         return errors.some((code) => checkRetriable(state, `${api} of ${id}`, code, expected))
           ? undefined
           : errors;
