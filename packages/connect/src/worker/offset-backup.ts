@@ -259,7 +259,8 @@ export class OffsetBackup {
           this.#store = undefined;
           throw error;
         }
-        this.#logger('').warn(
+        const logger = this.#logger('');
+        logger.warn(
           { event: 'sink.offset_backup_disabled', reason: errorMessage(error) },
           'offsets cannot be copied, so a sink that is stopped until they expire repeats or skips records',
         );
@@ -300,14 +301,16 @@ export class OffsetBackup {
   }
 
   #logRestored({ connector, group }: SinkGroup): void {
-    this.#logger(connector).warn(
+    const logger = this.#logger(connector);
+    logger.warn(
       { event: 'sink.offsets_restored', group },
       'offsets were missing, and were restored from their copy',
     );
   }
 
   #logFailure({ connector, group }: SinkGroup, error: unknown): void {
-    this.#logger(connector).warn(
+    const logger = this.#logger(connector);
+    logger.warn(
       { event: 'sink.offset_backup_failed', group, reason: errorMessage(error) },
       'offsets of a sink could not be copied or restored',
     );

@@ -123,9 +123,9 @@ const APPEND_TIMEOUT_MS = 4000;
 /** The kinds of change that need `REVOCATION_VERSION`, each with the error message during an upgrade. */
 const NEWER_CHANGES: Partial<Record<MetadataChange['kind'], string>> = {
   'static-passwords-overridden':
-    'A process of Moldau 0.1.0 is in the cluster, and would keep accepting a password in sasl.jaas.config. ' +
+    'A process of an older release is running, and would still accept a password in sasl.jaas.config. ' +
     'Complete the upgrade first, or pass --keep-static-password to change only the SCRAM credentials.',
-  'logouts-changed': 'A process of Moldau 0.1.0 is in the cluster, and cannot store a logout.',
+  'logouts-changed': 'A process of an older release is running, and cannot store a logout.',
 };
 
 export class PostgresMetadataStore implements MetadataStore {
