@@ -88,6 +88,7 @@ export const SIMULATIONS = {
       2_219_318_051,
       2_443_810_750,
       3_483_076_337,
+      3_894_538_306,
       // These seeds include every role, and are cheap.
       ...Array.from({ length: 20 }, (_, i) => 1_067_275_491 + i),
     ],

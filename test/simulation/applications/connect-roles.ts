@@ -78,8 +78,10 @@ async function startWorker(
   return {
     ended: worker.ended,
     status() {
-      const { state = 'UNASSIGNED', trace } = worker.taskState(name, 0) ?? {};
-      return { state: state === 'FAILED' ? 'failed' : state, reason: trace ?? '' };
+      const { state = 'UNASSIGNED', trace, worker_id: owner } = worker.taskState(name, 0) ?? {};
+      // Every worker shows the task's status, but only its owner is to blame for a stall.
+      const isOwn = state === 'FAILED' || owner === worker.options.worker;
+      return { state: state === 'FAILED' ? 'failed' : state, reason: isOwn ? (trace ?? '') : '' };
     },
     setPaused: (paused) => worker.writeConfigs(targetRecord(name, paused ? 'PAUSED' : 'STARTED')),
     async close() {
