@@ -27,7 +27,8 @@ import {
   readRecords,
 } from '@moldau/protocol/records';
 import { SeededRandom } from '@moldau/runtime/simulated';
-import { pollUntil } from '../harness/wait.ts';
+import { waitUntil } from '@moldau/runtime/test-support';
+import { DEFAULT_TIMEOUT_MS } from '../harness/wait.ts';
 import { BrokerProcess } from '../harness/broker-process.ts';
 import { WireClient } from '../harness/wire-client.ts';
 import {
@@ -267,13 +268,12 @@ async function checkCommitted(client: WireClient, run: CrashRun): Promise<void> 
       request,
       OFFSET_FETCH_VERSION,
     );
-    return groups[0]!;
+    return !LOADING_ERRORS.has(groups[0]!.errorCode) && groups[0];
   };
-  const group = await pollUntil(
-    'the coordinator',
-    loadGroup,
-    ({ errorCode }) => !LOADING_ERRORS.has(errorCode),
-  );
+  const group = await waitUntil(loadGroup, {
+    timeoutMs: DEFAULT_TIMEOUT_MS,
+    message: () => 'the coordinator is still unavailable',
+  });
   const partitions = group.topics[0]?.partitions ?? [];
   if (partitions.length !== run.partitions)
     run.violations.push(
