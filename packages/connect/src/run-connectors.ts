@@ -20,7 +20,7 @@ import type { RawConfig } from './config/parse-config.ts';
 import { consumesTopic, sinkGroupId } from './sink/sink-config.ts';
 import { type SourceOffsets, SourceOffsetStore } from './source/source-offsets.ts';
 import { TaskScope } from './task-scope.ts';
-import { CompactedTopic, OFFSETS_TOPIC } from './worker/compacted-topic.ts';
+import { CompactedTopic, OFFSETS_TOPIC } from './compacted-topic.ts';
 import { OffsetBackup, type SinkGroup } from './worker/offset-backup.ts';
 import { type ConnectorLogEvent, createConnectorLogger } from './connector-log.ts';
 

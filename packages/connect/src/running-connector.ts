@@ -162,6 +162,7 @@ async function openSink(
     ]);
     restoreError = undefined;
     if (scope.signal.aborted) return;
+    const backup = offsetBackup.forTasks(sink);
     tasks = Array.from(
       { length: common['tasks.max'] },
       (_, index) =>
@@ -177,10 +178,7 @@ async function openSink(
           storesOffsets: definition.storesOffsets,
           sessionTimeout,
           topicsWithLostOffsets,
-          expiredOffset: (partition) => offsetBackup.expiredOffset(sink, partition),
-          wasReset: () => offsetBackup.wasReset(sink),
-          onAssigned: () => offsetBackup.onAssigned(sink),
-          onCommit: () => offsetBackup.onCommit(sink),
+          backup,
           maskValues,
           logger,
         }),

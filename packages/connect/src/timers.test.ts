@@ -18,7 +18,7 @@ import { Loggers } from './rest/loggers.ts';
 import { createRestApp } from './rest/rest-app.ts';
 import { createRoutes } from './rest/routes.ts';
 import { runConnectors } from './run-connectors.ts';
-import { CompactedTopic } from './worker/compacted-topic.ts';
+import { CompactedTopic } from './compacted-topic.ts';
 import { configRecord } from './worker/config-store.ts';
 
 const testDb = await testDatabase('sink_timers');

@@ -9,6 +9,7 @@
 // - A lookup by timestamp skips a record.
 // - A call fails without a fault, reports corruption, or throws anything but a LogError.
 import assert from 'node:assert/strict';
+import { sleep } from '@moldau/primitives';
 import {
   batchBaseOffset,
   batchIsControl,
@@ -119,7 +120,7 @@ async function work(run: Run, random: SeededRandom, round: number): Promise<'kil
   };
   const client = async (name: string, own: SeededRandom): Promise<void> => {
     for (let i = 0; i < 12 && swarm.runs(`${name}.${i}`); i++) {
-      await new Promise<void>((resolve) => void scheduler.clock.setTimer(own.integer(20), resolve));
+      await sleep(scheduler.clock, own.integer(20));
       if (fixture.disk !== disk || isClosed(log)) return;
       await operate(run, own).catch(tolerate);
     }

@@ -11,7 +11,7 @@ import { findRegisteredConnector } from '../connector-registry.ts';
 import { errorMessage } from '../sink/retry.ts';
 import type { StoredOffset } from '../source/source-offsets.ts';
 import { TaskScope } from '../task-scope.ts';
-import type { TopicEntry } from '../worker/compacted-topic.ts';
+import type { TopicEntry } from '../compacted-topic.ts';
 import type { StoredConnector } from '../worker/config-store.ts';
 import type { ConnectWorker } from '../worker/worker.ts';
 import type { ConnectorViews } from './connector-views.ts';

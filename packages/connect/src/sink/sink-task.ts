@@ -64,14 +64,19 @@ export interface SinkTaskOptions {
   readonly sessionTimeout?: number | undefined;
   /** The topics that the sink has consumed before, but in which its group has no offset. */
   readonly topicsWithLostOffsets?: ReadonlySet<string> | undefined;
+  readonly backup: TaskOffsetBackup;
+  readonly maskValues: DeadLettersOptions['maskValues'];
+  readonly logger: ConnectorLogger;
+}
+
+/** The copy of the sink's offsets. Only a member can commit to its group, so a task restores them itself. */
+export interface TaskOffsetBackup {
   /** Returns the offset that a partition had, if it can have expired while the task was disconnected. */
   readonly expiredOffset: (partition: TopicPartition) => number | undefined;
   /** Returns true if the sink has been reset, so that an expired offset must not be committed. */
   readonly wasReset: () => Promise<boolean>;
   readonly onAssigned: () => void;
   readonly onCommit: () => void;
-  readonly maskValues: DeadLettersOptions['maskValues'];
-  readonly logger: ConnectorLogger;
 }
 
 /** The retry state of a partition that is being read again from `offset` after a RewindError. */
@@ -147,7 +152,7 @@ export class SinkTask {
       heartbeatInterval: sessionTimeout / 4,
       // Use the classic protocol, because with KIP-848 only the broker can set the session timeout.
       protocol: 'classic',
-      onRebalance: { assigned: options.onAssigned },
+      onRebalance: { assigned: options.backup.onAssigned },
       onOffsetReset: ({ topic, partition, offset, reason, message }) => {
         if (reason === 'no-committed-offset' && this.#restore({ topic, partition })) return;
         const fields = { topic, partition, offset, reason: message };
@@ -497,7 +502,7 @@ export class SinkTask {
   }
 
   async #commit(pipelines: readonly PartitionPipeline[], signal?: AbortSignal): Promise<void> {
-    if (this.#mayUndoReset && (await this.#options.wasReset()))
+    if (this.#mayUndoReset && (await this.#options.backup.wasReset()))
       return this.#fail(
         new ConnectorFailure(
           "The sink's offsets were reset while this task was disconnected. Restart the task.",
@@ -518,7 +523,7 @@ export class SinkTask {
     const metadata = this.#options.storesOffsets === true ? EXTERNAL_OFFSETS_METADATA : '';
     const offsets = [...durable, ...starts].map((offset) => ({ ...offset, metadata }));
     await this.#consumer.commit(offsets, signal === undefined ? {} : { signal });
-    this.#options.onCommit();
+    this.#options.backup.onCommit();
     advanced.forEach((pipeline, index) => (pipeline.committed = durable[index]!.offset));
     for (const start of starts) this.#started.add(partitionKey(start));
   }
@@ -528,7 +533,7 @@ export class SinkTask {
     this.#started.delete(partitionKey(partition));
     // Expired offsets were restored before the task started, so an operator has deleted this one.
     if (this.#options.kafka.cluster.clock.now() - this.#createdAt < MIN_RETENTION_MS) return false;
-    const offset = this.#options.expiredOffset(partition);
+    const offset = this.#options.backup.expiredOffset(partition);
     if (offset === undefined) return false;
     this.#hasRestored = true;
     this.#mayUndoReset = true;

@@ -7,6 +7,7 @@
 // Invariant: a source partition always maps to the same key, regardless of the order of its fields.
 
 import { isObject } from '@moldau/schemas/data/json';
+import type { TopicEntry } from '../compacted-topic.ts';
 
 /** A position within a source partition, for example `{ position: 1024 }`. */
 export type SourceOffset = Readonly<Record<string, unknown>>;
@@ -47,14 +48,14 @@ export class SourceOffsetStore {
   /**
    * Returns the offsets-topic record that stores an offset. If `offset` is null, the record is a tombstone.
    */
-  entry(connector: string, sourcePartition: SourcePartition, offset: unknown): OffsetRecord {
+  entry(connector: string, sourcePartition: SourcePartition, offset: unknown): TopicEntry {
     return [
       this.#find(connector, sourcePartition)?.key ?? JSON.stringify([connector, sourcePartition]),
       offset ?? null,
     ];
   }
 
-  forConnector(connector: string, write: (entry: OffsetRecord) => Promise<void>): SourceOffsets {
+  forConnector(connector: string, write: (entry: TopicEntry) => Promise<void>): SourceOffsets {
     return {
       get: (sourcePartition) => {
         const offset = this.#find(connector, sourcePartition)?.offset;
@@ -94,6 +95,3 @@ function canonicalJson(value: unknown): string {
     isObject(value) ? Object.entries(value).toSorted(([a], [b]) => (a < b ? -1 : 1)) : value,
   );
 }
-
-/** A record of the offsets topic. A null value deletes the offset. */
-type OffsetRecord = readonly [key: string, value: unknown];

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { memorySink } from '../../test-support/memory-sink.ts';
 import { DAY, MINUTE, SECOND, SimulatedConnect } from '../../test-support/simulated-connect.ts';
+import type { TopicEntry } from '../compacted-topic.ts';
 import { ConnectorFailure } from '../connector.ts';
 import { ConnectorOffsets } from '../rest/connector-offsets.ts';
 import { ConnectorViews } from '../rest/connector-views.ts';
@@ -233,7 +234,8 @@ test('a reset works although the copy has a topic that the worker may no longer 
     await worker.writeConfigs(targetRecord('shop', 'STOPPED'));
     await simulation.sleep(2 * SECOND);
     await new ConnectorOffsets(worker, new ConnectorViews(worker)).reset('shop');
-    assert.equal(worker.states.sinkOffsets('shop'), undefined);
+    await simulation.sleep(2 * MINUTE);
+    assert.deepEqual([await committed(simulation), typeof worker.states.resetId('shop')], [[], 'string']);
   }, AUTHORIZER));
 
 test('a sink waits instead of failing while a member of its group prevents the restore', () =>
@@ -284,13 +286,42 @@ test('a copy that another worker writes during a reset does not undo it', (t) =>
     await simulation.sleep(10 * SECOND);
     await worker.writeConfigs(targetRecord('shop', 'STOPPED'));
     await simulation.sleep(2 * SECOND);
-    const copy = worker.states.sinkOffsets('shop');
     t.mock.method(worker.options.kafka.admin.groups, 'delete', async (group: string) => {
+      const copy = {
+        ...(worker.states.sinkOffsets('shop') as object),
+        resetId: worker.states.resetId('shop'),
+      };
       await worker.writeStates([offsetsKey('shop'), copy]);
       await simulation.kafka.admin.groups.delete(group);
     });
     await new ConnectorOffsets(worker, new ConnectorViews(worker)).reset('shop');
-    assert.deepEqual([await committed(simulation), worker.states.sinkOffsets('shop')], [[], undefined]);
+    await simulation.sleep(2 * MINUTE);
+    assert.deepEqual(await committed(simulation), []);
+  }, AUTHORIZER));
+
+test('a copy that a stalled worker writes after a reset does not undo it', (t) =>
+  SimulatedConnect.run(async (simulation) => {
+    const { start } = await createShop(simulation);
+    await deny(simulation, 'cluster', 'kafka-cluster');
+    const leader = await start['a worker']('leader');
+    const follower = await start['a worker']('follower');
+    await simulation.sleep(15 * SECOND);
+    await simulation.produce('payments', 2);
+    await simulation.sleep(15 * SECOND);
+    const writeStates = follower.writeStates.bind(follower);
+    let isReset = false;
+    t.mock.method(follower, 'writeStates', async (...records: TopicEntry[]) => {
+      if (records[0]?.[0] === offsetsKey('shop') && !isReset) {
+        await leader.writeConfigs(targetRecord('shop', 'STOPPED'));
+        await simulation.sleep(2 * SECOND);
+        await new ConnectorOffsets(leader, new ConnectorViews(leader)).reset('shop');
+        isReset = true;
+      }
+      await writeStates(...records);
+    });
+    await follower.close();
+    await simulation.sleep(2 * MINUTE);
+    assert.deepEqual([isReset, await committed(simulation)], [true, []]);
   }, AUTHORIZER));
 
 test('a sink starts although its copy has a former topic that it may no longer read', () =>

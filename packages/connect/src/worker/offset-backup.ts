@@ -10,13 +10,16 @@
 // - The copy never overwrites a committed offset.
 // - The copy has only offsets that were committed. It can be a minute old if the last process crashed.
 // - An offset is never restored to another topic of the same name.
+// - A copy of offsets that were read before a reset is ignored, however late it is written.
 
 import { type Kafka, KafkaError, type TopicPartition } from '@moldau/client';
+import { uuidToString } from '@moldau/client/internal';
 import { Mutex, sleep } from '@moldau/primitives';
 import { isObject } from '@moldau/schemas/data/json';
 import { type ConnectorLogEvent, type ConnectorLogger, createConnectorLogger } from '../connector-log.ts';
 import { OffsetKeeper } from '../sink/offset-keeper.ts';
 import { errorMessage, isRejection } from '../sink/retry.ts';
+import type { TaskOffsetBackup } from '../sink/sink-task.ts';
 
 export interface OffsetBackupOptions {
   readonly kafka: Kafka;
@@ -41,12 +44,20 @@ interface CopyStore {
   get(sink: SinkGroup): unknown;
   /** Resolves when `get` returns the change. Null deletes the copy. */
   set(sink: SinkGroup, copy: Copy | null): Promise<void>;
-  /** Resolves when `get` returns every earlier change. It is absent if no other process deletes copies. */
-  refresh?(): Promise<void>;
+  /** It is absent if no other process uses the store. */
+  readonly shared?: {
+    /** Resolves when `get` and `resetId` return every earlier change. */
+    refresh(): Promise<void>;
+    /** Returns the ID of the sink's last reset. Only a copy that has this ID is valid. */
+    resetId(sink: SinkGroup): unknown;
+    setResetId(sink: SinkGroup, id: string): Promise<void>;
+  };
 }
 
 type Copy = {
   readonly group: string;
+  /** The ID of the last reset before the offsets were read, if there was one. */
+  readonly resetId: unknown;
   /** A time, in ms since the epoch, that is not after the start of the offsets' retention period. */
   readonly renewedAt: number;
   /** The broker's retention when the copy was written, or 0 if it was unknown. */
@@ -63,7 +74,6 @@ export class OffsetBackup {
   /** Keeps an update from copying the offsets that a concurrent change deletes. */
   readonly #mutex = new Mutex();
   readonly #closing = new AbortController();
-  readonly #hasCommitted = new WeakSet<SinkGroup>();
   #store: Promise<CopyStore | undefined> | undefined;
   #openedStore: CopyStore | undefined;
   #isUpdating = false;
@@ -108,43 +118,24 @@ export class OffsetBackup {
     }
   }
 
-  /**
-   * Returns where a running task continues if it finds no committed offset, for example after a long
-   * disconnection. Only a member can commit to its group, so the task restores the offset itself.
-   */
-  expiredOffset(sink: SinkGroup, { topic, partition }: TopicPartition): number | undefined {
-    const copy = this.#openedStore && getCopy(this.#openedStore, sink);
-    const id = this.#options.kafka.cluster.image.topics.get(topic)?.id;
-    if (copy === undefined || id === undefined || !this.#canHaveExpired(copy, copy.retentionMs))
-      return undefined;
-    const copiedId = copy.topicIds[topic];
-    if (copiedId !== null && copiedId !== Buffer.from(id).toString('base64url')) return undefined;
-    const found = copy.offsets.find((each) => each.topic === topic && each.partition === partition);
-    if (found !== undefined) this.#logRestored(sink);
-    return found?.offset;
-  }
-
-  /**
-   * Call this before committing a result of `expiredOffset()`, which a disconnected process can have taken
-   * from an outdated copy. Returns true if the offsets have been reset in the meantime.
-   */
-  async wasReset(sink: SinkGroup): Promise<boolean> {
-    const store = this.#openedStore!;
-    await store.refresh?.();
-    return getCopy(store, sink) === undefined;
-  }
-
-  /** Records that the sink's group has a member. */
-  onAssigned(sink: SinkGroup): void {
-    this.#keeper.markRenewed(sink.group);
-  }
-
-  /** Records that a member of the sink's group has committed. */
-  onCommit(sink: SinkGroup): void {
-    // The process can crash before its first periodic update.
-    if (!this.#hasCommitted.has(sink)) void this.#updateAll([sink], this.#closing.signal);
-    this.#hasCommitted.add(sink);
-    this.#keeper.markRenewed(sink.group);
+  /** Returns the backup as the running tasks of one sink use it. */
+  forTasks(sink: SinkGroup): TaskOffsetBackup {
+    let hasCommitted = false;
+    return {
+      expiredOffset: (partition) => this.#expiredOffset(sink, partition),
+      wasReset: async () => {
+        const store = this.#openedStore!;
+        await store.shared?.refresh();
+        return getCopy(store, sink) === undefined;
+      },
+      onAssigned: () => this.#keeper.markRenewed(sink.group),
+      onCommit: () => {
+        // The process can crash before its first periodic update.
+        if (!hasCommitted) void this.#updateAll([sink], this.#closing.signal);
+        hasCommitted = true;
+        this.#keeper.markRenewed(sink.group);
+      },
+    };
   }
 
   /**
@@ -156,12 +147,14 @@ export class OffsetBackup {
     return this.#mutex.run(async () => {
       if (operation === 'alter') await this.#update(sink);
       const store = await this.#openStore();
+      const invalidateCopies = async (): Promise<void> =>
+        store?.shared?.setResetId(sink, uuidToString(this.#options.kafka.cluster.random.bytes(16)));
       // Another worker could restore the copy as soon as the offsets are gone.
-      await store?.set(sink, null);
+      await invalidateCopies();
       try {
         await change();
-        // The leader can have copied the old offsets in the meantime.
-        await store?.set(sink, null);
+        // Another worker can have read the old offsets in the meantime.
+        await invalidateCopies();
       } finally {
         await this.#update(sink);
       }
@@ -183,6 +176,18 @@ export class OffsetBackup {
     await Promise.all([this.#keeper.close(), updated.finally(() => deadline.abort())]);
   }
 
+  #expiredOffset(sink: SinkGroup, { topic, partition }: TopicPartition): number | undefined {
+    const copy = this.#openedStore && getCopy(this.#openedStore, sink);
+    const id = this.#options.kafka.cluster.image.topics.get(topic)?.id;
+    if (copy === undefined || id === undefined || !this.#canHaveExpired(copy, copy.retentionMs))
+      return undefined;
+    const copiedId = copy.topicIds[topic];
+    if (copiedId !== null && copiedId !== uuidToString(id)) return undefined;
+    const found = copy.offsets.find((each) => each.topic === topic && each.partition === partition);
+    if (found !== undefined) this.#logRestored(sink);
+    return found?.offset;
+  }
+
   /** Never rejects. */
   async #updateAll(sinks: readonly SinkGroup[], signal: AbortSignal): Promise<void> {
     for (const sink of sinks) {
@@ -201,6 +206,7 @@ export class OffsetBackup {
     const store = await this.#openStore();
     if (store === undefined) return;
     const copy = getCopy(store, sink);
+    const resetId = store.shared?.resetId(sink);
     const renewedAt = Math.max(copy?.renewedAt ?? 0, this.#keeper.renewedAt(sink.group));
     const offsets = await this.#committed(sink, signal);
     if (offsets.length === 0) {
@@ -213,7 +219,7 @@ export class OffsetBackup {
     // Another process has written the copy, and can have read later offsets.
     if (getCopy(store, sink) !== copy) return this.#update(sink, signal);
     signal?.throwIfAborted();
-    await store.set(sink, { group: sink.group, renewedAt, retentionMs, topicIds, offsets });
+    await store.set(sink, { group: sink.group, resetId, renewedAt, retentionMs, topicIds, offsets });
   }
 
   /** For a group without offsets. Returns false if there is no copy, or if it is obsolete. */
@@ -231,7 +237,7 @@ export class OffsetBackup {
     );
     if (offsets.length === 0) return false;
     const hasOffsets = async (): Promise<boolean> => (await this.#committed(sink, signal)).length > 0;
-    await store.refresh?.();
+    await store.shared?.refresh();
     // Another task can have restored the offsets, or another worker can have changed them.
     if ((await hasOffsets()) || getCopy(store, sink) !== copy) return true;
     try {
@@ -324,5 +330,6 @@ export class OffsetBackup {
 function getCopy(store: CopyStore, sink: SinkGroup): Copy | undefined {
   const value = store.get(sink);
   if (!isObject(value) || value.group !== sink.group || !isObject(value.topicIds)) return undefined;
+  if (value.resetId !== store.shared?.resetId(sink)) return undefined;
   return Array.isArray(value.offsets) && value.offsets.every(isObject) ? (value as Copy) : undefined;
 }

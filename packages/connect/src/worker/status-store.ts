@@ -4,12 +4,13 @@
 //     status-connector-NAME, status-task-NAME-0    { state, trace, worker_id, generation }
 //     status-topic-TOPIC:connector-NAME            { topic: { name, connector, task, discoverTimestamp } }
 //
-// Moldau adds one key, which Kafka Connect's workers ignore:
+// Moldau adds two keys, which Kafka Connect's workers ignore:
 //
 //     status-offsets-NAME                          a copy of a sink's offsets, see offset-backup.ts
+//     status-reset-NAME                            { id }, which changes when a sink's offsets are reset
 
 import { isObject } from '@moldau/schemas/data/json';
-import type { TopicEntry } from './compacted-topic.ts';
+import type { TopicEntry } from '../compacted-topic.ts';
 
 export type State = 'RUNNING' | 'PAUSED' | 'STOPPED' | 'FAILED' | 'UNASSIGNED' | 'RESTARTING';
 
@@ -31,6 +32,7 @@ export interface StoredState {
 }
 
 export const offsetsKey = (connector: string): string => `status-offsets-${connector}`;
+export const resetKey = (connector: string): string => `status-reset-${connector}`;
 export const connectorKey = (connector: string): string => `status-connector-${connector}`;
 export const taskKey = (connector: string, task: number): string => `status-task-${connector}-${task}`;
 const TOPIC_KEY_PREFIX = 'status-topic-';
@@ -71,6 +73,11 @@ export class StoredStates {
 
   sinkOffsets(connector: string): unknown {
     return this.#values.get(offsetsKey(connector));
+  }
+
+  resetId(connector: string): unknown {
+    const value = this.#values.get(resetKey(connector));
+    return isObject(value) ? value.id : undefined;
   }
 
   /** Returns a map from each of a connector's active topics to the key of its record in the status topic. */

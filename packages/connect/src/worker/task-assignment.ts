@@ -13,12 +13,13 @@
 // - The functions that compute the leader's records are pure. Once the records that they return are stored,
 //   the next call returns no records.
 
-import type { TopicEntry } from './compacted-topic.ts';
+import type { TopicEntry } from '../compacted-topic.ts';
 import { leaderRecord, type StoredConnector, type StoredConnectors, tasksRecord } from './config-store.ts';
 import {
   connectorFromTopicKey,
   connectorKey,
   offsetsKey,
+  resetKey,
   type State,
   type StoredState,
   type StoredStates,
@@ -139,7 +140,7 @@ export function missingStatusRecords(
       connectorKey(name),
       { state, trace, worker_id: leader.worker, generation: 0 } satisfies StoredState,
     ]);
-    expectedKeys.add(connectorKey(name)).add(offsetsKey(name));
+    expectedKeys.add(connectorKey(name)).add(offsetsKey(name)).add(resetKey(name));
     for (const task of slots.keys()) expectedKeys.add(taskKey(name, task));
   }
   const isCurrent = (key: string): boolean => {

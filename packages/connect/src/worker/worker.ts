@@ -26,11 +26,12 @@ import { errorMessage } from '../sink/retry.ts';
 import { resolveConfigAliases, sinkGroupId } from '../sink/sink-config.ts';
 import { SourceOffsetStore } from '../source/source-offsets.ts';
 import { TaskScope } from '../task-scope.ts';
-import { CompactedTopic, OFFSETS_TOPIC, type RecordHandler, type TopicEntry } from './compacted-topic.ts';
+import { CompactedTopic, OFFSETS_TOPIC, type RecordHandler, type TopicEntry } from '../compacted-topic.ts';
 import { type StoredConnector, StoredConnectors } from './config-store.ts';
 import { OffsetBackup, type SinkGroup } from './offset-backup.ts';
 import {
   offsetsKey,
+  resetKey,
   type State,
   type StoredState,
   StoredStates,
@@ -307,7 +308,11 @@ export class ConnectWorker {
       openStore: async () => ({
         get: ({ connector }) => this.states.sinkOffsets(connector),
         set: ({ connector }, copy) => this.writeStates([offsetsKey(connector), copy]),
-        refresh: () => this.#topics.states.readToEnd(),
+        shared: {
+          refresh: () => this.#topics.states.readToEnd(),
+          resetId: ({ connector }) => this.states.resetId(connector),
+          setResetId: ({ connector }, id) => this.writeStates([resetKey(connector), { id }]),
+        },
       }),
       log: this.options.log,
     });

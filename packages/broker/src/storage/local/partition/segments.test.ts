@@ -5,6 +5,7 @@ import fc from 'fast-check';
 import {
   appendMany,
   batchAt,
+  FILES_ONLY,
   KB,
   LocalLogFixture,
   range,
@@ -13,9 +14,6 @@ import {
   TEST_CONFIG,
 } from '../../../../test-support/storage/local-log-fixture.ts';
 import { type LocalPartitionLog, MANY_SEGMENTS } from './local-partition-log.ts';
-
-/** Flushes and evicts every batch immediately, so that reads come from files. */
-const FILES_ONLY = { flushBytes: 0, tailMaxBytes: 0 };
 
 async function segmentNames(fixture: LocalLogFixture): Promise<string[]> {
   return (await fixture.names('topic-0'))

@@ -9,7 +9,7 @@
 
 import { type Consumer, type Kafka, KafkaError, type Producer } from '@moldau/client';
 import type { Clock } from '@moldau/runtime';
-import { ConnectorFailure } from '../connector.ts';
+import { ConnectorFailure } from './connector.ts';
 
 export interface CompactedTopicSpec {
   readonly topic: string;
