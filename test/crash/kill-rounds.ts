@@ -1,5 +1,10 @@
 // Repeatedly kills a real broker process under load at random times. Every acknowledged record must be stored
 // once and in order, and committed offsets must never decrease.
+//
+// Invariants:
+// - The first round, the last one and every second one last until each partition has new acknowledged and
+//   committed records. A slow machine therefore makes a run longer, but never empty.
+// - Only an error that follows the kill is ignored.
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -84,13 +89,10 @@ export async function runKillRounds(
       restartMs.push(performance.now() - startedAt);
       if (round === 0) await createTopic(broker.port, run);
       const last = round === kills;
-      await runUntilKilled(
-        broker,
-        run,
-        writers,
-        last ? MAX_UPTIME_MS : MIN_UPTIME_MS + random.integer(MAX_UPTIME_MS - MIN_UPTIME_MS),
-        last,
-      );
+      const uptimeMs = last ? MAX_UPTIME_MS : MIN_UPTIME_MS + random.integer(MAX_UPTIME_MS - MIN_UPTIME_MS);
+      // The other rounds may kill the broker while its coordinator still loads.
+      const needsProgress = last || round % 2 === 0;
+      await runUntilKilled(broker, run, writers, { uptimeMs, needsProgress, last });
       print(`round ${round}: ${countAcknowledged(run)} acknowledged${last ? '' : ', killed'}`);
     }
     using client = await WireClient.open(broker.port);
@@ -391,47 +393,42 @@ async function createTopic(port: number, run: CrashRun): Promise<void> {
 }
 
 /**
- * Runs the load for `uptimeMs` and then kills the broker. The last round stops the load gracefully instead.
+ * Runs the load, and kills the broker after `uptimeMs`. With `needsProgress`, that time starts when the load
+ * has made progress. The last round stops the load gracefully instead.
  */
 async function runUntilKilled(
   broker: BrokerProcess,
   run: CrashRun,
   writers: readonly IdempotentWriter[],
-  uptimeMs: number,
-  last: boolean,
+  { uptimeMs, needsProgress, last }: { uptimeMs: number; needsProgress: boolean; last: boolean },
 ): Promise<void> {
+  const before = run.acknowledged.map(({ length }) => length);
   let more = true;
   const shouldContinue = (): boolean => more;
-  const load = [
-    ...writers.map((writer) =>
-      withConnection(broker.port, (client) => writer.write(client, shouldContinue), last),
-    ),
-    withConnection(
-      broker.port,
-      async (client) => {
-        await checkCommitted(client, run);
-        for (; shouldContinue(); await delay(COMMIT_INTERVAL_MS)) await commitOnce(client, run);
-      },
-      last,
-    ),
-  ];
-  await delay(uptimeMs);
-  more = !last;
-  if (!last) await broker.kill();
-  more = false;
-  await Promise.all(load);
-}
-
-/** Runs `work` on a new connection. Errors are expected and ignored unless `mustSucceed` is set. */
-async function withConnection(
-  port: number,
-  work: (client: WireClient) => Promise<void>,
-  mustSucceed: boolean,
-): Promise<void> {
-  try {
-    using client = await WireClient.open(port);
-    await work(client);
-  } catch (error) {
-    if (mustSucceed) throw error;
-  }
+  const withConnection = async (work: (client: WireClient) => Promise<void>): Promise<void> => {
+    try {
+      using client = await WireClient.open(broker.port);
+      await work(client);
+    } catch (error) {
+      if (more || last) throw error;
+    }
+  };
+  const endRound = async (): Promise<void> => {
+    if (needsProgress)
+      await waitUntil(() => run.committed.every((offset, partition) => offset > before[partition]!), {
+        timeoutMs: DEFAULT_TIMEOUT_MS,
+        message: () => `the committed offsets ${run.committed.join()} have not passed ${before.join()}`,
+      });
+    await delay(uptimeMs);
+    more = false;
+    if (!last) await broker.kill();
+  };
+  await Promise.all([
+    ...writers.map((writer) => withConnection((client) => writer.write(client, shouldContinue))),
+    withConnection(async (client) => {
+      await checkCommitted(client, run);
+      for (; shouldContinue(); await delay(COMMIT_INTERVAL_MS)) await commitOnce(client, run);
+    }),
+    endRound(),
+  ]);
 }
