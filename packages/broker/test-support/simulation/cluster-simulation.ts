@@ -88,6 +88,7 @@ class ClusterSimulation {
   readonly #hosts: string[] = [CLIENT_HOST];
   #churn: TopicChurn | undefined;
   #configChurn: ConfigChurn | undefined;
+  #coordinatorChurns: readonly CoordinatorChurn[] = [];
   #injector: EngineFaults | undefined;
   #members: GroupMember[] = [];
 
@@ -177,8 +178,12 @@ class ClusterSimulation {
   }
 
   async #churnCoordinators(): Promise<void> {
-    const churns = [0, 1, 2].map(() => new CoordinatorChurn(this.#state, this.#connections(), 'one'));
-    await Promise.all(churns.map((churn, i) => churn.run(`c${i}`, () => this.#injector!.provoke())));
+    this.#coordinatorChurns = [0, 1, 2].map(
+      () => new CoordinatorChurn(this.#state, this.#connections(), 'one'),
+    );
+    await Promise.all(
+      this.#coordinatorChurns.map((churn, i) => churn.run(`c${i}`, () => this.#injector!.provoke())),
+    );
   }
 
   /** Fetches like a consumer whose metadata is outdated. No broker may make it reset its position. */
@@ -209,11 +214,12 @@ class ClusterSimulation {
 
   async #awaitWithTimeout(work: Promise<unknown>, actors: string): Promise<void> {
     const outcome = await Promise.race([work.then(() => true), this.#cluster.sleep(CONVERGENCE_TIMEOUT_MS)]);
+    const notFound = this.#coordinatorChurns.find((churn) => churn.notFound !== undefined)?.notFound;
     if (outcome !== true)
       recordViolation(
         this.#state,
         `${actors} did not converge within ${CONVERGENCE_TIMEOUT_MS} ms after the faults: ` +
-          (this.#divergenceReason() ?? 'converged too late'),
+          (notFound ?? this.#divergenceReason() ?? 'converged too late'),
       );
   }
 

@@ -64,6 +64,8 @@ const LIVES: Readonly<Record<string, (id: string, topic: string) => Step[]>> = {
 };
 
 export class CoordinatorChurn {
+  /** Describes the current request, if its last attempt did not find the group or transactional ID. */
+  notFound: string | undefined;
   readonly #state: SimulatedRun;
   readonly #connections: BrokerConnections;
   readonly #topic: string;
@@ -138,7 +140,9 @@ export class CoordinatorChurn {
         const errors = codes.filter((code) => code !== ErrorCode.NONE);
         // A former coordinator may not know the ID. If the current one has lost it, the retries never end.
         const mayBeStale = state.cluster.hasMetadataLag && /Heartbeat|Describe/.test(api);
-        if (mayBeStale && errors.some((code) => NOT_FOUND_ERRORS.has(code))) return undefined;
+        const isNotFound = mayBeStale && errors.some((code) => NOT_FOUND_ERRORS.has(code));
+        this.notFound = isNotFound ? `${api} does not find ${id}` : undefined;
+        if (isNotFound) return undefined;
         return errors.some((code) => checkRetriable(state, `${api} of ${id}`, code, expected))
           ? undefined
           : errors;
