@@ -82,6 +82,7 @@ export async function clientBench(args: readonly string[], dataDir: string): Pro
     machine: machine(dataDir),
     ...(await measure(plan, dataDir, script)),
   };
+  if (run.failures.length > 0) process.exitCode = 1;
   return writeReport(plan.out, `${run.date}-${name}`, { json: run, md: clientReport(run, note) });
 }
 

@@ -1,13 +1,13 @@
 // Generates group load with the programs in `groups/`, which use Moldau's client and are pinned to the load
 // core. Every broker gets the same members, so only the coordination differs.
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { waitUntil } from '@moldau/runtime/test-support';
 import { startChild, type Child } from '../child.ts';
 import { JOINED, type JobsDone, type MemberLine } from '../groups/lines.ts';
 import { LOAD_CORE } from '../systems/system.ts';
 
-const root = resolve(import.meta.dirname, '../..', '../..');
+const root = resolve(import.meta.dirname, '..', '..');
 /** Time allowed for a member process to start. */
 const STARTUP_MS = 10_000;
 const POLL_MS = 20;

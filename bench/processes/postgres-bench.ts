@@ -97,6 +97,7 @@ async function commit(leaders: Map<number, number[]>, bytes: number, durationMs:
   const records = buildBatch({ records: [{ timestamp: Date.now(), value: new NodeRandom().bytes(bytes) }] });
   const counts = [...leaders].map(async ([port, [index]], i) => {
     using client = await WireClient.open(port);
+    // Spread the processes' commits over the interval.
     await delay((i / leaders.size) * (1000 / COMMITS_PER_SECOND));
     return await pace(COMMITS_PER_SECOND, durationMs, async () => {
       checkErrors('Produce', await produceBatch(client, 't', [index!], records));
