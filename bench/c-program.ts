@@ -5,7 +5,8 @@ import { mkdir, readFile, rename } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { run } from './child.ts';
 
-const CACHE = join(import.meta.dirname, '..', '.cache', 'bench');
+/** Holds everything that the benchmarks build. */
+export const CACHE = join(import.meta.dirname, '..', '.cache', 'bench');
 const BUILD_TIMEOUT_MS = 120_000;
 
 /**

@@ -33,6 +33,8 @@ export interface SpawnOptions {
   readonly cwd?: string;
   readonly env?: NodeJS.ProcessEnv;
   readonly onStdout?: (text: string) => void;
+  /** Receives each line of stdout. */
+  readonly onLine?: (line: string) => void;
   /** Leaves the process's stdin open. */
   readonly keepStdin?: boolean;
   /** The signal from `killAll`. Use SIGTERM for a process that has to stop daemons. Default: SIGKILL. */
@@ -55,6 +57,7 @@ export function startChild(command: readonly string[], options: SpawnOptions = {
     cwd: options.cwd,
     env: options.env,
     group: true,
+    onLine: (line) => options.onLine?.(line),
     onOutput(text, stream) {
       tail = (tail + text).slice(-TAIL_BYTES);
       if (stream === 'stdout') options.onStdout?.(text);

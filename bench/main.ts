@@ -2,6 +2,7 @@
 import { mkdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { flag } from '../test/harness/flags.ts';
+import { root } from '../test/harness/install-cache.ts';
 import { drawChart } from './chart.ts';
 import { cleanUpAtExit, CommandFailed, run } from './child.ts';
 import { clientBench } from './clients/client-bench.ts';
@@ -48,7 +49,6 @@ import type { System } from './systems/system.ts';
 import { targetsBench } from './targets/targets-bench.ts';
 import { validationBench } from './validation/validation-bench.ts';
 
-const root = resolve(import.meta.dirname, '..');
 const SCENARIOS: readonly Scenario[] = [
   startScenario,
   durableScenario,
@@ -87,13 +87,13 @@ async function checkPrograms(): Promise<void> {
 /**
  * Builds the librdkafka load generator. If that fails (it needs a C compiler), the other scenarios still run.
  */
-async function librdkafka(needed: boolean, cache: string): Promise<() => LibrdkafkaLoad> {
+async function librdkafka(needed: boolean): Promise<() => LibrdkafkaLoad> {
   if (!needed)
     return () => {
       throw new Error('no selected group uses librdkafka');
     };
   try {
-    const load = await librdkafkaLoad(import.meta.dirname, cache);
+    const load = await librdkafkaLoad();
     return () => load;
   } catch (cause) {
     const reason = `no librdkafka load generator: ${(cause as Error).message}`;
@@ -165,7 +165,6 @@ function write(result: RunResult, out: string | undefined, note: string): string
 
 async function bench(
   options: ComparisonOptions & { readonly only: readonly Group[] },
-  cache: string,
   dataDir: string,
 ): Promise<RunResult> {
   await checkPrograms();
@@ -173,13 +172,10 @@ async function bench(
   const groups = new Set(options.only);
   const context: Bench = {
     java: new JavaLoad(home),
-    librdkafka: await librdkafka(
-      NEED_LIBRDKAFKA.some((group) => groups.has(group)),
-      cache,
-    ),
+    librdkafka: await librdkafka(NEED_LIBRDKAFKA.some((group) => groups.has(group))),
     dataDir,
     otherStarts: groups.has('start')
-      ? { 'npm start': moldauThroughNpm(root), 'installed command': await moldauInstalled(root, cache) }
+      ? { 'npm start': moldauThroughNpm(root), 'installed command': await moldauInstalled(root) }
       : {},
     scale: options.scale,
     isSelected: (group) => groups.has(group),
@@ -229,13 +225,11 @@ async function scenariosBench(args: readonly string[], defaultDataDir: string): 
   const options = applyDefaults(readOptions(USAGE, FLAGS, args), DEFAULTS);
   const note = readNote(options.note);
   if (options.render !== undefined) return write(readResult(options.render), options.out, note);
-  const cache = join(root, '.cache', 'bench');
   const dataDir = options.data === undefined ? defaultDataDir : resolve(options.data, String(process.pid));
   if (dataDir !== defaultDataDir) cleanUpAtExit(dataDir);
   mkdirSync(dataDir, { recursive: true });
-  mkdirSync(cache, { recursive: true });
   checkDataDir(dataDir);
-  const result = await bench(options, cache, dataDir);
+  const result = await bench(options, dataDir);
   if (result.samples.length === 0) {
     log('nothing was measured; no files written');
     process.exit(1);

@@ -5,6 +5,7 @@
 import { mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { flag, type FlagValues } from '../test/harness/flags.ts';
+import { root } from '../test/harness/install-cache.ts';
 import { cleanUpAtExit } from './child.ts';
 import { summarizeProfile, type CpuProfile, type SelfTime } from './cpu-profile.ts';
 import { findKafka } from './systems/kafka.ts';
@@ -13,7 +14,7 @@ import { librdkafkaLoad, type LibrdkafkaLoad } from './load/librdkafka.ts';
 import { checkDataDir } from './machine.ts';
 import { readOptions } from './options.ts';
 import { number } from './report.ts';
-import { withCpu, withDataDir, withServer } from './scenarios/scenario.ts';
+import { withCpu, withNewServer } from './scenarios/scenario.ts';
 import { moldau } from './systems/moldau.ts';
 import type { Server } from './systems/system.ts';
 
@@ -26,7 +27,6 @@ const FLAGS = {
   out: flag.text('the directory for the profile (default: .cache/profiles)', 'DIR'),
 };
 
-const root = resolve(import.meta.dirname, '..');
 const TOPIC = 'profile';
 
 /** Runs the load and returns its summary. The consume load produces first, and the profile includes that. */
@@ -85,18 +85,17 @@ function largestProfile(dir: string): string {
 async function main(): Promise<void> {
   const options = readOptions('node tools/run.mjs bench/profile.ts [FLAG...]', FLAGS);
   const { load, records, size, partitions, top, out } = options;
-  const cache = join(root, '.cache', 'bench');
   const dataDir = join(root, '.cache', 'bench-data', `profile-${process.pid}`);
   const stamp = new Date().toISOString().replaceAll(/[:.]/g, '-');
   const profiles = resolve(out ?? join(root, '.cache', 'profiles'), `${stamp}-${load}`);
   cleanUpAtExit(dataDir);
-  for (const dir of [cache, dataDir, profiles]) mkdirSync(dir, { recursive: true });
+  for (const dir of [dataDir, profiles]) mkdirSync(dir, { recursive: true });
   checkDataDir(dataDir);
   const java = new JavaLoad(await findKafka(root, dataDir));
-  const librdkafka = await librdkafkaLoad(import.meta.dirname, cache);
+  const librdkafka = await librdkafkaLoad();
   const system = moldau(root, ['--cpu-prof', `--cpu-prof-dir=${profiles}`]);
-  const { result, cpu } = await withDataDir(dataDir, () =>
-    withServer(system, dataDir, (server) => withCpu(server, () => drive(options, server, java, librdkafka))),
+  const { result, cpu } = await withNewServer(system, dataDir, (server) =>
+    withCpu(server, () => drive(options, server, java, librdkafka)),
   );
   const file = largestProfile(profiles);
   const summary = summarizeProfile(JSON.parse(readFileSync(file, 'utf8')) as CpuProfile, root);

@@ -71,25 +71,11 @@ export function evaluateGoals(rows: readonly SummaryRow[]): GoalResult[] {
       .flatMap((row) => {
         const measured = ratio(row, 'moldau', 'kafka');
         if (measured === undefined) return [];
-        return 'atLeast' in target
-          ? [
-              {
-                name,
-                row: row.row,
-                target: `at least ${target.atLeast}`,
-                measured,
-                met: measured >= target.atLeast,
-              },
-            ]
-          : [
-              {
-                name,
-                row: row.row,
-                target: `at most ${target.atMost}`,
-                measured,
-                met: measured <= target.atMost,
-              },
-            ];
+        const [text, met] =
+          'atLeast' in target
+            ? [`at least ${target.atLeast}`, measured >= target.atLeast]
+            : [`at most ${target.atMost}`, measured <= target.atMost];
+        return [{ name, row: row.row, target: text, measured, met }];
       }),
   );
 }

@@ -7,25 +7,24 @@
 // The broker is pinned to one core and the library's process to another. All libraries consume the same
 // records.
 import { mkdirSync } from 'node:fs';
-import { resolve } from 'node:path';
 import { flag, type FlagValues } from '../../test/harness/flags.ts';
+import { root } from '../../test/harness/install-cache.ts';
 import { startChild } from '../child.ts';
 import { JavaLoad } from '../load/java.ts';
 import { checkDataDir, coresInUse, machine } from '../machine.ts';
 import { NOTE_FLAG, OUT_FLAG, readOptions } from '../options.ts';
 import { cpuSeconds } from '../../test/harness/process-tree.ts';
 import { log, noiseWarning, number, readNote, today, writeReport } from '../report.ts';
-import { withDataDir, withServer } from '../scenarios/scenario.ts';
+import { withNewServer } from '../scenarios/scenario.ts';
 import { findKafka, kafka } from '../systems/kafka.ts';
 import { moldau } from '../systems/moldau.ts';
-import { LOAD_CORE, type Server } from '../systems/system.ts';
+import { onLoadCore, type Server } from '../systems/system.ts';
 import { type CellResult, clientReport, type ClientRun, type ClientSample } from './client-report.ts';
 import { BEGIN } from './driver.ts';
 import { runOrder } from './run-order.ts';
 import type { LoadName, WorkerResult } from './worker.ts';
 import { prepareWorkspace } from './workspace.ts';
 
-const root = resolve(import.meta.dirname, '..', '..');
 const LIBRARIES = ['moldau', 'kafkajs', 'platformatic', 'confluent'] as const;
 const LOADS: readonly LoadName[] = ['batches', 'pipelined', 'awaited', 'consume'];
 const FLAGS = {
@@ -112,14 +111,12 @@ async function runWorker(
   records: number,
   bytes: number,
 ): Promise<CellResult> {
-  const args = [library, load, server.address, topic, records, bytes, warmupRecordCount(load, records)].map(
-    String,
-  );
+  const args = [library, load, server.address, topic, records, bytes, warmupRecordCount(load, records)];
   const broker = server.pids();
   let output = '';
   let before: number | undefined;
   let after = 0;
-  const child = startChild(['taskset', '-c', LOAD_CORE, nodeBinary(library), script, ...args], {
+  const child = startChild(onLoadCore(nodeBinary(library), script, ...args), {
     cwd: root,
     onStdout: (text) => {
       output += text;
@@ -230,29 +227,25 @@ async function measure(
     for (const bytes of plan.sizes.map(Number)) {
       for (const system of systems) {
         log(`round ${round}/${plan.rounds}, ${bytes} B on ${system.name}`);
-        await withDataDir(dataDir, () =>
-          withServer(system, dataDir, async (server) => {
-            await java.createTopic(server.address, 'warmup', PARTITIONS);
-            await java.produce(server.address, {
-              topic: 'warmup',
-              recordSize: 1_024,
-              records: BROKER_WARMUP,
-              warmupRecords: 0,
+        await withNewServer(system, dataDir, async (server) => {
+          await java.createTopic(server.address, 'warmup', PARTITIONS);
+          await java.produce(server.address, {
+            topic: 'warmup',
+            recordSize: 1_024,
+            records: BROKER_WARMUP,
+            warmupRecords: 0,
+          });
+          for (const load of plan.loads) {
+            const cell = { script, server, java, plan, load, bytes, index, round };
+            index += 1;
+            await runCell(cell, (library, result) => {
+              if (result instanceof Error) {
+                const [first = ''] = result.message.split('\n', 1);
+                failures.push(`${load}, ${bytes} B, ${library} on ${system.name}, round ${round}: ${first}`);
+              } else samples.push({ library, system: system.name, load, bytes, round, result });
             });
-            for (const load of plan.loads) {
-              const cell = { script, server, java, plan, load, bytes, index, round };
-              index += 1;
-              await runCell(cell, (library, result) => {
-                if (result instanceof Error) {
-                  const [first = ''] = result.message.split('\n', 1);
-                  failures.push(
-                    `${load}, ${bytes} B, ${library} on ${system.name}, round ${round}: ${first}`,
-                  );
-                } else samples.push({ library, system: system.name, load, bytes, round, result });
-              });
-            }
-          }),
-        );
+          }
+        });
       }
     }
   }

@@ -7,6 +7,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { CODEC_NAMES, type CodecName } from '@moldau/protocol/compression';
 import { flag, type FlagValues } from '../../test/harness/flags.ts';
+import { root } from '../../test/harness/install-cache.ts';
 import { WireClient } from '../../test/harness/wire-client.ts';
 import { run } from '../child.ts';
 import { percentile } from '../measurement.ts';
@@ -36,7 +37,6 @@ const FLAGS = {
   out: OUT_FLAG,
 };
 
-const root = resolve(import.meta.dirname, '..', '..');
 /** Long enough for a worker thread to start, and for the compiler to optimize both threads. */
 const WARMUP_MS = 1500;
 const COLUMNS = ['CPU s/GB', 'Busy cores', 'p50 / p99, ms', 'Memory, MB'];
@@ -82,7 +82,7 @@ export async function compressedBench(args: readonly string[]): Promise<string> 
 type Options = FlagValues<typeof FLAGS>;
 
 async function measure(server: Server, codec: CodecName, options: Options) {
-  const port = Number(server.address.split(':')[1]);
+  const { port } = server;
   const admin = await WireClient.open(port);
   await createTopics(admin, [codec], options.connections).finally(() => admin.close());
   const requests = await buildRequests(codec, codec, options.connections, options.records);

@@ -4,22 +4,24 @@
 // The broker is pinned to one core and the topic is filled once. Each worker then runs on the other core
 // until it has committed the whole topic.
 import { mkdirSync, writeFileSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { connect, type Kafka } from '@moldau/client';
 import { freePort, waitUntil } from '@moldau/runtime/test-support';
 import { ConnectRestClient, writeWorkerProperties } from '../../test/connect/worker.ts';
 import { JavaPrograms } from '../../test/crash/java-programs.ts';
 import { flag } from '../../test/harness/flags.ts';
+import { root } from '../../test/harness/install-cache.ts';
 import { KillableService } from '../../test/harness/killable-service.ts';
 import { type Child, startChild } from '../child.ts';
+import { JVM_OPTIONS } from '../load/java.ts';
 import { checkDataDir, coresInUse, type Machine, machine } from '../machine.ts';
 import { median } from '../measurement.ts';
 import { OUT_FLAG, readOptions } from '../options.ts';
 import { cpuSeconds, memory, processTree } from '../../test/harness/process-tree.ts';
 import { log, noiseWarning, number, page, table, today, writeReport } from '../report.ts';
-import { withDataDir, withServer } from '../scenarios/scenario.ts';
+import { withNewServer } from '../scenarios/scenario.ts';
 import { installedCommand, moldau } from '../systems/moldau.ts';
-import { LOAD_CORE } from '../systems/system.ts';
+import { onLoadCore } from '../systems/system.ts';
 
 /** A worker under comparison: how to start it, detect that it is ready, and start its connector. */
 interface Worker {
@@ -37,16 +39,7 @@ interface Worker {
 const START_TIMEOUT_MS = 120_000;
 /** The commit interval of both workers. */
 const COMMIT_MS = 1000;
-/** The JVM options of Kafka's own start script. */
-const KAFKA_JVM = [
-  '-Xms256M',
-  '-server',
-  '-XX:+UseG1GC',
-  '-XX:MaxGCPauseMillis=20',
-  '-XX:InitiatingHeapOccupancyPercent=35',
-  '-XX:+ExplicitGCInvokesConcurrent',
-  '-Djava.awt.headless=true',
-];
+const KAFKA_JVM = ['-Xms256M', ...JVM_OPTIONS, '-Djava.awt.headless=true'];
 
 const FLAGS = {
   records: flag.integer('the records in the topic, each 150 bytes of JSON', 2_000_000, 1000),
@@ -55,7 +48,6 @@ const FLAGS = {
   out: OUT_FLAG,
 };
 
-const root = resolve(import.meta.dirname, '..', '..');
 const PARTITIONS = 3;
 const BATCH_SIZE = 10_000;
 const RUN_TIMEOUT_MS = 600_000;
@@ -73,37 +65,33 @@ export async function connectorBench(args: readonly string[], dataDir: string): 
   mkdirSync(dataDir, { recursive: true });
   checkDataDir(dataDir);
   const host = machine(dataDir);
-  const command = await installedCommand(join(root, '.cache', 'bench'));
+  const command = await installedCommand();
   const search = only.includes('search') ? await KillableService.start('opensearch') : undefined;
   const found = new Map<string, WorkerMetrics[]>();
   try {
     for (let round = 1; round <= rounds; round++)
-      await withDataDir(dataDir, () =>
-        withServer(moldau(root), dataDir, async ({ address }) => {
-          await using kafka = connect({ brokers: [address] });
-          await fill(kafka, records);
-          const setup = { address, command, directory: join(dataDir, 'workers'), round };
-          const workers: Worker[] = [];
-          if (only.includes('files')) {
-            const archive = { directory: join(dataDir, 'archive'), 'rotate.interval.ms': COMMIT_MS };
-            workers.push(moldauWorker('files', setup, archive));
-          }
-          if (only.includes('file-of-kafka-connect')) workers.push(await kafkaConnect(setup));
-          if (search !== undefined) {
-            const url = `http://127.0.0.1:${search.port}`;
-            const index = { 'connection.url': url, 'key.ignore': true, index: `clicks-${round}` };
-            workers.push(moldauWorker('search', setup, index));
-          }
-          for (const worker of workers) {
-            const cores = await coresInUse();
-            const metrics = await measure(worker, kafka, records);
-            found.set(worker.name, [...(found.get(worker.name) ?? []), metrics]);
-            log(
-              `round ${round}/${rounds}, ${worker.name}: ${line(metrics).join(', ')}${noiseWarning(cores)}`,
-            );
-          }
-        }),
-      );
+      await withNewServer(moldau(root), dataDir, async ({ address }) => {
+        await using kafka = connect({ brokers: [address] });
+        await fill(kafka, records);
+        const setup = { address, command, directory: join(dataDir, 'workers'), round };
+        const workers: Worker[] = [];
+        if (only.includes('files')) {
+          const archive = { directory: join(dataDir, 'archive'), 'rotate.interval.ms': COMMIT_MS };
+          workers.push(moldauWorker('files', setup, archive));
+        }
+        if (only.includes('file-of-kafka-connect')) workers.push(await kafkaConnect(setup));
+        if (search !== undefined) {
+          const url = `http://127.0.0.1:${search.port}`;
+          const index = { 'connection.url': url, 'key.ignore': true, index: `clicks-${round}` };
+          workers.push(moldauWorker('search', setup, index));
+        }
+        for (const worker of workers) {
+          const cores = await coresInUse();
+          const metrics = await measure(worker, kafka, records);
+          found.set(worker.name, [...(found.get(worker.name) ?? []), metrics]);
+          log(`round ${round}/${rounds}, ${worker.name}: ${line(metrics).join(', ')}${noiseWarning(cores)}`);
+        }
+      });
   } finally {
     await search?.stop();
   }
@@ -174,10 +162,7 @@ function moldauWorker(kind: string, setup: WorkerSetup, config: object): Worker 
 
 /** Kafka Connect's worker with FileStreamSink. */
 async function kafkaConnect({ address, directory, round }: WorkerSetup): Promise<Worker> {
-  const programs = await JavaPrograms.install(
-    'java-connect',
-    join(import.meta.dirname, '..', '..', 'test', 'connect'),
-  );
+  const programs = await JavaPrograms.install('java-connect', join(root, 'test', 'connect'));
   const port = await freePort();
   const rest = new ConnectRestClient(port);
   const workerDirectory = join(directory, `kafka-${round}`);
@@ -260,7 +245,7 @@ async function committed(kafka: Kafka, group: string, records: number, worker: C
 }
 
 async function measure(worker: Worker, kafka: Kafka, records: number): Promise<WorkerMetrics> {
-  const child = startChild(['taskset', '-c', LOAD_CORE, ...worker.command], { cwd: root });
+  const child = startChild(onLoadCore(...worker.command), { cwd: root });
   try {
     await worker.started(child);
     const startMs = performance.now() - child.spawnedAt;

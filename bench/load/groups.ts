@@ -3,11 +3,11 @@
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { waitUntil } from '@moldau/runtime/test-support';
+import { root } from '../../test/harness/install-cache.ts';
 import { startChild, type Child } from '../child.ts';
 import { JOINED, type JobsDone, type MemberLine } from '../groups/lines.ts';
-import { LOAD_CORE } from '../systems/system.ts';
+import { onLoadCore } from '../systems/system.ts';
 
-const root = resolve(import.meta.dirname, '..', '..');
 /** Time allowed for a member process to start. */
 const STARTUP_MS = 10_000;
 const POLL_MS = 20;
@@ -16,18 +16,12 @@ const POLL_MS = 20;
 function startProgram(
   name: string,
   args: readonly (string | number)[],
-  onLine?: (line: string) => void,
+  onLine: (line: string) => void = () => {},
 ): Child {
-  let rest = '';
   const file = join(root, 'bench', 'groups', `${name}.ts`);
-  const command = ['taskset', '-c', LOAD_CORE, process.execPath, join(root, 'tools', 'run.mjs'), file];
-  return startChild([...command, ...args.map(String)], {
+  return startChild(onLoadCore(process.execPath, join(root, 'tools', 'run.mjs'), file, ...args), {
     cwd: root,
-    onStdout(text) {
-      const lines = (rest + text).split('\n');
-      rest = lines.pop() ?? '';
-      for (const line of lines) onLine?.(line);
-    },
+    onLine,
   });
 }
 
@@ -44,7 +38,7 @@ interface MemberProcess {
   readonly members: Map<string, readonly number[]>;
 }
 
-export interface RebalanceResult {
+interface RebalanceResult {
   /** Time until every partition had exactly one owner and the assignment was balanced. */
   readonly stableMs: number;
   /** The longest gap between records of a partition that did not move. */

@@ -6,9 +6,10 @@
 import { join } from 'node:path';
 import { run } from '../child.ts';
 import type { KafkaHome } from '../systems/kafka.ts';
-import { LOAD_CORE } from '../systems/system.ts';
+import { onLoadCore } from '../systems/system.ts';
 
-const JVM_OPTIONS = [
+/** The options of Kafka's own start scripts. */
+export const JVM_OPTIONS = [
   '-server',
   '-XX:+UseG1GC',
   '-XX:MaxGCPauseMillis=20',
@@ -114,7 +115,7 @@ export function producerArgs(address: string, load: ProduceRun): string[] {
 export function javaCommand({ dist }: KafkaHome, heap: string): string[] {
   const log = `-Dlog4j2.configurationFile=${join(dist, 'log4j2.properties')}`;
   const options = [`-Xmx${heap}`, ...JVM_OPTIONS, log, '-cp', join(dist, 'lib', '*')];
-  return ['taskset', '-c', LOAD_CORE, 'java', ...options];
+  return onLoadCore('java', ...options);
 }
 
 /** A JVM that is already running. */

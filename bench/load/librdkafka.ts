@@ -10,10 +10,11 @@ import { existsSync } from 'node:fs';
 import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
-import { buildProgram } from '../c-program.ts';
+import { root } from '../../test/harness/install-cache.ts';
+import { buildProgram, CACHE } from '../c-program.ts';
 import { run } from '../child.ts';
 import { NotFound } from '../systems/kafka.ts';
-import { LOAD_CORE } from '../systems/system.ts';
+import { onLoadCore } from '../systems/system.ts';
 
 /** Contains librdkafka 2.12.0 with its examples. */
 const PACKAGE = 'node-rdkafka@3.6.1';
@@ -101,8 +102,9 @@ function partitionArgs(address: string, topic: string, records: number): string[
   return ['-b', address, '-t', topic, '-p', '0', '-c', String(records)];
 }
 
-function producerArgs(recordSize: number): string[] {
-  return ['-P', '-a', '-1', '-s', String(recordSize), '-X', `linger.ms=${LINGER_MS}`];
+function producerArgs(recordSize: number, configs: readonly string[]): string[] {
+  const configArgs = [`linger.ms=${LINGER_MS}`, ...configs].flatMap((config) => ['-X', config]);
+  return ['-P', '-a', '-1', '-s', String(recordSize), ...configArgs];
 }
 
 export class LibrdkafkaLoad {
@@ -126,10 +128,8 @@ export class LibrdkafkaLoad {
     records: number,
     configs: readonly string[] = [],
   ): Promise<number> {
-    return this.#runPerformance(address, topic, records, [
-      ...producerArgs(recordSize),
-      ...configs.flatMap((config) => ['-X', config]),
-    ]);
+    const args = [...producerArgs(recordSize, configs), ...partitionArgs(address, topic, records), '-q'];
+    return parsePerformance(await this.#run('performance', args));
   }
 
   /**
@@ -142,27 +142,16 @@ export class LibrdkafkaLoad {
     recordSize: number,
     records: number,
   ): Promise<number> {
-    const args = [
-      ...producerArgs(recordSize),
-      '-X',
-      'enable.idempotence=true',
-      '-i',
-      String(PROGRESS_INTERVAL_MS),
-    ];
-    const command = [
-      'taskset',
-      '-c',
-      LOAD_CORE,
-      this.#programs.performance,
-      ...args,
-      ...partitionArgs(address, topic, records),
-    ];
-    return parseSteadyRate(await run(command, { timeoutMs: this.#timeoutMs }));
+    const args = [...producerArgs(recordSize, ['enable.idempotence=true']), '-i', PROGRESS_INTERVAL_MS];
+    return parseSteadyRate(
+      await this.#run('performance', [...args, ...partitionArgs(address, topic, records)]),
+    );
   }
 
   /** Reads `records` from the start of partition 0. Returns records per second. */
   async consume(address: string, topic: string, records: number): Promise<number> {
-    return this.#runPerformance(address, topic, records, ['-C', '-o', 'beginning']);
+    const args = ['-C', '-o', 'beginning', ...partitionArgs(address, topic, records), '-q'];
+    return parsePerformance(await this.#run('performance', args));
   }
 
   /**
@@ -177,7 +166,7 @@ export class LibrdkafkaLoad {
     records: number,
   ): Promise<void> {
     const args = ['-C', '-q', '-o', String(offset), ...partitionArgs(address, topic, records)];
-    const command = ['taskset', '-c', LOAD_CORE, 'nice', '-n', '19', this.#programs.performance, ...args];
+    const command = onLoadCore('nice', '-n', '19', this.#programs.performance, ...args);
     try {
       while (!signal.aborted) await run(command, { timeoutMs: this.#timeoutMs, signal });
     } catch (error) {
@@ -185,15 +174,8 @@ export class LibrdkafkaLoad {
     }
   }
 
-  async #runPerformance(
-    address: string,
-    topic: string,
-    records: number,
-    modeArgs: readonly string[],
-  ): Promise<number> {
-    const targetArgs = [...partitionArgs(address, topic, records), '-q'];
-    const command = ['taskset', '-c', LOAD_CORE, this.#programs.performance, ...modeArgs, ...targetArgs];
-    return parsePerformance(await run(command, { timeoutMs: this.#timeoutMs }));
+  #run(program: keyof Programs, args: readonly (string | number)[]): Promise<string> {
+    return run(onLoadCore(this.#programs[program], ...args), { timeoutMs: this.#timeoutMs });
   }
 
   /**
@@ -211,10 +193,9 @@ export class LibrdkafkaLoad {
     },
   ): Promise<PacedLatency> {
     const { perSecond, recordSize, warmupSeconds, seconds, keys = 0, maxInFlight } = pace;
-    const numbers = [perSecond, recordSize, warmupSeconds, seconds, keys].map(String);
-    if (maxInFlight !== undefined) numbers.push(String(maxInFlight));
-    const command = ['taskset', '-c', LOAD_CORE, this.#programs.latency, address, topic, ...numbers];
-    return JSON.parse(await run(command, { timeoutMs: this.#timeoutMs })) as PacedLatency;
+    const numbers = [perSecond, recordSize, warmupSeconds, seconds, keys];
+    if (maxInFlight !== undefined) numbers.push(maxInFlight);
+    return JSON.parse(await this.#run('latency', [address, topic, ...numbers])) as PacedLatency;
   }
 
   /** Runs sequential transactions on partitions 0 to 2. The first `warmupSeconds` are excluded. */
@@ -228,19 +209,14 @@ export class LibrdkafkaLoad {
       readonly seconds: number;
     },
   ): Promise<TransactionRate> {
-    const numbers = [load.records, load.recordSize, load.warmupSeconds, load.seconds].map(String);
-    const command = ['taskset', '-c', LOAD_CORE, this.#programs.transactions, address, topic, ...numbers];
-    return JSON.parse(await run(command, { timeoutMs: this.#timeoutMs })) as TransactionRate;
+    const numbers = [load.records, load.recordSize, load.warmupSeconds, load.seconds];
+    return JSON.parse(await this.#run('transactions', [address, topic, ...numbers])) as TransactionRate;
   }
 }
 
-/** Builds the load generators in `cache` if necessary. */
-export async function librdkafkaLoad(
-  benchDir: string,
-  cache: string,
-  timeoutMs = LOAD_TIMEOUT_MS,
-): Promise<LibrdkafkaLoad> {
-  const dir = join(cache, TARBALL.replace('.tgz', ''));
+/** Builds the load generators if necessary. */
+export async function librdkafkaLoad(timeoutMs = LOAD_TIMEOUT_MS): Promise<LibrdkafkaLoad> {
+  const dir = join(CACHE, TARBALL.replace('.tgz', ''));
   const sources = join(dir, SOURCES);
   const performance = join(sources, 'examples', 'rdkafka_performance');
   if (!existsSync(join(dir, 'ok'))) await build(dir, sources);
@@ -249,8 +225,8 @@ export async function librdkafkaLoad(
   return new LibrdkafkaLoad(
     {
       performance,
-      latency: await buildProgram(join(benchDir, 'paced-latency.c'), flags),
-      transactions: await buildProgram(join(benchDir, 'transaction-rate.c'), flags),
+      latency: await buildProgram(join(root, 'bench', 'paced-latency.c'), flags),
+      transactions: await buildProgram(join(root, 'bench', 'transaction-rate.c'), flags),
     },
     timeoutMs,
   );

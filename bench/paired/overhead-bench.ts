@@ -6,15 +6,16 @@ import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '@moldau/client';
 import { flag } from '../../test/harness/flags.ts';
+import { root } from '../../test/harness/install-cache.ts';
 import { type LibrdkafkaLoad, librdkafkaLoad } from '../load/librdkafka.ts';
 import { median } from '../measurement.ts';
 import { OUT_FLAG, readOptions, rejectOptions } from '../options.ts';
 import { memory, threadSeconds } from '../../test/harness/process-tree.ts';
 import { log, number, page, table, today, writeReport } from '../report.ts';
 import { withDataDir, withServer } from '../scenarios/scenario.ts';
-import { moldau } from '../systems/moldau.ts';
+import { httpUrl, moldau } from '../systems/moldau.ts';
 import type { Server, System } from '../systems/system.ts';
-import { pairedRatio } from './paired-ratio.ts';
+import { inTurns, pairedRatio } from './paired-ratio.ts';
 
 const FLAGS = {
   before: flag.text('a checkout without metrics, such as commit d9b2359e (required)', 'DIR'),
@@ -22,7 +23,6 @@ const FLAGS = {
   out: OUT_FLAG,
 };
 
-const root = resolve(import.meta.dirname, '..', '..');
 const STARTS_PER_ROUND = 5;
 /** Long enough for the garbage collection that follows startup. */
 const IDLE_MS = 25_000;
@@ -48,7 +48,7 @@ export async function overheadBench(args: readonly string[], dataDir: string): P
   const { before: checkout, rounds, out } = readOptions('npm run bench -- overhead FLAG...', FLAGS, args);
   if (checkout === undefined) rejectOptions('--before DIR is required');
   const systems = { now: moldau(root), before: moldau(resolve(checkout)) };
-  const load = await librdkafkaLoad(join(root, 'bench'), join(root, '.cache', 'bench'));
+  const load = await librdkafkaLoad();
   const results = new Results();
   for (let round = 1; round <= rounds; round++) {
     log(`round ${round}/${rounds}`);
@@ -76,19 +76,13 @@ class Results extends Map<string, Pair[]> {
   }
 }
 
-/** Measures both sides. The order alternates with `turn`, so that drift affects both equally. */
-async function inTurns<T>(turn: number, measure: (side: Side) => Promise<T>): Promise<Record<Side, T>> {
-  if (turn % 2 === 0) return { now: await measure('now'), before: await measure('before') };
-  return { before: await measure('before'), now: await measure('now') };
-}
-
 async function measureStartup(
   systems: Record<Side, System>,
   dataDir: string,
   results: Results,
 ): Promise<void> {
   for (let turn = 0; turn <= STARTS_PER_ROUND; turn++) {
-    const { now, before } = await inTurns(turn, (side) =>
+    const { now, before } = await inTurns(turn, ['now', 'before'], (side) =>
       withServer(systems[side], join(dataDir, side), async (server) => ({
         wallMs: server.startMs,
         cpuMs: threadSeconds(server.pids()) * 1000,
@@ -105,8 +99,7 @@ async function measureIdle({ now, before }: Record<Side, Server>, results: Resul
   const megabytes = (server: Server): number => memory(server.pids()).resident / 1e6;
   await sleep(IDLE_MS);
   results.add('idle memory, MB', { now: megabytes(now), before: megabytes(before) });
-  const url = /"event":"http.listening","url":"([^"]+)"/.exec(now.tail())?.[1];
-  if (url === undefined) throw new Error('the broker did not log the URL of its HTTP listener');
+  const url = httpUrl(now);
   const scrapeMs: number[] = [];
   while (scrapeMs.length < SCRAPES) {
     const startSeconds = threadSeconds(now.pids());
@@ -131,7 +124,7 @@ async function measureLoad(
       await kafka.admin.topics.create({ topic, partitions: 1 });
     }
     for (let turn = 0; turn < WARMUP_BURSTS + BURSTS_PER_ROUND; turn++) {
-      const pair = await inTurns(turn, async (side) => {
+      const pair = await inTurns(turn, ['now', 'before'], async (side) => {
         const { address } = servers[side];
         const pids = servers[side].pids();
         const startSeconds = threadSeconds(pids);

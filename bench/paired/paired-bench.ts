@@ -8,6 +8,7 @@
 import { join, resolve } from 'node:path';
 import { connect } from '@moldau/client';
 import { flag } from '../../test/harness/flags.ts';
+import { root } from '../../test/harness/install-cache.ts';
 import { run } from '../child.ts';
 import { type LibrdkafkaLoad, librdkafkaLoad } from '../load/librdkafka.ts';
 import { median, type Metric, METRICS } from '../measurement.ts';
@@ -17,7 +18,7 @@ import { log, number, page, table, today, writeReport } from '../report.ts';
 import { withDataDir, withServer } from '../scenarios/scenario.ts';
 import { moldau } from '../systems/moldau.ts';
 import type { Server } from '../systems/system.ts';
-import { pairedRatio } from './paired-ratio.ts';
+import { inTurns, pairedRatio } from './paired-ratio.ts';
 
 interface Burst {
   readonly row: string;
@@ -73,7 +74,6 @@ const FLAGS = {
   out: OUT_FLAG,
 };
 
-const root = resolve(import.meta.dirname, '..', '..');
 const SYNC_TIMEOUT_MS = 120_000;
 const PAIRS_PER_ROUND = 12;
 
@@ -88,7 +88,7 @@ type Measured = Readonly<Record<'value' | 'cpu', number>>;
 export async function pairedBench(args: readonly string[], dataDir: string): Promise<string> {
   const { before: checkout, rounds, out } = readOptions('npm run bench -- paired FLAG...', FLAGS, args);
   if (checkout === undefined) rejectOptions('--before DIR is required');
-  const load = await librdkafkaLoad(join(root, 'bench'), join(root, '.cache', 'bench'));
+  const load = await librdkafkaLoad();
   const found = new Map(BURSTS.map((burst) => [burst, [] as Both<Measured>[]]));
   for (let round = 1; round <= rounds; round++) {
     log(`round ${round}/${rounds}`);
@@ -115,7 +115,7 @@ async function createTopics({ address }: Server): Promise<void> {
 async function runPairs(
   burst: Burst,
   load: LibrdkafkaLoad,
-  { now, before }: Both<Server>,
+  servers: Both<Server>,
   round: number,
 ): Promise<Both<Measured>[]> {
   const measure = async (server: Server): Promise<Measured> => {
@@ -127,11 +127,8 @@ async function runPairs(
     return { value, cpu: threadSeconds(pids) - used };
   };
   const pairs: Both<Measured>[] = [];
-  while (pairs.length < WARMUP_BURSTS + PAIRS_PER_ROUND) {
-    if ((pairs.length + round) % 2 === 0)
-      pairs.push({ now: await measure(now), before: await measure(before) });
-    else pairs.push({ before: await measure(before), now: await measure(now) });
-  }
+  while (pairs.length < WARMUP_BURSTS + PAIRS_PER_ROUND)
+    pairs.push(await inTurns(pairs.length + round, ['now', 'before'], (side) => measure(servers[side])));
   return pairs.slice(WARMUP_BURSTS);
 }
 

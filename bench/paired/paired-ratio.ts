@@ -18,3 +18,14 @@ export function pairedRatio(ratios: readonly number[]): PairedRatio {
   const outside = Math.max(0, Math.round((length - Z_95 * Math.sqrt(length)) / 2) - 1);
   return { median: median(sorted), lower: sorted[outside]!, upper: sorted[length - 1 - outside]! };
 }
+
+/** Measures both sides of a pair. The order alternates with `turn`, so that drift affects both equally. */
+export async function inTurns<Side extends string, T>(
+  turn: number,
+  sides: readonly [Side, Side],
+  measure: (side: Side) => Promise<T>,
+): Promise<Record<Side, T>> {
+  const pair = {} as Record<Side, T>;
+  for (const side of turn % 2 === 0 ? sides : sides.toReversed()) pair[side] = await measure(side);
+  return pair;
+}

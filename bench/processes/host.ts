@@ -1,7 +1,6 @@
 // One `moldau serve --processes N` on private services, and the accounting of CPU time around it.
 //
 // Invariant: each host has its own database and bucket prefix, so no run inherits the work of another.
-import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { metadataRequest, metadataResponse, newMetadataRequest } from '@moldau/protocol/messages/metadata';
 import { freePorts, ProgramProcess, READY_LINE } from '@moldau/runtime/test-support';
@@ -9,7 +8,7 @@ import { root } from '../../test/harness/install-cache.ts';
 import { serveCommand } from '../../test/harness/serve-command.ts';
 import { BUCKET, type Services } from '../../test/harness/services.ts';
 import { WireClient } from '../../test/harness/wire-client.ts';
-import { pin, processTree, threadSeconds } from '../../test/harness/process-tree.ts';
+import { pin, processTree, reapedSeconds, threadSeconds } from '../../test/harness/process-tree.ts';
 import { createTopics } from '../scale/populate.ts';
 
 /** The CPU time of each component, in seconds or in busy cores. */
@@ -56,8 +55,8 @@ export class Host {
       cwd: root,
       env: { ...process.env, ...services.credentials },
       readyPattern: READY_LINE,
+      signalAtExit: 'SIGKILL',
     });
-    process.once('exit', () => program.signal('SIGKILL'));
     await program.ready();
     return new Host(program, port, services);
   }
@@ -85,21 +84,17 @@ export class Host {
 
   /** Creates a topic. Returns its partitions by the port of their leader. */
   async createTopic(name: string, partitions: number): Promise<Map<number, number[]>> {
-    const client = await WireClient.open(this.port);
-    try {
-      await createTopics(client, [name], partitions);
-      const request = newMetadataRequest({ topics: null });
-      const { brokers, topics } = await client.request(metadataRequest, metadataResponse, request);
-      const all = topics.find((topic) => topic.name === name)!.partitions;
-      return new Map(
-        brokers.map(({ nodeId, port }) => [
-          port,
-          all.filter(({ leaderId }) => leaderId === nodeId).map(({ partitionIndex }) => partitionIndex),
-        ]),
-      );
-    } finally {
-      client.close();
-    }
+    using client = await WireClient.open(this.port);
+    await createTopics(client, [name], partitions);
+    const request = newMetadataRequest({ topics: null });
+    const { brokers, topics } = await client.request(metadataRequest, metadataResponse, request);
+    const all = topics.find((topic) => topic.name === name)!.partitions;
+    return new Map(
+      brokers.map(({ nodeId, port }) => [
+        port,
+        all.filter(({ leaderId }) => leaderId === nodeId).map(({ partitionIndex }) => partitionIndex),
+      ]),
+    );
   }
 
   /** Runs `work`. Returns its result, its duration, and the number of cores that each component kept busy. */
@@ -108,8 +103,7 @@ export class Host {
     const readAll = (): CpuUse => ({
       brokers: threadSeconds(brokerPids),
       supervisor: brokerPids.includes(this.pid) ? 0 : threadSeconds([this.pid]),
-      postgres:
-        this.postgresPids.reduce((sum, pid) => sum + readBackendSeconds(pid), 0) + this.#exitedSeconds(),
+      postgres: threadSeconds(this.postgresPids) + reapedSeconds([this.#postgresPid]),
       store: threadSeconds([this.#storePid]),
       generator: threadSeconds([process.pid]),
     });
@@ -129,19 +123,5 @@ export class Host {
     const exit = await this.#program.terminate();
     if (this.#program.child.exitCode !== 0) throw new Error(`moldau serve ${exit}: ${this.#program.log}`);
     return (performance.now() - startMs) / 1000;
-  }
-
-  /** Returns the CPU time of the PostgreSQL backends that have exited: `cutime` plus `cstime`. */
-  #exitedSeconds(): number {
-    const fields = readFileSync(`/proc/${this.#postgresPid}/stat`, 'utf8').split(' ');
-    return (Number(fields[15]) + Number(fields[16])) / 100;
-  }
-}
-
-function readBackendSeconds(pid: number): number {
-  try {
-    return threadSeconds([pid]);
-  } catch {
-    return 0; // The backend exited after it was listed.
   }
 }

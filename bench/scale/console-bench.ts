@@ -9,9 +9,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Page } from 'playwright-core';
 import { launchBrowser } from '../../test/console/browser.ts';
 import { WireClient } from '../../test/harness/wire-client.ts';
-import { memory } from '../../test/harness/process-tree.ts';
 import type { Server } from '../systems/system.ts';
-import { percentiles, produceFor, runOnOneBroker, summarize } from './one-broker.ts';
+import { percentiles, produceFor, residentMemory, runOnOneBroker, summarize } from './one-broker.ts';
 import { createTopics, populate, produce } from './populate.ts';
 
 const POPULATION = { topics: 5000, partitionsPerTopic: 10, groups: 15_000 };
@@ -35,17 +34,15 @@ export function consoleBench(args: readonly string[], dataDir: string): Promise<
 }
 
 async function measure(server: Server, url: string, rounds: number): Promise<(readonly string[])[]> {
-  const port = Number(server.address.split(':')[1]);
-  await populate(port, POPULATION);
-  const client = await WireClient.open(port);
+  await populate(server.port, POPULATION);
+  using client = await WireClient.open(server.port);
   await createTopics(client, ['latency', 'large'], 1);
   const megabyte = Array.from({ length: 1000 }, (_, id) =>
     Buffer.from(JSON.stringify({ id, text: 'x'.repeat(980) })),
   );
   for (let i = 0; i < LARGE_TOPIC_BATCHES; i++) await produce(client, 'large', [0], megabyte);
   await produceFor(client, PHASE_MS / 3);
-  const megabytes = (): string => `${Math.round(memory(server.pids()).resident / 2 ** 20)} MB`;
-  const memoryBefore = megabytes();
+  const memoryBefore = residentMemory(server);
   const beforeFirstUse = await produceFor(client, PHASE_MS);
   const lists = await measureLists(url);
   const latencies = { without: [] as number[][], with: [] as number[][] };
@@ -54,7 +51,6 @@ async function measure(server: Server, url: string, rounds: number): Promise<(re
       const consoles = phase === 'with' && runConsoles(`${url}/api/v1`, AbortSignal.timeout(PHASE_MS));
       latencies[phase].push((await Promise.all([produceFor(client, PHASE_MS), consoles]))[0]);
     }
-  client.close();
   return [
     ...lists,
     ["Produce p50, p99 and p99.9 before the console's first use", percentiles(beforeFirstUse)],
@@ -62,7 +58,7 @@ async function measure(server: Server, url: string, rounds: number): Promise<(re
       `Produce p50, p99 and p99.9 ${phase} ten consoles, by round`,
       runs.map(percentiles).join('; '),
     ]),
-    ['Resident memory before the first use, and at the end', `${memoryBefore}, ${megabytes()}`],
+    ['Resident memory before the first use, and at the end', `${memoryBefore}, ${residentMemory(server)}`],
   ];
 }
 

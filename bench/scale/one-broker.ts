@@ -1,8 +1,9 @@
 // Runs a benchmark on one broker with an HTTP listener, and measures produce latency during it.
-import { resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { freePort } from '@moldau/runtime/test-support';
 import { flag } from '../../test/harness/flags.ts';
+import { root } from '../../test/harness/install-cache.ts';
+import { memory } from '../../test/harness/process-tree.ts';
 import type { WireClient } from '../../test/harness/wire-client.ts';
 import { run } from '../child.ts';
 import { median, percentile } from '../measurement.ts';
@@ -12,7 +13,6 @@ import { startMoldauServer } from '../systems/moldau.ts';
 import { LOAD_CORE, type Server } from '../systems/system.ts';
 import { produce } from './populate.ts';
 
-const root = resolve(import.meta.dirname, '..', '..');
 const VALUE = [new Uint8Array(1024)];
 
 interface Benchmark {
@@ -69,3 +69,6 @@ export const summarize = (values: readonly number[]): string =>
 
 export const percentiles = (values: readonly number[]): string =>
   `${[0.5, 0.99, 0.999].map((fraction) => percentile(values, fraction).toFixed(2)).join(', ')} ms`;
+
+export const residentMemory = (server: Server): string =>
+  `${Math.round(memory(server.pids()).resident / 2 ** 20)} MB`;

@@ -10,9 +10,9 @@ import { ProgramProcess, READY_LINE } from '@moldau/runtime/test-support';
 import { checkErrors, createTopics, produceBatch } from '../../test/harness/requests.ts';
 import { WireClient } from '../../test/harness/wire-client.ts';
 import { median } from '../measurement.ts';
-import { memory, threadSeconds } from '../../test/harness/process-tree.ts';
+import { threadSeconds } from '../../test/harness/process-tree.ts';
 import { SERVER_CORE, type Server } from '../systems/system.ts';
-import { runOnOneBroker } from './one-broker.ts';
+import { residentMemory, runOnOneBroker } from './one-broker.ts';
 
 const SCHEMAS = 100_000;
 const VERSIONS_PER_SUBJECT = 10;
@@ -40,13 +40,16 @@ export function registryBench(args: readonly string[], dataDir: string): Promise
 }
 
 async function measure(server: Server, url: string, rounds: number): Promise<(readonly string[])[]> {
-  await populate(server.address);
-  const megabytes = (): string => `${Math.round(memory(server.pids()).resident / 2 ** 20)} MB`;
-  const [memoryBefore, cpuBefore, startMs] = [megabytes(), threadSeconds(server.pids()), performance.now()];
+  await populate(server.port);
+  const [memoryBefore, cpuBefore, startMs] = [
+    residentMemory(server),
+    threadSeconds(server.pids()),
+    performance.now(),
+  ];
   const body = await (await fetch(`${url}${PREFIX}/schemas/ids/${SCHEMAS}`)).text();
   const loadSeconds = [(performance.now() - startMs) / 1000, threadSeconds(server.pids()) - cpuBefore];
   if (!body.includes(`field_${SCHEMAS}_0`)) throw new Error(`the last schema was not found: ${body}`);
-  const memoryAfter = megabytes();
+  const memoryAfter = residentMemory(server);
   const command = ['taskset', '-c', SERVER_CORE, process.execPath, '-e', BARE_SERVER, body];
   const bare = new ProgramProcess({ name: 'the bare server', command, readyPattern: READY_LINE });
   try {
@@ -92,8 +95,8 @@ async function measure(server: Server, url: string, rounds: number): Promise<(re
   }
 }
 
-async function populate(address: string): Promise<void> {
-  using client = await WireClient.open(Number(address.split(':')[1]));
+async function populate(port: number): Promise<void> {
+  using client = await WireClient.open(port);
   checkErrors('CreateTopics', await createTopics(client, ['_schemas'], 1, { 'cleanup.policy': 'compact' }));
   for (let first = 1; first <= SCHEMAS; first += PIPELINED_REQUESTS)
     await Promise.all(Array.from({ length: PIPELINED_REQUESTS }, (_, i) => store(client, first + i)));

@@ -9,9 +9,9 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { eventually } from '@moldau/runtime/test-support';
 import { WireClient } from '../../test/harness/wire-client.ts';
-import { memory, threadSeconds } from '../../test/harness/process-tree.ts';
+import { threadSeconds } from '../../test/harness/process-tree.ts';
 import type { Server } from '../systems/system.ts';
-import { percentiles, produceFor, runOnOneBroker, summarize } from './one-broker.ts';
+import { percentiles, produceFor, residentMemory, runOnOneBroker, summarize } from './one-broker.ts';
 import { createTopics, FULL_POPULATION, populate, totalLag } from './populate.ts';
 
 const SCRAPE_INTERVAL_MS = 15_000;
@@ -32,13 +32,11 @@ export function scrapeBench(args: readonly string[], dataDir: string): Promise<s
 }
 
 async function measure(server: Server, url: string, rounds: number): Promise<(readonly string[])[]> {
-  const port = Number(server.address.split(':')[1]);
-  await populate(port);
-  const client = await WireClient.open(port);
+  await populate(server.port);
+  using client = await WireClient.open(server.port);
   await createTopics(client, ['latency'], 1);
   await produceFor(client, WARMUP_MS);
-  const megabytes = (): string => `${Math.round(memory(server.pids()).resident / 2 ** 20)} MB`;
-  const memoryBefore = megabytes();
+  const memoryBefore = residentMemory(server);
   const series = await checkScrape(url);
   const scrapes = { wallMs: [] as number[], cpuMs: [] as number[], stallMs: [] as number[] };
   const readStall = createStallReader(server);
@@ -57,7 +55,6 @@ async function measure(server: Server, url: string, rounds: number): Promise<(re
       latencies[phase].push((await Promise.all([produceFor(client, SCRAPE_INTERVAL_MS), scraping]))[0]);
     }
   }
-  client.close();
   return [
     ['Series, and per-partition series omitted', series],
     ['Scrape of an idle broker: median (maximum)', summarize(scrapes.wallMs)],
@@ -66,7 +63,7 @@ async function measure(server: Server, url: string, rounds: number): Promise<(re
     ['Scrape during 1,000 produce requests per second', summarize(loadedMs)],
     ['Produce p50, p99 and p99.9 without scrapes', percentiles(latencies.without.flat())],
     ['Produce p50, p99 and p99.9 with a scrape every 15 s', percentiles(latencies.with.flat())],
-    ['Resident memory before the first scrape, and at the end', `${memoryBefore}, ${megabytes()}`],
+    ['Resident memory before the first scrape, and at the end', `${memoryBefore}, ${residentMemory(server)}`],
   ];
 }
 

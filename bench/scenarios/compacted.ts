@@ -6,8 +6,7 @@
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { memory } from '../../test/harness/process-tree.ts';
-import { withCpu, withDataDir, withServer, type Scenario } from './scenario.ts';
+import { onNewServer, peakMegabytes, rowOf, type Scenario, withCpu } from './scenario.ts';
 
 const PACE = { perSecond: 2_000, recordSize: 4_096, keys: 10_000 };
 const CONFIGS = ['cleanup.policy=compact', 'segment.bytes=16777216', 'min.cleanable.dirty.ratio=0.01'];
@@ -36,32 +35,28 @@ function topicBytes(dir: string, topic: string): number {
 export const compactedScenario: Scenario = {
   name: 'compacted',
   groups: ['compacted'],
-  run: (system, bench) =>
-    withDataDir(bench.dataDir, () =>
-      withServer(system, bench.dataDir, async (server) => {
-        const topic = 'compacted';
-        await bench.java.createTopic(server.address, topic, 1, CONFIGS);
-        await bench.java.createTopic(server.address, 'warmup', 1);
-        await bench.librdkafka().produce(server.address, 'warmup', PACE.recordSize, WARMUP_RECORDS);
-        const { result, cpu } = await withCpu(server, () =>
-          bench.librdkafka().latency(server.address, topic, {
-            ...PACE,
-            warmupSeconds: WARMUP_SECONDS,
-            seconds: Math.ceil(SECONDS * bench.scale),
-          }),
-        );
-        const bytes = PACE.perSecond * (WARMUP_SECONDS + Math.ceil(SECONDS * bench.scale)) * PACE.recordSize;
-        await pause(CLEANUP_WAIT_MS);
-        const at = { group: 'compacted', row: ROW } as const;
-        return [
-          { ...at, metric: 'acknowledgedP50', value: result.acknowledged.p50 },
-          { ...at, metric: 'acknowledgedP99', value: result.acknowledged.p99 },
-          { ...at, metric: 'acknowledgedP999', value: result.acknowledged.p999 },
-          { ...at, metric: 'endToEndP99', value: result.endToEnd.p99 },
-          { ...at, metric: 'cpuSecondsPerGb', value: cpu / (bytes / 1e9) },
-          { ...at, metric: 'diskMegabytes', value: topicBytes(bench.dataDir, topic) / 1e6 },
-          { ...at, metric: 'peakMegabytes', value: memory(server.pids()).peak / 1e6 },
-        ];
+  run: onNewServer(async (server, bench) => {
+    const topic = 'compacted';
+    await bench.java.createTopic(server.address, topic, 1, CONFIGS);
+    await bench.java.createTopic(server.address, 'warmup', 1);
+    await bench.librdkafka().produce(server.address, 'warmup', PACE.recordSize, WARMUP_RECORDS);
+    const { result, cpu } = await withCpu(server, () =>
+      bench.librdkafka().latency(server.address, topic, {
+        ...PACE,
+        warmupSeconds: WARMUP_SECONDS,
+        seconds: Math.ceil(SECONDS * bench.scale),
       }),
-    ),
+    );
+    const bytes = PACE.perSecond * (WARMUP_SECONDS + Math.ceil(SECONDS * bench.scale)) * PACE.recordSize;
+    await pause(CLEANUP_WAIT_MS);
+    return rowOf('compacted', ROW, {
+      acknowledgedP50: result.acknowledged.p50,
+      acknowledgedP99: result.acknowledged.p99,
+      acknowledgedP999: result.acknowledged.p999,
+      endToEndP99: result.endToEnd.p99,
+      cpuSecondsPerGb: cpu / (bytes / 1e9),
+      diskMegabytes: topicBytes(bench.dataDir, topic) / 1e6,
+      peakMegabytes: peakMegabytes(server),
+    });
+  }),
 };

@@ -1,32 +1,18 @@
 // Produce and consume scenarios with the Java client's load generators, which represent most real clients.
 import type { Group, Measurement } from '../measurement.ts';
-import { memory } from '../../test/harness/process-tree.ts';
-import type { Server, System } from '../systems/system.ts';
+import type { Server } from '../systems/system.ts';
 import {
   type Bench,
+  onNewServer,
+  peakMegabytes,
   produceAmount,
   type RecordSize,
+  rowOf,
   type Scenario,
   SIZES,
   throughput,
-  withCpu,
-  withDataDir,
-  withServer,
+  warmUpLoad,
 } from './scenario.ts';
-
-const WARMUP_TOPIC = 'warmup';
-/** Enough for a JVM to compile its produce and fetch paths. */
-const WARMUP_RECORDS = 400_000;
-const WARMUP_RECORD_BYTES = 1_024;
-
-/** Warms up the server's produce and fetch paths until they reach a steady speed. */
-async function warmUp(server: Server, bench: Bench): Promise<void> {
-  const records = Math.ceil(WARMUP_RECORDS * bench.scale);
-  await bench.java.createTopic(server.address, WARMUP_TOPIC, 1);
-  const amount = { recordSize: WARMUP_RECORD_BYTES, records, warmupRecords: 0 };
-  await bench.java.produce(server.address, { topic: WARMUP_TOPIC, ...amount });
-  await bench.java.consume(server.address, WARMUP_TOPIC, records);
-}
 
 interface Cell {
   readonly size: RecordSize;
@@ -42,31 +28,27 @@ async function measure(cell: Cell, server: Server, bench: Bench): Promise<Measur
   const count = partitions.toLocaleString('en');
   const row = `Java, ${size.title}, ${count} ${partitions === 1 ? 'partition' : 'partitions'}`;
   await bench.java.createTopic(server.address, topic, partitions);
-  const produced = await withCpu(server, () => bench.java.produce(server.address, { topic, ...amount }));
-  const measurements = throughput(produceGroup, `${row}: produce`, {
-    ...amount,
-    recordsPerSecond: produced.result.recordsPerSecond,
-    cpu: produced.cpu,
-  });
+  const produced = await throughput(server, amount, () =>
+    bench.java.produce(server.address, { topic, ...amount }),
+  );
+  const measurements = rowOf(produceGroup, `${row}: produce`, produced);
   if (bench.isSelected(consumeGroup)) {
-    const consumed = await withCpu(server, () => bench.java.consume(server.address, topic, amount.records));
-    const load = { ...amount, recordsPerSecond: consumed.result, cpu: consumed.cpu };
-    measurements.push(...throughput(consumeGroup, `${row}: consume`, load));
+    const consume = () => bench.java.consume(server.address, topic, amount.records);
+    measurements.push(...rowOf(consumeGroup, `${row}: consume`, await throughput(server, amount, consume)));
   }
   return measurements;
 }
 
 function cells(list: readonly Cell[], peak: { group: Group; row: string }) {
-  return (system: System, bench: Bench): Promise<Measurement[]> =>
-    withDataDir(bench.dataDir, () =>
-      withServer(system, bench.dataDir, async (server) => {
-        await warmUp(server, bench);
-        const measurements: Measurement[] = [];
-        for (const cell of list) measurements.push(...(await measure(cell, server, bench)));
-        const value = memory(server.pids()).peak / 1e6;
-        return [...measurements, { ...peak, metric: 'peakMegabytes', value }];
-      }),
-    );
+  return onNewServer(async (server, bench) => {
+    const warmUp = warmUpLoad(bench.scale);
+    await bench.java.createTopic(server.address, warmUp.topic, 1);
+    await bench.java.produce(server.address, warmUp);
+    await bench.java.consume(server.address, warmUp.topic, warmUp.records);
+    const measurements: Measurement[] = [];
+    for (const cell of list) measurements.push(...(await measure(cell, server, bench)));
+    return [...measurements, ...rowOf(peak.group, peak.row, { peakMegabytes: peakMegabytes(server) })];
+  });
 }
 
 /** One scenario per record size, with 1 and 12 partitions. */

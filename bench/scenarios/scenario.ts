@@ -3,10 +3,10 @@
 // Within a round, each scenario runs on all systems in sequence. Compared values are therefore taken minutes
 // apart, and a change in machine speed affects all systems alike.
 import { mkdirSync, rmSync } from 'node:fs';
-import type { JavaLoad } from '../load/java.ts';
+import type { JavaLoad, ProduceResult } from '../load/java.ts';
 import type { LibrdkafkaLoad } from '../load/librdkafka.ts';
-import type { Group, Measurement } from '../measurement.ts';
-import { cpuSeconds } from '../../test/harness/process-tree.ts';
+import type { Group, Measurement, Metric, Values } from '../measurement.ts';
+import { cpuSeconds, memory } from '../../test/harness/process-tree.ts';
 import type { ConfigsForPort, Server, System } from '../systems/system.ts';
 
 /** The context that every scenario receives. */
@@ -33,6 +33,15 @@ export interface Scenario {
 const MEGABYTE = 1e6;
 const GIGABYTE = 1e9;
 
+/** Returns the `run` of a scenario that measures one new server. */
+export const onNewServer =
+  (
+    measure: (server: Server, bench: Bench) => Promise<Measurement[]>,
+    configs?: ConfigsForPort,
+  ): Scenario['run'] =>
+  (system, bench) =>
+    withNewServer(system, bench.dataDir, (server) => measure(server, bench), configs);
+
 /** Runs `body` with an empty data directory and always removes the directory afterwards. */
 export async function withDataDir<T>(dir: string, body: () => Promise<T>): Promise<T> {
   rmSync(dir, { recursive: true, force: true });
@@ -42,6 +51,16 @@ export async function withDataDir<T>(dir: string, body: () => Promise<T>): Promi
   } finally {
     rmSync(dir, { recursive: true, force: true });
   }
+}
+
+/** Like `withServer`, on a data directory that is empty at the start and is removed at the end. */
+export function withNewServer<T>(
+  system: System,
+  dir: string,
+  body: (server: Server) => Promise<T>,
+  configs?: ConfigsForPort,
+): Promise<T> {
+  return withDataDir(dir, () => withServer(system, dir, body, configs));
 }
 
 /**
@@ -80,21 +99,28 @@ export async function withCpu<T>(
   return { result, cpu: cpuSeconds(pids) - before };
 }
 
-/** Derives the throughput and CPU measurements of a load. */
-export function throughput(
-  group: Group,
-  row: string,
-  load: { recordsPerSecond: number; recordSize: number; records: number; cpu: number },
-): Measurement[] {
-  const bytesPerSecond = load.recordsPerSecond * load.recordSize;
-  const perGb = load.cpu / ((load.records * load.recordSize) / GIGABYTE);
-  return [
-    { group, row, metric: 'recordsPerSecond', value: load.recordsPerSecond },
-    { group, row, metric: 'megabytesPerSecond', value: bytesPerSecond / MEGABYTE },
-    { group, row, metric: 'cpuSecondsPerGb', value: perGb },
+/** Returns the values as the measurements of one row. */
+export const rowOf = (group: Group, row: string, values: Values): Measurement[] =>
+  (Object.entries(values) as [Metric, number][]).map(([metric, value]) => ({ group, row, metric, value }));
+
+export const peakMegabytes = (server: Server): number => memory(server.pids()).peak / MEGABYTE;
+
+/** Runs a load, which resolves to its records per second, and derives the throughput and the CPU cost. */
+export async function throughput(
+  server: Server,
+  { recordSize, records }: { readonly recordSize: number; readonly records: number },
+  load: () => Promise<number | ProduceResult>,
+): Promise<Values> {
+  const { result, cpu } = await withCpu(server, load);
+  const recordsPerSecond = typeof result === 'number' ? result : result.recordsPerSecond;
+  const cpuSecondsPerGb = cpu / ((records * recordSize) / GIGABYTE);
+  return {
+    recordsPerSecond,
+    megabytesPerSecond: (recordsPerSecond * recordSize) / MEGABYTE,
+    cpuSecondsPerGb,
     // A value well below 1 means that the load generator was the bottleneck, not the server.
-    { group, row, metric: 'busyCores', value: (perGb * bytesPerSecond) / GIGABYTE },
-  ];
+    busyCores: (cpuSecondsPerGb * recordsPerSecond * recordSize) / GIGABYTE,
+  };
 }
 
 // Record counts for each record size, enough for several seconds of a Java client on one core.
@@ -104,9 +130,10 @@ export interface RecordSize {
   readonly records: number;
 }
 
+export const KILOBYTE: RecordSize = { title: '1 KB', bytes: 1_024, records: 1_000_000 };
 export const SIZES: readonly RecordSize[] = [
   { title: '100 B', bytes: 100, records: 4_000_000 },
-  { title: '1 KB', bytes: 1_024, records: 1_000_000 },
+  KILOBYTE,
   { title: '10 KB', bytes: 10_240, records: 120_000 },
 ];
 
@@ -120,3 +147,14 @@ export function produceAmount(
   const records = Math.ceil(size.records * scale);
   return { recordSize: size.bytes, records, warmupRecords: Math.floor(records * WARMUP_FRACTION) };
 }
+
+/** Enough for a JVM to compile its produce and fetch paths. */
+const WARMUP_RECORDS = 400_000;
+
+/** Returns the Java load that warms up a server. Its topic must exist. */
+export const warmUpLoad = (scale: number) => ({
+  topic: 'warmup',
+  recordSize: KILOBYTE.bytes,
+  records: Math.ceil(WARMUP_RECORDS * scale),
+  warmupRecords: 0,
+});

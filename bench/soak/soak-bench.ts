@@ -5,15 +5,22 @@
 // - The report is rewritten after each sample, so an interrupted run keeps its measurements.
 // - The exit status is 1 if the load fails or if a measurement grows.
 import { readdirSync, statSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { inspect } from 'node:util';
 import { openPostgres } from '@moldau/broker/postgres';
 import { NodeClock, NodeRandom } from '@moldau/runtime/node';
 import { openBucket } from '@moldau/runtime/node/s3';
 import { flag } from '../../test/harness/flags.ts';
+import { root } from '../../test/harness/install-cache.ts';
 import { librdkafkaLoad, type LibrdkafkaLoad } from '../load/librdkafka.ts';
 import { OUT_FLAG, readOptions } from '../options.ts';
-import { cpuSeconds, findListenerPid, listeningPorts, memory } from '../../test/harness/process-tree.ts';
+import {
+  cpuSeconds,
+  findListenerPid,
+  listeningPorts,
+  memory,
+  openFiles,
+} from '../../test/harness/process-tree.ts';
 import { log, today, writeReport } from '../report.ts';
 import { moldau, moldauCluster } from '../systems/moldau.ts';
 import type { ClusterStorage, Server } from '../systems/system.ts';
@@ -27,7 +34,6 @@ const FLAGS = {
   out: OUT_FLAG,
 };
 
-const root = resolve(import.meta.dirname, '..', '..');
 const WINDOWS = 60;
 const MIN_WINDOW_MS = 10_000;
 const MAX_WINDOW_MS = 60_000;
@@ -46,7 +52,7 @@ interface Engine {
 export async function soakBench(args: readonly string[], dataDir: string): Promise<string> {
   const { minutes, engines: names, out } = readOptions('npm run bench -- soak [FLAG...]', FLAGS, args);
   const windowMs = Math.min(MAX_WINDOW_MS, Math.max(MIN_WINDOW_MS, (minutes * 60_000) / WINDOWS));
-  const librdkafka = await librdkafkaLoad(join(root, 'bench'), join(root, '.cache', 'bench'));
+  const librdkafka = await librdkafkaLoad();
   const configs = expiryConfigs(windowMs);
   const engines = new Map<string, Engine>();
   for (const name of new Set(names)) engines.set(name, await ENGINES[name](join(dataDir, name), configs));
@@ -86,7 +92,7 @@ async function soak(
   onSample: (sample: SoakSample) => void,
 ): Promise<string> {
   const { server, brokers } = engine;
-  const port = Number(server.address.split(':')[1]);
+  const { port } = server;
   const pids = Array.from({ length: brokers }, (_, index) => findListenerPid(port + index, server.pids()));
   const httpPorts = pids.map((pid, index) => listeningPorts(pid).find((other) => other !== port + index)!);
   const pace = { ...LATENCY_PACE, seconds: windowMs / 1000 - LATENCY_PACE.warmupSeconds };
@@ -104,7 +110,7 @@ async function soak(
       minute: round((nowMs - startMs) / 60_000),
       residentMb: round(memory(pids).resident / MB),
       cacheMb: round((await cacheBytes(httpPorts)) / MB),
-      descriptors: pids.reduce((sum, pid) => sum + readdirSync(`/proc/${pid}/fd`).length, 0),
+      descriptors: pids.reduce((sum, pid) => sum + openFiles(pid), 0),
       p99Ms: latency.endToEnd.p99,
       brokerCores: round(((cpuSeconds(pids) - before.cpuSeconds) * 1000) / (nowMs - before.ms)),
       ...(await engine.storage()),

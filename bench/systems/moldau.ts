@@ -5,6 +5,7 @@ import { openPostgres } from '@moldau/broker/postgres';
 import { NodeClock } from '@moldau/runtime/node';
 import { poll } from '@moldau/runtime/test-support';
 import { buildPackages } from '../../tools/build-packages.ts';
+import { CACHE } from '../c-program.ts';
 import { requestCost, storeCounts } from './latency-proxy.ts';
 import { type ClusterStorage, type Server, startServer, type StorageUsage, type System } from './system.ts';
 import { configFlags, serveCommand } from '../../test/harness/serve-command.ts';
@@ -56,15 +57,15 @@ export function moldauThroughNpm(root: string): System {
   };
 }
 
-/** Builds the published CLI package into `cache` and returns the path of its entry point. */
-export async function installedCommand(cache: string): Promise<string> {
-  const packages = join(cache, 'installed');
+/** Builds the published CLI package and returns the path of its entry point. */
+export async function installedCommand(): Promise<string> {
+  const packages = join(CACHE, 'installed');
   await buildPackages(packages, ['cli']);
   return join(packages, 'cli', 'dist', 'main.js');
 }
 
-export async function moldauInstalled(root: string, cache: string): Promise<System> {
-  const program = await installedCommand(cache);
+export async function moldauInstalled(root: string): Promise<System> {
+  const program = await installedCommand();
   return {
     name: 'moldau',
     title: 'Moldau as an installed package',
@@ -187,4 +188,11 @@ export function startMoldauServer(
 
 function flags(port: number, dir: string): string[] {
   return ['--listen', `127.0.0.1:${port}`, '--data', dir, '--durability', DURABILITY];
+}
+
+/** Returns the URL of the HTTP listener of a broker that has just started. */
+export function httpUrl(server: Server): string {
+  const url = /"event":"http.listening","url":"([^"]+)"/.exec(server.tail())?.[1];
+  if (url === undefined) throw new Error('the broker did not log the URL of its HTTP listener');
+  return url;
 }

@@ -16,7 +16,7 @@ export interface SecuredListener {
   /** Returns the configs for a server with this plaintext port. */
   configs(port: number): readonly string[];
   /** The CA certificate in PEM. */
-  readonly ca: string;
+  readonly caFile: string;
   /** Client properties file for the Java tools. */
   readonly configFile: string;
 }
@@ -40,7 +40,7 @@ export function createSecuredListener(dir: string): SecuredListener {
     `sasl.jaas.config=${SCRAM} username="${USER.username}" password="${USER.password}";`,
   ];
   return {
-    ca: rootCa.certificate,
+    caFile: join(dir, 'ca.pem'),
     configFile: file('java.properties', java.join('\n')),
     configs(port) {
       const listeners = `PLAINTEXT://${HOST}:${port},LOCKED://${HOST}:${port + SECURED_PORT_OFFSET}`;

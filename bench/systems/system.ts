@@ -10,9 +10,9 @@
 // - Every system runs on the same single core with the same limits.
 // - Its data is on the same disk, in a directory that was empty when the scenario started.
 // - Measurements cover all of the server's processes and exclude its start script.
-import { connect } from 'node:net';
 import type { BucketOptions } from '@moldau/runtime/node/s3';
 import { freePorts, poll } from '@moldau/runtime/test-support';
+import { RawConnection } from '../../test/harness/raw-connection.ts';
 import { type SpawnOptions, startChild } from '../child.ts';
 import { processTree } from '../../test/harness/process-tree.ts';
 
@@ -38,6 +38,7 @@ export interface Server {
   readonly pid: number;
   /** host:port */
   readonly address: string;
+  readonly port: number;
   /** Time from spawn to the first ApiVersions response. */
   readonly startMs: number;
   /** Returns the processes whose CPU time and memory are measured. */
@@ -82,14 +83,12 @@ export async function startServer(title: string, spec: ServerCommand): Promise<S
     ({ code, signal }) => (ended = `ended with ${signal ?? `exit code ${code}`}`),
     (error: Error) => (ended = error.message),
   );
-  const respondedAt = await firstResponse(
-    HOST,
-    port,
-    child.spawnedAt + spec.timeoutMs,
-    () => ended !== undefined,
+  const respondedAt = await poll(
+    async () => (ended === undefined ? (await responds(port)) && performance.now() : 'ended'),
+    { timeoutMs: spec.timeoutMs, intervalMs: RETRY_MS },
   );
   const fail = (problem: string) => new Error(`${title} ${problem}. The end of its output:\n${child.tail()}`);
-  if (respondedAt === undefined) {
+  if (typeof respondedAt !== 'number') {
     const reason = fail(ended ?? `did not respond on port ${port} within ${spec.timeoutMs / 1000} s`);
     await child.stop(0);
     throw reason;
@@ -97,6 +96,7 @@ export async function startServer(title: string, spec: ServerCommand): Promise<S
   return {
     pid: child.pid,
     address: `${HOST}:${port}`,
+    port,
     startMs: respondedAt - child.spawnedAt,
     pids: () => processTree(child.pid, spec.process),
     check() {
@@ -108,42 +108,14 @@ export async function startServer(title: string, spec: ServerCommand): Promise<S
 }
 
 /** Returns true if the broker responded to ApiVersions without an error. */
-function probeOnce(host: string, port: number): Promise<boolean> {
-  return new Promise((resolve) => {
-    const socket = connect({ host, port, noDelay: true });
-    const end = (responded: boolean) => {
-      clearTimeout(timer);
-      socket.destroy();
-      resolve(responded);
-    };
-    const timer = setTimeout(() => end(false), RESPONSE_TIMEOUT_MS);
-    let received = Buffer.alloc(0);
-    socket.on('connect', () => socket.write(API_VERSIONS_REQUEST));
-    socket.on('data', (chunk: Buffer) => {
-      received = Buffer.concat([received, chunk]);
-      // size int32 | correlation id int32 | error code int16
-      if (received.length >= 10) end(received.readInt32BE(4) === 1 && received.readInt16BE(8) === 0);
-    });
-    socket.on('error', () => end(false));
-    socket.on('close', () => end(false));
-  });
-}
-
-/**
- * Resolves to the `performance.now()` time of the first response, or to undefined if there is none before the
- * deadline.
- */
-async function firstResponse(
-  host: string,
-  port: number,
-  deadline: number,
-  stopped: () => boolean,
-): Promise<number | undefined> {
-  const outcome = await poll(
-    async () => (stopped() ? 'stopped' : (await probeOnce(host, port)) && performance.now()),
-    { timeoutMs: deadline - performance.now(), intervalMs: RETRY_MS },
+async function responds(port: number): Promise<boolean> {
+  using connection = await RawConnection.open(port, HOST);
+  await connection.send(API_VERSIONS_REQUEST);
+  const response = await connection.read(RESPONSE_TIMEOUT_MS);
+  // correlation id int32 | error code int16
+  return (
+    response.kind === 'frame' && response.bytes.readInt32BE(0) === 1 && response.bytes.readInt16BE(4) === 0
   );
-  return outcome === 'stopped' ? undefined : outcome;
 }
 
 /** Allocates the ports of up to three brokers. Kafka's controllers listen 1,000 ports above its brokers. */
@@ -152,6 +124,14 @@ export function serverPort(): Promise<number> {
 }
 
 export const LOAD_CORE = '1';
+
+/** Returns a command line that runs the command on the load core. */
+export const onLoadCore = (...command: readonly (string | number)[]): string[] => [
+  'taskset',
+  '-c',
+  LOAD_CORE,
+  ...command.map(String),
+];
 
 export type SystemName =
   | 'moldau'

@@ -5,7 +5,7 @@ import { startChild } from '../child.ts';
 import { deviceBytesWritten } from '../machine.ts';
 import type { Values } from '../measurement.ts';
 import { memory } from '../../test/harness/process-tree.ts';
-import { withDataDir, withServer } from '../scenarios/scenario.ts';
+import { withNewServer } from '../scenarios/scenario.ts';
 import { isKafka, type Server } from '../systems/system.ts';
 import { deviceLimit, pacedSyncs, RECORD_BYTES } from './limits.ts';
 import { JAVA_BATCH_RECORDS, JAVA_REQUESTS, produceWithJava, type Row, type Session } from './session.ts';
@@ -35,7 +35,7 @@ const idleMemory: Row = {
     if (throughNpm === undefined) return await idle(session.server);
     const bareNode = startChild([process.execPath, '-e', 'setInterval(() => {}, 1000)']);
     try {
-      await withDataDir(session.otherDir, () => withServer(throughNpm, session.otherDir, idle));
+      await withNewServer(throughNpm, session.otherDir, idle);
       if (session.hasTargets) session.record({ bareNodeMegabytes: resident([bareNode.pid]) });
     } finally {
       await bareNode.stop(0);

@@ -6,8 +6,9 @@
 // - The report is rewritten after every row, so an interrupted run keeps its results.
 // - A failed row is reported, and the run continues. A server that has exited is replaced by a new one.
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { flag } from '../../test/harness/flags.ts';
+import { root } from '../../test/harness/install-cache.ts';
 import { JavaLoad } from '../load/java.ts';
 import { jsonEvents } from '../load/json-events.ts';
 import { librdkafkaLoad } from '../load/librdkafka.ts';
@@ -45,8 +46,6 @@ const LOAD_TIMEOUT_MS = 90_000;
 /** Enough that a batch rarely contains the same event twice. */
 const EVENTS = 10_000;
 
-const root = resolve(import.meta.dirname, '..', '..');
-
 /** Runs the benchmark and returns the path of its report. */
 export async function targetsBench(args: readonly string[], dataDir: string): Promise<string> {
   const options = applyDefaults(readOptions('npm run bench -- targets [FLAG...]', FLAGS, args), DEFAULTS);
@@ -75,7 +74,7 @@ export async function targetsBench(args: readonly string[], dataDir: string): Pr
   const setup: Setup = {
     jvm,
     java: new JavaLoad(home, jvm),
-    librdkafka: await librdkafkaLoad(join(root, 'bench'), join(root, '.cache', 'bench'), LOAD_TIMEOUT_MS),
+    librdkafka: await librdkafkaLoad(LOAD_TIMEOUT_MS),
     eventsFile: join(dataDir, 'events.json'),
     dataDir,
     rounds: options.rounds,

@@ -4,20 +4,21 @@
 // and with the same records. The generator replays encoded requests and the data is in memory, so the
 // broker's CPU is the bottleneck. That is the worst case for validation.
 import { mkdtempSync, rmSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { connect } from '@moldau/client';
 import type { CodecName } from '@moldau/protocol/compression';
 import type { SchemaType } from '@moldau/schemas/language';
 import { flag } from '../../test/harness/flags.ts';
+import { root } from '../../test/harness/install-cache.ts';
 import { configFlags } from '../../test/harness/serve-command.ts';
 import { run } from '../child.ts';
 import { buildRequests, RECORD_BYTES, replay } from '../compressed/replay.ts';
 import { median } from '../measurement.ts';
 import { OUT_FLAG, readOptions, rejectOptions } from '../options.ts';
-import { type PairedRatio, pairedRatio } from '../paired/paired-ratio.ts';
+import { inTurns, pairedRatio, type PairedRatio } from '../paired/paired-ratio.ts';
 import { threadSeconds } from '../../test/harness/process-tree.ts';
 import { type Cells, log, number, page, table, today, writeReport } from '../report.ts';
-import { startMoldauServer } from '../systems/moldau.ts';
+import { httpUrl, startMoldauServer } from '../systems/moldau.ts';
 import { LOAD_CORE, type Server } from '../systems/system.ts';
 import { ITEMS_PER_ORDER, ORDER_SCHEMAS, orderValues } from './orders.ts';
 
@@ -28,7 +29,6 @@ const FLAGS = {
   out: OUT_FLAG,
 };
 
-const root = resolve(import.meta.dirname, '..', '..');
 const CONNECTIONS = 4;
 const BURST_MS = 100;
 const WARMUP_MS = 1000;
@@ -117,9 +117,7 @@ interface Burst {
 }
 
 async function register(server: Server, subject: string, schemaType: SchemaType): Promise<number> {
-  const url = /"event":"http.listening","url":"([^"]+)"/.exec(server.tail())?.[1];
-  if (url === undefined) throw new Error('the broker did not log the URL of its HTTP listener');
-  const response = await fetch(`${url}/schema-registry/subjects/${subject}/versions`, {
+  const response = await fetch(`${httpUrl(server)}/schema-registry/subjects/${subject}/versions`, {
     method: 'POST',
     headers: { 'content-type': 'application/json' },
     body: JSON.stringify({ schemaType, schema: ORDER_SCHEMAS[schemaType] }),
@@ -136,7 +134,7 @@ async function measureRow(
   pairs: number,
 ): Promise<Cells> {
   const { type, codec, recordsPerBatch, decodes } = row;
-  const port = Number(server.address.split(':')[1]);
+  const { port } = server;
   await using kafka = connect({ brokers: [server.address] });
   const prepare = async (name: string, configs: Record<string, string>) => {
     await kafka.admin.topics.create({ topic: name, partitions: CONNECTIONS, configs });
@@ -154,18 +152,16 @@ async function measureRow(
       };
     };
   };
-  const without = await prepare(`${topic}-plain`, {});
-  const validated = await prepare(topic, {
-    'confluent.value.schema.validation': 'true',
-    'moldau.value.payload.validation': decodes ? 'reject' : 'off',
-  });
+  const bursts = {
+    off: await prepare(`${topic}-plain`, {}),
+    on: await prepare(topic, {
+      'confluent.value.schema.validation': 'true',
+      'moldau.value.payload.validation': decodes ? 'reject' : 'off',
+    }),
+  };
   const results: { on: Burst; off: Burst }[] = [];
   while (results.length < (decodes ? Math.ceil(pairs / 4) : pairs))
-    results.push(
-      results.length % 2 === 0
-        ? { on: await validated(), off: await without() }
-        : { off: await without(), on: await validated() },
-    );
+    results.push(await inTurns(results.length, ['on', 'off'], (side) => bursts[side]()));
   await kafka.admin.topics.delete([topic, `${topic}-plain`]);
   const kept = pairedRatio(results.map(({ on, off }) => on.recordsPerSecond / off.recordsPerSecond));
   const keptPerCpu = pairedRatio(results.map(({ on, off }) => off.cpuSecondsPerGb / on.cpuSecondsPerGb));
