@@ -2,9 +2,9 @@
 // responses field by field. Kafka's behavior is authoritative where its documentation is silent.
 import type { StructValue } from '@moldau/protocol/test-support';
 import { pollUntil } from '../harness/wait.ts';
-import { WireClient } from '../harness/wire-client.ts';
 import { flag } from '../harness/flags.ts';
 import { print, Suite } from '../harness/suite.ts';
+import { NamedConnections } from './named-connections.ts';
 import { requestByName } from './request-by-name.ts';
 import { differences, type Difference } from './compare.ts';
 import { INTENDED, type IntendedDifference } from './intended-differences.ts';
@@ -19,16 +19,17 @@ const suite = new Suite('oracle', {
 });
 const { only } = suite.flags;
 const run = String(Date.now() % 10_000_000);
+/** Timeout per step. A group's first join waits three seconds in Kafka. */
+const RESPONSE_TIMEOUT_MS = 6000;
 
 /** A server, with the state saved from its earlier responses. */
 class Server {
-  readonly #port: number;
   readonly state: RunState = newRunState(run);
   /** Keyed by the step's `client`. */
-  readonly #clients = new Map<string, WireClient>();
+  readonly #connections: NamedConnections;
 
   constructor(address: string) {
-    this.#port = Number(address.slice(address.lastIndexOf(':') + 1));
+    this.#connections = new NamedConnections(address, RESPONSE_TIMEOUT_MS);
   }
 
   /** A new Kafka returns errors until it has a block of producer IDs and has created its internal topics. */
@@ -49,34 +50,12 @@ class Server {
   }
 
   /** Returns the response, or an object with the error message if there is none. */
-  async send(step: Step): Promise<StructValue> {
-    const { client: by = '' } = step;
-    try {
-      const client = this.#clients.get(by) ?? (await WireClient.open(this.#port));
-      this.#clients.set(by, client);
-      const response = await withTimeout(
-        requestByName(client, step.api, step.fields(this.state), step.version),
-      );
+  send(step: Step): Promise<StructValue> {
+    return this.#connections.send(step.client ?? '', async (client) => {
+      const response = await requestByName(client, step.api, step.fields(this.state), step.version);
       step.save?.(response, this.state);
       return response;
-    } catch (error) {
-      this.#clients.get(by)?.close();
-      this.#clients.delete(by);
-      return { noResponse: (error as Error).message };
-    }
-  }
-}
-
-/** Timeout per step. A group's first join waits three seconds in Kafka. */
-const RESPONSE_TIMEOUT_MS = 6000;
-
-async function withTimeout<Result>(work: Promise<Result>): Promise<Result> {
-  const { promise: timeout, reject } = Promise.withResolvers<never>();
-  const timer = setTimeout(() => reject(new Error('timed out waiting for a response')), RESPONSE_TIMEOUT_MS);
-  try {
-    return await Promise.race([work, timeout]);
-  } finally {
-    clearTimeout(timer);
+    });
   }
 }
 

@@ -32,7 +32,7 @@ export interface Step {
   /** Kafka's name of the API. */
   readonly api: string;
   /** Default: the highest. */
-  readonly version?: number;
+  readonly version?: number | undefined;
   readonly fields: (state: RunState) => Record<string, unknown>;
   /** Saves values from the response for later steps. */
   readonly save?: (response: StructValue, state: RunState) => void;
@@ -41,7 +41,7 @@ export interface Step {
   /** Name of the client that sends the request. Each client has a separate connection. */
   readonly client?: string;
   /** Time to wait after this step, so that a metadata change reaches Kafka's broker. */
-  readonly waitMs?: number;
+  readonly waitMs?: number | undefined;
 }
 
 export function newRunState(run: string): RunState {

@@ -4,10 +4,8 @@
 // compared before and after it.
 //
 // In every round, a request on a permitted resource must have exactly its listed effects if the round grants
-// the
-// permissions that Kafka documents for it, and none otherwise. The same request on a resource that no ACL
-// names
-// must have no effect in any round, unless a cluster permission covers it.
+// the permissions that Kafka documents for it, and none otherwise. The same request on a resource that no ACL
+// names must have no effect in any round, unless a cluster permission covers it.
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { type BrokerContext, ensureInternalTopic } from '@moldau/broker/test-support/internals';
@@ -15,7 +13,7 @@ import { AclOperation, PatternType, PermissionType, ResourceType } from '@moldau
 import { testBatch } from '@moldau/broker/test-support/storage';
 import { createTopic, produce, simulate, type SimulatedCluster } from '@moldau/broker/test-support';
 import { requestByName } from '../request-by-name.ts';
-import { PREFIX, ROUNDS, type Acl } from './rounds.ts';
+import { type Acl, ANY_ACL, PREFIX, ROUNDS } from './rounds.ts';
 
 type Permission = `${'TOPIC' | 'GROUP' | 'TRANSACTIONAL_ID' | 'CLUSTER'} ${keyof typeof AclOperation}`;
 
@@ -205,24 +203,7 @@ const CLUSTER_ACTIONS: readonly Action[] = [
     'scramCredentials',
   ),
   action('CreateAcls', { creations: [SOME_ACL] }, [['CLUSTER ALTER']], 'acls'),
-  action(
-    'DeleteAcls',
-    {
-      filters: [
-        {
-          resourceTypeFilter: 1,
-          resourceNameFilter: null,
-          patternTypeFilter: 1,
-          principalFilter: null,
-          hostFilter: 'admin',
-          operation: 1,
-          permissionType: 1,
-        },
-      ],
-    },
-    [['CLUSTER ALTER']],
-    'acls',
-  ),
+  action('DeleteAcls', { filters: [{ ...ANY_ACL, hostFilter: 'admin' }] }, [['CLUSTER ALTER']], 'acls'),
 ];
 
 /** These run last, because they need __share_group_state to exist. */

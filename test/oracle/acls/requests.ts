@@ -7,6 +7,7 @@
 //   validateOnly, unknown members and the like.
 // - The API, version and variant form the request's key in kafka-responses.txt.
 import { testBatch } from '@moldau/broker/test-support/storage';
+import { ANY_ACL } from './rounds.ts';
 
 /** Server-specific IDs that the requests need. */
 export interface ServerIds {
@@ -378,13 +379,6 @@ const TRANSACTIONS: readonly RequestSpec[] = [
   spec('ListTransactions', 2, () => ({})),
 ];
 
-const ANY_ACL = {
-  patternTypeFilter: 1,
-  principalFilter: null,
-  hostFilter: null,
-  operation: 1,
-  permissionType: 1,
-};
 const QUOTA = [{ entityType: 'client-id', entityName: 'm-client' }];
 
 const CLUSTER: readonly RequestSpec[] = [

@@ -14,6 +14,17 @@ export interface Acl {
   readonly permissionType: number;
 }
 
+/** A filter that matches every ACL. */
+export const ANY_ACL = {
+  resourceTypeFilter: 1,
+  resourceNameFilter: null,
+  patternTypeFilter: 1,
+  principalFilter: null,
+  hostFilter: null,
+  operation: 1,
+  permissionType: 1,
+};
+
 export interface Round {
   /** For example `only TOPIC READ`. The name is a key in kafka-responses.txt. */
   readonly name: string;

@@ -22,7 +22,7 @@ import {
   type RequestSpec,
   type ServerIds,
 } from './requests.ts';
-import { ROUNDS, type Acl } from './rounds.ts';
+import { type Acl, ANY_ACL, ROUNDS } from './rounds.ts';
 
 export interface Server {
   /** The source addresses of the administrator and the client, as used in ACLs. */
@@ -167,19 +167,7 @@ async function createAcls(server: Server, host: string, acls: readonly Acl[]): P
 }
 
 async function deleteAcls(server: Server, host: string): Promise<void> {
-  await server.send('admin', 'DeleteAcls', 3, {
-    filters: [
-      {
-        resourceTypeFilter: 1,
-        resourceNameFilter: null,
-        patternTypeFilter: 1,
-        principalFilter: null,
-        hostFilter: host,
-        operation: 1,
-        permissionType: 1,
-      },
-    ],
-  });
+  await server.send('admin', 'DeleteAcls', 3, { filters: [{ ...ANY_ACL, hostFilter: host }] });
 }
 
 async function fetchServerIds(server: Server): Promise<ServerIds> {
@@ -195,15 +183,7 @@ async function fetchServerIds(server: Server): Promise<ServerIds> {
 /** Waits until the server reports `count` ACLs for the host. */
 async function waitForAclCount(server: Server, host: string, count: number): Promise<void> {
   for (let attempt = 0; attempt < 50; attempt += 1) {
-    const { resources } = await server.send('admin', 'DescribeAcls', 3, {
-      resourceTypeFilter: 1,
-      resourceNameFilter: null,
-      patternTypeFilter: 1,
-      principalFilter: null,
-      hostFilter: host,
-      operation: 1,
-      permissionType: 1,
-    });
+    const { resources } = await server.send('admin', 'DescribeAcls', 3, { ...ANY_ACL, hostFilter: host });
     const known = list(resources ?? []).reduce((sum, { acls }) => sum + list(acls).length, 0);
     if (resources !== undefined && known === count) return;
     await server.awaitPropagation();

@@ -14,10 +14,8 @@ import {
 } from '@moldau/protocol/records';
 import { CODEC_NAMES, type CodecName } from '@moldau/protocol/compression';
 import type { RunState, Step } from '../step.ts';
+import { create as createTopic, deleteTopics, FETCH_BY_NAME, NOW, produce as produceTo } from './requests.ts';
 
-const PRODUCE_BY_NAME = 12;
-const FETCH_BY_NAME = 12;
-const NOW = Date.now();
 const DAY_MS = 86_400_000;
 /** `max.message.bytes` of the topic with a small limit. */
 const SMALL_LIMIT_BYTES = 1000;
@@ -28,6 +26,7 @@ const topicName =
   (m: RunState): string =>
     `oracle-batch-${purpose}-${m.run}`;
 
+const IDEMPOTENT = { producerId: 4_000_001, producerEpoch: 0, baseSequence: 0 };
 const TARGETS = ['uncompressed', 'gzip', 'snappy', 'lz4', 'zstd'];
 
 /** A batch whose compressed records are corrupt. */
@@ -36,39 +35,23 @@ const corrupted = (codec: CodecName): Uint8Array =>
     for (let at = 70; at < 80; at += 1) view.setUint8(at, 0xff);
   });
 
+const withCount = (count: number): Uint8Array =>
+  modified(batch(), (view) => {
+    view.setInt32(BATCH_RECORD_COUNT_AT, count);
+    view.setInt32(BATCH_LAST_OFFSET_DELTA_AT, count - 1);
+  });
+
 /** Two batches whose header has the wrong record count. */
 const wrongCounts = (target: string): Step[] => [
-  produce(
-    'a count too large',
-    target,
-    modified(batch({ codec: 'none' }), (view) => {
-      view.setInt32(BATCH_RECORD_COUNT_AT, 4);
-      view.setInt32(23, 3);
-    }),
-  ),
-  produce(
-    'a count too small',
-    target,
-    modified(batch({ codec: 'none' }), (view) => {
-      view.setInt32(BATCH_RECORD_COUNT_AT, 2);
-      view.setInt32(23, 1);
-    }),
-  ),
+  produce('a count too large', target, withCount(4)),
+  produce('a count too small', target, withCount(2)),
 ];
 
 const recompressing = TARGETS.flatMap((target) => [
   create(target, { 'compression.type': target }),
   ...CODEC_NAMES.map((codec) => produce(`from ${codec}`, target, batch({ codec }))),
-  produce(
-    'idempotent',
-    target,
-    batch({ codec: 'none', producerId: 4_000_001, producerEpoch: 0, baseSequence: 0 }),
-  ),
-  produce(
-    'idempotent, again',
-    target,
-    batch({ codec: 'none', producerId: 4_000_001, producerEpoch: 0, baseSequence: 0 }),
-  ),
+  produce('idempotent', target, batch(IDEMPOTENT)),
+  produce('idempotent, again', target, batch(IDEMPOTENT)),
   ...CODEC_NAMES.slice(1)
     .filter((codec) => codec !== target)
     .map((codec) => produce(`corrupt ${codec}`, target, corrupted(codec))),
@@ -100,14 +83,7 @@ const malformed = [
   create('malformed', {}),
   ...wrongCounts('malformed'),
   ...CODEC_NAMES.map((codec) => produce(`garbage, ${codec}`, 'malformed', garbage(codec))),
-  produce(
-    'a count of two billion',
-    'malformed',
-    modified(batch(), (view) => {
-      view.setInt32(BATCH_RECORD_COUNT_AT, 2 ** 31 - 1);
-      view.setInt32(BATCH_LAST_OFFSET_DELTA_AT, 2 ** 31 - 2);
-    }),
-  ),
+  produce('a count of two billion', 'malformed', withCount(2 ** 31 - 1)),
   produce('a base timestamp of 2^60', 'malformed', withInt64(BATCH_BASE_TIMESTAMP_AT, 2n ** 60n)),
   produce('a base timestamp of -2^60', 'malformed', withInt64(BATCH_BASE_TIMESTAMP_AT, -(2n ** 60n))),
   produce('a max timestamp of 2^60', 'malformed', withInt64(BATCH_MAX_TIMESTAMP_AT, 2n ** 60n)),
@@ -200,55 +176,25 @@ export const batches: readonly Step[] = [
   ...stamping,
   ...recordErrors,
   ...sizes,
-  {
-    name: 'batches: delete the topics',
-    api: 'DeleteTopics',
-    fields: (m) => ({
-      timeoutMs: 5000,
-      topics: PURPOSES.map((purpose) => ({ name: topicName(purpose)(m), topicId: new Uint8Array(16) })),
-    }),
-  },
+  deleteTopics('batches: delete the topics', (m) =>
+    PURPOSES.map((purpose) => ({ name: topicName(purpose)(m) })),
+  ),
 ];
 
-function create(purpose: string, configs: Readonly<Record<string, string>>, numPartitions = 1): Step {
-  return {
-    name: `batches: create ${purpose}`,
-    api: 'CreateTopics',
-    version: 7,
-    waitMs: 300,
-    fields: (m) => ({
-      timeoutMs: 5000,
-      topics: [
-        {
-          name: topicName(purpose)(m),
-          numPartitions,
-          replicationFactor: 1,
-          assignments: [],
-          configs: Object.entries(configs).map(([name, value]) => ({ name, value })),
-        },
-      ],
-    }),
-  };
+function create(purpose: string, values: Readonly<Record<string, string>>, numPartitions = 1): Step {
+  const configs = Object.entries(values).map(([name, value]) => ({ name, value }));
+  const step = createTopic(purpose, (m) => ({ name: topicName(purpose)(m), numPartitions, configs }));
+  return { ...step, name: `batches: create ${purpose}`, version: 7, waitMs: 300 };
 }
 
 function produce(name: string, purpose: string, records: Uint8Array, index = 0): Step {
-  return {
-    name: `batches: ${name} to ${purpose}`,
-    api: 'Produce',
-    version: PRODUCE_BY_NAME,
-    fields: (m) => ({
-      acks: -1,
-      timeoutMs: 5000,
-      transactionalId: null,
-      topicData: [{ name: topicName(purpose)(m), partitionData: [{ index, records }] }],
-    }),
-  };
+  const step = produceTo(name, () => records, { index, topic: topicName(purpose) });
+  return { ...step, name: `batches: ${name} to ${purpose}` };
 }
 
 interface Limits {
   readonly partitionMaxBytes?: number;
   readonly maxBytes?: number;
-  readonly minBytes?: number;
 }
 
 function fetch(
@@ -263,7 +209,7 @@ function fetch(
     version: FETCH_BY_NAME,
     fields: (m) => ({
       maxWaitMs: 100,
-      minBytes: limits.minBytes ?? 1,
+      minBytes: 1,
       maxBytes: limits.maxBytes ?? 1_000_000,
       sessionEpoch: -1,
       topics: [
@@ -306,10 +252,9 @@ function modified(bytes: Uint8Array, change: (view: DataView) => void): Uint8Arr
 }
 
 /** Builds a batch of exactly this size. */
-function sized(bytes: number, codec: CodecName = 'none'): Uint8Array {
+function sized(bytes: number): Uint8Array {
   for (let size = bytes; size >= 0; size -= 1) {
     const built = buildBatch({
-      codec,
       records: [{ timestamp: NOW, key: Buffer.from('k'), value: Buffer.alloc(size, 1) }],
     });
     if (built.length === bytes) return built;
@@ -319,7 +264,7 @@ function sized(bytes: number, codec: CodecName = 'none'): Uint8Array {
 
 /** A batch whose records have the offsets 0, 1 and 3, while its header says 0 to 2. */
 function gap(codec: CodecName): Uint8Array {
-  const bytes = buildBatch({
+  return buildBatch({
     codec,
     lastOffset: 2,
     records: [0, 1, 2].map((i) => ({
@@ -329,5 +274,4 @@ function gap(codec: CodecName): Uint8Array {
       offset: i < 2 ? i : 3,
     })),
   });
-  return bytes;
 }

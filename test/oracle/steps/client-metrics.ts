@@ -1,11 +1,17 @@
 // Steps for client metrics subscriptions (KIP-714) and for a client that matches one.
 import type { RunState, Step } from '../step.ts';
-import { alter, list } from './requests.ts';
+import {
+  APPEND,
+  changeConfig,
+  DELETE,
+  describeConfigs,
+  list,
+  replaceConfigs,
+  resourceNamed,
+  SET,
+} from './requests.ts';
 
 const CLIENT_METRICS = 16;
-const SET = 0;
-const DELETE = 1;
-const APPEND = 2;
 
 const subscription = (m: RunState): string => `oracle-metrics-${m.run}`;
 const resource = (m: RunState) => ({ resourceType: CLIENT_METRICS, resourceName: subscription(m) });
@@ -13,28 +19,19 @@ const resource = (m: RunState) => ({ resourceType: CLIENT_METRICS, resourceName:
 const clientSelector = (m: RunState): string => `client_software_name=oracle-${m.run}`;
 
 const change = (name: string, key: string, value: string | null, configOperation = SET): Step =>
-  alter(`client metrics, ${name}`, [{ name: key, configOperation, value }], resource);
+  changeConfig(`client metrics, ${name}`, resource, key, value, configOperation);
 
-const describe = (name: string, configurationKeys: string[] | null, getResource = resource): Step => ({
-  name: `configs: client metrics, ${name}`,
-  api: 'DescribeConfigs',
-  fields: (m) => ({ includeSynonyms: true, resources: [{ ...getResource(m), configurationKeys }] }),
-});
+const describe = (name: string, keys: string[] | null, getResource = resource): Step =>
+  describeConfigs(`client metrics, ${name}`, getResource, keys);
 
-const replace = (name: string, configs: readonly (readonly [string, string | null])[]): Step => ({
-  name: `replace configs: client metrics, ${name}`,
-  api: 'AlterConfigs',
-  waitMs: 300,
-  fields: (m) => ({
-    resources: [{ ...resource(m), configs: configs.map(([key, value]) => ({ name: key, value })) }],
-  }),
-});
+const replace = (name: string, configs: Record<string, string | null>): Step =>
+  replaceConfigs(`client metrics, ${name}`, resource, configs);
 
 /** Compares only the subscriptions of this suite, because the server may have others. */
 const resources = (name: string, fields: Record<string, unknown>, version?: number): Step => ({
   name: `config resources: ${name}`,
   api: 'ListConfigResources',
-  ...(version === undefined ? {} : { version }),
+  version,
   fields: () => fields,
   compared: (response) => ({
     ...response,
@@ -61,18 +58,15 @@ const configSteps: Step[] = [
   change('match nothing', 'match', ' '),
   describe('all', null),
   describe('one and an unknown one', ['match', 'no.such']),
-  describe('unknown subscription', null, () => ({ resourceType: CLIENT_METRICS, resourceName: 'no-such' })),
-  describe('no name', null, () => ({ resourceType: CLIENT_METRICS, resourceName: '' })),
-  alter('client metrics, no name', [{ name: 'interval.ms', configOperation: SET, value: '100' }], () => ({
-    resourceType: CLIENT_METRICS,
-    resourceName: '',
-  })),
+  describe('unknown subscription', null, resourceNamed(CLIENT_METRICS, 'no-such')),
+  describe('no name', null, resourceNamed(CLIENT_METRICS, '')),
+  changeConfig('client metrics, no name', resourceNamed(CLIENT_METRICS, ''), 'interval.ms', '100'),
   resources('client metrics', { resourceTypes: [CLIENT_METRICS] }),
   resources('first version', {}, 0),
-  replace('null', [['match', null]]),
-  replace('all', [['metrics', '*']]),
+  replace('null', { match: null }),
+  replace('all', { metrics: '*' }),
   describe('replaced', null),
-  replace('none', []),
+  replace('none', {}),
   describe('none', null),
 ];
 
@@ -144,7 +138,7 @@ const clientSteps: Step[] = [
   thenWait(push('in time', () => ({}))),
   push('terminating, early', () => ({ terminating: true })),
   thenWait(push('after terminating', () => ({ terminating: true }))),
-  replace('cleared', []),
+  replace('cleared', {}),
 ];
 
 export const clientMetrics: Step[] = [...configSteps, ...clientSteps];

@@ -1,67 +1,42 @@
 // Steps that set and describe configs, including invalid requests.
-import type { Step } from '../step.ts';
-import { TOPIC, BROKER, GROUP, topic, group, alter } from './requests.ts';
+import type { RunState, Step } from '../step.ts';
+import {
+  alter,
+  APPEND,
+  BROKER,
+  changeConfig,
+  describeConfigs,
+  GROUP,
+  group,
+  resourceNamed,
+  SET,
+  TOPIC,
+  topicResource,
+} from './requests.ts';
+
+const RETENTION = 'retention.ms';
+const groupResource = (m: RunState) => ({ resourceType: GROUP, resourceName: group(m) });
 
 export const configs: Step[] = [
-  alter('set', [{ name: 'retention.ms', configOperation: 0, value: '86400000' }]),
-  alter('set, unknown', [{ name: 'no.such', configOperation: 0, value: '1' }]),
-  alter('set, bad value', [{ name: 'retention.ms', configOperation: 0, value: 'x' }]),
-  alter('append to a non-list', [{ name: 'retention.ms', configOperation: 2, value: '1' }]),
-  alter('unknown operation', [{ name: 'retention.ms', configOperation: 9, value: '1' }]),
+  changeConfig('set', topicResource, RETENTION, '86400000'),
+  changeConfig('set, unknown', topicResource, 'no.such', '1'),
+  changeConfig('set, bad value', topicResource, RETENTION, 'x'),
+  changeConfig('append to a non-list', topicResource, RETENTION, '1', APPEND),
+  changeConfig('unknown operation', topicResource, RETENTION, '1', 9),
   alter('duplicate key', [
-    { name: 'retention.ms', configOperation: 0, value: '1' },
-    { name: 'retention.ms', configOperation: 0, value: '2' },
+    { name: RETENTION, configOperation: SET, value: '1' },
+    { name: RETENTION, configOperation: SET, value: '2' },
   ]),
-  alter('set null', [{ name: 'retention.ms', configOperation: 0, value: null }]),
-  alter('unknown topic', [{ name: 'retention.ms', configOperation: 0, value: '1' }], () => ({
-    resourceType: TOPIC,
-    resourceName: 'no-such',
-  })),
-  alter('unknown broker', [{ name: 'log.retention.ms', configOperation: 0, value: '1' }], () => ({
-    resourceType: BROKER,
-    resourceName: '99',
-  })),
-  alter('non-numeric broker ID', [{ name: 'log.retention.ms', configOperation: 0, value: '1' }], () => ({
-    resourceType: BROKER,
-    resourceName: 'x',
-  })),
-  alter('unknown resource type', [{ name: 'retention.ms', configOperation: 0, value: '1' }], () => ({
-    resourceType: 77,
-    resourceName: 'x',
-  })),
-  alter('group', [{ name: 'consumer.session.timeout.ms', configOperation: 0, value: '50000' }], (m) => ({
-    resourceType: GROUP,
-    resourceName: group(m),
-  })),
-  alter('validate only', [{ name: 'retention.ms', configOperation: 0, value: '5' }], undefined, true),
-  {
-    name: 'configs: one of the topic',
-    api: 'DescribeConfigs',
-    fields: (m) => ({
-      resources: [
-        { resourceType: TOPIC, resourceName: topic(m), configurationKeys: ['retention.ms', 'no.such'] },
-      ],
-      includeSynonyms: true,
-    }),
-  },
-  {
-    name: 'configs: all of the topic',
-    api: 'DescribeConfigs',
-    fields: (m) => ({
-      resources: [{ resourceType: TOPIC, resourceName: topic(m), configurationKeys: null }],
-    }),
-  },
-  {
-    name: 'configs: unknown topic',
-    api: 'DescribeConfigs',
-    fields: () => ({
-      resources: [{ resourceType: TOPIC, resourceName: 'no-such', configurationKeys: null }],
-    }),
-  },
-  {
-    name: 'configs: unknown resource type',
-    api: 'DescribeConfigs',
-    fields: () => ({ resources: [{ resourceType: 77, resourceName: 'x', configurationKeys: null }] }),
-  },
+  changeConfig('set null', topicResource, RETENTION, null),
+  changeConfig('unknown topic', resourceNamed(TOPIC, 'no-such'), RETENTION, '1'),
+  changeConfig('unknown broker', resourceNamed(BROKER, '99'), 'log.retention.ms', '1'),
+  changeConfig('non-numeric broker ID', resourceNamed(BROKER, 'x'), 'log.retention.ms', '1'),
+  changeConfig('unknown resource type', resourceNamed(77, 'x'), RETENTION, '1'),
+  changeConfig('group', groupResource, 'consumer.session.timeout.ms', '50000'),
+  alter('validate only', [{ name: RETENTION, configOperation: SET, value: '5' }], topicResource, true),
+  describeConfigs('one of the topic', topicResource, [RETENTION, 'no.such']),
+  describeConfigs('all of the topic', topicResource, null, false),
+  describeConfigs('unknown topic', resourceNamed(TOPIC, 'no-such'), null, false),
+  describeConfigs('unknown resource type', resourceNamed(77, 'x'), null, false),
   { name: 'config resources', api: 'ListConfigResources', fields: () => ({ resourceTypes: [99] }) },
 ];

@@ -1,7 +1,7 @@
 // Valid and invalid requests of the consumer group protocol (KIP-848). The coordinator's own tests cover
 // complete scenarios.
 import type { RunState, Step } from '../step.ts';
-import { group, topic } from './requests.ts';
+import { deleteGroup, describeGroup, group, topic } from './requests.ts';
 
 const consumerGroupId = (state: RunState): string => `${group(state)}-consumers`;
 
@@ -66,21 +66,9 @@ export const consumerGroups: Step[] = [
   })),
   describe('a group', (state) => [consumerGroupId(state)]),
   describe('a group, version 0', (state) => [consumerGroupId(state)], 0),
-  {
-    name: 'consumer group as a classic one',
-    api: 'DescribeGroups',
-    fields: (state) => ({ groups: [consumerGroupId(state)] }),
-  },
-  {
-    name: 'consumer group: delete with members',
-    api: 'DeleteGroups',
-    fields: (state) => ({ groupsNames: [consumerGroupId(state)] }),
-  },
+  describeGroup('consumer group as a classic one', consumerGroupId),
+  deleteGroup('consumer group: delete with members', consumerGroupId),
   heartbeat('leave', () => ({ memberEpoch: -1 })),
   describe('an empty group', (state) => [consumerGroupId(state)]),
-  {
-    name: 'consumer group: delete',
-    api: 'DeleteGroups',
-    fields: (state) => ({ groupsNames: [consumerGroupId(state)] }),
-  },
+  deleteGroup('consumer group: delete', consumerGroupId),
 ];

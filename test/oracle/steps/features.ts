@@ -25,7 +25,7 @@ const withoutApiKeys = (response: StructValue): unknown => ({ ...response, apiKe
 const versions = (name: string, version?: number): Step => ({
   name: `versions: features ${name}`,
   api: 'ApiVersions',
-  ...(version === undefined ? {} : { version }),
+  version,
   fields: () => ({ clientSoftwareName: 'oracle', clientSoftwareVersion: '1' }),
   compared: withoutApiKeys,
 });

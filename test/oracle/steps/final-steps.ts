@@ -1,48 +1,22 @@
 // The final steps: leader election, cluster information and topic deletion.
 import type { Step } from '../step.ts';
-import { UNKNOWN_TOPIC_ID, topic, compacted, list } from './requests.ts';
+import { compacted, deleteTopics, list, step, topic, UNKNOWN_TOPIC_ID } from './requests.ts';
+
+const elect = (name: string, electionType: number, partitions: number[], topicName?: string): Step =>
+  step(`elect: ${name}`, 'ElectLeaders', (m) => ({
+    electionType,
+    timeoutMs: 1000,
+    topicPartitions: [{ topic: topicName ?? topic(m), partitions }],
+  }));
 
 export const finalSteps: Step[] = [
-  {
-    name: 'elect: preferred',
-    api: 'ElectLeaders',
-    fields: (m) => ({
-      electionType: 0,
-      timeoutMs: 1000,
-      topicPartitions: [{ topic: topic(m), partitions: [0, 44] }],
-    }),
-  },
-  {
-    name: 'elect: unclean',
-    api: 'ElectLeaders',
-    fields: (m) => ({
-      electionType: 1,
-      timeoutMs: 1000,
-      topicPartitions: [{ topic: topic(m), partitions: [0] }],
-    }),
-  },
-  ...(
-    [
-      ['unknown election type', 7, 0],
-      ['unknown topic', 0, 0, 'no-such'],
-      ['unclean, unknown partition', 1, 44],
-      ['negative partition', 0, -1],
-    ] as const
-  ).map(([name, electionType, partition, topicName]): Step => ({
-    name: `elect: ${name}`,
-    api: 'ElectLeaders',
-    fields: (m) => ({
-      electionType,
-      timeoutMs: 1000,
-      topicPartitions: [{ topic: topicName ?? topic(m), partitions: [partition] }],
-    }),
-  })),
-  {
-    name: 'elect: first version',
-    api: 'ElectLeaders',
-    version: 0,
-    fields: (m) => ({ timeoutMs: 1000, topicPartitions: [{ topic: topic(m), partitions: [0, 44] }] }),
-  },
+  elect('preferred', 0, [0, 44]),
+  elect('unclean', 1, [0]),
+  elect('unknown election type', 7, [0]),
+  elect('unknown topic', 0, [0], 'no-such'),
+  elect('unclean, unknown partition', 1, [44]),
+  elect('negative partition', 0, [-1]),
+  { ...elect('first version', 0, [0, 44]), version: 0 },
   {
     name: 'elect: all',
     api: 'ElectLeaders',
@@ -79,30 +53,15 @@ export const finalSteps: Step[] = [
     api: 'ApiVersions',
     fields: () => ({ clientSoftwareName: '', clientSoftwareVersion: '' }),
   },
-  {
-    name: 'delete topics: unknown',
-    api: 'DeleteTopics',
-    fields: () => ({ timeoutMs: 5000, topics: [{ name: 'no-such' }] }),
-  },
-  {
-    name: 'delete topics: unknown id',
-    api: 'DeleteTopics',
-    fields: () => ({ timeoutMs: 5000, topics: [{ name: null, topicId: UNKNOWN_TOPIC_ID }] }),
-  },
-  {
-    name: 'delete topics',
-    api: 'DeleteTopics',
-    waitMs: 400,
-    fields: (m) => ({
-      timeoutMs: 5000,
-      topics: ['', '-twice', '-x', '.a', '_a']
-        .map((suffix) => ({ name: topic(m) + suffix }))
-        .concat([{ name: compacted(m) }]),
-    }),
-  },
-  {
-    name: 'delete topics: again',
-    api: 'DeleteTopics',
-    fields: (m) => ({ timeoutMs: 5000, topics: [{ name: null, topicId: m.topicId }] }),
-  },
+  deleteTopics('delete topics: unknown', () => [{ name: 'no-such' }]),
+  deleteTopics('delete topics: unknown id', () => [{ name: null, topicId: UNKNOWN_TOPIC_ID }]),
+  deleteTopics(
+    'delete topics',
+    (m) => [
+      ...['', '-twice', '-x', '.a', '_a'].map((suffix) => ({ name: topic(m) + suffix })),
+      { name: compacted(m) },
+    ],
+    400,
+  ),
+  deleteTopics('delete topics: again', (m) => [{ name: null, topicId: m.topicId }]),
 ];

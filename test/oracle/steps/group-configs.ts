@@ -1,27 +1,24 @@
 // Steps for group configs. Every change is reverted.
 import type { RunState, Step } from '../step.ts';
-import { alter, GROUP, group } from './requests.ts';
-
-const SET = 0;
-const DELETE = 1;
-const APPEND = 2;
+import {
+  APPEND,
+  changeConfig,
+  DELETE,
+  describeConfigs,
+  group,
+  GROUP,
+  replaceConfigs,
+  resourceNamed,
+  SET,
+} from './requests.ts';
 
 const groupResource = (m: RunState) => ({ resourceType: GROUP, resourceName: `${group(m)}-settings` });
 
 const change = (name: string, key: string, value: string | null, operation = SET): Step =>
-  alter(`group configs, ${name}`, [{ name: key, configOperation: operation, value }], groupResource);
+  changeConfig(`group configs, ${name}`, groupResource, key, value, operation);
 
-const describe = (
-  name: string,
-  configurationKeys: string[] | null,
-  resource = groupResource,
-  version?: number,
-): Step => ({
-  name: `configs: group configs, ${name}`,
-  api: 'DescribeConfigs',
-  ...(version === undefined ? {} : { version }),
-  fields: (m) => ({ includeSynonyms: true, resources: [{ ...resource(m), configurationKeys }] }),
-});
+const describe = (name: string, keys: string[] | null, resource = groupResource): Step =>
+  describeConfigs(`group configs, ${name}`, resource, keys);
 
 const NAMES = ['consumer.session.timeout.ms', 'consumer.heartbeat.interval.ms'];
 
@@ -29,7 +26,7 @@ export const groupConfigs: Step[] = [
   describe('nothing set', NAMES),
   change('one', 'consumer.session.timeout.ms', '50000'),
   describe('one set', NAMES),
-  ...[1, 2, 3].map((version) => describe(`version ${version}`, NAMES, groupResource, version)),
+  ...[1, 2, 3].map((version) => ({ ...describe(`version ${version}`, NAMES), version })),
   change('unknown', 'no.such', '1'),
   change('unknown removed', 'no.such', null, DELETE),
   change('non-numeric', 'consumer.session.timeout.ms', 'x'),
@@ -37,28 +34,11 @@ export const groupConfigs: Step[] = [
   change('above the bound', 'consumer.session.timeout.ms', '99999999'),
   change('heartbeats slower than sessions', 'consumer.heartbeat.interval.ms', '14000'),
   change('append', 'consumer.session.timeout.ms', '1', APPEND),
-  alter('group configs, no name', [{ name: NAMES[0], configOperation: SET, value: '50000' }], () => ({
-    resourceType: GROUP,
-    resourceName: '',
-  })),
-  describe('no name', null, () => ({ resourceType: GROUP, resourceName: '' })),
-  {
-    name: 'replace configs: group configs',
-    api: 'AlterConfigs',
-    waitMs: 300,
-    fields: (m) => ({
-      resources: [
-        { ...groupResource(m), configs: [{ name: 'consumer.heartbeat.interval.ms', value: '6000' }] },
-      ],
-    }),
-  },
+  changeConfig('group configs, no name', resourceNamed(GROUP, ''), 'consumer.session.timeout.ms', '50000'),
+  describe('no name', null, resourceNamed(GROUP, '')),
+  replaceConfigs('group configs', groupResource, { 'consumer.heartbeat.interval.ms': '6000' }),
   describe('replaced', NAMES),
-  {
-    name: 'replace configs: group configs, none',
-    api: 'AlterConfigs',
-    waitMs: 300,
-    fields: (m) => ({ resources: [{ ...groupResource(m), configs: [] }] }),
-  },
+  replaceConfigs('group configs, none', groupResource, {}),
   describe('none', NAMES),
   {
     name: 'config resources: an unknown type and a known type',

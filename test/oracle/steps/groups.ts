@@ -1,48 +1,35 @@
 // Steps for classic consumer groups.
-import type { Step } from '../step.ts';
-import { OFFSETS_BY_NAME, topic, group, batch, produce, join, member, commit } from './requests.ts';
+import type { RunState, Step } from '../step.ts';
+import {
+  batch,
+  commit,
+  deleteGroup,
+  describeGroup,
+  group,
+  join,
+  member,
+  OFFSETS_BY_NAME,
+  produce,
+  step,
+  topic,
+} from './requests.ts';
+
+const findCoordinator = (name: string): Step =>
+  step(name, 'FindCoordinator', (m) => ({ keyType: 0, coordinatorKeys: [group(m)] }));
 
 export const groups: Step[] = [
-  {
-    name: 'coordinator',
-    api: 'FindCoordinator',
-    fields: (m) => ({ keyType: 0, coordinatorKeys: [group(m)] }),
-  },
+  findCoordinator('coordinator'),
   produce('internal topic', () => batch(['x'], { key: 'k' }), { topic: () => '__consumer_offsets' }),
-  {
-    name: 'coordinator: again',
-    api: 'FindCoordinator',
-    fields: (m) => ({ keyType: 0, coordinatorKeys: [group(m)] }),
-  },
+  findCoordinator('coordinator: again'),
   {
     name: 'coordinator: unknown key type',
     api: 'FindCoordinator',
     fields: () => ({ keyType: 9, coordinatorKeys: ['x'] }),
   },
   member('heartbeat: no group', 'Heartbeat', () => ({ generationId: 1, memberId: 'nobody' })),
-  member(
-    'offsets: no group',
-    'OffsetFetch',
-    (m) => ({
-      groupId: '',
-      groups: [
-        {
-          groupId: group(m),
-          memberId: null,
-          memberEpoch: -1,
-          topics: [{ name: topic(m), partitionIndexes: [0] }],
-        },
-      ],
-    }),
-    OFFSETS_BY_NAME,
-  ),
-  { name: 'describe: no group', api: 'DescribeGroups', fields: (m) => ({ groups: [group(m)] }) },
-  {
-    name: 'describe: no group, old version',
-    api: 'DescribeGroups',
-    version: 5,
-    fields: (m) => ({ groups: [group(m)] }),
-  },
+  fetchOffsets('no group', (m) => [{ name: topic(m), partitionIndexes: [0] }]),
+  describeGroup('describe: no group', group),
+  { ...describeGroup('describe: no group, old version', group), version: 5 },
   join('empty group id', { groupId: '' }, () => ''),
   join('session too short', { sessionTimeoutMs: 1 }, () => ''),
   join('unknown member', {}, () => 'nobody'),
@@ -89,31 +76,11 @@ export const groups: Step[] = [
   ),
   commit('unknown partition', () => ({}), { partitionIndex: 44 }),
   commit('negative offset', () => ({}), { committedOffset: -5, partitionIndex: 1 }),
-  member(
-    'offsets: some',
-    'OffsetFetch',
-    (m) => ({
-      groupId: '',
-      groups: [
-        {
-          groupId: group(m),
-          memberId: null,
-          memberEpoch: -1,
-          topics: [
-            { name: topic(m), partitionIndexes: [0, 1, 44] },
-            { name: 'no-such', partitionIndexes: [0] },
-          ],
-        },
-      ],
-    }),
-    OFFSETS_BY_NAME,
-  ),
-  member(
-    'offsets: all',
-    'OffsetFetch',
-    (m) => ({ groupId: '', groups: [{ groupId: group(m), memberId: null, memberEpoch: -1, topics: null }] }),
-    OFFSETS_BY_NAME,
-  ),
+  fetchOffsets('some', (m) => [
+    { name: topic(m), partitionIndexes: [0, 1, 44] },
+    { name: 'no-such', partitionIndexes: [0] },
+  ]),
+  fetchOffsets('all', () => null),
   member(
     'offsets: old version',
     'OffsetFetch',
@@ -138,9 +105,16 @@ export const groups: Step[] = [
   member('leave', 'LeaveGroup', (m) => ({ members: [{ memberId: m.memberId, reason: 'done' }] })),
   member('heartbeat: has left', 'Heartbeat', (m) => ({ generationId: m.generationId, memberId: m.memberId })),
   commit('empty group, by a non-member', () => ({ generationIdOrMemberEpoch: -1, memberId: '' })),
-  { name: 'describe: empty', api: 'DescribeGroups', fields: (m) => ({ groups: [group(m)] }) },
+  describeGroup('describe: empty', group),
   member('offset delete', 'OffsetDelete', (m) => ({
     topics: [{ name: topic(m), partitions: [{ partitionIndex: 0 }, { partitionIndex: 44 }] }],
   })),
-  { name: 'delete', api: 'DeleteGroups', fields: (m) => ({ groupsNames: [group(m)] }) },
+  deleteGroup('delete', group),
 ];
+
+function fetchOffsets(name: string, topics: (m: RunState) => object[] | null): Step {
+  const fields = (m: RunState) => ({
+    groups: [{ groupId: group(m), memberId: null, memberEpoch: -1, topics: topics(m) }],
+  });
+  return step(`offsets: ${name}`, 'OffsetFetch', fields, { version: OFFSETS_BY_NAME });
+}

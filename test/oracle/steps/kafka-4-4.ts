@@ -3,24 +3,14 @@ import type { CodecName } from '@moldau/protocol/compression';
 import { buildBatch } from '@moldau/protocol/records';
 import type { StructValue } from '@moldau/protocol/test-support';
 import type { RunState, Step } from '../step.ts';
-import { alter, GROUP } from './requests.ts';
+import { changeConfig, deleteTopics, GROUP, saveProducer, stepsNamed } from './requests.ts';
 
 const name = (state: RunState): string => `oracle-44-${state.run}`;
 
 /** The IDs that each server returned. */
 const ids = new WeakMap<RunState, { clusterId?: string; topicId?: Uint8Array }>();
 
-const step = (
-  description: string,
-  api: string,
-  fields: Step['fields'],
-  overrides: Partial<Step> = {},
-): Step => ({
-  name: `4.4: ${description}`,
-  api,
-  fields,
-  ...overrides,
-});
+const step = stepsNamed('4.4');
 
 const versions = (description: string, fields: Step['fields']): Step =>
   step(
@@ -84,7 +74,7 @@ const bothVersions = (description: string, fields: Record<string, unknown>): Ste
 
 const resource = (state: RunState) => ({ resourceType: GROUP, resourceName: name(state) });
 const groupConfig = (key: string, value: string): Step =>
-  alter(`4.4, ${key}=${value}`, [{ name: key, configOperation: 0, value }], resource);
+  changeConfig(`4.4, ${key}=${value}`, resource, key, value);
 
 /** Broker configs of 4.4 that can change at runtime, or deliberately cannot. */
 const BROKER_CONFIGS = [
@@ -142,14 +132,7 @@ export const kafka44: Step[] = [
     'start a transactional producer',
     'InitProducerId',
     (state) => ({ transactionalId: name(state), transactionTimeoutMs: 60_000 }),
-    {
-      version: 5,
-      save: ({ producerId, producerEpoch }, state) =>
-        void state.producers.set('4.4', {
-          producerId: producerId as number,
-          producerEpoch: producerEpoch as number,
-        }),
-    },
+    { version: 5, save: saveProducer('4.4') },
   ),
   ...bothVersions('unknown group', { memberId: 'a', generationIdOrMemberEpoch: 1 }),
   commit('unknown topic id', 6, {}, new Uint8Array(16).fill(7)),
@@ -229,10 +212,5 @@ export const kafka44: Step[] = [
     resources: [{ ...resource(state), configs: [] }],
   })),
   step('delete the group', 'DeleteGroups', (state) => ({ groupsNames: [name(state)] })),
-  step(
-    'delete the topic',
-    'DeleteTopics',
-    (state) => ({ timeoutMs: 5000, topics: [{ name: name(state) }] }),
-    { waitMs: 300 },
-  ),
+  deleteTopics('4.4: delete the topic', (state) => [{ name: name(state) }], 300),
 ];

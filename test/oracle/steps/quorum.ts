@@ -12,7 +12,7 @@ const describeQuorum = (
 ): Step => ({
   name: `quorum: ${name}`,
   api: 'DescribeQuorum',
-  ...(version === undefined ? {} : { version }),
+  version,
   fields: (m) => ({
     topics: topics(topic(m)).map(([topicName, partitions]) => ({
       topicName,

@@ -20,6 +20,12 @@ interface Entry {
   readonly ops: readonly Op[];
 }
 
+const ofUser = (m: RunState, ...ops: Op[]): Entry => ({ entity: [['user', user(m)]], ops });
+const ofAddress = (...ops: Op[]): Entry => ({ entity: [['ip', ADDRESS]], ops });
+const userAndClient = (m: RunState, clientId: string | null): Entity => [
+  ['user', user(m)],
+  ['client-id', clientId],
+];
 const bytes = (value: number | null): Op => ['producer_byte_rate', value];
 
 /**
@@ -44,31 +50,19 @@ const invalidEntries: readonly [name: string, entry: (m: RunState) => Entry][] =
     'an invalid address',
     () => ({ entity: [['ip', 'no address at all']], ops: [['connection_creation_rate', 1]] }),
   ],
-  [
-    'an IP quota for a user',
-    (m) => ({ entity: [['user', user(m)]], ops: [['connection_creation_rate', 1]] }),
-  ],
-  ['a user quota for an address', () => ({ entity: [['ip', ADDRESS]], ops: [bytes(1)] })],
-  ['an unknown key', (m) => ({ entity: [['user', user(m)]], ops: [['no_such_quota', 1]] })],
-  ['zero', (m) => ({ entity: [['user', user(m)]], ops: [bytes(0)] })],
-  ['negative', (m) => ({ entity: [['user', user(m)]], ops: [bytes(-1)] })],
-  ['a fraction of a byte', (m) => ({ entity: [['user', user(m)]], ops: [bytes(1.5)] })],
-  ['more than a long', (m) => ({ entity: [['user', user(m)]], ops: [bytes(1e19)] })],
-  ['more than an int', () => ({ entity: [['ip', ADDRESS]], ops: [['connection_creation_rate', 3e9]] })],
-  [
-    'a fraction of a connection',
-    () => ({ entity: [['ip', ADDRESS]], ops: [['connection_creation_rate', 0.5]] }),
-  ],
-  ['the same key twice', (m) => ({ entity: [['user', user(m)]], ops: [bytes(1), bytes(2)] })],
+  ['an IP quota for a user', (m) => ofUser(m, ['connection_creation_rate', 1])],
+  ['a user quota for an address', () => ofAddress(bytes(1))],
+  ['an unknown key', (m) => ofUser(m, ['no_such_quota', 1])],
+  ['zero', (m) => ofUser(m, bytes(0))],
+  ['negative', (m) => ofUser(m, bytes(-1))],
+  ['a fraction of a byte', (m) => ofUser(m, bytes(1.5))],
+  ['more than a long', (m) => ofUser(m, bytes(1e19))],
+  ['more than an int', () => ofAddress(['connection_creation_rate', 3e9])],
+  ['a fraction of a connection', () => ofAddress(['connection_creation_rate', 0.5])],
+  ['the same key twice', (m) => ofUser(m, bytes(1), bytes(2))],
   [
     'the same key twice for two types',
-    (m) => ({
-      entity: [
-        ['user', user(m)],
-        ['client-id', client(m)],
-      ],
-      ops: [bytes(1), bytes(2)],
-    }),
+    (m) => ({ entity: userAndClient(m, client(m)), ops: [bytes(1), bytes(2)] }),
   ],
   [
     'the same type twice',
@@ -80,44 +74,29 @@ const invalidEntries: readonly [name: string, entry: (m: RunState) => Entry][] =
       ops: [bytes(7)],
     }),
   ],
-  ['removing an unknown key', (m) => ({ entity: [['user', user(m)]], ops: [['no_such_quota', null]] })],
-  ['removing an unset quota', (m) => ({ entity: [['user', user(m)]], ops: [bytes(null)] })],
-  ['no operation', (m) => ({ entity: [['user', user(m)]], ops: [] })],
-  [
-    'one good and one bad key',
-    (m) => ({
-      entity: [['user', user(m)]],
-      ops: [
-        ['consumer_byte_rate', 5],
-        ['nope', 1],
-      ],
-    }),
-  ],
+  ['removing an unknown key', (m) => ofUser(m, ['no_such_quota', null])],
+  ['removing an unset quota', (m) => ofUser(m, bytes(null))],
+  ['no operation', (m) => ofUser(m)],
+  ['one good and one bad key', (m) => ofUser(m, ['consumer_byte_rate', 5], ['nope', 1])],
 ];
 
 const allEntities = (m: RunState): readonly Entity[] => [
   [['user', user(m)]],
   [['user', `${user(m)}-2`]],
   [['client-id', client(m)]],
-  [
-    ['user', user(m)],
-    ['client-id', client(m)],
-  ],
-  [
-    ['user', user(m)],
-    ['client-id', null],
-  ],
+  userAndClient(m, client(m)),
+  userAndClient(m, null),
   [['ip', ADDRESS]],
 ];
 
 export const quotas: readonly Step[] = [
   ...invalidEntries.map(([name, entry]) => alter(name, (m) => [entry(m)])),
   describe('nothing was set', (m) => [['user', EXACT, user(m)]]),
-  alter('validate only', (m) => [{ entity: [['user', user(m)]], ops: [bytes(1000)] }], {
+  alter('validate only', (m) => [ofUser(m, bytes(1000))], {
     validateOnly: true,
   }),
   describe('validating set nothing', (m) => [['user', EXACT, user(m)]]),
-  alter('a user', (m) => [{ entity: [['user', user(m)]], ops: [bytes(1000), ['request_percentage', 12.5]] }]),
+  alter('a user', (m) => [ofUser(m, bytes(1000), ['request_percentage', 12.5])]),
   alter(
     'a client, version 0',
     (m) => [{ entity: [['client-id', client(m)]], ops: [['consumer_byte_rate', 2000]] }],
@@ -133,19 +112,10 @@ export const quotas: readonly Step[] = [
     },
   ]),
   alter('a user and the default client', (m) => [
-    {
-      entity: [
-        ['user', user(m)],
-        ['client-id', null],
-      ],
-      ops: [bytes(9_000_000_000_000)],
-    },
+    { entity: userAndClient(m, null), ops: [bytes(9_000_000_000_000)] },
   ]),
   alter('an address', () => [{ entity: [['ip', ADDRESS]], ops: [['connection_creation_rate', 100]] }]),
-  alter('the same entity twice', (m) => [
-    { entity: [['user', user(m)]], ops: [bytes(1001)] },
-    { entity: [['user', user(m)]], ops: [bytes(1002)] },
-  ]),
+  alter('the same entity twice', (m) => [ofUser(m, bytes(1001)), ofUser(m, bytes(1002))]),
   alter('a good and a bad entity', (m) => [
     { entity: [['client-id', client(m)]], ops: [bytes(77)] },
     { entity: [['ip', 'not an address']], ops: [bytes(77)] },
@@ -178,9 +148,7 @@ export const quotas: readonly Step[] = [
     ['ip', EXACT, ADDRESS],
     ['user', EXACT, user(m)],
   ]),
-  alter('a user, one key changed, one removed', (m) => [
-    { entity: [['user', user(m)]], ops: [bytes(5), ['request_percentage', null]] },
-  ]),
+  alter('a user, one key changed, one removed', (m) => [ofUser(m, bytes(5), ['request_percentage', null])]),
   describe('a user after the change', (m) => [['user', EXACT, user(m)]], { strict: true }),
   ...[0, 1, 2, 3, 4, 5].map((i) =>
     alter(`removal ${i}`, (m) => [

@@ -1,6 +1,23 @@
 // Steps for Fetch, ListOffsets, OffsetForLeaderEpoch and DeleteRecords.
-import type { Step } from '../step.ts';
-import { FETCH_BY_NAME, UNKNOWN_TOPIC_ID, topic, compacted, NOW, fetch, listOffsets } from './requests.ts';
+import type { RunState, Step } from '../step.ts';
+import {
+  compacted,
+  fetch,
+  FETCH_BY_NAME,
+  listOffsets,
+  NOW,
+  step,
+  topic,
+  UNKNOWN_TOPIC_ID,
+} from './requests.ts';
+
+const SHORT_WAIT = { maxWaitMs: 50, minBytes: 1, maxBytes: 1000 };
+
+const deleteRecords = (name: string, offset: number, getTopic = topic): Step =>
+  step(`delete records: ${name}`, 'DeleteRecords', (m) => ({
+    timeoutMs: 5000,
+    topics: [{ name: getTopic(m), partitions: [{ partitionIndex: 0, offset }] }],
+  }));
 
 export const reading: Step[] = [
   fetch('from the start', { fetchOffset: 0 }),
@@ -20,26 +37,13 @@ export const reading: Step[] = [
     ...fetch('new session', { fetchOffset: 7 }, { sessionEpoch: 0 }),
     save: (response, m) => (m.sessionId = response['sessionId'] as number),
   },
-  {
-    name: 'fetch: session, nothing new',
-    api: 'Fetch',
-    version: FETCH_BY_NAME,
-    fields: (m) => ({ maxWaitMs: 50, minBytes: 1, maxBytes: 1000, sessionId: m.sessionId, sessionEpoch: 1 }),
-  },
-  {
-    name: 'fetch: session, wrong epoch',
-    api: 'Fetch',
-    version: FETCH_BY_NAME,
-    fields: (m) => ({ maxWaitMs: 50, minBytes: 1, maxBytes: 1000, sessionId: m.sessionId, sessionEpoch: 7 }),
-  },
+  fetchInSession('nothing new', 1),
+  fetchInSession('wrong epoch', 7),
   {
     name: 'fetch: unknown id',
     api: 'Fetch',
     fields: () => ({
-      maxWaitMs: 50,
-      minBytes: 1,
-      maxBytes: 1000,
-      sessionEpoch: -1,
+      ...SHORT_WAIT,
       topics: [{ topicId: UNKNOWN_TOPIC_ID, partitions: [{ partition: 0, partitionMaxBytes: 100 }] }],
     }),
   },
@@ -47,10 +51,8 @@ export const reading: Step[] = [
     name: 'fetch: by id',
     api: 'Fetch',
     fields: (m) => ({
-      maxWaitMs: 50,
-      minBytes: 1,
+      ...SHORT_WAIT,
       maxBytes: 10_000,
-      sessionEpoch: -1,
       topics: [{ topicId: m.topicId, partitions: [{ partition: 0, partitionMaxBytes: 10_000 }] }],
     }),
   },
@@ -90,30 +92,17 @@ export const reading: Step[] = [
       topics: [{ topic: topic(m), partitions: [{ partition: 0, leaderEpoch, currentLeaderEpoch }] }],
     }),
   })),
-  ...(
-    [
-      ['to 2', 2],
-      ['back to 1', 1],
-      ['beyond', 999],
-      ['negative', -5],
-    ] as const
-  ).map(([name, offset]): Step => ({
-    name: `delete records: ${name}`,
-    api: 'DeleteRecords',
-    fields: (m) => ({
-      timeoutMs: 5000,
-      topics: [{ name: topic(m), partitions: [{ partitionIndex: 0, offset }] }],
-    }),
-  })),
-  {
-    name: 'delete records: compacted',
-    api: 'DeleteRecords',
-    fields: (m) => ({
-      timeoutMs: 5000,
-      topics: [{ name: compacted(m), partitions: [{ partitionIndex: 0, offset: 0 }] }],
-    }),
-  },
+  deleteRecords('to 2', 2),
+  deleteRecords('back to 1', 1),
+  deleteRecords('beyond', 999),
+  deleteRecords('negative', -5),
+  deleteRecords('compacted', 0, compacted),
   fetch('below the new start', { fetchOffset: 1 }),
   fetch('at the new start, within a batch', { fetchOffset: 2 }),
   listOffsets('earliest, after deletion', -2),
 ];
+
+function fetchInSession(name: string, sessionEpoch: number): Step {
+  const fields = (m: RunState) => ({ ...SHORT_WAIT, sessionId: m.sessionId, sessionEpoch });
+  return step(`fetch: session, ${name}`, 'Fetch', fields, { version: FETCH_BY_NAME });
+}

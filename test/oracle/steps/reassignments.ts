@@ -18,7 +18,7 @@ const reassign = (
   name: `reassign: ${name}`,
   api: 'AlterPartitionReassignments',
   waitMs: 200,
-  ...(options.version === undefined ? {} : { version: options.version }),
+  version: options.version,
   fields: (m) => ({
     timeoutMs: 5000,
     ...options.fields,
@@ -42,7 +42,7 @@ const moveLogs = (
 ): Step => ({
   name: `log dirs: ${name}`,
   api: 'AlterReplicaLogDirs',
-  ...(version === undefined ? {} : { version }),
+  version,
   fields: (m) => ({
     dirs: dirs(m.logDir).map((path) => ({
       path,

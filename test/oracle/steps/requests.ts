@@ -6,6 +6,8 @@ import type { RunState, Step } from '../step.ts';
 export const TOPIC = 2;
 export const BROKER = 4;
 export const GROUP = 32;
+/** The operations of IncrementalAlterConfigs. */
+export const [SET, DELETE, APPEND, SUBTRACT] = [0, 1, 2, 3];
 /** The last versions that identify topics by name. */
 const PRODUCE_BY_NAME = 12;
 export const FETCH_BY_NAME = 12;
@@ -21,6 +23,18 @@ export const list = (value: unknown): StructValue[] => value as StructValue[];
 
 /** A timestamp that both servers accept. */
 export const NOW = Date.now();
+
+type Fields = Step['fields'];
+
+export function step(name: string, api: string, fields: Fields, overrides: Partial<Step> = {}): Step {
+  return { name, api, fields, ...overrides };
+}
+
+/** Returns a variant of `step` that puts `prefix` before each name. */
+export const stepsNamed =
+  (prefix: string): typeof step =>
+  (name, ...rest) =>
+    step(`${prefix}: ${name}`, ...rest);
 
 export function batch(
   values: readonly string[],
@@ -43,11 +57,7 @@ export function corrupted(at: (bytes: Uint8Array) => number): Uint8Array {
   return bytes;
 }
 
-export function create(
-  name: string,
-  getTopic: (m: RunState) => Record<string, unknown>,
-  validateOnly = false,
-): Step {
+export function create(name: string, getTopic: Fields, validateOnly = false): Step {
   return {
     name: `create: ${name}`,
     api: 'CreateTopics',
@@ -119,7 +129,7 @@ export function listOffsets(
   return {
     name: `list offsets: ${name}`,
     api: 'ListOffsets',
-    ...(version === undefined ? {} : { version }),
+    version,
     fields: (m) => ({
       replicaId: -1,
       topics: [{ name: getTopic(m), partitions: [{ partitionIndex: 0, timestamp, ...partition }] }],
@@ -127,22 +137,79 @@ export function listOffsets(
   };
 }
 
+export const topicResource: Fields = (m) => ({ resourceType: TOPIC, resourceName: topic(m) });
+export const resourceNamed = (resourceType: number, resourceName: string) => () => ({
+  resourceType,
+  resourceName,
+});
+
 export function alter(
   name: string,
   configs: Record<string, unknown>[],
-  resource: (m: RunState) => Record<string, unknown> = (m) => ({
-    resourceType: TOPIC,
-    resourceName: topic(m),
-  }),
+  resource = topicResource,
   validateOnly = false,
 ): Step {
-  return {
-    name: `alter configs: ${name}`,
-    api: 'IncrementalAlterConfigs',
-    waitMs: 300,
-    fields: (m) => ({ validateOnly, resources: [{ ...resource(m), configs }] }),
-  };
+  const fields: Fields = (m) => ({ validateOnly, resources: [{ ...resource(m), configs }] });
+  return step(`alter configs: ${name}`, 'IncrementalAlterConfigs', fields, { waitMs: 300 });
 }
+
+/** Alters one config. */
+export function changeConfig(
+  name: string,
+  resource: Fields,
+  key: string,
+  value: string | null,
+  configOperation = SET,
+): Step {
+  return alter(name, [{ name: key, configOperation, value }], resource);
+}
+
+export function replaceConfigs(
+  name: string,
+  resource: Fields,
+  configs: Record<string, string | null>,
+  waitMs = 300,
+): Step {
+  const entries = Object.entries(configs).map(([key, value]) => ({ name: key, value }));
+  const fields: Fields = (m) => ({ resources: [{ ...resource(m), configs: entries }] });
+  return step(`replace configs: ${name}`, 'AlterConfigs', fields, { waitMs });
+}
+
+export function describeConfigs(
+  name: string,
+  resource: Fields,
+  configurationKeys: readonly string[] | null,
+  includeSynonyms = true,
+): Step {
+  const fields: Fields = (m) => ({ includeSynonyms, resources: [{ ...resource(m), configurationKeys }] });
+  return step(`configs: ${name}`, 'DescribeConfigs', fields);
+}
+
+export function deleteTopics(
+  name: string,
+  topics: (m: RunState) => readonly object[],
+  waitMs?: number,
+): Step {
+  return step(name, 'DeleteTopics', (m) => ({ timeoutMs: 5000, topics: topics(m) }), { waitMs });
+}
+
+export const describeGroup = (name: string, groupId: typeof group): Step =>
+  step(name, 'DescribeGroups', (m) => ({ groups: [groupId(m)] }));
+
+export const deleteGroup = (name: string, groupId: typeof group): Step =>
+  step(name, 'DeleteGroups', (m) => ({ groupsNames: [groupId(m)] }));
+
+export const producerIdentity = (m: RunState, producer: string) =>
+  m.producers.get(producer) ?? { producerId: 0, producerEpoch: 0 };
+
+/** Saves the ID and the epoch from a successful response under the name `producer`. */
+export const saveProducer =
+  (producer: string) =>
+  (response: StructValue, m: RunState): void => {
+    const { errorCode, producerId, producerEpoch } = response as Record<string, number>;
+    if (errorCode === 0)
+      m.producers.set(producer, { producerId: producerId!, producerEpoch: producerEpoch! });
+  };
 
 export function join(
   name: string,
@@ -170,23 +237,13 @@ export function join(
   };
 }
 
-export function member(
-  name: string,
-  api: string,
-  fields: (m: RunState) => Record<string, unknown>,
-  version?: number,
-): Step {
-  return {
-    name,
-    api,
-    ...(version === undefined ? {} : { version }),
-    fields: (m) => ({ groupId: group(m), ...fields(m) }),
-  };
+export function member(name: string, api: string, fields: Fields, version?: number): Step {
+  return step(name, api, (m) => ({ groupId: group(m), ...fields(m) }), { version });
 }
 
 export function commit(
   name: string,
-  fields: (m: RunState) => Record<string, unknown>,
+  fields: Fields,
   partition: Record<string, unknown> = {},
   getTopic: (m: RunState) => string = topic,
 ): Step {

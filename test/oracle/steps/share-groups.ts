@@ -1,6 +1,6 @@
 // Steps for share groups (KIP-932): membership, and describing, altering and deleting start offsets.
 import type { RunState, Step } from '../step.ts';
-import { alter, group } from './requests.ts';
+import { alter, deleteGroup, describeGroup, group } from './requests.ts';
 import {
   MEMBER_ID,
   OTHER_MEMBER_ID,
@@ -21,7 +21,7 @@ const heartbeat = (
 ): Step => ({
   name: `share heartbeat: ${name}`,
   api: 'ShareGroupHeartbeat',
-  ...(waitMs === undefined ? {} : { waitMs }),
+  waitMs,
   fields: (m) => ({ groupId: shares(m), memberId: MEMBER_ID, memberEpoch: m.memberEpoch, ...fields(m) }),
 });
 
@@ -63,17 +63,13 @@ const memberSteps: Step[] = [
   heartbeat('stay, with a future epoch', () => ({ memberEpoch: 99 })),
   heartbeat('unknown member', () => ({ memberId: OTHER_MEMBER_ID })),
   describe('a group', (m) => [shares(m)]),
-  { name: 'share group: as a classic one', api: 'DescribeGroups', fields: (m) => ({ groups: [shares(m)] }) },
+  describeGroup('share group: as a classic one', shares),
   {
     name: 'share group: as a consumer group',
     api: 'ConsumerGroupDescribe',
     fields: (m) => ({ groupIds: [shares(m)] }),
   },
-  {
-    name: 'share group: delete with members',
-    api: 'DeleteGroups',
-    fields: (m) => ({ groupsNames: [shares(m)] }),
-  },
+  deleteGroup('share group: delete with members', shares),
 ];
 
 const allTopics = (m: RunState) => ({ groups: [{ groupId: shares(m), topics: null }] });
@@ -85,7 +81,7 @@ const offsets = (
 ): Step => ({
   name: `share offsets: ${name}`,
   api: 'DescribeShareGroupOffsets',
-  ...(version === undefined ? {} : { version }),
+  version,
   fields,
 });
 
@@ -135,7 +131,7 @@ const offsetSteps: Step[] = [
   deleteOffsets('the topic', topic),
   deleteOffsets('the topic again', topic),
   offsets('after deleting'),
-  { name: 'share group: delete', api: 'DeleteGroups', fields: (m) => ({ groupsNames: [shares(m)] }) },
+  deleteGroup('share group: delete', shares),
   describe('a deleted group', (m) => [shares(m)]),
 ];
 

@@ -171,7 +171,7 @@ function acknowledge(
   return {
     name: `share acknowledge: ${name}`,
     api: 'ShareAcknowledge',
-    ...(version === undefined ? {} : { version }),
+    version,
     fields: (m) => ({
       groupId: shareGroup(m),
       memberId: MEMBER_ID,

@@ -1,7 +1,7 @@
 // Valid and invalid requests of the streams group protocol (KIP-1071). The coordinator's own tests cover
 // complete scenarios.
 import type { RunState, Step } from '../step.ts';
-import { alter, GROUP, group, topic } from './requests.ts';
+import { changeConfig, deleteTopics, group, GROUP, stepsNamed, topic } from './requests.ts';
 
 const applicationId = (state: RunState): string => `${group(state)}-streams`;
 const changelog = (state: RunState): string => `${applicationId(state)}-changelog`;
@@ -47,21 +47,11 @@ const describe = (name: string, groupIds: (state: RunState) => string[]): Step =
   }),
 });
 
+const groupResource = (state: RunState) => ({ resourceType: GROUP, resourceName: applicationId(state) });
 const setConfig = (name: string, value: string): Step =>
-  alter(`streams group, ${name}`, [{ name, configOperation: 0, value }], (state) => ({
-    resourceType: GROUP,
-    resourceName: applicationId(state),
-  }));
+  changeConfig(`streams group, ${name}`, groupResource, name, value);
 
-const groupRequest = (
-  name: string,
-  api: string,
-  fields: (state: RunState) => Record<string, unknown>,
-): Step => ({
-  name: `streams group: ${name}`,
-  api,
-  fields,
-});
+const groupRequest = stepsNamed('streams group');
 
 export const streamsGroups: Step[] = [
   describe('no group', (state) => [applicationId(state)]),
@@ -146,10 +136,5 @@ export const streamsGroups: Step[] = [
   heartbeat('leave', () => ({ memberEpoch: -1 })),
   describe('an empty group', (state) => [applicationId(state)]),
   groupRequest('delete', 'DeleteGroups', (state) => ({ groupsNames: [applicationId(state)] })),
-  {
-    name: 'streams group: delete its topic',
-    api: 'DeleteTopics',
-    waitMs: 300,
-    fields: (state) => ({ topics: [{ name: changelog(state) }], timeoutMs: 5000 }),
-  },
+  deleteTopics('streams group: delete its topic', (state) => [{ name: changelog(state) }], 300),
 ];

@@ -1,6 +1,29 @@
 // Steps that create and describe topics and add partitions.
-import type { Step } from '../step.ts';
-import { UNKNOWN_TOPIC_ID, topic, compacted, list, create } from './requests.ts';
+import type { RunState, Step } from '../step.ts';
+import { compacted, create, list, step, topic, UNKNOWN_TOPIC_ID } from './requests.ts';
+
+/** Broker ID 0 is a placeholder for the server's only broker. */
+const brokerIds = (m: RunState, ids: readonly number[]): number[] =>
+  ids.map((id) => (id === 0 ? m.brokerId : id));
+
+/** @param replicas the replicas of each of the `partitions` (default: the only broker) */
+const assign = (name: string, partitions: number[], replicas = partitions.map(() => [0])): Step =>
+  create(name, (m) => ({
+    name: `${topic(m)}-${name.replaceAll(' ', '-')}`,
+    numPartitions: -1,
+    replicationFactor: -1,
+    assignments: partitions.map((partitionIndex, i) => ({
+      partitionIndex,
+      brokerIds: brokerIds(m, replicas[i]!),
+    })),
+  }));
+
+const metadata = (name: string, getTopic: Step['fields'], fields = {}): Step =>
+  step(`metadata: ${name}`, 'Metadata', (m) => ({
+    topics: [getTopic(m)],
+    allowAutoTopicCreation: false,
+    ...fields,
+  }));
 
 export const topics: Step[] = [
   {
@@ -41,58 +64,14 @@ export const topics: Step[] = [
     replicationFactor: -1,
     assignments: [{ partitionIndex: 0, brokerIds: [99] }],
   })),
-  ...(
-    [
-      [
-        'assigned',
-        [
-          [0, [0]],
-          [1, [0]],
-        ],
-      ],
-      [
-        'assigned out of order',
-        [
-          [1, [0]],
-          [0, [0]],
-        ],
-      ],
-      [
-        'assignment with a gap',
-        [
-          [0, [0]],
-          [2, [0]],
-        ],
-      ],
-      [
-        'assignment twice',
-        [
-          [0, [0]],
-          [0, [0]],
-        ],
-      ],
-      ['assignment of no replicas', [[0, []]]],
-      ['assignment to one broker twice', [[0, [0, 0]]]],
-      ['assignment below zero', [[-1, [0]]]],
-      [
-        'assignments of different sizes',
-        [
-          [0, [0]],
-          [1, [0, 99]],
-        ],
-      ],
-    ] as const
-  ).map(([name, assigned]) =>
-    create(name, (m) => ({
-      name: `${topic(m)}-${name.replaceAll(' ', '-')}`,
-      numPartitions: -1,
-      replicationFactor: -1,
-      assignments: assigned.map(([partitionIndex, brokers]) => ({
-        partitionIndex,
-        brokerIds: brokers.map((id) => (id === 0 ? m.brokerId : id)),
-      })),
-    })),
-  ),
+  assign('assigned', [0, 1]),
+  assign('assigned out of order', [1, 0]),
+  assign('assignment with a gap', [0, 2]),
+  assign('assignment twice', [0, 0]),
+  assign('assignment of no replicas', [0], [[]]),
+  assign('assignment to one broker twice', [0], [[0, 0]]),
+  assign('assignment below zero', [-1]),
+  assign('assignments of different sizes', [0, 1], [[0], [0, 99]]),
   create('assignment and replication factor', (m) => ({
     name: `${topic(m)}-x`,
     numPartitions: -1,
@@ -115,48 +94,21 @@ export const topics: Step[] = [
       })),
     }),
   },
-  ...[
-    ['fewer', 2],
-    ['same', 3],
-    ['negative', -1],
-    ['more', 4],
-  ].map(([name, count]): Step => ({
-    name: `partitions: ${name}`,
-    api: 'CreatePartitions',
-    waitMs: 400,
-    fields: (m) => ({ timeoutMs: 5000, topics: [{ name: topic(m), count, assignments: null }] }),
-  })),
+  addPartitions('fewer', 2),
+  addPartitions('same', 3),
+  addPartitions('negative', -1),
+  addPartitions('more', 4),
   {
     name: 'partitions: unknown topic',
     api: 'CreatePartitions',
     fields: () => ({ timeoutMs: 5000, topics: [{ name: 'no-such', count: 4, assignments: null }] }),
   },
-  ...(
-    [
-      ['assigned, too few', [[0]], 6],
-      ['assigned, too many', [[0], [0]], 5],
-      ['assigned to an unknown broker', [[99]], 5],
-      ['assigned to one broker twice', [[0, 0]], 5],
-      ['assigned to none', [[]], 5],
-      ['assigned', [[0]], 5],
-    ] as const
-  ).map(([name, assigned, count]): Step => ({
-    name: `partitions: ${name}`,
-    api: 'CreatePartitions',
-    waitMs: 400,
-    fields: (m) => ({
-      timeoutMs: 5000,
-      topics: [
-        {
-          name: topic(m),
-          count,
-          assignments: assigned.map((brokers) => ({
-            brokerIds: brokers.map((id) => (id === 0 ? m.brokerId : id)),
-          })),
-        },
-      ],
-    }),
-  })),
+  addPartitions('assigned, too few', 6, [[0]]),
+  addPartitions('assigned, too many', 5, [[0], [0]]),
+  addPartitions('assigned to an unknown broker', 5, [[99]]),
+  addPartitions('assigned to one broker twice', 5, [[0, 0]]),
+  addPartitions('assigned to none', 5, [[]]),
+  addPartitions('assigned', 5, [[0]]),
   {
     name: 'partitions: validate only',
     api: 'CreatePartitions',
@@ -174,35 +126,11 @@ export const topics: Step[] = [
       topics: [7, 8].map((count) => ({ name: topic(m), count, assignments: null })),
     }),
   },
-  {
-    name: 'metadata: the topic',
-    api: 'Metadata',
-    fields: (m) => ({
-      topics: [{ name: topic(m) }],
-      allowAutoTopicCreation: false,
-      includeTopicAuthorizedOperations: true,
-    }),
-  },
-  {
-    name: 'metadata: unknown',
-    api: 'Metadata',
-    fields: () => ({ topics: [{ name: 'no-such' }], allowAutoTopicCreation: false }),
-  },
-  {
-    name: 'metadata: bad name',
-    api: 'Metadata',
-    fields: () => ({ topics: [{ name: 'a/b' }], allowAutoTopicCreation: true }),
-  },
-  {
-    name: 'metadata: by id',
-    api: 'Metadata',
-    fields: (m) => ({ topics: [{ name: null, topicId: m.topicId }], allowAutoTopicCreation: false }),
-  },
-  {
-    name: 'metadata: unknown id',
-    api: 'Metadata',
-    fields: () => ({ topics: [{ name: null, topicId: UNKNOWN_TOPIC_ID }], allowAutoTopicCreation: false }),
-  },
+  metadata('the topic', (m) => ({ name: topic(m) }), { includeTopicAuthorizedOperations: true }),
+  metadata('unknown', () => ({ name: 'no-such' })),
+  metadata('bad name', () => ({ name: 'a/b' }), { allowAutoTopicCreation: true }),
+  metadata('by id', (m) => ({ name: null, topicId: m.topicId })),
+  metadata('unknown id', () => ({ name: null, topicId: UNKNOWN_TOPIC_ID })),
   {
     name: 'topic partitions',
     api: 'DescribeTopicPartitions',
@@ -213,3 +141,11 @@ export const topics: Step[] = [
     }),
   },
 ];
+
+function addPartitions(name: string, count: number, replicas?: number[][]): Step {
+  const fields = (m: RunState) => {
+    const assignments = replicas?.map((ids) => ({ brokerIds: brokerIds(m, ids) })) ?? null;
+    return { timeoutMs: 5000, topics: [{ name: topic(m), count, assignments }] };
+  };
+  return step(`partitions: ${name}`, 'CreatePartitions', fields, { waitMs: 400 });
+}

@@ -3,6 +3,7 @@
 import type { StructValue } from '@moldau/protocol/test-support';
 import { buildBatch } from '@moldau/protocol/records';
 import type { RunState, Step } from '../step.ts';
+import { fetch, FETCH_BY_NAME, NOW, producerIdentity, saveProducer, stepsNamed } from './requests.ts';
 
 /**
  * Produce 11 is the last version in which the client adds partitions to the transaction. From 12, the broker
@@ -11,10 +12,9 @@ import type { RunState, Step } from '../step.ts';
 const VERIFYING_VERSION = 11;
 const IMPLICIT_ADD_VERSION = 12;
 const BEFORE_ABORTABLE = 10;
-const FETCH_BY_NAME = 12;
 const READ_COMMITTED = 1;
-const NOW = Date.now();
 
+const step = stepsNamed('transactions in partitions');
 const topicName = (m: RunState): string => `oracle-transactions-${m.run}`;
 const transactionalIdFor = (m: RunState, producer: ProducerName): string => `oracle-${producer}-${m.run}`;
 
@@ -24,12 +24,7 @@ const PLAIN = { transactional: false, transactionalId: null };
 const initManualProducer = step(
   'a producer id',
   'InitProducerId',
-  () => ({
-    transactionalId: null,
-    transactionTimeoutMs: 60_000,
-    producerId: -1,
-    producerEpoch: -1,
-  }),
+  () => ({ transactionalId: null, transactionTimeoutMs: 60_000 }),
   { save: saveProducer('manual'), version: 5 },
 );
 
@@ -57,12 +52,9 @@ export const transactionsInPartitions: readonly Step[] = [
   produce('the second', 'one', 1),
   produce('the second again', 'one', 1),
   produce('a sequence gap', 'one', 3),
-  produce('non-transactional, while a transaction is open', 'one', 2, {
-    transactional: false,
-    transactionalId: null,
-  }),
+  produce('non-transactional, while a transaction is open', 'one', 2, PLAIN),
   ...inspect('while one is open'),
-  produce('a plain batch after it', 'manual', 0, { transactional: false, transactionalId: null }),
+  produce('a plain batch after it', 'manual', 0, PLAIN),
   end('one', false, 3),
   ...inspect('after the abort'),
   produce('not part of the next transaction', 'one', 2),
@@ -133,30 +125,10 @@ export const transactionsInPartitions: readonly Step[] = [
 
 type ProducerName = 'one' | 'two' | 'manual';
 
-function producerIdentity(
-  m: RunState,
-  producer: ProducerName,
-): { producerId: number; producerEpoch: number } {
-  return m.producers.get(producer) ?? { producerId: 0, producerEpoch: 0 };
-}
-
-function saveProducer(producer: ProducerName) {
-  return (response: StructValue, m: RunState): void => {
-    const { producerId, producerEpoch } = response as { producerId: number; producerEpoch: number };
-    if (producerId >= 0) m.producers.set(producer, { producerId, producerEpoch });
-  };
-}
-
-function step(name: string, api: string, fields: Step['fields'], overrides: Partial<Step> = {}): Step {
-  return { name: `transactions in partitions: ${name}`, api, fields, ...overrides };
-}
-
 function init(producer: ProducerName): Step {
   const fields = (m: RunState) => ({
     transactionalId: transactionalIdFor(m, producer),
     transactionTimeoutMs: 60_000,
-    producerId: -1,
-    producerEpoch: -1,
   });
   return step(`init ${producer}`, 'InitProducerId', fields, { version: 5, save: saveProducer(producer) });
 }
@@ -230,7 +202,7 @@ function end(producer: ProducerName, committed: boolean, version: number): Step 
 
 function inspect(after: string): Step[] {
   return [
-    step(`fetch ${after}`, 'Fetch', fetchFields(READ_COMMITTED), { version: FETCH_BY_NAME }),
+    step(`fetch ${after}`, 'Fetch', fetchCommitted, { version: FETCH_BY_NAME }),
     step(`latest ${after}`, 'ListOffsets', (m) => ({
       replicaId: -1,
       isolationLevel: READ_COMMITTED,
@@ -265,20 +237,8 @@ function comparableProducers(response: StructValue): unknown {
   }));
 }
 
-function fetchFields(isolationLevel: number): Step['fields'] {
-  return (m) => ({
-    maxWaitMs: 100,
-    minBytes: 1,
-    maxBytes: 1_000_000,
-    isolationLevel,
-    sessionEpoch: -1,
-    topics: [
-      {
-        topic: topicName(m),
-        partitions: [{ partition: 0, fetchOffset: m.logStart, partitionMaxBytes: 1_000_000 }],
-      },
-    ],
-  });
+function fetchCommitted(m: RunState): Record<string, unknown> {
+  return fetch('', { fetchOffset: m.logStart }, { isolationLevel: READ_COMMITTED }, topicName).fields(m);
 }
 
 interface Marker {

@@ -2,6 +2,7 @@
 // transactions.
 import type { StructValue } from '@moldau/protocol/test-support';
 import type { RunState, Step } from '../step.ts';
+import { producerIdentity, saveProducer, stepsNamed } from './requests.ts';
 
 const ID_PREFIX = 'oracle-coordinated';
 /** Time to write the markers. */
@@ -9,15 +10,7 @@ const MARKERS_MS = 500;
 
 const transactionalIdFor = (m: RunState): string => `${ID_PREFIX}-${m.run}`;
 const topicName = (m: RunState): string => `oracle-coordinated-${m.run}`;
-const producerIdentity = (m: RunState, name: string): { producerId: number; producerEpoch: number } =>
-  m.producers.get(name) ?? { producerId: 0, producerEpoch: 0 };
-
-const saveProducer =
-  (name: string) =>
-  (response: StructValue, m: RunState): void => {
-    const { errorCode, producerId, producerEpoch } = response as Record<string, number>;
-    if (errorCode === 0) m.producers.set(name, { producerId: producerId!, producerEpoch: producerEpoch! });
-  };
+const step = stepsNamed('transactions');
 
 const offsets = (name: string, producer: string, version: number): Step =>
   step(
@@ -118,31 +111,18 @@ export const transactions: readonly Step[] = [
   describe('at the end'),
 ];
 
-function step(name: string, api: string, fields: Step['fields'], overrides: Partial<Step> = {}): Step {
-  return { name: `transactions: ${name}`, api, fields, ...overrides };
-}
-
-function init(name: string, producer: string, fields: Record<string, unknown> = {}, version = 5): Step {
+function init(name: string, producer: string, fields: Record<string, unknown> = {}): Step {
   const all = (m: RunState) => ({
     transactionalId: transactionalIdFor(m),
     transactionTimeoutMs: 60_000,
-    ...(version >= 3 ? { producerId: -1, producerEpoch: -1 } : {}),
     ...fields,
   });
-  return step(name, 'InitProducerId', all, { version, save: saveProducer(producer), waitMs: MARKERS_MS });
+  return step(name, 'InitProducerId', all, { version: 5, save: saveProducer(producer), waitMs: MARKERS_MS });
 }
 
 function reinit(name: string, producer: string): Step {
-  const fields = (m: RunState) => ({
-    transactionalId: transactionalIdFor(m),
-    transactionTimeoutMs: 60_000,
-    ...producerIdentity(m, producer),
-  });
-  return step(name, 'InitProducerId', fields, {
-    version: 5,
-    save: saveProducer(producer),
-    waitMs: MARKERS_MS,
-  });
+  const first = init(name, producer);
+  return { ...first, fields: (m) => ({ ...first.fields(m), ...producerIdentity(m, producer) }) };
 }
 
 function add(
