@@ -85,10 +85,6 @@ export class Services {
     };
   }
 
-  get promoted(): boolean {
-    return this.#promoted;
-  }
-
   /** Returns the PID of the primary's postmaster or of the S3 store. */
   readPid(service: 'primary' | 'store'): number {
     const file = service === 'store' ? 's3/pid' : 'postgres/primary/postmaster.pid';

@@ -8,11 +8,6 @@ import {
   newAddPartitionsToTxnRequest,
 } from '@moldau/protocol/messages/add-partitions-to-txn';
 import {
-  initProducerIdRequest,
-  initProducerIdResponse,
-  newInitProducerIdRequest,
-} from '@moldau/protocol/messages/init-producer-id';
-import {
   newPartitionProduceData,
   newProduceRequest,
   newTopicProduceData,
@@ -23,53 +18,47 @@ import { buildBatch } from '@moldau/protocol/records';
 import { eventually } from '@moldau/runtime/test-support';
 import { adminUnderTest } from './admin-under-test.ts';
 import { skipUnlessSupported } from '../skip-unless-supported.ts';
+import { initProducerId } from './init-producer-id.ts';
 
-const fixture = await adminUnderTest();
+const { admin, cluster, testCluster } = await adminUnderTest();
 
 test('read_committed lag stops at the start of an open transaction', async () => {
-  const topic = fixture.testCluster.uniqueName('admin-open-tx');
-  const transactionalId = fixture.testCluster.uniqueName('admin-open-tx-id');
-  const group = fixture.testCluster.uniqueName('admin-open-tx-group');
-  await fixture.admin.topics.create({ topic, partitions: 1 });
-  const producer = await begin(topic, transactionalId);
-  await produce(topic, transactionalId, producer);
-  (await fixture.admin.groups.alterOffsets(group, [{ topic, partition: 0, offset: 0 }])).orThrow();
-
-  const committed = await fixture.admin.groups.lag(group);
+  const { topic, group } = await openTransaction();
+  const committed = await admin.groups.lag(group);
   assert.deepEqual([committed.partitions[0]?.end, committed.total], [0, 0]);
-  const uncommitted = await fixture.admin.groups.lag(group, { isolation: 'read_uncommitted' });
+  const uncommitted = await admin.groups.lag(group, { isolation: 'read_uncommitted' });
   assert.deepEqual([uncommitted.partitions[0]?.end, uncommitted.total], [2, 2]);
-  await fixture.admin.topics.delete(topic);
+  await admin.topics.delete(topic);
 });
 
 test('describes an open transaction and aborts it with a marker', async (t) => {
-  if (
-    await skipUnlessSupported(t, fixture.testCluster.brokers, {
-      DescribeTransactions: 0,
-      DescribeProducers: 0,
-    })
-  )
+  if (await skipUnlessSupported(t, testCluster.brokers, { DescribeTransactions: 0, DescribeProducers: 0 }))
     return;
-  const topic = fixture.testCluster.uniqueName('admin-open-tx');
-  const transactionalId = fixture.testCluster.uniqueName('admin-open-tx-id');
-  const group = fixture.testCluster.uniqueName('admin-open-tx-group');
-  await fixture.admin.topics.create({ topic, partitions: 1 });
-  const producer = await begin(topic, transactionalId);
-  await produce(topic, transactionalId, producer);
-  (await fixture.admin.groups.alterOffsets(group, [{ topic, partition: 0, offset: 0 }])).orThrow();
-  const described = await fixture.admin.transactions.describe(transactionalId);
+  const { topic, transactionalId, group } = await openTransaction();
+  const described = await admin.transactions.describe(transactionalId);
   assert.deepEqual([described.state, described.partitions], ['Ongoing', [{ topic, partition: 0 }]]);
-  const [active] = await fixture.admin.transactions.describeProducers({ topic, partition: 0 });
+  const [active] = await admin.transactions.describeProducers({ topic, partition: 0 });
   assert.equal(active?.transactionStart, 0);
   assert.deepEqual(
-    await fixture.admin.transactions.findHanging({ topics: [topic], olderThan: 0 }),
+    await admin.transactions.findHanging({ topics: [topic], olderThan: 0 }),
     [],
     'a transaction that its coordinator tracks is not hanging',
   );
-  await fixture.admin.transactions.abort({ topic, partition: 0, startOffset: 0 });
-  await eventually(async () => assert.equal((await fixture.admin.groups.lag(group)).partitions[0]?.end, 3));
-  await fixture.admin.topics.delete(topic);
+  await admin.transactions.abort({ topic, partition: 0, startOffset: 0 });
+  await eventually(async () => assert.equal((await admin.groups.lag(group)).partitions[0]?.end, 3));
+  await admin.topics.delete(topic);
 });
+
+/** Leaves two records of an open transaction in a new topic, with a group at its start. */
+async function openTransaction(): Promise<{ topic: string; transactionalId: string; group: string }> {
+  const topic = testCluster.uniqueName('admin-open-tx');
+  const transactionalId = testCluster.uniqueName('admin-open-tx-id');
+  const group = testCluster.uniqueName('admin-open-tx-group');
+  await admin.topics.create({ topic, partitions: 1 });
+  await produce(topic, transactionalId, await begin(topic, transactionalId));
+  (await admin.groups.alterOffsets(group, [{ topic, partition: 0, offset: 0 }])).orThrow();
+  return { topic, transactionalId, group };
+}
 
 interface Producer {
   readonly producerId: number;
@@ -79,27 +68,19 @@ interface Producer {
 /** Opens a transaction that includes partition 0 of the topic. Retries while the coordinator is loading. */
 async function begin(topic: string, transactionalId: string): Promise<Producer> {
   const coordinator = { coordinator: 'transaction', key: transactionalId } as const;
-  let producer: Producer | undefined;
-  await eventually(async () => {
-    const api = { request: initProducerIdRequest, response: initProducerIdResponse };
-    const message = newInitProducerIdRequest({ transactionalId, transactionTimeoutMs: 60_000 });
-    const response = (await fixture.cluster.request(coordinator, api, message)).message;
-    if (response.errorCode !== 0) fixture.cluster.invalidateCoordinator('transaction', transactionalId);
-    assert.equal(response.errorCode, 0);
-    producer = response;
-  });
+  const producer = await initProducerId(cluster, transactionalId, 60_000);
   const api = { request: addPartitionsToTxnRequest, response: addPartitionsToTxnResponse };
   const message = newAddPartitionsToTxnRequest({
     v3AndBelowTransactionalId: transactionalId,
-    v3AndBelowProducerId: producer!.producerId,
-    v3AndBelowProducerEpoch: producer!.producerEpoch,
+    v3AndBelowProducerId: producer.producerId,
+    v3AndBelowProducerEpoch: producer.producerEpoch,
     v3AndBelowTopics: [{ name: topic, partitions: [0] }],
   });
   await eventually(async () => {
-    const response = (await fixture.cluster.request(coordinator, api, message, { maxVersion: 3 })).message;
+    const response = (await cluster.request(coordinator, api, message, { maxVersion: 3 })).message;
     assert.equal(response.resultsByTopicV3AndBelow[0]?.resultsByPartition[0]?.partitionErrorCode, 0);
   });
-  return producer!;
+  return producer;
 }
 
 /**
@@ -121,8 +102,8 @@ async function produce(topic: string, transactionalId: string, producer: Produce
   });
   const api = { request: produceRequest, response: produceResponse };
   await eventually(async () => {
-    const leader = (await fixture.cluster.topics([topic])).get(topic)!.partitions[0]!.leader;
-    const response = await fixture.cluster.request(leader, api, message, { maxVersion: 11 });
+    const leader = (await cluster.topics([topic])).get(topic)!.partitions[0]!.leader;
+    const response = await cluster.request(leader, api, message, { maxVersion: 11 });
     assert.equal(response.message.responses[0]?.partitionResponses[0]?.errorCode, 0);
   });
 }

@@ -1,15 +1,10 @@
 // Tests request routing to every kind of target on a real cluster, including after disconnects.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { openCluster, type OpenCluster } from '@moldau/client/cluster';
+import { openCluster } from '@moldau/client/cluster';
 import { requestChannel, type RequestContext } from '@moldau/client/diagnostics';
 import { KafkaError } from '@moldau/client';
-import {
-  createTopicsRequest,
-  createTopicsResponse,
-  newCreatableTopic,
-  newCreateTopicsRequest,
-} from '@moldau/protocol/messages/create-topics';
+import { createTopicsRequest, createTopicsResponse } from '@moldau/protocol/messages/create-topics';
 import {
   describeGroupsRequest,
   describeGroupsResponse,
@@ -20,10 +15,10 @@ import {
   listGroupsResponse,
   newListGroupsRequest,
 } from '@moldau/protocol/messages/list-groups';
-import type { Connection, Dialer } from '@moldau/runtime';
-import { NodeNetwork } from '@moldau/runtime/node';
 import { clusterForFile } from '../cluster-under-test.ts';
+import { createTopic } from '../group/create-topic.ts';
 import { highestVersions } from '../skip-unless-supported.ts';
+import { DisconnectingNetwork } from '../transactions/disconnecting-network.ts';
 
 const LIST = { request: listGroupsRequest, response: listGroupsResponse };
 const DESCRIBE = { request: describeGroupsRequest, response: describeGroupsResponse };
@@ -32,38 +27,6 @@ const WITH_TOPIC_IDS = 10;
 const CREATE = { request: createTopicsRequest, response: createTopicsResponse };
 
 const testCluster = await clusterForFile();
-
-async function create(cluster: OpenCluster, name: string, numPartitions: number): Promise<void> {
-  const topics = [newCreatableTopic({ name, numPartitions, replicationFactor: 1 })];
-  const { message } = await cluster.request('controller', CREATE, newCreateTopicsRequest({ topics }));
-  assert.equal(message.topics[0]?.errorCode, 0, message.topics[0]?.errorMessage ?? '');
-}
-
-/** Returns a network that exposes its open connections. */
-function createTrackingNetwork(): { network: Dialer; connections: Set<Connection> } {
-  const real = new NodeNetwork();
-  const connections = new Set<Connection>();
-  const network: Dialer = {
-    connect: (address, open, signal) =>
-      real.connect(
-        address,
-        (connection) => {
-          connections.add(connection);
-          const handler = open(connection);
-          return {
-            data: (bytes) => handler.data(bytes),
-            drain: () => handler.drain(),
-            closed: (error) => {
-              connections.delete(connection);
-              handler.closed(error);
-            },
-          };
-        },
-        signal,
-      ),
-  };
-  return { network, connections };
-}
 
 describe('requests', () => {
   it('are routed to any broker, a broker ID, the controller and coordinators', async () => {
@@ -100,7 +63,7 @@ describe('requests', () => {
     await using cluster = openCluster({ brokers: testCluster.brokers });
     const name = testCluster.uniqueName('topic');
     const waiting = cluster.topics([name]);
-    await create(cluster, name, 3);
+    await createTopic(cluster, name, 3);
     const topic = (await waiting).get(name)!;
     assert.equal(topic.partitions.length, 3);
     if ((await highestVersions(testCluster.brokers)).get('Metadata')! >= WITH_TOPIC_IDS)
@@ -109,7 +72,7 @@ describe('requests', () => {
   });
 
   it('all settle during repeated disconnects and succeed afterwards', async () => {
-    const { network, connections } = createTrackingNetwork();
+    const network = new DisconnectingNetwork();
     await using cluster = openCluster({
       brokers: testCluster.brokers,
       requestTimeout: 10_000,
@@ -131,7 +94,7 @@ describe('requests', () => {
           );
           failed++;
         }
-        if (count % 10 === 5) for (const connection of connections) connection.destroy();
+        if (count % 10 === 5) network.disconnectAll();
       }
     };
     await Promise.all(ids.map(worker));

@@ -1,18 +1,12 @@
 // Tests TLS and SASL against the broker selected in secured-broker.ts, including the error message for each
 // misconfiguration.
 import assert from 'node:assert/strict';
-import { pbkdf2Sync } from 'node:crypto';
 import { after, before, describe, it, type TestContext } from 'node:test';
 import { connect } from '@moldau/client';
+import { createAdmin } from '@moldau/client/admin';
 import { openCluster, type OpenCluster } from '@moldau/client/cluster';
 import type { ClusterOptions } from '@moldau/client/test-support/internals';
 import { connectionChannel, type ConnectionMessage } from '@moldau/client/diagnostics';
-import {
-  alterUserScramCredentialsRequest,
-  alterUserScramCredentialsResponse,
-  newAlterUserScramCredentialsRequest,
-  newScramCredentialUpsertion,
-} from '@moldau/protocol/messages/alter-user-scram-credentials';
 import {
   findCoordinatorRequest,
   findCoordinatorResponse,
@@ -87,27 +81,10 @@ const assertFails = (options: ClusterOptions, code: string, message: RegExp): Pr
   );
 
 /** Sends one request per mechanism, because Kafka allows each user only once per request. */
-async function addScramUser(plain: string, name: string, password: string): Promise<void> {
-  const api = { request: alterUserScramCredentialsRequest, response: alterUserScramCredentialsResponse };
-  const salt = Buffer.from('a salt of its own');
-  await withCluster({ brokers: [plain] }, async (cluster) => {
-    for (const [mechanism, hash, size] of [
-      [1, 'sha256', 32],
-      [2, 'sha512', 64],
-    ] as const) {
-      const saltedPassword = pbkdf2Sync(password, salt, 8192, size, hash);
-      const upsertion = newScramCredentialUpsertion({
-        name,
-        mechanism,
-        iterations: 8192,
-        salt,
-        saltedPassword,
-      });
-      const request = newAlterUserScramCredentialsRequest({ upsertions: [upsertion] });
-      const { message } = await cluster.request('controller', api, request);
-      assert.equal(message.results[0]?.errorCode, 0);
-    }
-  });
+async function addScramUser(plain: string, user: string, password: string): Promise<void> {
+  await using cluster = openCluster({ brokers: [plain] });
+  for (const mechanism of ['SCRAM-SHA-256', 'SCRAM-SHA-512'] as const)
+    await createAdmin(cluster).users.set({ user, password, mechanism, iterations: 8192 });
 }
 
 describe('TLS', () => {

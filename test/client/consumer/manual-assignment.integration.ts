@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
+import { createAdmin } from '@moldau/client/admin';
 import { createConsumer } from '@moldau/client/test-support/internals';
 import { type Consumer, type ConsumerRecord, type KafkaError, string, topic } from '@moldau/client';
 import type { CommonConsumerOptions } from '@moldau/client/internal';
@@ -176,7 +177,7 @@ test('commits processed records, and the next consumer resumes there', async () 
 test('resets an out-of-range offset to the log start, or throws with from: error', async () => {
   const name = await newTopic();
   await raw.sendNumbers(name, 0, 0, 10);
-  await raw.deleteBefore(name, 0, 6);
+  await createAdmin(raw.cluster).topics.deleteRecords({ topic: name, partition: 0, before: 6 });
   const at = [{ topic: name, partition: 0, offset: 2 }];
   await using consumer = createConsumer(raw.cluster, { assign: at, from: 'latest' }, { createMembership });
   assert.deepEqual(await readValues(consumer, 2), ['6', '7']);

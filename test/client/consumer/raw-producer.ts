@@ -10,13 +10,6 @@ import {
   produceRequest,
   produceResponse,
 } from '@moldau/protocol/messages/produce';
-import {
-  deleteRecordsRequest,
-  deleteRecordsResponse,
-  newDeleteRecordsPartition,
-  newDeleteRecordsRequest,
-  newDeleteRecordsTopic,
-} from '@moldau/protocol/messages/delete-records';
 import { isRetriable } from '@moldau/protocol';
 import { buildBatch, type BatchOptions, type NewRecord } from '@moldau/protocol/records';
 
@@ -78,20 +71,6 @@ export class RawProducer implements AsyncDisposable {
       value: utf8.encode(String(from + index)),
     }));
     await this.send(topic, partition, records, options);
-  }
-
-  async deleteBefore(topic: string, partition: number, offset: number): Promise<void> {
-    const info = (await this.cluster.topics([topic])).get(topic)!;
-    const partitions = [newDeleteRecordsPartition({ partitionIndex: partition, offset })];
-    const { message } = await this.cluster.request(
-      info.partitions[partition]!.leader,
-      { request: deleteRecordsRequest, response: deleteRecordsResponse },
-      newDeleteRecordsRequest({
-        timeoutMs: 10_000,
-        topics: [newDeleteRecordsTopic({ name: topic, partitions })],
-      }),
-    );
-    assert.equal(message.topics[0]?.partitions[0]?.errorCode, 0);
   }
 
   [Symbol.asyncDispose](): Promise<void> {

@@ -126,7 +126,6 @@ export class Readers {
   readonly violations: string[] = [];
   /** The number of failed loops by error code. A member should survive all non-fatal errors. */
   readonly failed = new Map<string, number>();
-  records = 0;
 
   constructor(kafka: Kafka, ledger: Ledger, options: ReaderOptions) {
     this.#kafka = kafka;
@@ -160,7 +159,6 @@ export class Readers {
 
   /** Records a consumed value in the ledger. */
   onRecord(value: Uint8Array | null): void {
-    this.records += 1;
     if (value === null) return void this.violations.push('a record without a value');
     const { producer, sequence } = decodeValue(value);
     this.#ledger.markSeen(producer, sequence);

@@ -1,7 +1,7 @@
 // Tests groups that mix our members with Java and librdkafka members, with either side as group leader. After
 // every join or leave, each partition must have one owner and the assignment must be balanced.
 import assert from 'node:assert/strict';
-import { describe, test } from 'node:test';
+import { describe, test, type TestContext } from 'node:test';
 import { openCluster } from '@moldau/client/cluster';
 import { createMembership, type Membership } from '@moldau/client/internal';
 import { waitUntil } from '@moldau/runtime/test-support';
@@ -89,6 +89,27 @@ class MixedGroup {
   }
 }
 
+/** Runs `body` with a new group on a new topic. Skips the test if a third-party client is not installed. */
+async function withMixedGroup(
+  t: TestContext,
+  protocol: MemberOptions['protocol'],
+  assignor: MemberOptions['assignor'],
+  body: (mixed: MixedGroup) => Promise<void>,
+): Promise<void> {
+  const topic = testCluster.uniqueName('mixed');
+  const group = testCluster.uniqueName('mixed-group');
+  await createTopic(cluster, topic, PARTITIONS);
+  const mixed = new MixedGroup({ brokers: testCluster.brokers, group, topic, protocol, assignor });
+  try {
+    await body(mixed);
+  } catch (error) {
+    if (!isSkippable(error)) throw error;
+    t.skip((error as Error).message);
+  } finally {
+    await mixed.end();
+  }
+}
+
 const THIRD_PARTY_CLIENTS = { java: javaMember, librdkafka: librdkafkaMember };
 
 // Run the tests concurrently, because they mostly wait for JVMs, sessions and heartbeats.
@@ -96,18 +117,8 @@ describe('groups with third-party members', { concurrency: 4 }, () => {
   for (const [library, start] of Object.entries(THIRD_PARTY_CLIENTS)) {
     for (const assignor of ['cooperative-sticky', 'range'] as const) {
       for (const first of ['ours', 'theirs'] as const) {
-        test(`${library}, ${assignor}: ${first} joins first`, async (t) => {
-          const topic = testCluster.uniqueName('mixed');
-          const group = testCluster.uniqueName('mixed-group');
-          await createTopic(cluster, topic, PARTITIONS);
-          const mixed = new MixedGroup({
-            brokers: testCluster.brokers,
-            group,
-            topic,
-            protocol: 'classic',
-            assignor,
-          });
-          try {
+        test(`${library}, ${assignor}: ${first} joins first`, (t) =>
+          withMixedGroup(t, 'classic', assignor, async (mixed) => {
             if (first === 'ours') {
               mixed.join('one');
               await mixed.waitUntilStable('one of ours');
@@ -124,13 +135,7 @@ describe('groups with third-party members', { concurrency: 4 }, () => {
               await mixed.thirdParty.shift()!.stop();
               await mixed.waitUntilStable('theirs left');
             }
-          } catch (error) {
-            if (!isSkippable(error)) throw error;
-            t.skip((error as Error).message);
-          } finally {
-            await mixed.end();
-          }
-        });
+          }));
       }
     }
   }
@@ -144,17 +149,7 @@ describe('groups with third-party members', { concurrency: 4 }, () => {
       t.skip('these brokers do not support the consumer protocol');
       return;
     }
-    const topic = testCluster.uniqueName('mixed');
-    const group = testCluster.uniqueName('mixed-group');
-    await createTopic(cluster, topic, PARTITIONS);
-    const mixed = new MixedGroup({
-      brokers: testCluster.brokers,
-      group,
-      topic,
-      protocol: 'consumer',
-      assignor: 'range',
-    });
-    try {
+    await withMixedGroup(t, 'consumer', 'range', async (mixed) => {
       mixed.join('one');
       await mixed.waitUntilStable('one of ours');
       mixed.join('two');
@@ -165,11 +160,6 @@ describe('groups with third-party members', { concurrency: 4 }, () => {
       await mixed.waitUntilStable('one of ours left');
       await mixed.thirdParty.shift()!.stop();
       await mixed.waitUntilStable('theirs left');
-    } catch (error) {
-      if (!isSkippable(error)) throw error;
-      t.skip((error as Error).message);
-    } finally {
-      await mixed.end();
-    }
+    });
   });
 });

@@ -16,11 +16,20 @@ async function createFilledTopic({ kafka, topic: newTopic }: ExampleFixture, cou
   return topic;
 }
 
-export const pausing: Example = async (fixture) => {
-  const topic = await createFilledTopic(fixture, 6);
-  const consumer = fixture.kafka.consumer({ groupId: fixture.uniqueName('group'), maxWaitTimeInMs: 100 });
+async function subscribeToFilledTopic(fixture: ExampleFixture, count: number, config = {}) {
+  const topic = await createFilledTopic(fixture, count);
+  const consumer = fixture.kafka.consumer({
+    groupId: fixture.uniqueName('group'),
+    maxWaitTimeInMs: 100,
+    ...config,
+  });
   await consumer.connect();
   await consumer.subscribe({ topics: [topic], fromBeginning: true });
+  return { topic, consumer };
+}
+
+export const pausing: Example = async (fixture) => {
+  const { topic, consumer } = await subscribeToFilledTopic(fixture, 6);
   const read: string[] = [];
   const states: unknown[] = [];
   const all = Promise.withResolvers<void>();
@@ -53,10 +62,7 @@ export const pausing: Example = async (fixture) => {
 };
 
 export const seeking: Example = async (fixture) => {
-  const topic = await createFilledTopic(fixture, 6);
-  const consumer = fixture.kafka.consumer({ groupId: fixture.uniqueName('group'), maxWaitTimeInMs: 100 });
-  await consumer.connect();
-  await consumer.subscribe({ topics: [topic], fromBeginning: true });
+  const { topic, consumer } = await subscribeToFilledTopic(fixture, 6);
   const read: string[] = [];
   const twice = Promise.withResolvers<void>();
   let sought = false;
@@ -77,10 +83,7 @@ export const seeking: Example = async (fixture) => {
 };
 
 export const stopAndRunAgain: Example = async (fixture) => {
-  const topic = await createFilledTopic(fixture, 4);
-  const consumer = fixture.kafka.consumer({ groupId: fixture.uniqueName('group'), maxWaitTimeInMs: 100 });
-  await consumer.connect();
-  await consumer.subscribe({ topics: [topic], fromBeginning: true });
+  const { consumer } = await subscribeToFilledTopic(fixture, 4);
   const read: string[] = [];
   const until = async (offset: string): Promise<void> => {
     const reached = Promise.withResolvers<void>();
@@ -101,15 +104,9 @@ export const stopAndRunAgain: Example = async (fixture) => {
 };
 
 export const retrying: Example = async (fixture) => {
-  const topic = await createFilledTopic(fixture, 4);
-  const groupId = fixture.uniqueName('group');
-  const consumer = fixture.kafka.consumer({
-    groupId,
-    maxWaitTimeInMs: 100,
+  const { consumer } = await subscribeToFilledTopic(fixture, 4, {
     retry: { initialRetryTime: 50, retries: 5 },
   });
-  await consumer.connect();
-  await consumer.subscribe({ topics: [topic], fromBeginning: true });
   const calls: string[] = [];
   const all = Promise.withResolvers<void>();
   await consumer.run({
