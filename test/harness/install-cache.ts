@@ -118,7 +118,7 @@ export async function installJava(
   mavenFlags: readonly string[] = ['-DincludeScope=runtime'],
 ): Promise<{ readonly java: string; readonly classPath: string }> {
   const java = requireCommand(['java'], `run ${name}`);
-  const javac = requireCommand(['javac'], `compile ${name}`);
+  const javac = sources.length > 0 ? requireCommand(['javac'], `compile ${name}`) : undefined;
   const maven = requireCommand(['mvn'], `fetch the jars of ${name}`);
   const target = join(cacheDirectory, name);
   const jars = join(target, '*');
@@ -129,7 +129,7 @@ export async function installJava(
     await runCommand(maven, ['-q', '-B', '-f', pom, ...mavenFlags, ...goal], { deadlineMs: 600_000 });
     // Java 17 reads sources in the locale's encoding, which is ASCII on a minimal machine.
     const compile = ['-encoding', 'UTF-8', '-cp', jars, '-d', target, ...sources];
-    if (sources.length > 0) await runCommand(javac, compile, { deadlineMs: 300_000 });
+    if (javac !== undefined) await runCommand(javac, compile, { deadlineMs: 300_000 });
   });
   return { java, classPath: [target, jars].join(delimiter) };
 }
