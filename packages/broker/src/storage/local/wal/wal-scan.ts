@@ -62,23 +62,29 @@ async function quarantine(disk: Disk, storeDirectory: string, path: string): Pro
       return `A copy is in ${target}.`;
     }
     await disk.makeDirectory(directory);
-    const from = await disk.open(path, { mode: 'read' });
-    const to = await disk.open(target, { mode: 'create' });
-    const block = new Uint8Array(COPY_BYTES);
-    for (let position = 0; ;) {
-      const bytesRead = await from.read(block, position);
-      if (bytesRead === 0) break;
-      await to.write([block.subarray(0, bytesRead)], position);
-      position += bytesRead;
-    }
-    await to.sync();
-    await to.close();
-    await from.close();
+    // A partial copy must not have the final name, because the next attempt would take it for complete.
+    await copyDurably(disk, path, `${target}.tmp`);
+    await disk.rename(`${target}.tmp`, target);
     await disk.syncDirectory(directory);
     return `A copy is in ${target}.`;
   } catch (error) {
     return `The file could not be copied to quarantine/: ${(error as Error).message}`;
   }
+}
+
+async function copyDurably(disk: Disk, source: string, target: string): Promise<void> {
+  await using opened = new AsyncDisposableStack();
+  const from = opened.adopt(await disk.open(source, { mode: 'read' }), (file) => file.close());
+  const to = opened.adopt(await disk.open(target, { mode: 'create' }), (file) => file.close());
+  await to.truncate(0);
+  const block = new Uint8Array(COPY_BYTES);
+  for (let position = 0; ;) {
+    const bytesRead = await from.read(block, position);
+    if (bytesRead === 0) break;
+    await to.write([block.subarray(0, bytesRead)], position);
+    position += bytesRead;
+  }
+  await to.sync();
 }
 
 export type SegmentSection = Extract<FrameSection, { kind: 'segment' }>;
@@ -221,13 +227,12 @@ async function readHeader(
   capacity: number,
 ): Promise<FrameHeader | undefined> {
   let bytes = new Uint8Array(Math.min(FIRST_READ_BYTES, capacity - position));
-  if (bytes.length < FRAME_FIXED_BYTES) return undefined;
   bytes = bytes.subarray(0, await file.read(bytes, position));
   const peeked = peekFrame(bytes);
   if (peeked === undefined || position + peeked.headerBytes > capacity) return undefined;
   if (peeked.headerBytes > bytes.length) {
     bytes = new Uint8Array(peeked.headerBytes);
-    if ((await file.read(bytes, position)) < bytes.length) return undefined;
+    bytes = bytes.subarray(0, await file.read(bytes, position));
   }
   return decodeFrameHeader(bytes);
 }
@@ -284,7 +289,6 @@ class WalScan {
       for (const [walNumber, id] of header.definitions) partitions.set(walNumber, id);
       const location = { file: file.file, position, length: header.headerBytes + header.bodyBytes };
       if (header.sequence >= this.expectedSequence) {
-        if (header.sequence !== this.expectedSequence) break;
         const body = await this.#readBody(file, position, header, partitions);
         if (body === undefined) return position;
         this.expectedSequence += 1;
