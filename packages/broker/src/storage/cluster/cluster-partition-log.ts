@@ -324,8 +324,12 @@ export class ClusterPartitionLog
         // replays the log from the snapshot. If a transaction marker after the snapshot were deleted, that
         // leader would consider the transaction open forever.
         if (offset > this.#snapshotOffset) await snapshots.saveNow(this, () => commit.next());
-        if (!this.inactive) return await sequencer.moveStart(this, offset);
+        if (this.inactive) continue;
+        const moved = await sequencer.moveStart(this, offset);
+        database.recordSuccess();
+        return moved;
       } catch (error) {
+        if (!(error instanceof DatabaseError)) throw error;
         await database.backOff(attempt, error);
       }
     }

@@ -379,7 +379,9 @@ class RowCompaction {
     const replacement = row.replacement(this.#log, object);
     for (let attempt = 1; !this.#log.closed; attempt++) {
       try {
-        if ((await maintenance.replace(replacement)) === 'done') return true;
+        const outcome = await maintenance.replace(replacement);
+        database.recordSuccess();
+        if (outcome === 'done') return true;
         // An earlier attempt might have succeeded even though its response was lost.
         const [found] = await sequencer.spans(this.#log.logId, row.baseOffset, 1);
         return attempt > 1 && found?.level === 2 && found.nextOffset === row.nextOffset;
