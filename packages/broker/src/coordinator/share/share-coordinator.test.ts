@@ -210,3 +210,14 @@ test('limits state batches per partition by snapshot size and by memory', async 
     assert.equal(await fixture.write({ batches: [[1, 9, 2, 1]] }), 'NONE');
   }
 });
+
+test('a write that the log rejects gets a retriable error, and changes nothing', async () => {
+  const fixture = new Fixture();
+  await fixture.restart();
+  await fixture.initialize();
+  await fixture.read();
+  fixture.log.appendError = new Error('the disk is full');
+  assert.equal(await fixture.write({ startOffset: 5 }), 'COORDINATOR_NOT_AVAILABLE');
+  fixture.log.appendError = undefined;
+  assert.equal(await fixture.read(), 'epoch 1 from 0');
+});

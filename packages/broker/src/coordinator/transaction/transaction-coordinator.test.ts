@@ -503,3 +503,41 @@ void test('a new transaction waits for the previous one to complete, up to clien
   await fixture.flushAll();
   assert.deepEqual(responses, [ErrorCode.CONCURRENT_TRANSACTIONS, ErrorCode.NONE]);
 });
+
+for (const transactionalId of [null, 'x'])
+  void test(`InitProducerId for ${transactionalId} is retriable while no IDs can be reserved`, async () => {
+    const { fixture, t } = await setUp();
+    fixture.reservedProducerIds = 0;
+    const error = new Error('the metadata store is unavailable');
+    fixture.reserveError = error;
+    await t.init('a', { transactionalId });
+    assert.match(t.read(), /COORDINATOR_NOT_AVAILABLE/);
+    assert.deepEqual(fixture.errors, [error]);
+    fixture.reserveError = undefined;
+    await t.init('a', { transactionalId });
+    assert.match(t.read(), /NONE/);
+  });
+
+void test('adding and verifying a partition get NOT_COORDINATOR after a resignation', async () => {
+  const { fixture, t } = await setUpWithTransaction();
+  fixture.coordinator.onResignation(0);
+  for (const request of ['add', 'verify'] as const) {
+    await t[request]('a', ['orders-0']);
+    assert.match(t.read(), /NOT_COORDINATOR/);
+  }
+});
+
+void test('an eviction whose write has failed is repeated', async () => {
+  const { fixture, t } = await setUp({ maxStoredBytes: 3 * 32_600 });
+  /** Sends InitProducerId, lets an eviction finish, and returns the first letters of the stored IDs. */
+  const init = async (letter: string): Promise<string> => {
+    await t.init('a', { transactionalId: letter.repeat(32_000) });
+    for (const ms of [1, 2_000]) await fixture.advance(ms);
+    return Array.from(fixture.coordinator.all(), ({ transactionalId }) => transactionalId[0]).join('');
+  };
+  for (const letter of 'abc') await init(letter);
+  fixture.log.appendError = new Error('the disk is full');
+  assert.equal(await init('d'), 'abc');
+  fixture.log.appendError = undefined;
+  assert.equal(await init('d'), 'bc');
+});

@@ -46,3 +46,24 @@ it('counts a failed compaction, but not a database outage', async () => {
   await countChecksAfter('UNAVAILABLE', metrics);
   assert.equal(metrics.maintenanceFailures.compaction, 1);
 });
+
+it('compacts the other logs after the compaction of the dirtiest one has failed', async () => {
+  const scheduler = SimulatedScheduler.fromSeed(1);
+  const attempts: string[] = [];
+  const logs = ['failing', 'healthy'].map((name, i): CompactableLog => ({
+    name,
+    config: { compacts: true },
+    closed: false,
+    dirtiness: async () => ({ isDue: true, ratio: 1 - i / 2 }),
+    async compact() {
+      attempts.push(name);
+      if (name === 'failing') throw new LogError('NO_SPACE', 'the disk is full');
+      return { compacted: false, cleanedTo: 0, bytesBefore: 0, bytesAfter: 0, passes: 0 };
+    },
+  }));
+  const cleaner = (): never => ({ enabled: true, backoffMs: BACKOFF_MS }) as never;
+  const compactor = new Compactor({ clock: scheduler.clock, logger: undefined, logs: () => logs, cleaner });
+  await scheduler.runFor(2.5 * BACKOFF_MS);
+  await scheduler.run(compactor.stop());
+  assert.deepEqual(attempts, ['failing', 'healthy', 'failing', 'healthy']);
+});

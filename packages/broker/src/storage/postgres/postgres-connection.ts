@@ -318,8 +318,8 @@ class PostgresConnection implements Connection {
   close(): void {
     if (this.#ended) return;
     this.#ended = true;
-    // Errors during close are irrelevant.
-    this.#client.end().catch(() => undefined);
+    // The promise of `end` never rejects.
+    void this.#client.end();
     for (const callback of this.#endCallbacks) callback();
   }
 

@@ -72,7 +72,7 @@ export async function openPostgres(options: PostgresOptions): Promise<Database> 
  * Subscribes to one LISTEN/NOTIFY channel on a dedicated connection, and reconnects when that connection
  * fails. A periodic ping detects a connection that has died silently.
  */
-class NotificationListener {
+export class NotificationListener {
   readonly #clock: Clock;
   readonly #connect: Connect;
   readonly #channel: string;
@@ -364,7 +364,7 @@ async function inTransaction<Result>(
 }
 
 /** Executes statements in order on a dedicated connection, and reconnects after a failure. */
-class OrderedConnection implements OrderedQueries {
+export class OrderedConnection implements OrderedQueries {
   readonly #connect: Connect;
   readonly #onDisconnect: (() => void) | undefined;
   #connection: Promise<Connection> | undefined;

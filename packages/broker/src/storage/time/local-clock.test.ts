@@ -2,6 +2,9 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { errorName } from '@moldau/protocol';
+import { replaceFileAtomically } from '@moldau/runtime';
+import { SimulatedClock, SimulatedDisk } from '@moldau/runtime/simulated';
+import { recordingLogger } from '../../../test-support/recording-logger.ts';
 import { idempotentBatch } from '../../../test-support/batches.ts';
 import { createTopic, newProducerId, produce, readAll } from '../../../test-support/requests/topics.ts';
 import { commitOffset, committedOffset, findCoordinator } from '../../../test-support/requests/groups.ts';
@@ -11,6 +14,7 @@ import {
   connectToTxnCoordinator,
   transactionState,
 } from '../../../test-support/requests/transactions.ts';
+import { openLocalClock } from './local-clock.ts';
 
 const JUMP_MS = 8 * 86_400_000;
 const DELAY_MS = 60_000;
@@ -73,4 +77,22 @@ describe('a clock that jumps eight days forward', () => {
       await cluster.sleep(2 * DELAY_MS);
       assert.deepEqual(await remaining(), KEPT);
     }));
+});
+
+it('replaces an unreadable checkpoint, even if the first attempt to save fails', async () => {
+  const disk = new SimulatedDisk();
+  await disk.makeDirectory('/data');
+  await replaceFileAtomically(disk, '/data/clock.json', Buffer.from('{"wallMs":'));
+  const logged: string[] = [];
+  const limits = { thresholdMs: DELAY_MS, delayMs: DELAY_MS };
+  const logger = recordingLogger(logged);
+  const open = () =>
+    openLocalClock({ clock: new SimulatedClock(), disk, directory: '/data', limits, logger });
+  const first = await open();
+  disk.faults.fail({ operation: 'write', code: 'NO_SPACE' });
+  await first.startSaving();
+  await first.close();
+  assert.match(logged.splice(0).join(), /clock.checkpoint_invalid/);
+  await open();
+  assert.deepEqual(logged, []);
 });

@@ -79,6 +79,8 @@ export class TransactionCoordinatorFixture {
   /** The state of the fake producer ID allocator. */
   nextProducerId = 1_000;
   reservedProducerIds = 1_000_000;
+  /** Thrown by the allocator's `reserve` when set. */
+  reserveError: Error | undefined;
   log = new MemoryCoordinatorLog();
   coordinator: TransactionCoordinator;
   #epoch = 0;
@@ -176,6 +178,7 @@ export class TransactionCoordinatorFixture {
       producerIds: {
         tryAllocate: () => (this.reservedProducerIds-- > 0 ? this.nextProducerId++ : undefined),
         reserve: async () => {
+          if (this.reserveError !== undefined) throw this.reserveError;
           this.reservedProducerIds = 10;
         },
       },

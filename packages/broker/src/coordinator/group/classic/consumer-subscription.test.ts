@@ -36,6 +36,11 @@ void test('returns undefined for malformed metadata and never throws', () => {
     undefined,
     'the topic count exceeds the available bytes',
   );
+  assert.equal(
+    parseSubscribedTopics(Uint8Array.of(0, 0, 0, 0, 0, 1, 0, 1, 0xff)),
+    undefined,
+    'invalid UTF-8',
+  );
   assert.equal(parseSubscribedTopics(Uint8Array.of(0, 0, 0, 0, 0, 1, 0, 1, 0xff)), undefined, 'not UTF-8');
   fc.assert(fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => void parseSubscribedTopics(bytes)));
 });

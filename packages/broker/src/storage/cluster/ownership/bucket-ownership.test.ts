@@ -245,6 +245,32 @@ describe('bucket ownership', () => {
     assert.deepEqual([fixture.fatal, fixture.database.row.blocked], [['superseded'], null]);
   });
 
+  it('retries recording a loss, and logs an error if the database stays unavailable', async (t) => {
+    for (const failures of [4, 5]) {
+      const fixture = new Fixture();
+      const ownership = await fixture.start();
+      const unavailable = () => Promise.reject(new Error('unavailable'));
+      t.mock.method(fixture.database, 'block', unavailable, { times: failures });
+      await fixture.run(ownership.reportLoss());
+      assert.equal(fixture.database.row.blocked, failures === 4 ? 'lost' : null);
+      assert.equal(
+        fixture.errors.includes('data loss could not be recorded in the database'),
+        failures === 5,
+      );
+    }
+  });
+
+  it('shuts down although the last generation cannot be written', async () => {
+    const fixture = new Fixture();
+    const ownership = await fixture.start();
+    const head = await fixture.run(fixture.generations.head());
+    for (const operation of ['get', 'put', 'list'] as const)
+      fixture.objects.faults.fail({ operation, times: Infinity });
+    await fixture.run(ownership.close());
+    fixture.objects.faults.clear();
+    assert.deepEqual([await fixture.run(fixture.generations.head()), fixture.fatal], [head, []]);
+  });
+
   it('admits only copies to read-only mode, and writes nothing for them', async () => {
     const fixture = new Fixture();
     await fixture.startAndKill();

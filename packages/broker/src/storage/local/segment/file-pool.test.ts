@@ -125,3 +125,15 @@ describe('FilePool', () => {
     assert(checks <= 5 * files.length, `${checks} checks for ${files.length} files`);
   });
 });
+
+it('closing a file whose opening fails frees its slot once', async () => {
+  const { disk, seen, files, run } = await setUp(3, 1);
+  disk.faults.fail({ operation: 'open', path: '/f0' });
+  const failed = assert.rejects(files[0]!.size(), { code: 'IO' });
+  await run(Promise.all([failed, files[0]!.close()]));
+  // The failed open is counted, but never closed.
+  seen.open -= 1;
+  seen.peakOpen = 0;
+  await run(Promise.all(files.map((file) => file.size())));
+  assert.equal(seen.peakOpen, 1);
+});
