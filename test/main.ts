@@ -153,10 +153,11 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     program: 'simulation/main.ts',
     script: 'simulate',
     description: 'All deterministic simulations, with fresh seeds',
+    needs: 'for --branches: PostgreSQL',
     short: '--regressions',
     runs: [
       ['ci', 60, '--regressions'],
-      ['nightly', 1200, '--minutes 20 --branches'],
+      ['nightly', 1300, '--minutes 20 --branches'],
     ],
   },
   cluster: {

@@ -3,8 +3,7 @@
 import { availableParallelism } from 'node:os';
 import { flag } from '../harness/flags.ts';
 import { print, Suite } from '../harness/suite.ts';
-import { countBranches } from './runner/branches.ts';
-import { isKnownGap } from './runner/known-gaps.ts';
+import { checkBranches, coverageEnv } from './runner/branches.ts';
 import { Search } from './runner/search.ts';
 import { type Kind, SIMULATIONS } from './simulations.ts';
 
@@ -39,8 +38,7 @@ await suite.run(async () => {
     stopsAtFailure: suite.flags['stop-at-failure'],
     shrinkSeconds: suite.flags['shrink-seconds'],
     printsHistory: seed !== undefined,
-    // Code from the compile cache has no block counters.
-    env: coverage === undefined ? {} : { NODE_V8_COVERAGE: coverage, NODE_DISABLE_COMPILE_CACHE: '1' },
+    env: coverage === undefined ? {} : coverageEnv(coverage),
     print,
     onFailure: ({ run, outcome }) => {
       const replay = {
@@ -69,17 +67,6 @@ await suite.run(async () => {
         detail: `${passed} seeds`,
         replay: { only: kind },
       });
-  if (coverage !== undefined) checkBranches(coverage);
+  if (coverage !== undefined)
+    await suite.test('error and recovery branches', () => checkBranches(coverage, suite.scratchDirectory()));
 });
-
-function checkBranches(coverage: string): void {
-  const branches = countBranches(coverage).toSorted((a, b) => b.count - a.count);
-  for (const { count, name, line } of branches) print(`${String(count).padStart(9)}  ${name}, line ${line}`);
-  const unreached = branches.filter(({ count }) => count === 0);
-  suite.check('error and recovery branches', {
-    summary: `${branches.length - unreached.length} of ${branches.length} reached`,
-    violations: unreached
-      .filter(({ name }) => !isKnownGap(name))
-      .map(({ name, line }) => `never reached: ${name}, line ${line}`),
-  });
-}

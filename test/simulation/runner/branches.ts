@@ -1,15 +1,65 @@
-// Counts how often the simulations reach each error and recovery branch of storage and the coordinators.
+// Counts how often the simulations, and the unit tests beside the sources, reach each error and recovery
+// branch of storage and the coordinators.
 //
 // The counts come from V8's block coverage, so the product contains no markers. The branches are:
-// - everywhere: each `catch` block and `.catch()` callback that is not empty;
+// - everywhere: each `catch` block and rejection handler of a promise that is not empty;
 // - in the files of recovery: also the body of each `if`.
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { globSync, readFileSync, realpathSync } from 'node:fs';
 import type { Profiler } from 'node:inspector';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { type Node, parseSync, Visitor } from 'oxc-parser';
+import { Services } from '../../harness/services.ts';
+import { print } from '../../harness/suite.ts';
 
-/** @param coverageDirectory where the workers have written their coverage (NODE_V8_COVERAGE) */
+/**
+ * Runs the unit tests, prints both counts of each branch, and returns the branches that nothing has reached.
+ * @param simulated the directory with the coverage of the simulations
+ * @param tested an empty directory for the coverage of the unit tests
+ */
+export async function checkBranches(simulated: string, tested: string) {
+  await runUnitTests(tested);
+  const byTests = countBranches(tested);
+  const branches = countBranches(simulated).map((branch, i) => ({ ...branch, tests: byTests[i]!.count }));
+  print('simulations  unit tests');
+  for (const { count, tests, name, line } of branches.toSorted((a, b) => b.count - a.count))
+    print(`${String(count).padStart(11)} ${String(tests).padStart(11)}  ${name}, line ${line}`);
+  const reached = (key: 'count' | 'tests'): number => branches.filter((branch) => branch[key] > 0).length;
+  return {
+    summary: `of ${branches.length}, simulations reach ${reached('count')} and unit tests ${reached('tests')}`,
+    violations: branches
+      .filter(({ count, tests }) => count + tests === 0)
+      .map(({ name, line }) => `never reached: ${name}, line ${line}`),
+  };
+}
+
+/** Makes a process write its coverage to the directory. Code from the compile cache has no block counters. */
+export function coverageEnv(directory: string): NodeJS.ProcessEnv {
+  return { NODE_V8_COVERAGE: directory, NODE_DISABLE_COMPILE_CACHE: '1' };
+}
+
+/** Leaves out the slow files, most of which are simulations with fixed seeds. */
+async function runUnitTests(coverageDirectory: string): Promise<void> {
+  const files = globSync('{storage,coordinator}/**/*.test.ts', { cwd: SOURCES })
+    .filter((file) => !/^\/\/ Tier: .* slow/.test(readFileSync(join(SOURCES, file), 'utf8')))
+    .map((file) => `broker/src/${file}`);
+  const services = await Services.start({ store: false, standby: false });
+  // With CI=true, the tests would start their own services.
+  const env = {
+    ...process.env,
+    ...coverageEnv(coverageDirectory),
+    PG_PORT: `${services.primaryPort}`,
+    CI: '',
+  };
+  const program = join(import.meta.dirname, '../../../tools/test.ts');
+  const child = spawn(process.execPath, [program, ...files], { env, stdio: 'inherit' });
+  await once(child, 'exit');
+  await services.stop();
+  if (child.exitCode !== 0) throw new Error('The unit tests have failed.');
+}
+
 export function countBranches(coverageDirectory: string, sources = SOURCES): Branch[] {
   const files = globSync('{storage,coordinator}/**/*.ts', {
     cwd: sources,
@@ -32,7 +82,7 @@ export function countBranches(coverageDirectory: string, sources = SOURCES): Bra
 }
 
 interface Branch {
-  /** The file and the enclosing function, which survive most edits. */
+  /** The file and the enclosing function. */
   readonly name: string;
   readonly line: number;
   /** The position of the branch's first statement in the source text. */
@@ -52,13 +102,21 @@ function findBranches(file: string, text: string): Branch[] {
     const line = text.slice(0, first.start).split('\n').length;
     branches.push({ name: `${file} ${owner}`, line, offset: first.start, count: 0 });
   };
+  const isHandler = (name: string): boolean => text.includes(`.catch(${name})`);
   new Visitor({
-    FunctionDeclaration: ({ id }) => void (owner = id!.name),
+    FunctionDeclaration({ id, body }) {
+      owner = id!.name;
+      if (isHandler(owner)) add(body!);
+    },
+    VariableDeclarator({ id, init }) {
+      if (init?.type === 'ArrowFunctionExpression' && isHandler(text.slice(id.start, id.end))) add(init.body);
+    },
     MethodDefinition: ({ key }) => void (owner = text.slice(key.start, key.end)),
     CatchClause: ({ body }) => add(body),
-    CallExpression({ callee, arguments: [handler] }) {
-      if (text.endsWith('.catch', callee.end) && handler?.type === 'ArrowFunctionExpression')
-        add(handler.body);
+    CallExpression({ callee, arguments: [first, second] }) {
+      const calls = (method: string): boolean => text.endsWith(method, callee.end);
+      const handler = calls('.catch') ? first : calls('.then') ? second : undefined;
+      if (handler?.type === 'ArrowFunctionExpression') add(handler.body);
     },
     IfStatement({ consequent }) {
       if (RECOVERY_FILES.test(file)) add(consequent);

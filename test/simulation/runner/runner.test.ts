@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mkdirSync, mkdtempDisposableSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { describe, it } from 'node:test';
-import { countBranches } from './branches.ts';
+import { countBranches, coverageEnv } from './branches.ts';
 import { type Outcome, SeedProcess, type SeedRun } from './seed-process.ts';
 import { shrink } from './shrink.ts';
 
@@ -44,8 +44,10 @@ describe('the runner of simulations', () => {
 
   it('counts how often the workers reach each catch', async () => {
     using directory = mkdtempDisposableSync(`${tmpdir()}/moldau-runner-`);
-    const env = { NODE_V8_COVERAGE: directory.path, NODE_DISABLE_COMPILE_CACHE: '1' };
-    const worker = new SeedProcess({ program: writeWorker(directory.path), env });
+    const worker = new SeedProcess({
+      program: writeWorker(directory.path),
+      env: coverageEnv(directory.path),
+    });
     for (const seed of [3, 0, 3]) await worker.run(runOf(seed));
     await worker.close();
     const counts = countBranches(directory.path, directory.path).map(({ line, count }) => [line, count]);
