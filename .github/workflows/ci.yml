@@ -32,7 +32,6 @@ jobs:
       image: node:22-bookworm
       # The deploy suite creates user and mount namespaces.
       options: --init --privileged
-    timeout-minutes: ${{ inputs.tier == 'nightly' && 350 || 60 }}
     env:
       TIER: ${{ inputs.tier || 'ci' }}
       SHARD: ${{ inputs.shard || 1 }}/${{ inputs.shards || 1 }}
@@ -40,29 +39,46 @@ jobs:
       run:
         shell: bash
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           # The upgrade tests check out older commits.
           fetch-depth: 0
           persist-credentials: false
-      - uses: actions/setup-go@v5
+      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with:
           go-version-file: test/interop/franz-go/go.mod
           cache: false
       - name: Install the toolchains
+        timeout-minutes: 20
         run: |
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
           apt-get update
           apt-get install -y --no-install-recommends \
             openjdk-17-jdk-headless maven python3-venv postgresql pgbouncer kcat
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
+          micromamba-version: 2.9.0-0
           init-shell: none
       - run: .ci/run --tier "$TIER" --shard "$SHARD"
-      - uses: actions/upload-artifact@v4
+        # A job ends after 360 minutes. A limit on this step leaves time for the uploads.
+        timeout-minutes: ${{ inputs.tier == 'nightly' && 330 || 60 }}
+      - name: Keep report.json and the output of each step
+        uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        if: ${{ !cancelled() }}
+        with:
+          name: report-${{ inputs.shard || 1 }}
+          path: .cache/${{ env.TIER }}/
+          include-hidden-files: true
+      - name: Pack the logs that failed suites have left
+        if: failure()
+        # An artifact cannot hold every file name that a test can have. Segments are named 000*.log.
+        run: |
+          mkdir -p .cache/interop
+          find /tmp .cache/interop -maxdepth 4 -type f -name '*.log' ! -name '000000*' -print0 |
+            tar --create --gzip --null --files-from=- --file=logs.tar.gz
+      - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         if: failure()
         with:
           name: logs-${{ inputs.shard || 1 }}
-          path: .cache/${{ env.TIER }}/
-          include-hidden-files: true
+          path: logs.tar.gz
