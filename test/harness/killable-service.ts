@@ -1,8 +1,8 @@
 // Runs a real service with its script from test/services. It has private ports and a private directory, so
 // that a test can kill it.
 import { execFile, execFileSync } from 'node:child_process';
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
-import { chmod } from 'node:fs/promises';
+import { existsSync, lstatSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { chmod, cp, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -13,7 +13,7 @@ const run = promisify(execFile);
 /** Includes installation time. */
 const SCRIPT_TIMEOUT_MS = 480_000;
 const MAX_ATTEMPTS = 4;
-/** The scripts' default install directory. An existing installation there is reused. */
+/** The scripts' default install directory. An installation there is reused if it is this user's. */
 const INSTALL_DIRECTORY = '/tmp/services';
 
 const PORTS = {
@@ -47,17 +47,14 @@ export class KillableService {
     // PostgreSQL runs as a different user.
     await chmod(directory, 0o755);
     mkdirSync(join(directory, name));
-    for (const part of ['lib', 'venv'].filter((each) => existsSync(join(INSTALL_DIRECTORY, name, each))))
-      symlinkSync(join(INSTALL_DIRECTORY, name, part), join(directory, name, part));
-    // The pom records which jars are in `lib`. Copy it instead of linking, because the script may overwrite
-    // it.
-    const pom = join(INSTALL_DIRECTORY, name, 'pom.xml');
-    if (existsSync(pom)) cpSync(pom, join(directory, name, 'pom.xml'));
-    const service = new KillableService(
-      name,
-      directory,
-      name === 's3' ? await freeStorePort() : await freePorts(2),
-    );
+    const isOwn = lstatSync(INSTALL_DIRECTORY, { throwIfNoEntry: false })?.uid === process.getuid?.();
+    for (const part of isOwn ? ['lib', 'venv', 'pom.xml'] : []) {
+      const [from, to] = [join(INSTALL_DIRECTORY, name, part), join(directory, name, part)];
+      // The pom records which jars are in `lib`. It is copied, because the script may overwrite it.
+      if (existsSync(from)) await (part === 'pom.xml' ? cp : symlink)(from, to);
+    }
+    const port = name === 's3' ? await freeStorePort() : await freePorts(2);
+    const service = new KillableService(name, directory, port);
     await service.start();
     return service;
   }

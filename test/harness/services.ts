@@ -160,19 +160,7 @@ export class Services {
   }
 
   async #queryAt(port: number, sql: string): Promise<string[][]> {
-    const args = [
-      '-X',
-      '-h',
-      '127.0.0.1',
-      '-p',
-      String(port),
-      '-U',
-      'postgres',
-      '-d',
-      DATABASE,
-      '-AtF',
-      '\t',
-    ];
+    const args = ['-X', '-h', '127.0.0.1', '-p', `${port}`, '-U', 'postgres', '-d', DATABASE, '-AtF', '\t'];
     // The cluster's tables are in a separate schema.
     const env = { ...process.env, PGOPTIONS: `-c search_path=${SCHEMA}` };
     const { stdout } = await run('psql', [...args, '-c', sql], { env, maxBuffer: 256 * 1024 * 1024 });

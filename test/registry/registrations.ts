@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict';
 import { setTimeout as delay } from 'node:timers/promises';
 import { eventually, waitUntil } from '@moldau/runtime/test-support';
-import { requireCommand } from '../harness/missing-tool.ts';
+import { debianCommand } from '../harness/missing-tool.ts';
 import { runCommand } from '../harness/run-command.ts';
 import { DEFAULT_TIMEOUT_MS } from '../harness/wait.ts';
 import { restCall, restJson, schemaWithField } from './rest-call.ts';
@@ -118,7 +118,7 @@ export class Registrations implements AsyncDisposable {
 
 /** Reads the SCHEMA records with a client that we did not write, and checks that keys match their values. */
 async function readWithKcat(bootstrap: string): Promise<Version[]> {
-  const kcat = requireCommand(['kcat'], 'read the schemas topic');
+  const kcat = await debianCommand('kcat');
   const isolation = ['-X', 'isolation.level=read_uncommitted', '-X', 'check.crcs=true'];
   const output = await runCommand(kcat, [
     '-C',

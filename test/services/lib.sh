@@ -2,13 +2,16 @@
 set -euo pipefail
 name=$(basename "$0" .sh)
 here=$(cd "$(dirname "$0")" && pwd)
-dir=${SERVICES_DIR:-/tmp/services}/$name
-log=$dir/log
-pidfile=$dir/pid
-mkdir -p "$dir"
+base=${SERVICES_DIR:-/tmp/services}
+dir=$base/$name log=$base/$name/log pidfile=$base/$name/pid
 
 say() { echo "$name: $*"; }
 die() { echo "$name: $*" >&2; exit 1; }
+
+# Any user can create the default directory, and could put programs or a PID file into it.
+mkdir -p "$base"
+[[ ${SERVICES_DIR:-} || ( -O $base && ! -L $base ) ]] || die "$base is not your directory; set SERVICES_DIR"
+mkdir -p "$dir"
 
 # Only one command per service runs at a time. Child processes must close fd 9, or they would hold the lock.
 exec 9>"$dir/lock"
@@ -51,9 +54,9 @@ service_pid() {
 }
 is_running() { service_pid >/dev/null; }
 
-# spawn COMMAND...: runs the service detached, with its output in $log.
+# spawn COMMAND...: runs the service detached, with its output in $log. It may outlive the caller's TMPDIR.
 spawn() {
-  setsid "$@" >"$log" 2>&1 </dev/null 9>&- &
+  setsid env -u TMPDIR "$@" >"$log" 2>&1 </dev/null 9>&- &
   echo "$! $(start_time $!)" >"$pidfile"
 }
 

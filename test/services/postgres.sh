@@ -21,7 +21,7 @@ require_bin() {
   mkdir -p /etc/postgresql-common
   echo 'create_main_cluster = false' >/etc/postgresql-common/createcluster.conf
   DEBIAN_FRONTEND=noninteractive install postgresql bash -c \
-    'apt-get update && apt-get install -y --no-install-recommends -o Dpkg::Options::=--force-confold postgresql'
+    'apt-get update; apt-get install -y -o DPkg::Lock::Timeout=300 --no-install-recommends -o Dpkg::Options::=--force-confold postgresql'
   find_bin || die "initdb was not found under /usr/lib/postgresql after the installation"
 }
 # PostgreSQL does not run as root. The postgres user may be unable to read the working directory.
