@@ -7,6 +7,8 @@ import { fileURLToPath } from 'node:url';
 import { ProgramProcess, READY_LINE } from '@moldau/runtime/test-support';
 
 const MAIN = fileURLToPath(new URL('../src/main.ts', import.meta.url));
+/** The brokers that each test has started. */
+const started = new WeakMap<TestContext, readonly ServeProcess[]>();
 
 export class ServeProcess extends ProgramProcess {
   readonly #output: string[];
@@ -16,6 +18,7 @@ export class ServeProcess extends ProgramProcess {
     const command = [process.execPath, MAIN, 'serve', '--data', data, ...args];
     super({ name: 'moldau serve', command, readyPattern: READY_LINE, onOutput: (text) => output.push(text) });
     this.#output = output;
+    started.set(t, [...(started.get(t) ?? []), this]);
     t.after(() => this.terminate());
   }
 
@@ -27,6 +30,10 @@ export class ServeProcess extends ProgramProcess {
 
 export function createTempDirectory(t: TestContext): string {
   const directory = mkdtempSync(join(tmpdir(), 'moldau-serving-'));
-  t.after(() => rmSync(directory, { recursive: true, force: true }));
+  t.after(async () => {
+    // This hook runs before those of the brokers, which would write to the directory again when they stop.
+    for (const broker of started.get(t) ?? []) await broker.terminate();
+    rmSync(directory, { recursive: true, force: true });
+  });
   return directory;
 }

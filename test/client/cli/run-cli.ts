@@ -1,7 +1,7 @@
 // Runs the `moldau` CLI as a child process and captures its output and exit status.
 
 import { spawn } from 'node:child_process';
-import { mkdtempSync } from 'node:fs';
+import { mkdtempDisposableSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -28,12 +28,13 @@ export interface CommandOptions {
 export function createCli(
   brokers: readonly string[],
 ): (args: readonly string[], options?: CommandOptions) => Promise<CommandResult> {
-  const configuration = mkdtempSync(join(tmpdir(), 'moldau-profiles-'));
+  const configuration = mkdtempDisposableSync(join(tmpdir(), 'moldau-profiles-'));
+  process.once('exit', () => configuration.remove());
   const { MOLDAU_PROFILE: _profile, ...environment } = process.env;
   const env = {
     ...environment,
     MOLDAU_BROKERS: brokers.join(','),
-    XDG_CONFIG_HOME: configuration,
+    XDG_CONFIG_HOME: configuration.path,
     NO_COLOR: '1',
   };
   return (args, options = {}) =>

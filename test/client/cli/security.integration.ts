@@ -1,7 +1,7 @@
 // Tests the CLI commands for users, quotas and ACLs, on a cluster with or without an authorizer.
 
 import assert from 'node:assert/strict';
-import { writeFileSync, mkdtempSync } from 'node:fs';
+import { mkdtempDisposableSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, it, type TestContext } from 'node:test';
@@ -17,7 +17,8 @@ describe('moldau security commands', () => {
   it('users are set with a password from a file, listed and removed', async (t) => {
     if (await skipUnlessSupported(t, cluster.brokers, { AlterUserScramCredentials: 0 })) return;
     const user = cluster.uniqueName('cli-user');
-    const file = join(mkdtempSync(join(tmpdir(), 'moldau-password-')), 'password');
+    using directory = mkdtempDisposableSync(join(tmpdir(), 'moldau-password-'));
+    const file = join(directory.path, 'password');
     writeFileSync(file, 'secret\n');
     assert.equal(
       (await moldau(['users', 'set', user])).status,

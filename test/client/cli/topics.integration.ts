@@ -1,7 +1,7 @@
 // Tests the output, error messages and exit codes of `moldau topics` and `moldau configs`.
 
 import assert from 'node:assert/strict';
-import { writeFileSync, mkdtempSync } from 'node:fs';
+import { mkdtempDisposableSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
@@ -73,7 +73,8 @@ describe('moldau topics', () => {
 
   it('applies a file and shows the plan with --dry-run', async () => {
     const topic = cluster.uniqueName('cli-apply');
-    const file = join(mkdtempSync(join(tmpdir(), 'moldau-apply-')), 'topics.yaml');
+    using directory = mkdtempDisposableSync(join(tmpdir(), 'moldau-apply-'));
+    const file = join(directory.path, 'topics.yaml');
     writeFileSync(file, `topics:\n  ${topic}: { partitions: 2, configs: { retention.ms: 60000 } }\n`);
     const plan = await moldau(['topics', 'apply', '-f', file, '--dry-run', '--exit-code']);
     assert.equal(plan.status, 6, plan.err);
