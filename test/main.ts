@@ -370,7 +370,7 @@ async function runTier(): Promise<number> {
     return 0;
   }
   // Exiting stops the steps, which have their own process groups.
-  for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1));
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.once(signal, () => process.exit(1));
   const { runSteps } = await import('./harness/run-steps.ts');
   const passed = await runSteps(selected.steps, {
     command: ['npm', '--silent'],
@@ -382,7 +382,7 @@ async function runTier(): Promise<number> {
 }
 
 const name = process.argv[2];
-if (name === undefined || name === '--help') {
+if (name === undefined || (name.startsWith('--') && process.argv.includes('--help'))) {
   process.stdout.write(listSuites());
 } else if (name.startsWith('--')) {
   process.exitCode = await runTier();

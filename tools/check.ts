@@ -30,6 +30,12 @@ function program(command: string, ...args: string[]): () => string | undefined {
   };
 }
 
+if (process.argv.length > 2) {
+  const isHelp = process.argv.includes('--help');
+  (isHelp ? process.stdout : process.stderr).write('usage: npm run check\n\nIt has no flags.\n');
+  process.exit(isHelp ? 0 : 2);
+}
+
 const imports = readImportGraph();
 
 const checks: readonly Check[] = [

@@ -3,16 +3,43 @@
 //
 // A file is in the quick tier unless its first line names another, as in `// Tier: ci, because it is slow.`
 // Without arguments, the quick tier runs. A pattern selects files of every tier.
-import { globSync, readFileSync } from 'node:fs';
+//
+// The tests get their own TMPDIR, which is deleted at exit, also after a signal.
+import { chmodSync, globSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { parseArgs } from 'node:util';
 import { runTestFiles } from './test-files.ts';
 
 const FILE_TIMEOUT_MS = 240_000;
+const USAGE = `usage: npm test -- [--tier quick|ci|nightly] [PATTERN...]
+
+  --tier TIER  runs the test files of exactly this tier (default: quick, or any tier with a pattern)
+  PATTERN      runs the test files whose path contains this text
+`;
+
+function exitWithUsage(message: string): never {
+  process.stderr.write(`${message}\n${USAGE}`);
+  return process.exit(2);
+}
+
+function parseCommandLine() {
+  try {
+    const options = { tier: { type: 'string' }, help: { type: 'boolean' } } as const;
+    return parseArgs({ options, allowPositionals: true });
+  } catch (error) {
+    return exitWithUsage((error as Error).message);
+  }
+}
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
-const args = process.argv.slice(2);
-const tier = args[0] === '--tier' ? args.splice(0, 2)[1] : args.length === 0 ? 'quick' : undefined;
+const { values, positionals: patterns } = parseCommandLine();
+if (values.help === true) {
+  process.stdout.write(USAGE);
+  process.exit(0);
+}
+const tier = values.tier ?? (patterns.length === 0 ? 'quick' : undefined);
 const tierOf = (file: string): string =>
   /^\/\/ Tier: (ci|nightly)\b/.exec(readFileSync(join(root, file), 'utf8'))?.[1] ?? 'quick';
 const all = globSync(
@@ -28,15 +55,18 @@ const all = globSync(
   .filter((file) => !file.includes('node_modules'))
   .sort();
 const files = all
-  .filter((file) => args.length === 0 || args.some((pattern) => file.includes(pattern)))
+  .filter((file) => patterns.length === 0 || patterns.some((pattern) => file.includes(pattern)))
   .filter((file) => tier === undefined || tierOf(file) === tier);
-if (files.length === 0) {
-  process.stderr.write(
-    `No test file matches "${process.argv.slice(2).join(' ')}".\n` +
-      'usage: npm test -- [--tier quick|ci|nightly] [PATTERN...]\n',
-  );
-  process.exit(1);
-}
+const unmatched = patterns.find((pattern) => !all.some((file) => file.includes(pattern)));
+if (files.length === 0 || unmatched !== undefined)
+  exitWithUsage(`No test file matches "${unmatched ?? process.argv.slice(2).join(' ')}".`);
+
+const scratch = mkdtempSync(join(tmpdir(), 'moldau-tests-'));
+// The mode of /tmp, because PostgreSQL runs as another user.
+chmodSync(scratch, 0o1777);
+process.env['TMPDIR'] = scratch;
+process.once('exit', () => rmSync(scratch, { recursive: true, force: true, maxRetries: 5 }));
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => process.exit(1));
 
 const print = (line: string): void => void process.stdout.write(`${line}\n`);
 const total = { passed: 0, skipped: 0 };

@@ -77,13 +77,13 @@ for (const [name, body] of Object.entries({
     assert.deepEqual(runSuite(PASS + body).outcome, [1, '1 passed, 1 failed, 0 skipped']);
   });
 
-test('cleans up and fails after SIGTERM', () => {
+test('cleans up and fails after a signal', () => {
   const { outcome, stdout, directories } = runSuite(
     `${SCRATCH} suite.cleanup.defer(() => console.log('stopped'));
-     process.kill(process.pid, 'SIGTERM'); await new Promise(() => setInterval(() => {}, 1000));`,
+     process.kill(process.pid, 'SIGHUP'); await new Promise(() => setInterval(() => {}, 1000));`,
   );
   assert.deepEqual([...outcome, directories], [1, '0 passed, 1 failed, 0 skipped', 0]);
-  assert.match(stdout, /stopped\nFAILED.*interrupted by SIGTERM/);
+  assert.match(stdout, /stopped\nFAILED.*interrupted by SIGHUP/);
 });
 
 test('exits with 2 for an invalid flag or an empty selection, and with 0 for --help', () => {

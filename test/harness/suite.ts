@@ -29,7 +29,7 @@ const LABELS = { passed: 'ok', failed: 'FAILED', skipped: 'skip' } as const;
 
 export class Suite<F extends Flags = Flags> {
   readonly flags: FlagValues<F>;
-  /** Disposed when the suite ends, and after SIGINT or SIGTERM. */
+  /** Disposed when the suite ends, and after SIGINT, SIGTERM or SIGHUP. */
   readonly cleanup = new AsyncDisposableStack();
   readonly #name: string;
   readonly #given: Replay;
@@ -81,7 +81,7 @@ export class Suite<F extends Flags = Flags> {
       (disposal ??= this.cleanup.disposeAsync().catch((error) => this.#recordError('cleanup', error)));
     process.once('exit', finish);
     process.on('uncaughtExceptionMonitor', (error) => (earlyExit &&= describeError(error)));
-    for (const name of ['SIGINT', 'SIGTERM'])
+    for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP'])
       process.removeAllListeners(name).on(name, () => {
         signal = `interrupted by ${name}`;
         setTimeout(exit, CLEANUP_TIMEOUT_MS);
