@@ -27,7 +27,6 @@ import type { Clock, Random } from '@moldau/runtime';
 import type { DataSchema } from '@moldau/schemas/data/schema';
 import type { RawConfig } from './config/parse-config.ts';
 import type { ConfigDef, ParsedConfig } from './config/config-def.ts';
-import type { SourceOffsets } from './source/source-offsets.ts';
 import type { ConnectorLogger } from './connector-log.ts';
 
 /** A record that a sink writes to its destination. */
@@ -252,6 +251,24 @@ export interface SourceContext<S extends ConfigDef> extends ConnectorContext<S> 
    *   is permanent.
    */
   readonly send: (record: SourceRecord) => Promise<StoredRecord | undefined>;
+}
+
+/** A position within a source partition, for example `{ position: 1024 }`. */
+export type SourceOffset = Readonly<Record<string, unknown>>;
+
+/** Identifies what a source reads from, for example `{ filename: 'access.log' }`. */
+export type SourcePartition = Readonly<Record<string, unknown>>;
+
+/** The stored offsets of one source connector. */
+export interface SourceOffsets {
+  /** Returns the last stored offset, or undefined if there is none. */
+  get(sourcePartition: SourcePartition): SourceOffset | undefined;
+  /**
+   * Stores an offset, or deletes it if `offset` is null. Resolves when the change is durable.
+   *
+   * @throws RetriableError if the cluster is unavailable, or KafkaError if it rejects the write
+   */
+  set(sourcePartition: SourcePartition, offset: SourceOffset | null): Promise<void>;
 }
 
 export interface SourceDefinition<S extends ConfigDef = ConfigDef> {

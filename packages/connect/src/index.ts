@@ -36,6 +36,9 @@ export {
   type SinkDefinition,
   type SinkRecord,
   type SourceDefinition,
+  type SourceOffset,
+  type SourceOffsets,
+  type SourcePartition,
   type SourceRecord,
   type WriteContext,
 } from './connector.ts';
@@ -68,7 +71,6 @@ export { openAllowedFile, readAllowedFile } from './allowed-files.ts';
 export type { Allowlists } from './connector-access.ts';
 export { loadConnector } from './connector-registry.ts';
 export { serveConnectors, type ServedConnectors, type ServeOptions } from './serve-connectors.ts';
-export type { SourceOffsets, SourcePartition, SourceOffset } from './source/source-offsets.ts';
 export { ConfigError, type RawConfig } from './config/parse-config.ts';
 export {
   string,

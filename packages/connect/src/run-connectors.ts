@@ -6,7 +6,7 @@
 // Invariant: no record is read until every config is valid.
 
 import { connect, type ConnectOptions, type Kafka, type Producer } from '@moldau/client';
-import { type ConnectorDefinition, ConnectorFailure } from './connector.ts';
+import { type ConnectorDefinition, ConnectorFailure, type SourceOffsets } from './connector.ts';
 import { trustedAccess } from './connector-access.ts';
 import { pluginPath } from './connector-registry.ts';
 import { planConnectors, type PlannedSink, type PlannedSource } from './connector-plan.ts';
@@ -18,7 +18,7 @@ import {
 } from './running-connector.ts';
 import type { RawConfig } from './config/parse-config.ts';
 import { consumesTopic, sinkGroupId } from './sink/sink-config.ts';
-import { type SourceOffsets, SourceOffsetStore } from './source/source-offsets.ts';
+import { SourceOffsetStore } from './source/source-offsets.ts';
 import { TaskScope } from './task-scope.ts';
 import { CompactedTopic, OFFSETS_TOPIC } from './compacted-topic.ts';
 import { OffsetBackup, type SinkGroup } from './worker/offset-backup.ts';

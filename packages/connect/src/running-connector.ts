@@ -10,6 +10,7 @@ import {
   ConnectorFailure,
   type PartitionWriter,
   RetriableError,
+  type SourceOffsets,
 } from './connector.ts';
 import type { PlannedSink, PlannedSource } from './connector-plan.ts';
 import { whenAborted } from './sink/partition-pipeline.ts';
@@ -18,7 +19,6 @@ import { isRetriableKafkaError, errorMessage, asSentence } from './sink/retry.ts
 import { sinkGroupId } from './sink/sink-config.ts';
 import { SinkTask } from './sink/sink-task.ts';
 import { serializeRecord } from './source/source-record.ts';
-import type { SourceOffsets } from './source/source-offsets.ts';
 import { SourceWrites } from './source/source-writes.ts';
 import type { ConnectorLogger } from './connector-log.ts';
 import type { TaskScope } from './task-scope.ts';

@@ -8,24 +8,7 @@
 
 import { isObject } from '@moldau/schemas/data/json';
 import type { TopicEntry } from '../compacted-topic.ts';
-
-/** A position within a source partition, for example `{ position: 1024 }`. */
-export type SourceOffset = Readonly<Record<string, unknown>>;
-
-/** Identifies what a source reads from, for example `{ filename: 'access.log' }`. */
-export type SourcePartition = Readonly<Record<string, unknown>>;
-
-/** The stored offsets of one source connector. */
-export interface SourceOffsets {
-  /** Returns the last stored offset, or undefined if there is none. */
-  get(sourcePartition: SourcePartition): SourceOffset | undefined;
-  /**
-   * Stores an offset, or deletes it if `offset` is null. Resolves when the change is durable.
-   *
-   * @throws RetriableError if the cluster is unavailable, or KafkaError if it rejects the write
-   */
-  set(sourcePartition: SourcePartition, offset: SourceOffset | null): Promise<void>;
-}
+import type { SourceOffsets, SourcePartition } from '../connector.ts';
 
 /** A source partition and its offset, as Kafka Connect's REST API represents them. */
 export interface StoredOffset {

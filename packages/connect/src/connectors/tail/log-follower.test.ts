@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SimulatedClock, SimulatedDisk } from '@moldau/runtime/simulated';
-import type { SourceOffsets, SourceOffset } from '../../source/source-offsets.ts';
+import type { SourceOffsets, SourceOffset } from '../../connector.ts';
 import { LogFollower } from './log-follower.ts';
 import { createConnectorLogger, formatLogEvent } from '../../connector-log.ts';
 

@@ -29,9 +29,8 @@
 import { createHash } from 'node:crypto';
 import { sleep } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
-import { ConnectorFailure } from '../../connector.ts';
+import { ConnectorFailure, type SourceOffsets } from '../../connector.ts';
 import { errorMessage } from '../../sink/retry.ts';
-import type { SourceOffsets } from '../../source/source-offsets.ts';
 import { findFiles, type LogFile, type LogFiles } from './log-files.ts';
 import type { ConnectorLogger } from '../../connector-log.ts';
 
