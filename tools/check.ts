@@ -1,8 +1,8 @@
-// `npm run check`: runs all static checks. Prints one line per check and the output of failed ones. Exits
-// with 1 if any check fails.
-import { spawnSync } from 'node:child_process';
+// `npm run check`: runs all static checks. Prints one line per check and the output of failed ones.
+import { execFile } from 'node:child_process';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { print, Suite } from '../test/harness/suite.ts';
 import {
   findImportCycles,
   findLayerViolations,
@@ -13,27 +13,21 @@ import {
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const bin = join(root, 'node_modules', '.bin');
 
+const suite = new Suite('check', {});
+
 interface Check {
   readonly name: string;
-  readonly run: () => string | undefined;
+  /** Returns what is wrong, or undefined if the check passes. */
+  readonly run: () => Promise<string | undefined> | string | undefined;
 }
 
-/**
- * Returns a check that runs a program. The check yields undefined on success, or the program's output on
- * failure.
- */
-function program(command: string, ...args: string[]): () => string | undefined {
-  return () => {
-    const result = spawnSync(command, args, { cwd: root, encoding: 'utf8', maxBuffer: 64 << 20 });
-    if (result.status === 0) return undefined;
-    return result.error === undefined ? `${result.stdout}${result.stderr}` : String(result.error);
-  };
-}
-
-if (process.argv.length > 2) {
-  const isHelp = process.argv.includes('--help');
-  (isHelp ? process.stdout : process.stderr).write('usage: npm run check\n\nIt has no flags.\n');
-  process.exit(isHelp ? 0 : 2);
+function program(command: string, ...args: string[]): Check['run'] {
+  return () =>
+    new Promise((resolve) =>
+      execFile(command, args, { cwd: root, maxBuffer: 64 << 20 }, (error, stdout, stderr) =>
+        resolve(error === null ? undefined : `${stdout}${stderr}` || error.message),
+      ),
+    );
 }
 
 const imports = readImportGraph();
@@ -78,12 +72,12 @@ const checks: readonly Check[] = [
   },
 ];
 
-let failed = 0;
-for (const check of checks) {
-  const failure = check.run();
-  process.stdout.write(`${failure === undefined ? 'ok    ' : 'FAILED'} ${check.name}\n`);
-  if (failure === undefined) continue;
-  failed += 1;
-  process.stdout.write(`${failure.trimEnd()}\n`);
-}
-process.exitCode = failed === 0 ? 0 : 1;
+await suite.run(async () => {
+  for (const { name, run } of checks) {
+    const startedAt = performance.now();
+    const failure = await run();
+    suite.record(name, failure === undefined ? 'passed' : 'failed', { ms: performance.now() - startedAt });
+    // The harness would shorten the output.
+    if (failure !== undefined) print(failure.trimEnd());
+  }
+});

@@ -5,11 +5,12 @@
 // Without arguments, the quick tier runs. A pattern selects files of every tier.
 //
 // The tests get their own TMPDIR, which is deleted at exit, also after a signal.
-import { chmodSync, globSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { chmodSync, globSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
+import type { SuiteReport } from '../test/harness/suite.ts';
 import { runTestFiles } from './test-files.ts';
 
 const FILE_TIMEOUT_MS = 240_000;
@@ -71,6 +72,7 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => p
 const print = (line: string): void => void process.stdout.write(`${line}\n`);
 const total = { passed: 0, skipped: 0 };
 const failures: string[] = [];
+const cases: SuiteReport['cases'][number][] = [];
 const startedAt = performance.now();
 await runTestFiles({
   files,
@@ -80,10 +82,14 @@ await runTestFiles({
     total.passed += passed;
     total.skipped += skipped;
     failures.push(...found);
+    const status = found.length === 0 ? 'passed' : 'failed';
+    cases.push({ name: file, status, ms: Math.round(ms), replay: `npm test -- ${file}` });
     const counts = `${passed} passed${skipped === 0 ? '' : `, ${skipped} skipped`}`;
     print(`${found.length === 0 ? 'ok    ' : 'FAILED'} ${file}: ${counts} (${(ms / 1000).toFixed(1)} s)`);
   },
 });
+const reportPath = process.env['MOLDAU_SUITE_REPORT'];
+if (reportPath) writeFileSync(reportPath, JSON.stringify({ suite: 'unit', cases } satisfies SuiteReport));
 if (failures.length > 0) print(`\n✖ failing tests:\n\n${failures.join('\n')}`);
 const seconds = ((performance.now() - startedAt) / 1000).toFixed(0);
 print(`${total.passed} passed, ${failures.length} failed, ${total.skipped} skipped in ${seconds} s`);

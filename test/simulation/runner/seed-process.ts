@@ -68,6 +68,8 @@ export interface Outcome {
   /** The names that can be added to `without`. */
   readonly removable: readonly string[];
   readonly history: readonly string[];
+  /** The names in `without` that the run has not used. */
+  readonly unused?: readonly string[];
 }
 
 interface SeedProcessOptions {

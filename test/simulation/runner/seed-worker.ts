@@ -39,6 +39,7 @@ async function runSeed({ kind, seed, without }: SeedRun): Promise<Outcome | 'rep
     choices,
     removable: [...swarm.choices.keys(), ...swarm.steps],
     history: swarm.history,
+    unused: [...swarm.unused],
   };
 }
 

@@ -18,6 +18,8 @@ export class Swarm {
   readonly steps: string[] = [];
   /** What happened, oldest first. */
   readonly history: string[] = [];
+  /** The names in `without` that the run has not used, for example because they are misspelled. */
+  readonly unused: Set<string>;
   readonly #without: ReadonlySet<string>;
   readonly #drawn = new Map<string, number>();
 
@@ -25,6 +27,7 @@ export class Swarm {
   constructor(seed: number, without: readonly string[] = []) {
     this.seed = seed;
     this.#without = new Set(without);
+    this.unused = new Set(without);
   }
 
   /** Returns whether this run uses a fault or an operation. */
@@ -46,6 +49,7 @@ export class Swarm {
 
   /** Returns whether to run a step. Its name must be unique, and the same in each replay. */
   runs(name: string): boolean {
+    this.unused.delete(name);
     if (this.#without.has(name)) return false;
     this.steps.push(name);
     return true;
@@ -57,6 +61,7 @@ export class Swarm {
   }
 
   #choose<T>(name: string, chosen: T, usual: T): T {
+    this.unused.delete(name);
     if (chosen === usual || this.#without.has(name)) return usual;
     this.choices.set(name, chosen);
     return chosen;
