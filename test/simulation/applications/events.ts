@@ -14,6 +14,7 @@ import type { Reader, System } from './system.ts';
 const STEPS = 14;
 const MAX_PARTITIONS = 12;
 const MAX_TOPICS = 3;
+const LONG_PAUSE_MS = 9 * DAY;
 
 /** Ranges of durations. Each is equally likely, because each contains different default timeouts. */
 const DURATIONS = [
@@ -42,6 +43,31 @@ export async function runEvents(system: System, swarm: Swarm): Promise<void> {
     }
   }
   system.send(5);
+}
+
+/**
+ * Pauses the readers until offsets that nobody renews have expired. Random pauses are rarely that long. Then
+ * stops the sink for as long, because its workers keep a copy of its offsets.
+ */
+export async function outlastOffsetRetention(system: System): Promise<void> {
+  const readers = system.readers.filter(({ name }) => name !== 'share');
+  // A reader that has lost its offsets repeats records only if the topic still has them.
+  if (readers.length === 0 || system.plan.retentionMs <= LONG_PAUSE_MS) return;
+  for (const reader of readers) await setPaused(system, reader, true);
+  await passTime(system, 'the readers are paused', LONG_PAUSE_MS);
+  system.send(5);
+  for (const reader of readers) await setPaused(system, reader, false);
+  await system.settle();
+  const sink = readers.find(({ name }) => name === 'sink');
+  // A worker whose credentials have expired cannot update the copy when it stops.
+  if (sink === undefined || system.plan.security !== 'none') return;
+  await sink.deployment.stop();
+  system.journal.note(`the sink is stopped for ${formatDuration(LONG_PAUSE_MS)}`);
+  // Unlike `system.pass`, this does not excuse the loss of offsets.
+  await system.world.skip(LONG_PAUSE_MS, 3 * DAY);
+  sink.deployment.start();
+  system.send(5);
+  await system.settle();
 }
 
 function chooseDuration({ plan, world: { random } }: System, maxMs = Infinity): number {

@@ -7,7 +7,7 @@ import { useSynchronousCrypto } from '../synchronous-crypto.ts';
 import { simulate } from '../world.ts';
 import { SINK_BUG } from './connect-roles.ts';
 import { securityOptions } from './credentials.ts';
-import { runEvents } from './events.ts';
+import { outlastOffsetRetention, runEvents } from './events.ts';
 import { formatError, Journal } from './journal.ts';
 import { checkLeaks } from './leaks.ts';
 import { choosePlan, type Plan } from './plan.ts';
@@ -63,5 +63,6 @@ async function operate(system: System, swarm: Swarm): Promise<void> {
   await runEvents(system, swarm);
   await system.settle();
   if (system.plan.checksLeaks) await checkLeaks(system);
+  else if (swarm.enables('long-pause')) await outlastOffsetRetention(system);
   for (const deployment of system.deployments.toReversed()) await deployment.stop();
 }
