@@ -2,11 +2,12 @@
 // fail, the process crashes, and index files are damaged.
 //
 //   round:  write -> maintenance and reads under faults -> crash or shutdown -> (damage) -> start -> (verify)
+//   then:   write -> shutdown -> (damage) -> start -> a whole compaction during stalled operations -> verify
 //
 // A run fails if:
 // - A read skips the latest record of a key, or returns a record that was never written.
 // - A fetch does not report an aborted transaction, or reports a committed one as aborted.
-// - A lookup by timestamp skips a record.
+// - A lookup by timestamp skips a record, or retention deletes one that has not expired.
 // - A call fails without a fault, reports corruption, or throws anything but a LogError.
 import assert from 'node:assert/strict';
 import { sleep } from '@moldau/primitives';
@@ -19,7 +20,7 @@ import {
 } from '@moldau/protocol/records';
 import type { SeededRandom } from '@moldau/runtime/simulated';
 import type { LocalPartitionLog } from '../../src/storage/local/partition/local-partition-log.ts';
-import { LogError, type PartitionLog } from '../../src/storage/partition-log.ts';
+import { type LogConfig, LogError, type PartitionLog } from '../../src/storage/partition-log.ts';
 import { aimFaults } from '../simulation/aimed-faults.ts';
 import type { Swarm } from '../simulation/swarm.ts';
 import { COMPACTED, type KeyedWriter, readContent, toTable, writeRandomly } from './compaction-fixture.ts';
@@ -31,6 +32,7 @@ const INDEXES = ['.index', '.timeindex', '.txnindex', '.txncrc'];
 
 interface Run {
   readonly swarm: Swarm;
+  readonly config: LogConfig;
   readonly fixture: LocalLogFixture;
   readonly writer: KeyedWriter;
   /** The highest start offset that the log may have moved to. */
@@ -63,35 +65,75 @@ export async function runCompactionSimulation(swarm: Swarm): Promise<void> {
   const dedupeBufferBytes = swarm.limit('dedupeBufferBytes', 10_000, 24 * 8);
   const cleaner = { backoffMs: 10, enabled: false, dedupeBufferBytes };
   fixture.cleaner = cleaner;
-  const run: Run = { swarm, fixture, writer, possibleStart: 0, mayBeRemoved: false };
+  const run: Run = { swarm, config, fixture, writer, possibleStart: 0, mayBeRemoved: false };
   const root = fixture.scheduler.random.fork();
+  const write = async (random: SeededRandom, steps: number): Promise<void> => {
+    writeRandomly(writer, random, steps);
+    while (writer.log.durableEndOffset < writer.log.endOffset) await fixture.runFor(5);
+  };
+  const compact = async (): Promise<void> => {
+    fixture.cleaner = { ...cleaner, enabled: true };
+    await fixture.run(writer.log.compact(fixture.scheduler.clock.now()));
+    fixture.cleaner = cleaner;
+  };
   for (let round = 1; round <= 6; round++) {
     const random = root.fork();
     if (!swarm.runs(`${round}`)) continue;
-    writeRandomly(writer, random, random.integer(3) * 15);
-    while (writer.log.durableEndOffset < writer.log.endOffset) await fixture.runFor(5);
+    await write(random, random.integer(3) * 15);
     fixture.cleaner = { ...cleaner, enabled: true };
     const ending = await fixture.run(work(run, random.fork(), round));
     fixture.cleaner = cleaner;
-    note(run, ending);
-    if (ending === 'kill') fixture.disk.processCrash();
-    else fixture.disk.powerCut();
-    fixture.disk = fixture.disk.restart();
-    fixture.disk.faults.clear();
-    if (swarm.enables('damaged-indexes') && random.chance(0.5)) await damageIndex(run, random);
-    await fixture.openStore();
-    const log = await fixture.open(0, config);
-    if (run.mayBeRemoved && log.endOffset === 0) return;
-    assert.equal(log.endOffset, writer.log.endOffset);
-    assert(log.startOffset >= writer.log.startOffset && log.startOffset <= run.possibleStart);
-    writer.reopened(log, fixture.observers[0]!);
+    if (!(await restart(run, ending, random))) return;
     // The first read finishes an interrupted compaction. Without this check, the next faults can hit that.
     if (random.chance(0.5)) await verify(run);
   }
-  fixture.cleaner = { ...cleaner, enabled: true };
-  await fixture.run(writer.log.compact(fixture.scheduler.clock.now()));
-  fixture.cleaner = cleaner;
+  await compact();
   await verify(run);
+  for (let round = 7; round <= 10; round++) {
+    const random = root.fork();
+    if (!swarm.runs(`${round}`)) continue;
+    await write(random, 5 + random.integer(20));
+    await fixture.run(fixture.store.close());
+    await restart(run, 'kill', random);
+    // With a higher limit, the compaction also merges segments that are already clean.
+    if (round % 2 === 0) writer.log.configure({ ...config, segmentBytes: 8 * config.segmentBytes });
+    const stalled = await stallOperations(run, random);
+    await compact();
+    for (const result of await fixture.run(stalled.settled))
+      if (result.status === 'rejected') throw result.reason;
+    await verify(run);
+  }
+}
+
+/** Ends the process, and starts another. Returns false if the log has been removed. */
+async function restart(run: Run, ending: 'kill' | 'power-cut', random: SeededRandom): Promise<boolean> {
+  const { swarm, fixture, writer } = run;
+  note(run, ending);
+  if (ending === 'kill') fixture.disk.processCrash();
+  else fixture.disk.powerCut();
+  fixture.disk = fixture.disk.restart();
+  fixture.disk.faults.clear();
+  if (swarm.enables('damaged-indexes') && random.chance(0.5)) await damageIndex(run, random);
+  await fixture.openStore();
+  const log = await fixture.open(0, run.config);
+  if (run.mayBeRemoved && log.endOffset === 0) return false;
+  assert.equal(log.endOffset, writer.log.endOffset);
+  assert(log.startOffset >= writer.log.startOffset && log.startOffset <= run.possibleStart);
+  writer.reopened(log, fixture.observers[0]!);
+  return true;
+}
+
+/** Starts operations, and stalls one disk call of each for longer than a compaction takes. */
+async function stallOperations(run: Run, random: SeededRandom) {
+  const { fixture } = run;
+  const results: Promise<PromiseSettledResult<void>[]>[] = [];
+  for (let count = 1 + random.integer(10); count > 0; count--) {
+    fixture.disk.faults.at(/^(read|open)/, random.integer(6), () => 500);
+    results.push(Promise.allSettled([operate(run, random.fork(), 0.5)]));
+    await fixture.runFor(10);
+    fixture.disk.faults.clear();
+  }
+  return { settled: Promise.all(results).then((all) => all.flat()) };
 }
 
 /** Runs concurrent operations under faults. Returns how the process has to end. */
@@ -140,12 +182,13 @@ async function work(run: Run, random: SeededRandom, round: number): Promise<'kil
   return Promise.race([finish(), crashed.promise]);
 }
 
-async function operate(run: Run, random: SeededRandom): Promise<void> {
+/** @param deletionRate the portion of the chosen deletions that run */
+async function operate(run: Run, random: SeededRandom, deletionRate = 0.1): Promise<void> {
   const { log } = run.writer;
   const operation = run.swarm.pick(random, OPERATIONS) ?? 'fetch';
   if (log.startOffset === log.endOffset) return;
   const offset = log.startOffset + random.integer(log.endOffset - log.startOffset);
-  if (['delete-records', 'retention'].includes(operation) && !random.chance(0.1)) return;
+  if (['delete-records', 'retention'].includes(operation) && !random.chance(deletionRate)) return;
   note(run, `${operation} at ${offset}`);
   const latest = latestOffsets(run.writer).filter((other) => other >= offset);
   const isOwed = (other: number): boolean => other >= log.startOffset && !isClosed(log);
@@ -165,7 +208,8 @@ async function operate(run: Run, random: SeededRandom): Promise<void> {
       run.possibleStart = Math.max(run.possibleStart, offset);
       return log.deleteBefore(offset);
     case 'retention':
-      run.possibleStart = log.endOffset;
+      // The records from `offset` on have not expired.
+      run.possibleStart = Math.max(run.possibleStart, latest[0] ?? log.endOffset);
       await log.applyRetention(1000 + offset);
   }
 }
@@ -205,8 +249,9 @@ function latestOffsets({ batches }: KeyedWriter): number[] {
   return records.filter((each) => each.value !== null && latest.get(each.key) === each).map((r) => r.offset);
 }
 
-async function verify({ fixture, writer }: Run): Promise<void> {
+async function verify({ fixture, writer, possibleStart }: Run): Promise<void> {
   const { log, batches } = writer;
+  assert(log.startOffset <= possibleStart, `the records before ${log.startOffset} were deleted too early`);
   const isKept = ({ offset }: { offset: number }): boolean => offset >= log.startOffset;
   const written = batches.flatMap((batch) => (batch.aborted ? [] : batch.records.filter(isKept)));
   const committed = (await readContent(fixture, log)).committed.filter(isKept);
