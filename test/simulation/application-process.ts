@@ -4,7 +4,7 @@
 // Invariants: a paused process runs no timer and receives no data. A killed process never runs again.
 import { connect, type ConnectOptions, type Kafka } from '@moldau/client';
 import { sleep } from '@moldau/primitives';
-import type { Clock, Network, Timer } from '@moldau/runtime';
+import type { Clock, Dialer, Network, Timer } from '@moldau/runtime';
 import type { SeededRandom } from '@moldau/runtime/simulated';
 import type { Brokers } from './brokers.ts';
 
@@ -58,6 +58,26 @@ export class ApplicationProcess {
   /** Creates a client in this process. */
   connect(options: Partial<ConnectOptions> = {}): Kafka {
     return connect({ ...this.connectOptions, ...options });
+  }
+
+  /** Creates a client whose requests are sent late, by a time in ms. Each connection keeps their order. */
+  connectWithDelays(delayOf: (apiKey: number) => number): Kafka {
+    const network: Dialer = {
+      connect: (address, open) =>
+        this.runtime.network.connect(address, (connection) => {
+          const write = connection.write.bind(connection);
+          let written = Promise.resolve();
+          connection.write = (buffers, onSent) => {
+            const bytes = Buffer.concat(buffers);
+            const delayMs = delayOf(bytes.readInt16BE(4));
+            if (delayMs > 0) written = written.then(() => this.sleep(delayMs));
+            written = written.then(() => void write([bytes], onSent));
+            return true;
+          };
+          return open(connection);
+        }),
+    };
+    return this.connect({ runtime: { ...this.runtime, network } });
   }
 
   /** Waits on this process's clock. Never resolves if the process is killed first. */

@@ -3,12 +3,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Consumer, Kafka } from '@moldau/client';
-import type { Dialer } from '@moldau/runtime';
 import type { ApplicationProcess } from '../application-process.ts';
 import { DAY, MINUTE, SECOND, simulate } from '../world.ts';
 
 const PARTITION = { topic: 'refunds', partition: 0 } as const;
 const SUBSCRIBED = { group: 'billing', topics: ['refunds'] } as const;
+const OFFSET_COMMIT_KEY = 8;
 
 type Application = (kafka: Kafka, onRecord: (offset: number) => void) => Promise<void>;
 
@@ -156,26 +156,6 @@ test("a member with `from: 'error'` fails and leaves if its offset is out of ran
     assert.ok(await world.until(MINUTE, () => consumer.assignment.length === 0));
   }));
 
-/** Returns a network that delivers OffsetCommit requests, and whatever follows them, three seconds late. */
-function withSlowCommits(process: ApplicationProcess): Dialer {
-  const offsetCommitKey = 8;
-  return {
-    connect: (address, open) =>
-      process.runtime.network.connect(address, (connection) => {
-        const write = connection.write.bind(connection);
-        let written = Promise.resolve();
-        connection.write = (buffers, onSent) => {
-          const bytes = Buffer.concat(buffers);
-          if (bytes.readInt16BE(4) === offsetCommitKey)
-            written = written.then(() => process.sleep(3 * SECOND));
-          written = written.then(() => void write([bytes], onSent));
-          return true;
-        };
-        return open(connection);
-      }),
-  };
-}
-
 /** Creates a consumer whose group has committed offset 0 of one record, and whose commits are slow. */
 async function startWithSlowCommits(process: ApplicationProcess): Promise<Consumer> {
   const kafka = process.connect();
@@ -183,7 +163,7 @@ async function startWithSlowCommits(process: ApplicationProcess): Promise<Consum
   await kafka.producer().send('refunds', { value: 'a' });
   await kafka.consumer({ group: 'billing', assign: [PARTITION] }).commit([{ ...PARTITION, offset: 0 }]);
   const consumer = process
-    .connect({ runtime: { ...process.runtime, network: withSlowCommits(process) } })
+    .connectWithDelays((apiKey) => (apiKey === OFFSET_COMMIT_KEY ? 3 * SECOND : 0))
     .consumer({ ...SUBSCRIBED, autoCommit: false });
   consumer.start();
   while (!consumer.lag.length) await process.sleep(10);
