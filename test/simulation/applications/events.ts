@@ -46,7 +46,7 @@ export async function runEvents(system: System, swarm: Swarm): Promise<void> {
 }
 
 /**
- * Pauses the readers until offsets that nobody renews have expired. Random pauses are rarely that long. Then
+ * Pauses the readers for longer than the retention of offsets. Random pauses are rarely that long. Then
  * stops the sink for as long, because its workers keep a copy of its offsets.
  */
 export async function outlastOffsetRetention(system: System): Promise<void> {
