@@ -44,6 +44,7 @@ const WELL_KNOWN: ReadonlyMap<string, wkt.FileDescriptorProto> = new Map(
 
 export interface CompiledProto extends Definitions {
   readonly file: DescFile;
+  readonly registry: FileRegistry;
   /** False if the descriptor of a stored schema lacks imports or options that could not be resolved. */
   readonly isComplete: boolean;
   /** The schema and its imports, with what descriptors omit: comments, and the text of options. */

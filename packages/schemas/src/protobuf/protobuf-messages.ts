@@ -1,7 +1,9 @@
 // Loads the messages of a stored Protobuf schema for the codecs, with the compiler that the registry uses.
 //
-// Invariant: `confluent.field_meta` has the same effect in every file, whether or not the file imports its
-// definition, and even if the field has other options that cannot be resolved.
+// Invariants:
+// - `confluent.field_meta` has the same effect in every file, whether or not the file imports its definition,
+//   and even if the field has other options that cannot be resolved.
+// - The messages keep an imported file in memory only if they use one of its types.
 
 import {
   type DescEnum,
@@ -41,6 +43,9 @@ export function loadMessages(source: SchemaSource): readonly DescMessage[] {
     for (const [element, texts] of options) optionsByElement.set(element, texts);
     for (const [element, comment] of comments) commentsByElement.set(element, comment);
   }
+  // Callers cache the messages. A schema with a custom option imports descriptor.proto, and each compilation
+  // has its own copy of that file, which takes 150 KB. A field refers to its type directly.
+  for (const { dependencies } of registry.files) dependencies.length = 0;
   return file.messages;
 }
 
