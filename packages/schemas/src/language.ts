@@ -45,6 +45,11 @@ export interface Incompatibility {
 }
 
 export interface ParsedSchema {
+  /**
+   * The estimated length of the built-in files that the schema imports, in characters. They take memory, but
+   * are not part of the schema's text or references. Default: 0.
+   */
+  readonly builtInLength?: number;
   /** The text that a registry stores. Schemas that differ only in formatting have the same text. */
   canonical(): string;
   /** The text for `normalize=true`. It also ignores differences in order that have no meaning. */

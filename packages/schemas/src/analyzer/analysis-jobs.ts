@@ -3,6 +3,7 @@
 // Invariants:
 // - Jobs and outcomes are plain data.
 // - The cache holds at most MAX_CACHED_SCHEMAS schemas, whose texts total at most MAX_CACHED_CHARACTERS.
+//   The total includes the references and the built-in files that each schema imports.
 
 import { avroLanguage } from '../avro/avro-language.ts';
 import { jsonSchemaLanguage } from '../json-schema/json-schema-language.ts';
@@ -58,14 +59,19 @@ export class AnalysisJobs {
   #parse({ type, text, references }: TypedSource, isNew: boolean): ParsedSchema {
     const key = JSON.stringify([type, isNew, text, references]);
     const parsed = this.#cache.get(key) ?? LANGUAGES[type].parse({ text, references }, { isNew });
-    if (key.length > MAX_CACHED_CHARACTERS) return parsed;
-    if (!this.#cache.delete(key)) this.#cachedCharacters += key.length;
+    const length = cachedLength(key, parsed);
+    if (length > MAX_CACHED_CHARACTERS) return parsed;
+    if (!this.#cache.delete(key)) this.#cachedCharacters += length;
     this.#cache.set(key, parsed);
-    for (const oldest of this.#cache.keys()) {
+    for (const [oldest, schema] of this.#cache) {
       if (this.#cache.size <= MAX_CACHED_SCHEMAS && this.#cachedCharacters <= MAX_CACHED_CHARACTERS) break;
       this.#cache.delete(oldest);
-      this.#cachedCharacters -= oldest.length;
+      this.#cachedCharacters -= cachedLength(oldest, schema);
     }
     return parsed;
   }
+}
+
+function cachedLength(key: string, { builtInLength = 0 }: ParsedSchema): number {
+  return key.length + builtInLength;
 }

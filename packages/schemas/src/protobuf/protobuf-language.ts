@@ -15,6 +15,8 @@ import { validateProto } from './protobuf-validator.ts';
 
 /** The file name in a served descriptor. A registry does not store names, but the runtimes require one. */
 const FILE_NAME = 'default';
+/** The estimated length of the definition of a built-in message, enum or extension. */
+const CHARACTERS_PER_TYPE = 200;
 
 interface ParsedProtobuf extends ParsedSchema {
   readonly compiled: CompiledProto;
@@ -32,8 +34,11 @@ export const protobufLanguage: SchemaLanguage<ParsedProtobuf> = {
     if (isNew && !isText) validateProto(compiled.file, compiled.registry);
     // Printing would lose the unresolved parts of a stored schema.
     const verbatim = original.isComplete ? undefined : source.text;
+    const supplied = new Set(['', ...source.references.map(({ name }) => name)]);
+    const builtInTypes = [...compiled.registry].filter(({ file }) => !supplied.has(file.proto.name));
     return {
       compiled,
+      builtInLength: builtInTypes.length * CHARACTERS_PER_TYPE,
       canonical: () => verbatim ?? print(compiled, false),
       normalized: () => verbatim ?? print(compiled, true),
       format: (name) => (name === 'serialized' ? serialize(recompile().file) : undefined),
