@@ -23,6 +23,11 @@ const { flags } = suite;
 
 const CLI = join(import.meta.dirname, '..', '..', '..', 'packages', 'cli', 'src', 'main.ts');
 const RECORDS_PER_ROUND = 100;
+/**
+ * Every round has new schemas. With the default of 1,000, the converters' caches would grow during the whole
+ * run, by about 1 MB per round, and would never evict a schema.
+ */
+const CACHED_SCHEMAS = 20;
 /** The run has stalled if no lagging connector catches up for this long. */
 const STALL_MS = 120_000;
 
@@ -148,6 +153,7 @@ await suite.run(async () => {
       'errors.deadletterqueue.topic.name': `letters_${name}`,
       'offset.flush.interval.ms': 200,
       ...converterConfig(input, registry),
+      'value.converter.schemas.cache.size': CACHED_SCHEMAS,
       ...config,
     },
   ]);
